@@ -63,7 +63,7 @@ pub fn kaiwa() -> &'static PathBuf {
             }
         }
         if !cfg!(debug_assertions) {
-            build.arg("--release");
+            build.args(["--release", "--features", "kaiwa/jemalloc"]);
         }
         assert!(
             build.status().expect("failed to run cargo").success(),

@@ -8,7 +8,9 @@
 //! ignored because only this module calls bincode, every decode has a size limit, and lengths in the input are never
 //! trusted.
 
-use bincode::{DefaultOptions, Options};
+use std::cell::Cell;
+
+use bincode::{DefaultOptions, Options, Serializer};
 use bytes::Bytes;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -29,11 +31,17 @@ pub enum CodecError {
     Malformed(String),
 }
 
-fn options() -> impl Options {
+/// bincode's defaults are the encoding. Any other option, even with the same effect, is another type of serializer, for
+/// which the compiler would generate the code of every stored type again.
+fn options() -> DefaultOptions {
     DefaultOptions::new()
-        .with_little_endian()
-        .with_varint_encoding()
-        .reject_trailing_bytes()
+}
+
+/// The capacity that a thread's encoding buffer keeps between uses, in bytes.
+const BUFFER_RETAINED_BYTES: usize = 16 << 10;
+
+thread_local! {
+    static BUFFER: Cell<Vec<u8>> = const { Cell::new(Vec::new()) };
 }
 
 /// Encodes a value with bincode.
@@ -52,11 +60,22 @@ pub fn encode<T: Serialize>(value: &T) -> Bytes {
 ///
 /// Panics in the same cases as [`encode`].
 pub fn encode_after<T: Serialize>(head: &[u8], value: &T) -> Bytes {
-    let size = options().serialized_size(value).unwrap_or(0);
-    let mut out = Vec::with_capacity(head.len() + usize::try_from(size).unwrap_or(0));
-    out.extend_from_slice(head);
-    encode_into(&mut out, value);
-    out.into()
+    // Encoding into a reused buffer and copying is faster than computing the size first.
+    let mut buffer = BUFFER.take();
+    buffer.extend_from_slice(head);
+    encode_into(&mut buffer, value);
+    take_bytes(buffer)
+}
+
+/// Returns the contents of `buffer` without spare capacity, and keeps a small buffer for the thread's next use.
+fn take_bytes(mut buffer: Vec<u8>) -> Bytes {
+    if buffer.capacity() > BUFFER_RETAINED_BYTES {
+        return buffer.into_boxed_slice().into();
+    }
+    let bytes = Bytes::copy_from_slice(&buffer);
+    buffer.clear();
+    BUFFER.set(buffer);
+    bytes
 }
 
 /// Encodes each value separately. The returned buffers share one allocation.
@@ -82,7 +101,7 @@ pub fn encode_each<T: Serialize>(values: &[T]) -> Vec<Bytes> {
 ///
 /// Panics in the same cases as [`encode`].
 pub fn encode_into<T: Serialize>(out: &mut Vec<u8>, value: &T) {
-    let written = options().serialize_into(out, value);
+    let written = value.serialize(&mut Serializer::new(out, options()));
     written.expect("a derived Serialize implementation should not fail");
 }
 
@@ -101,9 +120,7 @@ pub fn decode<T: DeserializeOwned>(bytes: &[u8], limit: usize) -> Result<T, Code
             limit,
         });
     }
-    let limit = u64::try_from(limit).unwrap_or(u64::MAX);
     options()
-        .with_limit(limit)
         .deserialize(bytes)
         .map_err(|error| CodecError::Malformed(error.to_string()))
 }

@@ -208,7 +208,7 @@ impl Blocking {
     /// panics or the runtime shuts down.
     pub(crate) async fn run<T: Send + 'static>(self, work: impl FnOnce() -> T + Send + 'static) -> io::Result<T> {
         match self {
-            Self::Threads => tokio::task::spawn_blocking(work).await.map_err(io::Error::other),
+            Self::Threads => crate::task::spawn_blocking(work).await.map_err(io::Error::other),
             Self::Inline => Ok(work()),
         }
     }

@@ -52,6 +52,7 @@ pub mod config;
 pub mod descriptors;
 pub mod environment;
 pub mod error;
+pub mod failpoints;
 pub mod format;
 #[cfg(feature = "fuzz")]
 pub mod fuzz;
@@ -78,5 +79,6 @@ pub mod sites;
 pub mod state_machine;
 pub mod status;
 pub mod storage;
+pub mod task;
 pub mod transport;
 pub mod version;

@@ -10,7 +10,6 @@ use openraft::async_runtime::WatchReceiver;
 use tokio::sync::{oneshot, watch};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
-use tokio_util::task::TaskTracker;
 
 use crate::clock::{ShardClock, WallClock};
 use crate::environment::{Blocking, SnapshotFiles};
@@ -35,6 +34,7 @@ use crate::state_machine::{ShardId, StateMachine, Validator};
 use crate::status::{CatchUpProgress, Leadership, PeerProgress, Role, ShardStatus};
 use crate::storage::flush_times::FlushTimes;
 use crate::storage::{LogEngine, RowStore};
+use crate::task::TaskTracker;
 use crate::transport::{NodeId, PeerAddress, Transport};
 use crate::version::Versions;
 

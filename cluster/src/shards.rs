@@ -20,7 +20,6 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
-use async_trait::async_trait;
 use bytes::Bytes;
 use futures::FutureExt;
 use futures::future::BoxFuture;
@@ -28,7 +27,6 @@ use parking_lot::{Mutex, RwLock};
 use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
-use tokio_util::task::TaskTracker;
 
 pub use self::drain::VoterProbe;
 use self::maintenance::address_change::Addresses;
@@ -55,6 +53,7 @@ use crate::shard::{Parts, Replica, TransferReason};
 use crate::state_machine::{ShardId, StateMachineFactory};
 use crate::status::{CatchUpProgress, Closed, ClusterId, ClusterStatus, Leadership, ShardStatus};
 use crate::storage::RowStore;
+use crate::task::TaskTracker;
 use crate::transport::tls::TlsError;
 use crate::transport::{CallError, NodeId, PeerAddress, Purpose, Transport};
 use crate::version::Versions;
@@ -71,11 +70,10 @@ const LEADERSHIP_TRANSFER_TIMEOUT: Duration = Duration::from_secs(3);
 /// A handler for application-defined messages between nodes, including those that a node sends to itself.
 ///
 /// Application message kinds start at 1000. Lower values are reserved for this crate.
-#[async_trait]
 pub trait Service: Send + Sync + 'static {
     /// Handles a request from node `from` and returns the response body. Requests run concurrently, so this method may
     /// wait.
-    async fn call(&self, from: NodeId, kind: u16, body: Bytes) -> Bytes;
+    fn call(&self, from: NodeId, kind: u16, body: Bytes) -> BoxFuture<'_, Bytes>;
     /// Handles a one-way message from node `from`. This method must not block, because the messages of a connection are
     /// delivered one at a time, in order.
     fn deliver(&self, from: NodeId, kind: u16, body: Bytes);
@@ -87,14 +85,13 @@ pub trait Service: Send + Sync + 'static {
 
 /// Reports the data that a replica needs besides its log, snapshot and rows, such as archive objects. The application
 /// provides it through [`Service::catch_up`], and fetches that data on its own.
-#[async_trait]
 pub trait CatchUp: Send + Sync {
     /// Returns how many bytes the local replica of `shard` still has to fetch, according to its currently applied state.
     ///
     /// A learner is promoted to voter only when this is zero, so return a positive number while the answer is unknown.
     /// A decreasing number counts as progress. The method is called several times per second while a learner waits for
     /// its promotion, and should return within a second.
-    async fn missing_bytes(&self, shard: ShardId) -> u64;
+    fn missing_bytes(&self, shard: ShardId) -> BoxFuture<'_, u64>;
 }
 
 /// A handle to all Raft shards of one node, used to propose commands, read and manage the cluster. It is cheap to clone.
@@ -109,13 +106,13 @@ pub trait CatchUp: Send + Sync {
 /// use std::sync::Arc;
 /// use std::time::Duration;
 ///
-/// use async_trait::async_trait;
 /// use bytes::Bytes;
 /// use cluster::config::{Config, RaftTimeouts};
 /// use cluster::shards::{Lane, Service, Shards};
 /// use cluster::state_machine::{Applied, Batch, ShardId, SnapshotWriter, StateMachine};
 /// use cluster::transport::{NodeId, PeerAddress};
 /// use cluster::version::Versions;
+/// use futures::future::BoxFuture;
 ///
 /// #[derive(Default)]
 /// struct Counter(u64);
@@ -146,10 +143,9 @@ pub trait CatchUp: Send + Sync {
 /// /// A service that ignores all application messages between nodes.
 /// struct Nothing;
 ///
-/// #[async_trait]
 /// impl Service for Nothing {
-///     async fn call(&self, _: NodeId, _: u16, _: Bytes) -> Bytes {
-///         Bytes::new()
+///     fn call(&self, _: NodeId, _: u16, _: Bytes) -> BoxFuture<'_, Bytes> {
+///         Box::pin(async { Bytes::new() })
 ///     }
 ///     fn deliver(&self, _: NodeId, _: u16, _: Bytes) {}
 /// }
@@ -476,7 +472,7 @@ impl Shards {
             node: config.node,
             transport: sites.gate.clone(),
             sites,
-            tasks: TaskTracker::new(),
+            tasks: TaskTracker::default(),
             service,
             links,
             identity,

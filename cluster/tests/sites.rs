@@ -5,7 +5,6 @@ use std::io::{self, Read};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use async_trait::async_trait;
 use bytes::Bytes;
 use cluster::codec::CodecError;
 use cluster::config::{Config, SiteConfig, WitnessConfig};
@@ -15,6 +14,7 @@ use cluster::sites::witness::WitnessServer;
 use cluster::sites::{PromoteOptions, SiteRole};
 use cluster::state_machine::{Applied, Batch, Row, ShardId, SnapshotWriter, StateMachine};
 use cluster::transport::NodeId;
+use futures::future::BoxFuture;
 
 use crate::three_nodes::harness;
 
@@ -52,10 +52,9 @@ impl StateMachine for Keys {
     }
 }
 
-#[async_trait]
 impl Service for Keys {
-    async fn call(&self, _: NodeId, _: u16, _: Bytes) -> Bytes {
-        Bytes::new()
+    fn call(&self, _: NodeId, _: u16, _: Bytes) -> BoxFuture<'_, Bytes> {
+        Box::pin(async move { Bytes::new() })
     }
 
     fn deliver(&self, _: NodeId, _: u16, _: Bytes) {}

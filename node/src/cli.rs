@@ -17,17 +17,25 @@ mod balance;
 mod campaign;
 mod catch_up;
 mod cluster;
+#[cfg(feature = "full")]
+mod demo;
 mod doctor;
 mod drain;
 mod explain;
+#[cfg(feature = "full")]
 mod export;
 mod feed;
+#[cfg(feature = "full")]
 mod import;
 mod join;
+#[cfg(feature = "full")]
 mod mcp;
+#[cfg(feature = "full")]
 mod model;
+#[cfg(feature = "full")]
 mod plan;
 mod policy;
+#[cfg(feature = "full")]
 mod practice;
 mod reindex;
 mod replay;
@@ -53,7 +61,6 @@ use clap_complete::Shell;
 use ::cluster::transport::tls::{TlsError, certificate_expiry_unix};
 use ::policy::tenant_file::TenantFileErrors;
 use ::policy::toml_input::duration_ms;
-use demo::DemoOptions;
 use gateway::listener::TlsCertificateStore;
 use protocol::status::ReloadBody;
 use protocol::token::unix_now_s;
@@ -80,7 +87,8 @@ pub(crate) struct Cli {
 #[derive(Debug, Subcommand)]
 enum Command {
     /// Run a local demo cluster with a sample tenant and simulated customers
-    Demo(DemoArgs),
+    #[cfg(feature = "full")]
+    Demo(demo::DemoArgs),
     /// Run a single-node cluster without writing a configuration file, and print a link that creates the owner's account
     Start(start::StartArgs),
     /// Run a node from a configuration file
@@ -101,6 +109,7 @@ enum Command {
     /// Run the SIP bridge that connects a voice line's phone calls to the cluster.
     ///
     /// The bridge works with Kamailio and rtpengine. It plays hold music, rings agents, and mixes and records calls.
+    #[cfg(feature = "full")]
     Bridge(bridge::BridgeArgs),
     /// Initialize, inspect and manage a cluster
     #[command(subcommand)]
@@ -152,23 +161,28 @@ enum Command {
     ///
     /// Nothing is sent to customers. Each record is stored only once, so run the command again to resume an interrupted
     /// import. A report file lists every record that was left out or adapted. The exit code is 1 if a record failed.
+    #[cfg(feature = "full")]
     Import(Box<import::ImportArgs>),
     /// Run a Model Context Protocol (MCP) server on standard input and output.
     ///
     /// The server gives an AI assistant tools that act with the permissions of one agent or supervisor.
+    #[cfg(feature = "full")]
     Mcp(mcp::McpArgs),
     /// Export past traffic and simulate it under other routing policies
     #[command(subcommand)]
     Replay(replay::ReplayCommand),
     /// Forecast volume, compute staffing and generate schedules, from CSV files or on a cluster
     #[command(subcommand)]
+    #[cfg(feature = "full")]
     Plan(plan::PlanCommand),
     /// Report KPIs such as service level, wait time, handling time and occupancy
     Report(report::ReportArgs),
     /// Export a tenant's facts for analytics
     #[command(subcommand)]
+    #[cfg(feature = "full")]
     Export(export::ExportCommand),
     /// Start a training session for a new agent, with simulated customers in a separate tenant
+    #[cfg(feature = "full")]
     Practice(practice::PracticeArgs),
     /// Issue access tokens for customers, agents and supervisors
     #[command(subcommand)]
@@ -182,6 +196,7 @@ enum Command {
     Reindex(reindex::ReindexArgs),
     /// Manage the embedding models for semantic search
     #[command(subcommand)]
+    #[cfg(feature = "full")]
     Model(model::ModelCommand),
     /// Print a shell completion script
     Completions {
@@ -194,31 +209,6 @@ enum Command {
         /// Output directory
         dir: PathBuf,
     },
-}
-
-#[derive(Debug, Args)]
-struct DemoArgs {
-    /// Delete the data of previous demo runs before starting
-    #[arg(long)]
-    fresh: bool,
-    /// Directory for the demo's configuration, logs and data
-    #[arg(long, value_name = "DIR", default_value_os_t = DemoOptions::default().data)]
-    data: PathBuf,
-    /// Base port number. Node N listens on three ports: base + N, base + 100 + N and base + 200 + N
-    #[arg(long, value_name = "N", default_value_t = DemoOptions::default().port_base)]
-    port_base: u16,
-    /// Stop after this duration, such as `30s` or `5m`, and print a summary of conversations and messages
-    #[arg(long = "duration", value_name = "DURATION", value_parser = duration)]
-    run_time: Option<Duration>,
-    /// Number of nodes to start
-    #[arg(long, value_name = "N", default_value_t = DemoOptions::default().nodes)]
-    nodes: u64,
-    /// Arrival rate of simulated customers, or 0 to disable them
-    #[arg(long, value_name = "N", default_value_t = DemoOptions::default().customers_per_minute)]
-    customers_per_minute: u32,
-    /// Also run a phone line on this machine (needs Kamailio, rtpengine, baresip, eSpeak NG and SoX)
-    #[arg(long)]
-    voice: bool,
 }
 
 #[derive(Debug, Args)]
@@ -307,7 +297,7 @@ impl CliError {
 pub(crate) fn main() -> ExitCode {
     ::cluster::private::restrict_umask();
     // For every command, because `restore` and `cluster recover` also depend on `runtime::next_format`.
-    let _failpoints = fail::has_failpoints().then(fail::FailScenario::setup);
+    let _failpoints = ::cluster::failpoints::ENABLED.then(fail::FailScenario::setup);
     match run(Cli::parse()) {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
@@ -319,7 +309,8 @@ pub(crate) fn main() -> ExitCode {
 
 fn run(cli: Cli) -> Result<(), CliError> {
     match cli.command {
-        Command::Demo(args) => demo(args),
+        #[cfg(feature = "full")]
+        Command::Demo(args) => demo::run(args),
         Command::Start(args) => start::run(&args),
         Command::Serve { args, join } if join.is_empty() => serve(args, async { Ok(()) }),
         Command::Serve { args, join } => {
@@ -327,6 +318,7 @@ fn run(cli: Cli) -> Result<(), CliError> {
             serve(args, joiner.run())
         }
         Command::Doctor(args) => block_on(doctor::run(&args))?,
+        #[cfg(feature = "full")]
         Command::Bridge(args) => Ok(block_on(bridge::run(args))??),
         Command::Cluster(command) => cluster::run(command),
         Command::Site(command) => block_on(site::run(command))?,
@@ -342,19 +334,25 @@ fn run(cli: Cli) -> Result<(), CliError> {
         Command::Policy(command) => policy::run(command),
         Command::Tenant(command) => tenant::run(command),
         Command::Replay(command) => replay::run(command),
+        #[cfg(feature = "full")]
         Command::Plan(command) => plan::run(&command),
         Command::User(command) => user::run(command),
         Command::Audit(command) => audit::run(command),
         Command::Campaign(args) => campaign::run(&args),
         Command::Feed(args) => feed::run(&args),
+        #[cfg(feature = "full")]
         Command::Import(args) => import::run(&args),
+        #[cfg(feature = "full")]
         Command::Mcp(args) => mcp::run(args),
         Command::Report(args) => report::run(&args),
+        #[cfg(feature = "full")]
         Command::Export(command) => block_on(export::run(command))?,
         Command::Token(command) => token::run(command),
+        #[cfg(feature = "full")]
         Command::Practice(args) => practice::run(args),
         Command::Explain(args) => block_on(explain::run(&args))?,
         Command::Reindex(args) => block_on(reindex::run(&args))?,
+        #[cfg(feature = "full")]
         Command::Model(command) => block_on(model::run(command))?,
         Command::Completions { shell } => {
             let mut script = Vec::new();
@@ -369,33 +367,11 @@ fn run(cli: Cli) -> Result<(), CliError> {
     }
 }
 
-fn demo(args: DemoArgs) -> Result<(), CliError> {
-    let DemoArgs {
-        fresh,
-        data,
-        port_base,
-        run_time,
-        nodes,
-        customers_per_minute,
-        voice,
-    } = args;
-    let options = DemoOptions {
-        fresh,
-        data,
-        port_base,
-        run_time,
-        nodes,
-        customers_per_minute,
-        voice,
-    };
-    Ok(block_on(demo::run(options, tenant::load_file))??)
-}
-
 /// Runs a node until it stops. The future `beside` runs concurrently, and stops the node if it returns an error.
 fn serve(args: ServeArgs, beside: impl Future<Output = Result<(), CliError>>) -> Result<(), CliError> {
     let config = NodeConfig::load(&args.config)?;
     runtime::logging::install(&config.log).map_err(anyhow::Error::from)?;
-    if fail::has_failpoints() {
+    if ::cluster::failpoints::ENABLED {
         tracing::warn!("this build has failpoints enabled, which allow fault injection; do not use it in production");
     }
     let until = StopCondition {

@@ -11,12 +11,19 @@
 //! This crate deliberately contains no server or routing logic. The `server` crate assembles a node, and most commands
 //! are clients of its admin API.
 
+// The commands that the `full` feature adds are the only users of some helpers.
+#![cfg_attr(not(feature = "full"), allow(dead_code))]
+
 mod cli;
 
 /// The global allocator. Memory is often allocated on one thread and freed on another, which makes the system allocator
 /// take a lock. jemalloc's background threads also return memory after a peak, of which mimalloc kept most.
+#[cfg(feature = "jemalloc")]
 #[global_allocator]
 static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
+
+#[cfg(not(any(feature = "jemalloc", debug_assertions)))]
+compile_error!("an optimized build needs its allocator: add `--features jemalloc` to the cargo command");
 
 fn main() -> std::process::ExitCode {
     cli::main()

@@ -13,7 +13,7 @@ from pathlib import Path
 import dependencies
 import image
 import packages
-from project import ROOT, Release, cargo_metadata, last_commit, run, source_date, target_directory
+from project import PRODUCTION_BUILD, ROOT, Release, cargo_metadata, last_commit, run, source_date, target_directory
 
 # These would replace the compiler flags, move the binary so that an older one is packaged, or omit the web application.
 IGNORED_VARIABLES = {"RUSTFLAGS", "CARGO_ENCODED_RUSTFLAGS", "CARGO_BUILD_TARGET", "KAIWA_SKIP_WEB_APP"}
@@ -40,7 +40,7 @@ def compile_binary(profile):
         environment["KAIWA_COMMIT"] = commit
     # Unlike RUSTFLAGS, this adds to the flags in .cargo/config.toml.
     rustflags = "build.rustflags=" + json.dumps([f"--remap-path-prefix={mapping}" for mapping in mappings])
-    run("cargo", "build", "--locked", "--package=kaiwa", "--profile", profile, "--config", rustflags, env=environment)
+    run("cargo", "build", "--locked", *PRODUCTION_BUILD, "--profile", profile, "--config", rustflags, env=environment)
     return target_directory() / profile / "kaiwa"
 
 

@@ -17,7 +17,7 @@ from cyclonedx.model.component import Component, ComponentType
 from cyclonedx.model.license import LicenseExpression
 from cyclonedx.output.json import JsonV1Dot6
 from packageurl import PackageURL
-from project import ROOT, cargo_metadata, run
+from project import PRODUCTION_BUILD, ROOT, cargo_metadata, run
 
 # These are regular dependencies because `cargo build` needs them, but they are not bundled.
 NPM_BUILD_TOOLS = re.compile(r"vite|@vitejs/.*|@types/.*")
@@ -70,7 +70,7 @@ def crate_edges():
         "cargo",
         "tree",
         "--locked",
-        "--package=kaiwa",
+        *PRODUCTION_BUILD,
         "--edges=normal,no-proc-macro",
         "--prefix=depth",
         "--format= {p}",

@@ -9,6 +9,8 @@ from functools import cache
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
+# Cargo's arguments for the shipped binary. The default features would add those that only tests need.
+PRODUCTION_BUILD = ["--package=kaiwa", "--no-default-features", "--features=full,jemalloc"]
 
 
 def run(*command, cwd=ROOT, **options):
@@ -24,7 +26,17 @@ def write(path, text):
 @cache
 def cargo_metadata():
     platform = run("rustc", "--print", "host-tuple").strip()
-    return json.loads(run("cargo", "metadata", "--locked", "--format-version=1", "--filter-platform", platform))
+    return json.loads(
+        run(
+            "cargo",
+            "metadata",
+            "--locked",
+            "--features=kaiwa/jemalloc",
+            "--format-version=1",
+            "--filter-platform",
+            platform,
+        )
+    )
 
 
 def target_directory():

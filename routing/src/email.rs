@@ -3,10 +3,10 @@
 //! An email is a message entry with its text, followed by an email entry that only staff see. Everything that can be
 //! large is a file: the HTML, the attachments and the original.
 
-use bincode::Options;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
+use crate::binary_encoding::encoded_len;
 use crate::files::clean_name;
 use crate::ids::{CustomerId, FileId, Millis, Seq};
 use crate::limits::{ADDRESS_MAX_BYTES, MEDIA_TYPE_MAX_BYTES, NAME_MAX_BYTES};
@@ -253,12 +253,6 @@ pub struct SenderClaim {
     pub is_shared: bool,
     /// The reason to quarantine the email. Spam and out-of-office replies still join a thread that they refer to.
     pub quarantine: Option<QuarantineReason>,
-}
-
-fn encoded_len(value: &impl Serialize) -> usize {
-    bincode::options()
-        .serialized_size(value)
-        .map_or(usize::MAX, |bytes| bytes as usize)
 }
 
 fn shorten(text: &mut String, max_bytes: usize) {

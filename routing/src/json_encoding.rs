@@ -93,9 +93,11 @@ pub fn write<T: Serialize>(value: &T) -> Result<Vec<u8>, serde_json::Error> {
 pub fn read<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, serde_json::Error> {
     let mut json = serde_json::Deserializer::from_slice(bytes);
     let mut unknown = None;
-    let value = serde_ignored::deserialize(&mut json, |path| {
+    // The type of a closure would depend on `T`, so that types which occur in several others would be compiled for each.
+    let ignore: &mut dyn FnMut(serde_ignored::Path<'_>) = &mut |path| {
         unknown.get_or_insert_with(|| path.to_string());
-    })?;
+    };
+    let value = serde_ignored::deserialize(&mut json, ignore)?;
     json.end()?;
     match unknown {
         Some(path) => Err(serde::de::Error::custom(format_args!("unknown field `{path}`"))),

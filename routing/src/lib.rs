@@ -62,6 +62,7 @@
 pub mod archive;
 pub mod audit;
 pub mod automation;
+mod binary_encoding;
 pub mod channels;
 pub mod chat;
 mod chunked_map;

@@ -7,7 +7,8 @@
 //! ```
 //!
 //! [`suites`] declares what is checked, [`tools`] provides the external programs that checks need, and [`runner`] runs
-//! them.
+//! them, each under a [`supervisor`]. [`plan`] runs several suites, [`ledger`] keeps their results, and [`changes`]
+//! finds the suites that a change can affect. [`budget`] limits the amount of compiled code.
 //!
 //! This crate does not depend on kaiwa's own crates, so that it builds quickly. It runs their tests and binaries as
 //! child processes.
@@ -17,14 +18,22 @@ use std::process::{Command, ExitCode};
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use anyhow::{Context, Result, ensure};
-use clap::{Args, Parser};
+use clap::builder::{PossibleValue, PossibleValuesParser};
+use clap::{Args, Parser, ValueEnum};
 
+use self::ledger::Ledger;
+use self::plan::Plan;
 use self::runner::{Check, Step};
 use self::suites::Suite;
 use self::tools::Prerequisite;
 
+mod budget;
+mod changes;
+mod ledger;
+mod plan;
 mod runner;
 mod suites;
+mod supervisor;
 #[cfg(test)]
 mod tidy;
 mod tools;
@@ -38,12 +47,18 @@ enum Task {
         /// Run only these checks, for example `kaiwa-routing/lib`
         checks: Vec<String>,
     },
-    /// Run a test suite, first installing the programs that it needs
+    /// Run one test suite, all of them, or those that a change can affect. Installs the programs that they need
     Suite(SuiteArgs),
     /// Install the programs that the given suites need, without running the suites
     Install {
         #[arg(required = true)]
         suites: Vec<Suite>,
+    },
+    /// Build the debug binary, and compare its machine code and dependencies with `.ci/budget.txt`
+    Budget {
+        /// Set this architecture's budget from the measured values
+        #[arg(long)]
+        update: bool,
     },
     /// Check formatting and run clippy. Changes no files
     Lint,
@@ -67,21 +82,35 @@ enum Task {
 
 #[derive(Args)]
 struct SuiteArgs {
-    suite: Suite,
+    #[arg(value_parser = suite_names(), required_unless_present = "changed")]
+    suite: Option<String>,
     /// Run only these checks of the suite
     checks: Vec<String>,
+    /// Run the suites that the working tree's changes since its merge base with BASE can affect [default: the upstream
+    /// branch, or main]
+    #[arg(long, value_name = "BASE", conflicts_with_all = ["suite", "arguments"])]
+    changed: Option<Option<String>>,
+    /// With `all`: discard the recorded results and the seed, and run every check again
+    #[arg(long, conflicts_with_all = ["changed", "list"])]
+    fresh: bool,
     /// Seed for randomized checks [default: a new one, which is printed]
     #[arg(long)]
     seed: Option<u32>,
     /// Test this `kaiwa` binary, such as a release build. Checks that need failpoints still use the debug build
     #[arg(long, value_name = "PATH")]
     binary: Option<PathBuf>,
-    /// List the checks and their commands without running them
+    /// Run nothing. List a suite's commands, the recorded results of `all`, or the suites that `--changed` selects
     #[arg(long)]
     list: bool,
     /// Extra arguments for each check's command
     #[arg(last = true)]
     arguments: Vec<String>,
+}
+
+fn suite_names() -> PossibleValuesParser {
+    let all = PossibleValue::new("all").help("Run every check of every suite, except those that have already passed");
+    let suites = Suite::value_variants().iter().filter_map(Suite::to_possible_value);
+    PossibleValuesParser::new(suites.chain([all]))
 }
 
 /// The cargo workspace that tasks run in.
@@ -120,9 +149,44 @@ impl Workspace {
         ensure!(status.success(), "`{step}` failed: {status}");
         Ok(())
     }
+
+    /// Runs `git <arguments>` and returns its output, without trailing whitespace.
+    fn git(&self, arguments: &[&str]) -> Result<String> {
+        // `git status` would otherwise lock the index, and could make a concurrent `git commit` fail.
+        let step = Step::new("git --no-optional-locks").args(arguments);
+        let output = self.command(&step).output().context("cannot start git")?;
+        let errors = String::from_utf8_lossy(&output.stderr);
+        ensure!(output.status.success(), "`{step}` failed: {}", errors.trim());
+        Ok(String::from_utf8_lossy(&output.stdout).trim_end().to_owned())
+    }
+
+    /// Creates a workspace without packages in a temporary Git repository, with one commit on `main`.
+    #[cfg(test)]
+    fn temporary() -> (Self, tempfile::TempDir) {
+        let directory = tempfile::tempdir().unwrap();
+        let mut workspace = Self::load().unwrap();
+        workspace.0.packages.clear();
+        workspace.0.workspace_members.clear();
+        workspace.0.workspace_root = directory.path().to_str().unwrap().into();
+        workspace.0.target_directory = workspace.0.workspace_root.join("target");
+        std::fs::write(directory.path().join(".gitignore"), "/target\n").unwrap();
+        workspace.git(&["init", "--initial-branch=main"]).unwrap();
+        workspace.commit();
+        (workspace, directory)
+    }
+
+    /// Commits all files of a [temporary](Self::temporary) workspace, and returns the abbreviated hash.
+    #[cfg(test)]
+    fn commit(&self) -> String {
+        self.git(&["add", "--all"]).unwrap();
+        let commit = "-c user.name=Test -c user.email=test@example.com commit --no-gpg-sign --allow-empty -m test";
+        self.git(&Vec::from_iter(commit.split(' '))).unwrap();
+        self.git(&["rev-parse", "--short=8", "HEAD"]).unwrap()
+    }
 }
 
 fn main() -> ExitCode {
+    supervisor::take_over_if_requested();
     match run(Task::parse()) {
         Ok(true) => ExitCode::SUCCESS,
         Ok(false) => ExitCode::FAILURE,
@@ -139,8 +203,12 @@ fn run(task: Task) -> Result<bool> {
     // `--all-targets` leaves out the test binaries that only long suites run.
     let clippy = Step::new("cargo clippy --workspace --all-targets --test *");
     match task {
-        Task::Test { checks } => return runner::run(&workspace, "test", select(suites::tests(&workspace), &checks)?),
-        Task::Suite(args) => return run_suite(&workspace, args),
+        Task::Test { checks } => {
+            let checks = select(suites::tests(&workspace), &checks)?;
+            return runner::run(&workspace, "test", checks, &mut |_, _, _| Ok(()));
+        }
+        Task::Suite(args) => return run_suites(&workspace, args),
+        Task::Budget { update } => return budget::run(&workspace, update),
         Task::Install { suites } => {
             let checks: Vec<Check> = suites
                 .iter()
@@ -183,19 +251,26 @@ fn install<'a>(workspace: &Workspace, needs: impl Iterator<Item = &'a Prerequisi
     Ok(())
 }
 
-#[expect(clippy::print_stdout, reason = "the list is this command's output")]
-fn run_suite(workspace: &Workspace, args: SuiteArgs) -> Result<bool> {
-    let name = args.suite.name();
+fn run_suites(workspace: &Workspace, mut args: SuiteArgs) -> Result<bool> {
+    let binary = args.binary.map(std::fs::canonicalize).transpose();
+    args.binary = binary.context("cannot find --binary")?;
+    let ledger = Ledger::new(workspace, args.binary.as_deref());
     let seed = match args.seed {
         Some(seed) => seed,
         None => SystemTime::now().duration_since(UNIX_EPOCH)?.subsec_nanos(),
     };
-    let binary = args
-        .binary
-        .map(std::fs::canonicalize)
-        .transpose()
-        .context("cannot find --binary")?;
-    let mut checks = select(args.suite.checks(workspace, seed, binary.as_deref()), &args.checks)?;
+    match args.suite.as_deref().map(|name| Suite::from_str(name, false)) {
+        Some(Ok(suite)) => run_suite(workspace, &args, &ledger, seed, suite),
+        Some(Err(_)) => run_all(workspace, &args, &ledger, seed),
+        None => run_changed(workspace, &args, &ledger, seed),
+    }
+}
+
+#[expect(clippy::print_stdout, reason = "the list is this command's output")]
+fn run_suite(workspace: &Workspace, args: &SuiteArgs, ledger: &Ledger, seed: u32, suite: Suite) -> Result<bool> {
+    ensure!(!args.fresh, "--fresh applies only to `cargo xtask suite all`");
+    let name = suite.name();
+    let mut checks = select(suite.checks(workspace, seed, args.binary.as_deref()), &args.checks)?;
     for step in checks.iter_mut().filter_map(|check| check.steps.last_mut()) {
         step.words.extend_from_slice(&args.arguments);
     }
@@ -205,10 +280,57 @@ fn run_suite(workspace: &Workspace, args: SuiteArgs) -> Result<bool> {
         }
         return Ok(true);
     }
-    if args.suite.is_randomized() {
+    if suite.is_randomized() {
         println!("seed {seed} (to repeat: cargo xtask suite {name} --seed {seed})");
     }
-    runner::run(workspace, &name, checks)
+    Plan::new(workspace, ledger, seed).run_suite(suite, checks, &mut ledger::Results::new())
+}
+
+fn run_all(workspace: &Workspace, args: &SuiteArgs, ledger: &Ledger, new_seed: u32) -> Result<bool> {
+    ensure!(
+        args.checks.is_empty() && args.arguments.is_empty(),
+        "`all` takes no checks or extra arguments; name a suite instead"
+    );
+    if args.fresh {
+        ledger.clear()?;
+    }
+    let (recorded_seed, results) = ledger.read()?;
+    let seed = recorded_seed.unwrap_or(new_seed);
+    ensure!(
+        args.seed.is_none_or(|given| given == seed),
+        "the recorded run has seed {seed}; add --fresh to start again with another seed"
+    );
+    let plan = Plan::new(workspace, ledger, seed);
+    if args.list {
+        plan.print_table("all", Suite::value_variants(), &results, recorded_seed);
+        return Ok(true);
+    }
+    ledger.keep_seed(seed)?;
+    plan.run("all", Suite::value_variants(), results)
+}
+
+#[expect(clippy::print_stdout, reason = "the list is this command's output")]
+fn run_changed(workspace: &Workspace, args: &SuiteArgs, ledger: &Ledger, seed: u32) -> Result<bool> {
+    let (base, files) = changes::changed_files(workspace, args.changed.clone().flatten())?;
+    if files.is_empty() {
+        println!("Nothing differs from {base}, so no suite is selected.");
+        println!("To test commits, name an earlier base, for example: cargo xtask suite --changed HEAD~1");
+        return Ok(true);
+    }
+    let selected = changes::Rules::new(workspace).select(&files);
+    println!(
+        "files that differ from {base}: {}; suites that they can affect: {}",
+        files.len(),
+        selected.len()
+    );
+    for (suite, reason) in &selected {
+        println!("{:<14}{reason}", suite.name());
+    }
+    if args.list || selected.is_empty() {
+        return Ok(true);
+    }
+    let suites = Vec::from_iter(selected.iter().map(|(suite, _)| *suite));
+    Plan::new(workspace, ledger, seed).run("changed", &suites, ledger::Results::new())
 }
 
 /// Keeps the checks with the given names, or all of them if no name is given.

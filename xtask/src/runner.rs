@@ -6,17 +6,18 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
-use std::fs::{self, File};
+use std::fs::{self, File, TryLockError};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::sync::{LazyLock, mpsc};
 use std::thread;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
+use serde::{Deserialize, Serialize};
 
-use crate::Workspace;
 use crate::tools::{self, Prerequisite};
+use crate::{Workspace, supervisor};
 
 /// Linux's in-memory file system.
 const TMPFS: &str = "/dev/shm";
@@ -147,90 +148,165 @@ impl Check {
     }
 }
 
+/// How a check ended.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) enum Outcome {
+    Passed,
+    /// The check failed. The text gives the reason, or the path of the log.
+    Failed(String),
+    /// The check did not run, for the given reason.
+    Skipped(String),
+}
+
+/// Elapsed time, and the user and system CPU time of all processes that ran in it.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Time {
+    pub(crate) wall: Duration,
+    pub(crate) cpu: Duration,
+}
+
+impl fmt::Display for Time {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} s, CPU {} s", self.wall.as_secs(), self.cpu.as_secs())
+    }
+}
+
 /// The number of checks that passed, failed or were skipped in a run.
 #[derive(Debug, Default, PartialEq)]
-struct Totals {
-    passed: usize,
-    failed: usize,
-    skipped: usize,
+pub(crate) struct Totals {
+    pub(crate) passed: usize,
+    pub(crate) failed: usize,
+    pub(crate) skipped: usize,
 }
+
+impl Totals {
+    pub(crate) fn count(&mut self, outcome: &Outcome) {
+        match outcome {
+            Outcome::Passed => self.passed += 1,
+            Outcome::Failed(_) => self.failed += 1,
+            Outcome::Skipped(_) => self.skipped += 1,
+        }
+    }
+}
+
+impl fmt::Display for Totals {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(
+            f,
+            "{} passed, {} failed, {} skipped",
+            self.passed, self.failed, self.skipped
+        )
+    }
+}
+
+/// A callback that receives the result of each check as soon as it is known.
+pub(crate) type Recorder<'a> = &'a mut dyn FnMut(&Check, Outcome, Time) -> Result<()>;
 
 /// Installs what `checks` need, builds them and runs them. Returns whether none failed.
 ///
-/// A check with a missing prerequisite is skipped, or fails if `CI=true`. Output goes to `target/checks/<title>/`.
+/// A check with a missing prerequisite is skipped, or fails if `CI=true`. A failed build fails the checks that need it.
+/// Output goes to `target/checks/<title>/`.
 ///
 /// # Errors
 ///
-/// Returns an error if a build fails or the log directory cannot be created.
-pub(crate) fn run(workspace: &Workspace, title: &str, checks: Vec<Check>) -> Result<bool> {
+/// Returns an error if the log directory cannot be created, or if `record` fails.
+pub(crate) fn run(workspace: &Workspace, title: &str, checks: Vec<Check>, record: Recorder) -> Result<bool> {
     let is_ci = std::env::var("CI").is_ok_and(|value| value == "true");
-    let Totals {
-        passed,
-        failed,
-        skipped,
-    } = run_checks(workspace, title, checks, is_ci)?;
-    println!("{title}: {passed} passed, {failed} failed, {skipped} skipped");
-    Ok(failed == 0)
+    let totals = run_checks(workspace, title, checks, is_ci, record)?;
+    println!("{title}: {totals}");
+    Ok(totals.failed == 0)
 }
 
-fn run_checks(workspace: &Workspace, title: &str, mut checks: Vec<Check>, is_ci: bool) -> Result<Totals> {
-    let started = Instant::now();
+fn run_checks(workspace: &Workspace, title: &str, checks: Vec<Check>, is_ci: bool, record: Recorder) -> Result<Totals> {
     let mut totals = Totals::default();
-    // Repeated at the end, where the output of failed checks cannot bury them.
-    let mut problems = Vec::new();
-
-    let missing = tools::install(workspace, checks.iter().flat_map(|check| &check.needs));
-    checks.retain(|check| {
-        let Some(reason) = check.needs.iter().find_map(|need| missing.get(need)) else {
-            return true;
+    // Repeated at the end, where the output of failed checks cannot bury them. One failed build can fail every check,
+    // so checks with the same problem share a line.
+    let mut problems: BTreeMap<(&str, String), Vec<String>> = BTreeMap::new();
+    let mut finish = |check: &Check, outcome: Outcome, time| {
+        totals.count(&outcome);
+        let problem = match &outcome {
+            Outcome::Passed => None,
+            Outcome::Failed(reason) => Some(("FAILED", reason.clone())),
+            Outcome::Skipped(reason) => Some(("skipped", reason.clone())),
         };
-        let (result, total) = match is_ci {
-            true => ("FAILED", &mut totals.failed),
-            false => ("skipped", &mut totals.skipped),
-        };
-        *total += 1;
-        problems.push(format!("{result} {}: needs {reason}", check.name));
-        false
-    });
-
-    let mut built = Vec::new();
-    for build in checks.iter().flat_map(|check| &check.builds) {
-        if !built.contains(&build) {
-            workspace.run(build)?;
-            built.push(build);
+        if let Some(problem) = problem {
+            problems.entry(problem).or_default().push(check.name.clone());
         }
-    }
-    let setup_s = started.elapsed().as_secs();
+        record(check, outcome, time)
+    };
+
+    let (checks, setup_time) = timed(|| prepare(workspace, checks, is_ci, &mut finish))?;
 
     let logs = workspace.target("checks").join(title);
     fs::create_dir_all(&logs).with_context(|| format!("cannot create {}", logs.display()))?;
     let log_of = |check: &Check| logs.join(check.name.replace('/', "-") + ".log");
-    schedule(
-        &checks,
-        |check| (Instant::now(), execute(workspace, check, &log_of(check))),
-        |check, (started, result)| {
-            let seconds = started.elapsed().as_secs();
-            let log = log_of(check);
-            match result {
-                Ok(summary) => {
-                    totals.passed += 1;
-                    println!("ok     {} ({seconds} s) {summary}", check.name);
-                }
-                Err(error) => {
-                    totals.failed += 1;
-                    println!("{}\nFAILED {} ({seconds} s) {error:#}", read_log(&log), check.name);
-                    problems.push(format!("FAILED {}: see {}", check.name, log.display()));
-                }
+    let work = |check: &Check| {
+        let mut time = Time::default();
+        (execute(workspace, check, &log_of(check), &mut time), time)
+    };
+    let report = |check: &Check, (result, time): (Result<String>, Time)| {
+        let log = log_of(check);
+        match result {
+            Ok(summary) => {
+                println!("ok     {} ({time}) {summary}", check.name);
+                finish(check, Outcome::Passed, time)
             }
-        },
-    )?;
+            Err(error) => {
+                println!("{}\nFAILED {} ({time}) {error:#}", read_log(&log), check.name);
+                finish(check, Outcome::Failed(format!("see {}", log.display())), time)
+            }
+        }
+    };
+    let ((), run_time) = timed(|| schedule(&checks, work, report))?;
 
-    let checks_s = started.elapsed().as_secs() - setup_s;
-    println!("{setup_s} s to install and build, {checks_s} s to run");
-    for problem in problems {
-        println!("{problem}");
+    println!("install and build: {setup_time}; run: {run_time}");
+    for ((result, reason), names) in problems {
+        println!("{result} {}: {reason}", names.join(", "));
     }
     Ok(totals)
+}
+
+/// Runs `work`, and measures it and the child processes that it waits for.
+fn timed<T>(work: impl FnOnce() -> Result<T>) -> Result<(T, Time)> {
+    let (started, cpu_before) = (Instant::now(), supervisor::children_cpu()?);
+    let value = work()?;
+    let (wall, cpu) = (started.elapsed(), supervisor::children_cpu()? - cpu_before);
+    Ok((value, Time { wall, cpu }))
+}
+
+/// Installs and builds what `checks` need. Returns the checks that can run, and passes the others to `finish`.
+fn prepare(workspace: &Workspace, checks: Vec<Check>, is_ci: bool, finish: Recorder) -> Result<Vec<Check>> {
+    let missing = tools::install(workspace, checks.iter().flat_map(|check| &check.needs));
+    let mut built: Vec<(Step, Option<String>)> = Vec::new();
+    let mut build_error = |build: &Step| {
+        if let Some((_, error)) = built.iter().find(|(step, _)| step == build) {
+            return error.clone();
+        }
+        let error = supervise(
+            workspace,
+            build,
+            Stdio::inherit(),
+            Stdio::inherit(),
+            &mut Time::default(),
+        )
+        .err();
+        let error = error.map(|error| format!("cannot build: {error:#}"));
+        built.push((build.clone(), error.clone()));
+        error
+    };
+    let mut ready = Vec::new();
+    for check in checks {
+        let obstacle = match check.needs.iter().find_map(|need| missing.get(need)) {
+            Some(reason) if is_ci => Some(Outcome::Failed(format!("needs {reason}"))),
+            Some(reason) => Some(Outcome::Skipped(format!("needs {reason}"))),
+            None => check.builds.iter().find_map(&mut build_error).map(Outcome::Failed),
+        };
+        match obstacle {
+            Some(outcome) => finish(&check, outcome, Time::default())?,
+            None => ready.push(check),
+        }
+    }
+    Ok(ready)
 }
 
 /// Runs `work` for each check on its own thread, starting each one when the machine has capacity for it. Calls `report`
@@ -238,7 +314,7 @@ fn run_checks(workspace: &Workspace, title: &str, mut checks: Vec<Check>, is_ci:
 fn schedule<T: Send>(
     checks: &[Check],
     work: impl Fn(&Check) -> T + Sync,
-    mut report: impl FnMut(&Check, T),
+    mut report: impl FnMut(&Check, T) -> Result<()>,
 ) -> Result<()> {
     let cores = thread::available_parallelism()?.get();
     let (sender, finished) = mpsc::channel();
@@ -258,7 +334,7 @@ fn schedule<T: Send>(
             let (check, result) = finished.recv()?;
             let slot = running.iter().position(|load| *load == check.load);
             running.remove(slot.expect("a finished check was running"));
-            report(check, result);
+            report(check, result)?;
         }
     })
 }
@@ -274,22 +350,38 @@ fn fits(load: Load, running: &[Load], cores: usize) -> bool {
     }
 }
 
-/// Runs a check and writes its output to the file `log`. Returns a summary: the number of Rust tests that passed or,
-/// for other checks, the last line of output.
-fn execute(workspace: &Workspace, check: &Check, log: &Path) -> Result<String> {
-    let file = File::create(log)?;
+/// Runs `step` under a supervisor and adds its duration to `time`. Fails if the step does.
+fn supervise(workspace: &Workspace, step: &Step, stdout: Stdio, stderr: Stdio, time: &mut Time) -> Result<()> {
+    let started = Instant::now();
+    let (output, cpu) = supervisor::run(workspace, step, stdout, stderr)?;
+    time.wall += started.elapsed();
+    time.cpu += cpu;
+    ensure!(output.status.success(), "`{step}`: {}", output.status);
+    Ok(())
+}
+
+/// Runs a check, writes its output to the file `log` and adds its duration to `time`. Returns a summary: the number of
+/// Rust tests that passed or, for other checks, the last line of output.
+fn execute(workspace: &Workspace, check: &Check, log: &Path, time: &mut Time) -> Result<String> {
+    let file = File::options().create(true).append(true).open(log)?;
+    // The check's processes inherit the lock, so a new run waits while those of an interrupted run are still stopping.
+    if let Err(TryLockError::WouldBlock) = file.try_lock() {
+        println!("wait   {} (another run of this check has not ended)", check.name);
+        file.lock()?;
+    }
+    file.set_len(0)?;
     for step in &check.steps {
         let mut prioritized = step.clone();
         if check.load == Load::Background {
             prioritized.words.splice(..0, Step::new("nice -n 19").words);
         }
-        let mut command = workspace.command(&prioritized);
-        command
-            .stdin(Stdio::null())
-            .stdout(file.try_clone()?)
-            .stderr(file.try_clone()?);
-        let status = command.status().with_context(|| format!("cannot start `{step}`"))?;
-        ensure!(status.success(), "`{step}`: {status}");
+        supervise(
+            workspace,
+            &prioritized,
+            file.try_clone()?.into(),
+            file.try_clone()?.into(),
+            time,
+        )?;
     }
     let output = read_log(log);
     match passed_tests(&output) {
@@ -329,7 +421,7 @@ mod tests {
             Check::new("matches-no-test", [Step::new("echo test result: ok. 0 passed")]),
             Check::new("lacks-a-tool", [Step::new("true")]).needs(&[absent]),
         ];
-        run_checks(&Workspace::load().unwrap(), title, checks, is_ci).unwrap()
+        run_checks(&Workspace::load().unwrap(), title, checks, is_ci, &mut |_, _, _| Ok(())).unwrap()
     }
 
     #[test]

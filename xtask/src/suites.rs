@@ -569,13 +569,18 @@ impl Suites<'_> {
     }
 
     fn ai(&self) -> Vec<Check> {
+        let mut embeddings = self.acceptance("embeddings", "ai/test_embeddings.py");
+        if self.binary.is_none() {
+            // This build runs last, so its binary is the one that remains.
+            embeddings = embeddings.after(build_binaries().args(["--config", ".cargo/models.toml"]));
+        }
         vec![
             self.acceptance("ai_agent", "ai/test_agent.py").needs(&[MCP]),
             self.acceptance("ai_model", "ai/test_agent_model.py")
                 .needs(&LLAMA)
                 .needs(&[MCP])
                 .load(Load::Exclusive),
-            self.acceptance("embeddings", "ai/test_embeddings.py"),
+            embeddings,
         ]
     }
 
@@ -828,6 +833,8 @@ impl Suites<'_> {
                 ])
                 .path(target("debug/kaiwa-stripped")),
         ];
+        // No other build leaves out the feature `full`, as `cargo measure` does.
+        let without_features = "cargo check --package kaiwa --package kaiwa-bench --no-default-features";
         let artifacts = target("test-artifacts");
         let build = build_artifacts().args(["--fast", "--binary"]).path(self.kaiwa());
         let build = build.args(["--output"]).path(artifacts.clone());
@@ -846,6 +853,7 @@ impl Suites<'_> {
                 .after(Step::new("cargo build --workspace --bin kaiwa --bin kaiwa-bench"))
                 .needs(&[Debian("valgrind", "valgrind binutils")])
                 .load(Load::Exclusive),
+            Check::new("measure-build", [Step::new(without_features)]).load(Load::Background),
         ]
     }
 

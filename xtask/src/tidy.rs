@@ -259,8 +259,11 @@ fn crates_have_only_allowed_dependencies() {
             let to = short_name(&dependency.name);
             let allowed_in_tests =
                 TEST_SUPPORT.split(' ').any(|name| name == to) || (allowed.contains(&"engine") && is_feature(to));
-            let is_allowed =
-                allowed.contains(&to) || (dependency.kind == DependencyKind::Development && allowed_in_tests);
+            // Binaries depend on it, so that building one alone reuses the workspace build.
+            let is_unifying = to == "workspace-hack" && package.targets.iter().any(|target| target.is_bin());
+            let is_allowed = allowed.contains(&to)
+                || is_unifying
+                || (dependency.kind == DependencyKind::Development && allowed_in_tests);
             if !is_allowed {
                 found.push(format!("{from} may not depend on {to}"));
             }
@@ -339,22 +342,31 @@ fn cargo_tree(args: &[&str]) -> String {
 }
 
 /// Returns each crate of a build together with its enabled features.
-fn crates_with_features(packages: &str, edges: &str) -> BTreeSet<String> {
-    cargo_tree(&["--prefix=none", "--format={p} {f}", packages, "--edges", edges])
+fn crates_with_features(selection: &str, edges: &str) -> BTreeSet<String> {
+    let mut arguments = vec!["--prefix=none", "--format={p} {f}", "--edges", edges];
+    arguments.extend(selection.split(' '));
+    cargo_tree(&arguments)
         .lines()
         .map(|line| line.trim_end_matches(" (*)").to_owned())
         .collect()
 }
 
 #[test]
-fn testing_one_package_reuses_the_workspace_build() {
+fn building_or_testing_one_package_reuses_the_workspace_build() {
     let workspace = crates_with_features("--workspace", "normal,build,dev");
     let packages = packages();
     let has_tests = |package: &&Package| package.targets.iter().any(|target| target.test);
     let tests = packages.iter().filter(has_tests);
     let tests = tests.map(|package| (format!("--package={}", package.name), "normal,build,dev"));
-    let cargo_run = ("--workspace".to_owned(), "normal,build");
-    for (selection, edges) in tests.chain([cargo_run]) {
+    // The first is `cargo run` and `cargo xtask`.
+    let builds = [
+        "--workspace",
+        "--package=kaiwa",
+        "--package=kaiwa-bench",
+        "--package=kaiwa-chaos-tests",
+    ];
+    let builds = builds.map(|selection| (selection.to_owned(), "normal,build"));
+    for (selection, edges) in tests.chain(builds) {
         let build = crates_with_features(&selection, edges);
         let rebuilt = Vec::from_iter(build.difference(&workspace));
         assert!(
@@ -369,6 +381,8 @@ fn crates_that_enable_tokio_test_util() -> Vec<String> {
     let tree = cargo_tree(&[
         "--prefix=depth",
         "--package=kaiwa",
+        "--no-default-features",
+        "--features=full,jemalloc",
         "--edges=normal,build,features",
         "--invert=tokio",
     ]);
@@ -391,14 +405,46 @@ fn the_production_build_has_no_test_features() {
     // The JetStream client needs tryhard, which always enables this feature. It changes nothing unless the clock is
     // paused. Remove this exception once tryhard no longer does.
     assert_eq!(crates_that_enable_tokio_test_util(), ["tryhard"]);
-    let mut build = crates_with_features("--package=kaiwa", "normal,build");
+    let mut build = crates_with_features(
+        "--package=kaiwa --no-default-features --features=full,jemalloc",
+        "normal,build",
+    );
     build.retain(|line| !line.starts_with("tokio v"));
-    let is_for_tests = |line: &&String| {
-        ["failpoints", "test-util", "workspace-hack"]
-            .iter()
-            .any(|word| line.contains(word))
-    };
+    let is_for_tests = |line: &&String| ["test-util", "workspace-hack"].iter().any(|word| line.contains(word));
     assert_eq!(build.iter().find(is_for_tests), None);
+}
+
+/// Checks that a library is used only through the wrapper that the workspace has for it.
+#[test]
+fn wrapped_libraries_are_not_used_directly() {
+    // Joined here, so that this file does not match.
+    let wrapped: [(String, &[&str], &str); 3] = [
+        (
+            ["fail", "fail_point!"].join("::"),
+            &["cluster/src/failpoints.rs", "routing/src/known_bugs.rs"],
+            "`cluster::fail_point!`, which optimized builds leave out",
+        ),
+        (
+            ["utoipa_axum", "routes"].join("::"),
+            &["node/engine/src/http/routes.rs"],
+            "`engine::routes!`, which compiles faster",
+        ),
+        (
+            ["moka", ""].join("::"),
+            &["node/runtime/src/cache/erased.rs", "node/policy/src/rules.rs"],
+            "`runtime::cache`, which compiles faster",
+        ),
+    ];
+    let mut found = Vec::new();
+    for file in all_sources() {
+        let text = fs::read_to_string(&file).expect("a source can be read");
+        for (path, allowed, wrapper) in &wrapped {
+            if text.contains(path) && !allowed.iter().any(|allowed| file.ends_with(allowed)) {
+                found.push(format!("{}: replace `{path}` with {wrapper}", file.display()));
+            }
+        }
+    }
+    assert!(found.is_empty(), "{found:#?}");
 }
 
 #[test]

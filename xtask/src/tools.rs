@@ -12,8 +12,8 @@ use std::process::Stdio;
 
 use anyhow::{Context, Result, bail, ensure};
 
-use crate::Workspace;
 use crate::runner::Step;
+use crate::{Workspace, supervisor};
 
 /// A prerequisite of a check. The variants are installed in this order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -215,8 +215,13 @@ impl Installer<'_> {
     /// Runs `step` and returns its standard output. If it fails, the error includes the end of its standard error.
     fn output(&self, step: &Step) -> Result<String> {
         let program = &step.words[0];
-        let output = self.workspace.command(step).stdin(Stdio::null()).output();
-        let output = output.with_context(|| format!("cannot start {program}"))?;
+        let output = if program == "apt-get" {
+            // Killing it could leave the system's packages half configured.
+            let output = self.workspace.command(step).stdin(Stdio::null()).output();
+            output.with_context(|| format!("cannot start {program}"))?
+        } else {
+            supervisor::run(self.workspace, step, Stdio::piped(), Stdio::piped())?.0
+        };
         if !output.status.success() {
             let errors = String::from_utf8_lossy(&output.stderr);
             let lines: Vec<&str> = errors.trim().lines().collect();

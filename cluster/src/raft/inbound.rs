@@ -14,13 +14,13 @@ use futures::{StreamExt, stream};
 use openraft::raft::{AppendEntriesRequest, StreamAppendResult, TransferLeaderRequest, VoteRequest};
 use parking_lot::Mutex;
 use tokio::sync::mpsc;
-use tokio_util::task::TaskTracker;
 
 use super::frames::{kind, pack, unpack};
 use super::network::transfer::Receiver;
 use super::{Raft, TypeConfig};
 use crate::limits::APPEND_LANE;
 use crate::state_machine::ShardId;
+use crate::task::TaskTracker;
 use crate::transport::{Caller, Reply};
 
 type Append = (AppendEntriesRequest<TypeConfig>, Reply);

@@ -213,7 +213,7 @@ impl Machine {
     fn hash_full_state(&mut self, index: u64) {
         let (state, digests) = (self.user.get_mut().snapshot(), self.stores.digests.clone());
         let (shard, blocking) = (self.stores.shard, self.stores.blocking);
-        tokio::spawn(async move {
+        crate::task::spawn(async move {
             let hash = blocking
                 .run_in_background("checkpoint", limits::SNAPSHOT_NICE, move || digests::hash_of(state))
                 .await

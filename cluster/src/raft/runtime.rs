@@ -44,8 +44,8 @@ impl AsyncRuntime for Runtime {
         T::Output: OptionalSend + 'static,
     {
         match GATE.with_borrow(Option::clone) {
-            None => Tokio::spawn(future),
-            Some(gate) => Tokio::spawn(gate.within(future)),
+            None => crate::task::spawn(future),
+            Some(gate) => crate::task::spawn(gate.within(future)),
         }
     }
 

@@ -408,7 +408,7 @@ mod tests {
         for piece in [1, 3, 17, 4096, wire.len()] {
             let (mut writer, reader) = tokio::io::duplex(piece);
             let bytes = wire.clone();
-            tokio::spawn(async move { tokio::io::AsyncWriteExt::write_all(&mut writer, &bytes).await });
+            crate::task::spawn(async move { tokio::io::AsyncWriteExt::write_all(&mut writer, &bytes).await });
             let mut reader = FrameReader::new(reader);
             for frame in &frames {
                 assert_eq!(reader.read_frame().await.unwrap().unwrap(), *frame);

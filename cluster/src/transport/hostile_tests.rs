@@ -109,7 +109,7 @@ async fn a_build_of_format_1_is_recognized_by_its_refusal() {
     let (one, _) = start(ONE, None);
     let listener = TcpListener::bind(loopback()).await.unwrap();
     one.set_peers(peer(TWO, listener.local_addr().unwrap()));
-    let old_build = tokio::spawn(async move {
+    let old_build = crate::task::spawn(async move {
         loop {
             let (mut tcp, _) = listener.accept().await.unwrap();
             let _ = FrameReader::new(&mut tcp).read_frame().await;
@@ -217,7 +217,7 @@ async fn idle_connections_cannot_lock_out_a_node() {
         assert!(rest(tcp).await.is_empty(), "the oldest connections are evicted");
     }
     // Keep opening idle connections. Node 1's address is unknown on its first connection and known afterward.
-    let flood = tokio::spawn(async move {
+    let flood = crate::task::spawn(async move {
         loop {
             silent.push(connect_from([127, 0, 0, 2], address).await);
             silent.remove(0);
@@ -245,7 +245,7 @@ async fn unresponsive_peer_is_disconnected_in_both_directions() {
     let (one, handler) = start_at(ONE, loopback(), None, 1, times);
     let mut events = one.watch();
     one.set_peers(peer(TWO, listener.local_addr().unwrap()));
-    let mute = tokio::spawn(async move {
+    let mute = crate::task::spawn(async move {
         let mut kept = Vec::new();
         loop {
             let (mut tcp, _) = listener.accept().await.unwrap();

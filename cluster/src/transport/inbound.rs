@@ -17,7 +17,7 @@ use tokio::io::AsyncRead;
 use tokio::sync::oneshot;
 use tokio::time::{MissedTickBehavior, interval, timeout};
 use tokio_util::sync::CancellationToken;
-use tokio_util::task::{AbortOnDropHandle, TaskTracker};
+use tokio_util::task::AbortOnDropHandle;
 
 use super::connection::{ConnectError, Connection, Identity, LinkTimeouts, accept, byte_counter, refusal};
 use super::frame::{Frame, FrameReader, FrameType, HelloError, PURPOSE_PROBE, purpose_from_u8};
@@ -25,6 +25,7 @@ use super::handshakes::Handshakes;
 use super::outbox::Outbox;
 use super::sockets::{Listener, Socket};
 use crate::limits::{FRAME_MAX_BYTES, INBOUND_MAX, LINK_CALLS_MAX, LINK_CALLS_MAX_BYTES, LINK_QUEUE_BYTES};
+use crate::task::TaskTracker;
 use crate::transport::{Caller, NodeId, Purpose, Reply, SharedHandler};
 
 /// The delay before retrying a failed `accept`, for example when the process has run out of file descriptors.
@@ -161,7 +162,8 @@ impl Inbound {
         };
         let mut serving = Serving::new(self, registered.caller, purpose);
         let (queue, written) = (Arc::clone(&serving.outbox), byte_counter(purpose, "out"));
-        let mut write = AbortOnDropHandle::new(tokio::spawn(async move { queue.write_to(writer, written).await }));
+        let mut write =
+            AbortOnDropHandle::new(crate::task::spawn(async move { queue.write_to(writer, written).await }));
         let end = serving.run(&mut reader, &mut write, &cut).await;
         if let End::Broken(why) = end {
             tracing::info!(peer = %peer.node, purpose = purpose.name(), why, "closing an inbound peer connection");

@@ -334,7 +334,8 @@ impl Link {
         let Connection { mut reader, writer, .. } = connection;
         let (received, written) = (byte_counter(self.purpose, "in"), byte_counter(self.purpose, "out"));
         let queue = Arc::clone(outbox);
-        let mut write = AbortOnDropHandle::new(tokio::spawn(async move { queue.write_to(writer, written).await }));
+        let mut write =
+            AbortOnDropHandle::new(crate::task::spawn(async move { queue.write_to(writer, written).await }));
         let mut writing = true;
         let mut pings = Pings::new(self.peer);
         let mut tick = interval(times.tick);

@@ -13,7 +13,6 @@ use tokio::runtime::Handle;
 use tokio::sync::broadcast;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
-use tokio_util::task::TaskTracker;
 
 use super::connection::{ConnectError, Identity, LinkTimeouts, dial};
 use super::frame::PURPOSE_PROBE;
@@ -21,6 +20,7 @@ use super::inbound::Inbound;
 use super::link::Link;
 use super::sockets::{Sockets, SystemSockets};
 use super::tls::{TlsContext, TlsError, TlsFiles};
+use crate::task::TaskTracker;
 use crate::transport::{
     CallError, Caller, Handler, LinkEvent, NodeId, PeerAddress, Purpose, Reply, SharedHandler, Transport,
 };
@@ -155,7 +155,7 @@ impl TcpTransport {
         let listener = identity.sockets.listen(listen).map_err(failed)?;
         let local_addr = listener.local_addr().map_err(failed)?;
         let identity = Arc::new(identity);
-        let (stop, tasks) = (CancellationToken::new(), TaskTracker::new());
+        let (stop, tasks) = (CancellationToken::new(), TaskTracker::default());
         let inbound = Arc::new(Inbound::new(
             Arc::clone(&identity),
             times,

@@ -473,7 +473,7 @@ async fn many_callers_share_a_link() {
     let callers: Vec<_> = (0..64u32)
         .map(|caller| {
             let one = Arc::clone(&one);
-            tokio::spawn(async move {
+            crate::task::spawn(async move {
                 for number in 0..200 {
                     let body = body(caller << 16 | number);
                     let reply = one

@@ -117,7 +117,7 @@ async fn node_cannot_use_the_certificate_of_another_node() {
     // The impostor is also rejected when it is the accepting side.
     let listener = TcpListener::bind(loopback()).await.unwrap();
     one.set_peers(peer(THREE, listener.local_addr().unwrap()));
-    let accepting = tokio::spawn(async move {
+    let accepting = crate::task::spawn(async move {
         let (tcp, _) = listener.accept().await.unwrap();
         accept(&liar, &times, Box::new(tcp)).await.map(|_| ())
     });

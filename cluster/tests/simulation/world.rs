@@ -7,8 +7,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
-use async_trait::async_trait;
 use bytes::Bytes;
+use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
@@ -58,10 +58,9 @@ pub(super) struct Node {
 
 pub(super) struct NoService;
 
-#[async_trait]
 impl Service for NoService {
-    async fn call(&self, _from: NodeId, _kind: u16, _body: Bytes) -> Bytes {
-        Bytes::new()
+    fn call(&self, _from: NodeId, _kind: u16, _body: Bytes) -> BoxFuture<'_, Bytes> {
+        Box::pin(async move { Bytes::new() })
     }
 
     fn deliver(&self, _from: NodeId, _kind: u16, _body: Bytes) {}

@@ -6,7 +6,6 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use async_trait::async_trait;
 use bytes::Bytes;
 use cluster::codec::CodecError;
 use cluster::config::{Config, RaftTimeouts};
@@ -18,6 +17,7 @@ use cluster::state_machine::{
 };
 use cluster::status::ShardStatus;
 use cluster::transport::{NodeId, PeerAddress, certificates};
+use futures::future::BoxFuture;
 use parking_lot::Mutex;
 
 pub(crate) use crate::node_config::config;
@@ -135,10 +135,9 @@ impl StateMachine for Ledger {
 /// A service that replies to every call with the caller's node ID, the frame kind and the body.
 pub(crate) struct Echo;
 
-#[async_trait]
 impl Service for Echo {
-    async fn call(&self, from: NodeId, kind: u16, body: Bytes) -> Bytes {
-        Bytes::from(format!("{from}:{kind}:{}", String::from_utf8_lossy(&body)))
+    fn call(&self, from: NodeId, kind: u16, body: Bytes) -> BoxFuture<'_, Bytes> {
+        Box::pin(async move { Bytes::from(format!("{from}:{kind}:{}", String::from_utf8_lossy(&body))) })
     }
 
     fn deliver(&self, _from: NodeId, _kind: u16, _body: Bytes) {}

@@ -161,7 +161,7 @@ async fn next_part<R: Send + 'static>(rest: Rest<R>) -> Result<Option<(Bytes, Re
             None => is_last = true,
         }
     }
-    let written = tokio::task::spawn_blocking(move || encoder.write(&rows, is_last)).await;
+    let written = runtime::task::spawn_blocking(move || encoder.write(&rows, is_last)).await;
     let (bytes, encoder) = written.map_err(failed)?.map_err(failed)?;
     Ok(Some((bytes.into(), encoder.map(|encoder| (encoder, pages)))))
 }

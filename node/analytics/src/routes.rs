@@ -7,14 +7,13 @@ use axum::response::{IntoResponse, Response};
 use engine::http::caller::Administrator;
 use engine::http::input::{PathParams, QueryParams};
 use engine::service::scope::require_all_queues;
-use engine::{AppState, Reply};
+use engine::{AppState, Reply, routes};
 use futures::{StreamExt, TryStreamExt, stream};
 use routing::ids::TenantId;
 use runtime::problem::Problem;
 use serde::Deserialize;
 use utoipa::IntoParams;
 use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 use crate::changes::{AnalyticsChanges, changes};
 use crate::export::Exporter;

@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use anyhow::{Context, Result, ensure};
-use async_trait::async_trait;
 use futures::TryStreamExt;
+use futures::future::BoxFuture;
 use object_store::buffered::BufWriter;
 use object_store::path::Path;
 use object_store::{ObjectStore, ObjectStoreExt};
@@ -24,19 +24,23 @@ const UPLOADS: usize = 2;
 const FAILURES_MAX: usize = 16;
 
 /// Where [`sync`] gets a tenant's files.
-#[async_trait]
 pub trait Source: Sync {
     /// Lists the partitions, and tells which changed since `cursor`.
     ///
     /// # Errors
     /// Fails if the cluster cannot answer.
-    async fn changes(&self, cursor: Option<&str>) -> Result<AnalyticsChanges>;
+    fn changes<'a>(&'a self, cursor: Option<&'a str>) -> BoxFuture<'a, Result<AnalyticsChanges>>;
 
     /// Writes a whole file to `to`, without shutting it down. Dimension tables have no `day`.
     ///
     /// # Errors
     /// Fails if the cluster cannot answer or the destination fails.
-    async fn copy(&self, table: AnalyticsTable, day: Option<&str>, to: &mut BufWriter) -> Result<()>;
+    fn copy<'a>(
+        &'a self,
+        table: AnalyticsTable,
+        day: Option<&'a str>,
+        to: &'a mut BufWriter,
+    ) -> BoxFuture<'a, Result<()>>;
 }
 
 /// What [`sync`] exports.

@@ -5,9 +5,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Result, anyhow};
-use async_trait::async_trait;
 use engine::{AppState, Engine};
 use futures::TryStreamExt;
+use futures::future::BoxFuture;
 use object_store::ObjectStore;
 use object_store::buffered::BufWriter;
 use object_store::prefix::PrefixStore;
@@ -29,18 +29,24 @@ fn failed(problem: Problem) -> anyhow::Error {
     anyhow!("{} ({})", problem.detail, problem.code)
 }
 
-#[async_trait]
 impl Source for Exporter {
-    async fn changes(&self, cursor: Option<&str>) -> Result<AnalyticsChanges> {
-        changes(self, cursor).await.map_err(failed)
+    fn changes<'a>(&'a self, cursor: Option<&'a str>) -> BoxFuture<'a, Result<AnalyticsChanges>> {
+        Box::pin(async move { changes(self, cursor).await.map_err(failed) })
     }
 
-    async fn copy(&self, table: AnalyticsTable, day: Option<&str>, to: &mut BufWriter) -> Result<()> {
-        let mut content = self.file(table, day.and_then(parse_day).unwrap_or(0)).map_err(failed)?;
-        while let Some(part) = content.try_next().await.map_err(failed)? {
-            to.put(part).await?;
-        }
-        Ok(())
+    fn copy<'a>(
+        &'a self,
+        table: AnalyticsTable,
+        day: Option<&'a str>,
+        to: &'a mut BufWriter,
+    ) -> BoxFuture<'a, Result<()>> {
+        Box::pin(async move {
+            let mut content = self.file(table, day.and_then(parse_day).unwrap_or(0)).map_err(failed)?;
+            while let Some(part) = content.try_next().await.map_err(failed)? {
+                to.put(part).await?;
+            }
+            Ok(())
+        })
     }
 }
 

@@ -39,13 +39,12 @@ use axum::extract::State;
 use axum::http::StatusCode;
 use engine::http::caller::Administrator;
 use engine::http::input::JsonBody;
-use engine::{AppState, Reply};
+use engine::{AppState, Reply, routes};
 use protocol::status::ReloadBody;
 use runtime::problem::Problem;
 use serde::Deserialize;
 use utoipa::ToSchema;
 use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 use crate::drain::{DrainAction, DrainBody, DrainResponse};
 use crate::health::NodeControl;
@@ -86,7 +85,7 @@ pub fn routes() -> OpenApiRouter<AppState> {
         .merge(reports::routes())
         .routes(routes!(drain, drain_progress, cancel_drain))
         .routes(routes!(reload));
-    if fail::has_failpoints() {
+    if ::cluster::failpoints::ENABLED {
         return routes.merge(failpoints::routes());
     }
     routes

@@ -8,7 +8,7 @@ use engine::http::input::JsonBody;
 use engine::service::records::Batch;
 use engine::service::request_key::RequestKey;
 use engine::service::update::update_conversation;
-use engine::{AppState, Reply};
+use engine::{AppState, Reply, routes};
 use futures::{StreamExt, stream};
 use protocol::update::ConversationUpdate;
 use routing::command::IdempotencyKey;
@@ -18,7 +18,6 @@ use runtime::problem::Problem;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 /// The number of updates in flight. They share Raft entries and read barriers.
 const CONCURRENT_UPDATES: usize = 32;

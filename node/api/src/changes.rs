@@ -16,7 +16,7 @@ use engine::http::caller::Staff;
 use engine::http::input::{PathParams, QueryParams};
 use engine::query::{self, ChangedObject, ObjectClass, SearchScope, is_full};
 use engine::service::scope;
-use engine::{AppState, Reply};
+use engine::{AppState, Reply, routes};
 use protocol::access::{Action, Identity, QueueScope};
 use protocol::limits::PAGE_MAX;
 use routing::ids::{AgentId, TenantId};
@@ -25,7 +25,6 @@ use routing::resources::ResourceId;
 use runtime::problem::Problem;
 use serde::Deserialize;
 use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 use self::cursor::{hash, malformed};
 use self::model::{

@@ -12,7 +12,7 @@ use engine::service::companies::{member_count, visible_company};
 use engine::service::receipt::ReceiptBody;
 use engine::service::request_key::RequestKey;
 use engine::service::scope;
-use engine::{AppState, Reply};
+use engine::{AppState, Reply, routes};
 use protocol::limits::PAGE_MAX;
 use routing::contacts::{COMPANY_ID, ContactUpdate, NAME, NOTES};
 use routing::ids::CustomerId;
@@ -20,7 +20,6 @@ use runtime::problem::Problem;
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 pub(crate) use self::storage::find_or_create;
 use self::storage::{erase, save, submit};

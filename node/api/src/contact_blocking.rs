@@ -7,7 +7,7 @@ use engine::http::caller::Staff;
 use engine::http::input::{JsonBody, PathParams};
 use engine::query::customers::Profile;
 use engine::service::request_key::RequestKey;
-use engine::{AppState, Reply};
+use engine::{AppState, Reply, routes};
 use policy::resources::{Blocklist, BlocklistEntry, Resource, id_of};
 use protocol::access::Identity;
 use routing::command::Command;
@@ -18,7 +18,6 @@ use runtime::problem::Problem;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 use crate::customers::profile;
 

@@ -10,7 +10,7 @@ use engine::http::input::PathParams;
 use engine::service::privacy::ExportedRecord;
 use engine::service::reads::visible_entries;
 use engine::service::{commands, privacy};
-use engine::{AppState, query};
+use engine::{AppState, query, routes};
 use protocol::access::Identity;
 use protocol::conversation::{Conversation, EntryContent, TranscriptEntry};
 use routing::contacts::FeedbackKind;
@@ -21,7 +21,6 @@ use runtime::problem::Problem;
 use serde::Serialize;
 use utoipa::ToSchema;
 use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 use crate::customers::{Contact, profile};
 

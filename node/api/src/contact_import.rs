@@ -10,7 +10,7 @@ use engine::query::customers::Profile;
 use engine::service::addresses::{PhoneNumbers, is_email};
 use engine::service::request_key::RequestKey;
 use engine::service::scope;
-use engine::{AppState, Reply, query};
+use engine::{AppState, Reply, query, routes};
 use protocol::access::{Identity, Permission};
 use protocol::attribute::{Attribute, Attributes};
 use routing::command::Value;
@@ -22,7 +22,6 @@ use runtime::problem::Problem;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 use crate::companies;
 use crate::contact_input::{EMAIL, PHONE_CHANNELS};

@@ -14,7 +14,7 @@ use engine::service::receipt::ReceiptBody;
 use engine::service::request_key::RequestKey;
 use engine::service::scope;
 use engine::service::tags;
-use engine::{AppState, Reply};
+use engine::{AppState, Reply, routes};
 use policy::rules::RoutingOverrides;
 use protocol::access::{Action, Identity, IdentityKind, permit};
 use protocol::attribute::{AttributeOrNull, Attributes, without_nulls};
@@ -29,7 +29,6 @@ use runtime::problem::Problem;
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 use crate::conversation_list::{ConversationListParams, staff_page, with_summary};
 use crate::model::explanation::ExplanationResponse;

@@ -14,7 +14,7 @@ use engine::service::companies::visible_company;
 use engine::service::receipt::ReceiptBody;
 use engine::service::request_key::RequestKey;
 use engine::service::scope;
-use engine::{AppState, Reply};
+use engine::{AppState, Reply, routes};
 use policy::resources::{ChannelAccount, CustomerField, Resource};
 use protocol::access::{Identity, Permission};
 use protocol::attribute::origin::Verification;
@@ -31,7 +31,6 @@ use runtime::problem::Problem;
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 use crate::contact_input::{conflict, new_record_number};
 use crate::conversation_list::{field_filter, search_text, with_summary};

@@ -4,7 +4,7 @@ use axum::extract::State;
 use engine::executor::list_resources;
 use engine::http::caller::Staff;
 use engine::query::{self, is_full};
-use engine::{AppState, Reply};
+use engine::{AppState, Reply, routes};
 use policy::resources::{AgentStatus, Resource, Team};
 use protocol::limits::PAGE_MAX;
 use routing::ids::{AgentId, QueueId, TenantId};
@@ -13,7 +13,6 @@ use runtime::problem::Problem;
 use serde::Serialize;
 use utoipa::ToSchema;
 use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 /// Returns the route of the directory.
 pub fn routes() -> OpenApiRouter<AppState> {

@@ -9,7 +9,7 @@ use engine::http::input::PathParams;
 use engine::query::customers::Profile;
 use engine::service::privacy;
 use engine::service::request_key::RequestKey;
-use engine::{AppState, Reply, query};
+use engine::{AppState, Reply, query, routes};
 use protocol::access::{Action, Identity, Permission};
 use routing::command::Command;
 use routing::event::{ConversationView, Phase};
@@ -21,7 +21,6 @@ use runtime::problem::Problem;
 use serde::Serialize;
 use utoipa::ToSchema;
 use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 use crate::customers::profile;
 use crate::idempotency::erase_contact_responses;

@@ -6,9 +6,8 @@ use axum::http::Extensions;
 use engine::actors::sink::Sink;
 use engine::feature::Dependency;
 use engine::service::addresses::ChannelDrivers;
-use engine::{AppState, Feature};
+use engine::{AppState, Feature, routes};
 use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 use crate::health::{self, NodeControl};
 use crate::idempotency::ResponseExpiry;

@@ -3,7 +3,7 @@
 
 use engine::http::action::ActionRequest;
 use engine::service::receipt::{Change, ReceiptBody};
-use engine::{AppState, Reply};
+use engine::{AppState, Reply, routes};
 use protocol::access::Action;
 use protocol::frames::{ClientFrame, Target};
 use routing::command::Command;
@@ -11,7 +11,6 @@ use routing::ids::{AgentId, Epoch};
 use serde::Deserialize;
 use utoipa::ToSchema;
 use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 /// Returns the routes that handle offers, transfers, closing and wrap-up.
 pub fn routes() -> OpenApiRouter<AppState> {

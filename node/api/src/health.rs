@@ -8,9 +8,10 @@ use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use cluster::sites::SiteRole;
 use engine::{AppState, Engine};
+use futures::FutureExt;
 use futures::future::BoxFuture;
-use moka::future::Cache;
 use protocol::status::ChangeBody;
+use runtime::cache::TtlCache;
 use runtime::problem::Problem;
 use serde::Serialize;
 use utoipa::ToSchema;
@@ -184,9 +185,12 @@ pub async fn probe(engine: &Engine) -> Readiness {
 
 /// Returns a function for [`NodeControl::readiness`] that runs [`probe`] and caches the result for 500 ms.
 pub fn cached_readiness(engine: Engine) -> ReadinessProbe {
-    let cache: Cache<(), Readiness> = Cache::builder().time_to_live(PROBE_TTL).build();
+    let cache = TtlCache::new(PROBE_TTL);
     Arc::new(move || {
         let (engine, cache) = (engine.clone(), cache.clone());
-        Box::pin(async move { cache.get_with((), probe(&engine)).await })
+        Box::pin(async move {
+            let Ok(readiness) = cache.try_get_with((), probe(&engine).never_error()).await;
+            readiness
+        })
     })
 }

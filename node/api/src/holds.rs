@@ -6,7 +6,7 @@ use engine::http::input::{JsonBody, PathParams};
 use engine::service::privacy;
 use engine::service::receipt::ReceiptBody;
 use engine::service::request_key::RequestKey;
-use engine::{AppState, Reply, query};
+use engine::{AppState, Reply, query, routes};
 use protocol::access::{Action, Identity};
 use routing::command::{Command, Principal};
 use routing::holds::HoldTarget;
@@ -17,7 +17,6 @@ use runtime::problem::Problem;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 use crate::customers::profile;
 

@@ -7,14 +7,13 @@ use engine::query::{self, is_full};
 use engine::service::reads::recent_conversations;
 use engine::service::receipt::ReceiptBody;
 use engine::service::request_key::RequestKey;
-use engine::{AppState, Reply};
+use engine::{AppState, Reply, routes};
 use protocol::access::{IdentityKind, Permission};
 use protocol::frames::{ClientFrame, RequestedPresence};
 use runtime::problem::Problem;
 use serde::Deserialize;
 use utoipa::ToSchema;
 use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 use crate::conversations::visible_views;
 use crate::model::agent::{Agent, CurrentApiKey, Me, RoleName};

@@ -6,7 +6,7 @@ use engine::http::input::JsonBody;
 use engine::service::reads::visible_entries;
 use engine::service::receipt::ReceiptBody;
 use engine::service::request_key::RequestKey;
-use engine::{AppState, Reply, query};
+use engine::{AppState, Reply, query, routes};
 use futures::future::try_join_all;
 use protocol::access::Identity;
 use protocol::conversation::{Conversation, EntryContent, TranscriptEntry};
@@ -17,7 +17,6 @@ use runtime::problem::Problem;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 /// Returns the routes that list mentions and mark them as seen.
 pub fn routes() -> OpenApiRouter<AppState> {

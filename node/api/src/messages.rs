@@ -8,7 +8,7 @@ use engine::http::caller::Caller;
 use engine::http::input::{PathParams, QueryParams, page_limit};
 use engine::service::reads::visible_entries;
 use engine::service::receipt::ReceiptBody;
-use engine::{AppState, Reply};
+use engine::{AppState, Reply, routes};
 use protocol::access::Action;
 use protocol::attribute::{Attribute, AttributeOrNull};
 use protocol::conversation::EntryPage;
@@ -19,7 +19,6 @@ use runtime::limits::ENTRIES_PAGE_MAX;
 use serde::Deserialize;
 use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 /// Returns the routes that read and add to transcripts.
 pub fn routes() -> OpenApiRouter<AppState> {

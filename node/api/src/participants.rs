@@ -6,14 +6,13 @@
 
 use engine::http::action::ActionRequest;
 use engine::service::receipt::ReceiptBody;
-use engine::{AppState, Reply};
+use engine::{AppState, Reply, routes};
 use protocol::frames::{ClientFrame, Text};
 use routing::command::Role;
 use routing::ids::{AgentId, Epoch};
 use serde::Deserialize;
 use utoipa::ToSchema;
 use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 use crate::handling::EmptyRequest;
 

@@ -16,7 +16,7 @@ use engine::http::input::{JsonBody, QueryParams, moment};
 use engine::reports::calendar::{self, CalendarInterval};
 use engine::reports::spreadsheet::escape_formula;
 use engine::reports::{Grouping, Intervals, ReportLine, ReportQuery};
-use engine::{AppState, Reply, query};
+use engine::{AppState, Reply, query, routes};
 use jiff::tz::TimeZone;
 use protocol::access::{Identity, Permission, QueueScope};
 use protocol::limits::JSON_WHOLE_MAX;
@@ -27,7 +27,6 @@ use runtime::problem::Problem;
 use serde::Deserialize;
 use utoipa::IntoParams;
 use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 use self::intraday::{IntradayParams, IntradayReport};
 use self::replay::{ReplayRequest, ReplayResponse};

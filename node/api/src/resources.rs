@@ -4,9 +4,8 @@
 use axum::extract::State;
 use engine::http::caller::Staff;
 use engine::http::input::{PathParams, QueryParams};
-use engine::{AppState, Reply};
+use engine::{AppState, Reply, routes};
 use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 use crate::admin::resources::{AnyResourcePage, ResourceListParams, known_of, page};
 

@@ -31,6 +31,29 @@ pub struct Routers {
 impl Routers {
     /// Builds the public and admin routers from the routes of `features`.
     pub fn new(features: &[Arc<dyn Feature>], state: &AppState) -> Self {
+        RouteTable::new(features).routers(state)
+    }
+}
+
+/// The routes of a set of features, with their access rules and API descriptions.
+///
+/// Collecting them takes most of the time of building the routers. They do not depend on a node's state, so tests share
+/// one table between their nodes.
+pub struct RouteTable {
+    public: PortRoutes,
+    admin: PortRoutes,
+    modes: Arc<Modes>,
+}
+
+struct PortRoutes {
+    routes: Router<AppState>,
+    rules: Arc<AccessRules>,
+    description: Arc<OpenApiSpec>,
+}
+
+impl RouteTable {
+    /// Collects the routes of `features`.
+    pub fn new(features: &[Arc<dyn Feature>]) -> Self {
         let merged = |routes_of: fn(&dyn Feature) -> OpenApiRouter<AppState>| {
             let routes = features.iter().map(|feature| routes_of(&**feature));
             routes
@@ -47,23 +70,35 @@ impl Routers {
         let admin_rules = AccessRules::new(Port::Admin)
             .with(admin_api, |_, _| true)
             .with(shared_api, |_, _| true);
-        let router = |port: Port, routes: Router<AppState>, rules: AccessRules| -> Router {
-            routes
-                .fallback(move |uri: Uri| async move { unknown_route(uri.path(), port) })
-                .layer(from_fn_with_state((modes.clone(), state.clone()), deduplicate))
-                .layer(from_fn_with_state((Arc::new(rules), state.clone()), enforce))
-                .layer(Extension(Arc::new(OpenApiSpec::for_port(features.to_vec(), port))))
-                .layer(DefaultBodyLimit::max(REQUEST_MAX_BYTES))
-                .layer(axum::middleware::from_fn_with_state(
-                    state.budgets.clone(),
-                    scope_client,
-                ))
-                .layer(from_fn(record_metrics))
-                .with_state(state.clone())
+        let on_port = |port: Port, routes: Router<AppState>, rules: AccessRules| PortRoutes {
+            routes: routes.fallback(move |uri: Uri| async move { unknown_route(uri.path(), port) }),
+            rules: Arc::new(rules),
+            description: Arc::new(OpenApiSpec::for_port(features.to_vec(), port)),
         };
         Self {
-            public: router(Port::Public, public.merge(admin.clone()), public_rules),
-            admin: router(Port::Admin, admin.merge(shared), admin_rules),
+            public: on_port(Port::Public, public.merge(admin.clone()), public_rules),
+            admin: on_port(Port::Admin, admin.merge(shared), admin_rules),
+            modes,
+        }
+    }
+
+    /// Returns the routers of the node that has `state`.
+    pub fn routers(&self, state: &AppState) -> Routers {
+        let router = |port: &PortRoutes| -> Router {
+            // Outermost first. Each call of `layer` would rebuild every route.
+            let middleware = (
+                from_fn(record_metrics),
+                from_fn_with_state(state.budgets.clone(), scope_client),
+                DefaultBodyLimit::max(REQUEST_MAX_BYTES),
+                Extension(port.description.clone()),
+                from_fn_with_state((port.rules.clone(), state.clone()), enforce),
+                from_fn_with_state((self.modes.clone(), state.clone()), deduplicate),
+            );
+            port.routes.clone().layer(middleware).with_state(state.clone())
+        };
+        Routers {
+            public: router(&self.public),
+            admin: router(&self.admin),
         }
     }
 }

@@ -5,7 +5,7 @@ use engine::http::caller::Staff;
 use engine::http::input::{QueryParams, page_limit};
 use engine::query::{Excerpt, FoundConversations, has_search_terms};
 use engine::service::commands::audit_view;
-use engine::{AppState, Reply};
+use engine::{AppState, Reply, routes};
 use futures::future::try_join_all;
 use protocol::conversation::Conversation;
 use protocol::limits::{PAGE_MAX, SEARCH_PAGE_MAX};
@@ -14,7 +14,6 @@ use runtime::problem::Problem;
 use serde::Serialize;
 use utoipa::ToSchema;
 use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 use crate::conversation_list::{ConversationListParams, find, with_summary};
 

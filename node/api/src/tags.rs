@@ -4,13 +4,12 @@ use axum::extract::State;
 use engine::http::action::ActionRequest;
 use engine::service::receipt::ReceiptBody;
 use engine::service::tags::validate_tags;
-use engine::{AppState, Reply};
+use engine::{AppState, Reply, routes};
 use protocol::access::Action;
 use routing::command::Command;
 use serde::Deserialize;
 use utoipa::ToSchema;
 use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 /// Returns the routes that change the tags of a conversation.
 pub fn routes() -> OpenApiRouter<AppState> {

@@ -5,14 +5,13 @@ use engine::http::caller::Caller;
 use engine::http::input::{JsonBody, PathParams};
 use engine::service::request_key::RequestKey;
 use engine::service::update;
-use engine::{AppState, Reply};
+use engine::{AppState, Reply, routes};
 use protocol::conversation::Conversation;
 use protocol::update::ConversationUpdate;
 use routing::ids::ConversationId;
 use serde::Deserialize;
 use utoipa::ToSchema;
 use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 /// Returns the routes that update and merge conversations.
 pub fn routes() -> OpenApiRouter<AppState> {

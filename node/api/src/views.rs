@@ -9,7 +9,7 @@ use axum::extract::State;
 use engine::executor::list_resources;
 use engine::http::caller::Staff;
 use engine::service::scope::{open_scope, served_queues};
-use engine::{AppState, Reply, query};
+use engine::{AppState, Reply, query, routes};
 use futures::future::{join_all, try_join, try_join4};
 use policy::resources::{ChannelAccount, Resource, Team, VoiceLine};
 use protocol::access::{Identity, IdentityKind, Permission};
@@ -19,7 +19,6 @@ use runtime::problem::Problem;
 use serde::Serialize;
 use utoipa::ToSchema;
 use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 use self::model::parse_filter;
 pub use self::model::{View, ViewKind};

@@ -4,7 +4,6 @@ use std::collections::HashMap;
 use std::hash::Hash;
 use std::sync::{Arc, Weak};
 
-use moka::policy::EvictionPolicy;
 use parking_lot::Mutex;
 use tokio::sync::OnceCell;
 
@@ -16,7 +15,7 @@ pub(crate) const ENTRY_OVERHEAD_BYTES: usize = 320;
 type Load<V> = OnceCell<Result<V, ArchiveError>>;
 
 pub(crate) struct Cache<K, V> {
-    entries: moka::sync::Cache<K, V>,
+    entries: runtime::cache::Cache<K, V>,
     loads: Mutex<HashMap<K, Weak<Load<V>>>>,
 }
 
@@ -26,11 +25,9 @@ where
     V: Clone + Send + Sync + 'static,
 {
     pub(crate) fn new(max_bytes: u64, size: fn(&V) -> usize) -> Self {
-        let entries = moka::sync::Cache::<K, V>::builder()
+        let entries = runtime::cache::Cache::<K, V>::builder()
             .max_capacity(max_bytes)
-            .weigher(move |_, value| u32::try_from(size(value) + ENTRY_OVERHEAD_BYTES).unwrap_or(u32::MAX))
-            // The default policy may refuse a new entry, although its reader is about to ask for it again.
-            .eviction_policy(EvictionPolicy::lru())
+            .weigher(move |_, value| size(value) + ENTRY_OVERHEAD_BYTES)
             .build();
         Self {
             entries,
@@ -49,7 +46,7 @@ where
 
     pub(crate) fn insert(&self, key: K, value: V) {
         self.entries.insert(key, value);
-        // Otherwise moka evicts in batches, and dozens of large entries could exceed the bound meanwhile.
+        // Otherwise entries are evicted in batches, and dozens of large entries could exceed the bound meanwhile.
         self.entries.run_pending_tasks();
     }
 

@@ -7,9 +7,9 @@ use std::time::Duration;
 use std::{fs, io};
 
 use anyhow::Context;
-use async_trait::async_trait;
 use bytes::Bytes;
 use futures::TryStreamExt;
+use futures::future::BoxFuture;
 use object_store::memory::InMemory;
 use object_store::path::Path;
 use object_store::prefix::PrefixStore;
@@ -182,7 +182,7 @@ impl Store {
                 let result = self.objects.put(&path, bytes.into()).await;
                 return result.map(drop).map_err(|error| ArchiveError::unavailable(id, error));
             };
-            let written = tokio::task::spawn_blocking(move || write_paced(&dir, &path, &bytes)).await;
+            let written = runtime::task::spawn_blocking(move || write_paced(&dir, &path, &bytes)).await;
             let written = written.unwrap_or_else(|error| Err(io::Error::other(error)));
             written.map_err(|error| ArchiveError::unavailable(id, error))
         };
@@ -198,7 +198,7 @@ impl Store {
             let bytes = self.read(tenant, object, None).await?;
             let (id, object) = (object.id, object.clone());
             // Hashing takes milliseconds for each megabyte, which is too long for a worker thread.
-            let verified = tokio::task::spawn_blocking(move || verify(&object, &bytes).map(|()| bytes));
+            let verified = runtime::task::spawn_blocking(move || verify(&object, &bytes).map(|()| bytes));
             verified.await.map_err(|error| ArchiveError::unavailable(id, error))?
         };
         run("get", Some(object.id), time_limit(object.bytes), get).await
@@ -315,15 +315,14 @@ impl Store {
     }
 }
 
-#[async_trait]
 impl Source for Store {
-    async fn get_range(
-        &self,
+    fn get_range<'a>(
+        &'a self,
         tenant: TenantId,
-        object: &ArchiveObject,
+        object: &'a ArchiveObject,
         range: Range<u64>,
-    ) -> Result<Bytes, ArchiveError> {
-        Store::get_range(self, tenant, object, range).await
+    ) -> BoxFuture<'a, Result<Bytes, ArchiveError>> {
+        Box::pin(Store::get_range(self, tenant, object, range))
     }
 }
 

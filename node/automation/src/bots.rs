@@ -20,12 +20,12 @@ use std::collections::hash_map::Entry;
 use std::sync::Arc;
 use std::time::Duration;
 
-use async_trait::async_trait;
 use engine::AppState;
 use engine::actors::effect::Effects;
 use engine::actors::leader_context::LeaderContext;
 use engine::actors::sink::{Changes, PerTenant, Sink, Subscription};
 use futures::StreamExt;
+use futures::future::BoxFuture;
 use futures::stream::FuturesUnordered;
 use policy::resources::{Bot, Resource};
 use routing::command::{Command, PresenceChange, Value};
@@ -78,37 +78,38 @@ impl BotSink {
     }
 }
 
-#[async_trait]
 impl Sink for BotSink {
     fn kind(&self) -> &'static str {
         Bot::KIND
     }
 
-    async fn run(&self, subscription: &mut Subscription) -> anyhow::Result<()> {
-        let tenant = subscription.tenant;
-        let name = subscription.resource.name.clone();
-        let settings = loop {
-            match self.state.resource::<Bot>(tenant, &name).await {
-                Ok(Some(settings)) => break settings,
-                Ok(None) => return Ok(()),
-                Err(problem) => tracing::debug!(%tenant, code = problem.code, "failed to read a bot; will retry"),
-            }
-            if !subscription.sleep(RETRY_AFTER).await {
-                return Ok(());
-            }
-        };
-        let host = BotHost {
-            settings,
-            state: self.state.clone(),
-            leader: subscription.leader.clone(),
-            effects: subscription.effects.clone(),
-            permits: self
-                .permits
-                .get_or_create(tenant, || Semaphore::new(CONCURRENT_TURNS_MAX)),
-            tenant,
-        };
-        host.run(subscription).await;
-        Ok(())
+    fn run<'a>(&'a self, subscription: &'a mut Subscription) -> BoxFuture<'a, anyhow::Result<()>> {
+        Box::pin(async move {
+            let tenant = subscription.tenant;
+            let name = subscription.resource.name.clone();
+            let settings = loop {
+                match self.state.resource::<Bot>(tenant, &name).await {
+                    Ok(Some(settings)) => break settings,
+                    Ok(None) => return Ok(()),
+                    Err(problem) => tracing::debug!(%tenant, code = problem.code, "failed to read a bot; will retry"),
+                }
+                if !subscription.sleep(RETRY_AFTER).await {
+                    return Ok(());
+                }
+            };
+            let host = BotHost {
+                settings,
+                state: self.state.clone(),
+                leader: subscription.leader.clone(),
+                effects: subscription.effects.clone(),
+                permits: self
+                    .permits
+                    .get_or_create(tenant, || Semaphore::new(CONCURRENT_TURNS_MAX)),
+                tenant,
+            };
+            host.run(subscription).await;
+            Ok(())
+        })
     }
 }
 

@@ -17,13 +17,12 @@ use axum::http::StatusCode;
 use engine::executor::{CommandExecutor, list_resources};
 use engine::service::abuse;
 use engine::{AppState, counters, query};
-use moka::policy::EvictionPolicy;
-use moka::sync::Cache;
 use policy::resources::{Assistant, LlmProvider, Resource, Secret, id_of};
 use routing::event::Entry;
 use routing::ids::{CustomerId, TenantId};
 use routing::resources::{ResourceId, ResourceVersion};
 use runtime::budgets::Budget;
+use runtime::cache::Cache;
 use runtime::clock::now_ms;
 use runtime::egress::Egress;
 use runtime::metrics;
@@ -50,7 +49,6 @@ type CustomerDay = (u64, TenantId, CustomerId);
 static CUSTOMER_CALLS: LazyLock<Cache<CustomerDay, Arc<AtomicU32>>> = LazyLock::new(|| {
     Cache::builder()
         .max_capacity(TRACKED_CUSTOMERS_MAX)
-        .eviction_policy(EvictionPolicy::lru())
         .time_to_live(Duration::from_millis(DAY_MS))
         .build()
 });

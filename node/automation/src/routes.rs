@@ -3,14 +3,13 @@
 use axum::extract::State;
 use engine::http::caller::Staff;
 use engine::http::input::{JsonBody, PathParams, QueryParams};
-use engine::{AppState, Reply};
+use engine::{AppState, Reply, routes};
 use knowledge::retrieval::{self, ArticleHit, Scope, Search};
 use routing::ids::{ConversationId, TenantId};
 use runtime::problem::Problem;
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 use crate::bots::talk::message_text;
 use crate::bots::turn::{detect_language, language_of, recent};

@@ -18,14 +18,13 @@ mod stats;
 
 use std::time::Duration;
 
-use async_trait::async_trait;
-use engine::AppState;
 use engine::actors::sink::{Sink, Subscription};
+use engine::{AppState, routes};
+use futures::future::BoxFuture;
 use runtime::clock::now_ms;
 use runtime::metrics::automation as metrics;
 use runtime::problem::Problem;
 use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 pub use self::runner::Runner;
 
@@ -50,7 +49,6 @@ pub(crate) struct RuleSink {
     pub state: AppState,
 }
 
-#[async_trait]
 impl Sink for RuleSink {
     fn kind(&self) -> &'static str {
         routing::automation::RULE_KIND
@@ -60,14 +58,16 @@ impl Sink for RuleSink {
         true
     }
 
-    async fn run(&self, subscription: &mut Subscription) -> anyhow::Result<()> {
-        // An alert sees an increase only in a series that already exists.
-        metrics::interrupted(0);
-        metrics::evaluated("late", 0);
-        metrics::evaluated("expired", 0);
-        let result = self.follow(subscription).await;
-        metrics::interrupted(u64::from(result.is_err() && !subscription.is_stopping()));
-        result.map_err(|problem| anyhow::anyhow!("{}: {}", problem.code, problem.detail))
+    fn run<'a>(&'a self, subscription: &'a mut Subscription) -> BoxFuture<'a, anyhow::Result<()>> {
+        Box::pin(async move {
+            // An alert sees an increase only in a series that already exists.
+            metrics::interrupted(0);
+            metrics::evaluated("late", 0);
+            metrics::evaluated("expired", 0);
+            let result = self.follow(subscription).await;
+            metrics::interrupted(u64::from(result.is_err() && !subscription.is_stopping()));
+            result.map_err(|problem| anyhow::anyhow!("{}: {}", problem.code, problem.detail))
+        })
     }
 }
 

@@ -91,7 +91,7 @@ impl Preserver {
             let _slot = slot;
             self.copy(deletion).await
         };
-        tokio::spawn(copy).await?
+        runtime::task::spawn(copy).await?
     }
 
     async fn copy(&self, Deletion { kind, store, path }: Deletion) -> Result<()> {
@@ -110,7 +110,7 @@ impl Preserver {
         };
         let secret = log.secret.clone();
         let seal = move || encryption::encrypt_all(content.into(), secret.as_deref());
-        let content = tokio::task::spawn_blocking(seal).await??;
+        let content = runtime::task::spawn_blocking(seal).await??;
         log.root.put(&target, content.into()).await?;
         Ok(())
     }

@@ -45,7 +45,7 @@ impl Destination {
         let open = move || runtime::object_store::open(&url, &s3, Timeouts::INTERACTIVE);
         let root = self
             .root
-            .get_or_try_init(|| async { tokio::task::spawn_blocking(open).await? });
+            .get_or_try_init(|| async { runtime::task::spawn_blocking(open).await? });
         let log = ArchivedLog {
             root: root.await?.clone(),
             secret: self.settings.backup_key.as_ref().map(|key| key.0.clone()),

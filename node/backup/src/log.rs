@@ -173,7 +173,7 @@ impl ArchivedLog {
     pub(crate) async fn put(&self, shard: ShardId, file: LogFile, entries: Vec<CommittedEntry>) -> Result<u64> {
         let (path, secret) = (self.path(shard, file), self.secret.clone());
         let seal = move || encryption::encrypt_all(encode(&path, &entries), secret.as_deref());
-        let content = tokio::task::spawn_blocking(seal).await??;
+        let content = runtime::task::spawn_blocking(seal).await??;
         let bytes = content.len() as u64;
         self.root.put(&self.path(shard, file), content.into()).await?;
         Ok(bytes)
@@ -189,7 +189,7 @@ impl ArchivedLog {
         let read = async {
             let stored = self.root.get(&path).await?.bytes().await?;
             let open = move || decode(&path, &encryption::decrypt_all(stored, secret.as_deref())?);
-            tokio::task::spawn_blocking(open).await?
+            runtime::task::spawn_blocking(open).await?
         };
         read.await.context(context)
     }

@@ -171,14 +171,14 @@ impl BackupObjects {
     /// Fails if the content is damaged or the location is unavailable.
     pub async fn put(&self, object: &TenantObject, content: Vec<u8>) -> Result<()> {
         let (entry, secret) = (object.1.clone(), self.secret.clone());
-        let stored = tokio::task::spawn_blocking(move || -> Result<Vec<u8>> {
+        let stored = runtime::task::spawn_blocking(move || -> Result<Vec<u8>> {
             archive::verify(&entry, &content)?;
             encryption::encrypt_all(content, secret.as_deref())
         });
         let (path, stored) = (Self::path(&self.directory, object), stored.await??);
         if let Some(dir) = self.local_root.clone() {
             let write = move || write_paced(&dir, &path, &stored).with_context(|| path.to_string());
-            return tokio::task::spawn_blocking(write).await?;
+            return runtime::task::spawn_blocking(write).await?;
         }
         let put = self.root.put(&path, stored.into()).await;
         put.map(drop).with_context(|| path.to_string())
@@ -195,7 +195,7 @@ impl BackupObjects {
                 response => response?.bytes().await?,
             };
             let (entry, secret) = (object.1.clone(), self.secret.clone());
-            let content = tokio::task::spawn_blocking(move || -> Result<Vec<u8>> {
+            let content = runtime::task::spawn_blocking(move || -> Result<Vec<u8>> {
                 let content = encryption::decrypt_all(stored, secret.as_deref())?;
                 archive::verify(&entry, &content)?;
                 Ok(content)

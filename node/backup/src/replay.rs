@@ -77,7 +77,7 @@ impl Replayer {
     fn entries(&self, shard: ShardId, files: Vec<LogFile>) -> impl Iterator<Item = io::Result<CommittedEntry>> + use<> {
         let (log, runtime) = (self.log.clone(), self.runtime.clone());
         let progress = Progress::new(format!("shard {shard}: replaying the log"), files.len());
-        let download = move |file| tokio::spawn(read(log.clone(), shard, file, progress.clone()));
+        let download = move |file| runtime::task::spawn(read(log.clone(), shard, file, progress.clone()));
         let mut downloads = futures::stream::iter(files).map(download).buffered(PREFETCH);
         std::iter::from_fn(move || runtime.block_on(downloads.next())).flat_map(|download| {
             match download.unwrap_or_else(|panic| Err(io::Error::other(panic))) {

@@ -233,7 +233,7 @@ impl<'a> Shipper<'a> {
     async fn read_new_entries(&self, committed: u64) -> Result<Vec<CommittedEntry>> {
         let (shards, shard, head) = (self.engine.shards().clone(), self.shard, self.head);
         let read = move || shards.read_committed(shard, head.index, FILE_BYTES);
-        let mut entries = tokio::task::spawn_blocking(read).await??;
+        let mut entries = runtime::task::spawn_blocking(read).await??;
         self.check_timeline()?;
         let local = entries.first().filter(|entry| entry.index == head.index);
         let differs = local

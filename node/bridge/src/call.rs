@@ -110,7 +110,7 @@ impl Call {
         let (reports, to_report) = watch::channel(self.report());
         let (planned, mut plans) = mpsc::channel(1);
         let (desk_sender, mut desks) = mpsc::channel(1);
-        let exchange = tokio::spawn(exchange(bridge.clone(), to_report, planned));
+        let exchange = runtime::task::spawn(exchange(bridge.clone(), to_report, planned));
         let mut frames = tokio::time::interval(FRAME_TIME);
         let mut ended = std::pin::pin!(instance.ended.cancelled());
         while self.plan.stage != CallStage::Over || self.caller.is_some() {

@@ -51,7 +51,7 @@ pub(super) fn start(bridge: &Arc<Bridge>, call: CallReport, player: &mut Player)
         },
         prompt_failed: false,
     };
-    tokio::spawn(async move {
+    runtime::task::spawn(async move {
         let next = dialog.run().await;
         let (drained, is_drained) = oneshot::channel();
         dialog.send(Instruction::Drain(drained));
@@ -151,7 +151,7 @@ impl Dialog {
             .nodes
             .ask(Method::POST, "prompts", |request| request.json(source));
         let wav = response.await?.bytes().await?;
-        Ok(tokio::task::spawn_blocking(move || sounds::decode(&wav).ok()).await?)
+        Ok(runtime::task::spawn_blocking(move || sounds::decode(&wav).ok()).await?)
     }
 
     async fn play(&mut self, prompt: IvrPrompt, mut interruptible: bool) {

@@ -77,7 +77,7 @@ impl Leg {
     /// Creates a leg that dials nothing, and fails with a SIP status after `delay`.
     pub(super) fn rejected(status: u16, delay: Duration) -> std::io::Result<Self> {
         let (leg, tell) = Self::new(false)?;
-        tokio::spawn(async move {
+        runtime::task::spawn(async move {
             tokio::time::sleep(delay).await;
             tell.send_replace(Signalled::Failed(Some(status)));
         });

@@ -187,8 +187,8 @@ pub async fn run(args: BridgeArgs) -> Result<()> {
         stopping: CancellationToken::new(),
         tasks: TaskTracker::new(),
     });
-    tokio::spawn(sip::serve(bridge.clone(), call::begin, requests));
-    tokio::spawn(heartbeat::check_health(bridge.clone()));
+    runtime::task::spawn(sip::serve(bridge.clone(), call::begin, requests));
+    runtime::task::spawn(heartbeat::check_health(bridge.clone()));
     let serve = async {
         while !bridge.membership.takes_calls() {
             tokio::time::sleep(POLL_INTERVAL).await;

@@ -113,7 +113,7 @@ pub(super) fn upload(bridge: &Arc<Bridge>, to: Destination, at_ms: u64, samples:
     let (tasks, bridge) = (&bridge.tasks, bridge.clone());
     tasks.spawn(async move {
         let sent = async {
-            let wav = tokio::task::spawn_blocking(move || sounds::wav(&samples)).await??;
+            let wav = runtime::task::spawn_blocking(move || sounds::wav(&samples)).await??;
             bridge.nodes.upload(&to, at_ms, wav.into()).await
         };
         let Err(error) = sent.await else { return true };

@@ -67,7 +67,7 @@ impl Sip {
             kamailio,
             sessions: Mutex::default(),
         };
-        tokio::spawn(async move { endpoint.serve().await });
+        runtime::task::spawn(async move { endpoint.serve().await });
         Ok((sip, requests))
     }
 

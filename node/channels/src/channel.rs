@@ -4,8 +4,8 @@
 //! not require secrets. [`Channel`] is built from it and communicates with the provider. The caller handles
 //! deduplication, ordering, retries and failover.
 
-use async_trait::async_trait;
 use engine::service::addresses::normalize_email;
+use futures::future::BoxFuture;
 use messaging::inbound::{Webhook, WebhookError, WebhookRequest};
 use messaging::outbound::{ContentSupport, Part};
 pub use messaging::{Adapter, AddressKind, Download, Failure, inbound, outbound};
@@ -50,12 +50,11 @@ pub trait ChannelConfig: Send + Sync {
 }
 
 /// A connection between one channel account and its provider.
-#[async_trait]
 pub trait Channel: Send + Sync {
     /// Sends one part of a message to the provider. The part contains only content that [`Self::content`] allows.
     ///
     /// Implementations must enforce their own timeout, because later messages wait for this one.
-    async fn send(&self, message: &OutboundMessage, part: &Part) -> SendResult;
+    fn send<'a>(&'a self, message: &'a OutboundMessage, part: &'a Part) -> BoxFuture<'a, SendResult>;
 
     /// Returns the content that [`Self::send`] accepts. The default is plain text of any length.
     fn content(&self) -> ContentSupport {
@@ -81,16 +80,20 @@ pub trait Channel: Send + Sync {
     ///
     /// # Errors
     /// Returns [`Failure::Permanent`] if the file cannot be downloaded. Other failures are retried.
-    async fn download(&self, _media: &ChatMedia) -> Result<Download, Failure> {
-        Err(Failure::Permanent("this channel cannot download files".to_owned()))
+    fn download<'a>(&'a self, _media: &'a ChatMedia) -> BoxFuture<'a, Result<Download, Failure>> {
+        Box::pin(async move { Err(Failure::Permanent("this channel cannot download files".to_owned())) })
     }
 
     /// See [`Adapter::display_name`].
     ///
     /// # Errors
     /// Fails if the provider cannot be asked.
-    async fn display_name(&self, _address: &str, _member: Option<&str>) -> Result<Option<String>, Failure> {
-        Ok(None)
+    fn display_name<'a>(
+        &'a self,
+        _address: &'a str,
+        _member: Option<&'a str>,
+    ) -> BoxFuture<'a, Result<Option<String>, Failure>> {
+        Box::pin(async move { Ok(None) })
     }
 
     /// Returns the adapter, if the channel is one of the built-in [messaging services](messaging::services).

@@ -10,7 +10,7 @@ use engine::http::input::PathParams;
 use engine::service::addresses::{ChannelDrivers, Destination, generated_customer_id};
 use engine::service::commands::Start;
 use engine::service::receipt::ReceiptBody;
-use engine::{AppState, Reply, query};
+use engine::{AppState, Reply, query, routes};
 use policy::resources::{ChannelAccount, Resource};
 use protocol::access::{Action, Identity};
 use protocol::attribute::Attributes;
@@ -23,7 +23,6 @@ use runtime::problem::Problem;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 use crate::recipient::{RegisteredDrivers, known_address};
 use crate::registry;

@@ -6,10 +6,10 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use async_trait::async_trait;
 use engine::AppState;
 use engine::actors::effect::Effects;
 use engine::actors::sink::{PerTenant, Sink, Subscription};
+use futures::future::BoxFuture;
 use policy::resources::{ChannelAccount, Resource, Secret};
 use webhooks::pages::FeedCache;
 use webhooks::{DeliveryOutcome, Destination, OutboundEvent, deliver};
@@ -26,7 +26,6 @@ pub struct OutboundChannels {
     pub pages: Arc<PerTenant<FeedCache>>,
 }
 
-#[async_trait]
 impl Sink for OutboundChannels {
     fn kind(&self) -> &'static str {
         ChannelAccount::KIND
@@ -37,36 +36,38 @@ impl Sink for OutboundChannels {
         &[Secret::KIND, ChannelAccount::KIND]
     }
 
-    async fn run(&self, subscription: &mut Subscription) -> anyhow::Result<()> {
-        let (leader, tenant) = (subscription.leader.clone(), subscription.tenant);
-        let pages = self.pages.get_or_create(tenant, || FeedCache::new(&leader, tenant));
-        let name = &subscription.resource.name;
-        let Some(account) = pages.resource::<ChannelAccount>(name)? else {
-            return Ok(());
-        };
-        let (is_mailbox, is_paused) = (account.email.is_some(), account.paused);
-        if is_mailbox && is_paused {
-            return Ok(());
-        }
-        let sender = ChannelSender::new(self.state.clone(), leader.clone(), pages.clone(), tenant, name, account)?;
-        let destination = AccountDestination {
-            is_mailbox,
-            sender: Arc::new(sender),
-            effects: subscription.effects.clone(),
-        };
-        let monitor = AccountMonitor::new(&self.state, &leader, &destination.sender.store);
-        let delivery = async {
-            if is_paused {
-                subscription.stopped().await;
+    fn run<'a>(&'a self, subscription: &'a mut Subscription) -> BoxFuture<'a, anyhow::Result<()>> {
+        Box::pin(async move {
+            let (leader, tenant) = (subscription.leader.clone(), subscription.tenant);
+            let pages = self.pages.get_or_create(tenant, || FeedCache::new(&leader, tenant));
+            let name = &subscription.resource.name;
+            let Some(account) = pages.resource::<ChannelAccount>(name)? else {
+                return Ok(());
+            };
+            let (is_mailbox, is_paused) = (account.email.is_some(), account.paused);
+            if is_mailbox && is_paused {
                 return Ok(());
             }
-            deliver(subscription, &pages, &destination).await
-        };
-        tokio::select! {
-            result = delivery => result,
-            // A mailbox has its own monitor.
-            () = monitor.run(&destination.sender.active), if !is_mailbox => Ok(()),
-        }
+            let sender = ChannelSender::new(self.state.clone(), leader.clone(), pages.clone(), tenant, name, account)?;
+            let destination = AccountDestination {
+                is_mailbox,
+                sender: Arc::new(sender),
+                effects: subscription.effects.clone(),
+            };
+            let monitor = AccountMonitor::new(&self.state, &leader, &destination.sender.store);
+            let delivery = async {
+                if is_paused {
+                    subscription.stopped().await;
+                    return Ok(());
+                }
+                deliver(subscription, &pages, &destination).await
+            };
+            tokio::select! {
+                result = delivery => result,
+                // A mailbox has its own monitor.
+                () = monitor.run(&destination.sender.active), if !is_mailbox => Ok(()),
+            }
+        })
     }
 }
 
@@ -76,7 +77,6 @@ struct AccountDestination {
     effects: Effects,
 }
 
-#[async_trait]
 impl Destination for AccountDestination {
     fn wants(&self, event: &OutboundEvent) -> bool {
         !self.sender.outbound_messages(event).is_empty()
@@ -95,28 +95,30 @@ impl Destination for AccountDestination {
         self.sender.is_idempotent()
     }
 
-    async fn send(&self, event: Arc<OutboundEvent>, may_have_left: bool) -> DeliveryOutcome {
-        let Ok(conversation) = event.subject.parse() else {
-            return DeliveryOutcome::Rejected(
-                "cannot send the message: its event has no valid conversation ID".to_owned(),
-            );
-        };
-        let (sender, started) = (self.sender.clone(), AtomicBool::new(may_have_left));
-        let attempt = move || {
-            let (sender, event) = (sender.clone(), event.clone());
-            // The closure runs again only after a panic, which may have occurred after the provider accepted the
-            // message.
-            let is_uncertain = started.swap(true, Ordering::Relaxed) && !sender.is_idempotent();
-            async move {
-                if is_uncertain {
-                    sender.record_unknown_outcome(&event).await;
-                    return DeliveryOutcome::Delivered;
+    fn send(&self, event: Arc<OutboundEvent>, may_have_left: bool) -> BoxFuture<'_, DeliveryOutcome> {
+        Box::pin(async move {
+            let Ok(conversation) = event.subject.parse() else {
+                return DeliveryOutcome::Rejected(
+                    "cannot send the message: its event has no valid conversation ID".to_owned(),
+                );
+            };
+            let (sender, started) = (self.sender.clone(), AtomicBool::new(may_have_left));
+            let attempt = move || {
+                let (sender, event) = (sender.clone(), event.clone());
+                // The closure runs again only after a panic, which may have occurred after the provider accepted the
+                // message.
+                let is_uncertain = started.swap(true, Ordering::Relaxed) && !sender.is_idempotent();
+                async move {
+                    if is_uncertain {
+                        sender.record_unknown_outcome(&event).await;
+                        return DeliveryOutcome::Delivered;
+                    }
+                    sender.send(event).await
                 }
-                sender.send(event).await
-            }
-        };
-        let result = self.effects.perform(conversation, attempt).await;
-        // Unlike `Unavailable`, `Rejected` delays only this conversation.
-        result.unwrap_or_else(|error| DeliveryOutcome::Rejected(error.to_string()))
+            };
+            let result = self.effects.perform(conversation, attempt).await;
+            // Unlike `Unavailable`, `Rejected` delays only this conversation.
+            result.unwrap_or_else(|error| DeliveryOutcome::Rejected(error.to_string()))
+        })
     }
 }

@@ -7,12 +7,12 @@ mod tests;
 
 use std::time::Duration;
 
-use async_trait::async_trait;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use encoding_rs::{Encoding, UTF_8};
 use engine::service::addresses::normalize_email;
+use futures::future::BoxFuture;
 use hmac::{Hmac, Mac};
 use messaging::inbound::{
     Chat, ChatEvent, DeliveryStatus, Event, StatusTarget, StatusUpdate, Webhook, WebhookError, WebhookRequest,
@@ -411,7 +411,6 @@ impl HttpChannel {
     }
 }
 
-#[async_trait]
 impl Channel for HttpChannel {
     fn content(&self) -> ContentSupport {
         self.content
@@ -460,54 +459,60 @@ impl Channel for HttpChannel {
         Ok(messages.chain(receipts).collect::<Vec<_>>().into())
     }
 
-    async fn send(&self, message: &OutboundMessage, part: &Part) -> SendResult {
-        self.wait_for_rate_limit().await;
-        let is_idempotent = self.config.send.idempotent;
-        let values = Self::send_variables(message, part);
-        let mut over: Vec<(&str, &Value)> = values.iter().map(|(name, value)| (*name, value)).collect();
-        over.push(("secrets", self.secrets.placeholders()));
-        let answer = match self.request.call(&self.egress, &self.secrets, &over).await {
-            Ok(answer) => answer,
-            Err(error @ (EgressError::Refused(_) | EgressError::Invalid(_))) => {
-                return SendResult::Rejected(error.to_string());
+    fn send<'a>(&'a self, message: &'a OutboundMessage, part: &'a Part) -> BoxFuture<'a, SendResult> {
+        Box::pin(async move {
+            self.wait_for_rate_limit().await;
+            let is_idempotent = self.config.send.idempotent;
+            let values = Self::send_variables(message, part);
+            let mut over: Vec<(&str, &Value)> = values.iter().map(|(name, value)| (*name, value)).collect();
+            over.push(("secrets", self.secrets.placeholders()));
+            let answer = match self.request.call(&self.egress, &self.secrets, &over).await {
+                Ok(answer) => answer,
+                Err(error @ (EgressError::Refused(_) | EgressError::Invalid(_))) => {
+                    return SendResult::Rejected(error.to_string());
+                }
+                // The request was never sent, so a retry is safe.
+                Err(EgressError::Unreachable(why)) => return SendResult::Retry(why, 0),
+                Err(EgressError::NoResponse(why)) if is_idempotent => return SendResult::Retry(why, 0),
+                Err(EgressError::NoResponse(why)) => return SendResult::Unknown(why),
+            };
+            let key = json!(message.idempotency_key(part.number));
+            let over = [("answer", &answer.said), ("key", &key)];
+            let taken = self
+                .taken
+                .as_ref()
+                .is_none_or(|taken| taken.of(&over) == Ok(Value::Bool(true)));
+            match answer.status {
+                200..300 if taken => {
+                    SendResult::Accepted(self.id.as_ref().and_then(|id| id.text(&over).ok().flatten()))
+                }
+                // The provider has already accepted a request with this idempotency key.
+                409 if is_idempotent => SendResult::Accepted(None),
+                // The provider may have accepted the message before it failed.
+                408 | 500..=502 | 504..600 if !is_idempotent => SendResult::Unknown(answer.brief()),
+                // A 401 is retried, because it means that the account's token must be replaced, not that the message is
+                // invalid.
+                status @ (401 | 408 | 429 | 500..600) => {
+                    SendResult::Retry(format!("the provider returned HTTP {status}"), answer.retry_after_ms)
+                }
+                _ => SendResult::Rejected(answer.brief()),
             }
-            // The request was never sent, so a retry is safe.
-            Err(EgressError::Unreachable(why)) => return SendResult::Retry(why, 0),
-            Err(EgressError::NoResponse(why)) if is_idempotent => return SendResult::Retry(why, 0),
-            Err(EgressError::NoResponse(why)) => return SendResult::Unknown(why),
-        };
-        let key = json!(message.idempotency_key(part.number));
-        let over = [("answer", &answer.said), ("key", &key)];
-        let taken = self
-            .taken
-            .as_ref()
-            .is_none_or(|taken| taken.of(&over) == Ok(Value::Bool(true)));
-        match answer.status {
-            200..300 if taken => SendResult::Accepted(self.id.as_ref().and_then(|id| id.text(&over).ok().flatten())),
-            // The provider has already accepted a request with this idempotency key.
-            409 if is_idempotent => SendResult::Accepted(None),
-            // The provider may have accepted the message before it failed.
-            408 | 500..=502 | 504..600 if !is_idempotent => SendResult::Unknown(answer.brief()),
-            // A 401 is retried, because it means that the account's token must be replaced, not that the message is
-            // invalid.
-            status @ (401 | 408 | 429 | 500..600) => {
-                SendResult::Retry(format!("the provider returned HTTP {status}"), answer.retry_after_ms)
-            }
-            _ => SendResult::Rejected(answer.brief()),
-        }
+        })
     }
 
-    async fn download(&self, media: &ChatMedia) -> Result<Download, Failure> {
-        let url = (self.placeholders()).fold(media.source.clone(), |url, (marker, placeholder)| {
-            url.replace(&marker, placeholder)
-        });
-        let mut content = self.get(&url).await?;
-        if let Some(then) = &self.receives.file_download_url {
-            let answer: Value = serde_json::from_slice(&content).unwrap_or_default();
-            let url = then.text(&[("answer", &answer), ("secrets", self.secrets.placeholders())]);
-            content = self.get(&url.map_err(Failure::Permanent)?.unwrap_or_default()).await?;
-        }
-        Ok(Download { content, name: None })
+    fn download<'a>(&'a self, media: &'a ChatMedia) -> BoxFuture<'a, Result<Download, Failure>> {
+        Box::pin(async move {
+            let url = (self.placeholders()).fold(media.source.clone(), |url, (marker, placeholder)| {
+                url.replace(&marker, placeholder)
+            });
+            let mut content = self.get(&url).await?;
+            if let Some(then) = &self.receives.file_download_url {
+                let answer: Value = serde_json::from_slice(&content).unwrap_or_default();
+                let url = then.text(&[("answer", &answer), ("secrets", self.secrets.placeholders())]);
+                content = self.get(&url.map_err(Failure::Permanent)?.unwrap_or_default()).await?;
+            }
+            Ok(Download { content, name: None })
+        })
     }
 }
 

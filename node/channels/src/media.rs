@@ -6,11 +6,11 @@ use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use async_trait::async_trait;
 use engine::actors::sink::{Sink, Subscription};
 use engine::query::FairLimit;
 use engine::{AppState, query};
 use files::inbound::InboundFile;
+use futures::future::BoxFuture;
 use messaging::{Download, Failure};
 use policy::resources::{ChannelAccount, Resource};
 use protocol::access::Identity;
@@ -58,47 +58,48 @@ impl MediaDownloads {
     }
 }
 
-#[async_trait]
 impl Sink for MediaDownloads {
     fn kind(&self) -> &'static str {
         ChannelAccount::KIND
     }
 
-    async fn run(&self, subscription: &mut Subscription) -> anyhow::Result<()> {
-        let (leader, tenant) = (subscription.leader.clone(), subscription.tenant);
-        let account = subscription.resource.name.clone();
-        // Dropping the tasks is safe, because the next attempt continues an unfinished upload.
-        let (mut schedule, mut tasks) = (Schedule::default(), JoinSet::new());
-        loop {
-            let now = Instant::now();
-            let started = {
-                let state = leader.state.read();
-                let pending = state
-                    .tenant(tenant)
-                    .into_iter()
-                    .flat_map(|tenant| tenant.pending_downloads());
-                schedule.start(pending.filter(|(_, download)| *download.account == *account), now)
-            };
-            for (conversation, download) in started {
-                let (state, permits) = (self.state.clone(), self.permits.clone());
-                tasks.spawn(async move {
-                    let _permits = permits.acquire(tenant).await;
-                    let retry_after = attempt(&state, tenant, conversation, &download).await;
-                    (conversation, download.file, retry_after)
-                });
-            }
-            let retry_at = schedule.next_retry(now);
-            tokio::select! {
-                changes = subscription.changed() => if changes.is_none() {
-                    return Ok(());
-                },
-                Some(finished) = tasks.join_next() => {
-                    let (conversation, file, retry_after) = finished?;
-                    schedule.finish(conversation, file, retry_after, Instant::now());
+    fn run<'a>(&'a self, subscription: &'a mut Subscription) -> BoxFuture<'a, anyhow::Result<()>> {
+        Box::pin(async move {
+            let (leader, tenant) = (subscription.leader.clone(), subscription.tenant);
+            let account = subscription.resource.name.clone();
+            // Dropping the tasks is safe, because the next attempt continues an unfinished upload.
+            let (mut schedule, mut tasks) = (Schedule::default(), JoinSet::new());
+            loop {
+                let now = Instant::now();
+                let started = {
+                    let state = leader.state.read();
+                    let pending = state
+                        .tenant(tenant)
+                        .into_iter()
+                        .flat_map(|tenant| tenant.pending_downloads());
+                    schedule.start(pending.filter(|(_, download)| *download.account == *account), now)
+                };
+                for (conversation, download) in started {
+                    let (state, permits) = (self.state.clone(), self.permits.clone());
+                    tasks.spawn(async move {
+                        let _permits = permits.acquire(tenant).await;
+                        let retry_after = attempt(&state, tenant, conversation, &download).await;
+                        (conversation, download.file, retry_after)
+                    });
                 }
-                () = sleep_until(retry_at.unwrap_or(now)), if retry_at.is_some() => {}
+                let retry_at = schedule.next_retry(now);
+                tokio::select! {
+                    changes = subscription.changed() => if changes.is_none() {
+                        return Ok(());
+                    },
+                    Some(finished) = tasks.join_next() => {
+                        let (conversation, file, retry_after) = finished?;
+                        schedule.finish(conversation, file, retry_after, Instant::now());
+                    }
+                    () = sleep_until(retry_at.unwrap_or(now)), if retry_at.is_some() => {}
+                }
             }
-        }
+        })
     }
 }
 

@@ -10,7 +10,7 @@ mod request;
 mod subscriptions;
 mod web;
 
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 use messaging::outbound::{ContentSupport, FileDelivery, FileRule, Part};
 use policy::resources::PushService;
 use routing::features::PushTransport;
@@ -55,7 +55,6 @@ struct PushChannel {
     settings: PushService,
 }
 
-#[async_trait]
 impl Channel for PushChannel {
     /// Declares support for quick replies, to keep them from being appended to the notification's text.
     fn content(&self) -> ContentSupport {
@@ -68,21 +67,25 @@ impl Channel for PushChannel {
         }
     }
 
-    async fn send(&self, message: &OutboundMessage, part: &Part) -> SendResult {
-        let Some(to) = &message.push_subscription else {
-            return SendResult::AddressGone("the customer has no push subscription".to_owned());
-        };
-        let notification = Notification::new(&self.settings, message, part);
-        let result = match (&to.transport, &self.web, &self.fcm, &self.apns) {
-            (PushTransport::Web { p256dh, auth }, Some(web), ..) => {
-                web.send(&to.address, p256dh, auth, &notification).await
-            }
-            (PushTransport::Fcm, _, Some(fcm), _) => fcm.send(&to.address, &notification).await,
-            (PushTransport::Apns { sandbox }, .., Some(apns)) => apns.send(&to.address, *sandbox, &notification).await,
-            _ => Err(SendResult::AddressGone(
-                "the push account no longer has settings for the customer's device".to_owned(),
-            )),
-        };
-        result.err().unwrap_or(SendResult::Accepted(None))
+    fn send<'a>(&'a self, message: &'a OutboundMessage, part: &'a Part) -> BoxFuture<'a, SendResult> {
+        Box::pin(async move {
+            let Some(to) = &message.push_subscription else {
+                return SendResult::AddressGone("the customer has no push subscription".to_owned());
+            };
+            let notification = Notification::new(&self.settings, message, part);
+            let result = match (&to.transport, &self.web, &self.fcm, &self.apns) {
+                (PushTransport::Web { p256dh, auth }, Some(web), ..) => {
+                    web.send(&to.address, p256dh, auth, &notification).await
+                }
+                (PushTransport::Fcm, _, Some(fcm), _) => fcm.send(&to.address, &notification).await,
+                (PushTransport::Apns { sandbox }, .., Some(apns)) => {
+                    apns.send(&to.address, *sandbox, &notification).await
+                }
+                _ => Err(SendResult::AddressGone(
+                    "the push account no longer has settings for the customer's device".to_owned(),
+                )),
+            };
+            result.err().unwrap_or(SendResult::Accepted(None))
+        })
     }
 }

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeSet;
 
-use async_trait::async_trait;
 use axum::http::StatusCode;
 use engine::executor::list_resources;
 use engine::message_text::{set_preview, template_of};
@@ -13,6 +12,7 @@ use engine::service::commands::Start;
 use engine::service::request_key::RequestKey;
 use engine::service::scope::{check_contact, may_verify_addresses};
 use engine::{AppState, query};
+use futures::future::BoxFuture;
 use policy::resources::{ChannelAccount, Resource};
 use protocol::access::Identity;
 use protocol::attribute::origin::for_rules;
@@ -36,7 +36,6 @@ const PHONE: &str = "phone";
 /// Implements [`ChannelDrivers`] with the [`registry`].
 pub(crate) struct RegisteredDrivers;
 
-#[async_trait]
 impl ChannelDrivers for RegisteredDrivers {
     fn validate(&self, account: &ChannelAccount, at: &str) -> Result<(), Problem> {
         registry::validate(account, at)
@@ -53,14 +52,14 @@ impl ChannelDrivers for RegisteredDrivers {
         }
     }
 
-    async fn check_template(
-        &self,
-        state: &AppState,
+    fn check_template<'a>(
+        &'a self,
+        state: &'a AppState,
         tenant: TenantId,
-        account: Option<&str>,
-        template: &FilledTemplate,
-    ) -> Result<Option<String>, Problem> {
-        templates::check(state, tenant, account, template).await
+        account: Option<&'a str>,
+        template: &'a FilledTemplate,
+    ) -> BoxFuture<'a, Result<Option<String>, Problem>> {
+        Box::pin(templates::check(state, tenant, account, template))
     }
 
     fn normalize_address(&self, account: &ChannelAccount, address: String) -> String {
@@ -70,156 +69,161 @@ impl ChannelDrivers for RegisteredDrivers {
         }
     }
 
-    async fn choose_customer(
-        &self,
-        state: &AppState,
-        by: &Identity,
-        channel: &Channel,
+    fn choose_customer<'a>(
+        &'a self,
+        state: &'a AppState,
+        by: &'a Identity,
+        channel: &'a Channel,
         given: Option<CustomerId>,
-        to: &Destination,
-    ) -> Result<Option<CustomerId>, Problem> {
-        let Some(address) = to.address.as_deref().filter(|_| !to.external) else {
-            return Ok(given);
-        };
-        let (_, account) = choose_account(state, by.tenant, channel, to.account.as_deref()).await?;
-        let address = self.normalize_address(&account, address.trim().to_owned());
-        let generated = generated_customer_id(&channel.0, &address);
-        let channel = channel.clone();
-        let mut owner = None;
-        for contact in state
-            .query(by.tenant, query::ContactsByAddress { channel, address })
-            .await?
-        {
-            match check_contact(&*state.backend, by, &contact.customer).await {
-                Ok(()) => {}
-                Err(problem) if problem.status != 404 => return Err(problem),
-                Err(_) if contact.is_bare_address() => {}
-                Err(_) => continue,
-            }
-            owner = Some(contact.customer);
-            break;
-        }
-        let Some(given) = given else {
-            return Ok(owner.or(Some(generated)));
-        };
-        // A first attempt saves such an address to its own contact, which a retry must not mistake for a conflict.
-        let is_redirected = !registry::capabilities(&account).threaded
-            && (given.is_visitor() || given.is_unverified() || !may_verify_addresses(by));
-        Ok(owner
-            .filter(|owner| is_redirected && *owner == generated)
-            .or(Some(given)))
-    }
-
-    async fn resolve_recipient(
-        &self,
-        state: &AppState,
-        by: &Identity,
-        start: &mut Start,
-        to: Destination,
-    ) -> Result<Option<Recipient>, Problem> {
-        let tenant = by.tenant;
-        let is_explicit = to.account.is_some() || to.address.is_some();
-        if to.external && is_explicit {
-            let detail = "`to.external` cannot be combined with `to.account` or `to.address`";
-            return Err(Problem::invalid("invalid_value", "/to/external", detail));
-        }
-        let is_callback = start.channel.is_spoken() && start.callback.is_some();
-        if to.external || (!is_explicit && (start.channel == web_chat() || is_callback)) {
-            return Ok(None);
-        }
-        let (name, account) = choose_account(state, tenant, &start.channel, to.account.as_deref()).await?;
-        let config = registry::config(&account)?;
-        let capabilities = config.capabilities();
-        if let Some(body) = &mut start.message
-            && let Some(template) = template_of(body)
-        {
-            let checked = templates::check(state, tenant, Some(&name), &template).await;
-            if let Some(preview) = checked.map_err(|problem| problem.at("/message"))? {
-                set_preview(body, &preview);
-            }
-        }
-        let profile = state.query(tenant, query::Contact(start.customer.clone())).await?;
-        let address = match to.address {
-            Some(address) => address,
-            None => match (
-                known_address(start, capabilities.address_kind, profile.as_ref()),
-                &profile,
-            ) {
-                (Err(problem), Some(profile)) if problem.code == "ambiguous_address" => {
-                    let latest = latest_address(state, tenant, (&start.channel, &name), profile).await?;
-                    latest.ok_or(problem)?
+        to: &'a Destination,
+    ) -> BoxFuture<'a, Result<Option<CustomerId>, Problem>> {
+        Box::pin(async move {
+            let Some(address) = to.address.as_deref().filter(|_| !to.external) else {
+                return Ok(given);
+            };
+            let (_, account) = choose_account(state, by.tenant, channel, to.account.as_deref()).await?;
+            let address = self.normalize_address(&account, address.trim().to_owned());
+            let generated = generated_customer_id(&channel.0, &address);
+            let channel = channel.clone();
+            let mut owner = None;
+            for contact in state
+                .query(by.tenant, query::ContactsByAddress { channel, address })
+                .await?
+            {
+                match check_contact(&*state.backend, by, &contact.customer).await {
+                    Ok(()) => {}
+                    Err(problem) if problem.status != 404 => return Err(problem),
+                    Err(_) if contact.is_bare_address() => {}
+                    Err(_) => continue,
                 }
-                (result, _) => result?,
-            },
-        };
-        let address = config.normalize_address(address.trim().to_owned());
-        let channel = start.channel.clone();
-        if address.is_empty() || address.len() > ADDRESS_MAX_BYTES || !config.is_valid_address(&address) {
-            let detail = format!("the customer's address is not valid on the channel `{}`", channel.0);
-            return Err(Problem::invalid("invalid_address", "/to/address", detail));
-        }
-        if let Some(profile) = profile {
-            start.customer = profile.customer;
-        }
-        let question = query::ContactsByAddress {
-            channel,
-            address: address.clone(),
-        };
-        let owners = state.query(tenant, question).await?;
-        // Email replies and bounces identify their conversation. Other providers report only the address, so it must
-        // belong to this customer.
-        let is_foreign = !owners.is_empty() && owners.iter().all(|owner| owner.customer != start.customer);
-        if is_foreign && !capabilities.threaded {
-            let detail =
-                "this address belongs to another customer: start the conversation for that customer, or merge the two";
-            return Err(Problem::new(StatusCode::CONFLICT, "address_in_use", detail).at("/to/address"));
-        }
-        let subject = for_rules(&start.attributes).0.get(SUBJECT).copied().cloned();
-        if let Some(subject) = subject.filter(|_| capabilities.threaded) {
-            start.attributes.insert(SUBJECT.to_owned(), subject);
-        }
-        // A customer may have claimed an email address that is not theirs. Saving it would let them read the real
-        // owner's later email.
-        let is_new = owners.is_empty() && !capabilities.threaded;
-        // If nobody can vouch that the address is this customer's, its owner's messages must not become theirs.
-        let is_claim = start.customer.is_unverified() || !may_verify_addresses(by);
-        if start.customer.is_visitor() || (is_new && is_claim) {
-            start.customer = generated_customer_id(&start.channel.0, &address);
-        }
-        if capabilities.threaded && !start.customer.is_unverified() {
-            start
-                .attributes
-                .insert(RECIPIENT.to_owned(), Value::Text(address.clone()));
-        }
-        let reach = ChannelAddress {
-            account: name.into(),
-            address: address.into(),
-        };
-        Ok(Some(Recipient { reach, is_new }))
+                owner = Some(contact.customer);
+                break;
+            }
+            let Some(given) = given else {
+                return Ok(owner.or(Some(generated)));
+            };
+            // A first attempt saves such an address to its own contact, which a retry must not mistake for a conflict.
+            let is_redirected = !registry::capabilities(&account).threaded
+                && (given.is_visitor() || given.is_unverified() || !may_verify_addresses(by));
+            Ok(owner
+                .filter(|owner| is_redirected && *owner == generated)
+                .or(Some(given)))
+        })
     }
 
-    async fn register_recipient(
-        &self,
-        state: &AppState,
-        by: &Identity,
-        start: &Start,
+    fn resolve_recipient<'a>(
+        &'a self,
+        state: &'a AppState,
+        by: &'a Identity,
+        start: &'a mut Start,
+        to: Destination,
+    ) -> BoxFuture<'a, Result<Option<Recipient>, Problem>> {
+        Box::pin(async move {
+            let tenant = by.tenant;
+            let is_explicit = to.account.is_some() || to.address.is_some();
+            if to.external && is_explicit {
+                let detail = "`to.external` cannot be combined with `to.account` or `to.address`";
+                return Err(Problem::invalid("invalid_value", "/to/external", detail));
+            }
+            let is_callback = start.channel.is_spoken() && start.callback.is_some();
+            if to.external || (!is_explicit && (start.channel == web_chat() || is_callback)) {
+                return Ok(None);
+            }
+            let (name, account) = choose_account(state, tenant, &start.channel, to.account.as_deref()).await?;
+            let config = registry::config(&account)?;
+            let capabilities = config.capabilities();
+            if let Some(body) = &mut start.message
+                && let Some(template) = template_of(body)
+            {
+                let checked = templates::check(state, tenant, Some(&name), &template).await;
+                if let Some(preview) = checked.map_err(|problem| problem.at("/message"))? {
+                    set_preview(body, &preview);
+                }
+            }
+            let profile = state.query(tenant, query::Contact(start.customer.clone())).await?;
+            let address = match to.address {
+                Some(address) => address,
+                None => match (
+                    known_address(start, capabilities.address_kind, profile.as_ref()),
+                    &profile,
+                ) {
+                    (Err(problem), Some(profile)) if problem.code == "ambiguous_address" => {
+                        let latest = latest_address(state, tenant, (&start.channel, &name), profile).await?;
+                        latest.ok_or(problem)?
+                    }
+                    (result, _) => result?,
+                },
+            };
+            let address = config.normalize_address(address.trim().to_owned());
+            let channel = start.channel.clone();
+            if address.is_empty() || address.len() > ADDRESS_MAX_BYTES || !config.is_valid_address(&address) {
+                let detail = format!("the customer's address is not valid on the channel `{}`", channel.0);
+                return Err(Problem::invalid("invalid_address", "/to/address", detail));
+            }
+            if let Some(profile) = profile {
+                start.customer = profile.customer;
+            }
+            let question = query::ContactsByAddress {
+                channel,
+                address: address.clone(),
+            };
+            let owners = state.query(tenant, question).await?;
+            // Email replies and bounces identify their conversation. Other providers report only the address, so it must
+            // belong to this customer.
+            let is_foreign = !owners.is_empty() && owners.iter().all(|owner| owner.customer != start.customer);
+            if is_foreign && !capabilities.threaded {
+                let detail = "this address belongs to another customer: start the conversation for that customer, or merge the two";
+                return Err(Problem::new(StatusCode::CONFLICT, "address_in_use", detail).at("/to/address"));
+            }
+            let subject = for_rules(&start.attributes).0.get(SUBJECT).copied().cloned();
+            if let Some(subject) = subject.filter(|_| capabilities.threaded) {
+                start.attributes.insert(SUBJECT.to_owned(), subject);
+            }
+            // A customer may have claimed an email address that is not theirs. Saving it would let them read the real
+            // owner's later email.
+            let is_new = owners.is_empty() && !capabilities.threaded;
+            // If nobody can vouch that the address is this customer's, its owner's messages must not become theirs.
+            let is_claim = start.customer.is_unverified() || !may_verify_addresses(by);
+            if start.customer.is_visitor() || (is_new && is_claim) {
+                start.customer = generated_customer_id(&start.channel.0, &address);
+            }
+            if capabilities.threaded && !start.customer.is_unverified() {
+                start
+                    .attributes
+                    .insert(RECIPIENT.to_owned(), Value::Text(address.clone()));
+            }
+            let reach = ChannelAddress {
+                account: name.into(),
+                address: address.into(),
+            };
+            Ok(Some(Recipient { reach, is_new }))
+        })
+    }
+
+    fn register_recipient<'a>(
+        &'a self,
+        state: &'a AppState,
+        by: &'a Identity,
+        start: &'a Start,
         recipient: Recipient,
-    ) -> Result<ChannelAddress, Problem> {
-        files::routes::ensure_link_key(state, by.tenant).await?;
-        if recipient.is_new {
-            let known = ContactUpdate::Address {
-                channel: start.channel.clone(),
-                address: recipient.reach.address.to_string(),
-                theirs: true,
-                source: (&by.principal()).into(),
-            };
-            let command = Command::UpdateContacts {
-                updates: vec![(start.customer.clone(), known)],
-                by: by.principal(),
-            };
-            state.submit(by, RequestKey::own(), command).await.map(drop)?;
-        }
-        Ok(recipient.reach)
+    ) -> BoxFuture<'a, Result<ChannelAddress, Problem>> {
+        Box::pin(async move {
+            files::routes::ensure_link_key(state, by.tenant).await?;
+            if recipient.is_new {
+                let known = ContactUpdate::Address {
+                    channel: start.channel.clone(),
+                    address: recipient.reach.address.to_string(),
+                    theirs: true,
+                    source: (&by.principal()).into(),
+                };
+                let command = Command::UpdateContacts {
+                    updates: vec![(start.customer.clone(), known)],
+                    by: by.principal(),
+                };
+                state.submit(by, RequestKey::own(), command).await.map(drop)?;
+            }
+            Ok(recipient.reach)
+        })
     }
 }
 

@@ -6,9 +6,9 @@ use axum::body::Body;
 use axum::extract::{RawQuery, State};
 use axum::http::{HeaderMap, StatusCode, header};
 use axum::response::{IntoResponse, Response};
-use engine::AppState;
 use engine::executor::list_resources;
 use engine::http::input::{PathParams, deadline, whole};
+use engine::{AppState, routes};
 use futures::future::join_all;
 use messaging::inbound::{Chat, Event, Webhook, WebhookError, WebhookRequest};
 use policy::resources::{ChannelAccount, Resource};
@@ -17,7 +17,6 @@ use runtime::clock::now_ms;
 use runtime::metrics;
 use runtime::problem::Problem;
 use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 use crate::inbound::{active_channel, store_event, unknown_channel};
 use crate::messaging::health;

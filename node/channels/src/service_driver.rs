@@ -4,7 +4,7 @@ mod transport;
 
 use std::sync::Arc;
 
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 use messaging::inbound::{Webhook, WebhookError, WebhookRequest};
 use messaging::outbound::{ContentSupport, Outbound, Part};
 use messaging::{Adapter, Download, Failure, Field, Service, Settings, SettingsError, services};
@@ -190,22 +190,23 @@ struct ServiceChannel {
     adapter: Box<dyn Adapter>,
 }
 
-#[async_trait]
 impl Channel for ServiceChannel {
-    async fn send(&self, message: &OutboundMessage, part: &Part) -> SendResult {
-        let outbound = Outbound {
-            to: message.to.address.to_string(),
-            idempotency_key: message.idempotency_key(part.number),
-            part: part.clone(),
-            is_automatic: message.is_automatic,
-            last_inbound: message.last_inbound.clone(),
-            now_ms: now_ms(),
-        };
-        match self.adapter.send(&outbound).await {
-            Ok(id) => SendResult::Accepted(id),
-            Err(failure) if self.service.capabilities.idempotent => failure.repeatable().into(),
-            Err(failure) => failure.into(),
-        }
+    fn send<'a>(&'a self, message: &'a OutboundMessage, part: &'a Part) -> BoxFuture<'a, SendResult> {
+        Box::pin(async move {
+            let outbound = Outbound {
+                to: message.to.address.to_string(),
+                idempotency_key: message.idempotency_key(part.number),
+                part: part.clone(),
+                is_automatic: message.is_automatic,
+                last_inbound: message.last_inbound.clone(),
+                now_ms: now_ms(),
+            };
+            match self.adapter.send(&outbound).await {
+                Ok(id) => SendResult::Accepted(id),
+                Err(failure) if self.service.capabilities.idempotent => failure.repeatable().into(),
+                Err(failure) => failure.into(),
+            }
+        })
     }
 
     fn content(&self) -> ContentSupport {
@@ -220,12 +221,16 @@ impl Channel for ServiceChannel {
         self.adapter.parse_webhook(request)
     }
 
-    async fn download(&self, media: &ChatMedia) -> Result<Download, Failure> {
-        self.adapter.download(media).await
+    fn download<'a>(&'a self, media: &'a ChatMedia) -> BoxFuture<'a, Result<Download, Failure>> {
+        Box::pin(self.adapter.download(media))
     }
 
-    async fn display_name(&self, address: &str, member: Option<&str>) -> Result<Option<String>, Failure> {
-        self.adapter.display_name(address, member).await
+    fn display_name<'a>(
+        &'a self,
+        address: &'a str,
+        member: Option<&'a str>,
+    ) -> BoxFuture<'a, Result<Option<String>, Failure>> {
+        Box::pin(self.adapter.display_name(address, member))
     }
 
     fn adapter(&self) -> Option<&dyn Adapter> {

@@ -21,7 +21,7 @@ use engine::service::TokenClaims;
 use engine::service::abuse;
 use engine::service::availability::{Availability, prospect};
 use engine::service::blocklist::Sender;
-use engine::{AppState, Reply};
+use engine::{AppState, Reply, routes};
 use jsonwebtoken::{Algorithm, DecodingKey, Validation, decode};
 use policy::resources::{ProactiveMessage, Widget};
 use protocol::access::Identity;
@@ -35,7 +35,6 @@ use runtime::problem::Problem;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 pub use self::options::ChatOptions;
 pub(crate) use self::profiles::admin_routes;

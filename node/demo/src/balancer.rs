@@ -43,7 +43,7 @@ async fn relay(response: reqwest::Response, upgrade: Option<OnUpgrade>) -> Resul
     let (status, mut headers) = (response.status(), response.headers().clone());
     if let Some(client) = upgrade.filter(|_| status == StatusCode::SWITCHING_PROTOCOLS) {
         let mut node = response.upgrade().await?;
-        tokio::spawn(async move {
+        runtime::task::spawn(async move {
             tokio::io::copy_bidirectional(&mut TokioIo::new(client.await?), &mut node).await?;
             anyhow::Ok(())
         });

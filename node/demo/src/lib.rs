@@ -78,6 +78,13 @@ use watch::{Nodes, SharedView};
 const SHARDS: u32 = 2;
 /// How long simulated customers have to finish their conversations when a timed demo stops.
 const CLOSING: Duration = Duration::from_secs(15);
+/// The nodes' Raft timeouts, in milliseconds. With the defaults, unoptimized nodes on a busy laptop miss heartbeats and
+/// hold elections instead of working. Failover after a kill stays fast, because the closed connection triggers it.
+const RAFT_TIMEOUTS: [(&str, &str); 3] = [
+    ("KAIWA_CLUSTER__HEARTBEAT_MS", "500"),
+    ("KAIWA_CLUSTER__ELECTION_MIN_MS", "4000"),
+    ("KAIWA_CLUSTER__ELECTION_MAX_MS", "6000"),
+];
 
 /// A function that applies a tenant file through a node's admin API and returns the tenant's ID. The CLI supplies its
 /// implementation of `kaiwa tenant load`.
@@ -132,7 +139,7 @@ pub async fn run(options: DemoOptions, load_tenant: TenantLoader) -> Result<()> 
     let mut terminate = signal(SignalKind::terminate())?;
     let interrupted = CancellationToken::new();
     let told = interrupted.clone();
-    let signals = tokio::spawn(async move {
+    let signals = runtime::task::spawn(async move {
         tokio::select! {
             _ = interrupt.recv() => {}
             _ = terminate.recv() => {}
@@ -186,7 +193,9 @@ async fn open(options: &DemoOptions, load_tenant: TenantLoader) -> Result<Runnin
             ("KAIWA_AUTH__PUBLIC_URL".to_owned(), url.clone().into()),
             ("KAIWA_NODE__LMTP_LISTEN".to_owned(), address.to_string().into()),
         ]
-        .into(),
+        .into_iter()
+        .chain(RAFT_TIMEOUTS.map(|(name, ms)| (name.to_owned(), ms.into())))
+        .collect(),
         ..NodeSetup::default()
     });
     let cluster = LocalCluster::start(LocalOptions {
@@ -288,7 +297,7 @@ impl RunningDemo {
             is_first_run,
         } = self;
         if is_first_run && options.customers_per_minute > 0 {
-            tokio::spawn(
+            runtime::task::spawn(
                 fixture
                     .draining
                     .clone()
@@ -296,17 +305,17 @@ impl RunningDemo {
             );
         }
         let planning = workforce::seed(Arc::clone(&fixture));
-        tokio::spawn(fixture.draining.clone().run_until_cancelled_owned(planning));
+        runtime::task::spawn(fixture.draining.clone().run_until_cancelled_owned(planning));
         let auditor = Arc::new(audit::Auditor::new(Arc::clone(&fixture), Arc::clone(&nodes))?);
         let audits = Arc::clone(&auditor);
-        let auditing = tokio::spawn(async move { audits.run().await });
+        let auditing = runtime::task::spawn(async move { audits.run().await });
 
         let played = &fixture.personas.played;
         let mut agents: JoinSet<()> = played
             .iter()
             .map(|name| agents::play(Arc::clone(&fixture), name.clone()))
             .collect();
-        let mut customers = tokio::spawn(customers::run(Arc::clone(&fixture), options.customers_per_minute));
+        let mut customers = runtime::task::spawn(customers::run(Arc::clone(&fixture), options.customers_per_minute));
         tokio::select! {
             () = interrupted.cancelled() => {}
             () = sleep(options.run_time.unwrap_or_default()), if options.run_time.is_some() => {}

@@ -110,7 +110,7 @@ async fn send_lmtp(nodes: &[SocketAddr], from: &str, data: &str) -> Result<()> {
 pub(super) async fn serve_smtp(listener: TcpListener) -> Result<()> {
     loop {
         let (reader, mut writer) = listener.accept().await?.0.into_split();
-        tokio::spawn(async move {
+        runtime::task::spawn(async move {
             let (mut lines, mut in_data) = (BufReader::new(reader).split(b'\n'), false);
             writer.write_all(b"220 demo\r\n").await?;
             while let Some(line) = lines.next_segment().await? {
@@ -134,7 +134,7 @@ async fn accept_message(
 ) -> Json<Value> {
     let id = new_message_id();
     let response = json!({"id": id});
-    tokio::spawn(async move {
+    runtime::task::spawn(async move {
         for state in ["delivered", "read"] {
             sleep(between(800, 2_500)).await;
             call_webhook(

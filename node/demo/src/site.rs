@@ -142,7 +142,7 @@ async fn practice(State(site): State<Site>) -> Response {
         let practice = Practice::prepare(site.load_tenant, (&url, &key), site.fixture.urls.clone(), wanted).await?;
         let desk = practice.desk()?;
         // The session ends after its last customer, or with the demo.
-        tokio::spawn(async move { practice.run(|_| {}).await });
+        runtime::task::spawn(async move { practice.run(|_| {}).await });
         Ok::<_, anyhow::Error>(desk)
     };
     match begun.await {

@@ -18,7 +18,7 @@ use engine::service::addresses::customer_for_address;
 use engine::service::commands::Start;
 use engine::service::receipt::ReceiptBody;
 use engine::service::request_key::RequestKey;
-use engine::{AppState, Reply};
+use engine::{AppState, Reply, routes};
 use policy::resources::{Campaign, ChannelAccount};
 use protocol::access::Identity;
 use protocol::attribute::{Attribute, Attributes};
@@ -31,7 +31,6 @@ use runtime::problem::Problem;
 use serde::Deserialize;
 use utoipa::ToSchema;
 use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 /// The assumed time that an agent spends on a conversation, in milliseconds. It is used to pace campaigns until the
 /// queue has a measured handle time.

@@ -6,7 +6,7 @@
 use axum::extract::State;
 use engine::http::caller::{Administrator, Caller};
 use engine::http::input::{JsonBody, PathParams};
-use engine::{AppState, Reply, feedback, query};
+use engine::{AppState, Reply, feedback, query, routes};
 use protocol::access::Identity;
 use routing::contacts::FeedbackKind;
 use routing::event::ConversationView;
@@ -17,7 +17,6 @@ use runtime::problem::Problem;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 use crate::surveys;
 

@@ -8,12 +8,12 @@ use std::fmt::Write as _;
 use axum::extract::State;
 use axum::http::header;
 use axum::response::{IntoResponse, Response};
-use engine::AppState;
 use engine::http::caller::Caller;
 use engine::http::input::{PathParams, QueryParams};
 use engine::message_text::full_text;
 use engine::query::{self, is_full};
 use engine::service::reads::visible_entries;
+use engine::{AppState, routes};
 use protocol::access::Identity;
 use protocol::conversation::{Conversation, EntryContent, Party, TranscriptEntry};
 use protocol::email::EmailEntry;
@@ -29,7 +29,6 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 /// Returns the public route for exporting transcripts.
 pub fn routes() -> OpenApiRouter<AppState> {

@@ -15,7 +15,7 @@ use engine::query::{self, FileState};
 use engine::service::privacy;
 use engine::service::receipt::ReceiptBody;
 use engine::service::request_key::RequestKey;
-use engine::{AppState, Reply};
+use engine::{AppState, Reply, routes};
 use protocol::access::{Action, Identity};
 use protocol::audio_notes::transcript_of;
 use protocol::frames::Text;
@@ -32,7 +32,6 @@ use runtime::problem::Problem;
 use serde::Deserialize;
 use utoipa::ToSchema;
 use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 /// The maximum number of substrings in one request.
 const SUBSTRINGS_MAX: usize = 32;

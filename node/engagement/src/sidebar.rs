@@ -9,7 +9,7 @@ use engine::http::caller::{Caller, Staff};
 use engine::http::input::{JsonBody, PathParams, QueryParams};
 use engine::service::addresses::customer_for_address;
 use engine::service::receipt::{Empty, ReceiptBody};
-use engine::{AppState, Reply, query};
+use engine::{AppState, Reply, query, routes};
 use policy::resources::{ChannelAccount, Resource};
 use protocol::access::Action;
 use routing::channels::ChannelAddress;
@@ -20,7 +20,6 @@ use serde::{Deserialize, Serialize};
 use text::sms;
 use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 use webhooks::routes::{WebhookState, statuses};
 
 use crate::integrations::{self, IntegrationCard};

@@ -13,7 +13,7 @@ use engine::service::abuse;
 use engine::service::reads::lifecycle_entries;
 use engine::service::receipt::ReceiptBody;
 use engine::service::request_key::RequestKey;
-use engine::{AppState, Reply, feedback};
+use engine::{AppState, Reply, feedback, routes};
 use policy::resources::{Resource, Survey, SurveyQuestion, SurveyQuestionType};
 use protocol::access::{Action, Identity};
 use protocol::attribute::{Attribute, Attributes};
@@ -28,7 +28,6 @@ use runtime::problem::Problem;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 use self::token::{SurveyToken, unknown};
 

@@ -17,7 +17,7 @@ use engine::service::profiles::StoredProfile;
 use engine::service::receipt::ReceiptBody;
 use engine::service::records::{Batch, Collection};
 use engine::service::request_key::RequestKey;
-use engine::{AppState, Reply, query};
+use engine::{AppState, Reply, query, routes};
 use policy::resources::{ChannelAccount, Resource, Widget};
 use protocol::access::{Action, Identity, permit_on};
 use protocol::conversation::{EntryContent, Party, TranscriptEntry};
@@ -31,7 +31,6 @@ use runtime::problem::Problem;
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 use crate::emails::{self, Transcript, Writer};
 use crate::export::{all_emails, all_entries};

@@ -2,10 +2,9 @@
 
 use std::time::Duration;
 
-use moka::policy::EvictionPolicy;
-use moka::sync::Cache;
 use routing::command::Principal;
 use routing::ids::{ConversationId, TenantId};
+use runtime::cache::Cache;
 use runtime::limits::ACCESS_LOG_DEDUP_WINDOW;
 
 /// The maximum number of recent transcript views to remember. Evicting one early is harmless: it only causes a
@@ -28,11 +27,7 @@ impl Default for AccessLogDedup {
 
 impl AccessLogDedup {
     fn new(ttl: Duration) -> Self {
-        let cache = Cache::builder()
-            .max_capacity(VIEWS_MAX)
-            .eviction_policy(EvictionPolicy::lru())
-            .time_to_live(ttl)
-            .build();
+        let cache = Cache::builder().max_capacity(VIEWS_MAX).time_to_live(ttl).build();
         Self(cache)
     }
 

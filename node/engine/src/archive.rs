@@ -137,7 +137,7 @@ impl Archive {
     ) -> Result<ArchiveObject, EngineError> {
         let (storage, hashed) = (&self.0.storage, bytes.clone());
         let shard = storage.peers.shard_of(tenant).ok_or(EngineError::UnknownTenant)?;
-        let sha256 = tokio::task::spawn_blocking(move || ::archive::sha256(&hashed)).await;
+        let sha256 = runtime::task::spawn_blocking(move || ::archive::sha256(&hashed)).await;
         // The state compares this time with its own, so it comes from the clock of the shard.
         let sealed_at_ms = storage.peers.shards.now_ms(shard);
         let random = runtime::clock::new_id() & ((1 << 80) - 1);
@@ -155,7 +155,7 @@ impl Archive {
         if !self.store().is_shared() {
             self.replicate(tenant, &object, &storage.peers.voters(tenant)).await?;
         }
-        fail::fail_point!("archive::stored", |_| Err(EngineError::ArchiveUnavailable(object.id)));
+        cluster::fail_point!("archive::stored", |_| Err(EngineError::ArchiveUnavailable(object.id)));
         Ok(object)
     }
 
@@ -197,7 +197,7 @@ impl Archive {
         others.retain(|node| *node != peers.shards.node());
         let request = Request::Replicate(tenant, object.clone());
         // These are tasks, so that the slower voters finish after a majority has.
-        let spawn = |node: &NodeId| tokio::spawn(peers.call::<()>(*node, &request, REPLICATE_TIMEOUT));
+        let spawn = |node: &NodeId| runtime::task::spawn(peers.call::<()>(*node, &request, REPLICATE_TIMEOUT));
         let mut calls: FuturesUnordered<_> = others.iter().map(spawn).collect();
         let mut standbys: FuturesUnordered<_> = peers.standbys(tenant).iter().map(spawn).collect();
         let mut copies = voters.len() - others.len();

@@ -21,7 +21,6 @@ pub(crate) mod why;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use async_trait::async_trait;
 use backon::Retryable;
 use bytes::Bytes;
 use cluster::codec;
@@ -31,6 +30,7 @@ use cluster::shards::{CatchUp, Lane, Service, Shards};
 use cluster::state_machine::ShardId;
 use cluster::transport::NodeId;
 use futures::TryFutureExt;
+use futures::future::BoxFuture;
 use protocol::limits::{PAGE_MAX, SIGNAL_MAX_BYTES};
 use routing::command::{Command, IdempotencyKey};
 use routing::event::{ConversationView, Receipt};
@@ -620,7 +620,7 @@ impl Engine {
         let unreadable = |error: cluster::codec::CodecError| EngineError::Internal(error.to_string());
         if query.class() == QueryClass::Settings {
             let reply = ask(QUERY_SETTINGS).await?;
-            return log_codec::unpack::<QueryReply>(&reply, REPLY_MAX_BYTES).map_err(unreadable)?;
+            return query.read_settings_reply(log_codec::unpack(&reply, REPLY_MAX_BYTES).map_err(unreadable)?);
         }
         codec::decode::<QueryReply>(&ask(QUERY).await?, cluster::limits::FRAME_MAX_BYTES).map_err(unreadable)?
     }
@@ -919,43 +919,45 @@ impl NodeService {
     }
 }
 
-#[async_trait]
 impl Service for NodeService {
-    async fn call(&self, from: NodeId, kind: u16, body: Bytes) -> Bytes {
-        match kind {
-            LISTEN => codec::encode(&self.listen(from, &body).await),
-            QUERY => codec::encode(&self.query(&body).await),
-            WAIT_FOR_FEED => codec::encode(&self.wait_for_feed(&body).await),
-            ARCHIVE => match self.engine.get() {
-                Some(engine) => Box::pin(engine.archive().handle(from, &body)).await,
-                None => Bytes::new(),
-            },
-            GATEWAY => match self.engine.get().and_then(|engine| engine.inner.gateway.get().cloned()) {
-                Some(handler) => handler(body).await,
-                None => Bytes::new(),
-            },
-            TRAFFIC => match (
-                self.engine.get(),
-                codec::decode(&body, cluster::limits::FRAME_MAX_BYTES),
-            ) {
-                (Some(engine), Ok(limits)) => codec::encode(&engine.inner.traffic.report(limits)),
-                _ => Bytes::new(),
-            },
-            RIGHTS => {
-                codec::encode::<PermissionsVersion>(&(self.subscriptions.incarnation(), self.replicas.rights().now()))
-            }
-            REDACTION_RULES => {
-                if let (Some(engine), Ok(tenant)) = (self.engine.get(), codec::decode(&body, 64)) {
-                    engine.refresh_redaction_rules(tenant).await;
+    fn call(&self, from: NodeId, kind: u16, body: Bytes) -> BoxFuture<'_, Bytes> {
+        Box::pin(async move {
+            match kind {
+                LISTEN => codec::encode(&self.listen(from, &body).await),
+                QUERY => codec::encode(&self.query(&body).await),
+                WAIT_FOR_FEED => codec::encode(&self.wait_for_feed(&body).await),
+                ARCHIVE => match self.engine.get() {
+                    Some(engine) => Box::pin(engine.archive().handle(from, &body)).await,
+                    None => Bytes::new(),
+                },
+                GATEWAY => match self.engine.get().and_then(|engine| engine.inner.gateway.get().cloned()) {
+                    Some(handler) => handler(body).await,
+                    None => Bytes::new(),
+                },
+                TRAFFIC => match (
+                    self.engine.get(),
+                    codec::decode(&body, cluster::limits::FRAME_MAX_BYTES),
+                ) {
+                    (Some(engine), Ok(limits)) => codec::encode(&engine.inner.traffic.report(limits)),
+                    _ => Bytes::new(),
+                },
+                RIGHTS => codec::encode::<PermissionsVersion>(&(
+                    self.subscriptions.incarnation(),
+                    self.replicas.rights().now(),
+                )),
+                REDACTION_RULES => {
+                    if let (Some(engine), Ok(tenant)) = (self.engine.get(), codec::decode(&body, 64)) {
+                        engine.refresh_redaction_rules(tenant).await;
+                    }
+                    Bytes::new()
                 }
-                Bytes::new()
+                QUERY_SETTINGS => log_codec::pack(&self.query(&body).await, REPLY_MAX_BYTES).unwrap_or_default(),
+                _ => {
+                    tracing::warn!(%from, kind, "received an RPC of an unknown kind");
+                    Bytes::new()
+                }
             }
-            QUERY_SETTINGS => log_codec::pack(&self.query(&body).await, REPLY_MAX_BYTES).unwrap_or_default(),
-            _ => {
-                tracing::warn!(%from, kind, "received an RPC of an unknown kind");
-                Bytes::new()
-            }
-        }
+        })
     }
 
     fn catch_up(&self) -> Option<&dyn CatchUp> {

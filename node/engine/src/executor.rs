@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 use protocol::limits::PAGE_MAX;
 use routing::command::{Command, IdempotencyKey};
 use routing::event::Receipt;
@@ -16,23 +16,22 @@ use crate::query::{self, AnyOutput, AnyQuery, Query, is_full};
 use crate::secrets::Unsealer;
 
 /// An executor of commands and queries: a node's engine, or a test double.
-#[async_trait]
 pub trait CommandExecutor: Send + Sync + 'static {
     /// Commits a command and returns its receipt. See [`crate::engine::Engine::command`].
     ///
     /// # Errors
     /// Returns an error if the command is rejected, the cluster is unavailable, or the outcome is unknown.
-    async fn command(
+    fn command(
         &self,
         tenant: TenantId,
         key: Option<IdempotencyKey>,
         command: Command,
-    ) -> Result<Receipt, EngineError>;
+    ) -> BoxFuture<'_, Result<Receipt, EngineError>>;
     /// Runs a type-erased query. Callers normally use the typed `query` method of the trait object.
     ///
     /// # Errors
     /// Returns an error if the tenant is unknown, the shard has no leader within the deadline, or the query fails.
-    async fn query_any(&self, tenant: TenantId, query: AnyQuery) -> Result<AnyOutput, EngineError>;
+    fn query_any(&self, tenant: TenantId, query: AnyQuery) -> BoxFuture<'_, Result<AnyOutput, EngineError>>;
     /// Returns an agent's settings from local, possibly stale data, or `None` if this node does not know the agent.
     fn agent_settings(&self, tenant: TenantId, agent: AgentId) -> Option<Arc<AgentSettings>>;
     /// Returns an agent's name from local, possibly stale data, or `None` if this node does not know the agent.

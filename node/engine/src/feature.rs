@@ -1,5 +1,6 @@
 //! The interface through which a feature crate plugs into a node.
 
+use std::any::Any;
 use std::sync::Arc;
 
 use axum::Router;
@@ -13,7 +14,9 @@ use crate::service::AppState;
 /// A feature of the platform: its routes, its state and its background work.
 ///
 /// The server calls [`install`](Self::install) on every feature, then mounts the routes, then calls [`start`](Self::start).
-pub trait Feature: Send + Sync + 'static {
+///
+/// A feature's routes depend only on its type. Handlers get its configuration from the state that it installs.
+pub trait Feature: Any + Send + Sync {
     /// Registers the feature's shared state and its implementations of the engine's hooks. The feature can later
     /// retrieve them with [`AppState::extension`].
     fn install(&self, _extensions: &mut Extensions) {}

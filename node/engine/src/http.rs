@@ -6,5 +6,6 @@ pub mod caller;
 pub mod client;
 pub mod client_address;
 pub mod input;
+pub mod routes;
 pub mod session_cookie;
 pub mod stream_access;

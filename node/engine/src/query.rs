@@ -60,6 +60,7 @@ use routing::resources::{ResourceId, ResourceVersion};
 use routing::view::{Mention, Presence};
 use runtime::error::EngineError;
 use serde::{Deserialize, Serialize};
+use serde_json::value::RawValue;
 
 use self::customers::Profile;
 use self::feedback::FeedbackPage;
@@ -162,6 +163,9 @@ pub(crate) enum QueryClass {
     Index,
 }
 
+/// The JSON of a [`QueryReply`](crate::rpc::QueryReply), with the output still encoded under the name of its query.
+pub(crate) type SettingsReply = Result<BTreeMap<String, Box<RawValue>>, EngineError>;
+
 fn mismatched_output() -> EngineError {
     EngineError::Internal("a query returned a result of the wrong type".to_owned())
 }
@@ -207,6 +211,17 @@ macro_rules! queries {
                 output.map(AnyOutput)
             }
 
+            /// Returns the output in another node's reply to a query of [`QueryClass::Settings`].
+            ///
+            /// This is `AnyOutput::deserialize` for one variant, so that no JSON parser is compiled for the other classes.
+            pub(crate) fn read_settings_reply(&self, reply: SettingsReply) -> Result<AnyOutput, EngineError> {
+                let outputs = reply?;
+                match &self.0 {
+                    $(WireQuery::$name(_) => queries!(@read $class $name outputs),)*
+                    _ => Err(mismatched_output()),
+                }
+            }
+
             pub(crate) fn to_leader_query(&self) -> Option<LeaderQuery> {
                 match &self.0 {
                     $(WireQuery::$leader_name(query) => Some(LeaderQuery::$leader_name(query.clone())),)*
@@ -219,6 +234,14 @@ macro_rules! queries {
         pub(crate) enum LeaderQuery {
             $($leader_name($leader_name),)*
         }
+    };
+    (@read Settings $name:ident $outputs:ident) => {{
+        let json = $outputs.get(stringify!($name)).ok_or_else(mismatched_output)?;
+        let output = serde_json::from_str(json.get());
+        output.map($name::wrap_output).map_err(|error| EngineError::Internal(error.to_string()))
+    }};
+    (@read $class:ident $name:ident $outputs:ident) => {
+        Err(mismatched_output())
     };
     (@types $($name:ident -> $output:ty,)*) => {
         #[derive(Clone, Debug, Serialize, Deserialize)]

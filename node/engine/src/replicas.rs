@@ -131,7 +131,7 @@ impl Replicas {
                 workers: self.inner.workers.clone(),
             };
             let replicas = self.clone();
-            tokio::spawn(supervisor.run(move |mailbox| {
+            runtime::task::spawn(supervisor.run(move |mailbox| {
                 if let Some(replica) = replicas.inner.parts.write().get_mut(&shard) {
                     replica.supervisor = Some(mailbox);
                 }

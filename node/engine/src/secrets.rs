@@ -56,7 +56,7 @@ impl Unsealer {
         }
         let key = self.data_key(tenant)?;
         let body = map_hidden(body, T::HIDDEN, |sealed| key.unseal(sealed))?;
-        serde_json::from_value(body).map_err(malformed)
+        policy::schema_reader::deserialize(body).map_err(|error| malformed(error.into_inner()))
     }
 }
 

@@ -3,7 +3,7 @@
 use axum::extract::State;
 use engine::http::caller::Staff;
 use engine::http::input::{PathParams, QueryParams};
-use engine::{AppState, Reply};
+use engine::{AppState, Reply, routes};
 use protocol::email::{AttachedEmail, AttachedEmailPart, EmailContent};
 use routing::email::Mailbox;
 use routing::files::clean_name;
@@ -11,7 +11,6 @@ use routing::ids::FileId;
 use serde::Deserialize;
 use utoipa::IntoParams;
 use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 use crate::email::{CONTENT_MEDIA_TYPE, read_body};
 use crate::eml;

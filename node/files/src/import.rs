@@ -5,7 +5,7 @@ use axum::extract::State;
 use engine::http::caller::Administrator;
 use engine::http::input::{PathParams, QueryParams, deadline, whole};
 use engine::service::scope;
-use engine::{AppState, Reply};
+use engine::{AppState, Reply, routes};
 use protocol::import::{FILE_MAX_BYTES, ImportedFile};
 use routing::files::{FileRole, clean_name};
 use routing::ids::{ConversationId, FileId, TenantId};
@@ -14,7 +14,6 @@ use serde::Deserialize;
 use sha2::{Digest, Sha256};
 use utoipa::IntoParams;
 use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 use crate::inbound::{self, InboundFile};
 
@@ -71,7 +70,7 @@ async fn import_file(
         format!("{conversation}/{}/{private}/{name}/", params.position),
         content.clone(),
     );
-    let hash = tokio::task::spawn_blocking(move || Sha256::new().chain_update(key).chain_update(hashed).finalize());
+    let hash = runtime::task::spawn_blocking(move || Sha256::new().chain_update(key).chain_update(hashed).finalize());
     let hash = hash.await.map_err(|_| Problem::internal())?;
     let file = FileId(hash.first_chunk().copied().map_or(0, u128::from_be_bytes));
     let attachment = InboundFile {

@@ -21,7 +21,7 @@ use engine::service::receipt::ReceiptBody;
 use engine::service::request_key::RequestKey;
 use engine::service::signed::{SignedToken, tenant_of};
 use engine::store::tables::{Cipher, FileRef};
-use engine::{AppState, Reply};
+use engine::{AppState, Reply, routes};
 use futures::{StreamExt, stream};
 use protocol::access::{Action, Identity, Permission};
 use protocol::token::unix_now_s;
@@ -40,7 +40,6 @@ use std::sync::Arc;
 use tokio::time::timeout;
 use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 use crate::FileService;
 use crate::scanner::ScanResult;
@@ -775,7 +774,7 @@ pub(crate) async fn inspect<T: Send + 'static>(
 ) -> Result<T, Problem> {
     let _permit = state.extension::<Arc<FileService>>().wait_for_permit().await?;
     let content = read_content(state, tenant, file).await?;
-    let result = tokio::task::spawn_blocking(move || work(content)).await;
+    let result = runtime::task::spawn_blocking(move || work(content)).await;
     result.map_err(|_| Problem::internal())?
 }
 

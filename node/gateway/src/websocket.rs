@@ -153,7 +153,7 @@ pub fn router(backend: Arc<dyn GatewayBackend>, settings: GatewaySettings) -> Ro
 }
 
 async fn upgrade(State(gateway): State<Arc<Gateway>>, request: Request) -> Response {
-    fail::fail_point!("gateway::upgrade");
+    cluster::fail_point!("gateway::upgrade");
     let (mut parts, _) = request.into_parts();
     if let Err(problem) = gateway.check_accepting() {
         return problem.into_response();

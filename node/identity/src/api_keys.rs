@@ -15,7 +15,7 @@ use engine::http::input::{JsonBody, PathParams, unknown_tenant};
 use engine::metadata::ClusterMetadata;
 use engine::metadata::accounts::{AccountCommand, ApiKey, TokenHash};
 use engine::service::credentials::new_api_key_secret;
-use engine::{AppState, Reply};
+use engine::{AppState, Reply, routes};
 use protocol::access::{Identity, IdentityKind, Permission, Permissions, QueueScope};
 use routing::command::Principal;
 use routing::ids::{ApiKeyId, QueueId, TenantId};
@@ -24,7 +24,6 @@ use runtime::problem::Problem;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 /// The maximum length of a key's name, in bytes.
 const NAME_MAX_BYTES: usize = 64;

@@ -23,8 +23,8 @@ mod settings;
 use std::sync::Arc;
 use std::time::Duration;
 
-use moka::sync::Cache;
 use routing::ids::TenantId;
+use runtime::cache::Cache;
 
 use self::budget::Budgets;
 use self::provider::Provider;

@@ -4,14 +4,13 @@ use axum::extract::State;
 use engine::http::caller::{Administrator, token_role};
 use engine::http::input::{JsonBody, PathParams};
 use engine::service::TokenClaims;
-use engine::{AppState, Reply, query};
+use engine::{AppState, Reply, query, routes};
 use protocol::token::{Grant, SigningKey, issue_token, unix_now_s};
 use routing::ids::{AgentId, TenantId};
 use runtime::problem::Problem;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 /// Returns the admin route that issues staff tokens.
 pub fn routes() -> OpenApiRouter<AppState> {

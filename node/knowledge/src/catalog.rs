@@ -11,7 +11,7 @@ use routing::resources::ResourceVersion;
 use runtime::cache::TtlCache;
 use runtime::keyed_mutex::KeyedMutex;
 use runtime::problem::Problem;
-use tokio::task::spawn_blocking;
+use runtime::task::spawn_blocking;
 
 /// How long an unused catalog stays in memory.
 const IDLE_TTL: Duration = Duration::from_secs(24 * 3_600);

@@ -11,7 +11,7 @@ use engine::http::input::{JsonBody, PathParams};
 use engine::service::receipt::Empty;
 use engine::service::records::Record;
 use engine::service::request_key::RequestKey;
-use engine::{AppState, Reply, query};
+use engine::{AppState, Reply, query, routes};
 use policy::resources::{Article, Resource, id_of};
 use routing::command::Command;
 use routing::ids::TenantId;
@@ -22,7 +22,6 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 use utoipa::ToSchema;
 use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 use crate::catalog::{self, Published, unknown_article};
 use crate::drafts::{self, DRAFTS, Draft};

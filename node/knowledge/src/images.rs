@@ -8,15 +8,14 @@ use engine::http::caller::Administrator;
 use engine::http::input::{JsonBody, PathParams};
 use engine::service::receipt::Empty;
 use engine::service::records::Collection;
-use engine::{AppState, Reply};
+use engine::{AppState, Reply, routes};
 use routing::ids::TenantId;
 use runtime::problem::Problem;
+use runtime::task::spawn_blocking;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
-use tokio::task::spawn_blocking;
 use utoipa::ToSchema;
 use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 /// The image files in Base64, by ID.
 pub(crate) const IMAGES: Collection<String> = Collection::new("knowledge.images");

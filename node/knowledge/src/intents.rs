@@ -5,11 +5,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use engine::AppState;
-use moka::policy::EvictionPolicy;
-use moka::sync::Cache;
 use nlu::ranking::{Content, Document, Entry, Index, Query};
 use nlu::vector::Quantized;
 use routing::ids::TenantId;
+use runtime::cache::Cache;
 use runtime::problem::Problem;
 use serde::Serialize;
 use tokio::sync::Mutex;
@@ -53,8 +52,7 @@ impl Default for Classifiers {
     fn default() -> Self {
         let cache = Cache::builder()
             .max_capacity(CACHED_EXAMPLES_MAX)
-            .weigher(|_, classifier: &Arc<Classifier>| classifier.index.passages() as u32)
-            .eviction_policy(EvictionPolicy::lru())
+            .weigher(|_, classifier: &Arc<Classifier>| classifier.index.passages())
             .time_to_idle(IDLE_TTL);
         Self(cache.build())
     }
@@ -143,7 +141,7 @@ pub(crate) async fn prepare(
     {
         let (state, classifier) = (state.clone(), Arc::clone(&classifier));
         // A task of its own outlives a caller that stops waiting.
-        tokio::spawn(async move {
+        runtime::task::spawn(async move {
             if let Err(problem) = embed_examples(&state, tenant, &model, &classifier.index).await {
                 tracing::warn!(%tenant, error = %problem.detail, "failed to embed the examples of intents");
             }

@@ -8,14 +8,13 @@ use axum::extract::State;
 use engine::http::caller::Administrator;
 use engine::http::input::{PathParams, QueryParams, page_limit};
 use engine::service::records::{KeyRange, Record};
-use engine::{AppState, Reply};
+use engine::{AppState, Reply, routes};
 use routing::ids::TenantId;
 use runtime::problem::Problem;
+use runtime::task::spawn_blocking;
 use serde::{Deserialize, Serialize};
-use tokio::task::spawn_blocking;
 use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 use crate::catalog::{self, Catalog};
 use crate::drafts::{HEADERS, Header};

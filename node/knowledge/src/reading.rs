@@ -5,14 +5,13 @@ use axum::extract::State;
 use engine::http::caller::Caller;
 use engine::http::input::{PathParams, QueryParams};
 use engine::service::abuse;
-use engine::{AppState, Reply};
+use engine::{AppState, Reply, routes};
 use runtime::budgets::Budget;
 use runtime::problem::Problem;
+use runtime::task::spawn_blocking;
 use serde::{Deserialize, Serialize};
-use tokio::task::spawn_blocking;
 use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 use crate::catalog::{self, best_language, translate, unknown_article};
 use crate::markdown;

@@ -9,7 +9,7 @@ use engine::http::input::{JsonBody, PathParams, QueryParams};
 use engine::service::abuse;
 use engine::service::receipt::Empty;
 use engine::service::records::Collection;
-use engine::{AppState, Reply};
+use engine::{AppState, Reply, routes};
 use policy::resources::Article;
 use routing::ids::TenantId;
 use runtime::budgets::Budget;
@@ -19,7 +19,6 @@ use runtime::problem::Problem;
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 use crate::catalog::unknown_article;
 

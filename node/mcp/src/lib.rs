@@ -13,10 +13,10 @@ mod tools;
 use std::sync::Arc;
 
 use anyhow::{Context, ensure};
-use async_trait::async_trait;
 use axum::extract::Request;
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
+use futures::future::BoxFuture;
 use rmcp::model::{
     CallToolRequestParams, CallToolResponse, CallToolResult, ContentBlock, Implementation, ListToolsResult,
     PaginatedRequestParams, ServerCapabilities, ServerConfig,
@@ -29,13 +29,12 @@ use rmcp::{ErrorData, RoleServer, ServerHandler, ServiceExt};
 pub use self::tools::ApiRequest;
 
 /// The REST API, with the credentials of one caller.
-#[async_trait]
 pub trait Api: Send + Sync + 'static {
     /// Sends a request, and returns the response's status and body.
     ///
     /// # Errors
     /// Fails if no complete response arrives.
-    async fn send(&self, request: ApiRequest) -> anyhow::Result<(StatusCode, String)>;
+    fn send(&self, request: ApiRequest) -> BoxFuture<'_, anyhow::Result<(StatusCode, String)>>;
 }
 
 /// An MCP server for one caller. It keeps no state between requests.

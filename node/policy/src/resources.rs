@@ -239,7 +239,11 @@ impl Kind {
             for_staff: T::STAFF_READABLE,
             write_permission: T::WRITE_PERMISSION,
             hidden: T::HIDDEN,
-            needs: |said| T::deserialize(said).map(|said| said.needs()).unwrap_or_default(),
+            needs: |said| {
+                schema_reader::deserialize::<T>(said.clone())
+                    .map(|said| said.needs())
+                    .unwrap_or_default()
+            },
             read: |item, names, faults| {
                 let said: T = schema_reader::read(item, names, faults)?;
                 let error = said

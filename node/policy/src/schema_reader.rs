@@ -129,7 +129,7 @@ pub fn read<T: ToSchema + DeserializeOwned + 'static>(
     if faults.len() > before {
         return None;
     }
-    match serde_path_to_error::deserialize(value) {
+    match deserialize(value) {
         Ok(value) => Some(value),
         // The value violates a constraint that the schema does not express.
         Err(error) => {
@@ -143,6 +143,16 @@ pub fn read<T: ToSchema + DeserializeOwned + 'static>(
             None
         }
     }
+}
+
+/// Deserializes a value without validating it against its schema.
+///
+/// Every type of deserializer compiles a type's code again. This is the one that [`read`] has already compiled.
+///
+/// # Errors
+/// Returns an error, with the path of the value at fault, if `value` is not a `T`.
+pub fn deserialize<T: DeserializeOwned>(value: Value) -> Result<T, serde_path_to_error::Error<serde_json::Error>> {
+    serde_path_to_error::deserialize(value)
 }
 
 /// A type's schema and the schemas that it refers to, by name.

@@ -6,12 +6,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use async_trait::async_trait;
 use engine::AppState;
 use engine::actors::sink::{Sink, Subscription};
 use engine::executor::list_resources;
 use engine::query::{self, FeedRecord};
 use engine::service::records::{Batch, Collection};
+use futures::future::BoxFuture;
 use policy::resources::{Resource, SamplingRule};
 use routing::conditions::Field;
 use routing::contacts::{ContactUpdate, FeedbackKind};
@@ -299,7 +299,6 @@ pub(crate) struct SamplingSink {
     pub state: AppState,
 }
 
-#[async_trait]
 impl Sink for SamplingSink {
     fn kind(&self) -> &'static str {
         SamplingRule::KIND
@@ -309,20 +308,22 @@ impl Sink for SamplingSink {
         true
     }
 
-    async fn run(&self, subscription: &mut Subscription) -> anyhow::Result<()> {
-        let failure = |problem: Problem| anyhow::anyhow!("{}", problem.detail);
-        let Some(mut sampler) = Sampler::load(&self.state, subscription.tenant).await.map_err(failure)? else {
-            return Ok(());
-        };
-        while !subscription.is_stopping() {
-            if sampler.step().await.map_err(failure)? {
-                tokio::task::yield_now().await;
-            } else {
-                subscription.sleep(PAUSE).await;
-                subscription.changed().await;
+    fn run<'a>(&'a self, subscription: &'a mut Subscription) -> BoxFuture<'a, anyhow::Result<()>> {
+        Box::pin(async move {
+            let failure = |problem: Problem| anyhow::anyhow!("{}", problem.detail);
+            let Some(mut sampler) = Sampler::load(&self.state, subscription.tenant).await.map_err(failure)? else {
+                return Ok(());
+            };
+            while !subscription.is_stopping() {
+                if sampler.step().await.map_err(failure)? {
+                    tokio::task::yield_now().await;
+                } else {
+                    subscription.sleep(PAUSE).await;
+                    subscription.changed().await;
+                }
             }
-        }
-        Ok(())
+            Ok(())
+        })
     }
 }
 

@@ -4,7 +4,7 @@ use axum::Json;
 use axum::extract::State;
 use engine::executor::list_resources;
 use engine::http::caller::Caller;
-use engine::{AppState, Reply, query};
+use engine::{AppState, Reply, query, routes};
 use policy::resources::{Resource, Scorecard, id_of};
 use routing::ids::TenantId;
 use routing::resources::ResourceVersion;
@@ -12,7 +12,6 @@ use runtime::problem::Problem;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 /// Identifies one version of a scorecard.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]

@@ -6,14 +6,13 @@ use axum::http::header;
 use axum::response::{IntoResponse, Response};
 use engine::http::caller::{Administrator, Caller};
 use engine::http::input::{JsonBody, PathParams, QueryParams};
-use engine::{AppState, Reply};
+use engine::{AppState, Reply, routes};
 use routing::ids::TenantId;
 use runtime::clock::now_ms;
 use runtime::problem::Problem;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 use crate::export;
 use crate::model::{AgentIntervalPage, ReportConversationPage, ReportSummary};

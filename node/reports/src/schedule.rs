@@ -8,11 +8,11 @@ mod timing;
 
 use std::time::Duration;
 
-use async_trait::async_trait;
 use channels::channel::SendResult;
 use channels::email::notification::Notification;
 use engine::actors::sink::{Sink, Subscription};
 use engine::{AppState, query};
+use futures::future::BoxFuture;
 use policy::resources::{ReportSchedule, Resource, id_of};
 use protocol::access::Identity;
 use routing::command::Command;
@@ -242,23 +242,25 @@ pub(crate) struct Scheduler {
     pub state: AppState,
 }
 
-#[async_trait]
 impl Sink for Scheduler {
     fn kind(&self) -> &'static str {
         ReportSchedule::KIND
     }
 
-    async fn run(&self, subscription: &mut Subscription) -> anyhow::Result<()> {
-        let failed = |problem: Problem| anyhow::anyhow!("{}", problem.detail);
-        loop {
-            let schedule = match Schedule::load(&self.state, subscription.tenant, &subscription.resource.name).await {
-                Err(problem) if problem.status == 404 => return Ok(()),
-                loaded => loaded.map_err(failed)?,
-            };
-            let delay = schedule.advance(clock::now_ms()).await.map_err(failed)?;
-            if !subscription.sleep(delay).await {
-                return Ok(());
+    fn run<'a>(&'a self, subscription: &'a mut Subscription) -> BoxFuture<'a, anyhow::Result<()>> {
+        Box::pin(async move {
+            let failed = |problem: Problem| anyhow::anyhow!("{}", problem.detail);
+            loop {
+                let schedule = match Schedule::load(&self.state, subscription.tenant, &subscription.resource.name).await
+                {
+                    Err(problem) if problem.status == 404 => return Ok(()),
+                    loaded => loaded.map_err(failed)?,
+                };
+                let delay = schedule.advance(clock::now_ms()).await.map_err(failed)?;
+                if !subscription.sleep(delay).await {
+                    return Ok(());
+                }
             }
-        }
+        })
     }
 }

@@ -10,12 +10,11 @@ use std::num::NonZeroU32;
 use std::sync::Arc;
 use std::time::Duration;
 
+use crate::cache::Cache;
 use axum::http::StatusCode;
 use governor::clock::Clock;
 use governor::{DefaultDirectRateLimiter, Quota};
 use ipnet::IpNet;
-use moka::policy::EvictionPolicy;
-use moka::sync::Cache;
 use parking_lot::Mutex;
 use routing::ids::{CustomerId, TenantId};
 
@@ -148,13 +147,7 @@ impl Default for Budgets {
 impl Budgets {
     /// Creates the budgets that a node's configuration describes.
     pub fn new(config: &NodeConfig) -> Self {
-        let limiters = |_| {
-            Cache::builder()
-                .max_capacity(LIMITERS_MAX)
-                .eviction_policy(EvictionPolicy::lru())
-                .time_to_idle(DAY)
-                .build()
-        };
+        let limiters = |_| Cache::builder().max_capacity(LIMITERS_MAX).time_to_idle(DAY).build();
         Self(Arc::new(Shared {
             settings: config.abuse.clone(),
             proxies: config.node.trusted_proxies.clone(),

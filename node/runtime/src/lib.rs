@@ -45,3 +45,4 @@ pub mod traces;
 pub mod workers;
 
 pub use cluster::scheduling::Pacer;
+pub use cluster::{fail_point, task};

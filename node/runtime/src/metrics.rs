@@ -30,7 +30,7 @@ use axum::http::{Method, StatusCode};
 use metrics::{Label, Unit, counter, gauge, histogram};
 use metrics_exporter_prometheus::{BuildError, Matcher, PrometheusBuilder, PrometheusHandle};
 use policy::time_zones::current;
-use xxhash_rust::xxh3::Xxh3;
+use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use self::counted::{AtomicCounterVec, AtomicHistogram};
 use self::expiring::{ExpiringGauges, Recorders, SERIES_TTL};
@@ -83,7 +83,6 @@ fn begin() {
 /// without a Tokio runtime.
 fn upkeep_loop(handle: PrometheusHandle) -> io::Result<()> {
     let fold = move || {
-        // This may hash the whole binary, so it runs here instead of delaying startup.
         build_info();
         loop {
             thread::sleep(UPKEEP_INTERVAL);
@@ -760,14 +759,11 @@ pub fn build_info() {
 /// distinguishable.
 fn commit() -> String {
     let sum = || -> io::Result<String> {
-        let (mut binary, mut sum) = (File::open("/proc/self/exe")?, Xxh3::new());
-        let mut part = vec![0; 1 << 16];
-        loop {
-            match binary.read(&mut part)? {
-                0 => return Ok(format!("binary-{:016x}", sum.digest())),
-                read => sum.update(&part[..read]),
-            }
-        }
+        // The start of the file has the linker's build ID and the addresses of the code. The rest takes long to read.
+        let binary = File::open("/proc/self/exe")?;
+        let (length, mut start) = (binary.metadata()?.len(), Vec::new());
+        binary.take(1 << 20).read_to_end(&mut start)?;
+        Ok(format!("binary-{:016x}", xxh3_64_with_seed(&start, length)))
     };
     let told = option_env!("KAIWA_COMMIT").map(str::to_owned);
     told.or_else(|| sum().ok()).unwrap_or_else(|| "unknown".to_owned())

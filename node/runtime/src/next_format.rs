@@ -26,8 +26,8 @@ const MARKER: u8 = 250;
 /// Returns the log format version that activates the simulated future format, or `None` unless a test has enabled the
 /// simulation.
 fn since() -> Option<u16> {
-    fail::fail_point!("format::next_build", |_| Some(VERSION + 1));
-    fail::fail_point!("format::unversioned_change", |_| Some(VERSION));
+    cluster::fail_point!("format::next_build", |_| Some(VERSION + 1));
+    cluster::fail_point!("format::unversioned_change", |_| Some(VERSION));
     None
 }
 

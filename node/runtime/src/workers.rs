@@ -85,7 +85,7 @@ impl Workers {
             run: Arc::new(move || run().boxed()),
             group: self.clone(),
         };
-        tokio::spawn(worker.supervise());
+        crate::task::spawn(worker.supervise());
     }
 
     /// Like [`Self::spawn`], but passes a clone of `arguments` to each run.
@@ -174,7 +174,7 @@ impl Worker {
     async fn watch_failpoint(&self) {
         loop {
             let changed = FAILPOINTS_CHANGED.notified();
-            fail::fail_point!(&format!("workers::{}", self.name));
+            cluster::fail_point!(&format!("workers::{}", self.name));
             changed.await;
         }
     }
@@ -193,7 +193,7 @@ impl Actor for Worker {
         tokio::select! {
             biased;
             () = self.group.stop.cancelled() => {}
-            () = self.watch_failpoint(), if fail::has_failpoints() => {}
+            () = self.watch_failpoint(), if cluster::failpoints::ENABLED => {}
             () = (self.run)() => {}
         }
         // The supervisor is gone only when the runtime shuts down.

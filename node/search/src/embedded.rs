@@ -185,7 +185,7 @@ impl SearchIndex for TantivyIndex {
             let files = fs::read_dir(path).ok()?.filter_map(|entry| entry.ok()?.metadata().ok());
             Some(files.map(|file| file.len()).sum())
         };
-        tokio::task::spawn_blocking(measure).await.ok()?
+        runtime::task::spawn_blocking(measure).await.ok()?
     }
 
     async fn tenants(&self) -> Result<Vec<TenantId>, SearchError> {
@@ -217,7 +217,7 @@ async fn run_blocking<T: Send + 'static>(
     niceness: i32,
     job: impl FnOnce() -> Result<T, SearchError> + Send + 'static,
 ) -> Result<T, SearchError> {
-    let task = tokio::task::spawn_blocking(move || {
+    let task = runtime::task::spawn_blocking(move || {
         let worker = thread::Builder::new().name("search".to_owned()).spawn(move || {
             // Other systems have only one priority for the whole process.
             if cfg!(target_os = "linux") {

@@ -181,7 +181,7 @@ impl SearchIndex for OpenSearchIndex {
         };
         let version = position.feed.saturating_add(1);
         // Tokenizing a large batch takes too long for a Tokio worker.
-        let prepared = tokio::task::spawn_blocking(move || steps(changes, version)).await;
+        let prepared = runtime::task::spawn_blocking(move || steps(changes, version)).await;
         for step in prepared.map_err(SearchError::unavailable)? {
             match step {
                 Step::Bulk(lines) => self.bulk(&alias, lines, true).await?,
@@ -225,7 +225,7 @@ impl SearchIndex for OpenSearchIndex {
             let response = client::receive(self.client.request(Method::POST, &path).json(&body)).await?;
             let visit = Arc::clone(&visit);
             // Parsing a full page takes too long for a Tokio worker.
-            let page = tokio::task::spawn_blocking(move || {
+            let page = runtime::task::spawn_blocking(move || {
                 dsl::visit_facts(&response.parse()?, &*visit).ok_or_else(client::malformed)
             });
             match page.await.map_err(SearchError::unavailable)?? {

@@ -272,7 +272,7 @@ async fn move_leaderships(shards: &Shards, period: Duration) {
         };
         // A transfer cannot be recalled. Its own task keeps side effects paused even if the drain is canceled.
         let owned = shards.clone();
-        let transfer = tokio::spawn(async move { owned.drain_leadership(shard, to).await });
+        let transfer = runtime::task::spawn(async move { owned.drain_leadership(shard, to).await });
         if !transfer.await.unwrap_or(false) {
             tracing::warn!(%shard, %to, "failed to transfer leadership; will retry");
         } else if let Err(error) = shards.read_barrier(shard, TAKEOVER_TIMEOUT).await {

@@ -2,40 +2,45 @@
 
 use std::sync::Arc;
 
-use analytics::AnalyticsFeature;
 use anyhow::Context;
-use automation::AutomationFeature;
 use channels::{ChannelsFeature, Lmtp};
-use engagement::EngagementFeature;
 use engine::Feature;
 use files::FilesFeature;
-use identity::IdentityFeature;
-use identity::accounts::AccountsFeature;
-use knowledge::KnowledgeFeature;
-use quality::QualityFeature;
-use reports::ReportsFeature;
 use runtime::config::NodeConfig;
-use streams::StreamsFeature;
-use voice::VoiceFeature;
 use webhooks::WebhooksFeature;
-use workforce::WorkforceFeature;
 
 /// Returns every feature except the core API, which needs the running engine.
+///
+/// Without the Cargo feature `full`, these are only the features that the core API depends on.
 pub(crate) fn all(config: &NodeConfig, lmtp: Option<Lmtp>) -> anyhow::Result<Vec<Arc<dyn Feature>>> {
     Ok(vec![
         Arc::new(WebhooksFeature),
-        Arc::new(StreamsFeature),
+        #[cfg(feature = "full")]
+        Arc::new(streams::StreamsFeature),
         Arc::new(FilesFeature::new(&config.files).context("files.bucket")?),
         Arc::new(ChannelsFeature { lmtp }),
-        Arc::new(KnowledgeFeature::new(&config.embeddings, &config.node.data_dir)),
-        Arc::new(AutomationFeature),
-        Arc::new(VoiceFeature),
-        Arc::new(IdentityFeature::default()),
-        Arc::new(AccountsFeature::new(&config.mail)?),
-        Arc::new(EngagementFeature),
-        Arc::new(ReportsFeature),
-        Arc::new(QualityFeature),
-        Arc::new(WorkforceFeature),
-        Arc::new(AnalyticsFeature::new(&config.analytics).context("analytics.url")?),
+        #[cfg(feature = "full")]
+        Arc::new(knowledge::KnowledgeFeature::new(
+            &config.embeddings,
+            &config.node.data_dir,
+        )),
+        #[cfg(feature = "full")]
+        Arc::new(automation::AutomationFeature),
+        #[cfg(feature = "full")]
+        Arc::new(voice::VoiceFeature),
+        #[cfg(feature = "full")]
+        Arc::new(identity::IdentityFeature::default()),
+        #[cfg(feature = "full")]
+        Arc::new(identity::accounts::AccountsFeature::new(&config.mail)?),
+        #[cfg(feature = "full")]
+        Arc::new(engagement::EngagementFeature),
+        #[cfg(feature = "full")]
+        Arc::new(reports::ReportsFeature),
+        #[cfg(feature = "full")]
+        Arc::new(quality::QualityFeature),
+        #[cfg(feature = "full")]
+        Arc::new(workforce::WorkforceFeature),
+        #[cfg(feature = "full")]
+        Arc::new(analytics::AnalyticsFeature::new(&config.analytics).context("analytics.url")?),
     ])
 }

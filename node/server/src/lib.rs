@@ -26,6 +26,7 @@ mod balancer;
 mod drain;
 mod features;
 mod flood_control;
+#[cfg(feature = "full")]
 mod mcp_endpoint;
 pub mod reload;
 mod sites;
@@ -183,7 +184,7 @@ pub async fn run(config: NodeConfig, file: PathBuf, until: StopCondition) -> Res
             for_clients,
             stop.clone(),
         )),
-        tokio::spawn(gateway::listener::serve(
+        runtime::task::spawn(gateway::listener::serve(
             admin_listener,
             admin,
             for_admins,
@@ -376,15 +377,19 @@ fn routers(
     let node_urls = move || -> Vec<String> { engine.metadata().nodes.values().cloned().collect() };
     let cors = AllowedOrigins::new(&config.auth.browser_origins(), node_urls.clone());
     let Routers { public, admin } = Routers::new(features, &state);
-    let mcp = mcp_endpoint::router(&state, public.clone(), cors.clone());
+    #[cfg(feature = "full")]
+    let (others, admin) = (
+        mcp_endpoint::router(&state, public.clone(), cors.clone()).merge(web::router(node_urls)),
+        admin.merge(web::admin_router()),
+    );
     let public = public
         .layer(cors.layer())
-        .merge(mcp)
-        .merge(gateway::websocket::router(Arc::new(sockets), settings))
-        .merge(web::router(node_urls));
+        .merge(gateway::websocket::router(Arc::new(sockets), settings));
+    #[cfg(feature = "full")]
+    let public = public.merge(others);
     let protocols = features.iter().map(|feature| feature.protocol_routes(&state));
     let public = protocols.fold(public, Router::merge);
-    (state, public, admin.merge(web::admin_router()))
+    (state, public, admin)
 }
 
 /// Opens a listening socket with a backlog large enough for many clients to reconnect at once.

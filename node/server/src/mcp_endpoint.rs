@@ -1,6 +1,5 @@
 //! The MCP endpoint of the public port. It authenticates the caller, and runs each tool through the node's REST router.
 
-use async_trait::async_trait;
 use axum::body::{Body, to_bytes};
 use axum::extract::{FromRequestParts, Request, State};
 use axum::http::{Extensions, HeaderMap, HeaderName, HeaderValue, StatusCode, header};
@@ -14,6 +13,7 @@ use engine::http::client::scope_client;
 use engine::http::client_address::ClientAddress;
 use engine::http::input::{QueryParams, whole};
 use engine::service::auth::AuthError;
+use futures::future::BoxFuture;
 use gateway::cors::AllowedOrigins;
 use identity::oauth::issuer;
 use mcp::{Api, ApiRequest, Server};
@@ -124,19 +124,20 @@ struct LocalApi {
     extensions: Extensions,
 }
 
-#[async_trait]
 impl Api for LocalApi {
-    async fn send(&self, call: ApiRequest) -> anyhow::Result<(StatusCode, String)> {
-        let mut request = Request::builder()
-            .method(call.method)
-            .uri(call.path)
-            .header(header::CONTENT_TYPE, "application/json")
-            .body(call.body.map_or_else(Body::empty, |body| body.to_string().into()))?;
-        *request.extensions_mut() = self.extensions.clone();
-        let response = self.rest.clone().oneshot(request).await?;
-        let status = response.status();
-        metrics::mcp_tool_call(call.tool, status);
-        let body = to_bytes(response.into_body(), RESULT_MAX_BYTES).await?;
-        Ok((status, String::from_utf8_lossy(&body).into_owned()))
+    fn send(&self, call: ApiRequest) -> BoxFuture<'_, anyhow::Result<(StatusCode, String)>> {
+        Box::pin(async move {
+            let mut request = Request::builder()
+                .method(call.method)
+                .uri(call.path)
+                .header(header::CONTENT_TYPE, "application/json")
+                .body(call.body.map_or_else(Body::empty, |body| body.to_string().into()))?;
+            *request.extensions_mut() = self.extensions.clone();
+            let response = self.rest.clone().oneshot(request).await?;
+            let status = response.status();
+            metrics::mcp_tool_call(call.tool, status);
+            let body = to_bytes(response.into_body(), RESULT_MAX_BYTES).await?;
+            Ok((status, String::from_utf8_lossy(&body).into_owned()))
+        })
     }
 }

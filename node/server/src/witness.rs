@@ -40,7 +40,7 @@ pub async fn run(config: NodeConfig) -> Result<()> {
     .context("the witness cannot start")?;
     let stop = CancellationToken::new();
     let limits = ListenerLimits::admin(&config.limits, Descriptors::raise());
-    tokio::spawn(serve(admin_listener, admin_router(), limits, stop.clone()));
+    runtime::task::spawn(serve(admin_listener, admin_router(), limits, stop.clone()));
     tracing::info!(id = %node.id, address = %node.cluster_listen, "the witness is up");
     let mut shutdown = std::pin::pin!(wait_for_shutdown(StopCondition::default()));
     let mut certificate = CertificateMonitor::new(BETWEEN_NODES);

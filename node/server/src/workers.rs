@@ -90,7 +90,7 @@ async fn purge_old_feeds(engine: Engine) {
     loop {
         tokio::time::sleep(FEED_PURGE_INTERVAL).await;
         let engine = engine.clone();
-        let forgotten = tokio::task::spawn_blocking(move || engine.purge_old_feeds()).await;
+        let forgotten = runtime::task::spawn_blocking(move || engine.purge_old_feeds()).await;
         if let Err(error) = forgotten.map_err(std::io::Error::other).and_then(|forgotten| forgotten) {
             tracing::warn!(%error, "failed to purge expired feed items; will retry");
         }

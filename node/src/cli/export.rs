@@ -3,8 +3,8 @@
 use std::io::Seek;
 
 use analytics::{AnalyticsChanges, AnalyticsTable, Source, SyncOptions};
-use async_trait::async_trait;
 use clap::{Args, Subcommand};
+use futures::future::BoxFuture;
 use jiff::civil::Date;
 use object_store::buffered::BufWriter;
 use reqwest::Method;
@@ -47,22 +47,30 @@ struct Remote {
     base: String,
 }
 
-#[async_trait]
 impl Source for Remote {
-    async fn changes(&self, cursor: Option<&str>) -> anyhow::Result<AnalyticsChanges> {
-        let query = cursor.map(|cursor| format!("?cursor={cursor}")).unwrap_or_default();
-        let path = format!("{}/changes{query}", self.base);
-        Ok(read(self.admin.call_until_done(Method::GET, &path, None).await?)?)
+    fn changes<'a>(&'a self, cursor: Option<&'a str>) -> BoxFuture<'a, anyhow::Result<AnalyticsChanges>> {
+        Box::pin(async move {
+            let query = cursor.map(|cursor| format!("?cursor={cursor}")).unwrap_or_default();
+            let path = format!("{}/changes{query}", self.base);
+            Ok(read(self.admin.call_until_done(Method::GET, &path, None).await?)?)
+        })
     }
 
-    async fn copy(&self, table: AnalyticsTable, day: Option<&str>, to: &mut BufWriter) -> anyhow::Result<()> {
-        let query = day.map(|day| format!("?day={day}")).unwrap_or_default();
-        let path = format!("{}/tables/{}{query}", self.base, table.name());
-        let mut file = self.admin.download(&path, tempfile::tempfile()?).await?;
-        file.rewind()?;
-        let mut file = tokio::fs::File::from_std(file);
-        tokio::io::copy(&mut file, to).await?;
-        Ok(())
+    fn copy<'a>(
+        &'a self,
+        table: AnalyticsTable,
+        day: Option<&'a str>,
+        to: &'a mut BufWriter,
+    ) -> BoxFuture<'a, anyhow::Result<()>> {
+        Box::pin(async move {
+            let query = day.map(|day| format!("?day={day}")).unwrap_or_default();
+            let path = format!("{}/tables/{}{query}", self.base, table.name());
+            let mut file = self.admin.download(&path, tempfile::tempfile()?).await?;
+            file.rewind()?;
+            let mut file = tokio::fs::File::from_std(file);
+            tokio::io::copy(&mut file, to).await?;
+            Ok(())
+        })
     }
 }
 

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use anyhow::anyhow;
-use async_trait::async_trait;
 use clap::Args;
+use futures::future::BoxFuture;
 use mcp::{Api, ApiRequest, Server};
 use reqwest::{Client, StatusCode};
 
@@ -54,23 +54,24 @@ pub(super) fn run(args: McpArgs) -> Result<(), CliError> {
     })??)
 }
 
-#[async_trait]
 impl Api for RemoteApi {
-    async fn send(&self, call: ApiRequest) -> anyhow::Result<(StatusCode, String)> {
-        // A node may execute the request and then fail. The idempotency key makes it safe to retry on the next node.
-        let key = format!("{}-1", rand::random::<u64>() >> 1);
-        let mut failed = anyhow!("no node URL was given: pass --url");
-        for node in &self.nodes {
-            let url = format!("{}{}", node.trim_end_matches('/'), call.path);
-            let mut request = self.http.request(call.method.clone(), url).bearer_auth(&self.token);
-            if let Some(body) = &call.body {
-                request = request.header("idempotency-key", &key).json(body);
+    fn send(&self, call: ApiRequest) -> BoxFuture<'_, anyhow::Result<(StatusCode, String)>> {
+        Box::pin(async move {
+            // A node may execute the request and then fail. The idempotency key makes it safe to retry on the next node.
+            let key = format!("{}-1", rand::random::<u64>() >> 1);
+            let mut failed = anyhow!("no node URL was given: pass --url");
+            for node in &self.nodes {
+                let url = format!("{}{}", node.trim_end_matches('/'), call.path);
+                let mut request = self.http.request(call.method.clone(), url).bearer_auth(&self.token);
+                if let Some(body) = &call.body {
+                    request = request.header("idempotency-key", &key).json(body);
+                }
+                match request.send().await {
+                    Ok(response) => return Ok((response.status(), response.text().await?)),
+                    Err(error) => failed = error.into(),
+                }
             }
-            match request.send().await {
-                Ok(response) => return Ok((response.status(), response.text().await?)),
-                Err(error) => failed = error.into(),
-            }
-        }
-        Err(failed)
+            Err(failed)
+        })
     }
 }

@@ -3,7 +3,7 @@
 use std::sync::{Arc, LazyLock};
 
 use anyhow::{Context, ensure};
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 use policy::resources::{Secret, Stream};
 use routing::ids::TenantId;
 use runtime::egress::Egress;
@@ -22,10 +22,9 @@ static SYSTEM_ROOTS: LazyLock<RootCertStore> = LazyLock::new(|| {
 });
 
 /// A connection to a broker.
-#[async_trait]
 pub(crate) trait Publisher: Send + Sync {
     /// Publishes `events` in order, and waits until the broker has stored them.
-    async fn publish(&self, events: &[Arc<OutboundEvent>]) -> DeliveryOutcome;
+    fn publish<'a>(&'a self, events: &'a [Arc<OutboundEvent>]) -> BoxFuture<'a, DeliveryOutcome>;
 }
 
 /// A stream's settings, with everything else that connecting to its broker needs.

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, anyhow, ensure};
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 use futures::future::join_all;
 use policy::resources::StreamAuthentication;
 use rskafka::BackoffConfig;
@@ -97,31 +97,32 @@ impl KafkaPublisher {
     }
 }
 
-#[async_trait]
 impl Publisher for KafkaPublisher {
-    async fn publish(&self, events: &[Arc<OutboundEvent>]) -> DeliveryOutcome {
-        let mut batches: BTreeMap<usize, Vec<Record>> = BTreeMap::new();
-        for event in events {
-            let partition = partition_of(event.subject.as_bytes(), self.partitions.len());
-            batches.entry(partition).or_default().push(Record {
-                key: Some(event.subject.clone().into_bytes()),
-                value: Some(event.body.to_vec()),
-                headers: [("content-type".to_owned(), MEDIA_TYPE.as_bytes().to_vec())].into(),
-                timestamp: DateTime::from_timestamp_millis(event.at_ms as i64).unwrap_or_default(),
-            });
-        }
-        let mut requests = Vec::new();
-        for (partition, records) in batches {
-            requests.push(self.produce(partition, records));
-        }
-        match join_all(requests).await.into_iter().find_map(Result::err) {
-            None => DeliveryOutcome::Delivered,
-            Some(Error::ServerError {
-                protocol_error: ProtocolError::MessageTooLarge | ProtocolError::RecordListTooLarge,
-                ..
-            }) => DeliveryOutcome::Undeliverable("the event exceeds the topic's `max.message.bytes`".to_owned()),
-            Some(error) => DeliveryOutcome::Unavailable(reason(&self.relay, &error), 0),
-        }
+    fn publish<'a>(&'a self, events: &'a [Arc<OutboundEvent>]) -> BoxFuture<'a, DeliveryOutcome> {
+        Box::pin(async move {
+            let mut batches: BTreeMap<usize, Vec<Record>> = BTreeMap::new();
+            for event in events {
+                let partition = partition_of(event.subject.as_bytes(), self.partitions.len());
+                batches.entry(partition).or_default().push(Record {
+                    key: Some(event.subject.clone().into_bytes()),
+                    value: Some(event.body.to_vec()),
+                    headers: [("content-type".to_owned(), MEDIA_TYPE.as_bytes().to_vec())].into(),
+                    timestamp: DateTime::from_timestamp_millis(event.at_ms as i64).unwrap_or_default(),
+                });
+            }
+            let mut requests = Vec::new();
+            for (partition, records) in batches {
+                requests.push(self.produce(partition, records));
+            }
+            match join_all(requests).await.into_iter().find_map(Result::err) {
+                None => DeliveryOutcome::Delivered,
+                Some(Error::ServerError {
+                    protocol_error: ProtocolError::MessageTooLarge | ProtocolError::RecordListTooLarge,
+                    ..
+                }) => DeliveryOutcome::Undeliverable("the event exceeds the topic's `max.message.bytes`".to_owned()),
+                Some(error) => DeliveryOutcome::Unavailable(reason(&self.relay, &error), 0),
+            }
+        })
     }
 }
 

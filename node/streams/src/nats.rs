@@ -9,7 +9,7 @@ use async_nats::ConnectOptions;
 use async_nats::jetstream::context::{PublishError, PublishErrorKind};
 use async_nats::jetstream::message::PublishMessage;
 use async_nats::jetstream::{self, ErrorCode};
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 use policy::resources::StreamAuthentication;
 use routing::ids::TenantId;
 use webhooks::progress::DeliveryLimits;
@@ -85,17 +85,18 @@ impl NatsPublisher {
     }
 }
 
-#[async_trait]
 impl Publisher for NatsPublisher {
-    async fn publish(&self, events: &[Arc<OutboundEvent>]) -> DeliveryOutcome {
-        for event in events {
-            match self.publish_one(event).await {
-                Ok(()) => {}
-                Err(error) if is_too_large(&error) => return DeliveryOutcome::Undeliverable(error.to_string()),
-                Err(error) => return DeliveryOutcome::Unavailable(error.to_string(), 0),
+    fn publish<'a>(&'a self, events: &'a [Arc<OutboundEvent>]) -> BoxFuture<'a, DeliveryOutcome> {
+        Box::pin(async move {
+            for event in events {
+                match self.publish_one(event).await {
+                    Ok(()) => {}
+                    Err(error) if is_too_large(&error) => return DeliveryOutcome::Undeliverable(error.to_string()),
+                    Err(error) => return DeliveryOutcome::Unavailable(error.to_string(), 0),
+                }
             }
-        }
-        DeliveryOutcome::Delivered
+            DeliveryOutcome::Delivered
+        })
     }
 }
 

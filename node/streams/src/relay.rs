@@ -38,7 +38,7 @@ impl Relay {
         let failure = Arc::new(Mutex::new(None));
         Ok(Self {
             address: listener.local_addr()?,
-            task: tokio::spawn(serve(listener, target, Arc::clone(&failure))),
+            task: runtime::task::spawn(serve(listener, target, Arc::clone(&failure))),
             failure,
         })
     }

@@ -5,13 +5,12 @@ use engine::http::caller::Administrator;
 use engine::http::input::{JsonBody, PathParams};
 use engine::service::receipt::ReceiptBody;
 use engine::service::request_key::RequestKey;
-use engine::{AppState, Reply};
+use engine::{AppState, Reply, routes};
 use policy::resources::{Resource, Stream};
 use routing::ids::TenantId;
 use serde::Serialize;
 use utoipa::ToSchema;
 use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 use webhooks::routes::{RedeliveryRequest, WebhookStatus, redeliver, statuses};
 
 pub(crate) fn routes() -> OpenApiRouter<AppState> {

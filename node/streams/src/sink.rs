@@ -3,9 +3,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use async_trait::async_trait;
 use engine::actors::sink::{Sink, Subscription};
 use engine::feed::wants;
+use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use policy::resources::{Resource, Secret, Stream, StreamBroker};
 use runtime::egress::Egress;
@@ -28,7 +28,6 @@ pub(crate) struct StreamSink {
     pub pages: FeedCaches,
 }
 
-#[async_trait]
 impl Sink for StreamSink {
     fn kind(&self) -> &'static str {
         Stream::KIND
@@ -38,24 +37,26 @@ impl Sink for StreamSink {
         &[Secret::KIND]
     }
 
-    async fn run(&self, subscription: &mut Subscription) -> anyhow::Result<()> {
-        let tenant = subscription.tenant;
-        let pages = self
-            .pages
-            .get_or_create(tenant, || FeedCache::new(&subscription.leader, tenant));
-        let stream = pages.resource::<Stream>(&subscription.resource.name)?;
-        let Some(stream) = stream.filter(|stream| !stream.paused) else {
-            return Ok(());
-        };
-        let secret = |name: Option<&str>| name.map_or(Ok(None), |name| pages.resource::<Secret>(name));
-        let destination = StreamDestination::new(Target {
-            tenant,
-            secret: secret(stream.secret.as_deref())?,
-            client_key: secret(stream.client_key.as_deref())?,
-            stream,
-            egress: self.egress.clone(),
-        });
-        deliver(subscription, &pages, &destination).await
+    fn run<'a>(&'a self, subscription: &'a mut Subscription) -> BoxFuture<'a, anyhow::Result<()>> {
+        Box::pin(async move {
+            let tenant = subscription.tenant;
+            let pages = self
+                .pages
+                .get_or_create(tenant, || FeedCache::new(&subscription.leader, tenant));
+            let stream = pages.resource::<Stream>(&subscription.resource.name)?;
+            let Some(stream) = stream.filter(|stream| !stream.paused) else {
+                return Ok(());
+            };
+            let secret = |name: Option<&str>| name.map_or(Ok(None), |name| pages.resource::<Secret>(name));
+            let destination = StreamDestination::new(Target {
+                tenant,
+                secret: secret(stream.secret.as_deref())?,
+                client_key: secret(stream.client_key.as_deref())?,
+                stream,
+                egress: self.egress.clone(),
+            });
+            deliver(subscription, &pages, &destination).await
+        })
     }
 }
 
@@ -93,7 +94,6 @@ impl StreamDestination {
     }
 }
 
-#[async_trait]
 impl Destination for StreamDestination {
     fn wants(&self, event: &OutboundEvent) -> bool {
         wants(&self.target.stream.types, &event.kind)
@@ -110,21 +110,24 @@ impl Destination for StreamDestination {
         metrics::stream_lag_seconds(tenant, lag);
     }
 
-    async fn send(&self, event: Arc<OutboundEvent>, _may_have_left: bool) -> DeliveryOutcome {
-        self.send_batch(&[event]).await
+    fn send(&self, event: Arc<OutboundEvent>, _may_have_left: bool) -> BoxFuture<'_, DeliveryOutcome> {
+        Box::pin(async move { self.send_batch(&[event]).await })
     }
 
-    async fn send_batch(&self, events: &[Arc<OutboundEvent>]) -> DeliveryOutcome {
-        let connection = Arc::clone(&self.connection.lock());
-        let outcome = timeout(ATTEMPT_TIMEOUT, self.publish(&connection, events)).await;
-        let outcome = outcome.unwrap_or_else(|_| DeliveryOutcome::Unavailable("the broker timed out".to_owned(), 0));
-        if matches!(outcome, DeliveryOutcome::Unavailable(..)) {
-            let mut current = self.connection.lock();
-            if Arc::ptr_eq(&current, &connection) {
-                *current = Arc::default();
+    fn send_batch<'a>(&'a self, events: &'a [Arc<OutboundEvent>]) -> BoxFuture<'a, DeliveryOutcome> {
+        Box::pin(async move {
+            let connection = Arc::clone(&self.connection.lock());
+            let outcome = timeout(ATTEMPT_TIMEOUT, self.publish(&connection, events)).await;
+            let outcome =
+                outcome.unwrap_or_else(|_| DeliveryOutcome::Unavailable("the broker timed out".to_owned(), 0));
+            if matches!(outcome, DeliveryOutcome::Unavailable(..)) {
+                let mut current = self.connection.lock();
+                if Arc::ptr_eq(&current, &connection) {
+                    *current = Arc::default();
+                }
             }
-        }
-        metrics::stream_attempt(outcome.label());
-        outcome
+            metrics::stream_attempt(outcome.label());
+            outcome
+        })
     }
 }

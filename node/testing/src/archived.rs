@@ -6,12 +6,12 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use archive::{ArchiveError, ContainerWriter, Reader, Source, Store};
-use async_trait::async_trait;
 use bytes::Bytes;
 use cluster::state_machine::ShardId;
 use cluster::storage::RowStore;
 use engine::store::block::{ArchivedConversation, SegmentSummary};
 use engine::store::tables::{CLOSED, ENTRIES, FEEDBACK, REPLACEMENTS, conversation_key};
+use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use routing::archive::{ArchiveObject, ObjectId, ObjectKind, partition_of};
 use routing::command::{Command, Timer};
@@ -31,19 +31,20 @@ pub struct TestArchive {
     pub reads: AtomicU64,
 }
 
-#[async_trait]
 impl Source for TestArchive {
-    async fn get_range(
-        &self,
+    fn get_range<'a>(
+        &'a self,
         tenant: TenantId,
-        object: &ArchiveObject,
+        object: &'a ArchiveObject,
         range: Range<u64>,
-    ) -> Result<Bytes, ArchiveError> {
-        self.reads.fetch_add(1, Ordering::Relaxed);
-        if self.is_down.load(Ordering::Relaxed) {
-            return Err(ArchiveError::unavailable(object.id, "the test has stopped the bucket"));
-        }
-        self.store.get_range(tenant, object, range).await
+    ) -> BoxFuture<'a, Result<Bytes, ArchiveError>> {
+        Box::pin(async move {
+            self.reads.fetch_add(1, Ordering::Relaxed);
+            if self.is_down.load(Ordering::Relaxed) {
+                return Err(ArchiveError::unavailable(object.id, "the test has stopped the bucket"));
+            }
+            self.store.get_range(tenant, object, range).await
+        })
     }
 }
 

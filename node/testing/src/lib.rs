@@ -25,6 +25,7 @@ mod credentials;
 mod search_index;
 pub mod uploads;
 
+use std::any::{Any, TypeId};
 use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
@@ -33,8 +34,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use api::ApiFeature;
 use api::drain::{DrainAction, DrainResponse};
 use api::health::{NodeControl, Readiness};
-use api::router::Routers;
-use async_trait::async_trait;
+use api::router::{RouteTable, Routers};
 use axum::Router;
 use axum::body::Body;
 use axum::http::{HeaderMap, Request, StatusCode};
@@ -64,6 +64,7 @@ use engine::service::backend::{Authenticator, Backend, BackupStream};
 use engine::store::state_machine::{self, SharedState};
 use engine::store::tables::Encryptor;
 use engine::traffic::TrafficSurvey;
+use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use protocol::token::{Grant, KeyAlgorithm, Role, SigningKey, TenantKey, issue_token, unix_now_s};
 use routing::command::{Command, Envelope, Explanation, IdempotencyKey, VERSION, WaitEstimate};
@@ -358,78 +359,81 @@ impl RowStore for InMemoryRowStore {
     }
 }
 
-#[async_trait]
 impl CommandExecutor for InMemoryBackend {
-    async fn command(
+    fn command(
         &self,
         tenant: TenantId,
         key: Option<IdempotencyKey>,
         command: Command,
-    ) -> Result<Receipt, EngineError> {
-        if !self.directory.lock().tenants.contains_key(&tenant) {
-            return Err(EngineError::UnknownTenant);
-        }
-        // As during a real commit, concurrent requests make progress meanwhile.
-        tokio::task::yield_now().await;
-        let restorer = Restorer::of(&command);
-        let submit = || std::future::ready(self.apply(tenant, key.clone(), command.clone()));
-        let first = submit().await;
-        let done = restorer.finish(self, tenant, first, submit).await;
-        if self.last_command.swap(false, Ordering::Relaxed) {
-            *self.fails_with.lock() = Some(EngineError::NoLeader);
-        }
-        done
+    ) -> BoxFuture<'_, Result<Receipt, EngineError>> {
+        Box::pin(async move {
+            if !self.directory.lock().tenants.contains_key(&tenant) {
+                return Err(EngineError::UnknownTenant);
+            }
+            // As during a real commit, concurrent requests make progress meanwhile.
+            tokio::task::yield_now().await;
+            let restorer = Restorer::of(&command);
+            let submit = || std::future::ready(self.apply(tenant, key.clone(), command.clone()));
+            let first = submit().await;
+            let done = restorer.finish(self, tenant, first, submit).await;
+            if self.last_command.swap(false, Ordering::Relaxed) {
+                *self.fails_with.lock() = Some(EngineError::NoLeader);
+            }
+            done
+        })
     }
 
-    async fn query_any(&self, tenant: TenantId, query: AnyQuery) -> Result<AnyOutput, EngineError> {
-        if let Some(error) = self.fails_with.lock().clone() {
-            return Err(error);
-        }
-        if query.uses_index() {
-            return self.indexer().answer(self, tenant, &query).await;
-        }
-        // Return fixed values for the queries that would need a queue manager.
-        let estimate = WaitEstimate {
-            p50_ms: 40_000,
-            p90_ms: 90_000,
-        };
-        if let Some(query::Availability { classification, .. }) = query::Availability::from_any(&query) {
-            let prospect = self.state.read().preview_admission(tenant, &classification.queues, 0);
-            let prospect = prospect.ok_or(EngineError::UnknownTenant)?;
-            let is_open = prospect.queue.is_some() && prospect.open;
-            return Ok(query::Availability::wrap_output(QueueAvailability {
-                staffed: is_open,
-                estimate: is_open.then_some(estimate),
-                prospect,
-            }));
-        }
-        let capacity = |_: &query::QueueCapacity| {
-            Some(SpareCapacity {
-                open: true,
-                free: 3,
-                ..SpareCapacity::default()
-            })
-        };
-        let position = |_: &query::QueuePosition| {
-            Some(WaitStatus {
-                position: 3,
-                estimate: Some(estimate),
-            })
-        };
-        let explanation = |_: &query::Explain| RoutingExplanation {
-            position: Some(1),
-            removed: vec![("presence".to_owned(), 2)],
-            summary: "no agent is available".to_owned(),
-            ..RoutingExplanation::default()
-        };
-        let canned = query
-            .answer_with(capacity)
-            .or_else(|| query.answer_with(position))
-            .or_else(|| query.answer_with(explanation));
-        match canned {
-            Some(output) => Ok(output),
-            None => self.reader().query_any(tenant, query).await,
-        }
+    fn query_any(&self, tenant: TenantId, query: AnyQuery) -> BoxFuture<'_, Result<AnyOutput, EngineError>> {
+        Box::pin(async move {
+            if let Some(error) = self.fails_with.lock().clone() {
+                return Err(error);
+            }
+            if query.uses_index() {
+                return self.indexer().answer(self, tenant, &query).await;
+            }
+            // Return fixed values for the queries that would need a queue manager.
+            let estimate = WaitEstimate {
+                p50_ms: 40_000,
+                p90_ms: 90_000,
+            };
+            if let Some(query::Availability { classification, .. }) = query::Availability::from_any(&query) {
+                let prospect = self.state.read().preview_admission(tenant, &classification.queues, 0);
+                let prospect = prospect.ok_or(EngineError::UnknownTenant)?;
+                let is_open = prospect.queue.is_some() && prospect.open;
+                return Ok(query::Availability::wrap_output(QueueAvailability {
+                    staffed: is_open,
+                    estimate: is_open.then_some(estimate),
+                    prospect,
+                }));
+            }
+            let capacity = |_: &query::QueueCapacity| {
+                Some(SpareCapacity {
+                    open: true,
+                    free: 3,
+                    ..SpareCapacity::default()
+                })
+            };
+            let position = |_: &query::QueuePosition| {
+                Some(WaitStatus {
+                    position: 3,
+                    estimate: Some(estimate),
+                })
+            };
+            let explanation = |_: &query::Explain| RoutingExplanation {
+                position: Some(1),
+                removed: vec![("presence".to_owned(), 2)],
+                summary: "no agent is available".to_owned(),
+                ..RoutingExplanation::default()
+            };
+            let canned = query
+                .answer_with(capacity)
+                .or_else(|| query.answer_with(position))
+                .or_else(|| query.answer_with(explanation));
+            match canned {
+                Some(output) => Ok(output),
+                None => self.reader().query_any(tenant, query).await,
+            }
+        })
     }
 
     fn secrets(&self) -> Option<Unsealer> {
@@ -446,68 +450,82 @@ impl CommandExecutor for InMemoryBackend {
     }
 }
 
-#[async_trait]
 impl Backend for InMemoryBackend {
-    async fn check_command_size(
+    fn check_command_size(
         &self,
         tenant: TenantId,
         key: Option<IdempotencyKey>,
         command: Command,
-    ) -> Result<(), EngineError> {
-        encoded(tenant, key, command, VERSION).map(drop)
+    ) -> BoxFuture<'_, Result<(), EngineError>> {
+        Box::pin(async move { encoded(tenant, key, command, VERSION).map(drop) })
     }
 
     fn metadata(&self) -> Arc<ClusterMetadata> {
         Arc::new(self.directory.lock().clone())
     }
 
-    async fn refresh_metadata(&self) -> Result<(), EngineError> {
-        if let Some(error) = self.fails_with.lock().clone() {
-            return Err(error);
-        }
-        let known_elsewhere = std::mem::take(&mut *self.known_elsewhere.lock());
-        self.directory.lock().keys.extend(known_elsewhere);
-        Ok(())
+    fn refresh_metadata(&self) -> BoxFuture<'_, Result<(), EngineError>> {
+        Box::pin(async move {
+            if let Some(error) = self.fails_with.lock().clone() {
+                return Err(error);
+            }
+            let known_elsewhere = std::mem::take(&mut *self.known_elsewhere.lock());
+            self.directory.lock().keys.extend(known_elsewhere);
+            Ok(())
+        })
     }
 
-    async fn put_tenant(&self, tenant: TenantId, key: Option<IdempotencyKey>, name: String) -> Result<(), EngineError> {
-        self.apply(tenant, key, Command::PutTenant { name: name.clone() })?;
-        // The engine also initializes the encryption keys of a new tenant.
-        match self.apply(tenant, None, Command::InitializeKeys { seed: [7; 16] }) {
-            Ok(_) | Err(EngineError::Rejected(routing::rejection::Rejection::AlreadyExists { .. })) => {}
-            Err(error) => return Err(error),
-        }
-        let place = TenantRecord {
-            tenant,
-            name,
-            shard: 1,
-            epoch: 1,
-        };
-        self.directory.lock().tenants.insert(tenant, place);
-        Ok(())
+    fn put_tenant(
+        &self,
+        tenant: TenantId,
+        key: Option<IdempotencyKey>,
+        name: String,
+    ) -> BoxFuture<'_, Result<(), EngineError>> {
+        Box::pin(async move {
+            self.apply(tenant, key, Command::PutTenant { name: name.clone() })?;
+            // The engine also initializes the encryption keys of a new tenant.
+            match self.apply(tenant, None, Command::InitializeKeys { seed: [7; 16] }) {
+                Ok(_) | Err(EngineError::Rejected(routing::rejection::Rejection::AlreadyExists { .. })) => {}
+                Err(error) => return Err(error),
+            }
+            let place = TenantRecord {
+                tenant,
+                name,
+                shard: 1,
+                epoch: 1,
+            };
+            self.directory.lock().tenants.insert(tenant, place);
+            Ok(())
+        })
     }
 
     fn keyring(&self) -> &Keyring {
         &self.keyring
     }
 
-    async fn remove_key(&self, tenant: TenantId, kid: String) -> Result<(), EngineError> {
-        self.directory.lock().keys.remove(&(tenant, kid));
-        Ok(())
+    fn remove_key(&self, tenant: TenantId, kid: String) -> BoxFuture<'_, Result<(), EngineError>> {
+        Box::pin(async move {
+            self.directory.lock().keys.remove(&(tenant, kid));
+            Ok(())
+        })
     }
 
-    async fn update_metadata(&self, command: MetadataCommand) -> Result<(), EngineError> {
-        match self.directory.lock().apply(command) {
-            MetadataReply::Refused(rejection) => Err(EngineError::Rejected(rejection)),
-            _ => Ok(()),
-        }
+    fn update_metadata(&self, command: MetadataCommand) -> BoxFuture<'_, Result<(), EngineError>> {
+        Box::pin(async move {
+            match self.directory.lock().apply(command) {
+                MetadataReply::Refused(rejection) => Err(EngineError::Rejected(rejection)),
+                _ => Ok(()),
+            }
+        })
     }
 
-    async fn init(&self, nodes: BTreeMap<NodeId, PeerAddress>, _: u32) -> Result<ClusterId, InitError> {
-        match nodes.contains_key(&NodeId(1)) {
-            true => Ok(ClusterId(0xc1)),
-            false => Err(InitError::NotAmongNodes(NodeId(1))),
-        }
+    fn init(&self, nodes: BTreeMap<NodeId, PeerAddress>, _: u32) -> BoxFuture<'_, Result<ClusterId, InitError>> {
+        Box::pin(async move {
+            match nodes.contains_key(&NodeId(1)) {
+                true => Ok(ClusterId(0xc1)),
+                false => Err(InitError::NotAmongNodes(NodeId(1))),
+            }
+        })
     }
 
     fn status(&self) -> ClusterStatus {
@@ -523,61 +541,63 @@ impl Backend for InMemoryBackend {
         }
     }
 
-    async fn add_node(&self, node: NodeId, _: PeerAddress) -> Result<(), MembershipError> {
-        Err(MembershipError::Unreachable(node, "refused".to_owned()))
+    fn add_node(&self, node: NodeId, _: PeerAddress) -> BoxFuture<'_, Result<(), MembershipError>> {
+        Box::pin(async move { Err(MembershipError::Unreachable(node, "refused".to_owned())) })
     }
 
     fn count_rows(&self, _: ShardId, table: u8, _: &[u8]) -> std::io::Result<(u64, u64)> {
         Ok((table.into(), 1 << 20))
     }
 
-    async fn back_up(&self, shard: ShardId, _: u64) -> Result<BackupStream, BackupError> {
-        Err(BackupError::NoReplica(shard))
+    fn back_up(&self, shard: ShardId, _: u64) -> BoxFuture<'_, Result<BackupStream, BackupError>> {
+        Box::pin(async move { Err(BackupError::NoReplica(shard)) })
     }
 
-    async fn backup_object(
-        &self,
+    fn backup_object<'a>(
+        &'a self,
         tenant: TenantId,
-        object: &routing::archive::ArchiveObject,
-    ) -> Result<Bytes, EngineError> {
-        let content = self.archive.bucket.store.get(tenant, object).await;
-        content.map_err(|_| EngineError::ArchiveCorrupt(object.id))
+        object: &'a routing::archive::ArchiveObject,
+    ) -> BoxFuture<'a, Result<Bytes, EngineError>> {
+        Box::pin(async move {
+            let content = self.archive.bucket.store.get(tenant, object).await;
+            content.map_err(|_| EngineError::ArchiveCorrupt(object.id))
+        })
     }
 
-    async fn remove_node(&self, node: NodeId) -> Result<(), MembershipError> {
-        Err(MembershipError::UnknownNode(node))
+    fn remove_node(&self, node: NodeId) -> BoxFuture<'_, Result<(), MembershipError>> {
+        Box::pin(async move { Err(MembershipError::UnknownNode(node)) })
     }
 
-    async fn survey_traffic(&self) -> TrafficSurvey {
-        TrafficSurvey::new()
+    fn survey_traffic(&self) -> BoxFuture<'_, TrafficSurvey> {
+        Box::pin(async move { TrafficSurvey::new() })
     }
 
     fn active_shards(&self) -> u32 {
         1
     }
 
-    async fn add_shards(&self, _: u32) -> Result<(), EngineError> {
-        Err(EngineError::NoLeader)
+    fn add_shards(&self, _: u32) -> BoxFuture<'_, Result<(), EngineError>> {
+        Box::pin(async move { Err(EngineError::NoLeader) })
     }
 
-    async fn start_move(&self, _: TenantId, _: ShardId) -> Result<TenantMove, EngineError> {
-        Err(EngineError::NoLeader)
+    fn start_move(&self, _: TenantId, _: ShardId) -> BoxFuture<'_, Result<TenantMove, EngineError>> {
+        Box::pin(async move { Err(EngineError::NoLeader) })
     }
 
-    async fn cancel_move(&self, _: TenantId) -> Result<TenantMove, EngineError> {
-        Err(EngineError::NoLeader)
+    fn cancel_move(&self, _: TenantId) -> BoxFuture<'_, Result<TenantMove, EngineError>> {
+        Box::pin(async move { Err(EngineError::NoLeader) })
     }
 
-    async fn survey_load(&self) -> LoadSurvey {
-        LoadSurvey::default()
+    fn survey_load(&self) -> BoxFuture<'_, LoadSurvey> {
+        Box::pin(async move { LoadSurvey::default() })
     }
 
-    async fn transfer_leader(&self, shard: ShardId, _: NodeId) -> Result<(), MembershipError> {
-        Err(MembershipError::NoLeader(shard))
+    fn transfer_leader(&self, shard: ShardId, _: NodeId) -> BoxFuture<'_, Result<(), MembershipError>> {
+        Box::pin(async move { Err(MembershipError::NoLeader(shard)) })
     }
 
-    async fn enable_version(&self, to: Option<u16>) -> Result<u16, MembershipError> {
-        Ok(to.unwrap_or(VERSION))
+    fn enable_version(&self, to: Option<u16>) -> BoxFuture<'_, Result<u16, MembershipError>> {
+        Box::pin(async move { Ok(to.unwrap_or(VERSION)) })
     }
 }
 
@@ -656,6 +676,15 @@ pub struct TestNode {
     pub ready: Arc<AtomicBool>,
     /// Whether a request has asked the node to drain.
     pub drained: Arc<AtomicBool>,
+}
+
+/// Returns the routes of `features`, which the tests of a process collect only once.
+fn route_table(features: &[Arc<dyn Feature>]) -> Arc<RouteTable> {
+    static TABLES: Mutex<BTreeMap<Vec<TypeId>, Arc<RouteTable>>> = Mutex::new(BTreeMap::new());
+    let types = features.iter().map(|feature| (&**feature as &dyn Any).type_id());
+    let mut tables = TABLES.lock();
+    let table = tables.entry(types.collect());
+    Arc::clone(table.or_insert_with(|| Arc::new(RouteTable::new(features))))
 }
 
 impl TestNode {
@@ -743,7 +772,7 @@ impl TestNode {
             egress: runtime::egress::Egress::allowing_loopback(),
             extensions: Arc::new(extensions),
         };
-        let Routers { public, admin } = Routers::new(&features, &state);
+        let Routers { public, admin } = route_table(&features).routers(&state);
         let rig = Self {
             node,
             authority,

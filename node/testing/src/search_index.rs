@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
-use async_trait::async_trait;
 use engine::index::{Indexer, ReplicaSource};
 use engine::query::Replica;
+use futures::future::BoxFuture;
 use routing::ids::TenantId;
 use runtime::error::EngineError;
 
@@ -26,7 +26,6 @@ impl InMemoryBackend {
     }
 }
 
-#[async_trait]
 impl ReplicaSource for InMemoryBackend {
     fn node(&self) -> u64 {
         1
@@ -40,7 +39,7 @@ impl ReplicaSource for InMemoryBackend {
         self.reader().read(tenant, read).await
     }
 
-    async fn catch_up(&self, _: TenantId) -> Result<(), EngineError> {
-        Ok(())
+    fn catch_up(&self, _: TenantId) -> BoxFuture<'_, Result<(), EngineError>> {
+        Box::pin(async move { Ok(()) })
     }
 }

@@ -1,11 +1,11 @@
 //! A channel driver for an imaginary provider. `docs/developers/adding-a-channel.md` shows this file.
 
-use async_trait::async_trait;
 use channels::Account;
 use channels::channel::inbound::{Chat, ChatEvent, Event, Webhook, WebhookError, WebhookRequest};
 use channels::channel::outbound::{ContentSupport, Part, PartContent};
 use channels::channel::{Channel, ChannelConfig, SendResult};
 use channels::message::OutboundMessage;
+use futures::future::BoxFuture;
 use protocol::messaging::{ChatAction, ChatMessage};
 use reqwest::Method;
 use runtime::egress::{Egress, EgressError};
@@ -55,7 +55,6 @@ struct Letter {
     text: String,
 }
 
-#[async_trait]
 impl Channel for Pigeon {
     fn content(&self) -> ContentSupport {
         ContentSupport {
@@ -84,22 +83,26 @@ impl Channel for Pigeon {
         Ok(vec![Event::Chat(event)].into())
     }
 
-    async fn send(&self, message: &OutboundMessage, part: &Part) -> SendResult {
-        let PartContent::Text { text, .. } = &part.content else {
-            return SendResult::Rejected("a pigeon carries only text".to_owned());
-        };
-        let body = json!({"token": self.token, "to": &*message.to.address, "text": text});
-        let response = match self.egress.request(Method::POST, &self.url) {
-            Ok(request) => request.json(&body).send().await.map_err(EgressError::from),
-            Err(error) => Err(error),
-        };
-        match response {
-            Ok(response) if response.status().is_success() => SendResult::Accepted(None),
-            Ok(response) if response.status().is_client_error() => SendResult::Rejected(response.status().to_string()),
-            Ok(response) => SendResult::Unknown(response.status().to_string()),
-            Err(error) if error.is_permanent() => SendResult::Rejected(error.to_string()),
-            Err(EgressError::Unreachable(reason)) => SendResult::Retry(reason, 0),
-            Err(error) => SendResult::Unknown(error.to_string()),
-        }
+    fn send<'a>(&'a self, message: &'a OutboundMessage, part: &'a Part) -> BoxFuture<'a, SendResult> {
+        Box::pin(async move {
+            let PartContent::Text { text, .. } = &part.content else {
+                return SendResult::Rejected("a pigeon carries only text".to_owned());
+            };
+            let body = json!({"token": self.token, "to": &*message.to.address, "text": text});
+            let response = match self.egress.request(Method::POST, &self.url) {
+                Ok(request) => request.json(&body).send().await.map_err(EgressError::from),
+                Err(error) => Err(error),
+            };
+            match response {
+                Ok(response) if response.status().is_success() => SendResult::Accepted(None),
+                Ok(response) if response.status().is_client_error() => {
+                    SendResult::Rejected(response.status().to_string())
+                }
+                Ok(response) => SendResult::Unknown(response.status().to_string()),
+                Err(error) if error.is_permanent() => SendResult::Rejected(error.to_string()),
+                Err(EgressError::Unreachable(reason)) => SendResult::Retry(reason, 0),
+                Err(error) => SendResult::Unknown(error.to_string()),
+            }
+        })
     }
 }

@@ -3,11 +3,11 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use async_trait::async_trait;
 use engine::AppState;
 use engine::actors::sink::{Sink, Subscription};
 use engine::query::{self, FileState};
 use engine::service::records::{Batch, Collection, KeyRange};
+use futures::future::BoxFuture;
 use protocol::access::Identity;
 use routing::ids::{FileId, Millis, TenantId};
 use runtime::clock::now_ms;
@@ -81,7 +81,6 @@ pub(crate) async fn delete_due(state: &AppState, tenant: TenantId, at_ms: Millis
 /// Deletes a tenant's expired audio on its leader.
 pub(crate) struct AudioRetentionSink(pub AppState);
 
-#[async_trait]
 impl Sink for AudioRetentionSink {
     fn kind(&self) -> &'static str {
         "audio_retention"
@@ -91,12 +90,14 @@ impl Sink for AudioRetentionSink {
         Some(EXPIRING.name())
     }
 
-    async fn run(&self, subscription: &mut Subscription) -> anyhow::Result<()> {
-        while !subscription.is_stopping() {
-            let deleted = delete_due(&self.0, subscription.tenant, now_ms()).await;
-            deleted.map_err(|problem| anyhow::anyhow!(problem.detail))?;
-            subscription.sleep(POLL_INTERVAL).await;
-        }
-        Ok(())
+    fn run<'a>(&'a self, subscription: &'a mut Subscription) -> BoxFuture<'a, anyhow::Result<()>> {
+        Box::pin(async move {
+            while !subscription.is_stopping() {
+                let deleted = delete_due(&self.0, subscription.tenant, now_ms()).await;
+                deleted.map_err(|problem| anyhow::anyhow!(problem.detail))?;
+                subscription.sleep(POLL_INTERVAL).await;
+            }
+            Ok(())
+        })
     }
 }

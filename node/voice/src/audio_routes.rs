@@ -9,7 +9,7 @@ use bytes::Bytes;
 use call_control::{NewVoicemail, StartedVoicemail};
 use engine::http::caller::{Administrator, Staff};
 use engine::http::input::{JsonBody, PathParams};
-use engine::{AppState, Reply};
+use engine::{AppState, Reply, routes};
 use protocol::access::Action;
 use routing::command::{Command, Value};
 use routing::ids::{ConversationId, TenantId};
@@ -18,7 +18,6 @@ use serde::Deserialize;
 use tokio::time::{Instant, sleep};
 use utoipa::ToSchema;
 use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 use crate::calls::recording::{PAUSE_REQUESTED, STATE};
 use crate::calls::{AuthenticatedLine, string_attribute};

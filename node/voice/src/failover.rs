@@ -10,9 +10,9 @@ use std::time::Duration;
 
 use axum::Json;
 use call_control::{AssignedCalls, BridgeHeartbeat, CallReport};
-use engine::Reply;
 use engine::http::input::JsonBody;
 use engine::service::records::{Batch, Collection, KeyRange, retry_on_conflict};
+use engine::{Reply, routes};
 use routing::ids::ConversationId;
 use runtime::clock::now_ms;
 use runtime::metrics::voice::LineMetrics;
@@ -20,7 +20,6 @@ use runtime::problem::Problem;
 use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep};
 use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 use crate::bridges::{BRIDGES, BridgeRecord, line_key};
 use crate::calls::{AuthenticatedLine, DIALED, PHONE, string_attribute};

@@ -10,7 +10,7 @@ use axum::http::request::Parts;
 use call_control::{CallPlan, CallReport};
 use engine::http::caller::bearer;
 use engine::http::input::{JsonBody, PathParams, QueryParams, deadline, whole};
-use engine::{AppState, Reply};
+use engine::{AppState, Reply, routes};
 use policy::resources::{Secret, VoiceLine};
 use protocol::weak_secret::check_inbound_secret;
 use routing::ids::{ConversationId, TenantId};
@@ -21,7 +21,6 @@ use serde::Deserialize;
 use tokio::time::{Instant, sleep};
 use utoipa::IntoParams;
 use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 use crate::calls::{AuthenticatedLine, change_marker};
 

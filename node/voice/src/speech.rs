@@ -88,7 +88,7 @@ impl Speech {
         });
         measured("synthesize", async {
             let wav = send(self.request("audio/speech")?.json(&body), AUDIO_MAX_BYTES).await?;
-            let converted = tokio::task::spawn_blocking(move || resample::to_narrowband(wav)).await;
+            let converted = runtime::task::spawn_blocking(move || resample::to_narrowband(wav)).await;
             let converted = converted.map_err(|_| Problem::internal())?;
             converted
                 .map(Bytes::from)

@@ -7,11 +7,11 @@ pub(crate) mod voice_messages;
 
 use std::time::Duration;
 
-use async_trait::async_trait;
 use engine::AppState;
 use engine::actors::sink::{Sink, Subscription};
 use engine::query::{self, FileState};
 use engine::service::records::{Batch, Collection, KeyRange, Record};
+use futures::future::BoxFuture;
 use futures::{StreamExt, TryStreamExt, stream};
 use protocol::access::Identity;
 use protocol::audio_notes;
@@ -135,7 +135,6 @@ pub(crate) async fn run_due(state: &AppState, tenant: TenantId, at_ms: Millis) -
 /// Runs a tenant's pending transcriptions on its leader.
 pub(crate) struct TranscriptionSink(pub AppState);
 
-#[async_trait]
 impl Sink for TranscriptionSink {
     fn kind(&self) -> &'static str {
         KIND
@@ -145,13 +144,15 @@ impl Sink for TranscriptionSink {
         Some(JOBS.name())
     }
 
-    async fn run(&self, subscription: &mut Subscription) -> anyhow::Result<()> {
-        while !subscription.is_stopping() {
-            let attempted = run_due(&self.0, subscription.tenant, now_ms()).await;
-            if attempted.map_err(|problem| anyhow::anyhow!(problem.detail))? == 0 {
-                subscription.sleep(POLL_INTERVAL).await;
+    fn run<'a>(&'a self, subscription: &'a mut Subscription) -> BoxFuture<'a, anyhow::Result<()>> {
+        Box::pin(async move {
+            while !subscription.is_stopping() {
+                let attempted = run_due(&self.0, subscription.tenant, now_ms()).await;
+                if attempted.map_err(|problem| anyhow::anyhow!(problem.detail))? == 0 {
+                    subscription.sleep(POLL_INTERVAL).await;
+                }
             }
-        }
-        Ok(())
+            Ok(())
+        })
     }
 }

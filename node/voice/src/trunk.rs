@@ -9,7 +9,7 @@ use axum::extract::State;
 use call_control::{BridgeStatus, TestCall, TestCallState, TestDial};
 use engine::http::caller::Administrator;
 use engine::http::input::{JsonBody, PathParams};
-use engine::{AppState, Reply};
+use engine::{AppState, Reply, routes};
 use futures::future::join_all;
 use policy::resources::VoiceLine;
 use routing::ids::TenantId;
@@ -18,7 +18,6 @@ use runtime::problem::Problem;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 use self::configuration::VoiceConfiguration;
 use crate::bridges::{self, BridgeRecord, BridgeState, VoiceLineProblem};

@@ -8,7 +8,7 @@ use call_control::DeskOffer;
 use engine::executor::list_resources;
 use engine::http::caller::{Caller, Staff};
 use engine::http::input::{JsonBody, PathParams};
-use engine::{AppState, Reply};
+use engine::{AppState, Reply, routes};
 use hmac::{Hmac, Mac};
 use policy::resources::{Resource, Secret, WebRtc};
 use protocol::access::{Action, Identity, other_end};
@@ -21,7 +21,6 @@ use serde::{Deserialize, Serialize};
 use sha1::Sha1;
 use utoipa::ToSchema;
 use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 use crate::bridges;
 use crate::calls::{phone_of, seats, string_attribute};

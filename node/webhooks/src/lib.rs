@@ -55,10 +55,10 @@ use std::collections::VecDeque;
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
-use async_trait::async_trait;
 use bytes::Bytes;
 use cluster::shards::Lane;
 use engine::actors::sink::Subscription;
+use futures::future::BoxFuture;
 use futures::stream::FuturesUnordered;
 use futures::{FutureExt, StreamExt};
 use routing::command::Command;
@@ -144,7 +144,6 @@ impl DeliveryOutcome {
 }
 
 /// A target to which [`deliver`] sends events, such as a webhook endpoint or a channel account.
-#[async_trait]
 pub trait Destination: Send + Sync {
     /// Returns whether `event` should be sent to this destination.
     fn wants(&self, event: &OutboundEvent) -> bool;
@@ -177,8 +176,8 @@ pub trait Destination: Send + Sync {
     }
 
     /// Makes one attempt to deliver `events`, of which there is at least one. The outcome applies to all of them.
-    async fn send_batch(&self, events: &[Arc<OutboundEvent>]) -> DeliveryOutcome {
-        self.send(Arc::clone(&events[0]), false).await
+    fn send_batch<'a>(&'a self, events: &'a [Arc<OutboundEvent>]) -> BoxFuture<'a, DeliveryOutcome> {
+        Box::pin(async move { self.send(Arc::clone(&events[0]), false).await })
     }
 
     /// Makes one attempt to deliver `event`.
@@ -186,7 +185,7 @@ pub trait Destination: Send + Sync {
     /// `may_have_left` is `true` if the event may already have been sent, for example just before a failover. If
     /// duplicates are unsafe for this destination, it must then record a final delivery status instead of sending the
     /// event.
-    async fn send(&self, event: Arc<OutboundEvent>, may_have_left: bool) -> DeliveryOutcome;
+    fn send(&self, event: Arc<OutboundEvent>, may_have_left: bool) -> BoxFuture<'_, DeliveryOutcome>;
 }
 
 /// Recent chat messages that are held for forwarding in case the customer leaves the chat without reading them. The

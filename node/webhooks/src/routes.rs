@@ -9,7 +9,7 @@ use engine::query::{self, FeedPage};
 use engine::service::reads::{channel_findings, routing_config};
 use engine::service::receipt::ReceiptBody;
 use engine::service::request_key::RequestKey;
-use engine::{AppState, Reply, counters};
+use engine::{AppState, Reply, counters, routes};
 use policy::lint::{FindingBody, FindingSubject};
 use policy::resources::{ChannelAccount, Resource, Webhook, id_of};
 use protocol::channel_health::ChannelHealth;
@@ -23,7 +23,6 @@ use runtime::problem::Problem;
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 use crate::progress::{DeliveryFailure, DeliveryProgress};
 

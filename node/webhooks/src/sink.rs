@@ -3,9 +3,9 @@
 use std::sync::Arc;
 use std::time::Instant;
 
-use async_trait::async_trait;
 use engine::actors::sink::{PerTenant, Sink, Subscription};
 use engine::feed::{AUTOMATION_EVENT, calls_webhook, wants};
+use futures::future::BoxFuture;
 use policy::resources::{Resource, Secret, Webhook};
 use runtime::egress::Egress;
 use runtime::limits::{WEBHOOK_CONCURRENCY, WEBHOOK_TENANT_REQUESTS_MAX};
@@ -29,7 +29,6 @@ pub struct WebhookSink {
     pub requests: PerTenant<Semaphore>,
 }
 
-#[async_trait]
 impl Sink for WebhookSink {
     fn kind(&self) -> &'static str {
         Webhook::KIND
@@ -39,30 +38,32 @@ impl Sink for WebhookSink {
         &[Secret::KIND]
     }
 
-    async fn run(&self, subscription: &mut Subscription) -> anyhow::Result<()> {
-        let tenant = subscription.tenant;
-        let pages = self
-            .pages
-            .get_or_create(tenant, || FeedCache::new(&subscription.leader, tenant));
-        let webhook = pages.resource::<Webhook>(&subscription.resource.name)?;
-        let Some(webhook) = webhook.filter(|webhook| !webhook.paused) else {
-            return Ok(());
-        };
-        let secret = |name: &str| {
-            let found = pages.resource::<Secret>(name)?;
-            found.ok_or_else(|| anyhow::anyhow!("the secret `{name}` was not found"))
-        };
-        let endpoint = WebhookDestination {
-            receiver: WebhookEndpoint::new(&self.egress, tenant, &webhook, secret)?,
-            concurrency: Concurrency::new(webhook.concurrency),
-            batch_size: webhook.batch_size.unwrap_or(1).into(),
-            requests: self
-                .requests
-                .get_or_create(tenant, || Semaphore::new(WEBHOOK_TENANT_REQUESTS_MAX)),
-            types: webhook.types,
-            name: subscription.resource.name.clone(),
-        };
-        deliver(subscription, &pages, &endpoint).await
+    fn run<'a>(&'a self, subscription: &'a mut Subscription) -> BoxFuture<'a, anyhow::Result<()>> {
+        Box::pin(async move {
+            let tenant = subscription.tenant;
+            let pages = self
+                .pages
+                .get_or_create(tenant, || FeedCache::new(&subscription.leader, tenant));
+            let webhook = pages.resource::<Webhook>(&subscription.resource.name)?;
+            let Some(webhook) = webhook.filter(|webhook| !webhook.paused) else {
+                return Ok(());
+            };
+            let secret = |name: &str| {
+                let found = pages.resource::<Secret>(name)?;
+                found.ok_or_else(|| anyhow::anyhow!("the secret `{name}` was not found"))
+            };
+            let endpoint = WebhookDestination {
+                receiver: WebhookEndpoint::new(&self.egress, tenant, &webhook, secret)?,
+                concurrency: Concurrency::new(webhook.concurrency),
+                batch_size: webhook.batch_size.unwrap_or(1).into(),
+                requests: self
+                    .requests
+                    .get_or_create(tenant, || Semaphore::new(WEBHOOK_TENANT_REQUESTS_MAX)),
+                types: webhook.types,
+                name: subscription.resource.name.clone(),
+            };
+            deliver(subscription, &pages, &endpoint).await
+        })
     }
 }
 
@@ -75,7 +76,6 @@ struct WebhookDestination {
     name: String,
 }
 
-#[async_trait]
 impl Destination for WebhookDestination {
     fn wants(&self, event: &OutboundEvent) -> bool {
         let is_called = || {
@@ -96,17 +96,19 @@ impl Destination for WebhookDestination {
         limits
     }
 
-    async fn send(&self, event: Arc<OutboundEvent>, _may_have_left: bool) -> DeliveryOutcome {
-        self.send_batch(&[event]).await
+    fn send(&self, event: Arc<OutboundEvent>, _may_have_left: bool) -> BoxFuture<'_, DeliveryOutcome> {
+        Box::pin(async move { self.send_batch(&[event]).await })
     }
 
-    async fn send_batch(&self, events: &[Arc<OutboundEvent>]) -> DeliveryOutcome {
-        // A request never waits for a permit, because its events could be erased meanwhile.
-        let _permit = self.requests.try_acquire();
-        let started = Instant::now();
-        let outcome = self.receiver.send(events).await;
-        self.concurrency.record(&outcome, started.elapsed());
-        metrics::webhook_attempt(outcome.label());
-        outcome
+    fn send_batch<'a>(&'a self, events: &'a [Arc<OutboundEvent>]) -> BoxFuture<'a, DeliveryOutcome> {
+        Box::pin(async move {
+            // A request never waits for a permit, because its events could be erased meanwhile.
+            let _permit = self.requests.try_acquire();
+            let started = Instant::now();
+            let outcome = self.receiver.send(events).await;
+            self.concurrency.record(&outcome, started.elapsed());
+            metrics::webhook_attempt(outcome.label());
+            outcome
+        })
     }
 }

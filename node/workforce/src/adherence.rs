@@ -6,9 +6,8 @@ mod live;
 mod report;
 mod timeline;
 
-use engine::AppState;
+use engine::{AppState, routes};
 use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 pub(crate) fn routes() -> OpenApiRouter<AppState> {
     OpenApiRouter::new()

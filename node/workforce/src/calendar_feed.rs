@@ -15,7 +15,7 @@ use calcard::icalendar::{
 use engine::http::caller::{Caller, check_rate_limit, staff_identity};
 use engine::http::input::{JsonBody, PathParams};
 use engine::service::records::{Collection, KeyRange};
-use engine::{AppState, Reply};
+use engine::{AppState, Reply, routes};
 use policy::resources::ReportLanguage;
 use protocol::access::Permission;
 use routing::ids::{AgentId, Millis, TenantId};
@@ -25,7 +25,6 @@ use runtime::secrets::{hash_token, is_same_secret, random_secret};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 use crate::my_schedule::{self, MySchedule, own_agent};
 use crate::workspace::Workspace;

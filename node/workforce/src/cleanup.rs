@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use async_trait::async_trait;
 use engine::AppState;
 use engine::actors::sink::{Sink, Subscription};
+use futures::future::BoxFuture;
 use runtime::clock::now_ms;
 
 use crate::{calendar_feed, requests};
@@ -17,7 +17,6 @@ pub(crate) enum Cleanup {
     Calendars(AppState),
 }
 
-#[async_trait]
 impl Sink for Cleanup {
     fn kind(&self) -> &'static str {
         match self {
@@ -33,21 +32,23 @@ impl Sink for Cleanup {
         })
     }
 
-    async fn run(&self, subscription: &mut Subscription) -> anyhow::Result<()> {
-        let tenant = subscription.tenant;
-        loop {
-            let result = match self {
-                Self::Requests(state) => requests::delete_obsolete(state, tenant, now_ms()).await,
-                Self::Calendars(state) => calendar_feed::delete_obsolete(state, tenant).await,
-            };
-            match result {
-                Ok(()) => {}
-                Err(problem) if problem.code == "unknown_tenant" => return Ok(()),
-                Err(problem) => anyhow::bail!("failed to delete obsolete records: {}", problem.detail),
+    fn run<'a>(&'a self, subscription: &'a mut Subscription) -> BoxFuture<'a, anyhow::Result<()>> {
+        Box::pin(async move {
+            let tenant = subscription.tenant;
+            loop {
+                let result = match self {
+                    Self::Requests(state) => requests::delete_obsolete(state, tenant, now_ms()).await,
+                    Self::Calendars(state) => calendar_feed::delete_obsolete(state, tenant).await,
+                };
+                match result {
+                    Ok(()) => {}
+                    Err(problem) if problem.code == "unknown_tenant" => return Ok(()),
+                    Err(problem) => anyhow::bail!("failed to delete obsolete records: {}", problem.detail),
+                }
+                if !subscription.sleep(INTERVAL).await {
+                    return Ok(());
+                }
             }
-            if !subscription.sleep(INTERVAL).await {
-                return Ok(());
-            }
-        }
+        })
     }
 }

@@ -69,7 +69,7 @@ impl Computation {
             if cfg!(target_os = "linux") {
                 let _ = rustix::process::nice(NICENESS);
             }
-            fail::fail_point!("workforce::job");
+            runtime::fail_point!("workforce::job");
             let _ = sender.send(work(&control));
         });
         if let Err(error) = spawned {

@@ -4,7 +4,7 @@ use axum::Json;
 use axum::extract::State;
 use engine::http::caller::Caller;
 use engine::http::input::{JsonBody, QueryParams};
-use engine::{AppState, Reply};
+use engine::{AppState, Reply, routes};
 use planning::schedule::{Shift, ShiftPreferences};
 use protocol::access::Identity;
 use routing::ids::{AgentId, Millis, TenantId};
@@ -12,7 +12,6 @@ use runtime::problem::Problem;
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 use crate::{published, settings, time_off};
 

@@ -2,6 +2,7 @@
 
 use std::io::{self, Write};
 
+use bincode::{DefaultOptions, Options, Serializer};
 use serde::Serialize;
 use xxhash_rust::xxh3::{Xxh3, xxh3_64_with_seed};
 
@@ -29,7 +30,9 @@ pub(crate) fn chain<T: Serialize>(before: u64, value: &T) -> u64 {
 /// Computes [`chain`] with `room` as a reusable buffer. Hashing one buffer is much faster than hashing field by field.
 pub(crate) fn chain_in<T: Serialize>(room: &mut Vec<u8>, before: u64, value: &T) -> u64 {
     room.clear();
-    let _ = bincode::serialize_into(&mut *room, value);
+    // Unlike `bincode::serialize_into`, which has the same output, this does not also compile a pass that counts bytes.
+    let options = DefaultOptions::new().with_fixint_encoding();
+    let _ = value.serialize(&mut Serializer::new(&mut *room, options));
     let link = xxh3_64_with_seed(room, before);
     room.shrink_to(BUFFER_RETAINED_BYTES);
     link

@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::digest;
+use crate::binary_encoding;
 use crate::command::{Author, Command, Due, Principal, TOKEN_ATTRIBUTES, Timer};
 use crate::event::Receipt;
 use crate::ids::{ConversationId, Epoch, Millis, Seq};
@@ -271,9 +272,7 @@ impl Window {
         // Serializing into a slice would call `memcpy` for each integer.
         let mut bytes = Vec::with_capacity(ANSWER_MAX_BYTES + LENGTHS_BYTES);
         bytes.push(0);
-        bincode::options()
-            .serialize_into(&mut bytes, answer)
-            .expect("writing to a vector cannot fail");
+        binary_encoding::append(&mut bytes, answer).expect("writing to a vector cannot fail");
         bytes[0] = (bytes.len() - 1) as u8;
         bytes.push(bytes[0]);
         // Avoid doubling the capacity, because most windows never receive another result.
@@ -342,7 +341,7 @@ impl Window {
 fn take(packed: &mut &[u8]) -> Option<Answer> {
     let length = usize::from(*packed.first()?);
     let bytes = packed.split_off(..length + LENGTHS_BYTES)?;
-    bincode::options().deserialize(&bytes[1..=length]).ok()
+    binary_encoding::read(&bytes[1..=length]).ok()
 }
 
 /// Returns the timer that deletes the tenant's expired idempotency records, or `None` if no cleanup is scheduled.

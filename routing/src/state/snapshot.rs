@@ -10,7 +10,6 @@ use std::collections::{BTreeMap, VecDeque};
 use std::io::{self, Read, Write};
 use std::sync::Arc;
 
-use bincode::Options;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::Xxh3;
@@ -26,6 +25,7 @@ use super::rows::tenant::TenantRows;
 use super::rows::tombstones::Tombstones;
 use crate::archive::{ArchiveObject, Catalog};
 use crate::audit::AuditChain;
+use crate::binary_encoding;
 use crate::chunked_map::ChunkedMap;
 use crate::command::VERSION;
 use crate::feed::FeedCount;
@@ -373,9 +373,7 @@ impl FrameWriter<'_> {
     fn frame<T: Serialize>(&mut self, value: &T) -> io::Result<()> {
         let mut frame = std::mem::take(&mut self.frame);
         frame.clear();
-        bincode::options()
-            .serialize_into(&mut frame, value)
-            .map_err(io::Error::other)?;
+        binary_encoding::append(&mut frame, value).map_err(io::Error::other)?;
         self.put(frame)
     }
 
@@ -429,8 +427,7 @@ impl FrameReader<'_> {
     }
 
     fn frame<T: DeserializeOwned>(&mut self) -> io::Result<T> {
-        let decoder = bincode::options().with_limit(u64::from(FRAME_MAX_BYTES));
-        let row = decoder.deserialize(&self.take()?);
+        let row = binary_encoding::read(&self.take()?);
         row.map_err(|error| corrupt(&format!("cannot decode a row in the snapshot: {error}")))
     }
 

@@ -11,7 +11,7 @@ pub(crate) async fn watch(data: PathBuf, deadline: Duration) {
     loop {
         let (data, cutoff) = (data.clone(), SystemTime::now().checked_sub(deadline / 2));
         let sweep = move || delete_before(&data, cutoff.unwrap_or(UNIX_EPOCH));
-        if let Ok(Err(error)) = tokio::task::spawn_blocking(sweep).await {
+        if let Ok(Err(error)) = crate::task::spawn_blocking(sweep).await {
             tracing::warn!(%error, "failed to delete quarantined files; will retry");
         }
         tokio::time::sleep(deadline / 4).await;

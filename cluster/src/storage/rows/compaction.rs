@@ -18,6 +18,7 @@ use super::super::instruments;
 use super::Shared;
 use super::base::BaseWriter;
 use super::database::{self, BASE_FILE, Database, run_sled};
+use crate::failpoints::is_set;
 use crate::limits;
 use crate::scheduling::{Pacer, yield_to_foreground};
 
@@ -148,14 +149,6 @@ pub(super) fn run(shared: &Shared) {
 
 fn is_closing(shared: &Shared) -> bool {
     shared.is_closing.load(Ordering::Relaxed)
-}
-
-/// Returns whether a test has set the failpoint `name` to `return`.
-fn is_set(name: &str) -> bool {
-    fail::fail_point!(name, |_| true);
-    // Without the `failpoints` feature, the macro expands to nothing.
-    let _ = name;
-    false
 }
 
 fn on_step(shared: &Shared, step: &'static str) -> io::Result<()> {

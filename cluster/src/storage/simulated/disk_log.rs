@@ -260,7 +260,7 @@ impl SimulatedLog {
             flushed(Ok(()));
         }
         if must_start {
-            tokio::spawn(flush_while_waiting(self.disk.clone(), self.shard, self.life));
+            crate::task::spawn(flush_while_waiting(self.disk.clone(), self.shard, self.life));
         }
         Ok(())
     }

@@ -8,7 +8,7 @@ use engine::service::members;
 use engine::service::reads::routing_config;
 use engine::service::receipt::ReceiptBody;
 use engine::service::request_key::RequestKey;
-use engine::{AppState, Reply};
+use engine::{AppState, Reply, routes};
 use policy::lint::reduces_eligibility;
 use policy::settings::AgentBody;
 use protocol::limits::PAGE_MAX;
@@ -19,7 +19,6 @@ use runtime::problem::Problem;
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 use super::unroutable;
 use crate::model::agent::{Agent, AgentPage};

@@ -5,10 +5,9 @@ use engine::archive::Archive;
 use engine::archive::status::ArchiveStatus;
 use engine::http::caller::Administrator;
 use engine::http::input::JsonBody;
-use engine::{AppState, Reply};
+use engine::{AppState, Reply, routes};
 use runtime::error::EngineError;
 use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 use crate::handling::EmptyRequest;
 use crate::health::NodeControl;

@@ -6,14 +6,13 @@ use axum::http::header;
 use axum::response::{IntoResponse, Response};
 use engine::http::caller::Administrator;
 use engine::http::input::{PathParams, QueryParams, page_limit};
-use engine::{AppState, query};
+use engine::{AppState, query, routes};
 use protocol::limits::PAGE_MAX;
 use routing::ids::TenantId;
 use runtime::problem::Problem;
 use serde::Deserialize;
 use utoipa::IntoParams;
 use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 /// Returns the admin routes that export the audit log.
 pub fn routes() -> OpenApiRouter<AppState> {

@@ -5,13 +5,12 @@ use axum::http::StatusCode;
 use engine::http::caller::Administrator;
 use engine::http::input::JsonBody;
 use engine::metadata::{BackupRun, MetadataCommand};
-use engine::{AppState, Reply};
+use engine::{AppState, Reply, routes};
 use runtime::clock::now_ms;
 use runtime::problem::Problem;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 const TEXT_CHARS_MAX: usize = 500;
 

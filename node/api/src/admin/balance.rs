@@ -5,10 +5,9 @@ use axum::http::StatusCode;
 use engine::http::caller::Administrator;
 use engine::http::input::JsonBody;
 use engine::metadata::{BalancerUpdate, MetadataCommand, SHARDS_MAX};
-use engine::{AppState, Reply};
+use engine::{AppState, Reply, routes};
 use runtime::problem::Problem;
 use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 use crate::balancer::{BalancePlan, plan};
 use crate::tenant_balancer::{self, TenantPlan};

@@ -7,7 +7,7 @@ use engine::service::reads::routing_config;
 use engine::service::receipt::ReceiptBody;
 use engine::service::request_key::RequestKey;
 use engine::service::resource_checks::check_calendar_deletion;
-use engine::{AppState, Reply};
+use engine::{AppState, Reply, routes};
 use policy::settings::{CalendarBody, RoutingBody};
 use routing::command::Command;
 use routing::ids::{CalendarId, TenantId};
@@ -16,7 +16,6 @@ use runtime::problem::Problem;
 use serde::Serialize;
 use utoipa::ToSchema;
 use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 use super::policy_edit::{self, PolicyEdit, PolicyEditParams, PolicyEditResponse};
 

@@ -13,7 +13,7 @@ use cluster::version::Versions;
 use engine::http::caller::Administrator;
 use engine::http::input::{JsonBody, PathParams, QueryParams};
 use engine::metadata::{MetadataCommand, SHARDS_MAX};
-use engine::{AppState, Reply};
+use engine::{AppState, Reply, routes};
 use policy::time_zones::current;
 use protocol::status::{CatchUpBody, ShardBody, StatusBody, TimeZonesBody, UpgradeBody, VersionsBody};
 use routing::archive::{ArchiveObject, ObjectId, ObjectKind};
@@ -22,7 +22,6 @@ use runtime::problem::Problem;
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 use crate::health::NodeControl;
 

@@ -5,7 +5,7 @@ use engine::http::caller::Administrator;
 use engine::http::input::{JsonBody, PathParams, QueryParams};
 use engine::service::receipt::ReceiptBody;
 use engine::service::request_key::RequestKey;
-use engine::{AppState, Reply};
+use engine::{AppState, Reply, routes};
 use protocol::access::Action;
 use protocol::conversation::{Conversation, ConversationPage};
 use routing::command::{Author, Command};
@@ -13,7 +13,6 @@ use routing::ids::{ConversationId, TenantId};
 use serde::Deserialize;
 use utoipa::ToSchema;
 use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 use crate::conversation_list::{ConversationListParams, staff_page};
 use crate::conversations::{ExplanationParams, detailed_view, explain_routing};

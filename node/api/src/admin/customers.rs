@@ -5,12 +5,11 @@ use engine::http::caller::Administrator;
 use engine::http::input::{JsonBody, PathParams, QueryParams};
 use engine::service::receipt::ReceiptBody;
 use engine::service::request_key::RequestKey;
-use engine::{AppState, Reply};
+use engine::{AppState, Reply, routes};
 use routing::ids::{CustomerId, TenantId};
 use serde::Deserialize;
 use utoipa::ToSchema;
 use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 use crate::customers::{
     Contact, ContactListParams, ContactPage, ContactUpdateRequest, ContactValidator, commit_updates, page, profile,

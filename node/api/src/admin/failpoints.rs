@@ -4,13 +4,12 @@
 use axum::extract::Path;
 use engine::http::caller::Administrator;
 use engine::http::input::JsonBody;
-use engine::{AppState, Reply};
+use engine::{AppState, Reply, routes};
 use runtime::problem::Problem;
 use runtime::workers::failpoints_changed;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 /// Returns the route that configures failpoints.
 pub fn routes() -> OpenApiRouter<AppState> {

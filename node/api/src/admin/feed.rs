@@ -11,12 +11,12 @@ use axum::extract::ws::{CloseFrame, Message, WebSocket, WebSocketUpgrade};
 use axum::http::{HeaderMap, HeaderName, StatusCode, header};
 use axum::response::sse::{Event, KeepAlive, Sse};
 use axum::response::{IntoResponse, Response};
-use engine::AppState;
 use engine::feed::{Feed, FeedEvent, check_type_filter, wants};
 use engine::http::caller::Administrator;
 use engine::http::input::{PathParams, QueryParams, page_limit};
 use engine::http::stream_access::StreamAccess;
 use engine::query::{self, FeedPage};
+use engine::{AppState, routes};
 use futures::stream;
 use protocol::frames::close;
 use protocol::limits::PAGE_MAX;
@@ -27,7 +27,6 @@ use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, timeout, timeout_at};
 use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 /// How long to pause before reading the feed again if the wait for new events fails, for example during a failover.
 const RETRY_DELAY: Duration = Duration::from_millis(200);

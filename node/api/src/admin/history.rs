@@ -6,7 +6,7 @@ use engine::http::caller::Administrator;
 use engine::http::input::{PathParams, QueryParams, moment, page_limit};
 use engine::query::{self, is_full};
 use engine::service::reads::lifecycle_entries;
-use engine::{AppState, Reply};
+use engine::{AppState, Reply, routes};
 use protocol::limits::PAGE_MAX;
 use replay::trace::{HistoryConversation, Setting};
 use routing::ids::{AgentId, ConversationId, Millis, TenantId};
@@ -14,7 +14,6 @@ use routing::view::Presence;
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 /// The action of the audit record that each request writes.
 const EXPORT_ACTION: &str = "export_history";

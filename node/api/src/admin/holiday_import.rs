@@ -13,11 +13,10 @@ use axum::extract::State;
 use engine::http::caller::Administrator;
 use engine::http::input::{JsonBody, PathParams, unknown_tenant};
 use engine::service::cpu_slots::LINTING;
-use engine::{AppState, Reply};
+use engine::{AppState, Reply, routes};
 use routing::ids::TenantId;
 use runtime::limits::POLICY_MAX_BYTES;
 use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 use self::proposal::{HolidayImportRequest, HolidayProposal, propose};
 

@@ -5,13 +5,12 @@ use axum::extract::State;
 use engine::http::caller::Administrator;
 use engine::http::input::{PathParams, QueryParams, deadline, whole};
 use engine::service::{import, scope};
-use engine::{AppState, Reply};
+use engine::{AppState, Reply, routes};
 use protocol::import::{ImportCompany, ImportContact, ImportConversation, ImportReport, REQUEST_MAX_BYTES};
 use routing::ids::TenantId;
 use serde::Deserialize;
 use utoipa::IntoParams;
 use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 /// Returns the import routes.
 pub fn routes() -> OpenApiRouter<AppState> {

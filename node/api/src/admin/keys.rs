@@ -4,7 +4,7 @@ use axum::extract::State;
 use axum::http::StatusCode;
 use engine::http::caller::{Administrator, token_permissions};
 use engine::http::input::{JsonBody, PathParams, unknown_tenant};
-use engine::{AppState, Reply};
+use engine::{AppState, Reply, routes};
 use protocol::access::QueueScope;
 use protocol::token::{KeyAlgorithm, KeyError, Role, TenantKey, check_key};
 use routing::ids::TenantId;
@@ -12,7 +12,6 @@ use runtime::problem::Problem;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 /// Returns the admin routes that manage token signing keys.
 pub fn routes() -> OpenApiRouter<AppState> {

@@ -11,7 +11,7 @@ use engine::service::cpu_slots::lint;
 use engine::service::reads::{channel_findings, routing_config};
 use engine::service::request_key::RequestKey;
 use engine::service::resource_checks::check_calendar_deletion;
-use engine::{AppState, Reply};
+use engine::{AppState, Reply, routes};
 use policy::calendars::prepare;
 use policy::diff::{Change, changes, with_names};
 use policy::lint::{Agents, Finding, FindingBody, FindingSubject, Severity};
@@ -29,7 +29,6 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 use super::unroutable;
 use crate::policy_versions::{

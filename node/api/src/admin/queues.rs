@@ -6,7 +6,7 @@ use engine::http::input::{JsonBody, PathParams, QueryParams};
 use engine::query::{self, QueueRecord};
 use engine::service::receipt::ReceiptBody;
 use engine::service::request_key::RequestKey;
-use engine::{AppState, Reply};
+use engine::{AppState, Reply, routes};
 use routing::command::Command;
 use routing::ids::{QueueId, TenantId};
 use routing::settings::QueueSettings;
@@ -14,7 +14,6 @@ use runtime::problem::Problem;
 use serde::Serialize;
 use utoipa::ToSchema;
 use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 use super::policy_edit::{self, PolicyEdit, PolicyEditParams, PolicyEditResponse};
 

@@ -5,12 +5,11 @@ use axum::http::HeaderMap;
 use axum::response::Response;
 use engine::http::caller::Administrator;
 use engine::http::input::{JsonBody, PathParams, QueryParams};
-use engine::{AppState, Reply};
+use engine::{AppState, Reply, routes};
 use routing::ids::TenantId;
 use runtime::limits::POLICY_MAX_BYTES;
 use runtime::problem::Problem;
 use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 use crate::model::report::{LiveBody, Report};
 use crate::reports::intraday::{self, IntradayParams, IntradayReport};

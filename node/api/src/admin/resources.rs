@@ -11,7 +11,7 @@ use engine::query::{self, is_full};
 use engine::service::receipt::ReceiptBody;
 use engine::service::request_key::RequestKey;
 use engine::service::resource_checks;
-use engine::{AppState, Reply};
+use engine::{AppState, Reply, routes};
 use policy::resources::{ChannelAccount, KINDS, Kind, Resource};
 use policy::schema_reader::{NoNames, ValidationError, json_tree};
 use policy::toml_input::Item;
@@ -26,7 +26,6 @@ use serde_json::{Map, Value, json};
 use utoipa::openapi::{RefOr, Schema};
 use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 use crate::access::{PERMISSION_EXTENSION, resource_requirement};
 use crate::policy_versions::author_name;

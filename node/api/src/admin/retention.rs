@@ -7,7 +7,7 @@ use engine::http::caller::Administrator;
 use engine::http::input::{JsonBody, PathParams};
 use engine::query::{self, RetentionCounts};
 use engine::service::scope::require_all_queues;
-use engine::{AppState, Reply};
+use engine::{AppState, Reply, routes};
 use policy::resources::RetentionRule;
 use routing::ids::{Millis, TenantId};
 use routing::keys::RuleNumber;
@@ -16,7 +16,6 @@ use runtime::problem::Problem;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 /// Returns the admin route that previews a retention rule.
 pub fn routes() -> OpenApiRouter<AppState> {

@@ -4,7 +4,7 @@ use axum::extract::State;
 use engine::executor::list_resources;
 use engine::http::caller::Administrator;
 use engine::http::input::PathParams;
-use engine::{AppState, Reply};
+use engine::{AppState, Reply, routes};
 use policy::resources::CustomRole;
 use protocol::access::{Permission, built_in_role};
 use routing::ids::TenantId;
@@ -13,7 +13,6 @@ use runtime::problem::Problem;
 use serde::Serialize;
 use utoipa::ToSchema;
 use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 const BUILT_IN: [(&str, &str); roles::BUILT_IN.len()] = [
     (

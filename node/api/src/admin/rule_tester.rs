@@ -8,7 +8,7 @@ use engine::http::input::{JsonBody, PathParams};
 use engine::service::availability::Availability;
 use engine::service::cpu_slots::check_rules;
 use engine::service::reads::routing_config;
-use engine::{AppState, Reply, query};
+use engine::{AppState, Reply, query, routes};
 use policy::rules::{RoutingOverrides, RuleContext, fallback_of};
 use policy::settings::{ClassificationBody, PolicyBody};
 use protocol::access::Identity;
@@ -23,7 +23,6 @@ use runtime::problem::Problem;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 /// Returns the admin routes that test routing rules.
 pub fn routes() -> OpenApiRouter<AppState> {

@@ -6,14 +6,13 @@ use engine::http::caller::Administrator;
 use engine::http::input::{JsonBody, PathParams};
 use engine::service::cpu_slots::check_rules;
 use engine::service::request_key::RequestKey;
-use engine::{AppState, Reply, query};
+use engine::{AppState, Reply, query, routes};
 use policy::rules::RuleError;
 use policy::settings::{RuleBody, RulesBody};
 use routing::ids::TenantId;
 use routing::settings::Rule;
 use runtime::problem::{FieldProblem, Problem};
 use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 use super::policy_edit::{self, PolicyEdit, PolicyEditParams, PolicyEditResponse};
 

@@ -5,13 +5,12 @@ use axum::http::StatusCode;
 use engine::http::caller::Administrator;
 use engine::http::input::{JsonBody, PathParams};
 use engine::query::{self, IndexReport};
-use engine::{AppState, Reply};
+use engine::{AppState, Reply, routes};
 use routing::ids::TenantId;
 use runtime::problem::Problem;
 use serde::Serialize;
 use utoipa::ToSchema;
 use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 use crate::handling::EmptyRequest;
 

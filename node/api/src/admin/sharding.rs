@@ -8,14 +8,13 @@ use cluster::state_machine::ShardId;
 use engine::http::caller::Administrator;
 use engine::http::input::{JsonBody, PathParams};
 use engine::metadata::{ClusterMetadata, MetadataCommand, MovePhase, PlacementMode, SHARDS_MAX, TenantMove};
-use engine::{AppState, Reply};
+use engine::{AppState, Reply, routes};
 use routing::ids::TenantId;
 use runtime::error::EngineError;
 use runtime::problem::Problem;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 /// The most shards that one request adds. Shards cannot be removed, so this limits the damage of a typo.
 const ADDED_MAX: u32 = 32;

@@ -15,12 +15,11 @@ use cluster::shards::Shards;
 use cluster::sites::{PromoteOptions, SiteError};
 use engine::http::caller::Administrator;
 use engine::http::input::JsonBody;
-use engine::{AppState, Reply};
+use engine::{AppState, Reply, routes};
 use runtime::problem::Problem;
 use serde::Deserialize;
 use utoipa::ToSchema;
 use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 use self::model::{PromotionBody, RejoinBody, SitesBody};
 use crate::handling::EmptyRequest;
@@ -68,7 +67,7 @@ fn problem(error: SiteError) -> Problem {
 async fn detached<T: Send + 'static>(
     operation: impl Future<Output = Result<T, SiteError>> + Send + 'static,
 ) -> Result<T, Problem> {
-    let result = tokio::spawn(operation).await.map_err(|_| Problem::internal())?;
+    let result = runtime::task::spawn(operation).await.map_err(|_| Problem::internal())?;
     result.map_err(problem)
 }
 

@@ -8,7 +8,6 @@ use axum::extract::State;
 use axum::http::header;
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
-use engine::AppState;
 use engine::executor::list_resources;
 use engine::feature::ExportedCollections;
 use engine::http::caller::Administrator;
@@ -17,6 +16,7 @@ use engine::http::stream_access::StreamAccess;
 use engine::query::{self, ConversationFilter, is_full};
 use engine::service::reads::visible_entries;
 use engine::service::records::{Collection, KeyRange};
+use engine::{AppState, routes};
 use policy::resources::KINDS;
 use protocol::access::Identity;
 use protocol::limits::PAGE_MAX;
@@ -29,7 +29,6 @@ use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 use tokio::sync::mpsc;
 use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 use super::resources::AnyResourceVersion;
 use crate::companies::Company;
@@ -82,7 +81,7 @@ pub async fn export(
         counts: BTreeMap::new(),
         hash: Sha256::new(),
     };
-    tokio::spawn(async move {
+    runtime::task::spawn(async move {
         if let Err(problem) = exporter.run(&name).await {
             tracing::warn!(%tenant, code = problem.code, "an export ended before it was complete");
             // Aborts the response, unless the client has already left.

@@ -5,7 +5,7 @@ use axum::http::StatusCode;
 use engine::http::caller::Administrator;
 use engine::http::input::{JsonBody, PathParams, QueryParams, unknown_tenant};
 use engine::metadata::MetadataCommand;
-use engine::{AppState, Reply, query};
+use engine::{AppState, Reply, query, routes};
 use routing::command::Command;
 use routing::ids::TenantId;
 use runtime::metrics;
@@ -14,7 +14,6 @@ use runtime::quotas::Quotas;
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 /// Returns the routes that manage quotas and delete tenants.
 pub fn routes() -> OpenApiRouter<AppState> {

@@ -10,7 +10,7 @@ use engine::http::input::{JsonBody, PathParams, unknown_tenant};
 use engine::metadata::TenantRecord;
 use engine::service::request_key::RequestKey;
 use engine::store::tables;
-use engine::{AppState, Reply};
+use engine::{AppState, Reply, routes};
 use protocol::access::IdentityKind;
 use routing::ids::TenantId;
 use routing::limits::NAME_MAX_BYTES;
@@ -19,7 +19,6 @@ use runtime::problem::Problem;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 /// Returns the admin routes that manage tenants.
 pub fn routes() -> OpenApiRouter<AppState> {
@@ -173,7 +172,7 @@ pub async fn disk(
     }
     let kept = async |table| {
         let backend = Arc::clone(&backend);
-        let counted = tokio::task::spawn_blocking(move || backend.count_rows(shard, table, &tenant.0.to_be_bytes()));
+        let counted = runtime::task::spawn_blocking(move || backend.count_rows(shard, table, &tenant.0.to_be_bytes()));
         let counted = counted.await.map_err(std::io::Error::other).and_then(|counted| counted);
         let (records, bytes) = counted.map_err(|error| EngineError::Internal(error.to_string()))?;
         Ok::<_, Problem>(StorageUsage { records, bytes })

@@ -8,7 +8,7 @@ use engine::http::caller::Administrator;
 use engine::http::input::{JsonBody, PathParams};
 use engine::query::{self, ConversationFilter};
 use engine::service::reads::routing_config;
-use engine::{AppState, Reply};
+use engine::{AppState, Reply, routes};
 use policy::lint::{Agents, RoutingSetup, find_unroutable};
 use policy::settings::{AgentBody, PolicyBody};
 use protocol::limits::PAGE_MAX;
@@ -20,7 +20,6 @@ use runtime::problem::Problem;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 /// Returns the admin routes that check for unroutable conversations.
 pub fn routes() -> OpenApiRouter<AppState> {

@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use async_trait::async_trait;
 use engine::AppState;
 use engine::actors::sink::{Sink, Subscription};
 use engine::service::records::{Batch, KeyRange, RecordStore, retry_on_conflict};
+use futures::future::BoxFuture;
 use routing::ids::{Millis, TenantId};
 use routing::records::{RecordHead, TOTAL_MAX_BYTES};
 use runtime::clock::now_ms;
@@ -25,7 +25,6 @@ const ERASE_BATCH: usize = 100;
 /// Deletes a tenant's expired responses on its leader.
 pub(crate) struct ResponseExpiry(pub AppState);
 
-#[async_trait]
 impl Sink for ResponseExpiry {
     fn kind(&self) -> &'static str {
         "response_expiry"
@@ -35,13 +34,15 @@ impl Sink for ResponseExpiry {
         Some(REQUESTS.name())
     }
 
-    async fn run(&self, subscription: &mut Subscription) -> anyhow::Result<()> {
-        let records = self.0.records(subscription.tenant);
-        while subscription.sleep(SWEEP_INTERVAL).await {
-            let swept = retry_on_conflict(|| delete_expired_responses(&records, now_ms())).await;
-            swept.map_err(|problem| anyhow::anyhow!(problem.detail))?;
-        }
-        Ok(())
+    fn run<'a>(&'a self, subscription: &'a mut Subscription) -> BoxFuture<'a, anyhow::Result<()>> {
+        Box::pin(async move {
+            let records = self.0.records(subscription.tenant);
+            while subscription.sleep(SWEEP_INTERVAL).await {
+                let swept = retry_on_conflict(|| delete_expired_responses(&records, now_ms())).await;
+                swept.map_err(|problem| anyhow::anyhow!(problem.detail))?;
+            }
+            Ok(())
+        })
     }
 }
 

@@ -90,7 +90,7 @@ pub(super) async fn run(
     };
     // A client that disconnects will retry, so its attempt must run to the end.
     let client = Client::current().ok_or_else(Problem::internal)?;
-    tokio::spawn(client.scope(work))
+    runtime::task::spawn(client.scope(work))
         .await
         .map_err(|_| Problem::internal())?
 }
@@ -193,7 +193,7 @@ impl Attempt {
 
     /// Encrypts a response like any other secret, because it may contain one.
     async fn seal(&self, parts: &response::Parts, body: &[u8]) -> Option<String> {
-        fail::fail_point!("idempotency::seal", |_| None);
+        cluster::fail_point!("idempotency::seal", |_| None);
         let body = str::from_utf8(body)
             .ok()
             .filter(|body| body.len() <= RESPONSE_MAX_BYTES)?;

@@ -172,7 +172,7 @@ pub(crate) async fn run_replay(state: &AppState, tenant: TenantId, request: Repl
         return Err(Problem::new(StatusCode::TOO_MANY_REQUESTS, "rate_limited", why));
     };
     let trace = trace(&past).await?;
-    let compared = tokio::task::spawn_blocking(move || {
+    let compared = runtime::task::spawn_blocking(move || {
         let _turn = turn;
         compare(&trace, policies)
     });

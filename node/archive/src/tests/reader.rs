@@ -2,8 +2,8 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
-use async_trait::async_trait;
 use bytes::Bytes;
+use futures::future::BoxFuture;
 use futures::future::join_all;
 use futures::poll;
 use routing::archive::{ArchiveObject, ObjectId};
@@ -30,18 +30,24 @@ impl FakeSource {
     }
 }
 
-#[async_trait]
 impl Source for FakeSource {
-    async fn get_range(&self, _: TenantId, object: &ArchiveObject, range: Range<u64>) -> Result<Bytes, ArchiveError> {
-        self.requests.fetch_add(1, Ordering::Relaxed);
-        self.last_request_bytes
-            .store((range.end - range.start) as usize, Ordering::Relaxed);
-        tokio::task::yield_now().await;
-        if self.is_down.load(Ordering::Relaxed) {
-            return Err(ArchiveError::unavailable(object.id, "down"));
-        }
-        let clamp = |offset: u64| self.bytes.len().min(offset as usize);
-        Ok(self.bytes.slice(clamp(range.start)..clamp(range.end)))
+    fn get_range<'a>(
+        &'a self,
+        _: TenantId,
+        object: &'a ArchiveObject,
+        range: Range<u64>,
+    ) -> BoxFuture<'a, Result<Bytes, ArchiveError>> {
+        Box::pin(async move {
+            self.requests.fetch_add(1, Ordering::Relaxed);
+            self.last_request_bytes
+                .store((range.end - range.start) as usize, Ordering::Relaxed);
+            tokio::task::yield_now().await;
+            if self.is_down.load(Ordering::Relaxed) {
+                return Err(ArchiveError::unavailable(object.id, "down"));
+            }
+            let clamp = |offset: u64| self.bytes.len().min(offset as usize);
+            Ok(self.bytes.slice(clamp(range.start)..clamp(range.end)))
+        })
     }
 
     fn report_corrupt(&self, _: TenantId, _: ObjectId) {

@@ -12,14 +12,13 @@ use engine::http::caller::Administrator;
 use engine::http::input::{JsonBody, PathParams};
 use engine::service::receipt::Empty;
 use engine::service::records::{Batch, Collection, KeyRange};
-use engine::{AppState, Reply};
+use engine::{AppState, Reply, routes};
 use policy::resources::{Flow, Resource};
 use routing::ids::TenantId;
 use runtime::problem::Problem;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 /// The WAV files in Base64, by name.
 pub const AUDIO: Collection<String> = Collection::new("ivr.audio");
@@ -137,7 +136,7 @@ async fn put_ivr_recording(
         let detail = "a recording's name must be 1 to 64 ASCII letters, digits, `-` and `_`";
         return Err(Problem::unprocessable("invalid_value", detail));
     }
-    let checked = tokio::task::spawn_blocking(move || (duration_ms(&data), data)).await;
+    let checked = runtime::task::spawn_blocking(move || (duration_ms(&data), data)).await;
     let (Some(duration_ms), data) = checked.map_err(|_| Problem::internal())? else {
         let detail = "the recording must be a WAV file (8000 Hz, 16-bit, mono) in Base64; convert it with: sox IN -r 8000 -b 16 -c 1 OUT.wav";
         return Err(Problem::invalid("invalid_value", "/data", detail));

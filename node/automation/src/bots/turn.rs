@@ -42,7 +42,7 @@ pub(crate) fn language_of(attributes: &BTreeMap<String, AttributeValue>) -> &str
 /// Detects the language of `text` on the blocking pool, so that other conversations' messages do not wait for it.
 pub(crate) async fn detect_language(text: &str) -> Option<&'static str> {
     let text = text.to_owned();
-    tokio::task::spawn_blocking(move || nlu::language::detect(&text))
+    runtime::task::spawn_blocking(move || nlu::language::detect(&text))
         .await
         .ok()?
 }

@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use async_trait::async_trait;
 use engine::AppState;
 use engine::query::{self, ConversationFilter};
 use engine::service::classify::Labeler;
 use engine::service::commands::{ContinueTarget, Start};
+use futures::future::BoxFuture;
 use knowledge::intents;
 use protocol::attribute::origin::for_rules;
 use routing::event::ConversationView;
@@ -258,19 +258,20 @@ impl LlmClient<'_> {
 /// A [`Labeler`] that classifies new conversations with the tenant's language model.
 pub(crate) struct LlmLabeler;
 
-#[async_trait]
 impl Labeler for LlmLabeler {
-    async fn label(
-        &self,
-        state: &AppState,
+    fn label<'a>(
+        &'a self,
+        state: &'a AppState,
         tenant: TenantId,
-        assistant: &ResourceVersion,
-        start: &mut Start,
-    ) -> Result<(), Problem> {
-        match LlmClient::of(state, tenant, assistant) {
-            Some(helper) => helper.label(state, start).await,
-            None => Ok(()),
-        }
+        assistant: &'a ResourceVersion,
+        start: &'a mut Start,
+    ) -> BoxFuture<'a, Result<(), Problem>> {
+        Box::pin(async move {
+            match LlmClient::of(state, tenant, assistant) {
+                Some(helper) => helper.label(state, start).await,
+                None => Ok(()),
+            }
+        })
     }
 
     fn escalate(

@@ -6,10 +6,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use async_trait::async_trait;
 use engine::actors::effect::{EffectError, Effects};
 use engine::actors::sink::{Sink, Subscription};
 use engine::{AppState, counters, query};
+use futures::future::BoxFuture;
 use futures::{StreamExt, stream};
 use policy::resources::{Assistant, Resource, Tag};
 use routing::command::{Author, Command, Value};
@@ -57,7 +57,6 @@ pub(crate) struct AssistantSink {
     pub state: AppState,
 }
 
-#[async_trait]
 impl Sink for AssistantSink {
     fn kind(&self) -> &'static str {
         Assistant::KIND
@@ -68,9 +67,11 @@ impl Sink for AssistantSink {
         &[Assistant::KIND]
     }
 
-    async fn run(&self, subscription: &mut Subscription) -> anyhow::Result<()> {
-        let followed = self.follow(subscription).await;
-        followed.map_err(|problem| anyhow::anyhow!("{}", problem.detail))
+    fn run<'a>(&'a self, subscription: &'a mut Subscription) -> BoxFuture<'a, anyhow::Result<()>> {
+        Box::pin(async move {
+            let followed = self.follow(subscription).await;
+            followed.map_err(|problem| anyhow::anyhow!("{}", problem.detail))
+        })
     }
 }
 

@@ -41,7 +41,9 @@ async fn model(rig: &TestNode, answers: &'static [&'static str]) -> Arc<Mutex<Ve
     };
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
     let url = format!("http://{}/v1", listener.local_addr().unwrap());
-    tokio::spawn(axum::serve(listener, Router::new().route("/v1/chat/completions", post(answer))).into_future());
+    runtime::task::spawn(
+        axum::serve(listener, Router::new().route("/v1/chat/completions", post(answer))).into_future(),
+    );
     put(
         rig,
         "llm_provider",

@@ -89,7 +89,7 @@ async fn invite(session: &mut Session, mut headers: Vec<Header>) -> Result<Respo
         status = Some(response.status_code.code());
         let additions = match (status, response.headers.number("Min-SE")) {
             (Some(200..300), _) => {
-                tokio::spawn(end_other_answers(
+                runtime::task::spawn(end_other_answers(
                     dialog,
                     transaction,
                     HashSet::from([branch(&response)]),
@@ -137,7 +137,7 @@ async fn ring(session: &mut Session, invite: &mut Transaction) -> Option<Respons
             acknowledged.insert(branch(&response), number);
             let rack = header("RAck", format!("{number} {}", response.headers.value("CSeq")));
             let early = session.dialog.established(&response);
-            tokio::spawn(early.request(Method::PRack, vec![rack], String::new()));
+            runtime::task::spawn(early.request(Method::PRack, vec![rack], String::new()));
         }
         if let Some(peer) = Peer::read(&response.body) {
             session.connect(peer);
@@ -152,7 +152,7 @@ async fn cancel(dialog: Dialog, mut invite: Transaction) -> Option<()> {
         Some(response) => response,
         None => next_response(&mut invite).await?,
     };
-    tokio::spawn(dialog.clone().cancel(invite.original.clone()));
+    runtime::task::spawn(dialog.clone().cancel(invite.original.clone()));
     while response.status_code.code() < 200 {
         response = next_response(&mut invite).await?;
     }
@@ -166,7 +166,7 @@ async fn cancel(dialog: Dialog, mut invite: Transaction) -> Option<()> {
 async fn end_other_answers(dialog: Dialog, mut invite: Transaction, mut known: HashSet<String>) {
     while let Some(response) = next_response(&mut invite).await {
         if matches!(response.status_code.code(), 200..300) && known.insert(branch(&response)) {
-            tokio::spawn(dialog.established(&response).bye());
+            runtime::task::spawn(dialog.established(&response).bye());
         }
     }
 }

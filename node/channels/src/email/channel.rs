@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 use messaging::outbound::Part;
 use policy::resources::EmailService;
 
@@ -42,32 +42,33 @@ struct EmailChannel {
     composer: Arc<Composer>,
 }
 
-#[async_trait]
 impl Channel for EmailChannel {
-    async fn send(&self, message: &OutboundMessage, _: &Part) -> SendResult {
-        let Some(email) = message.email.clone() else {
-            return SendResult::Rejected("a mailbox needs the `email` setting instead of `driver`".to_owned());
-        };
-        let primary_count = email.headers.to.len();
-        let (composer, message) = (Arc::clone(&self.composer), message.clone());
-        let mail = match tokio::task::spawn_blocking(move || composer.compose(&message, &email)).await {
-            Ok(Ok(mail)) => mail,
-            Ok(Err(error)) => return SendResult::Rejected(error.to_string()),
-            Err(_) => return SendResult::Rejected("the email could not be encoded".to_owned()),
-        };
-        let outcome = self.smtp.send(&mail).await;
-        if outcome.refused.is_empty() || !matches!(outcome.result, SendResult::Accepted(_)) {
-            return outcome.result;
-        }
-        let reasons = outcome
-            .refused
-            .iter()
-            .map(|refused| format!("{}: {}", refused.address, refused.reason));
-        let reasons: Vec<String> = reasons.collect();
-        let mut primary = mail.envelope().to().iter().take(primary_count).map(ToString::to_string);
-        match primary.all(|address| outcome.refused.iter().any(|refused| refused.address == address)) {
-            true => SendResult::Rejected(format!("only copies were sent; {}", reasons.join("; "))),
-            false => SendResult::PartlyAccepted(reasons),
-        }
+    fn send<'a>(&'a self, message: &'a OutboundMessage, _: &'a Part) -> BoxFuture<'a, SendResult> {
+        Box::pin(async move {
+            let Some(email) = message.email.clone() else {
+                return SendResult::Rejected("a mailbox needs the `email` setting instead of `driver`".to_owned());
+            };
+            let primary_count = email.headers.to.len();
+            let (composer, message) = (Arc::clone(&self.composer), message.clone());
+            let mail = match runtime::task::spawn_blocking(move || composer.compose(&message, &email)).await {
+                Ok(Ok(mail)) => mail,
+                Ok(Err(error)) => return SendResult::Rejected(error.to_string()),
+                Err(_) => return SendResult::Rejected("the email could not be encoded".to_owned()),
+            };
+            let outcome = self.smtp.send(&mail).await;
+            if outcome.refused.is_empty() || !matches!(outcome.result, SendResult::Accepted(_)) {
+                return outcome.result;
+            }
+            let reasons = outcome
+                .refused
+                .iter()
+                .map(|refused| format!("{}: {}", refused.address, refused.reason));
+            let reasons: Vec<String> = reasons.collect();
+            let mut primary = mail.envelope().to().iter().take(primary_count).map(ToString::to_string);
+            match primary.all(|address| outcome.refused.iter().any(|refused| refused.address == address)) {
+                true => SendResult::Rejected(format!("only copies were sent; {}", reasons.join("; "))),
+                false => SendResult::PartlyAccepted(reasons),
+            }
+        })
     }
 }

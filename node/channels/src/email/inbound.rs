@@ -103,7 +103,7 @@ async fn parse(
 ) -> Result<Incoming, Problem> {
     let rules = engine::redaction::load_rules(&*state.backend, delivery.mailbox.tenant).await?;
     let raw = Bytes::copy_from_slice(raw);
-    let task = tokio::task::spawn_blocking(move || {
+    let task = runtime::task::spawn_blocking(move || {
         let whole = match unimported {
             None => catch_unwind(AssertUnwindSafe(|| delivery.read(&raw, &rules))).ok(),
             Some(_) => None,

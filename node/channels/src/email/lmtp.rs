@@ -51,7 +51,7 @@ pub async fn serve(listener: Arc<TcpListener>, state: AppState, boxes: Arc<Mailb
             sender: None,
             to: Vec::new(),
         };
-        tokio::spawn(async move {
+        runtime::task::spawn(async move {
             let (from_server, to_server) = socket.into_split();
             let ended = timeout(SESSION_TIMEOUT, session.run(BufReader::new(from_server), to_server)).await;
             if let Err(error) = ended.unwrap_or_else(|late| Err(late.into())) {

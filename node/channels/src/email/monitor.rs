@@ -3,9 +3,9 @@
 
 use std::time::Duration;
 
-use async_trait::async_trait;
 use engine::AppState;
 use engine::actors::sink::{Sink, Subscription};
+use futures::future::BoxFuture;
 use policy::resources::{ChannelAccount, EmailService, Resource, Secret};
 use protocol::mailbox::{MailboxErrorCode, MailboxHealth};
 use routing::resources::CheckpointSlot;
@@ -27,7 +27,6 @@ const PROBE_INTERVAL: Duration = Duration::from_secs(120);
 /// Imports each mailbox's email over IMAP, and reports the mailbox's health.
 pub(crate) struct MailboxMonitor(pub AppState);
 
-#[async_trait]
 impl Sink for MailboxMonitor {
     fn kind(&self) -> &'static str {
         ChannelAccount::KIND
@@ -37,12 +36,14 @@ impl Sink for MailboxMonitor {
         &[Secret::KIND]
     }
 
-    async fn run(&self, subscription: &mut Subscription) -> anyhow::Result<()> {
-        let subscription = &*subscription;
-        tokio::select! {
-            () = subscription.stopped() => Ok(()),
-            result = monitor(&self.0, subscription) => result.map_err(|problem| anyhow::anyhow!(problem.detail)),
-        }
+    fn run<'a>(&'a self, subscription: &'a mut Subscription) -> BoxFuture<'a, anyhow::Result<()>> {
+        Box::pin(async move {
+            let subscription = &*subscription;
+            tokio::select! {
+                () = subscription.stopped() => Ok(()),
+                result = monitor(&self.0, subscription) => result.map_err(|problem| anyhow::anyhow!(problem.detail)),
+            }
+        })
     }
 }
 

@@ -159,7 +159,7 @@ impl OAuthClient {
             }
             if grant.leased_until_ms <= now_ms() {
                 // A separate task, because canceling the caller must not lose a rotated refresh token.
-                let refreshed = tokio::spawn(self.clone().refresh(grant)).await;
+                let refreshed = runtime::task::spawn(self.clone().refresh(grant)).await;
                 if let Some(token) =
                     refreshed.map_err(|_| Code::Unavailable.because("the token refresh was interrupted"))??
                 {

@@ -9,14 +9,13 @@ use engine::http::action::ActionRequest;
 use engine::http::caller::Caller;
 use engine::http::input::{PathParams, QueryParams};
 use engine::service::receipt::ReceiptBody;
-use engine::{AppState, Reply};
+use engine::{AppState, Reply, routes};
 use protocol::access::{Action, Identity, permit};
 use routing::command::{Author, Command, SendEmail};
 use routing::event::ConversationView;
 use routing::ids::{ConversationId, Epoch};
 use runtime::problem::Problem;
 use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 use self::context::DraftContext;
 use self::model::{DraftMode, DraftParams, EmailDraft, EmailMode, EmailSender, EmailSenderList, SendEmailRequest};

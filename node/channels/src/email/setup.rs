@@ -16,7 +16,7 @@ use axum::http::{HeaderMap, StatusCode, header};
 use engine::http::caller::Administrator;
 use engine::http::input::{JsonBody, PathParams, QueryParams};
 use engine::service::reads::{channel_findings, routing_config};
-use engine::{AppState, Reply};
+use engine::{AppState, Reply, routes};
 use policy::lint::{Finding, FindingSubject};
 use policy::resources::{Dkim, EmailService, Secret};
 use protocol::access::Permission;
@@ -24,7 +24,6 @@ use protocol::mailbox::MailboxErrorCode;
 use routing::ids::TenantId;
 use runtime::problem::Problem;
 use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 use self::draft::{DKIM_KEY, MailboxDraft};
 use self::model::{

@@ -285,7 +285,7 @@ impl SmtpSession {
 
     /// Quits in the background, so that a slow server does not delay recording the result.
     fn close(mut self) {
-        tokio::spawn(async move {
+        runtime::task::spawn(async move {
             let _ = timeout(QUIT_TIMEOUT, self.connection.abort()).await;
         });
     }

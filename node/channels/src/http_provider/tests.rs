@@ -159,7 +159,7 @@ async fn a_stored_file_url_has_no_secret_and_a_customer_cannot_add_one() {
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
     let origin = format!("http://{}", listener.local_addr().unwrap());
     let echo = axum::Router::new().fallback(|uri: axum::http::Uri| async move { uri.to_string() });
-    let server = tokio::spawn(async move { axum::serve(listener, echo).await });
+    let server = runtime::task::spawn(async move { axum::serve(listener, echo).await });
     let channel = channel_with(|http| {
         http.receive.file = Some(format!("'{origin}/' + event.file + '?token=' + secrets.token"));
         http.receive.allowed_file_hosts = vec![origin.clone()];

@@ -79,7 +79,7 @@ pub(super) async fn of_member(receiver: Receiver<'_>, address: &str, member: &Me
     }
     let key = NameKey::new(receiver, address, Some(member.id.clone()?));
     // The task outlives the timeout, and fills the cache for the member's next message.
-    let task = tokio::spawn(fetch(receiver.state.clone(), key));
+    let task = runtime::task::spawn(fetch(receiver.state.clone(), key));
     let name = timeout(MEMBER_TIMEOUT, task).await.ok().and_then(Result::ok).flatten();
     name.or_else(|| clean(member.id.as_deref()))
 }
@@ -89,7 +89,7 @@ pub(super) async fn of_member(receiver: Receiver<'_>, address: &str, member: &Me
 pub(super) fn fetch_later(receiver: Receiver<'_>, address: &str, conversation: ConversationId) {
     let (state, tenant) = (receiver.state.clone(), receiver.tenant);
     let key = NameKey::new(receiver, address, None);
-    tokio::spawn(async move {
+    runtime::task::spawn(async move {
         let Some(name) = fetch(state.clone(), key).await else {
             return;
         };

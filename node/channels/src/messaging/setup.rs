@@ -16,7 +16,7 @@ use engine::http::caller::Administrator;
 use engine::http::input::{JsonBody, PathParams, QueryParams};
 use engine::service::commands;
 use engine::service::reads::{channel_findings, routing_config};
-use engine::{AppState, Reply, query};
+use engine::{AppState, Reply, query, routes};
 use messaging::{Adapter, Failure, Service, services};
 use policy::lint::{Finding, FindingSubject};
 use policy::resources::{ChannelAccount, Resource};
@@ -29,7 +29,6 @@ use runtime::clock::now_ms;
 use runtime::problem::Problem;
 use tokio::time::timeout;
 use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 use self::draft::{AccountDraft, pointer};
 use self::model::{

@@ -9,7 +9,7 @@ use axum::extract::State;
 use engine::http::caller::Staff;
 use engine::http::input::{PathParams, QueryParams};
 use engine::service::commands;
-use engine::{AppState, Reply, query};
+use engine::{AppState, Reply, query, routes};
 use policy::resources::ChannelAccount;
 use protocol::messaging::{FilledTemplate, MessageTemplate};
 use routing::ids::{ConversationId, TenantId};
@@ -18,7 +18,6 @@ use runtime::problem::Problem;
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 use super::health::{Observation, record_problem};
 use super::state::AccountStore;

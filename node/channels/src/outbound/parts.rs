@@ -126,7 +126,7 @@ fn layout(message: &OutboundMessage, parts: &[Part], sent: usize) -> u64 {
 
 #[cfg(test)]
 mod tests {
-    use async_trait::async_trait;
+    use futures::future::BoxFuture;
     use messaging::outbound::ContentSupport;
     use parking_lot::Mutex;
     use testing::OWN_TENANT;
@@ -138,16 +138,17 @@ mod tests {
     #[derive(Default)]
     struct Flaky(Mutex<(usize, Vec<usize>)>, Mutex<Vec<ProviderId>>);
 
-    #[async_trait]
     impl Channel for Flaky {
-        async fn send(&self, _: &OutboundMessage, part: &Part) -> SendResult {
-            let (requests, accepted) = &mut *self.0.lock();
-            *requests += 1;
-            if *requests == 3 {
-                return SendResult::Retry("rate limit".to_owned(), 0);
-            }
-            accepted.push(part.number);
-            SendResult::Accepted(Some(format!("id{}", part.number)))
+        fn send<'a>(&'a self, _: &'a OutboundMessage, part: &'a Part) -> BoxFuture<'a, SendResult> {
+            Box::pin(async move {
+                let (requests, accepted) = &mut *self.0.lock();
+                *requests += 1;
+                if *requests == 3 {
+                    return SendResult::Retry("rate limit".to_owned(), 0);
+                }
+                accepted.push(part.number);
+                SendResult::Accepted(Some(format!("id{}", part.number)))
+            })
         }
     }
 

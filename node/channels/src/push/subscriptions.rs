@@ -4,7 +4,7 @@ use axum::extract::State;
 use engine::http::action::ActionRequest;
 use engine::service::reads::load_secrets;
 use engine::service::receipt::ReceiptBody;
-use engine::{AppState, Reply};
+use engine::{AppState, Reply, routes};
 use policy::resources::{ChannelAccount, PushService};
 use protocol::access::Action;
 use routing::command::Command;
@@ -14,7 +14,6 @@ use runtime::problem::Problem;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 use super::web;
 

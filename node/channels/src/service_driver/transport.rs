@@ -158,7 +158,7 @@ mod tests {
         };
         let refuse = || async { (axum::http::StatusCode::BAD_GATEWAY, "x".repeat(1 << 20)) };
         let router = axum::Router::new().fallback(refuse);
-        let server = tokio::spawn(async move { axum::serve(listener, router).await.unwrap() });
+        let server = runtime::task::spawn(async move { axum::serve(listener, router).await.unwrap() });
         let transport = EgressTransport {
             egress: Egress::allowing_loopback(),
             api_hosts: Vec::new(),

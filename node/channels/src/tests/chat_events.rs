@@ -60,7 +60,7 @@ impl Shop {
             };
             std::future::ready(response)
         });
-        let service = tokio::spawn(async move { axum::serve(listener, router).await.unwrap() });
+        let service = runtime::task::spawn(async move { axum::serve(listener, router).await.unwrap() });
         let node = super::rig().await;
         node.resource("secret", "meta", json!({"value": SECRET})).await.ok();
         for (name, number) in [("shop", "100"), ("outlet", "200")] {

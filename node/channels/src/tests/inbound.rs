@@ -228,7 +228,7 @@ async fn attachments_are_never_dropped_silently() {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let mut settings = runtime::config::settings::blank().files;
     settings.clamd = Some(listener.local_addr().unwrap().to_string());
-    tokio::spawn(scan_for_marker(listener));
+    runtime::task::spawn(scan_for_marker(listener));
     let (rig, from) = (crate::tests::rig_with_files(&settings).await, "ken@home.example");
     for _ in 0..2 {
         assert_eq!(deliver(&rig, from, 1, "INFECTED").await, IngestResult::Accepted);

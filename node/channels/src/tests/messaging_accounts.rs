@@ -69,7 +69,7 @@ impl Fixture {
             node: super::rig().await,
             url: format!("http://{}", listener.local_addr().unwrap()),
             requests,
-            server: tokio::spawn(async move { axum::serve(listener, router).await.unwrap() }),
+            server: runtime::task::spawn(async move { axum::serve(listener, router).await.unwrap() }),
         }
     }
 

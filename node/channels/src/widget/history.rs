@@ -8,7 +8,7 @@ use engine::http::input::{QueryParams, page_limit};
 use engine::message_text::text_and_choices;
 use engine::service::reads::visible_entries;
 use engine::service::scope;
-use engine::{AppState, Reply, query};
+use engine::{AppState, Reply, query, routes};
 use protocol::access::Identity;
 use protocol::conversation::{EntryContent, Party};
 use protocol::frames::web_chat;
@@ -21,7 +21,6 @@ use runtime::problem::Problem;
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 const PAGE_DEFAULT: usize = 20;
 const PAGE_MAX: usize = 50;

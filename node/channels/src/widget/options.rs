@@ -4,14 +4,13 @@ use axum::extract::State;
 use engine::executor::list_resources;
 use engine::http::caller::Caller;
 use engine::service::callbacks::callback_lines;
-use engine::{AppState, Reply};
+use engine::{AppState, Reply, routes};
 use policy::resources::{ChannelAccount, Resource, Widget};
 use routing::ids::TenantId;
 use runtime::problem::Problem;
 use serde::Serialize;
 use utoipa::ToSchema;
 use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 pub(super) fn routes() -> OpenApiRouter<AppState> {
     OpenApiRouter::new().routes(routes!(get_chat_options))

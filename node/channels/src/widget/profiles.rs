@@ -6,7 +6,7 @@ use engine::http::caller::{Administrator, Caller};
 use engine::http::input::{JsonBody, PathParams};
 use engine::service::profiles::{PROFILES, StoredProfile};
 use engine::service::{abuse, members};
-use engine::{AppState, Reply, query};
+use engine::{AppState, Reply, query, routes};
 use policy::image::InlineImage;
 use protocol::access::Identity;
 use routing::ids::{AgentId, TenantId};
@@ -15,7 +15,6 @@ use runtime::problem::Problem;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 use super::images;
 

@@ -9,7 +9,6 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use async_trait::async_trait;
 use channels::channel::AddressKind;
 use channels::registry;
 use engine::AppState;
@@ -19,6 +18,7 @@ use engine::feedback;
 use engine::query::feedback::SURVEY_INVITATION;
 use engine::query::{self, is_full};
 use engine::service::request_key::RequestKey;
+use futures::future::BoxFuture;
 use policy::resources::{Campaign, ChannelAccount, Resource, Survey, SurveyDelay, id_of};
 use protocol::access::Identity;
 use protocol::frames::Text;
@@ -55,7 +55,6 @@ pub(crate) struct DelayedSurveys {
     pub state: AppState,
 }
 
-#[async_trait]
 impl Sink for DelayedSurveys {
     fn kind(&self) -> &'static str {
         Survey::KIND
@@ -65,9 +64,11 @@ impl Sink for DelayedSurveys {
         &[Campaign::KIND]
     }
 
-    async fn run(&self, subscription: &mut Subscription) -> anyhow::Result<()> {
-        let followed = follow(&self.state, subscription).await;
-        followed.map_err(|problem| anyhow::anyhow!("{}", problem.detail))
+    fn run<'a>(&'a self, subscription: &'a mut Subscription) -> BoxFuture<'a, anyhow::Result<()>> {
+        Box::pin(async move {
+            let followed = follow(&self.state, subscription).await;
+            followed.map_err(|problem| anyhow::anyhow!("{}", problem.detail))
+        })
     }
 }
 

@@ -63,7 +63,7 @@ async fn shop() -> (String, Seen) {
         .with_state(seen.clone());
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = format!("http://{}", listener.local_addr().unwrap());
-    tokio::spawn(async move { axum::serve(listener, router).await });
+    runtime::task::spawn(async move { axum::serve(listener, router).await });
     (address, seen)
 }
 

@@ -85,7 +85,7 @@ impl Agent {
     fn start_grace(&self, grace: Duration, myself: &ActorRef<Envelope<AgentMessage>>, state: &mut AgentState) {
         state.graces += 1;
         let (number, mailbox) = (state.graces, Mailbox::new(myself.clone(), ACTOR_TYPE));
-        tokio::spawn(async move {
+        runtime::task::spawn(async move {
             tokio::time::sleep(grace).await;
             // The actor may have stopped in the meantime.
             let _ = mailbox.post(AgentMessage::GraceOver(number));
@@ -148,7 +148,7 @@ impl Actor for Agent {
         message: Self::Msg,
         state: &mut AgentState,
     ) -> Result<(), ActorProcessingErr> {
-        fail::fail_point!("actors::agent");
+        cluster::fail_point!("actors::agent");
         let (message, _handling) = message.open(ACTOR_TYPE);
         match message {
             AgentMessage::Connections(node, count) => self.connections(node, count, &myself, state),

@@ -268,7 +268,7 @@ impl Consumer {
                     };
                     let supervised = self.clone().supervise(*sink_index, subscription);
                     let (term_ended, activity) = (self.leader.ended.clone(), activity.clone());
-                    tokio::spawn(async move {
+                    runtime::task::spawn(async move {
                         let _activity = activity;
                         // One more poll after the term would record its canceled effects as never started.
                         tokio::select! {

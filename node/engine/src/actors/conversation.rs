@@ -142,7 +142,7 @@ impl Conversation {
     fn start_grace(myself: &ActorRef<Envelope<ConversationMessage>>, state: &mut ConversationState) {
         state.absences += 1;
         let (absence, mailbox) = (state.absences, Mailbox::new(myself.clone(), ACTOR_TYPE));
-        tokio::spawn(async move {
+        runtime::task::spawn(async move {
             tokio::time::sleep(CUSTOMER_GRACE).await;
             // The actor may have stopped in the meantime.
             let _ = mailbox.post(ConversationMessage::CustomerGraceOver(absence));
@@ -194,7 +194,7 @@ impl Conversation {
         // A new `Mailbox` has its own count, so the report is never rejected as overflow.
         let mailbox = Mailbox::new(myself.clone(), ACTOR_TYPE);
         let Effect { destination, work } = effect;
-        tokio::spawn(async move {
+        runtime::task::spawn(async move {
             work.await;
             let _ = mailbox.post(ConversationMessage::EffectDone(destination));
         });
@@ -212,7 +212,7 @@ impl Conversation {
         state.effects.remove(destination);
         if state.effects.is_empty() {
             let mailbox = Mailbox::new(myself.clone(), ACTOR_TYPE);
-            state.linger = Some(AbortOnDropHandle::new(tokio::spawn(async move {
+            state.linger = Some(AbortOnDropHandle::new(runtime::task::spawn(async move {
                 tokio::time::sleep(LINGER).await;
                 let _ = mailbox.post(ConversationMessage::LingerOver);
             })));
@@ -252,12 +252,12 @@ impl Actor for Conversation {
         message: Self::Msg,
         state: &mut ConversationState,
     ) -> Result<(), ActorProcessingErr> {
-        fail::fail_point!("actors::conversation");
+        cluster::fail_point!("actors::conversation");
         let (message, _handling) = message.open(ACTOR_TYPE);
         match message {
             ConversationMessage::Listeners(node, listeners) => self.listeners(node, listeners, &myself, state),
             ConversationMessage::Effect(effect) => {
-                fail::fail_point!(&format!("actors::conversation::{}", self.conversation));
+                cluster::fail_point!(&format!("actors::conversation::{}", self.conversation));
                 Self::enqueue(effect, &myself, state);
             }
             ConversationMessage::EffectDone(destination) => Self::effect_done(&destination, &myself, state),
@@ -286,7 +286,7 @@ impl Actor for Conversation {
                 if self.leader.state.read().parked(self.tenant).is_some() =>
             {
                 let mailbox = Mailbox::new(myself.clone(), ACTOR_TYPE);
-                tokio::spawn(async move {
+                runtime::task::spawn(async move {
                     tokio::time::sleep(MOVE_RETRY_DELAY).await;
                     // The actor may have stopped in the meantime.
                     let _ = mailbox.post(later);

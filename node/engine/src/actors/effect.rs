@@ -113,8 +113,8 @@ async fn retry_panics<T: Send + 'static>(
     loop {
         let attempt = attempt.clone();
         let run = async move {
-            fail::fail_point!("actors::effect");
-            fail::fail_point!(&format!("actors::effect::{conversation}"));
+            cluster::fail_point!("actors::effect");
+            cluster::fail_point!(&format!("actors::effect::{conversation}"));
             attempt().await
         };
         if let Ok(output) = AssertUnwindSafe(run).catch_unwind().await {

@@ -93,7 +93,7 @@ impl LeaderContext {
     /// Proposes a command in a background task, retrying until it is applied or rejected or the leadership term ends.
     pub fn propose(self: &Arc<Self>, tenant: TenantId, command: Command) {
         let leader = self.clone();
-        tokio::spawn(async move {
+        runtime::task::spawn(async move {
             while !leader.ended.is_cancelled() {
                 match leader
                     .try_propose(tenant, Lane::Decision, &command, Duration::from_secs(5))

@@ -106,7 +106,7 @@ impl QueueManager {
         let room = DECISIONS_IN_FLIGHT.saturating_sub(state.in_flight);
         if room > 0 {
             let began = Instant::now();
-            fail::fail_point!("actors::decide");
+            cluster::fail_point!("actors::decide");
             let decisions = state.decider.decide(now_ms, room);
             if !decisions.is_empty() {
                 runtime::metrics::assign_duration("queue", began.elapsed() / decisions.len() as u32);
@@ -161,7 +161,7 @@ impl QueueManager {
         // Poll once here so that decisions reach the proposer in order. Spawned tasks could be reordered.
         let mut nobody_wakes = Context::from_waker(Waker::noop());
         if settling.as_mut().poll(&mut nobody_wakes).is_pending() {
-            tokio::spawn(settling);
+            runtime::task::spawn(settling);
         }
     }
 
@@ -186,7 +186,7 @@ impl QueueManager {
             state.decider.settle(id, DecisionOutcome::Unknown);
         }
         let (leader, tenant) = (self.leader.clone(), self.tenant);
-        tokio::spawn(async move {
+        runtime::task::spawn(async move {
             while !leader.ended.is_cancelled() {
                 if leader.shards.read_barrier(leader.shard, BARRIER_DEADLINE).await.is_ok() {
                     leader.feed.mark(tenant);
@@ -227,7 +227,7 @@ impl QueueManager {
         let Some(at_ms) = next else { return };
         let wait = Duration::from_millis(at_ms.saturating_sub(now_ms).max(1));
         let mailbox = Mailbox::new(myself.clone(), ACTOR_TYPE);
-        let task = tokio::spawn(async move {
+        let task = runtime::task::spawn(async move {
             tokio::time::sleep(wait).await;
             let _ = mailbox.post(QueueManagerMessage::Wake);
         });
@@ -295,7 +295,7 @@ impl Actor for QueueManager {
             (index, Decider::starting_at(index, views))
         };
         let mailbox = Mailbox::new(myself.clone(), ACTOR_TYPE);
-        let metrics = tokio::spawn(async move {
+        let metrics = runtime::task::spawn(async move {
             loop {
                 let _ = mailbox.post(QueueManagerMessage::UpdateMetrics);
                 tokio::time::sleep(METRICS_INTERVAL).await;
@@ -322,7 +322,7 @@ impl Actor for QueueManager {
         message: Self::Msg,
         state: &mut QueueManagerState,
     ) -> Result<(), ActorProcessingErr> {
-        fail::fail_point!("actors::queue_manager");
+        cluster::fail_point!("actors::queue_manager");
         let (message, _handling) = message.open(ACTOR_TYPE);
         match message {
             QueueManagerMessage::Events(batch) => self.events(&batch, state),

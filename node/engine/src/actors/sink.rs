@@ -4,7 +4,7 @@ use std::collections::HashMap;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use routing::ids::{ConversationId, TenantId};
 use routing::resources::ResourceId;
@@ -24,7 +24,6 @@ pub type Sinks = Arc<[Arc<dyn Sink>]>;
 
 /// A feature that reacts to events with side effects, such as webhook delivery. The shard's leader runs one
 /// [`Subscription`] for each resource that configures the feature, such as each webhook.
-#[async_trait]
 pub trait Sink: Send + Sync + 'static {
     /// Returns the kind of resource that configures this sink. It is also the `kind` label in metrics.
     fn kind(&self) -> &'static str;
@@ -55,7 +54,7 @@ pub trait Sink: Send + Sync + 'static {
     /// # Errors
     /// Returns an error if the sink cannot continue. After an error or a panic, the consumer calls `run` again with
     /// backoff.
-    async fn run(&self, subscription: &mut Subscription) -> anyhow::Result<()>;
+    fn run<'a>(&'a self, subscription: &'a mut Subscription) -> BoxFuture<'a, anyhow::Result<()>>;
 }
 
 /// A notification that a tenant's state has changed. It lists no conversations if something else changed, such as an

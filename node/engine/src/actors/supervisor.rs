@@ -496,7 +496,7 @@ impl Actor for ShardSupervisor {
         message: Self::Msg,
         state: &mut SupervisorState,
     ) -> Result<(), ActorProcessingErr> {
-        fail::fail_point!("actors::supervisor");
+        cluster::fail_point!("actors::supervisor");
         let (message, _handling) = message.open(ACTOR_TYPE);
         match message {
             SupervisorMessage::Leadership(now) => self.leadership(now, state).await,

@@ -4,9 +4,9 @@ use std::ops::Range;
 use std::sync::OnceLock;
 
 use ::archive::{ArchiveError, Source, Store};
-use async_trait::async_trait;
 use bytes::Bytes;
 use cluster::transport::NodeId;
+use futures::future::BoxFuture;
 use routing::archive::{ArchiveObject, ObjectId};
 use routing::ids::TenantId;
 use tokio::sync::Semaphore;
@@ -197,7 +197,8 @@ impl Storage {
             (Place::Peer(node) | Place::NonVoter(node), None) => {
                 let bytes = self.peers.read(*node, tenant, object, 0..object.bytes).await?;
                 let object = object.clone();
-                let verified = tokio::task::spawn_blocking(move || ::archive::verify(&object, &bytes).map(|()| bytes));
+                let verified =
+                    runtime::task::spawn_blocking(move || ::archive::verify(&object, &bytes).map(|()| bytes));
                 verified
                     .await
                     .map_err(|error| Failure::Unavailable(error.to_string()))?
@@ -207,27 +208,28 @@ impl Storage {
     }
 }
 
-#[async_trait]
 impl Source for Storage {
-    async fn get_range(
-        &self,
+    fn get_range<'a>(
+        &'a self,
         tenant: TenantId,
-        object: &ArchiveObject,
+        object: &'a ArchiveObject,
         range: Range<u64>,
-    ) -> Result<Bytes, ArchiveError> {
-        // A doubtful copy is the last resort, because most of its blocks may still be intact.
-        if self.inventory.is_doubtful(tenant, object.id) {
-            return match self.read_elsewhere(tenant, object, Some(range.clone())).await {
-                Ok(bytes) => Ok(bytes),
-                Err(error) => self.store().get_range(tenant, object, range).await.map_err(|_| error),
-            };
-        }
-        match self.store().get_range(tenant, object, range.clone()).await {
-            Err(error) if self.is_worth_fallback(tenant, &error) => {
-                self.read_elsewhere(tenant, object, Some(range)).await
+    ) -> BoxFuture<'a, Result<Bytes, ArchiveError>> {
+        Box::pin(async move {
+            // A doubtful copy is the last resort, because most of its blocks may still be intact.
+            if self.inventory.is_doubtful(tenant, object.id) {
+                return match self.read_elsewhere(tenant, object, Some(range.clone())).await {
+                    Ok(bytes) => Ok(bytes),
+                    Err(error) => self.store().get_range(tenant, object, range).await.map_err(|_| error),
+                };
             }
-            result => result,
-        }
+            match self.store().get_range(tenant, object, range.clone()).await {
+                Err(error) if self.is_worth_fallback(tenant, &error) => {
+                    self.read_elsewhere(tenant, object, Some(range)).await
+                }
+                result => result,
+            }
+        })
     }
 
     fn report_corrupt(&self, tenant: TenantId, id: ObjectId) {

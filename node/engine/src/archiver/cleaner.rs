@@ -217,7 +217,7 @@ async fn delete(engine: &Engine, tenant: TenantId, ids: &[ObjectId]) -> anyhow::
         return Ok(false);
     }
     for id in ids {
-        fail::fail_point!("archive::deleting", |_| Err(anyhow::anyhow!(
+        cluster::fail_point!("archive::deleting", |_| Err(anyhow::anyhow!(
             "failpoint archive::deleting"
         )));
         if let Some(preserve) = engine.archive().before_delete().get() {

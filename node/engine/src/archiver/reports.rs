@@ -81,7 +81,7 @@ async fn publish(
         return Ok(false);
     };
     engine.ensure_still_leads(tenant)?;
-    fail::fail_point!("archive::built", |_| Err(EngineError::ArchiveBusy));
+    cluster::fail_point!("archive::built", |_| Err(EngineError::ArchiveBusy));
     let (archive, items) = (engine.archive(), u32::try_from(sealed.items).unwrap_or(u32::MAX));
     let object = archive
         .publish(tenant.id, sealed.kind, sealed.index, items, bytes)

@@ -163,7 +163,7 @@ pub(super) async fn rewrite(
     for object in &objects {
         inputs.push((object.id, engine.archive().get(tenant.id, object).await?));
     }
-    fail::fail_point!("archive::rewriting", |_| Err(EngineError::ArchiveBusy));
+    cluster::fail_point!("archive::rewriting", |_| Err(EngineError::ArchiveBusy));
     let index = covered_index(engine, tenant).await?;
     let tenant_id = tenant.id;
     let build = move |replica: &Replica<'_>| {

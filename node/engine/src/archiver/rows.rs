@@ -226,7 +226,7 @@ impl RowRemoval<'_> {
             return Ok(false);
         }
         if !evictions.is_empty() {
-            fail::fail_point!("archive::evicting", |_| Err(internal("failpoint archive::evicting")));
+            cluster::fail_point!("archive::evicting", |_| Err(internal("failpoint archive::evicting")));
             metrics::archive::rows_removed(self.replica.rows.evict_all(evictions).map_err(internal)?);
         }
         Ok(true)

@@ -103,7 +103,7 @@ pub(super) async fn commit(
     engine.ensure_still_leads(tenant)?;
     let (mut add, mut rekeyed) = (Vec::new(), Vec::new());
     if let Some(segment) = segment {
-        fail::fail_point!("archive::built", |_| Err(EngineError::ArchiveBusy));
+        cluster::fail_point!("archive::built", |_| Err(EngineError::ArchiveBusy));
         let published = engine
             .archive()
             .publish(tenant.id, segment.kind, index, segment.items, segment.bytes);
@@ -116,6 +116,6 @@ pub(super) async fn commit(
     engine
         .command(tenant.id, None, Command::UpdateArchive { add, remove, rekeyed })
         .await?;
-    fail::fail_point!("archive::proposed", |_| Err(EngineError::OutcomeUnknown));
+    cluster::fail_point!("archive::proposed", |_| Err(EngineError::OutcomeUnknown));
     Ok(())
 }

@@ -41,7 +41,7 @@ impl Engine {
             state.tenants().any(|(_, tenant)| !tenant.archive().is_empty())
         });
         let (sender, receiver) = mpsc::channel(1);
-        tokio::spawn(async move {
+        runtime::task::spawn(async move {
             let _hold = hold;
             while let Some(chunk) = chunks.recv().await {
                 if sender.send_timeout(chunk, IDLE_TIMEOUT).await.is_err() {
@@ -75,7 +75,7 @@ impl Engine {
     pub async fn object_for_backup(&self, tenant: TenantId, object: &ArchiveObject) -> Result<Bytes, EngineError> {
         let hold = self.archive().hold();
         let content = self.archive().get(tenant, object).await;
-        tokio::spawn(async move {
+        runtime::task::spawn(async move {
             let _hold = hold;
             tokio::time::sleep(HOLD_LINGER).await;
         });

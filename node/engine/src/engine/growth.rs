@@ -99,7 +99,7 @@ impl Engine {
             }
             return Ok(false);
         }
-        fail::fail_point!("growth::opened");
+        cluster::fail_point!("growth::opened");
         let mut founders = BTreeMap::new();
         for (node, address) in &pending.founders {
             founders.insert(NodeId(*node), address.parse::<PeerAddress>()?);
@@ -120,7 +120,7 @@ impl Engine {
             }
             shards.complete_shard(shard).await?;
         }
-        fail::fail_point!("growth::founded");
+        cluster::fail_point!("growth::founded");
         self.update_metadata(MetadataCommand::ActivateShards { last: pending.last })
             .await?;
         tracing::info!(shards = pending.last, "the new shards accept tenants");

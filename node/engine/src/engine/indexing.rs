@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
-use async_trait::async_trait;
 use cluster::state_machine::ShardId;
 use cluster::status::ClusterId;
 use cluster::transport::NodeId;
+use futures::future::BoxFuture;
 use routing::ids::TenantId;
 use routing::keys::Keys;
 use runtime::error::EngineError;
@@ -53,7 +53,7 @@ async fn update(engine: Engine, open: OpenIndex) {
     while indexer.index().is_none() {
         if let Some(cluster) = engine.shards().cluster_id() {
             let open = Arc::clone(&open);
-            let opened = tokio::task::spawn_blocking(move || open(cluster)).await;
+            let opened = runtime::task::spawn_blocking(move || open(cluster)).await;
             match opened.unwrap_or_else(|error| Err(SearchError::Unavailable(error.to_string()))) {
                 Ok(index) => {
                     indexer.set_index(index);
@@ -217,7 +217,6 @@ impl Engine {
     }
 }
 
-#[async_trait]
 impl ReplicaSource for Engine {
     fn node(&self) -> u64 {
         self.inner.shards.node().0
@@ -231,13 +230,15 @@ impl ReplicaSource for Engine {
         self.read_local(tenant, read).await
     }
 
-    async fn catch_up(&self, tenant: TenantId) -> Result<(), EngineError> {
-        let shard = self.shard_of(tenant).await?;
-        // Without a leader, the barrier would only time out, and delay the tenants of other shards.
-        let leadership = self.inner.shards.leadership(shard);
-        if leadership.is_none_or(|leadership| leadership.borrow().leader.is_none()) {
-            return Err(EngineError::NoLeader);
-        }
-        self.barrier(shard).await
+    fn catch_up(&self, tenant: TenantId) -> BoxFuture<'_, Result<(), EngineError>> {
+        Box::pin(async move {
+            let shard = self.shard_of(tenant).await?;
+            // Without a leader, the barrier would only time out, and delay the tenants of other shards.
+            let leadership = self.inner.shards.leadership(shard);
+            if leadership.is_none_or(|leadership| leadership.borrow().leader.is_none()) {
+                return Err(EngineError::NoLeader);
+            }
+            self.barrier(shard).await
+        })
     }
 }

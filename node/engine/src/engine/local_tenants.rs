@@ -2,9 +2,9 @@
 
 use std::sync::{Arc, Weak};
 
-use async_trait::async_trait;
 use cluster::shards::CatchUp;
 use cluster::state_machine::ShardId;
+use futures::future::BoxFuture;
 use routing::archive::Catalog;
 use routing::ids::{Millis, TenantId};
 use routing::keys::Keys;
@@ -74,31 +74,32 @@ impl Engine {
     }
 }
 
-#[async_trait]
 impl CatchUp for NodeService {
     /// An object that no voter has any longer does not count, or its loss would keep every new node from voting.
-    async fn missing_bytes(&self, shard: ShardId) -> u64 {
-        let Some(archive) = self.engine.get().map(Engine::archive) else {
-            return 1;
-        };
-        let Some(state) = self.replicas.state(shard).filter(|_| !archive.store().is_shared()) else {
-            return 0;
-        };
-        let catalogs: Vec<_> = state
-            .read()
-            .tenants()
-            .map(|(id, tenant)| (id, tenant.archive().clone()))
-            .collect();
-        let mut bytes = 0;
-        for (tenant, catalog) in catalogs {
-            let pending = catalog
-                .iter()
-                .filter(|object| archive.inventory().is_pending(tenant, object.id));
-            bytes += pending.map(|object| object.bytes).sum::<u64>();
-        }
-        if bytes > 0 {
-            archive.fetch_wanted().notify_one();
-        }
-        bytes
+    fn missing_bytes(&self, shard: ShardId) -> BoxFuture<'_, u64> {
+        Box::pin(async move {
+            let Some(archive) = self.engine.get().map(Engine::archive) else {
+                return 1;
+            };
+            let Some(state) = self.replicas.state(shard).filter(|_| !archive.store().is_shared()) else {
+                return 0;
+            };
+            let catalogs: Vec<_> = state
+                .read()
+                .tenants()
+                .map(|(id, tenant)| (id, tenant.archive().clone()))
+                .collect();
+            let mut bytes = 0;
+            for (tenant, catalog) in catalogs {
+                let pending = catalog
+                    .iter()
+                    .filter(|object| archive.inventory().is_pending(tenant, object.id));
+                bytes += pending.map(|object| object.bytes).sum::<u64>();
+            }
+            if bytes > 0 {
+                archive.fetch_wanted().notify_one();
+            }
+            bytes
+        })
     }
 }

@@ -114,7 +114,7 @@ impl Engine {
                     .map(|table| rows.remove_prefix(shard, table, &prefix))
                     .sum()
             };
-            match tokio::task::spawn_blocking(remove)
+            match runtime::task::spawn_blocking(remove)
                 .await
                 .map_err(std::io::Error::other)??
             {

@@ -4,10 +4,10 @@ use std::collections::BTreeSet;
 use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
-use moka::sync::Cache;
 use policy::resources::{Team, id_of};
 use protocol::access::{Identity, IdentityKind, Permission, Permissions, QueueScope};
 use routing::ids::{ApiKeyId, Millis, QueueId, TenantId};
+use runtime::cache::Cache;
 use runtime::clock;
 use runtime::problem::Problem;
 
@@ -131,11 +131,15 @@ pub fn record_use(backend: &Arc<dyn Backend>, identity: &Identity) {
     let is_recent = key
         .last_used_at_ms
         .is_some_and(|last_ms| at_ms.saturating_sub(last_ms) < LAST_USED_PRECISION_MS);
-    if is_recent || !RECORDING.entry(key.id).or_insert(()).is_fresh() {
+    let mut is_first = false;
+    if !is_recent {
+        RECORDING.get_with(key.id, || is_first = true);
+    }
+    if !is_first {
         return;
     }
     let (backend, command) = (Arc::clone(backend), AccountCommand::TouchApiKey { id: key.id, at_ms });
-    tokio::spawn(async move {
+    runtime::task::spawn(async move {
         if let Err(error) = backend
             .update_metadata(MetadataCommand::Accounts { tenant, command })
             .await

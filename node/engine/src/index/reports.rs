@@ -132,7 +132,7 @@ impl Indexer {
             let add =
                 |starts: &mut Vec<(u64, Millis)>, facts: &Facts| starts.push((facts.contact, facts.started_at_ms));
             let mut starts = scanner.fold(&later, Vec::new(), add).await?;
-            let sorted = tokio::task::spawn_blocking(move || {
+            let sorted = runtime::task::spawn_blocking(move || {
                 starts.sort_unstable();
                 starts
             });

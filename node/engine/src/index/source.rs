@@ -1,13 +1,12 @@
 //! The indexer's access to the local replicas.
 
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 use routing::ids::TenantId;
 use runtime::error::EngineError;
 
 use crate::query::Replica;
 
 /// The local replicas of a node, or of a test double.
-#[async_trait]
 pub trait ReplicaSource: Send + Sync {
     /// Returns the ID of this node.
     fn node(&self) -> u64;
@@ -16,7 +15,7 @@ pub trait ReplicaSource: Send + Sync {
     ///
     /// # Errors
     /// Returns an error if this node has no replica of the tenant, or if `read` fails.
-    async fn read<T, F>(&self, tenant: TenantId, read: F) -> Result<T, EngineError>
+    fn read<T, F>(&self, tenant: TenantId, read: F) -> impl Future<Output = Result<T, EngineError>> + Send
     where
         T: Send + 'static,
         F: FnOnce(&Replica<'_>) -> Result<T, EngineError> + Send + 'static;
@@ -25,5 +24,5 @@ pub trait ReplicaSource: Send + Sync {
     ///
     /// # Errors
     /// Returns an error if the shard has no leader.
-    async fn catch_up(&self, tenant: TenantId) -> Result<(), EngineError>;
+    fn catch_up(&self, tenant: TenantId) -> BoxFuture<'_, Result<(), EngineError>>;
 }

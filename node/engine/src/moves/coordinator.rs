@@ -4,11 +4,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use async_trait::async_trait;
 use bytes::Bytes;
 use cluster::codec;
 use cluster::limits::COMMAND_MAX_BYTES;
 use cluster::state_machine::ShardId;
+use futures::future::BoxFuture;
 use routing::files::Blob;
 use routing::ids::TenantId;
 use routing::state::{CapturedState, MoveRefusal};
@@ -47,8 +47,10 @@ pub struct Source {
     pub journals: Journals,
 }
 
+/// Some rows of a tenant, and the cursor after them.
+type RowPage = (Vec<Record>, RowCursor);
+
 /// The surroundings of the coordinator of one move. After an error, a proposal may still be applied at any later time.
-#[async_trait]
 pub trait Port: Sync {
     /// Returns the local replica of the source.
     fn source(&self) -> &Source;
@@ -58,43 +60,43 @@ pub trait Port: Sync {
     ///
     /// # Errors
     /// Fails if the change is refused or not confirmed.
-    async fn record(&self, change: MoveChange) -> Result<()>;
+    fn record(&self, change: MoveChange) -> BoxFuture<'_, Result<()>>;
     /// Commits a step on a shard.
     ///
     /// # Errors
     /// Fails if the step is refused or not confirmed.
-    async fn propose(&self, shard: ShardId, command: MoveCommand) -> Result<()>;
+    fn propose(&self, shard: ShardId, command: MoveCommand) -> BoxFuture<'_, Result<()>>;
     /// Serializes a snapshot.
     ///
     /// # Errors
     /// Fails if a row cannot be encoded.
-    async fn serialize(&self, state: CapturedState) -> Result<Bytes>;
+    fn serialize(&self, state: CapturedState) -> BoxFuture<'_, Result<Bytes>>;
     /// Calls [`RowCursor::next_page`], once the row store has the rows of all that the source's state has applied.
     ///
     /// # Errors
     /// Fails if the rows cannot be read.
-    async fn read_rows(&self, cursor: RowCursor) -> Result<Option<(Vec<Record>, RowCursor)>>;
+    fn read_rows(&self, cursor: RowCursor) -> BoxFuture<'_, Result<Option<RowPage>>>;
     /// Waits until the tenant's sinks, which stop in the phase [`MovePhase::Cutover`], have no work in flight.
     ///
     /// # Errors
     /// Fails if this node no longer leads the source.
-    async fn drain(&self) -> Result<()>;
+    fn drain(&self) -> BoxFuture<'_, Result<()>>;
     /// Makes the tenant's archive durable on the target's nodes.
     ///
     /// # Errors
     /// Fails if too few copies could be stored.
-    async fn copy_archive(&self) -> Result<()>;
+    fn copy_archive(&self) -> BoxFuture<'_, Result<()>>;
     /// Waits until a standby site has all that this port has committed. Each shard replicates to it separately, so a
     /// promotion could otherwise keep a step and lose the one that it depends on.
     ///
     /// # Errors
     /// Fails if the standby does not catch up.
-    async fn wait_for_standby(&self) -> Result<()>;
+    fn wait_for_standby(&self) -> BoxFuture<'_, Result<()>>;
     /// Reports that a step is done, so that tests can inject a fault.
     ///
     /// # Errors
     /// Returns the injected failure.
-    async fn reached(&self, step: &'static str) -> Result<()>;
+    fn reached(&self, step: &'static str) -> BoxFuture<'_, Result<()>>;
 }
 
 /// Brings a move to its end, and returns its final record. `found` may be stale, and `token` must be unique to the call.

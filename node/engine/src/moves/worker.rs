@@ -5,20 +5,21 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail, ensure};
-use async_trait::async_trait;
 use bytes::Bytes;
 use cluster::codec;
 use cluster::error::ProposeError;
 use cluster::limits::FRAME_MAX_BYTES;
 use cluster::shards::Lane;
 use cluster::state_machine::ShardId;
+use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use routing::ids::TenantId;
 use routing::state::{CapturedState, MoveRefusal};
 use runtime::limits::COMMAND_DEADLINE;
 use runtime::metrics;
+use runtime::task::spawn_blocking;
 use tokio::sync::oneshot;
-use tokio::task::{JoinSet, spawn_blocking};
+use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
 use super::coordinator::{Port, STANDBY_GRACE, Source, drive};
@@ -182,7 +183,6 @@ struct NodePort {
     committed: Mutex<BTreeMap<ShardId, u64>>,
 }
 
-#[async_trait]
 impl Port for NodePort {
     fn source(&self) -> &Source {
         &self.source
@@ -192,112 +192,126 @@ impl Port for NodePort {
         runtime::clock::now_ms()
     }
 
-    async fn record(&self, change: MoveChange) -> Result<()> {
-        let command = codec::encode(&MetadataCommand::Move {
-            tenant: self.tenant,
-            change,
-        });
-        let (index, reply) = commit(&self.engine, METADATA_SHARD, Lane::Decision, command).await?;
-        self.committed.lock().insert(METADATA_SHARD, index);
-        match codec::decode(&reply, FRAME_MAX_BYTES)? {
-            MetadataReply::Refused(why) => Err(why.into()),
-            _ => Ok(()),
-        }
-    }
-
-    async fn propose(&self, shard: ShardId, command: MoveCommand) -> Result<()> {
-        let lane = match command.step {
-            Step::Part { .. } => Lane::Client,
-            _ => Lane::Decision,
-        };
-        let (index, reply) = commit(&self.engine, shard, lane, command.encode()).await?;
-        self.committed.lock().insert(shard, index);
-        Ok(codec::decode::<Result<(), MoveRefusal>>(&reply, FRAME_MAX_BYTES)??)
-    }
-
-    async fn serialize(&self, state: CapturedState) -> Result<Bytes> {
-        let mut bytes = Vec::new();
-        Ok(spawn_blocking(move || state.write(&mut bytes).map(|()| Bytes::from(bytes))).await??)
-    }
-
-    async fn read_rows(&self, cursor: RowCursor) -> Result<Option<(Vec<Record>, RowCursor)>> {
-        let index = self.source.state.read().index();
-        let applied = self.engine.shards().wait_until_applied(self.from, index).await;
-        let reader = applied.and_then(|_| self.engine.local_reader(self.from));
-        let reader = reader.context("the source replica was closed")?;
-        Ok(reader
-            .read(self.tenant, move |replica| cursor.next_page(replica))
-            .await?)
-    }
-
-    async fn drain(&self) -> Result<()> {
-        // Once this node knows of the cutover, it starts no more sinks.
-        self.engine.refresh_metadata().await?;
-        loop {
-            ensure!(
-                self.engine.metadata().is_cutting_over(self.tenant),
-                "the move was canceled"
-            );
-            ensure!(leads(&self.engine, self.from.0), "the source shard's leader changed");
-            let (reply, has_effects) = oneshot::channel();
-            let (supervisor, ask) = (
-                self.engine.replicas().supervisor(self.from),
-                SupervisorMessage::HasEffects(self.tenant, reply),
-            );
-            if supervisor.is_some_and(|supervisor| supervisor.post(ask).is_ok()) && has_effects.await == Ok(false) {
-                return Ok(());
+    fn record(&self, change: MoveChange) -> BoxFuture<'_, Result<()>> {
+        Box::pin(async move {
+            let command = codec::encode(&MetadataCommand::Move {
+                tenant: self.tenant,
+                change,
+            });
+            let (index, reply) = commit(&self.engine, METADATA_SHARD, Lane::Decision, command).await?;
+            self.committed.lock().insert(METADATA_SHARD, index);
+            match codec::decode(&reply, FRAME_MAX_BYTES)? {
+                MetadataReply::Refused(why) => Err(why.into()),
+                _ => Ok(()),
             }
-            sleep(POLL_INTERVAL).await;
-        }
+        })
     }
 
-    async fn copy_archive(&self) -> Result<()> {
-        self.engine.shards().read_barrier(self.from, ATTEMPT_TIMEOUT).await?;
-        let catalog = self
-            .source
-            .state
-            .read()
-            .parked(self.tenant)
-            .map(|frozen| frozen.archive().clone());
-        if let Some(catalog) = catalog.filter(|_| !self.engine.metadata().deleted.contains_key(&self.tenant)) {
-            self.engine
-                .archive()
-                .hand_over(self.tenant, &catalog, self.from, self.to)
-                .await?;
-        }
-        Ok(())
+    fn propose(&self, shard: ShardId, command: MoveCommand) -> BoxFuture<'_, Result<()>> {
+        Box::pin(async move {
+            let lane = match command.step {
+                Step::Part { .. } => Lane::Client,
+                _ => Lane::Decision,
+            };
+            let (index, reply) = commit(&self.engine, shard, lane, command.encode()).await?;
+            self.committed.lock().insert(shard, index);
+            Ok(codec::decode::<Result<(), MoveRefusal>>(&reply, FRAME_MAX_BYTES)??)
+        })
     }
 
-    async fn wait_for_standby(&self) -> Result<()> {
-        let committed = std::mem::take(&mut *self.committed.lock());
-        let waits = committed
-            .into_iter()
-            .map(|(shard, index)| self.engine.shards().wait_for_standby(shard, index, STANDBY_TIMEOUT));
-        let caught_up = futures::future::join_all(waits).await;
-        ensure!(!caught_up.contains(&false), "the standby site is unreachable or behind");
-        Ok(())
+    fn serialize(&self, state: CapturedState) -> BoxFuture<'_, Result<Bytes>> {
+        Box::pin(async move {
+            let mut bytes = Vec::new();
+            Ok(spawn_blocking(move || state.write(&mut bytes).map(|()| Bytes::from(bytes))).await??)
+        })
     }
 
-    async fn reached(&self, step: &'static str) -> Result<()> {
-        let mut is_held = false;
-        while let Some(action) = failpoint(&format!("moves::{step}")) {
-            if action != "hold" {
-                bail!("failpoint moves::{step}");
+    fn read_rows(&self, cursor: RowCursor) -> BoxFuture<'_, Result<Option<(Vec<Record>, RowCursor)>>> {
+        Box::pin(async move {
+            let index = self.source.state.read().index();
+            let applied = self.engine.shards().wait_until_applied(self.from, index).await;
+            let reader = applied.and_then(|_| self.engine.local_reader(self.from));
+            let reader = reader.context("the source replica was closed")?;
+            Ok(reader
+                .read(self.tenant, move |replica| cursor.next_page(replica))
+                .await?)
+        })
+    }
+
+    fn drain(&self) -> BoxFuture<'_, Result<()>> {
+        Box::pin(async move {
+            // Once this node knows of the cutover, it starts no more sinks.
+            self.engine.refresh_metadata().await?;
+            loop {
+                ensure!(
+                    self.engine.metadata().is_cutting_over(self.tenant),
+                    "the move was canceled"
+                );
+                ensure!(leads(&self.engine, self.from.0), "the source shard's leader changed");
+                let (reply, has_effects) = oneshot::channel();
+                let (supervisor, ask) = (
+                    self.engine.replicas().supervisor(self.from),
+                    SupervisorMessage::HasEffects(self.tenant, reply),
+                );
+                if supervisor.is_some_and(|supervisor| supervisor.post(ask).is_ok()) && has_effects.await == Ok(false) {
+                    return Ok(());
+                }
+                sleep(POLL_INTERVAL).await;
             }
-            if !std::mem::replace(&mut is_held, true) {
-                tracing::warn!(tenant = %self.tenant, step, "a tenant move is held at a failpoint");
+        })
+    }
+
+    fn copy_archive(&self) -> BoxFuture<'_, Result<()>> {
+        Box::pin(async move {
+            self.engine.shards().read_barrier(self.from, ATTEMPT_TIMEOUT).await?;
+            let catalog = self
+                .source
+                .state
+                .read()
+                .parked(self.tenant)
+                .map(|frozen| frozen.archive().clone());
+            if let Some(catalog) = catalog.filter(|_| !self.engine.metadata().deleted.contains_key(&self.tenant)) {
+                self.engine
+                    .archive()
+                    .hand_over(self.tenant, &catalog, self.from, self.to)
+                    .await?;
             }
-            sleep(POLL_INTERVAL).await;
-        }
-        Ok(())
+            Ok(())
+        })
+    }
+
+    fn wait_for_standby(&self) -> BoxFuture<'_, Result<()>> {
+        Box::pin(async move {
+            let committed = std::mem::take(&mut *self.committed.lock());
+            let waits = committed
+                .into_iter()
+                .map(|(shard, index)| self.engine.shards().wait_for_standby(shard, index, STANDBY_TIMEOUT));
+            let caught_up = futures::future::join_all(waits).await;
+            ensure!(!caught_up.contains(&false), "the standby site is unreachable or behind");
+            Ok(())
+        })
+    }
+
+    fn reached(&self, step: &'static str) -> BoxFuture<'_, Result<()>> {
+        Box::pin(async move {
+            let mut is_held = false;
+            while let Some(action) = failpoint(&format!("moves::{step}")) {
+                if action != "hold" {
+                    bail!("failpoint moves::{step}");
+                }
+                if !std::mem::replace(&mut is_held, true) {
+                    tracing::warn!(tenant = %self.tenant, step, "a tenant move is held at a failpoint");
+                }
+                sleep(POLL_INTERVAL).await;
+            }
+            Ok(())
+        })
     }
 }
 
 /// Returns the argument of a failpoint's `return` action.
 fn failpoint(name: &str) -> Option<String> {
-    fail::fail_point!(name, |argument: Option<String>| Some(argument.unwrap_or_default()));
-    // Without the `failpoints` feature, the macro expands to nothing.
-    let _ = name;
+    cluster::fail_point!(name, |argument: Option<String>| Some(argument.unwrap_or_default()));
     None
 }
 

@@ -189,7 +189,7 @@ impl LocalReader {
         read: impl FnOnce(&Replica<'_>) -> Result<T, EngineError> + Send + 'static,
     ) -> Result<T, EngineError> {
         let (this, runtime) = (self.clone(), Handle::current());
-        let task = tokio::task::spawn_blocking(move || {
+        let task = runtime::task::spawn_blocking(move || {
             let mut replica = Replica::new(&this.state, this.rows.as_ref(), this.shard, tenant)?;
             if let Some(reader) = this.pool.0.archive.get() {
                 replica.archive = ArchiveAccess::Blocking(reader, runtime);

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 use policy::resources::ChannelAccount;
 use protocol::access::Identity;
 use protocol::messaging::FilledTemplate;
@@ -179,7 +179,6 @@ pub struct Recipient {
 
 /// The interface through which the API validates channel accounts and resolves customer addresses. The channels feature
 /// installs an implementation as an `Arc<dyn ChannelDrivers>`.
-#[async_trait]
 pub trait ChannelDrivers: Send + Sync {
     /// Checks an account's driver options before the account is saved. `at` is the account's JSON pointer in the
     /// request.
@@ -202,13 +201,13 @@ pub trait ChannelDrivers: Send + Sync {
     ///
     /// # Errors
     /// Returns `templates_unsupported`, `unknown_template`, `template_not_approved` or `invalid_template_values` (422).
-    async fn check_template(
-        &self,
-        state: &AppState,
+    fn check_template<'a>(
+        &'a self,
+        state: &'a AppState,
         tenant: TenantId,
-        account: Option<&str>,
-        template: &FilledTemplate,
-    ) -> Result<Option<String>, Problem>;
+        account: Option<&'a str>,
+        template: &'a FilledTemplate,
+    ) -> BoxFuture<'a, Result<Option<String>, Problem>>;
 
     /// Normalizes `address` to the format used by the account's inbound messages.
     fn normalize_address(&self, account: &ChannelAccount, address: String) -> String;
@@ -218,14 +217,14 @@ pub trait ChannelDrivers: Send + Sync {
     ///
     /// # Errors
     /// Fails like [`Self::resolve_recipient`] if no channel account can be chosen.
-    async fn choose_customer(
-        &self,
-        state: &AppState,
-        by: &Identity,
-        channel: &Channel,
+    fn choose_customer<'a>(
+        &'a self,
+        state: &'a AppState,
+        by: &'a Identity,
+        channel: &'a Channel,
         given: Option<CustomerId>,
-        to: &Destination,
-    ) -> Result<Option<CustomerId>, Problem>;
+        to: &'a Destination,
+    ) -> BoxFuture<'a, Result<Option<CustomerId>, Problem>>;
 
     /// Resolves the destination `to` of a new outbound conversation. Returns `None` if no channel account is needed:
     /// for a web chat, for a callback, or when `to.external` is set.
@@ -238,24 +237,24 @@ pub trait ChannelDrivers: Send + Sync {
     /// Returns `no_channel_account`, `ambiguous_channel_account`, `no_address`, `ambiguous_address`, `invalid_address`
     /// or `invalid_value` (422) if the destination cannot be resolved. Returns `channel_paused` or `address_in_use`
     /// (409) if it cannot be used.
-    async fn resolve_recipient(
-        &self,
-        state: &AppState,
-        by: &Identity,
-        start: &mut Start,
+    fn resolve_recipient<'a>(
+        &'a self,
+        state: &'a AppState,
+        by: &'a Identity,
+        start: &'a mut Start,
         to: Destination,
-    ) -> Result<Option<Recipient>, Problem>;
+    ) -> BoxFuture<'a, Result<Option<Recipient>, Problem>>;
 
     /// Saves the recipient's address to the customer's profile if it is new, and returns the address. This allows
     /// replies and delivery receipts to be matched to the conversation.
     ///
     /// # Errors
     /// Returns an error if the address cannot be saved.
-    async fn register_recipient(
-        &self,
-        state: &AppState,
-        by: &Identity,
-        start: &Start,
+    fn register_recipient<'a>(
+        &'a self,
+        state: &'a AppState,
+        by: &'a Identity,
+        start: &'a Start,
         recipient: Recipient,
-    ) -> Result<ChannelAddress, Problem>;
+    ) -> BoxFuture<'a, Result<ChannelAddress, Problem>>;
 }

@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use async_trait::async_trait;
 use bytes::Bytes;
 use cluster::backup::BackupError;
 use cluster::error::{InitError, MembershipError};
@@ -11,6 +10,7 @@ use cluster::load::LoadSurvey;
 use cluster::state_machine::ShardId;
 use cluster::status::{ClusterId, ClusterStatus};
 use cluster::transport::{NodeId, PeerAddress};
+use futures::future::BoxFuture;
 use protocol::token::{KeyAlgorithm, TenantKey};
 use routing::archive::ArchiveObject;
 use routing::command::{Command, IdempotencyKey};
@@ -34,40 +34,46 @@ use crate::traffic::TrafficSurvey;
 
 /// The engine and cluster operations that routes use. [`Engine`] implements it, and tests substitute an in-memory
 /// version.
-#[async_trait]
 pub trait Backend: CommandExecutor {
     /// Checks that a command fits into the Raft log, without proposing it.
     ///
     /// # Errors
     /// Returns an error if the command is too large or needs a cluster upgrade that is not finalized, the tenant is
     /// unknown, or the cluster is unavailable.
-    async fn check_command_size(
+    fn check_command_size(
         &self,
         tenant: TenantId,
         key: Option<IdempotencyKey>,
         command: Command,
-    ) -> Result<(), EngineError>;
+    ) -> BoxFuture<'_, Result<(), EngineError>>;
     /// Returns this node's copy of the cluster metadata, which may lag behind the leader's.
     fn metadata(&self) -> Arc<ClusterMetadata>;
     /// Brings the local cluster metadata up to date. Call this before treating a failed lookup as final.
     ///
     /// # Errors
     /// Returns an error if the metadata shard has no leader or this node is stopping.
-    async fn refresh_metadata(&self) -> Result<(), EngineError>;
+    fn refresh_metadata(&self) -> BoxFuture<'_, Result<(), EngineError>>;
     /// Creates a tenant, or renames an existing one.
     ///
     /// # Errors
     /// Returns an error if the command is rejected or the cluster is unavailable.
-    async fn put_tenant(&self, tenant: TenantId, key: Option<IdempotencyKey>, name: String) -> Result<(), EngineError>;
+    fn put_tenant(
+        &self,
+        tenant: TenantId,
+        key: Option<IdempotencyKey>,
+        name: String,
+    ) -> BoxFuture<'_, Result<(), EngineError>>;
     /// Adds or replaces a key that verifies the tenant's tokens.
     ///
     /// # Errors
     /// Returns an error if the tenant is unknown or has too many keys, or if the cluster is unavailable.
-    async fn put_key(&self, tenant: TenantId, mut key: TenantKey) -> Result<(), EngineError> {
-        if key.algorithm == KeyAlgorithm::Hs256 {
-            key.material = self.ensure_data_key(tenant).await?.seal(&key.material);
-        }
-        self.update_metadata(MetadataCommand::PutKey { tenant, key }).await
+    fn put_key(&self, tenant: TenantId, mut key: TenantKey) -> BoxFuture<'_, Result<(), EngineError>> {
+        Box::pin(async move {
+            if key.algorithm == KeyAlgorithm::Hs256 {
+                key.material = self.ensure_data_key(tenant).await?.seal(&key.material);
+            }
+            self.update_metadata(MetadataCommand::PutKey { tenant, key }).await
+        })
     }
     /// Returns the operator's encryption keys on this node.
     fn keyring(&self) -> &Keyring;
@@ -82,38 +88,40 @@ pub trait Backend: CommandExecutor {
     ///
     /// # Errors
     /// Returns an error if this node lacks the operator's key, the tenant is unknown, or the cluster is unavailable.
-    async fn ensure_data_key(&self, tenant: TenantId) -> Result<Arc<DataKey>, EngineError> {
-        let metadata = self.metadata();
-        if !metadata.data_keys.contains_key(&tenant) {
-            let key = self.keyring().generate(tenant);
-            // A node that was started without the cluster's key must not store an unprotected data key.
-            if key.wrapped_by.is_none() && metadata.data_keys.values().any(|other| other.wrapped_by.is_some()) {
-                tracing::error!(%tenant, "cannot create a data key, because `encryption.keys` is empty on this node");
-                runtime::metrics::unseal_failure("key_unavailable");
-                return Err(EngineError::EncryptionKeyUnavailable);
+    fn ensure_data_key(&self, tenant: TenantId) -> BoxFuture<'_, Result<Arc<DataKey>, EngineError>> {
+        Box::pin(async move {
+            let metadata = self.metadata();
+            if !metadata.data_keys.contains_key(&tenant) {
+                let key = self.keyring().generate(tenant);
+                // A node that was started without the cluster's key must not store an unprotected data key.
+                if key.wrapped_by.is_none() && metadata.data_keys.values().any(|other| other.wrapped_by.is_some()) {
+                    tracing::error!(%tenant, "cannot create a data key, because `encryption.keys` is empty on this node");
+                    runtime::metrics::unseal_failure("key_unavailable");
+                    return Err(EngineError::EncryptionKeyUnavailable);
+                }
+                let replaces = None;
+                self.update_metadata(MetadataCommand::PutDataKey { tenant, key, replaces })
+                    .await?;
             }
-            let replaces = None;
-            self.update_metadata(MetadataCommand::PutDataKey { tenant, key, replaces })
-                .await?;
-        }
-        self.unsealer().data_key(tenant)
+            self.unsealer().data_key(tenant)
+        })
     }
     /// Removes the tenant's token key with the ID `kid`.
     ///
     /// # Errors
     /// Returns an error if the tenant has no such key or the cluster is unavailable.
-    async fn remove_key(&self, tenant: TenantId, kid: String) -> Result<(), EngineError>;
+    fn remove_key(&self, tenant: TenantId, kid: String) -> BoxFuture<'_, Result<(), EngineError>>;
     /// Changes the cluster metadata and waits until the change is visible on this node.
     ///
     /// # Errors
     /// Returns an error if the command is rejected or the metadata shard is unavailable.
-    async fn update_metadata(&self, command: MetadataCommand) -> Result<(), EngineError>;
+    fn update_metadata(&self, command: MetadataCommand) -> BoxFuture<'_, Result<(), EngineError>>;
     /// Creates a cluster from `nodes` with the given number of shards, and returns its ID.
     ///
     /// # Errors
     /// Returns an error if this node is not in `nodes`, a node is unreachable, incompatible or in another cluster, or a
     /// shard fails to start.
-    async fn init(&self, nodes: BTreeMap<NodeId, PeerAddress>, shards: u32) -> Result<ClusterId, InitError>;
+    fn init(&self, nodes: BTreeMap<NodeId, PeerAddress>, shards: u32) -> BoxFuture<'_, Result<ClusterId, InitError>>;
     /// Returns this node's view of the cluster's members and shards.
     fn status(&self) -> ClusterStatus;
     /// Returns the time of each promotion of a standby site, in Unix milliseconds.
@@ -125,26 +133,26 @@ pub trait Backend: CommandExecutor {
         crate::feed::Feed::of(tenant, self.status().cluster, self.promotions())
     }
     /// Asks every node for the load of its replicas. Waits at most a second.
-    async fn survey_load(&self) -> LoadSurvey;
+    fn survey_load(&self) -> BoxFuture<'_, LoadSurvey>;
     /// Asks every node for its tenants' traffic. Waits at most a second.
-    async fn survey_traffic(&self) -> TrafficSurvey;
+    fn survey_traffic(&self) -> BoxFuture<'_, TrafficSurvey>;
     /// Returns the highest shard that may hold tenants.
     fn active_shards(&self) -> u32;
     /// Starts to raise the number of tenant shards to `count`.
     ///
     /// # Errors
     /// See [`Engine::add_shards`].
-    async fn add_shards(&self, count: u32) -> Result<(), EngineError>;
+    fn add_shards(&self, count: u32) -> BoxFuture<'_, Result<(), EngineError>>;
     /// Starts a move that an operator has requested.
     ///
     /// # Errors
     /// See [`Engine::start_move`].
-    async fn start_move(&self, tenant: TenantId, to: ShardId) -> Result<TenantMove, EngineError>;
+    fn start_move(&self, tenant: TenantId, to: ShardId) -> BoxFuture<'_, Result<TenantMove, EngineError>>;
     /// Rolls back a tenant's running move.
     ///
     /// # Errors
     /// See [`Engine::cancel_move`].
-    async fn cancel_move(&self, tenant: TenantId) -> Result<TenantMove, EngineError>;
+    fn cancel_move(&self, tenant: TenantId) -> BoxFuture<'_, Result<TenantMove, EngineError>>;
     /// Returns a possibly stale copy of a conversation from the local replica, or `None` if it is not available
     /// locally.
     fn local_view(&self, _: TenantId, _: ConversationId) -> Option<ConversationView> {
@@ -152,42 +160,46 @@ pub trait Backend: CommandExecutor {
     }
     /// Waits until the tenant's event feed may have events after sequence number `_after`. Returns `false` if waiting
     /// is not possible.
-    async fn wait_for_feed(&self, _tenant: TenantId, _after: u64) -> bool {
-        false
+    fn wait_for_feed(&self, _tenant: TenantId, _after: u64) -> BoxFuture<'_, bool> {
+        Box::pin(async move { false })
     }
     /// Adds a running node to the cluster, and cancels a pending removal of it.
     ///
     /// # Errors
     /// Returns an error if the node is unreachable, incompatible or in another cluster, a shard has no leader, or a
     /// step times out.
-    async fn add_node(&self, node: NodeId, address: PeerAddress) -> Result<(), MembershipError>;
+    fn add_node(&self, node: NodeId, address: PeerAddress) -> BoxFuture<'_, Result<(), MembershipError>>;
     /// Moves a node's replicas to other nodes if necessary, removes the node from the cluster and retires its ID.
     ///
     /// # Errors
     /// Returns an error if the removal would put a quorum at risk, a shard has no leader, or a step times out.
-    async fn remove_node(&self, node: NodeId) -> Result<(), MembershipError>;
+    fn remove_node(&self, node: NodeId) -> BoxFuture<'_, Result<(), MembershipError>>;
     /// Transfers the leadership of a shard to the voter `to`.
     ///
     /// # Errors
     /// Returns an error if `to` is not a voter or does not take over in time, or if the shard has no leader.
-    async fn transfer_leader(&self, shard: ShardId, to: NodeId) -> Result<(), MembershipError>;
+    fn transfer_leader(&self, shard: ShardId, to: NodeId) -> BoxFuture<'_, Result<(), MembershipError>>;
     /// Finalizes a rolling upgrade by enabling a log version, which determines the commands that the log may contain.
     /// `to` defaults to the newest supported version. Returns the enabled version.
     ///
     /// # Errors
     /// Returns an error if a node does not support the version or does not respond in time.
-    async fn enable_version(&self, to: Option<u16>) -> Result<u16, MembershipError>;
+    fn enable_version(&self, to: Option<u16>) -> BoxFuture<'_, Result<u16, MembershipError>>;
     /// Starts a backup of a shard that includes only the rows written after log index `after`. Pass 0 for a full
     /// backup.
     ///
     /// # Errors
     /// Returns an error if this node has no up-to-date replica of the shard or the snapshot fails.
-    async fn back_up(&self, shard: ShardId, after: u64) -> Result<BackupStream, BackupError>;
+    fn back_up(&self, shard: ShardId, after: u64) -> BoxFuture<'_, Result<BackupStream, BackupError>>;
     /// Returns the verified content of an archive object for a backup.
     ///
     /// # Errors
     /// Returns an error if the archive is unavailable, or if the object is missing or corrupt.
-    async fn backup_object(&self, tenant: TenantId, object: &ArchiveObject) -> Result<Bytes, EngineError>;
+    fn backup_object<'a>(
+        &'a self,
+        tenant: TenantId,
+        object: &'a ArchiveObject,
+    ) -> BoxFuture<'a, Result<Bytes, EngineError>>;
     /// Returns the number of local rows in `table` whose keys start with `prefix`, and their size in bytes.
     ///
     /// # Errors
@@ -208,19 +220,18 @@ impl dyn Backend {
 /// A stream of the chunks of a shard's backup. It ends after the first error.
 pub type BackupStream = mpsc::Receiver<std::io::Result<Bytes>>;
 
-#[async_trait]
 impl CommandExecutor for Engine {
-    async fn command(
+    fn command(
         &self,
         tenant: TenantId,
         key: Option<IdempotencyKey>,
         command: Command,
-    ) -> Result<Receipt, EngineError> {
-        Engine::command(self, tenant, key, command).await
+    ) -> BoxFuture<'_, Result<Receipt, EngineError>> {
+        Box::pin(Engine::command(self, tenant, key, command))
     }
 
-    async fn query_any(&self, tenant: TenantId, query: AnyQuery) -> Result<AnyOutput, EngineError> {
-        Engine::query_any(self, tenant, query).await
+    fn query_any(&self, tenant: TenantId, query: AnyQuery) -> BoxFuture<'_, Result<AnyOutput, EngineError>> {
+        Box::pin(Engine::query_any(self, tenant, query))
     }
 
     fn agent_settings(&self, tenant: TenantId, agent: AgentId) -> Option<Arc<AgentSettings>> {
@@ -236,53 +247,59 @@ impl CommandExecutor for Engine {
     }
 }
 
-#[async_trait]
 impl Backend for Engine {
-    async fn check_command_size(
+    fn check_command_size(
         &self,
         tenant: TenantId,
         key: Option<IdempotencyKey>,
         command: Command,
-    ) -> Result<(), EngineError> {
-        Engine::check_command_size(self, tenant, key, command).await
+    ) -> BoxFuture<'_, Result<(), EngineError>> {
+        Box::pin(Engine::check_command_size(self, tenant, key, command))
     }
 
     fn metadata(&self) -> Arc<ClusterMetadata> {
         Engine::metadata(self)
     }
 
-    async fn refresh_metadata(&self) -> Result<(), EngineError> {
-        Engine::refresh_metadata(self).await
+    fn refresh_metadata(&self) -> BoxFuture<'_, Result<(), EngineError>> {
+        Box::pin(Engine::refresh_metadata(self))
     }
 
-    async fn put_tenant(&self, tenant: TenantId, key: Option<IdempotencyKey>, name: String) -> Result<(), EngineError> {
-        Engine::put_tenant(self, tenant, key, name).await?;
-        // Created now, so that it has reached every node by the time that the first secret is read.
-        self.ensure_data_key(tenant).await.map(drop)
+    fn put_tenant(
+        &self,
+        tenant: TenantId,
+        key: Option<IdempotencyKey>,
+        name: String,
+    ) -> BoxFuture<'_, Result<(), EngineError>> {
+        Box::pin(async move {
+            Engine::put_tenant(self, tenant, key, name).await?;
+            // Created now, so that it has reached every node by the time that the first secret is read.
+            self.ensure_data_key(tenant).await.map(drop)
+        })
     }
 
     fn keyring(&self) -> &Keyring {
         Engine::keyring(self)
     }
 
-    async fn remove_key(&self, tenant: TenantId, kid: String) -> Result<(), EngineError> {
-        Engine::remove_key(self, tenant, kid).await
+    fn remove_key(&self, tenant: TenantId, kid: String) -> BoxFuture<'_, Result<(), EngineError>> {
+        Box::pin(Engine::remove_key(self, tenant, kid))
     }
 
-    async fn update_metadata(&self, command: MetadataCommand) -> Result<(), EngineError> {
-        Engine::update_metadata(self, command).await
+    fn update_metadata(&self, command: MetadataCommand) -> BoxFuture<'_, Result<(), EngineError>> {
+        Box::pin(Engine::update_metadata(self, command))
     }
 
-    async fn init(&self, nodes: BTreeMap<NodeId, PeerAddress>, shards: u32) -> Result<ClusterId, InitError> {
-        self.shards().init(nodes, shards).await
+    fn init(&self, nodes: BTreeMap<NodeId, PeerAddress>, shards: u32) -> BoxFuture<'_, Result<ClusterId, InitError>> {
+        Box::pin(async move { self.shards().init(nodes, shards).await })
     }
 
     fn local_view(&self, tenant: TenantId, conversation: ConversationId) -> Option<ConversationView> {
         Engine::local_view(self, tenant, conversation)
     }
 
-    async fn wait_for_feed(&self, tenant: TenantId, after: u64) -> bool {
-        Engine::wait_for_feed(self, tenant, after).await
+    fn wait_for_feed(&self, tenant: TenantId, after: u64) -> BoxFuture<'_, bool> {
+        Box::pin(Engine::wait_for_feed(self, tenant, after))
     }
 
     fn promotions(&self) -> Vec<u64> {
@@ -293,87 +310,96 @@ impl Backend for Engine {
         self.shards().status()
     }
 
-    async fn add_node(&self, node: NodeId, address: PeerAddress) -> Result<(), MembershipError> {
-        let placement = &self.metadata().placement;
-        if placement.leaving.contains(&node.0) {
-            placement::set_leaving(self, node, false).await?;
-        }
-        if placement.replicas.is_some() {
-            return self.shards().add_node_for_placement(node, address).await;
-        }
-        // A shard that is added meanwhile may have been founded without the node.
-        loop {
-            let shards = self.shards().all_shards();
-            self.shards().add_node(node, address.clone()).await?;
-            if shards == self.shards().all_shards() {
-                return Ok(());
+    fn add_node(&self, node: NodeId, address: PeerAddress) -> BoxFuture<'_, Result<(), MembershipError>> {
+        Box::pin(async move {
+            let placement = &self.metadata().placement;
+            if placement.leaving.contains(&node.0) {
+                placement::set_leaving(self, node, false).await?;
             }
-        }
-    }
-
-    async fn remove_node(&self, node: NodeId) -> Result<(), MembershipError> {
-        placement::empty(self, node).await?;
-        // A shard that is added meanwhile may have been founded with the node.
-        let removed = loop {
-            let shards = self.shards().all_shards();
-            let removed = self.shards().remove_node(node).await;
-            if removed.is_err() || shards == self.shards().all_shards() {
-                break removed;
+            if placement.replicas.is_some() {
+                return self.shards().add_node_for_placement(node, address).await;
             }
-        };
-        if matches!(removed, Err(MembershipError::QuorumAtRisk { .. })) && self.metadata().placement.replicas.is_some()
-        {
-            placement::set_leaving(self, node, false).await?;
-        }
-        removed?;
-        // The node has already left every shard. This stops redirecting clients to it and retires its ID.
-        if let Err(error) = self
-            .propose_metadata(MetadataCommand::RetireNode { node: node.0 })
-            .await
-        {
-            tracing::warn!(%node, %error, "failed to delete the removed node from the cluster metadata");
-        }
-        Ok(())
+            // A shard that is added meanwhile may have been founded without the node.
+            loop {
+                let shards = self.shards().all_shards();
+                self.shards().add_node(node, address.clone()).await?;
+                if shards == self.shards().all_shards() {
+                    return Ok(());
+                }
+            }
+        })
     }
 
-    async fn transfer_leader(&self, shard: ShardId, to: NodeId) -> Result<(), MembershipError> {
-        self.shards().transfer_leader(shard, to).await
+    fn remove_node(&self, node: NodeId) -> BoxFuture<'_, Result<(), MembershipError>> {
+        Box::pin(async move {
+            placement::empty(self, node).await?;
+            // A shard that is added meanwhile may have been founded with the node.
+            let removed = loop {
+                let shards = self.shards().all_shards();
+                let removed = self.shards().remove_node(node).await;
+                if removed.is_err() || shards == self.shards().all_shards() {
+                    break removed;
+                }
+            };
+            if matches!(removed, Err(MembershipError::QuorumAtRisk { .. }))
+                && self.metadata().placement.replicas.is_some()
+            {
+                placement::set_leaving(self, node, false).await?;
+            }
+            removed?;
+            // The node has already left every shard. This stops redirecting clients to it and retires its ID.
+            if let Err(error) = self
+                .propose_metadata(MetadataCommand::RetireNode { node: node.0 })
+                .await
+            {
+                tracing::warn!(%node, %error, "failed to delete the removed node from the cluster metadata");
+            }
+            Ok(())
+        })
     }
 
-    async fn survey_traffic(&self) -> TrafficSurvey {
-        Engine::survey_traffic(self, None).await
+    fn transfer_leader(&self, shard: ShardId, to: NodeId) -> BoxFuture<'_, Result<(), MembershipError>> {
+        Box::pin(async move { self.shards().transfer_leader(shard, to).await })
+    }
+
+    fn survey_traffic(&self) -> BoxFuture<'_, TrafficSurvey> {
+        Box::pin(Engine::survey_traffic(self, None))
     }
 
     fn active_shards(&self) -> u32 {
         Engine::active_shards(self)
     }
 
-    async fn add_shards(&self, count: u32) -> Result<(), EngineError> {
-        Engine::add_shards(self, count).await
+    fn add_shards(&self, count: u32) -> BoxFuture<'_, Result<(), EngineError>> {
+        Box::pin(Engine::add_shards(self, count))
     }
 
-    async fn start_move(&self, tenant: TenantId, to: ShardId) -> Result<TenantMove, EngineError> {
-        Engine::start_move(self, tenant, to, "manual".to_owned()).await
+    fn start_move(&self, tenant: TenantId, to: ShardId) -> BoxFuture<'_, Result<TenantMove, EngineError>> {
+        Box::pin(async move { Engine::start_move(self, tenant, to, "manual".to_owned()).await })
     }
 
-    async fn cancel_move(&self, tenant: TenantId) -> Result<TenantMove, EngineError> {
-        Engine::cancel_move(self, tenant).await
+    fn cancel_move(&self, tenant: TenantId) -> BoxFuture<'_, Result<TenantMove, EngineError>> {
+        Box::pin(Engine::cancel_move(self, tenant))
     }
 
-    async fn survey_load(&self) -> LoadSurvey {
-        self.shards().survey_load().await
+    fn survey_load(&self) -> BoxFuture<'_, LoadSurvey> {
+        Box::pin(async move { self.shards().survey_load().await })
     }
 
-    async fn enable_version(&self, to: Option<u16>) -> Result<u16, MembershipError> {
-        self.shards().enable_version(to).await
+    fn enable_version(&self, to: Option<u16>) -> BoxFuture<'_, Result<u16, MembershipError>> {
+        Box::pin(async move { self.shards().enable_version(to).await })
     }
 
-    async fn back_up(&self, shard: ShardId, after: u64) -> Result<BackupStream, BackupError> {
-        self.stream_backup(shard, after).await
+    fn back_up(&self, shard: ShardId, after: u64) -> BoxFuture<'_, Result<BackupStream, BackupError>> {
+        Box::pin(self.stream_backup(shard, after))
     }
 
-    async fn backup_object(&self, tenant: TenantId, object: &ArchiveObject) -> Result<Bytes, EngineError> {
-        self.object_for_backup(tenant, object).await
+    fn backup_object<'a>(
+        &'a self,
+        tenant: TenantId,
+        object: &'a ArchiveObject,
+    ) -> BoxFuture<'a, Result<Bytes, EngineError>> {
+        Box::pin(self.object_for_backup(tenant, object))
     }
 
     fn count_rows(&self, shard: ShardId, table: u8, prefix: &[u8]) -> std::io::Result<(u64, u64)> {

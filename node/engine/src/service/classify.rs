@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 use policy::resources::{Bot, RetentionRule};
 use policy::rules::{Classified, ClassifyError, RoutingOverrides, split_draw};
 use routing::channels::AUTOMATIC;
@@ -25,19 +25,18 @@ const BOT_WAIT_MS: u64 = 30_000;
 /// feature installs it as an `Arc<dyn Labeler>`.
 ///
 /// It is called only for tenants that have an `assistant` resource.
-#[async_trait]
 pub trait Labeler: Send + Sync {
     /// Adds attributes such as language and intent to `start`.
     ///
     /// # Errors
     /// Returns an error if the cluster is unavailable. A failure of the LLM is not an error.
-    async fn label(
-        &self,
-        state: &AppState,
+    fn label<'a>(
+        &'a self,
+        state: &'a AppState,
         tenant: TenantId,
-        assistant: &ResourceVersion,
-        start: &mut Start,
-    ) -> Result<(), Problem>;
+        assistant: &'a ResourceVersion,
+        start: &'a mut Start,
+    ) -> BoxFuture<'a, Result<(), Problem>>;
 
     /// Raises a new conversation's priority if the attributes added by [`Self::label`] call for escalation. It runs
     /// after the routing rules.

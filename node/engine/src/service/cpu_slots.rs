@@ -71,7 +71,7 @@ impl CpuSlots {
         work: impl FnOnce() -> T + Send + 'static,
     ) -> Result<T, Problem> {
         let slot = self.acquire(tenant).await?;
-        let task = tokio::task::spawn_blocking(move || {
+        let task = runtime::task::spawn_blocking(move || {
             let _slot = slot;
             work()
         });

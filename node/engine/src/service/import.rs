@@ -299,7 +299,9 @@ async fn wait_for_index(state: &AppState, tenant: TenantId) {
 }
 
 async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Result<T, Problem> {
-    tokio::task::spawn_blocking(work).await.map_err(|_| Problem::internal())
+    runtime::task::spawn_blocking(work)
+        .await
+        .map_err(|_| Problem::internal())
 }
 
 fn shortened(mut error: String) -> String {

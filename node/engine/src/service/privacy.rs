@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 use protocol::access::Identity;
 use protocol::limits::PAGE_MAX;
 use routing::event::ConversationView;
@@ -125,24 +125,28 @@ pub async fn must_not_be_held(state: &AppState, tenant: TenantId, targets: &[Hol
 
 /// A feature's records about contacts that belong to no conversation. A feature adds its implementation to the
 /// `Vec<Arc<dyn ContactRecords>>` in the node's extensions.
-#[async_trait]
 pub trait ContactRecords: Send + Sync {
     /// Erases the records about a contact.
     ///
     /// # Errors
     /// Fails if the cluster is unavailable. The call can be repeated.
-    async fn erase(&self, state: &AppState, tenant: TenantId, contact: &Profile) -> Result<(), Problem>;
+    fn erase<'a>(
+        &'a self,
+        state: &'a AppState,
+        tenant: TenantId,
+        contact: &'a Profile,
+    ) -> BoxFuture<'a, Result<(), Problem>>;
 
     /// Returns the records about a contact that `caller` may see.
     ///
     /// # Errors
     /// Fails if the cluster is unavailable.
-    async fn export(
-        &self,
-        state: &AppState,
-        caller: &Identity,
-        contact: &Profile,
-    ) -> Result<Vec<ExportedRecord>, Problem>;
+    fn export<'a>(
+        &'a self,
+        state: &'a AppState,
+        caller: &'a Identity,
+        contact: &'a Profile,
+    ) -> BoxFuture<'a, Result<Vec<ExportedRecord>, Problem>>;
 }
 
 /// A record in the export of a contact that belongs to no conversation.

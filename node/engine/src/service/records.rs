@@ -316,6 +316,6 @@ fn is_conflict(problem: &Problem) -> bool {
 }
 
 async fn blocking<T: Send + 'static>(work: impl FnOnce() -> Result<T, Problem> + Send + 'static) -> Result<T, Problem> {
-    let result = tokio::task::spawn_blocking(work).await;
+    let result = runtime::task::spawn_blocking(work).await;
     result.map_err(|error| EngineError::Internal(error.to_string()))?
 }

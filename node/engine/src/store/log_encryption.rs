@@ -280,7 +280,7 @@ fn decode_head(
     let Some(cipher) = cipher_of(tenant) else {
         return Ok(Err(Rejection::UnknownTenant));
     };
-    fail::fail_point!("log::undecryptable", |_| Ok(Err(undecryptable())));
+    cluster::fail_point!("log::undecryptable", |_| Ok(Err(undecryptable())));
     let Ok(head) = cipher.decrypt(*nonce, id, head) else {
         return Ok(Err(undecryptable()));
     };

@@ -54,7 +54,7 @@ impl InboxWatchers {
         let watchers = tenants.entry(tenant).or_default();
         watchers.sockets.push(Arc::downgrade(&guard));
         if watchers.poller.as_ref().is_none_or(JoinHandle::is_finished) {
-            watchers.poller = Some(tokio::spawn(self.clone().poll(core, agents_version, tenant)));
+            watchers.poller = Some(runtime::task::spawn(self.clone().poll(core, agents_version, tenant)));
         } else {
             guard.put(EVERYTHING_CHANGED);
         }

@@ -5,7 +5,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
-use async_trait::async_trait;
 use bytes::Bytes;
 use cluster::codec;
 use cluster::state_machine::ShardId;
@@ -14,6 +13,7 @@ use engine::moves::{Port, RowCursor, Source, drive};
 use engine::query::Replica;
 use engine::store::journal::Record;
 use engine::store::move_steps::MoveCommand;
+use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use rand::Rng;
 use routing::command::{Author, Body, Command, IdempotencyKey, Principal, Value};
@@ -106,7 +106,6 @@ struct SimulatedPort {
     crashed: Notify,
 }
 
-#[async_trait]
 impl Port for SimulatedPort {
     fn source(&self) -> &Source {
         &self.source
@@ -116,83 +115,99 @@ impl Port for SimulatedPort {
         self.world.lock().now_ms()
     }
 
-    async fn record(&self, update: MoveChange) -> Result<()> {
-        let length = change(&self.world, update).await?;
-        self.committed.lock()[0] = length;
-        Ok(())
+    fn record(&self, update: MoveChange) -> BoxFuture<'_, Result<()>> {
+        Box::pin(async move {
+            let length = change(&self.world, update).await?;
+            self.committed.lock()[0] = length;
+            Ok(())
+        })
     }
 
-    async fn propose(&self, shard: ShardId, command: MoveCommand) -> Result<()> {
-        let (length, reply) = propose(&self.world, shard.0 as usize, command.encode(), false).await?;
-        self.committed.lock()[shard.0 as usize] = length;
-        Ok(codec::decode::<Result<(), MoveRefusal>>(&reply, REPLY_MAX_BYTES)??)
+    fn propose(&self, shard: ShardId, command: MoveCommand) -> BoxFuture<'_, Result<()>> {
+        Box::pin(async move {
+            let (length, reply) = propose(&self.world, shard.0 as usize, command.encode(), false).await?;
+            self.committed.lock()[shard.0 as usize] = length;
+            Ok(codec::decode::<Result<(), MoveRefusal>>(&reply, REPLY_MAX_BYTES)??)
+        })
     }
 
-    async fn serialize(&self, state: CapturedState) -> Result<Bytes> {
-        let mut bytes = Vec::new();
-        state.write(&mut bytes)?;
-        Ok(bytes.into())
+    fn serialize(&self, state: CapturedState) -> BoxFuture<'_, Result<Bytes>> {
+        Box::pin(async move {
+            let mut bytes = Vec::new();
+            state.write(&mut bytes)?;
+            Ok(bytes.into())
+        })
     }
 
-    async fn read_rows(&self, cursor: RowCursor) -> Result<Option<(Vec<Record>, RowCursor)>> {
-        let world = self.world.lock();
-        let local = &world.shards[self.from].replicas[self.replica];
-        Ok(cursor.next_page(&Replica::new(
-            &local.state,
-            &local.rows,
-            ShardId(self.from as u32),
-            TENANT,
-        )?)?)
+    fn read_rows(&self, cursor: RowCursor) -> BoxFuture<'_, Result<Option<(Vec<Record>, RowCursor)>>> {
+        Box::pin(async move {
+            let world = self.world.lock();
+            let local = &world.shards[self.from].replicas[self.replica];
+            Ok(cursor.next_page(&Replica::new(
+                &local.state,
+                &local.rows,
+                ShardId(self.from as u32),
+                TENANT,
+            )?)?)
+        })
     }
 
-    async fn drain(&self) -> Result<()> {
-        pause(&self.world, 0..30).await;
-        Ok(())
+    fn drain(&self) -> BoxFuture<'_, Result<()>> {
+        Box::pin(async move {
+            pause(&self.world, 0..30).await;
+            Ok(())
+        })
     }
 
-    async fn copy_archive(&self) -> Result<()> {
-        pause(&self.world, 0..30).await;
-        Ok(())
+    fn copy_archive(&self) -> BoxFuture<'_, Result<()>> {
+        Box::pin(async move {
+            pause(&self.world, 0..30).await;
+            Ok(())
+        })
     }
 
-    async fn wait_for_standby(&self) -> Result<()> {
-        // The activation does not wait for long, so a failure matters most after the commit.
-        let is_committed = self
-            .world
-            .lock()
-            .metadata(0)
-            .running_move(TENANT)
-            .is_some_and(|running| running.phase == MovePhase::Committed);
-        ensure!(
-            !self.world.lock().fault(if is_committed { 30 } else { 2 }),
-            "the standby is behind"
-        );
-        for (shard, length) in self.world.lock().shards.iter_mut().zip(*self.committed.lock()) {
-            shard.on_standby = shard.on_standby.max(length);
-        }
-        Ok(())
-    }
-
-    async fn reached(&self, step: &'static str) -> Result<()> {
-        if !self.world.lock().fault(16) {
-            return Ok(());
-        }
-        let fault = ["crash", "stall", "restart", "partition"][draw(&self.world, 0..4) as usize];
-        let (shard, duration) = (
-            draw(&self.world, 0..SHARDS as u64) as usize,
-            Duration::from_millis(draw(&self.world, 0..500)),
-        );
-        self.world.lock().count(format!("{fault} when {step}"));
-        match fault {
-            "crash" => {
-                self.crashed.notify_one();
-                std::future::pending().await
+    fn wait_for_standby(&self) -> BoxFuture<'_, Result<()>> {
+        Box::pin(async move {
+            // The activation does not wait for long, so a failure matters most after the commit.
+            let is_committed = self
+                .world
+                .lock()
+                .metadata(0)
+                .running_move(TENANT)
+                .is_some_and(|running| running.phase == MovePhase::Committed);
+            ensure!(
+                !self.world.lock().fault(if is_committed { 30 } else { 2 }),
+                "the standby is behind"
+            );
+            for (shard, length) in self.world.lock().shards.iter_mut().zip(*self.committed.lock()) {
+                shard.on_standby = shard.on_standby.max(length);
             }
-            "stall" => sleep(duration * 3).await,
-            "restart" => self.world.lock().shards[shard].replicas[0].restart(),
-            _ => self.world.lock().shards[shard].cut_off_until = Instant::now() + duration,
-        }
-        Ok(())
+            Ok(())
+        })
+    }
+
+    fn reached(&self, step: &'static str) -> BoxFuture<'_, Result<()>> {
+        Box::pin(async move {
+            if !self.world.lock().fault(16) {
+                return Ok(());
+            }
+            let fault = ["crash", "stall", "restart", "partition"][draw(&self.world, 0..4) as usize];
+            let (shard, duration) = (
+                draw(&self.world, 0..SHARDS as u64) as usize,
+                Duration::from_millis(draw(&self.world, 0..500)),
+            );
+            self.world.lock().count(format!("{fault} when {step}"));
+            match fault {
+                "crash" => {
+                    self.crashed.notify_one();
+                    std::future::pending().await
+                }
+                "stall" => sleep(duration * 3).await,
+                "restart" => self.world.lock().shards[shard].replicas[0].restart(),
+                _ => self.world.lock().shards[shard].cut_off_until = Instant::now() + duration,
+            }
+            Ok(())
+        })
     }
 }
 

@@ -79,7 +79,7 @@ async fn store() -> (Arc<Store>, FileSettings) {
         ..settings::blank().files
     };
     let router = Router::new().fallback(serve).with_state(store.clone());
-    tokio::spawn(async move { axum::serve(listener, router).await });
+    runtime::task::spawn(async move { axum::serve(listener, router).await });
     (store, files)
 }
 
@@ -87,7 +87,7 @@ async fn store() -> (Arc<Store>, FileSettings) {
 async fn clamd() -> String {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let at = listener.local_addr().unwrap().to_string();
-    tokio::spawn(async move {
+    runtime::task::spawn(async move {
         while let Ok((mut socket, _)) = listener.accept().await {
             let (mut command, mut file) = ([0; 10], Vec::new());
             socket.read_exact(&mut command).await.unwrap();

@@ -43,7 +43,7 @@ async fn open_with(https: Option<TlsCertificateStore>, limits: ListenerLimits) -
         .route("/large", get(|| async { vec![b'x'; LARGE] }))
         .route("/slow", post(|| async { sleep(Duration::from_millis(700)).await }));
     let stop = CancellationToken::new();
-    tokio::spawn(serve(Listener::new(listener, https), router, limits, stop.clone()));
+    runtime::task::spawn(serve(Listener::new(listener, https), router, limits, stop.clone()));
     (address, stop)
 }
 
@@ -242,9 +242,9 @@ async fn shutdown_finishes_requests_and_closes_idle_connections() {
     };
     let stop = CancellationToken::new();
     let router = Router::new().route("/small", get(answer));
-    let serving = tokio::spawn(serve(listener, router, limits(), stop.clone()));
+    let serving = runtime::task::spawn(serve(listener, router, limits(), stop.clone()));
     let mut silent = connect(address).await;
-    let asking = tokio::spawn(async move { ask(&mut connect(address).await).await });
+    let asking = runtime::task::spawn(async move { ask(&mut connect(address).await).await });
     began.notified().await;
     stop.cancel();
     assert_eq!(rest(&mut silent).await.0, "");

@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use async_trait::async_trait;
 use bytes::Bytes;
 use engine::executor::CommandExecutor;
 use engine::query::{AnyOutput, AnyQuery, Query};
@@ -12,6 +11,7 @@ use engine::service::commands::Start;
 use engine::subscriptions::ListenAs;
 use engine::subscriptions::inbox::Inbox;
 use engine::subscriptions::watchers::InboxWatchers;
+use futures::future::BoxFuture;
 use protocol::access::Identity;
 use protocol::inbox::ViewerActivity;
 use routing::command::Reader;
@@ -39,36 +39,35 @@ pub struct Caller {
 pub type SubscriptionGuard = Box<dyn Send + Sync>;
 
 /// The node services that a WebSocket connection needs: authentication, commands, queries and subscriptions.
-#[async_trait]
 pub trait GatewayBackend: CommandExecutor {
     /// Verifies a token and returns the user that it identifies.
     ///
     /// # Errors
     /// Returns an error if the token is invalid or expired, or if its user has no access. If the cluster is temporarily
     /// unavailable, the error has `retry_after_ms` set.
-    async fn identify(&self, token: &str) -> Result<Caller, Problem>;
+    fn identify<'a>(&'a self, token: &'a str) -> BoxFuture<'a, Result<Caller, Problem>>;
     /// Checks a customer and the current client's address against the tenant's block list.
     ///
     /// # Errors
     /// Returns `blocked` if an entry matches. Also fails if the block list cannot be loaded.
-    async fn check_customer(&self, _identity: &Identity) -> Result<(), Problem> {
-        Ok(())
+    fn check_customer<'a>(&'a self, _identity: &'a Identity) -> BoxFuture<'a, Result<(), Problem>> {
+        Box::pin(async move { Ok(()) })
     }
 
     /// Checks the number at which a customer asks to be called back.
     ///
     /// # Errors
     /// Fails if no voice line can call the number, or it is blocked.
-    async fn check_callback(&self, _identity: &Identity, _typed: &str) -> Result<(), Problem> {
-        Ok(())
+    fn check_callback<'a>(&'a self, _identity: &'a Identity, _typed: &'a str) -> BoxFuture<'a, Result<(), Problem>> {
+        Box::pin(async move { Ok(()) })
     }
     /// Returns the current permissions of the user of an open connection, who presented `token`. A session outlasts the
     /// token that opened the connection.
     ///
     /// # Errors
     /// Returns the same errors as [`Self::identify`].
-    async fn identify_again(&self, _caller: &Caller, token: &str) -> Result<Caller, Problem> {
-        self.identify(token).await
+    fn identify_again<'a>(&'a self, _caller: &'a Caller, token: &'a str) -> BoxFuture<'a, Result<Caller, Problem>> {
+        Box::pin(self.identify(token))
     }
     /// Returns a counter that increases whenever any tenant's agents or signing keys change, or a session or API key is
     /// revoked. It is cheap to call.
@@ -80,20 +79,23 @@ pub trait GatewayBackend: CommandExecutor {
     ///
     /// # Errors
     /// Returns an error if the rules cannot be read or the conversation cannot be classified.
-    async fn classify(&self, tenant: TenantId, start: &mut Start) -> Result<Classification, Problem>;
+    fn classify<'a>(&'a self, tenant: TenantId, start: &'a mut Start)
+    -> BoxFuture<'a, Result<Classification, Problem>>;
     /// Runs two queries in order and returns both outputs. See [`engine::Engine::query_both_any`].
     ///
     /// # Errors
     /// Returns the error of the first query that fails.
-    async fn query_both_any(
+    fn query_both_any(
         &self,
         tenant: TenantId,
         [first, second]: [AnyQuery; 2],
-    ) -> Result<[AnyOutput; 2], EngineError> {
-        Ok([
-            self.query_any(tenant, first).await?,
-            self.query_any(tenant, second).await?,
-        ])
+    ) -> BoxFuture<'_, Result<[AnyOutput; 2], EngineError>> {
+        Box::pin(async move {
+            Ok([
+                self.query_any(tenant, first).await?,
+                self.query_any(tenant, second).await?,
+            ])
+        })
     }
     /// Sends a conversation's updates to the inbox `to` until the returned guard is dropped.
     fn follow_conversation(
@@ -128,8 +130,8 @@ pub trait GatewayBackend: CommandExecutor {
     /// Sets the handler that answers [`Self::call_peer`] on this node.
     fn serve_peers(&self, _handler: GatewayHandler) {}
     /// Sends a request to the gateway of another node. Returns `None` if no reply arrives within the timeout.
-    async fn call_peer(&self, _node: u64, _request: Bytes, _timeout: Duration) -> Option<Bytes> {
-        None
+    fn call_peer(&self, _node: u64, _request: Bytes, _timeout: Duration) -> BoxFuture<'_, Option<Bytes>> {
+        Box::pin(async move { None })
     }
     /// Returns this node's ID.
     fn node(&self) -> u64;

@@ -115,7 +115,7 @@ async fn open(State(fallback): State<Arc<Fallback>>, request: Request) -> Result
     })?;
     let registration = fallback.registry.insert(Arc::clone(&pipe));
     let id = registration.id;
-    tokio::spawn(socket::serve(
+    runtime::task::spawn(socket::serve(
         Arc::clone(gateway),
         Either::Right(PipeSocket::new(Arc::clone(&pipe), (registration, slot))),
         None,

@@ -3,7 +3,6 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use async_trait::async_trait;
 use bytes::Bytes;
 use cluster::transport::NodeId;
 use engine::access_log::AccessLogDedup;
@@ -109,23 +108,22 @@ async fn session_caller(engine: &dyn backend::Backend, verified: &VerifiedSessio
     })
 }
 
-#[async_trait]
 impl CommandExecutor for NodeBackend {
-    // Desugared by hand, because an `async fn` would store the command next to the engine's future and copy both.
-    fn command<'a: 'b, 'b>(
-        &'a self,
+    // There is no `async` block, because it would store the command next to the engine's future and copy both.
+    fn command(
+        &self,
         tenant: TenantId,
         key: Option<IdempotencyKey>,
         command: Command,
-    ) -> BoxFuture<'b, Result<Receipt, EngineError>> {
+    ) -> BoxFuture<'_, Result<Receipt, EngineError>> {
         if let Err(error) = self.state.check_request_quota(tenant) {
             return Box::pin(std::future::ready(Err(error)));
         }
         Box::pin(self.engine.command(tenant, key, command))
     }
 
-    async fn query_any(&self, tenant: TenantId, query: AnyQuery) -> Result<AnyOutput, EngineError> {
-        self.engine.query_any(tenant, query).await
+    fn query_any(&self, tenant: TenantId, query: AnyQuery) -> BoxFuture<'_, Result<AnyOutput, EngineError>> {
+        Box::pin(self.engine.query_any(tenant, query))
     }
 
     fn agent_settings(&self, tenant: TenantId, agent: AgentId) -> Option<Arc<AgentSettings>> {
@@ -137,28 +135,35 @@ impl CommandExecutor for NodeBackend {
     }
 }
 
-#[async_trait]
 impl GatewayBackend for NodeBackend {
-    async fn identify(&self, token: &str) -> Result<Caller, Problem> {
-        let caller = authenticate_caller(&*self.state.authority, &self.engine, token).await?;
-        record_use(&self.state.backend, &caller.identity);
-        Ok(caller)
+    fn identify<'a>(&'a self, token: &'a str) -> BoxFuture<'a, Result<Caller, Problem>> {
+        Box::pin(async move {
+            let caller = authenticate_caller(&*self.state.authority, &self.engine, token).await?;
+            record_use(&self.state.backend, &caller.identity);
+            Ok(caller)
+        })
     }
 
-    async fn identify_again(&self, caller: &Caller, token: &str) -> Result<Caller, Problem> {
-        let Some(id) = caller.identity.session else {
-            return self.identify(token).await;
-        };
-        let session = local_session(&self.engine, caller.identity.tenant, id, clock::now_ms())?;
-        session_caller(&self.engine, &session).await
+    fn identify_again<'a>(&'a self, caller: &'a Caller, token: &'a str) -> BoxFuture<'a, Result<Caller, Problem>> {
+        Box::pin(async move {
+            let Some(id) = caller.identity.session else {
+                return self.identify(token).await;
+            };
+            let session = local_session(&self.engine, caller.identity.tenant, id, clock::now_ms())?;
+            session_caller(&self.engine, &session).await
+        })
     }
 
-    async fn check_customer(&self, identity: &protocol::access::Identity) -> Result<(), Problem> {
-        self.state.check_customer(identity).await
+    fn check_customer<'a>(&'a self, identity: &'a protocol::access::Identity) -> BoxFuture<'a, Result<(), Problem>> {
+        Box::pin(self.state.check_customer(identity))
     }
 
-    async fn check_callback(&self, identity: &protocol::access::Identity, typed: &str) -> Result<(), Problem> {
-        self.state.check_callback(identity, typed).await
+    fn check_callback<'a>(
+        &'a self,
+        identity: &'a protocol::access::Identity,
+        typed: &'a str,
+    ) -> BoxFuture<'a, Result<(), Problem>> {
+        Box::pin(self.state.check_callback(identity, typed))
     }
 
     fn permissions_version(&self) -> u64 {
@@ -193,12 +198,20 @@ impl GatewayBackend for NodeBackend {
         agent_is && credential_is
     }
 
-    async fn classify(&self, tenant: TenantId, start: &mut Start) -> Result<Classification, Problem> {
-        classify(&self.state, tenant, start, &RoutingOverrides::default()).await
+    fn classify<'a>(
+        &'a self,
+        tenant: TenantId,
+        start: &'a mut Start,
+    ) -> BoxFuture<'a, Result<Classification, Problem>> {
+        Box::pin(async move { classify(&self.state, tenant, start, &RoutingOverrides::default()).await })
     }
 
-    async fn query_both_any(&self, tenant: TenantId, queries: [AnyQuery; 2]) -> Result<[AnyOutput; 2], EngineError> {
-        self.engine.query_both_any(tenant, queries).await
+    fn query_both_any(
+        &self,
+        tenant: TenantId,
+        queries: [AnyQuery; 2],
+    ) -> BoxFuture<'_, Result<[AnyOutput; 2], EngineError>> {
+        Box::pin(self.engine.query_both_any(tenant, queries))
     }
 
     fn follow_conversation(
@@ -257,16 +270,18 @@ impl GatewayBackend for NodeBackend {
         self.engine.set_gateway_handler(handler);
     }
 
-    async fn call_peer(&self, node: u64, request: Bytes, timeout: Duration) -> Option<Bytes> {
-        // Waiting polls and unauthenticated requests must not use up the link that carries commands.
-        let reply = self
-            .engine
-            .shards()
-            .call_bulk(NodeId(node), GATEWAY, request, timeout)
-            .await;
-        reply
-            .inspect_err(|error| tracing::debug!(%error, "failed to forward a client's request"))
-            .ok()
+    fn call_peer(&self, node: u64, request: Bytes, timeout: Duration) -> BoxFuture<'_, Option<Bytes>> {
+        Box::pin(async move {
+            // Waiting polls and unauthenticated requests must not use up the link that carries commands.
+            let reply = self
+                .engine
+                .shards()
+                .call_bulk(NodeId(node), GATEWAY, request, timeout)
+                .await;
+            reply
+                .inspect_err(|error| tracing::debug!(%error, "failed to forward a client's request"))
+                .ok()
+        })
     }
 
     fn node(&self) -> u64 {

@@ -80,7 +80,7 @@ impl State {
     }
 
     fn count_request(&mut self) -> Result<(), Refusal> {
-        fail::fail_point!("gateway::fallback_limit", |_| Err(Refusal::Busy));
+        cluster::fail_point!("gateway::fallback_limit", |_| Err(Refusal::Busy));
         let current = self
             .requests
             .filter(|(start, _)| start.elapsed() < Duration::from_secs(1));

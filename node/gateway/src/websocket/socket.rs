@@ -166,7 +166,7 @@ pub(super) async fn serve(
             connection.client = Some(socket.client.clone());
             // A task's allocation is as large as its largest state. A new task frees the memory of the upgrade and
             // handshake.
-            tokio::spawn(async move {
+            runtime::task::spawn(async move {
                 let ending = socket.run_session(&mut connection, &caller).await;
                 drop((connection, socket.visitor_permit.take()));
                 Box::pin(socket.end(place, role, ending)).await;

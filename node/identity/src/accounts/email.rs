@@ -4,18 +4,17 @@
 
 use axum::extract::State;
 use axum::http::StatusCode;
-use engine::AppState;
 use engine::http::caller::Administrator;
 use engine::http::input::{JsonBody, PathParams};
 use engine::metadata::accounts::Account;
 use engine::service::members::check_can_manage;
+use engine::{AppState, routes};
 use protocol::access::IdentityKind;
 use routing::ids::{AgentId, TenantId};
 use runtime::problem::Problem;
 use serde::Deserialize;
 use utoipa::ToSchema;
 use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 use super::invitations::valid_email;
 use super::service::{reauthenticate, session_owner, settings_of};

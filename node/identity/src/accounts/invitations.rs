@@ -15,7 +15,7 @@ use engine::http::input::{JsonBody, PathParams};
 use engine::metadata::accounts::{Account, SignInMethod, TokenPurpose};
 use engine::service::members::check_can_manage;
 use engine::service::request_key::RequestKey;
-use engine::{AppState, Reply, query};
+use engine::{AppState, Reply, query, routes};
 use policy::settings::AgentBody;
 use protocol::access::{Identity, IdentityKind};
 use routing::command::Command;
@@ -28,7 +28,6 @@ use runtime::problem::Problem;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 use super::defaults;
 use super::login::{counted, start_session};

@@ -8,19 +8,18 @@ use axum::http::header::SET_COOKIE;
 use axum::http::request::Parts;
 use axum::response::Response;
 use cookie::Cookie;
-use engine::AppState;
 use engine::http::caller::staff_identity;
 use engine::http::client_address::ClientAddress;
 use engine::http::input::JsonBody;
 use engine::metadata::accounts::{Account, AccountCommand, SignInMethod, TokenPurpose};
 use engine::service::credentials::verify_cookie;
+use engine::{AppState, routes};
 use runtime::clock::now_ms;
 use runtime::metrics;
 use runtime::problem::Problem;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 use super::service::{account_of, admit, find_password_account, private, relying_party, service, settings_of};
 use super::throttle::{Person, too_many_attempts};
@@ -117,7 +116,7 @@ pub(super) fn audit_failure(state: &AppState, person: Person, method: &'static s
         return;
     }
     let (state, (tenant, agent)) = (state.clone(), person);
-    tokio::spawn(async move {
+    runtime::task::spawn(async move {
         let record = async {
             let identity = staff_identity(&*state.backend, tenant, agent).await?;
             state

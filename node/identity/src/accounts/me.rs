@@ -6,12 +6,11 @@ use axum::http::StatusCode;
 use engine::http::caller::Caller;
 use engine::http::input::JsonBody;
 use engine::metadata::accounts::Account;
-use engine::{AppState, Reply};
+use engine::{AppState, Reply, routes};
 use runtime::problem::Problem;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 use super::passkeys::PasskeySummary;
 use super::service::{account_of, hash_new_password, reauthenticate, relying_party, session_owner, wrong_password};

@@ -4,13 +4,12 @@ use axum::Json;
 use axum::extract::State;
 use engine::http::caller::Administrator;
 use engine::http::input::PathParams;
-use engine::{AppState, Reply, query};
+use engine::{AppState, Reply, query, routes};
 use routing::ids::{AgentId, TenantId};
 use runtime::clock::now_ms;
 use serde::Serialize;
 use utoipa::ToSchema;
 use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 use super::invitations::invited_until;
 use super::service::{account_of, service, settings_of};

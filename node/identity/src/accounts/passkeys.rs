@@ -15,7 +15,7 @@ use engine::http::caller::Caller;
 use engine::http::input::{JsonBody, PathParams};
 use engine::metadata::CLUSTER_KEY_OWNER;
 use engine::metadata::accounts::{Account, Passkey, SignInMethod, TokenHash, TokenPurpose};
-use engine::{AppState, Reply};
+use engine::{AppState, Reply, routes};
 use routing::ids::Millis;
 use runtime::clock::now_ms;
 use runtime::problem::Problem;
@@ -24,7 +24,6 @@ use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 use utoipa::ToSchema;
 use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 use webauthn_rs::prelude::{
     DiscoverableAuthentication, Passkey as Credential, PasskeyRegistration, PublicKeyCredential,
     RegisterPublicKeyCredential, Uuid,

@@ -76,7 +76,7 @@ impl Hasher {
     async fn run<T: Send + 'static>(&self, work: impl FnOnce() -> T + Send + 'static) -> Result<T, Problem> {
         let permit = acquire(&self.permits).await?;
         // The thread owns the permit, because it keeps running if the client disconnects.
-        let task = tokio::task::spawn_blocking(move || {
+        let task = runtime::task::spawn_blocking(move || {
             let _permit = permit;
             work()
         });

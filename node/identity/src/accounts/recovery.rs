@@ -4,11 +4,11 @@ use axum::extract::State;
 use axum::http::request::Parts;
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::Response;
-use engine::AppState;
 use engine::http::caller::{Administrator, staff_identity};
 use engine::http::input::{JsonBody, PathParams};
 use engine::metadata::accounts::{Account, SignInMethod, TokenPurpose};
 use engine::service::members::check_can_manage;
+use engine::{AppState, routes};
 use protocol::access::{Identity, IdentityKind};
 use routing::ids::{AgentId, TenantId};
 use runtime::clock::now_ms;
@@ -17,7 +17,6 @@ use runtime::problem::Problem;
 use serde::Deserialize;
 use utoipa::ToSchema;
 use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 use super::login::{SignInOutcome, counted, pass_first_factor};
 use super::mail::{AccountEmailLanguage, Email, Template};
@@ -74,7 +73,7 @@ async fn request_password_reset(
     }
     let language = AccountEmailLanguage::of(&request.headers);
     // In the background, so that the response time does not show whether the account exists.
-    tokio::spawn(async move {
+    runtime::task::spawn(async move {
         if let Err(problem) = email_reset_link(&state, &body, language).await {
             metrics::account_email(Template::PasswordReset.as_str(), "failed");
             tracing::warn!(code = problem.code, "failed to create a password reset link");

@@ -3,10 +3,10 @@
 use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::Response;
-use engine::AppState;
 use engine::http::caller::Caller;
 use engine::http::input::JsonBody;
 use engine::metadata::accounts::{Account, TokenPurpose};
+use engine::{AppState, routes};
 use qrcode::QrCode;
 use qrcode::render::svg;
 use runtime::clock::now_ms;
@@ -14,7 +14,6 @@ use runtime::problem::Problem;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 use super::service::{
     PasswordConfirmation, account_of, private, reauthenticate, service, session_owner, workspace_name,

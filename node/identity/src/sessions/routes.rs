@@ -14,7 +14,7 @@ use engine::metadata::accounts::{AccountCommand, SignInMethod};
 use engine::service::credentials::local_session;
 use engine::service::members::check_can_manage;
 use engine::service::request_key::RequestKey;
-use engine::{AppState, Reply, query};
+use engine::{AppState, Reply, query, routes};
 use protocol::access::{Identity, IdentityKind, Permission};
 use protocol::frames::ClientFrame;
 use routing::ids::{AgentId, SessionId, TenantId};
@@ -23,7 +23,6 @@ use runtime::problem::Problem;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 /// Returns the routes with which people use and manage their own sessions.
 pub fn public_routes() -> OpenApiRouter<AppState> {

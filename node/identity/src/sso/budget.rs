@@ -6,8 +6,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use governor::{DefaultDirectRateLimiter, Quota, RateLimiter};
-use moka::sync::Cache;
 use routing::ids::TenantId;
+use runtime::cache::Cache;
 use runtime::metrics;
 
 use super::error::SsoError;

@@ -7,7 +7,7 @@ use engine::http::input::{JsonBody, PathParams, QueryParams, unknown_tenant};
 use engine::metadata::accounts::{AccountCommand, SignInMethod};
 use engine::metadata::{MetadataCommand, SsoConfig};
 use engine::service::members::check_can_manage;
-use engine::{AppState, Reply};
+use engine::{AppState, Reply, routes};
 use policy::resources::CustomRole;
 use protocol::access::{Identity, Permission, built_in_role};
 use protocol::login::Login;
@@ -17,7 +17,6 @@ use runtime::secrets::hash_token;
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 /// Returns the admin routes that get, set and remove a tenant's single sign-on configuration.
 pub(crate) fn routes() -> OpenApiRouter<AppState> {

@@ -125,7 +125,7 @@ fn is_repository(name: &str) -> bool {
 
 /// Waits until no other process downloads to `directory`. The lock lasts until the file is closed.
 async fn lock(directory: PathBuf) -> std::io::Result<std::fs::File> {
-    let locking = tokio::task::spawn_blocking(move || -> std::io::Result<std::fs::File> {
+    let locking = runtime::task::spawn_blocking(move || -> std::io::Result<std::fs::File> {
         std::fs::create_dir_all(&directory)?;
         let file = std::fs::File::create(directory.join(".lock"))?;
         file.lock()?;

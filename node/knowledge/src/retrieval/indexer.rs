@@ -11,8 +11,8 @@ use nlu::vector::Quantized;
 use routing::ids::TenantId;
 use runtime::metrics::retrieval as metrics;
 use runtime::problem::Problem;
+use runtime::task::spawn_blocking;
 use tokio::fs;
-use tokio::task::spawn_blocking;
 use tokio::time::{sleep, timeout};
 
 use super::snapshot::{self, Snapshot, Snapshots};

@@ -7,7 +7,7 @@ use axum::extract::State;
 use engine::http::caller::{Administrator, Caller};
 use engine::http::input::{JsonBody, PathParams};
 use engine::service::abuse;
-use engine::{AppState, Reply};
+use engine::{AppState, Reply, routes};
 use policy::resources::Assistant;
 use routing::ids::TenantId;
 use runtime::budgets::Budget;
@@ -15,7 +15,6 @@ use runtime::problem::Problem;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 use super::{ArticleHit, Scope, Search, search, snapshot};
 use crate::embeddings::{Embedder, Status};

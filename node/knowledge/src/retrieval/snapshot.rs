@@ -62,7 +62,7 @@ pub(crate) async fn current(state: &AppState, tenant: TenantId) -> Result<Arc<Sn
     match Snapshots::of(state).get(tenant) {
         Some(snapshot) if snapshot.is_current(state, &catalog) => Ok(snapshot),
         // A task of its own completes a long build even if every caller times out.
-        _ => tokio::spawn(rebuild(state.clone(), tenant))
+        _ => runtime::task::spawn(rebuild(state.clone(), tenant))
             .await
             .map_err(|_| Problem::internal())?,
     }

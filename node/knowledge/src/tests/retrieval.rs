@@ -53,7 +53,7 @@ async fn embeddings(
 async fn serve(router: Router) -> String {
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
     let url = format!("http://{}", listener.local_addr().unwrap());
-    tokio::spawn(async move { axum::serve(listener, router).await.unwrap() });
+    runtime::task::spawn(async move { axum::serve(listener, router).await.unwrap() });
     url
 }
 

@@ -5,6 +5,7 @@
 
 mod connect;
 mod inbound;
+mod ns;
 mod session;
 mod stanza;
 #[cfg(test)]
@@ -14,10 +15,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
+use jid::{BareJid, Jid};
 use parking_lot::Mutex;
 use protocol::messaging::ChatMedia;
 use tokio::net::TcpStream;
-use xmpp_parsers::jid::{BareJid, Jid};
 
 use self::connect::Login;
 use crate::inbound::{Webhook, WebhookError, WebhookRequest};

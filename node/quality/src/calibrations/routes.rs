@@ -9,7 +9,7 @@ use engine::http::caller::Caller;
 use engine::http::input::{JsonBody, PathParams, QueryParams, page_limit};
 use engine::redaction::load_rules;
 use engine::service::records::{Batch, Collection, Record, retry_on_conflict};
-use engine::{AppState, Reply};
+use engine::{AppState, Reply, routes};
 use futures::future::try_join_all;
 use policy::resources::Scorecard;
 use protocol::access::{Identity, Permission};
@@ -19,7 +19,6 @@ use runtime::problem::Problem;
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 use super::model::{Calibration, CalibrationParticipant};
 use crate::access::{ReviewedConversation, person, wrong_state};

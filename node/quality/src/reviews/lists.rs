@@ -6,7 +6,7 @@ use engine::http::caller::Caller;
 use engine::http::input::{QueryParams, page_limit};
 use engine::query::{self, AssigneeFilter, Direction, SearchCriteria, SearchHit, Sort, SortKey};
 use engine::service::scope::search_scope;
-use engine::{AppState, Reply};
+use engine::{AppState, Reply, routes};
 use futures::future::try_join_all;
 use protocol::access::{Identity, Permission};
 use routing::conditions::{Condition, Conditions, Field, Operator};
@@ -16,7 +16,6 @@ use runtime::problem::Problem;
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 use super::model::{QualityReview, ReviewStatus};
 use super::store;

@@ -7,7 +7,7 @@ use engine::http::caller::Caller;
 use engine::http::input::{JsonBody, PathParams, if_match};
 use engine::redaction::load_rules;
 use engine::service::records::Record;
-use engine::{AppState, Reply};
+use engine::{AppState, Reply, routes};
 use policy::resources::Scorecard;
 use protocol::access::Identity;
 use routing::ids::ConversationId;
@@ -17,7 +17,6 @@ use runtime::problem::Problem;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 use super::model::{QualityReview, ReviewAction, ReviewStatus, ReviewStep};
 use super::store;

@@ -7,7 +7,7 @@ use engine::http::input::{PathParams, QueryParams, page_limit};
 use engine::measures::{ChurnRisk, Selection};
 use engine::query::{self, ContactAtRisk, ReportConversation};
 use engine::service::scope::{contact_scope, history_queues, search_scope, visible_contact};
-use engine::{AppState, Reply};
+use engine::{AppState, Reply, routes};
 use policy::resources::ReportDimension;
 use protocol::access::{Identity, Permission};
 use routing::ids::{ConversationId, CustomerId, TenantId};
@@ -15,7 +15,6 @@ use runtime::problem::Problem;
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 use super::gaps::{self, ContentGapReport, GapSource};
 use super::questions::first_question;

@@ -43,9 +43,9 @@ async fn setup() -> (Fixture, Verdict, UnboundedReceiver<String>) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let smtp = format!("smtp://{}", listener.local_addr().unwrap());
     let ((sender, emails), shared) = (unbounded_channel(), Arc::clone(&verdict));
-    tokio::spawn(async move {
+    runtime::task::spawn(async move {
         while let Ok((stream, _)) = listener.accept().await {
-            tokio::spawn(serve_smtp(stream, Arc::clone(&shared), sender.clone()));
+            runtime::task::spawn(serve_smtp(stream, Arc::clone(&shared), sender.clone()));
         }
     });
     let mailbox = json!({"channel": "email", "email": {"address": "help@shop.example", "smtp": smtp}});

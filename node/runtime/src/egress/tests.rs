@@ -7,7 +7,7 @@ use super::*;
 async fn redirecting_server() -> u16 {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let port = listener.local_addr().unwrap().port();
-    tokio::spawn(async move {
+    crate::task::spawn(async move {
         while let Ok((mut stream, _)) = listener.accept().await {
             if stream.read(&mut [0; 4096]).await.is_ok_and(|length| length > 0) {
                 let response =

@@ -5,8 +5,7 @@
 use std::sync::{Arc, LazyLock};
 use std::time::{Duration, Instant};
 
-use moka::future::Cache;
-use moka::policy::EvictionPolicy;
+use crate::cache::Cache;
 use percent_encoding::utf8_percent_encode;
 use policy::resources::{OAuthClient, OAuthClientAuthMethod, Secret};
 use reqwest::header::{ACCEPT, AUTHORIZATION, HeaderValue};
@@ -50,7 +49,6 @@ type CacheKey = [u8; 32];
 static TOKENS: LazyLock<Cache<CacheKey, Arc<Mutex<TokenState>>>> = LazyLock::new(|| {
     Cache::builder()
         .max_capacity(CACHE_ENTRIES_MAX)
-        .eviction_policy(EvictionPolicy::lru())
         .time_to_idle(LIFETIME_MAX)
         .build()
 });
@@ -123,7 +121,7 @@ impl TokenSource {
     /// [`EgressError::Unreachable`] for any failure to obtain a token, because nothing was sent to `url`.
     pub async fn token_for(&self, url: &str) -> Result<String, EgressError> {
         check_destination(&self.secret, url).map_err(EgressError::Invalid)?;
-        let state = self.state().await;
+        let state = self.state();
         let mut state = state.lock().await;
         let cached = match state.cached.take() {
             Some((result, until)) if Instant::now() < until => (result, until),
@@ -136,7 +134,7 @@ impl TokenSource {
 
     /// Discards a token that a server refused. Returns whether the next request will use another one.
     pub async fn discard(&self, token: &str) -> bool {
-        let state = self.state().await;
+        let state = self.state();
         let mut state = state.lock().await;
         if !matches!(&state.cached, Some((Ok(current), _)) if current == token) {
             return true;
@@ -148,8 +146,8 @@ impl TokenSource {
         true
     }
 
-    async fn state(&self) -> Arc<Mutex<TokenState>> {
-        Box::pin(TOKENS.get_with(self.key, async { Arc::default() })).await
+    fn state(&self) -> Arc<Mutex<TokenState>> {
+        TOKENS.get_with(self.key, Arc::default)
     }
 
     async fn renew(&self) -> (Result<String, String>, Instant) {

@@ -22,7 +22,7 @@ fn options(endpoint: &str) -> S3Options {
 async fn bucket(router: Router, timeouts: Timeouts) -> Arc<dyn ObjectStore> {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let options = options(&format!("http://{}", listener.local_addr().unwrap()));
-    tokio::spawn(async move { axum::serve(listener, router).await });
+    crate::task::spawn(async move { axum::serve(listener, router).await });
     open("s3://bucket/prefix/", &options, timeouts).unwrap()
 }
 

@@ -46,7 +46,7 @@ async fn serve(status: StatusCode, response: Value) -> (OpenSearchIndex, Request
         timeout_ms: 30_000,
         ..SearchSettings::default()
     };
-    tokio::spawn(async move { axum::serve(listener, Router::new().fallback(handler)).await });
+    runtime::task::spawn(async move { axum::serve(listener, Router::new().fallback(handler)).await });
     (OpenSearchIndex::new(&settings, "test").unwrap(), requests)
 }
 

@@ -46,7 +46,7 @@ async fn echo_server() -> String {
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
     let url = format!("'http://{}/'", listener.local_addr().unwrap());
     let router = Router::new().route("/", axum::routing::get(echo));
-    tokio::spawn(async move { axum::serve(listener, router).await });
+    runtime::task::spawn(async move { axum::serve(listener, router).await });
     url
 }
 

@@ -128,7 +128,7 @@ impl Provider {
             .route("/token", post(token))
             .route("/userinfo", get(user_info))
             .with_state(Arc::clone(&provider));
-        tokio::spawn(async move { axum::serve(listener, router).await });
+        runtime::task::spawn(async move { axum::serve(listener, router).await });
         provider
     }
 

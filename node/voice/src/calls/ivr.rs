@@ -18,7 +18,7 @@ use call_control::ivr::{IvrInput, IvrNext, IvrPrompt, IvrRequest, IvrResult, Ivr
 use call_control::{CallPlan, CallReport, CallStage};
 use engine::http::input::JsonBody;
 use engine::service::commands::Start;
-use engine::{AppState, Reply, query};
+use engine::{AppState, Reply, query, routes};
 use policy::resources::{Flow, id_of};
 use policy::rules::RoutingOverrides;
 use protocol::frames::{ScheduledFor, Text};
@@ -31,7 +31,6 @@ use runtime::metrics::voice::event;
 use runtime::problem::Problem;
 use serde::{Deserialize, Serialize};
 use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 use super::AuthenticatedLine;
 use crate::speech::Speech;

@@ -6,12 +6,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use anyhow::anyhow;
-use async_trait::async_trait;
 use call_control::CallStage;
 use cluster::shards::Lane;
 use engine::AppState;
 use engine::actors::sink::{Sink, Subscription};
 use engine::service::records::{Batch, Record};
+use futures::future::BoxFuture;
 use policy::resources::{Resource, VoiceLine};
 use protocol::frames::Text;
 use routing::channels::TELEPHONE_LINE;
@@ -44,21 +44,22 @@ const CUT_OFF_NOTE: &str = "The call was cut off because its voice bridge stoppe
 
 pub(crate) struct Dispatcher(pub AppState);
 
-#[async_trait]
 impl Sink for Dispatcher {
     fn kind(&self) -> &'static str {
         VoiceLine::KIND
     }
 
-    async fn run(&self, subscription: &mut Subscription) -> anyhow::Result<()> {
-        let mut line = Line {
-            state: &self.0,
-            subscription,
-            calls: BTreeMap::new(),
-            liveness: Liveness::default(),
-            published: None,
-        };
-        line.run().await.map_err(|problem| anyhow!(problem.detail))
+    fn run<'a>(&'a self, subscription: &'a mut Subscription) -> BoxFuture<'a, anyhow::Result<()>> {
+        Box::pin(async move {
+            let mut line = Line {
+                state: &self.0,
+                subscription,
+                calls: BTreeMap::new(),
+                liveness: Liveness::default(),
+                published: None,
+            };
+            line.run().await.map_err(|problem| anyhow!(problem.detail))
+        })
     }
 }
 

@@ -7,7 +7,7 @@ use axum::http::StatusCode;
 use engine::http::caller::Staff;
 use engine::http::input::{JsonBody, PathParams, QueryParams, page_limit};
 use engine::service::records::{Batch, KeyRange, retry_on_conflict};
-use engine::{AppState, Reply};
+use engine::{AppState, Reply, routes};
 use futures::future::try_join_all;
 use policy::resources::VoiceLine;
 use protocol::limits::PAGE_MAX;
@@ -16,7 +16,6 @@ use runtime::problem::Problem;
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 use super::call_list::{CONTACTS, CallList, CallListContact, CallListStatus, Entry, prefix_of, remove_at};
 use super::dial::{is_time_zone, load_line, owner_of, time_zone_of};

@@ -3,12 +3,12 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use async_trait::async_trait;
 use engine::AppState;
 use engine::actors::sink::{Sink, Subscription};
 use engine::query::customers::Profile;
 use engine::service::privacy::{ContactRecords, ExportedRecord};
 use engine::service::records::{KeyRange, RecordStore, retry_on_conflict};
+use futures::future::BoxFuture;
 use policy::resources::{CallCampaign, Resource, VoiceLine};
 use protocol::access::Identity;
 use routing::ids::TenantId;
@@ -28,7 +28,6 @@ const DAY_MS: u64 = 86_400_000;
 /// Ends abandoned reservations, and deletes old contacts and the lists of deleted campaigns.
 pub(crate) struct ListCleanup(pub AppState);
 
-#[async_trait]
 impl Sink for ListCleanup {
     fn kind(&self) -> &'static str {
         "call_list_cleanup"
@@ -38,24 +37,26 @@ impl Sink for ListCleanup {
         Some(CONTACTS.name())
     }
 
-    async fn run(&self, subscription: &mut Subscription) -> anyhow::Result<()> {
-        let tenant = subscription.tenant;
-        loop {
-            let campaigns = campaign_versions(subscription);
-            match retry_on_conflict(|| clean(&self.0, tenant)).await {
-                Ok(()) => {}
-                Err(problem) if problem.code == "unknown_tenant" => return Ok(()),
-                Err(problem) => anyhow::bail!("failed to clean up call lists: {}", problem.detail),
+    fn run<'a>(&'a self, subscription: &'a mut Subscription) -> BoxFuture<'a, anyhow::Result<()>> {
+        Box::pin(async move {
+            let tenant = subscription.tenant;
+            loop {
+                let campaigns = campaign_versions(subscription);
+                match retry_on_conflict(|| clean(&self.0, tenant)).await {
+                    Ok(()) => {}
+                    Err(problem) if problem.code == "unknown_tenant" => return Ok(()),
+                    Err(problem) => anyhow::bail!("failed to clean up call lists: {}", problem.detail),
+                }
+                // A deleted campaign's list must go before a new campaign takes its name.
+                let changed = async {
+                    while campaign_versions(subscription) == campaigns && subscription.changed().await.is_some() {}
+                };
+                let _ = tokio::time::timeout(INTERVAL, changed).await;
+                if subscription.is_stopping() {
+                    return Ok(());
+                }
             }
-            // A deleted campaign's list must go before a new campaign takes its name.
-            let changed = async {
-                while campaign_versions(subscription) == campaigns && subscription.changed().await.is_some() {}
-            };
-            let _ = tokio::time::timeout(INTERVAL, changed).await;
-            if subscription.is_stopping() {
-                return Ok(());
-            }
-        }
+        })
     }
 }
 
@@ -112,56 +113,64 @@ async fn remove_range(store: &RecordStore, mut range: KeyRange, revision: u64) -
 /// A contact's entries in campaigns and in the do-not-call list.
 pub(crate) struct ListEntries;
 
-#[async_trait]
 impl ContactRecords for ListEntries {
     /// The do-not-call list keeps the contact's numbers, or they could be called.
-    async fn erase(&self, state: &AppState, tenant: TenantId, contact: &Profile) -> Result<(), Problem> {
-        let store = state.records(tenant);
-        if store.revision(CONTACTS).await? == 0 {
-            return Ok(());
-        }
-        let mut numbers: Vec<&str> = contact.addresses.keys().map(|(_, address)| address.as_str()).collect();
-        numbers.extend(contact.text("phone"));
-        numbers.extend(contact.provided.get("phone").map(|it| it.value.as_str()));
-        for id in entry_ids(state, tenant, &numbers).await? {
-            for (position, _) in store.keys(POSITIONS, KeyRange::prefix(format!("{id}/"))).await? {
-                remove_at(&store, &position).await?;
+    fn erase<'a>(
+        &'a self,
+        state: &'a AppState,
+        tenant: TenantId,
+        contact: &'a Profile,
+    ) -> BoxFuture<'a, Result<(), Problem>> {
+        Box::pin(async move {
+            let store = state.records(tenant);
+            if store.revision(CONTACTS).await? == 0 {
+                return Ok(());
             }
-        }
-        Ok(())
+            let mut numbers: Vec<&str> = contact.addresses.keys().map(|(_, address)| address.as_str()).collect();
+            numbers.extend(contact.text("phone"));
+            numbers.extend(contact.provided.get("phone").map(|it| it.value.as_str()));
+            for id in entry_ids(state, tenant, &numbers).await? {
+                for (position, _) in store.keys(POSITIONS, KeyRange::prefix(format!("{id}/"))).await? {
+                    remove_at(&store, &position).await?;
+                }
+            }
+            Ok(())
+        })
     }
 
-    async fn export(
-        &self,
-        state: &AppState,
-        caller: &Identity,
-        contact: &Profile,
-    ) -> Result<Vec<ExportedRecord>, Problem> {
-        let (store, mut exported) = (state.records(caller.tenant), Vec::new());
-        if store.revision(CONTACTS).await? == 0 && store.revision(DO_NOT_CALL).await? == 0 {
-            return Ok(exported);
-        }
-        let campaigns = resources::<CallCampaign>(state, caller.tenant).await?;
-        for id in entry_ids(state, caller.tenant, &verified_addresses(contact)).await? {
-            for (position, _) in store.keys(POSITIONS, KeyRange::prefix(format!("{id}/"))).await? {
-                if let Some(entry) = find(&store, &position).await?.map(|record| record.value)
-                    && let Some(campaign) = campaigns.get(&entry.campaign)
-                    && caller.queues.contains(campaign.queue)
-                {
+    fn export<'a>(
+        &'a self,
+        state: &'a AppState,
+        caller: &'a Identity,
+        contact: &'a Profile,
+    ) -> BoxFuture<'a, Result<Vec<ExportedRecord>, Problem>> {
+        Box::pin(async move {
+            let (store, mut exported) = (state.records(caller.tenant), Vec::new());
+            if store.revision(CONTACTS).await? == 0 && store.revision(DO_NOT_CALL).await? == 0 {
+                return Ok(exported);
+            }
+            let campaigns = resources::<CallCampaign>(state, caller.tenant).await?;
+            for id in entry_ids(state, caller.tenant, &verified_addresses(contact)).await? {
+                for (position, _) in store.keys(POSITIONS, KeyRange::prefix(format!("{id}/"))).await? {
+                    if let Some(entry) = find(&store, &position).await?.map(|record| record.value)
+                        && let Some(campaign) = campaigns.get(&entry.campaign)
+                        && caller.queues.contains(campaign.queue)
+                    {
+                        exported.push(ExportedRecord {
+                            kind: "call_campaign".to_owned(),
+                            data: json!({"campaign": entry.campaign, "contact": entry.contact}),
+                        });
+                    }
+                }
+                if let Some(record) = store.get(DO_NOT_CALL, &id).await? {
                     exported.push(ExportedRecord {
-                        kind: "call_campaign".to_owned(),
-                        data: json!({"campaign": entry.campaign, "contact": entry.contact}),
+                        kind: "do_not_call".to_owned(),
+                        data: json!(record.value),
                     });
                 }
             }
-            if let Some(record) = store.get(DO_NOT_CALL, &id).await? {
-                exported.push(ExportedRecord {
-                    kind: "do_not_call".to_owned(),
-                    data: json!(record.value),
-                });
-            }
-        }
-        Ok(exported)
+            Ok(exported)
+        })
     }
 }
 

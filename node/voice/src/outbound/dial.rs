@@ -12,7 +12,7 @@ use engine::service::commands::Start;
 use engine::service::receipt::ReceiptBody;
 use engine::service::request_key::RequestKey;
 use engine::service::scope;
-use engine::{AppState, Reply, query};
+use engine::{AppState, Reply, query, routes};
 use policy::resources::{Resource, VoiceLine};
 use protocol::access::{Identity, IdentityKind};
 use routing::channels::{DIAL_STATUS, TELEPHONE_LINE};
@@ -24,7 +24,6 @@ use runtime::problem::Problem;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 use crate::calls::dialing::{CALLEE, DialStatus};
 use crate::calls::{AuthenticatedLine, CHANNEL, DIALED, PHONE};

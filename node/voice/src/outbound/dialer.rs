@@ -6,7 +6,7 @@ use engine::http::caller::Staff;
 use engine::http::input::{JsonBody, PathParams};
 use engine::service::records::{KeyRange, Record, RecordStore, retry_on_conflict};
 use engine::service::request_key::RequestKey;
-use engine::{AppState, Reply};
+use engine::{AppState, Reply, routes};
 use policy::resources::CallCampaign;
 use protocol::access::Identity;
 use protocol::limits::PAGE_MAX;
@@ -17,7 +17,6 @@ use runtime::problem::Problem;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 use super::call_list::{CONTACTS, CallList, CallListContact, CallListStatus, CallOutcome, CampaignCall, Entry};
 use super::dial::{Dial, calls_for, if_visible, load_line, owner_of, resources};

@@ -7,7 +7,7 @@ use axum::http::StatusCode;
 use engine::http::caller::Staff;
 use engine::http::input::{JsonBody, QueryParams, page_limit};
 use engine::service::records::{Batch, KeyRange};
-use engine::{AppState, Reply};
+use engine::{AppState, Reply, routes};
 use futures::future::try_join_all;
 use policy::resources::VoiceLine;
 use protocol::access::Identity;
@@ -18,7 +18,6 @@ use runtime::problem::Problem;
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 use super::dial::resources;
 use crate::destinations::{self, CONCURRENT_LOOKUPS, DO_NOT_CALL, DoNotCallEntry, NumberKeys};

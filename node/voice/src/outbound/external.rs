@@ -2,9 +2,9 @@
 
 use axum::extract::State;
 use axum::http::StatusCode;
-use engine::AppState;
 use engine::http::caller::Staff;
 use engine::http::input::{JsonBody, PathParams};
+use engine::{AppState, routes};
 use protocol::access::{Action, Identity};
 use routing::channels::{DIAL_STATUS, EXTERNAL_NUMBER, TELEPHONE_LINE};
 use routing::command::{Command, Value};
@@ -15,7 +15,6 @@ use runtime::problem::Problem;
 use serde::Deserialize;
 use utoipa::ToSchema;
 use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 use super::dial::load_line;
 use crate::calls::dialing::{DialStatus, EXTERNAL_STATUS, EXTERNAL_TURN, external_party, has_agent};

@@ -240,7 +240,7 @@ async fn recording_and_transcript_are_stored_once_and_can_be_emailed() {
         "/audio/transcriptions",
         post(async |_: String| Json(json!({"text": "a teapot"}))),
     );
-    tokio::spawn(axum::serve(listener, model).into_future());
+    runtime::task::spawn(axum::serve(listener, model).into_future());
     let rig = rig().await;
     set(
         &rig,

@@ -5,12 +5,12 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use async_trait::async_trait;
 use engine::AppState;
 use engine::actors::sink::{Sink, Subscription};
 use engine::executor::list_resources;
 use engine::query::{self, FeedRecord};
 use engine::service::records::{Batch, Collection};
+use futures::future::BoxFuture;
 use policy::resources::{Resource, TranscriptionRule};
 use protocol::audio_notes;
 use routing::command::Author;
@@ -143,7 +143,6 @@ impl<'a> Scanner<'a> {
 /// Runs a [`Scanner`] on the leader of each tenant that has transcription rules.
 pub(crate) struct VoiceMessageSink(pub AppState);
 
-#[async_trait]
 impl Sink for VoiceMessageSink {
     fn kind(&self) -> &'static str {
         TranscriptionRule::KIND
@@ -153,17 +152,19 @@ impl Sink for VoiceMessageSink {
         true
     }
 
-    async fn run(&self, subscription: &mut Subscription) -> anyhow::Result<()> {
-        let failure = |problem: Problem| anyhow::anyhow!(problem.detail);
-        let mut scanner = Scanner::load(&self.0, subscription.tenant).await.map_err(failure)?;
-        while !subscription.is_stopping() {
-            if scanner.step().await.map_err(failure)? {
-                tokio::task::yield_now().await;
-            } else {
-                subscription.sleep(PAUSE).await;
-                subscription.changed().await;
+    fn run<'a>(&'a self, subscription: &'a mut Subscription) -> BoxFuture<'a, anyhow::Result<()>> {
+        Box::pin(async move {
+            let failure = |problem: Problem| anyhow::anyhow!(problem.detail);
+            let mut scanner = Scanner::load(&self.0, subscription.tenant).await.map_err(failure)?;
+            while !subscription.is_stopping() {
+                if scanner.step().await.map_err(failure)? {
+                    tokio::task::yield_now().await;
+                } else {
+                    subscription.sleep(PAUSE).await;
+                    subscription.changed().await;
+                }
             }
-        }
-        Ok(())
+            Ok(())
+        })
     }
 }

@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use async_trait::async_trait;
 use engine::AppState;
 use engine::actors::sink::{Sink, Subscription};
+use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use routing::ids::{Millis, TenantId};
 use runtime::clock::now_ms;
@@ -111,7 +111,6 @@ impl Drop for BacklogShare<'_> {
     }
 }
 
-#[async_trait]
 impl Sink for JobRunner {
     fn kind(&self) -> &'static str {
         "workforce_job"
@@ -121,11 +120,13 @@ impl Sink for JobRunner {
         Some(TASKS.name())
     }
 
-    async fn run(&self, subscription: &mut Subscription) -> anyhow::Result<()> {
-        tokio::select! {
-            () = self.watch_backlog(subscription.tenant) => {}
-            () = self.serve(subscription) => {}
-        }
-        Ok(())
+    fn run<'a>(&'a self, subscription: &'a mut Subscription) -> BoxFuture<'a, anyhow::Result<()>> {
+        Box::pin(async move {
+            tokio::select! {
+                () = self.watch_backlog(subscription.tenant) => {}
+                () = self.serve(subscription) => {}
+            }
+            Ok(())
+        })
     }
 }

@@ -6,12 +6,11 @@ use engine::http::caller::Caller;
 use engine::http::input::{JsonBody, PathParams, QueryParams};
 use engine::service::records::retry_on_conflict;
 use engine::service::request_key::RequestKey;
-use engine::{AppState, Reply};
+use engine::{AppState, Reply, routes};
 use runtime::clock::now_ms;
 use serde::Deserialize;
 use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 use super::creation::{NewShiftSwap, NewTimeOff, Requester, upcoming_shift};
 use super::model::{AgentRequest, AgentRequestAction};

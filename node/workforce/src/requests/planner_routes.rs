@@ -6,7 +6,7 @@ use engine::http::caller::Caller;
 use engine::http::input::{JsonBody, PathParams, QueryParams};
 use engine::service::records::{Batch, retry_on_conflict};
 use engine::service::request_key::RequestKey;
-use engine::{AppState, Reply};
+use engine::{AppState, Reply, routes};
 use protocol::access::Identity;
 use routing::ids::AgentId;
 use runtime::clock::now_ms;
@@ -14,7 +14,6 @@ use runtime::problem::Problem;
 use serde::Deserialize;
 use utoipa::ToSchema;
 use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 use super::approval::{self, RequestImpact};
 use super::creation::{NewTimeOff, Requester};

@@ -5,14 +5,13 @@ use engine::http::input::{JsonBody, PathParams, QueryParams};
 use engine::service::cpu_slots::CpuSlots;
 use engine::service::receipt::Empty;
 use engine::service::request_key::RequestKey;
-use engine::{AppState, Reply};
+use engine::{AppState, Reply, routes};
 use planning::LocalDate;
 use planning::forecast::HISTORY_DAYS_MAX;
 use runtime::clock::now_ms;
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 use super::jobs::{Accepted, PlanList, submit};
 use crate::catalog::PlanKind;

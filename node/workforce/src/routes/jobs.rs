@@ -5,12 +5,11 @@ use axum::http::StatusCode;
 use engine::http::input::{JsonBody, PathParams};
 use engine::service::records::retry_on_conflict;
 use engine::service::request_key::RequestKey;
-use engine::{AppState, Reply};
+use engine::{AppState, Reply, routes};
 use runtime::problem::Problem;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 use crate::catalog::PlanSummary;
 use crate::jobs::{PlanningJob, Task, queue};

@@ -4,9 +4,8 @@ use axum::Json;
 use engine::http::input::{JsonBody, PathParams};
 use engine::service::receipt::Empty;
 use engine::service::request_key::RequestKey;
-use engine::{AppState, Reply};
+use engine::{AppState, Reply, routes};
 use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 use super::jobs::{Accepted, NoParameters, PlanList, submit};
 use crate::catalog::PlanKind;

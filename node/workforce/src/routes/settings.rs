@@ -4,13 +4,12 @@ use axum::Json;
 use engine::executor::list_resources;
 use engine::http::input::JsonBody;
 use engine::service::records::retry_on_conflict;
-use engine::{AppState, Reply, query};
+use engine::{AppState, Reply, query, routes};
 use policy::resources::{Campaign, Resource};
 use routing::ids::AgentId;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 use crate::adjustments::ForecastAdjustments;
 use crate::planner::Planner;

@@ -4,10 +4,9 @@ use axum::Json;
 use engine::http::input::{JsonBody, PathParams};
 use engine::service::receipt::Empty;
 use engine::service::request_key::RequestKey;
-use engine::{AppState, Reply};
+use engine::{AppState, Reply, routes};
 use runtime::limits::POLICY_MAX_BYTES;
 use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 use super::jobs::{Accepted, PlanList, submit};
 use crate::catalog::PlanKind;

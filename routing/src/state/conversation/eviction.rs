@@ -10,6 +10,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use crate::binary_encoding::encoded_len;
 use crate::channels::{ACCOUNT_KIND, EMAIL, IN_REPLY_TO, ProviderId, SUBJECT};
 use crate::command::{IdempotencyKey, Principal, Reader, Value};
 use crate::event::{Event, Receipt};
@@ -22,7 +23,7 @@ use crate::settings::Requirement;
 use crate::state::draft::Draft;
 use crate::state::idempotency::{Window, WindowKey};
 use crate::state::platform::{downloads, outbox};
-use crate::state::rows::conversation::record::{Record, encoded_len};
+use crate::state::rows::conversation::record::Record;
 use crate::state::rows::conversation::{Alarm, Conversation, Stage};
 use crate::state::rows::tenant::Tenant;
 use crate::state::rows::tombstones::Tombstone;
@@ -154,7 +155,7 @@ fn departing_windows<'a>(tenant: &'a Tenant, row: &Conversation) -> Vec<(&'a Win
     let all = tenant.stored.windows.iter_from((customer.clone(), 0));
     let (mut departing, mut bytes) = (Vec::new(), 0_u64);
     for (key, window) in all.take_while(|(key, _)| key.0 == customer) {
-        bytes = bytes.saturating_add(encoded_len(&window.unpack()));
+        bytes = bytes.saturating_add(encoded_len(&window.unpack()) as u64);
         if bytes > limits::EVICTED_WINDOWS_MAX_BYTES {
             break;
         }

@@ -5,7 +5,7 @@ use axum::http::StatusCode;
 use engine::http::caller::Administrator;
 use engine::http::input::{JsonBody, PathParams, QueryParams};
 use engine::measures::HandoffReason;
-use engine::{AppState, Reply};
+use engine::{AppState, Reply, routes};
 use policy::language::folded;
 use policy::resources::{AiAgent, AiTestCase, LlmProvider, McpServer, Secret};
 use protocol::access::Permission;
@@ -16,7 +16,6 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 use super::budget::AiUsage;
 use super::identity::VerifiedContact;

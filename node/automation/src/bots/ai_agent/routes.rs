@@ -3,7 +3,7 @@
 use axum::extract::State;
 use engine::http::caller::Staff;
 use engine::http::input::{JsonBody, PathParams};
-use engine::{AppState, Reply};
+use engine::{AppState, Reply, routes};
 use policy::resources::AiToolApproval;
 use protocol::access::Action;
 use routing::ids::ConversationId;
@@ -11,7 +11,6 @@ use runtime::problem::Problem;
 use serde::Deserialize;
 use utoipa::ToSchema;
 use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 use super::actions::{Actions, mark_if_abandoned, not_pending};
 use super::summary::action_line;
@@ -92,7 +91,7 @@ async fn decide_ai_action(
         .agent()
         .and_then(|agent| state.backend.agent_name(tenant, agent));
     // The action must finish even if the caller disconnects.
-    let task = tokio::spawn(async move {
+    let task = runtime::task::spawn(async move {
         let actions = Actions {
             state: &state,
             tenant,

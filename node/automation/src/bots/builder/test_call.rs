@@ -3,12 +3,12 @@
 use std::collections::BTreeMap;
 use std::sync::OnceLock;
 
-use async_trait::async_trait;
 use axum::Json;
 use axum::extract::State;
 use engine::http::caller::Administrator;
 use engine::http::input::{JsonBody, PathParams};
 use engine::{AppState, Reply};
+use futures::future::BoxFuture;
 use policy::resources::{Flow, FlowInput, FlowSendMessage};
 use protocol::attribute::{Attribute, attributes_in, attributes_out};
 use routing::ids::{QueueId, TenantId};
@@ -80,32 +80,39 @@ struct SimulatedLine {
     message: OnceLock<String>,
 }
 
-#[async_trait]
 impl CallHost for SimulatedLine {
-    async fn queue_status(&self, _: &CallAttributes, _: Option<QueueId>) -> Result<QueueStatus, Problem> {
-        Ok(QueueStatus {
-            open: self.open,
-            staffed: self.open,
-            admits: self.open,
-            opens_ms: (!self.open).then(runtime::clock::now_ms),
-            position: 2,
-            wait_ms: self.open.then_some(120_000),
+    fn queue_status<'a>(
+        &'a self,
+        _: &'a CallAttributes,
+        _: Option<QueueId>,
+    ) -> BoxFuture<'a, Result<QueueStatus, Problem>> {
+        Box::pin(async move {
+            Ok(QueueStatus {
+                open: self.open,
+                staffed: self.open,
+                admits: self.open,
+                opens_ms: (!self.open).then(runtime::clock::now_ms),
+                position: 2,
+                wait_ms: self.open.then_some(120_000),
+            })
         })
     }
 
-    async fn callback_number(&self, number: Option<String>) -> Result<Option<String>, Problem> {
-        Ok(Some(number.unwrap_or_default()))
+    fn callback_number(&self, number: Option<String>) -> BoxFuture<'_, Result<Option<String>, Problem>> {
+        Box::pin(async move { Ok(Some(number.unwrap_or_default())) })
     }
 
-    async fn send_message(
-        &self,
-        _: &FlowSendMessage,
+    fn send_message<'a>(
+        &'a self,
+        _: &'a FlowSendMessage,
         text: String,
-        _: &CallAttributes,
+        _: &'a CallAttributes,
         _: Option<QueueId>,
-    ) -> Result<Result<(), String>, Problem> {
-        self.message.get_or_init(|| text);
-        Ok(Ok(()))
+    ) -> BoxFuture<'a, Result<Result<(), String>, Problem>> {
+        Box::pin(async move {
+            self.message.get_or_init(|| text);
+            Ok(Ok(()))
+        })
     }
 }
 

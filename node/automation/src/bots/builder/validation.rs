@@ -92,7 +92,7 @@ pub(crate) async fn validate_flow(
     JsonBody(request): JsonBody<FlowValidationRequest>,
 ) -> Reply<FlowValidation> {
     // A long flow has hundreds of expressions to compile.
-    let checked = tokio::task::spawn_blocking(move || check(request.flow)).await;
+    let checked = runtime::task::spawn_blocking(move || check(request.flow)).await;
     let (flow, mut problems) = checked.map_err(|_| Problem::internal())?;
     if let Some(flow) = flow {
         problems.extend(check_references(&state, tenant, &flow).await?);

@@ -6,9 +6,9 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use async_trait::async_trait;
 use engine::AppState;
 use engine::measures::HANDOFF_REASON;
+use futures::future::BoxFuture;
 use policy::language::{is_code, pick};
 use policy::resources::{Flow, FlowAnswerType, FlowAsk, FlowInput, FlowSendMessage, FlowStep};
 use routing::command::Value as AttributeValue;
@@ -76,25 +76,28 @@ pub struct QueueStatus {
 }
 
 /// The operations that a flow needs from a voice line. An error of type [`Problem`] is a cluster failure.
-#[async_trait]
 pub trait CallHost: Send + Sync {
     /// Returns the status of `queue`, or else of the queue that the routing rules choose for `attributes`.
-    async fn queue_status(&self, attributes: &CallAttributes, queue: Option<QueueId>) -> Result<QueueStatus, Problem>;
+    fn queue_status<'a>(
+        &'a self,
+        attributes: &'a CallAttributes,
+        queue: Option<QueueId>,
+    ) -> BoxFuture<'a, Result<QueueStatus, Problem>>;
 
     /// Returns `number`, or else the caller's number, in E.164 format. Returns `None` if it cannot be called back.
     ///
     /// # Errors
     /// Returns `do_not_call` if `number` is on the do-not-call list and is not the caller's own.
-    async fn callback_number(&self, number: Option<String>) -> Result<Option<String>, Problem>;
+    fn callback_number(&self, number: Option<String>) -> BoxFuture<'_, Result<Option<String>, Problem>>;
 
     /// Sends `text` to the caller. The inner error says why that is not possible.
-    async fn send_message(
-        &self,
-        message: &FlowSendMessage,
+    fn send_message<'a>(
+        &'a self,
+        message: &'a FlowSendMessage,
         text: String,
-        attributes: &CallAttributes,
+        attributes: &'a CallAttributes,
         queue: Option<QueueId>,
-    ) -> Result<Result<(), String>, Problem>;
+    ) -> BoxFuture<'a, Result<Result<(), String>, Problem>>;
 }
 
 /// A caller's response to the previous turn.

@@ -58,7 +58,7 @@ async fn start() -> (TestNode, Arc<Mutex<Folder>>) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let url = format!("imap://{}", listener.local_addr().unwrap());
     let shared = Arc::clone(&folder);
-    tokio::spawn(async move {
+    runtime::task::spawn(async move {
         while let Ok((socket, _)) = listener.accept().await {
             let (reader, mut writer) = socket.into_split();
             writer.write_all(b"* OK ready\r\n").await.unwrap();

@@ -5,7 +5,7 @@ use axum::extract::State;
 use axum::response::Redirect;
 use engine::http::caller::Administrator;
 use engine::http::input::{JsonBody, PathParams, QueryParams};
-use engine::{AppState, Reply};
+use engine::{AppState, Reply, routes};
 use protocol::access::{Identity, Permission};
 use protocol::mailbox::MailboxError;
 use routing::ids::TenantId;
@@ -15,7 +15,6 @@ use runtime::secrets::{hash_token, random_secret};
 use serde::Deserialize;
 use utoipa::IntoParams;
 use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 use super::draft::MailboxDraft;
 use super::model::{MailboxSignIn, MailboxSignInRequest};

@@ -168,7 +168,7 @@ async fn a_grant_is_rotated_once_and_bound_to_its_servers() {
     let url = format!("http://{}/", listener.local_addr().unwrap());
     let shared = Arc::clone(&provider);
     let router = Router::new().fallback(move |body: String| std::future::ready(shared.lock().respond(&body)));
-    tokio::spawn(async { axum::serve(listener, router).await });
+    runtime::task::spawn(async { axum::serve(listener, router).await });
     let mut input = settings();
     input["oauth"] = json!({
         "provider": "custom", "client_id": "desk", "client_secret": PASSWORD, "authorization_url": url, "token_url": url,

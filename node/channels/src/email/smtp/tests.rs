@@ -39,7 +39,7 @@ async fn send(recipients: &[&str], script: Script) -> (SmtpOutcome, String) {
     let url = format!("smtp://{}", listener.local_addr().unwrap());
     let commands = Arc::new(Mutex::new(String::new()));
     let received = Arc::clone(&commands);
-    tokio::spawn(async move {
+    runtime::task::spawn(async move {
         let (reader, mut writer) = listener.accept().await.unwrap().0.into_split();
         writer.write_all(b"220 ready\r\n").await.unwrap();
         let (mut lines, mut in_data) = (BufReader::new(reader).lines(), false);

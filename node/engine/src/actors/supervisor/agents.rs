@@ -45,7 +45,7 @@ impl SupervisorState {
         let history = actors.agent_histories.entry((tenant, agent)).or_default();
         let uptime = history.restarted_at.map(|at| at.elapsed()).unwrap_or_default();
         let (delay, myself) = (history.policy.failed(uptime), self.myself.clone());
-        tokio::spawn(async move {
+        runtime::task::spawn(async move {
             tokio::time::sleep(delay).await;
             post_when_ready(&myself, SupervisorMessage::RestartAgent(tenant, agent, failed)).await;
         });

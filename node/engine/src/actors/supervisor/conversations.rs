@@ -82,7 +82,7 @@ impl ShardActors {
         let delay = policy.failed(now.saturating_duration_since(*restarted_at));
         *restarted_at = now + delay;
         let supervisor = supervisor.clone();
-        tokio::spawn(async move {
+        runtime::task::spawn(async move {
             tokio::time::sleep(delay).await;
             post_when_ready(&supervisor, SupervisorMessage::RestartConversation(tenant, id)).await;
         });

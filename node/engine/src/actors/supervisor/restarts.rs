@@ -108,7 +108,7 @@ impl ShardSupervisor {
     /// Restarts all actors after [`RESTART_DELAY`] if this node is still the leader.
     pub(super) fn schedule_restart(&self, myself: &Mailbox<SupervisorMessage>) {
         let myself = myself.clone();
-        tokio::spawn(async move {
+        runtime::task::spawn(async move {
             tokio::time::sleep(RESTART_DELAY).await;
             post_when_ready(&myself, SupervisorMessage::Feed(EventFeedUpdate::StartAgain)).await;
         });
@@ -116,7 +116,7 @@ impl ShardSupervisor {
 
     fn hand_over(&self) {
         let (shards, shard) = (self.shards.clone(), self.shard);
-        tokio::spawn(async move {
+        runtime::task::spawn(async move {
             let status = shards.status();
             let others = status
                 .shards

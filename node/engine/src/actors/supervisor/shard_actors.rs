@@ -172,7 +172,7 @@ impl ShardActors {
 
     /// Adds an event to the batch of live updates, addressed to each node that subscribes to the event's conversation.
     pub(super) fn push(&self, TenantEvent { tenant, event }: &TenantEvent, gathering: &mut PushBatch<'_>) {
-        fail::fail_point!("actors::fan_out");
+        cluster::fail_point!("actors::fan_out");
         let what = match event {
             Event::Entry(entry) => {
                 runtime::traces::committed(*tenant, entry);

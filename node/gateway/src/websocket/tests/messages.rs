@@ -204,7 +204,7 @@ async fn acknowledged_messages_arrive_once_and_in_order_despite_faults() {
     }
     world.faults_percent.store(10, Ordering::Relaxed);
 
-    let cutter = tokio::spawn(async move {
+    let cutter = runtime::task::spawn(async move {
         // Disconnects can outpace reconnects, so they must stop eventually to let the remaining messages through.
         for round in 0..CUTS {
             tokio::time::sleep(Duration::from_millis(40)).await;
@@ -214,12 +214,12 @@ async fn acknowledged_messages_arrive_once_and_in_order_despite_faults() {
         std::future::pending::<()>().await;
         drop(wires);
     });
-    let desk = tokio::spawn(collect(desk, CUSTOMERS * MESSAGES * 2));
+    let desk = runtime::task::spawn(collect(desk, CUSTOMERS * MESSAGES * 2));
     let mut talks = Vec::new();
     for (client, events, conversation) in customers {
         let agent = agent.clone();
-        talks.push(tokio::spawn(async move {
-            let reading = tokio::spawn(collect(events, MESSAGES * 2));
+        talks.push(runtime::task::spawn(async move {
+            let reading = runtime::task::spawn(collect(events, MESSAGES * 2));
             let mut acks = Vec::new();
             for number in 0..MESSAGES {
                 // The customer and the agent send concurrently, each in order.

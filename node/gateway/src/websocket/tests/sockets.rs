@@ -633,7 +633,7 @@ async fn websocket_pongs_are_ignored_after_a_pong_frame() {
     };
     let node = serve(&world, 1, settings).await;
     let mut program = Raw::greeted(node, "customer:ann", 1).await;
-    let program = tokio::spawn(async move { program.closed().await });
+    let program = runtime::task::spawn(async move { program.closed().await });
 
     let mut page = Raw::open(node).await;
     page.send(json!({"v": 1, "type": "hello", "token": "customer:bob", "instance": 2}))

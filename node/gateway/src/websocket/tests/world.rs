@@ -7,7 +7,6 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
-use async_trait::async_trait;
 use bytes::Bytes;
 use engine::executor::CommandExecutor;
 use engine::query::{self, AnyOutput, AnyQuery, ConversationFilter, QueueRecord, WaitStatus, page_of};
@@ -17,6 +16,7 @@ use engine::service::commands::Start;
 use engine::subscriptions::inbox::Inbox;
 use engine::subscriptions::watchers::InboxWatchers;
 use engine::subscriptions::{ListenAs, Push};
+use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use protocol::access::{Identity, IdentityKind, RightsVersion, built_in_role};
 use protocol::inbox::ViewerActivity;
@@ -164,7 +164,7 @@ impl World {
             forwarded_bytes: AtomicU64::new(0),
         });
         let weak = Arc::downgrade(&world);
-        tokio::spawn(async move {
+        runtime::task::spawn(async move {
             while let Some(world) = weak.upgrade() {
                 world.decide();
                 drop(world);
@@ -386,7 +386,7 @@ impl Inner {
                 // Drop the push and send a resync shortly afterward, as the engine does.
                 let (to, what) = (follower.to.clone(), what);
                 let after = Duration::from_millis(rng.random_range(0..20));
-                tokio::spawn(async move {
+                runtime::task::spawn(async move {
                     tokio::time::sleep(after).await;
                     to.put(match what {
                         What::Agent(agent) => Push::ResyncAgent(agent),
@@ -412,39 +412,42 @@ pub(super) struct Node {
     inbox_watchers: InboxWatchers,
 }
 
-#[async_trait]
 impl CommandExecutor for Node {
-    async fn command(
+    fn command(
         &self,
         tenant: TenantId,
         key: Option<IdempotencyKey>,
         command: Command,
-    ) -> Result<Receipt, EngineError> {
-        assert_eq!(tenant, TENANT);
-        if self.world.leaderless.load(Ordering::Relaxed) {
-            return Err(EngineError::NoLeader);
-        }
-        let faults = self.world.faults_percent.load(Ordering::Relaxed);
-        let result = self.world.inner.lock().apply(key, command, faults);
-        self.world.decide();
-        tokio::task::yield_now().await;
-        // Simulate a lost response.
-        if faults > 0 && rand::rng().random_range(0..100) < faults {
-            return Err(EngineError::OutcomeUnknown);
-        }
-        result.map_err(EngineError::Rejected)
+    ) -> BoxFuture<'_, Result<Receipt, EngineError>> {
+        Box::pin(async move {
+            assert_eq!(tenant, TENANT);
+            if self.world.leaderless.load(Ordering::Relaxed) {
+                return Err(EngineError::NoLeader);
+            }
+            let faults = self.world.faults_percent.load(Ordering::Relaxed);
+            let result = self.world.inner.lock().apply(key, command, faults);
+            self.world.decide();
+            tokio::task::yield_now().await;
+            // Simulate a lost response.
+            if faults > 0 && rand::rng().random_range(0..100) < faults {
+                return Err(EngineError::OutcomeUnknown);
+            }
+            result.map_err(EngineError::Rejected)
+        })
     }
 
-    async fn query_any(&self, _: TenantId, query: AnyQuery) -> Result<AnyOutput, EngineError> {
-        if self.world.leaderless.load(Ordering::Relaxed) {
-            return Err(EngineError::NoLeader);
-        }
-        let answer = self.world.answer(&query);
-        if self.world.faults_percent.load(Ordering::Relaxed) > 0 {
-            let late = rand::rng().random_range(0..5);
-            tokio::time::sleep(Duration::from_millis(late)).await;
-        }
-        Ok(answer)
+    fn query_any(&self, _: TenantId, query: AnyQuery) -> BoxFuture<'_, Result<AnyOutput, EngineError>> {
+        Box::pin(async move {
+            if self.world.leaderless.load(Ordering::Relaxed) {
+                return Err(EngineError::NoLeader);
+            }
+            let answer = self.world.answer(&query);
+            if self.world.faults_percent.load(Ordering::Relaxed) > 0 {
+                let late = rand::rng().random_range(0..5);
+                tokio::time::sleep(Duration::from_millis(late)).await;
+            }
+            Ok(answer)
+        })
     }
 
     fn agent_settings(&self, tenant: TenantId, agent: AgentId) -> Option<Arc<AgentSettings>> {
@@ -453,55 +456,60 @@ impl CommandExecutor for Node {
     }
 }
 
-#[async_trait]
 impl GatewayBackend for Node {
-    async fn check_customer(&self, _identity: &Identity) -> Result<(), Problem> {
-        if self.world.blocked.load(Ordering::Relaxed) {
-            return Err(Problem::new(axum::http::StatusCode::FORBIDDEN, "blocked", "blocked"));
-        }
-        Ok(())
+    fn check_customer<'a>(&'a self, _identity: &'a Identity) -> BoxFuture<'a, Result<(), Problem>> {
+        Box::pin(async move {
+            if self.world.blocked.load(Ordering::Relaxed) {
+                return Err(Problem::new(axum::http::StatusCode::FORBIDDEN, "blocked", "blocked"));
+            }
+            Ok(())
+        })
     }
 
     /// Accepts `customer:<name>`, `agent:<number or name>` and `supervisor:<number or name>`, optionally followed by
     /// `@<expiry in ms>` or ` from <origin>`.
-    async fn identify(&self, token: &str) -> Result<Caller, Problem> {
-        if self.world.no_key.load(Ordering::Relaxed) {
-            return Err(Problem::unauthenticated("token_invalid", "no such key"));
-        }
-        let (token, origin) = match token.split_once(" from ") {
-            Some((token, origin)) => (token, Some(origin.to_owned())),
-            None => (token, None),
-        };
-        let (token, expires_at_ms) = match token.split_once('@') {
-            Some((token, ends)) => (token, ends.parse().unwrap()),
-            None => (token, now_ms() + 3_600_000),
-        };
-        let permissions = token
-            .split_once(':')
-            .and_then(|(role, _)| built_in_role(role))
-            .unwrap_or_default();
-        let (name, who) = match token.split_once(':') {
-            Some(("customer", name)) => (name, IdentityKind::Customer(CustomerId(name.to_owned()))),
-            Some((role @ ("agent" | "supervisor" | "read_only"), number)) => {
-                let inner = self.world.inner.lock();
-                let tenant = inner.state.tenant(TENANT).unwrap();
-                let agent = number.parse().ok().map(AgentId).or_else(|| tenant.agent_named(number));
-                let view = agent.and_then(|agent| tenant.agent(agent));
-                let view = view.ok_or_else(|| Problem::forbidden("no such agent"))?;
-                let (agent, settings) = (view.agent, view.settings);
-                match role {
-                    "supervisor" if settings.role != "supervisor" => return Err(Problem::forbidden("no supervisor")),
-                    _ => (number, IdentityKind::Agent { agent, settings }),
-                }
+    fn identify<'a>(&'a self, token: &'a str) -> BoxFuture<'a, Result<Caller, Problem>> {
+        Box::pin(async move {
+            if self.world.no_key.load(Ordering::Relaxed) {
+                return Err(Problem::unauthenticated("token_invalid", "no such key"));
             }
-            _ => return Err(Problem::unauthenticated("token_invalid", "no such token")),
-        };
-        Ok(Caller {
-            identity: Identity::new(TENANT, who, permissions),
-            name: name.to_owned(),
-            origin,
-            expires_at_ms,
-            signed_by: SignedBy::default(),
+            let (token, origin) = match token.split_once(" from ") {
+                Some((token, origin)) => (token, Some(origin.to_owned())),
+                None => (token, None),
+            };
+            let (token, expires_at_ms) = match token.split_once('@') {
+                Some((token, ends)) => (token, ends.parse().unwrap()),
+                None => (token, now_ms() + 3_600_000),
+            };
+            let permissions = token
+                .split_once(':')
+                .and_then(|(role, _)| built_in_role(role))
+                .unwrap_or_default();
+            let (name, who) = match token.split_once(':') {
+                Some(("customer", name)) => (name, IdentityKind::Customer(CustomerId(name.to_owned()))),
+                Some((role @ ("agent" | "supervisor" | "read_only"), number)) => {
+                    let inner = self.world.inner.lock();
+                    let tenant = inner.state.tenant(TENANT).unwrap();
+                    let agent = number.parse().ok().map(AgentId).or_else(|| tenant.agent_named(number));
+                    let view = agent.and_then(|agent| tenant.agent(agent));
+                    let view = view.ok_or_else(|| Problem::forbidden("no such agent"))?;
+                    let (agent, settings) = (view.agent, view.settings);
+                    match role {
+                        "supervisor" if settings.role != "supervisor" => {
+                            return Err(Problem::forbidden("no supervisor"));
+                        }
+                        _ => (number, IdentityKind::Agent { agent, settings }),
+                    }
+                }
+                _ => return Err(Problem::unauthenticated("token_invalid", "no such token")),
+            };
+            Ok(Caller {
+                identity: Identity::new(TENANT, who, permissions),
+                name: name.to_owned(),
+                origin,
+                expires_at_ms,
+                signed_by: SignedBy::default(),
+            })
         })
     }
 
@@ -521,11 +529,13 @@ impl GatewayBackend for Node {
         is_there && !self.world.no_key.load(Ordering::Relaxed)
     }
 
-    async fn classify(&self, _: TenantId, _: &mut Start) -> Result<Classification, Problem> {
-        Ok(Classification {
-            queues: vec![QUEUE],
-            priority: 5,
-            ..Classification::default()
+    fn classify<'a>(&'a self, _: TenantId, _: &'a mut Start) -> BoxFuture<'a, Result<Classification, Problem>> {
+        Box::pin(async move {
+            Ok(Classification {
+                queues: vec![QUEUE],
+                priority: 5,
+                ..Classification::default()
+            })
         })
     }
 
@@ -592,12 +602,14 @@ impl GatewayBackend for Node {
         self.world.gateways.lock().insert(self.number, handler);
     }
 
-    async fn call_peer(&self, node: u64, request: Bytes, _: Duration) -> Option<Bytes> {
-        let handler = self.world.gateways.lock().get(&node).cloned()?;
-        self.world
-            .forwarded_bytes
-            .fetch_add(request.len() as u64, Ordering::Relaxed);
-        Some(handler(request).await)
+    fn call_peer(&self, node: u64, request: Bytes, _: Duration) -> BoxFuture<'_, Option<Bytes>> {
+        Box::pin(async move {
+            let handler = self.world.gateways.lock().get(&node).cloned()?;
+            self.world
+                .forwarded_bytes
+                .fetch_add(request.len() as u64, Ordering::Relaxed);
+            Some(handler(request).await)
+        })
     }
 
     fn node(&self) -> u64 {
@@ -634,7 +646,7 @@ pub(super) async fn serve_behind(
         inbox_watchers: InboxWatchers::default(),
     };
     let app = router(Arc::new(node), settings);
-    tokio::spawn(listener::serve(listener, app, limits, CancellationToken::new()));
+    runtime::task::spawn(listener::serve(listener, app, limits, CancellationToken::new()));
     address
 }
 
@@ -649,7 +661,7 @@ impl Wire {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let url = format!("ws://{}", listener.local_addr().unwrap());
         let (cut, mut cuts) = mpsc::unbounded_channel();
-        tokio::spawn(async move {
+        runtime::task::spawn(async move {
             let mut connections = JoinSet::new();
             loop {
                 tokio::select! {

@@ -5,6 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use base64::prelude::{BASE64_STANDARD, Engine};
+use jid::BareJid;
+use minidom::Element;
 use sasl::client::Mechanism;
 use sasl::client::mechanisms::{Plain, Scram};
 use sasl::common::scram::{Sha1, Sha256};
@@ -16,10 +18,8 @@ use tokio_rustls::client::TlsStream;
 use tokio_rustls::rustls::pki_types::pem::PemObject;
 use tokio_rustls::rustls::pki_types::{CertificateDer, ServerName};
 use tokio_rustls::rustls::{self, ClientConfig, RootCertStore};
-use xmpp_parsers::jid::BareJid;
-use xmpp_parsers::minidom::Element;
-use xmpp_parsers::ns;
 
+use super::ns;
 use super::{bare_jid, stanza};
 use crate::transport::Transport;
 use crate::{Failure, Settings, SettingsError};
@@ -270,7 +270,7 @@ impl<'io> Connection<'io> {
             reader: Reader::new(reader),
             writer: Writer(Box::new(writer)),
         };
-        let domain = xmpp_parsers::minidom::element::escape(jid.domain().as_str().as_bytes());
+        let domain = minidom::element::escape(jid.domain().as_str().as_bytes());
         let header = format!(
             "<stream:stream xmlns='{}' xmlns:stream='{}' version='1.0' to='{}'>",
             ns::JABBER_CLIENT,

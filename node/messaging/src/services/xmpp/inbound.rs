@@ -4,13 +4,13 @@
 
 use std::hash::{BuildHasher, RandomState};
 
+use jid::BareJid;
+use minidom::{Element, NSChoice};
 use percent_encoding::percent_decode_str;
 use protocol::messaging::{ChatAction, ChatItem, ChatMedia, ChatMessage, LabeledValue, MediaKind, NoticeKind, Quote};
 use url::Url;
-use xmpp_parsers::jid::BareJid;
-use xmpp_parsers::minidom::{Element, NSChoice};
-use xmpp_parsers::ns;
 
+use super::ns;
 use super::stanza::{REPLY, RETRACT};
 use super::{bare_jid, message_id};
 use crate::inbound::{Chat, ChatEvent, DeliveryStatus, Event, StatusTarget, StatusUpdate, unsupported};

@@ -10,14 +10,14 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use jid::BareJid;
+use minidom::Element;
 use parking_lot::Mutex;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::timeout;
-use xmpp_parsers::jid::BareJid;
-use xmpp_parsers::minidom::Element;
-use xmpp_parsers::ns;
 
 use super::connect::{Connection, Reader, Writer, connection_failed, is_unreadable_stanza, stream_error};
+use super::ns;
 use super::{inbound, stanza};
 use crate::inbound::{DeliveryStatus, Event, StatusTarget, StatusUpdate};
 use crate::{EventSink, Failure};

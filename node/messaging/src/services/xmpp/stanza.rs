@@ -1,11 +1,11 @@
 //! The elements that the adapter sends.
 
 use base64::prelude::{BASE64_STANDARD, Engine};
+use jid::BareJid;
+use minidom::{Element, ElementBuilder};
 use sha1::{Digest, Sha1};
-use xmpp_parsers::jid::BareJid;
-use xmpp_parsers::minidom::{Element, ElementBuilder};
-use xmpp_parsers::ns;
 
+use super::ns;
 use crate::outbound::OutboundFile;
 
 pub(super) const REPLY: &str = "urn:xmpp:reply:0";

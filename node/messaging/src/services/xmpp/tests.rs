@@ -1,9 +1,9 @@
 use std::time::Duration;
 
+use minidom::Element;
 use protocol::messaging::{ChatAction, ChatItem, ChatMessage, MediaKind, NoticeKind};
 use tokio::io::{AsyncWriteExt, DuplexStream, WriteHalf};
 use tokio::sync::{Semaphore, mpsc};
-use xmpp_parsers::minidom::Element;
 
 use super::connect::{Connection, DEPTH_MAX, Reader, STANZA_MAX_BYTES, is_unreadable_stanza};
 use super::*;

@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use async_trait::async_trait;
 use axum::extract::ws::Message;
 use engine::executor::CommandExecutor;
 use engine::query::{AnyOutput, AnyQuery};
@@ -12,6 +11,7 @@ use engine::subscriptions::ListenAs;
 use engine::subscriptions::inbox::Inbox;
 use engine::subscriptions::watchers::InboxWatchers;
 use futures::StreamExt;
+use futures::future::BoxFuture;
 use gateway::websocket::backend::{Caller, GatewayBackend, SubscriptionGuard};
 use gateway::websocket::connection::Connection;
 use gateway::websocket::node::authenticate_caller;
@@ -109,19 +109,18 @@ struct Sockets {
     authority: Arc<dyn Authenticator>,
 }
 
-#[async_trait]
 impl CommandExecutor for Sockets {
-    async fn command(
+    fn command(
         &self,
         tenant: TenantId,
         key: Option<IdempotencyKey>,
         command: Command,
-    ) -> Result<Receipt, EngineError> {
-        self.node.command(tenant, key, command).await
+    ) -> BoxFuture<'_, Result<Receipt, EngineError>> {
+        Box::pin(self.node.command(tenant, key, command))
     }
 
-    async fn query_any(&self, tenant: TenantId, query: AnyQuery) -> Result<AnyOutput, EngineError> {
-        self.node.query_any(tenant, query).await
+    fn query_any(&self, tenant: TenantId, query: AnyQuery) -> BoxFuture<'_, Result<AnyOutput, EngineError>> {
+        Box::pin(self.node.query_any(tenant, query))
     }
 
     fn agent_settings(&self, tenant: TenantId, agent: AgentId) -> Option<Arc<AgentSettings>> {
@@ -129,10 +128,9 @@ impl CommandExecutor for Sockets {
     }
 }
 
-#[async_trait]
 impl GatewayBackend for Sockets {
-    async fn identify(&self, token: &str) -> Result<Caller, Problem> {
-        authenticate_caller(&*self.authority, &*self.node, token).await
+    fn identify<'a>(&'a self, token: &'a str) -> BoxFuture<'a, Result<Caller, Problem>> {
+        Box::pin(async move { authenticate_caller(&*self.authority, &*self.node, token).await })
     }
 
     fn permissions_version(&self) -> u64 {
@@ -143,10 +141,12 @@ impl GatewayBackend for Sockets {
         true
     }
 
-    async fn classify(&self, _: TenantId, _: &mut Start) -> Result<Classification, Problem> {
-        Ok(Classification {
-            queues: vec![QUEUE],
-            ..Classification::default()
+    fn classify<'a>(&'a self, _: TenantId, _: &'a mut Start) -> BoxFuture<'a, Result<Classification, Problem>> {
+        Box::pin(async move {
+            Ok(Classification {
+                queues: vec![QUEUE],
+                ..Classification::default()
+            })
         })
     }
 

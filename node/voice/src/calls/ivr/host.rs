@@ -1,12 +1,12 @@
 //! What a flow can do on a voice line: read a queue's status, check a callback number and send a text message.
 
-use async_trait::async_trait;
 use automation::bots::flow::call::{CallAttributes, CallHost, QueueStatus};
 use call_control::ivr::IvrRequest;
 use engine::query;
 use engine::service::addresses::Destination;
 use engine::service::blocklist::Sender;
 use engine::service::commands::Start;
+use futures::future::BoxFuture;
 use policy::resources::{ChannelAccount, FlowSendMessage};
 use protocol::frames::Text;
 use routing::command::Command;
@@ -93,81 +93,91 @@ impl LineHost<'_> {
     }
 }
 
-#[async_trait]
 impl CallHost for LineHost<'_> {
-    async fn queue_status(&self, attributes: &CallAttributes, queue: Option<QueueId>) -> Result<QueueStatus, Problem> {
-        let (line, channel) = (self.line, self.start.channel.clone());
-        let by = line.identity(&self.request.call.call);
-        let mut start = Start::new(
-            &by,
-            self.start.customer.clone(),
-            channel.clone(),
-            Default::default(),
-            None,
-        )?;
-        start.attributes.clone_from(attributes);
-        let classification = match line.classify(&mut start, queue, self.fallback).await {
-            // The rules may depend on an answer that the caller has not given yet.
-            Err(problem) if problem.code == "no_queue" => return Ok(QueueStatus::default()),
-            result => Box::new(result?),
-        };
-        let found = line
-            .state
-            .query(
-                line.tenant,
-                query::Availability {
-                    channel,
-                    classification,
-                },
-            )
-            .await?;
-        let prospect = found.prospect;
-        let backlog = match prospect.queue {
-            Some(queue) => line.state.query(line.tenant, query::QueueCapacity(queue)).await?,
-            None => None,
-        };
-        Ok(QueueStatus {
-            open: prospect.open,
-            staffed: prospect.open && found.staffed,
-            admits: prospect.open && prospect.queue.is_some(),
-            opens_ms: prospect.opens_ms,
-            position: 1 + backlog.map_or(0, |backlog| u64::from(backlog.waiting)),
-            wait_ms: found.estimate.map(|estimate| estimate.p50_ms),
+    fn queue_status<'a>(
+        &'a self,
+        attributes: &'a CallAttributes,
+        queue: Option<QueueId>,
+    ) -> BoxFuture<'a, Result<QueueStatus, Problem>> {
+        Box::pin(async move {
+            let (line, channel) = (self.line, self.start.channel.clone());
+            let by = line.identity(&self.request.call.call);
+            let mut start = Start::new(
+                &by,
+                self.start.customer.clone(),
+                channel.clone(),
+                Default::default(),
+                None,
+            )?;
+            start.attributes.clone_from(attributes);
+            let classification = match line.classify(&mut start, queue, self.fallback).await {
+                // The rules may depend on an answer that the caller has not given yet.
+                Err(problem) if problem.code == "no_queue" => return Ok(QueueStatus::default()),
+                result => Box::new(result?),
+            };
+            let found = line
+                .state
+                .query(
+                    line.tenant,
+                    query::Availability {
+                        channel,
+                        classification,
+                    },
+                )
+                .await?;
+            let prospect = found.prospect;
+            let backlog = match prospect.queue {
+                Some(queue) => line.state.query(line.tenant, query::QueueCapacity(queue)).await?,
+                None => None,
+            };
+            Ok(QueueStatus {
+                open: prospect.open,
+                staffed: prospect.open && found.staffed,
+                admits: prospect.open && prospect.queue.is_some(),
+                opens_ms: prospect.opens_ms,
+                position: 1 + backlog.map_or(0, |backlog| u64::from(backlog.waiting)),
+                wait_ms: found.estimate.map(|estimate| estimate.p50_ms),
+            })
         })
     }
 
-    async fn callback_number(&self, number: Option<String>) -> Result<Option<String>, Problem> {
-        let line = self.line;
-        let number = line.number(number.as_deref().unwrap_or(&self.request.call.from));
-        let Some(number) = number.filter(|number| !self.request.callbacks_full && line.settings.may_call_back(number))
-        else {
-            return Ok(None);
-        };
-        // Callers can consent to a call only for their own number.
-        if line.number(&self.request.call.from).as_ref() != Some(&number) {
-            check_do_not_call(&line.state.records(line.tenant), &number).await?;
-        }
-        let sender = Sender {
-            channel_address: Some(number.as_str()),
-            ..Sender::default()
-        };
-        let checked = line.state.check_sender(line.tenant, sender).await;
-        match checked {
-            Err(problem) if is_transient(&problem) => Err(problem),
-            checked => Ok(checked.is_ok().then_some(number)),
-        }
+    fn callback_number(&self, number: Option<String>) -> BoxFuture<'_, Result<Option<String>, Problem>> {
+        Box::pin(async move {
+            let line = self.line;
+            let number = line.number(number.as_deref().unwrap_or(&self.request.call.from));
+            let Some(number) =
+                number.filter(|number| !self.request.callbacks_full && line.settings.may_call_back(number))
+            else {
+                return Ok(None);
+            };
+            // Callers can consent to a call only for their own number.
+            if line.number(&self.request.call.from).as_ref() != Some(&number) {
+                check_do_not_call(&line.state.records(line.tenant), &number).await?;
+            }
+            let sender = Sender {
+                channel_address: Some(number.as_str()),
+                ..Sender::default()
+            };
+            let checked = line.state.check_sender(line.tenant, sender).await;
+            match checked {
+                Err(problem) if is_transient(&problem) => Err(problem),
+                checked => Ok(checked.is_ok().then_some(number)),
+            }
+        })
     }
 
-    async fn send_message(
-        &self,
-        message: &FlowSendMessage,
+    fn send_message<'a>(
+        &'a self,
+        message: &'a FlowSendMessage,
         text: String,
-        attributes: &CallAttributes,
+        attributes: &'a CallAttributes,
         queue: Option<QueueId>,
-    ) -> Result<Result<(), String>, Problem> {
-        match self.send(message, text, attributes, queue).await {
-            Err(problem) if is_transient(&problem) => Err(problem),
-            result => Ok(result.map_err(|problem| format!("the text message was not sent: {}", problem.detail))),
-        }
+    ) -> BoxFuture<'a, Result<Result<(), String>, Problem>> {
+        Box::pin(async move {
+            match self.send(message, text, attributes, queue).await {
+                Err(problem) if is_transient(&problem) => Err(problem),
+                result => Ok(result.map_err(|problem| format!("the text message was not sent: {}", problem.detail))),
+            }
+        })
     }
 }

@@ -10,9 +10,10 @@ use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use call_control::ivr::PromptSource;
 use engine::http::input::JsonBody;
-use moka::future::Cache;
+use futures::TryFutureExt;
 use policy::resources::LlmProvider;
 use routing::ids::TenantId;
+use runtime::cache::{Cache, TtlCache};
 use runtime::problem::Problem;
 
 use crate::calls::AuthenticatedLine;
@@ -36,17 +37,17 @@ struct Utterance {
 
 /// A node's in-memory cache of synthesized WAV files. Concurrent requests for one text share a synthesis.
 #[derive(Clone)]
-pub(crate) struct SpeechCache(Cache<Utterance, Bytes>);
+pub(crate) struct SpeechCache(TtlCache<Utterance, Bytes>);
 
 impl Default for SpeechCache {
     fn default() -> Self {
-        let size = |key: &Utterance, wav: &Bytes| u32::try_from(key.text.len() + wav.len()).unwrap_or(u32::MAX);
+        let size = |key: &Utterance, wav: &Bytes| key.text.len() + wav.len();
         Self(
             Cache::builder()
                 .max_capacity(CACHE_MAX_BYTES)
                 .time_to_idle(CACHE_IDLE_MAX)
                 .weigher(size)
-                .build(),
+                .build_async(),
         )
     }
 }
@@ -127,14 +128,12 @@ impl AuthenticatedLine {
             .filter(|_| !source.personalized)
             .cloned();
         // The task outlives the timeout, so that the next caller finds a slow prompt in the cache.
-        let task = tokio::spawn(async move {
+        let task = runtime::task::spawn(async move {
             let synthesis = speech.synthesize(&utterance.text, utterance.voice.as_deref());
+            let synthesis = synthesis.map_err(|error| error.to_string());
             match cache {
-                Some(SpeechCache(cache)) => cache
-                    .try_get_with(utterance.clone(), synthesis)
-                    .await
-                    .map_err(|error| error.to_string()),
-                None => synthesis.await.map_err(|error| error.to_string()),
+                Some(SpeechCache(cache)) => cache.try_get_with(utterance.clone(), synthesis).await,
+                None => synthesis.await,
             }
         });
         match tokio::time::timeout(SYNTHESIS_TIMEOUT, task).await {

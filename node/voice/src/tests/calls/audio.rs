@@ -35,7 +35,9 @@ async fn audio_rig() -> (TestNode, Arc<AtomicU16>) {
             )
         }
     };
-    tokio::spawn(axum::serve(listener, Router::new().route("/audio/transcriptions", post(respond))).into_future());
+    runtime::task::spawn(
+        axum::serve(listener, Router::new().route("/audio/transcriptions", post(respond))).into_future(),
+    );
     let rig = rig().await;
     set(&rig, "resources/llm_provider/speech", provider).await;
     let mut settings = line("main");

@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
-use bincode::Options;
 use serde::{Deserialize, Serialize};
 
 use super::Conversation;
+use crate::binary_encoding;
 use crate::channels::{ChannelAddress, ProviderId};
 use crate::chat::ChatSummary;
 use crate::command::Command;
@@ -27,12 +27,8 @@ pub(crate) struct Record {
 
 impl Record {
     pub(crate) fn decode(record: &Blob) -> Option<Self> {
-        bincode::options().deserialize(&record.0).ok()
+        binary_encoding::read(&record.0).ok()
     }
-}
-
-pub(crate) fn encoded_len(value: &impl Serialize) -> u64 {
-    bincode::options().serialized_size(value).unwrap_or(u64::MAX)
 }
 
 impl Conversation {
@@ -48,7 +44,7 @@ impl Conversation {
         if let Some(extras) = &mut row.extras {
             extras.features = Features::NONE;
         }
-        if encoded_len(&(&view, &record)) > limits::CLOSED_MAX_BYTES {
+        if binary_encoding::encoded_len(&(&view, &record)) as u64 > limits::CLOSED_MAX_BYTES {
             // These are the only large fields that a closed conversation can do without.
             let row = &mut record.row;
             (view.selectors, view.explanation) = (Vec::new(), None);
@@ -63,10 +59,11 @@ impl Conversation {
                 delivery.automatic_replies.clear();
             });
         }
-        let record = bincode::options().serialize(&record);
+        let mut bytes = Vec::new();
+        binary_encoding::append(&mut bytes, &record).expect("writing to a vector cannot fail");
         ClosedConversation {
             view,
-            record: Blob(record.expect("writing to a vector cannot fail").into()),
+            record: Blob(bytes.into()),
         }
     }
 }

@@ -78,7 +78,7 @@ impl Fixture {
         let router = Router::new()
             .route("/chat/completions", post(model))
             .route("/shop/{tool}", post(shop));
-        tokio::spawn(axum::serve(listener, router.with_state(peers.clone())).into_future());
+        runtime::task::spawn(axum::serve(listener, router.with_state(peers.clone())).into_future());
 
         node.resource(
             "llm_provider",

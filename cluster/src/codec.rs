@@ -60,7 +60,7 @@ pub fn encode<T: Serialize>(value: &T) -> Bytes {
 ///
 /// Panics in the same cases as [`encode`].
 pub fn encode_after<T: Serialize>(head: &[u8], value: &T) -> Bytes {
-    // Encoding into a reused buffer and copying is faster than computing the size first.
+    // Computing the size first would compile a second serializer for every type.
     let mut buffer = BUFFER.take();
     buffer.extend_from_slice(head);
     encode_into(&mut buffer, value);

@@ -188,6 +188,20 @@ fn packages() -> Vec<Package> {
 }
 
 #[test]
+fn libraries_without_a_test_binary_have_no_unit_tests() {
+    let targets = packages().into_iter().flat_map(|package| package.targets);
+    for target in targets.filter(|target| target.is_lib() && !target.test) {
+        let mut files = Vec::new();
+        sources(target.src_path.parent().unwrap().as_std_path(), &mut files);
+        files.retain(|file| fs::read_to_string(file).unwrap().contains("cfg(test)"));
+        assert!(
+            files.is_empty(),
+            "these tests never run; move them to `tests`: {files:?}"
+        );
+    }
+}
+
+#[test]
 fn test_loads_name_existing_checks() {
     let checks = suites::tests(&Workspace::load().unwrap());
     for (name, _) in suites::TEST_LOADS {

@@ -7,9 +7,6 @@
 //! For hysteresis, the comparison underestimates the leader's shards and overestimates the target's. A move then lowers
 //! the true sum even if every measurement is off by 10%, so noise of that size cannot cause a cycle.
 
-#[cfg(test)]
-mod tests;
-
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
@@ -21,13 +18,13 @@ use serde::Serialize;
 use utoipa::ToSchema;
 
 /// The least that a shard weighs, in commands per second. Idle shards weigh the same, so they are balanced by count.
-const WEIGHT_MIN: u64 = 10;
+pub const WEIGHT_MIN: u64 = 10;
 /// The smallest difference in weight that justifies a transfer, in commands per second.
 const MARGIN: u64 = WEIGHT_MIN / 2;
 /// A measured load is trusted to within one part in this many.
 const TOLERANCE: u64 = 8;
 /// How long a shard stays with its new leader while the cluster is under load.
-const COOLDOWN_MS: u64 = 300_000;
+pub const COOLDOWN_MS: u64 = 300_000;
 /// How far a target may be behind the leader, in log time. The leader checks more strictly just before a transfer.
 const LAG_MAX_MS: u64 = 1_000;
 /// The maximum number of transfers in a plan.

@@ -30,7 +30,7 @@ use runtime::metrics;
 use runtime::problem::{ErrorCode, Problem};
 use serde::Deserialize;
 
-pub use self::cleanup::delete_expired_responses;
+pub use self::cleanup::{RESPONSES_MAX, RESPONSES_MAX_BYTES, count_within_limits, delete_expired_responses};
 pub(crate) use self::cleanup::{ResponseExpiry, erase_contact_responses};
 use self::modes::Mode;
 pub(crate) use self::modes::{Modes, describe};

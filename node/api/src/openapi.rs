@@ -31,6 +31,7 @@ use utoipa::openapi::security::{
 };
 use utoipa::openapi::{ComponentsBuilder, ContentBuilder, Info, OpenApi, OpenApiBuilder, Ref, RefOr, ResponseBuilder};
 
+pub use self::names::operation_id;
 use crate::access::{Port, administers_workspace, operations, requirement_of};
 use crate::admin;
 

@@ -3,9 +3,6 @@
 //!
 //! This is the local search of [`crate::balancer`], with tenants as jobs and shards as machines.
 
-#[cfg(test)]
-mod tests;
-
 use std::cmp::Reverse;
 
 use cluster::load::{LoadSurvey, UnfitToLead};
@@ -22,9 +19,9 @@ const TOLERANCE: u64 = 16;
 /// the peak.
 const REMAINDER: u64 = 32;
 /// How long load does not move a tenant again.
-const COOLDOWN_MS: u64 = 1_800_000;
+pub const COOLDOWN_MS: u64 = 1_800_000;
 /// How long load moves no tenant after a rollback, whose cause would probably stop the next move too.
-const ROLLBACK_PAUSE_MS: u64 = 300_000;
+pub const ROLLBACK_PAUSE_MS: u64 = 300_000;
 /// The delay before an isolation that was rolled back is tried again.
 const ISOLATION_RETRY_MS: u64 = 60_000;
 /// The maximum number of moves in a plan.

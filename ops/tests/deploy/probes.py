@@ -4,6 +4,7 @@ import json
 import re
 import threading
 import uuid
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager, suppress
 
 import pytest
@@ -82,13 +83,13 @@ class Chat:
             while not stop.wait(1):
                 self.send()
 
-        thread = threading.Thread(target=send_all, daemon=True)
-        thread.start()
-        try:
-            yield
-        finally:
-            stop.set()
-            thread.join()
+        with ThreadPoolExecutor(1) as pool:
+            sender = pool.submit(send_all)
+            try:
+                yield
+            finally:
+                stop.set()
+        sender.result()
         self.verify()
 
     def verify(self):

@@ -4,8 +4,6 @@
 
 mod events;
 mod proposal;
-#[cfg(test)]
-mod tests;
 
 use std::time::{Duration, Instant};
 
@@ -18,7 +16,8 @@ use routing::ids::TenantId;
 use runtime::limits::POLICY_MAX_BYTES;
 use utoipa_axum::router::OpenApiRouter;
 
-use self::proposal::{HolidayImportRequest, HolidayProposal, propose};
+pub use self::events::EventSkipReason;
+pub use self::proposal::{HolidayImportRequest, HolidayProposal, SkippedCalendarEvent, propose};
 
 /// The time after which a file is given up.
 const TIME_LIMIT: Duration = Duration::from_secs(5);

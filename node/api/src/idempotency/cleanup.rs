@@ -15,9 +15,9 @@ use super::record::{CONTACT_PREFIX, Progress, REQUESTS};
 
 const SWEEP_INTERVAL: Duration = Duration::from_secs(300);
 /// The number of responses that a sweep keeps. Other features share the tenant's limit on records.
-const RESPONSES_MAX: usize = 100_000;
+pub const RESPONSES_MAX: usize = 100_000;
 /// The total size of the responses that a sweep keeps.
-const RESPONSES_MAX_BYTES: u64 = TOTAL_MAX_BYTES / 16;
+pub const RESPONSES_MAX_BYTES: u64 = TOTAL_MAX_BYTES / 16;
 const DELETE_BATCH: usize = 200;
 /// The number of responses that an erasure holds in memory at a time.
 const ERASE_BATCH: usize = 100;
@@ -67,7 +67,7 @@ pub async fn delete_expired_responses(records: &RecordStore, at_ms: Millis) -> R
 }
 
 /// Returns how many responses can be kept, given their sizes in bytes, newest first.
-fn count_within_limits(sizes: impl Iterator<Item = u64>) -> usize {
+pub fn count_within_limits(sizes: impl Iterator<Item = u64>) -> usize {
     let mut total = 0;
     let fits = |size: &u64| {
         total += *size;
@@ -118,17 +118,4 @@ async fn delete(records: &RecordStore, keys: &[(String, RecordHead)]) -> Result<
         records.commit(batch).await?;
     }
     Ok(())
-}
-
-#[cfg(test)]
-mod tests {
-    use std::iter::repeat;
-
-    use super::*;
-
-    #[test]
-    fn both_the_number_and_the_size_of_responses_are_limited() {
-        assert_eq!(count_within_limits(repeat(1)), RESPONSES_MAX);
-        assert_eq!(count_within_limits(repeat(RESPONSES_MAX_BYTES / 4)), 4);
-    }
 }

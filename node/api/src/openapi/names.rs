@@ -51,7 +51,7 @@ pub(super) fn assign(document: &mut Value) {
 }
 
 /// Derives an operation ID from the route alone, so that it does not change when a handler is renamed.
-fn operation_id(method: &str, path: &str) -> String {
+pub fn operation_id(method: &str, path: &str) -> String {
     // This route exports all contacts, and would otherwise share an ID with `/v1/contacts/{customer}/export`.
     let path = path.replace("/contact-export", "/contacts-export");
     let (mut id, mut follows_parameter) = (method.to_owned(), false);
@@ -72,30 +72,4 @@ fn operation_id(method: &str, path: &str) -> String {
 fn singular(plural: &str) -> Option<String> {
     let mut endings = [("ies", "y"), ("xes", "x"), ("s", "")].into_iter();
     endings.find_map(|(many, one)| Some(format!("{}{one}", plural.strip_suffix(many)?)))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::operation_id;
-
-    #[test]
-    fn operation_ids_follow_the_route() {
-        for (path, id) in [
-            ("/openapi.json", "get_openapi_json"),
-            ("/v1/companies", "get_companies"),
-            ("/v1/companies/{company}", "get_company"),
-            ("/v1/conversations/{conversation}/ai-trace", "get_conversation_ai_trace"),
-            (
-                "/v1/widgets/{tenant}/{widget}/logo/{digest}",
-                "get_widget_logo_by_digest",
-            ),
-            (
-                "/v1/admin/tenants/{tenant}/mailboxes/{name}",
-                "get_admin_tenant_mailbox",
-            ),
-            ("/v1/resources/{kind}", "get_resources_by_kind"),
-        ] {
-            assert_eq!(operation_id("get", path), id);
-        }
-    }
 }

@@ -28,7 +28,7 @@ const DAY: SignedDuration = SignedDuration::from_hours(24);
 /// The reason why an event of an iCalendar file was not imported.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
-pub(super) enum EventSkipReason {
+pub enum EventSkipReason {
     /// The event is canceled.
     Canceled,
     /// A date is missing or invalid, or the event does not end after it starts.

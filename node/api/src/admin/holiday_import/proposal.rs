@@ -23,45 +23,48 @@ const YEARS: i64 = 2;
 /// An iCalendar file, and the schedule to apply its events to.
 #[derive(Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
-pub(super) struct HolidayImportRequest {
+pub struct HolidayImportRequest {
     /// The text of the `.ics` file. The whole request can have up to 2 MiB.
-    pub(super) icalendar: String,
+    pub icalendar: String,
     /// The IANA time zone of the schedule. Defaults to UTC.
     #[serde(default)]
     #[schema(example = "Asia/Tokyo")]
-    pub(super) time_zone: String,
+    pub time_zone: String,
     /// The regular opening hours, from which timed events are subtracted.
     #[serde(default)]
     #[schema(max_items = 64)]
-    pub(super) weekly: Vec<WeeklyHours>,
+    pub weekly: Vec<WeeklyHours>,
     /// The first day to import, as `YYYY-MM-DD`. Defaults to today.
     #[serde(default)]
     #[schema(format = Date, example = "2027-01-01")]
-    pub(super) from: Option<String>,
+    pub from: Option<String>,
 }
 
 /// The calendar exceptions that an iCalendar file describes.
 #[derive(Debug, Default, Serialize, ToSchema)]
-pub(super) struct HolidayProposal {
+pub struct HolidayProposal {
     /// One exception per day, in order. Events on the same day are combined.
-    pub(super) exceptions: Vec<ExceptionBody>,
+    pub exceptions: Vec<ExceptionBody>,
     /// The events that were not imported, in the order of the file.
-    pub(super) skipped: Vec<SkippedCalendarEvent>,
+    pub skipped: Vec<SkippedCalendarEvent>,
     /// The number of other events that do not occur within the two years.
-    pub(super) out_of_range: u32,
+    pub out_of_range: u32,
 }
 
 /// An event of an iCalendar file that was not imported.
 #[derive(Debug, Serialize, ToSchema)]
-pub(super) struct SkippedCalendarEvent {
+pub struct SkippedCalendarEvent {
     /// The event's title. Empty if it has none.
-    pub(super) name: String,
+    pub name: String,
     /// The reason why it was not imported.
-    pub(super) reason: EventSkipReason,
+    pub reason: EventSkipReason,
 }
 
-/// Returns the exceptions for a file, or `too_large` once `deadline` has passed.
-pub(super) fn propose(request: &HolidayImportRequest, deadline: Instant) -> Result<HolidayProposal, Problem> {
+/// Returns the exceptions for a file.
+///
+/// # Errors
+/// Returns `invalid` if the file or the schedule is, and `too_large` once `deadline` has passed.
+pub fn propose(request: &HolidayImportRequest, deadline: Instant) -> Result<HolidayProposal, Problem> {
     let invalid = |pointer: &str, detail: String| Problem::invalid("invalid", pointer, detail);
     let zone = zone(&request.time_zone).map_err(|error| invalid("/time_zone", error.to_string()))?;
     let settings = CalendarSettings {

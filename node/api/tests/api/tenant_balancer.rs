@@ -2,14 +2,15 @@
 
 use std::collections::BTreeSet;
 
-use cluster::load::ReplicaReport;
+use api::tenant_balancer::{COOLDOWN_MS, ROLLBACK_PAUSE_MS, TenantPlan, plan};
+use cluster::load::{LoadSurvey, ReplicaReport};
+use cluster::state_machine::ShardId;
 use cluster::transport::NodeId;
-use engine::metadata::MetadataCommand;
-use engine::traffic::TrafficReport;
+use engine::metadata::{ClusterMetadata, MetadataCommand, MovePhase, PlacementMode, TenantMove};
+use engine::traffic::{TrafficReport, TrafficSurvey};
 use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
-
-use super::*;
+use routing::ids::TenantId;
 
 /// Returns metadata in which tenant `i` is on `shards[i]`.
 fn placed(shards: &[u32]) -> ClusterMetadata {

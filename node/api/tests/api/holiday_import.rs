@@ -2,12 +2,10 @@
 
 use std::time::{Duration, Instant};
 
+use api::admin::holiday_import::{EventSkipReason, HolidayImportRequest, HolidayProposal, propose};
 use policy::calendars::{build, clock};
 use policy::settings::{CalendarBody, ExceptionBody};
 use routing::settings::WeeklyHours;
-
-use super::events::EventSkipReason;
-use super::proposal::{HolidayImportRequest, HolidayProposal, propose};
 
 /// Returns a request for 2026 and 2027 with a schedule that is always open.
 fn request(zone: &str, events: &[&str]) -> HolidayImportRequest {

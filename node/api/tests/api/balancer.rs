@@ -1,11 +1,15 @@
 //! Examples and seeded property tests of the planner.
 
+use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
+use api::balancer::{COOLDOWN_MS, WEIGHT_MIN, plan};
+use cluster::load::{LoadSurvey, ReplicaReport, UnfitToLead};
+use cluster::state_machine::ShardId;
+use cluster::transport::NodeId;
+use engine::metadata::ClusterMetadata;
 use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
-
-use super::*;
 
 /// Returns a healthy cluster in which `leaders[i]` leads shard `i` with `loads[i]`.
 fn surveyed(nodes: u64, leaders: &[u64], loads: &[u64]) -> LoadSurvey {

@@ -410,34 +410,36 @@ impl Shards {
     /// Returns an error if the configuration is invalid, the data directory belongs to another node, has an
     /// incompatible format or has lost a part of a replica, or the storage, the peer listener or a replica cannot be
     /// opened.
-    pub async fn start(
+    pub fn start(
         config: Config,
         factory: StateMachineFactory,
         service: Arc<dyn Service>,
-    ) -> Result<Self, StartError> {
-        let (environment, data) = (Environment::open(&config)?, config.data_dir.clone());
-        // A leader that resumes its term after a restart can lose acknowledged commands. See
-        // `cluster/tests/known_bugs.rs`.
-        assert_eq!(
-            environment.leader_restore,
-            Some(false),
-            "enable_leader_restore must be off"
-        );
-        let (peer_addresses, erasure_deadline) = (config.peer_addresses.clone(), config.erasure_deadline);
-        let shards = Self::start_in(config, factory, service, environment).await?;
-        let inner = &shards.inner;
-        inner
-            .tasks
-            .spawn(disk_space::watch(inner.clone(), data.clone(), inner.stop.child_token()));
-        inner.spawn_maintenance(versions::watch(inner.clone()));
-        inner.spawn_maintenance(consistency_check::watch(inner.clone()));
-        if let Some(within) = erasure_deadline {
-            inner.spawn_maintenance(compaction::watch(inner.clone(), within));
-            inner.spawn_maintenance(maintenance::quarantine::watch(data, within));
-        }
-        inner.spawn_maintenance(address_change::watch(inner.clone(), peer_addresses));
-        inner.spawn_maintenance(health::watch(shards.clone()));
-        Ok(shards)
+    ) -> BoxFuture<'static, Result<Self, StartError>> {
+        Box::pin(async move {
+            let (environment, data) = (Environment::open(&config)?, config.data_dir.clone());
+            // A leader that resumes its term after a restart can lose acknowledged commands. See
+            // `cluster/tests/known_bugs.rs`.
+            assert_eq!(
+                environment.leader_restore,
+                Some(false),
+                "enable_leader_restore must be off"
+            );
+            let (peer_addresses, erasure_deadline) = (config.peer_addresses.clone(), config.erasure_deadline);
+            let shards = Self::start_in(config, factory, service, environment).await?;
+            let inner = &shards.inner;
+            inner
+                .tasks
+                .spawn(disk_space::watch(inner.clone(), data.clone(), inner.stop.child_token()));
+            inner.spawn_maintenance(versions::watch(inner.clone()));
+            inner.spawn_maintenance(consistency_check::watch(inner.clone()));
+            if let Some(within) = erasure_deadline {
+                inner.spawn_maintenance(compaction::watch(inner.clone(), within));
+                inner.spawn_maintenance(maintenance::quarantine::watch(data, within));
+            }
+            inner.spawn_maintenance(address_change::watch(inner.clone(), peer_addresses));
+            inner.spawn_maintenance(health::watch(shards.clone()));
+            Ok(shards)
+        })
     }
 
     /// Starts this node's shards on the storage, network and clock of `environment`, for example in a simulation.
@@ -448,101 +450,103 @@ impl Shards {
     ///
     /// Returns an error if the configuration is invalid, the stored identity belongs to another node, or the storage,
     /// the network or a replica cannot be opened.
-    pub async fn start_in(
+    pub fn start_in(
         config: Config,
         factory: StateMachineFactory,
         service: Arc<dyn Service>,
         environment: Environment,
-    ) -> Result<Self, StartError> {
-        let settings = settings(&config, environment.leader_restore)?;
-        Sites::validate(&config)?;
-        let identity = Identity::load(environment.identity)?;
-        let known = identity.get();
-        if let Some(known) = known.as_ref().filter(|known| known.node != config.node) {
-            let (node, disk) = (config.node, known.node);
-            return Err(StartError::Config(format!(
-                "this node is configured as node {node}, but the data directory belongs to node {disk}"
-            )));
-        }
-        identity.check_logs()?;
-        let router = Arc::new(Router::default());
-        let links = (environment.connect)(router.clone())?;
-        let sites = Sites::new(config.site.clone(), links.transport());
-        let inner = Arc::new(Inner {
-            node: config.node,
-            transport: sites.gate.clone(),
-            sites,
-            tasks: TaskTracker::default(),
-            service,
-            links,
-            identity,
-            opening: Opening {
-                settings,
-                retention: RetentionPolicy::of(&config),
-                free_bytes: Arc::new(AtomicU64::new(u64::MAX)),
-                factory,
-                log: environment.open_log,
-                snapshots: environment.open_snapshots,
-                ended: Arc::default(),
-                members_changed: Arc::default(),
-                streams: Arc::default(),
-                open_lock: tokio::sync::Mutex::default(),
-            },
-            rows: environment.rows,
-            clock: NodeClock::new(environment.wall_clock),
-            blocking: environment.blocking,
-            replicas: RwLock::default(),
-            leaderships: Mutex::default(),
-            closed: Mutex::default(),
-            resyncs: Resyncs::default(),
-            bundles: Default::default(),
-            catch_up_reports: Default::default(),
-            silences: Default::default(),
-            format: config.format,
-            versions: KnownVersions::new(config.reads, config.auto_upgrade_after),
-            consistency_check_interval: config.consistency_check_interval,
-            broken: watch::channel(None).0,
-            disk_low: AtomicBool::new(false),
-            leaves: AtomicBool::new(false),
-            slow_disk_step_downs: Mutex::default(),
-            joining: Mutex::default(),
-            addresses: Addresses::new(config.advertise),
-            stop: CancellationToken::new(),
-        });
-        inner.update_gate();
-        router.bind(&inner);
-        // Subscribe before any connection is established, so that every peer's first incarnation is seen.
-        let link_events = inner.transport.watch();
-        let shards = Self { inner };
-        if let Some(known) = known
-            && let Err(error) = shards.inner.join(known).await
-        {
-            shards.stop().await;
-            return Err(error);
-        }
-        let inner = &shards.inner;
-        inner
-            .tasks
-            .spawn(failover::watch(inner.clone(), link_events, inner.stop.child_token()));
-        inner
-            .tasks
-            .spawn(router::maintain_peers(inner.clone(), inner.stop.child_token()));
-        inner
-            .tasks
-            .spawn(gauges::watch_skew(inner.clone(), inner.stop.child_token()));
-        inner.tasks.spawn(replica_recovery::recover_replicas(
-            inner.clone(),
-            inner.stop.child_token(),
-        ));
-        inner.spawn_maintenance(replica_recovery::follow_leaders(inner.clone()));
-        inner.start_site_tasks();
-        let heartbeat_interval = Duration::from_millis(config.raft.heartbeat_ms);
-        inner.spawn_maintenance(heartbeats::run(inner.clone(), heartbeat_interval));
-        inner.spawn_maintenance(failure_detector::watch(inner.clone(), config.raft));
-        inner
-            .tasks
-            .spawn(slow_disk::watch(inner.clone(), inner.stop.child_token()));
-        Ok(shards)
+    ) -> BoxFuture<'static, Result<Self, StartError>> {
+        Box::pin(async move {
+            let settings = settings(&config, environment.leader_restore)?;
+            Sites::validate(&config)?;
+            let identity = Identity::load(environment.identity)?;
+            let known = identity.get();
+            if let Some(known) = known.as_ref().filter(|known| known.node != config.node) {
+                let (node, disk) = (config.node, known.node);
+                return Err(StartError::Config(format!(
+                    "this node is configured as node {node}, but the data directory belongs to node {disk}"
+                )));
+            }
+            identity.check_logs()?;
+            let router = Arc::new(Router::default());
+            let links = (environment.connect)(router.clone())?;
+            let sites = Sites::new(config.site.clone(), links.transport());
+            let inner = Arc::new(Inner {
+                node: config.node,
+                transport: sites.gate.clone(),
+                sites,
+                tasks: TaskTracker::default(),
+                service,
+                links,
+                identity,
+                opening: Opening {
+                    settings,
+                    retention: RetentionPolicy::of(&config),
+                    free_bytes: Arc::new(AtomicU64::new(u64::MAX)),
+                    factory,
+                    log: environment.open_log,
+                    snapshots: environment.open_snapshots,
+                    ended: Arc::default(),
+                    members_changed: Arc::default(),
+                    streams: Arc::default(),
+                    open_lock: tokio::sync::Mutex::default(),
+                },
+                rows: environment.rows,
+                clock: NodeClock::new(environment.wall_clock),
+                blocking: environment.blocking,
+                replicas: RwLock::default(),
+                leaderships: Mutex::default(),
+                closed: Mutex::default(),
+                resyncs: Resyncs::default(),
+                bundles: Default::default(),
+                catch_up_reports: Default::default(),
+                silences: Default::default(),
+                format: config.format,
+                versions: KnownVersions::new(config.reads, config.auto_upgrade_after),
+                consistency_check_interval: config.consistency_check_interval,
+                broken: watch::channel(None).0,
+                disk_low: AtomicBool::new(false),
+                leaves: AtomicBool::new(false),
+                slow_disk_step_downs: Mutex::default(),
+                joining: Mutex::default(),
+                addresses: Addresses::new(config.advertise),
+                stop: CancellationToken::new(),
+            });
+            inner.update_gate();
+            router.bind(&inner);
+            // Subscribe before any connection is established, so that every peer's first incarnation is seen.
+            let link_events = inner.transport.watch();
+            let shards = Self { inner };
+            if let Some(known) = known
+                && let Err(error) = shards.inner.join(known).await
+            {
+                shards.stop().await;
+                return Err(error);
+            }
+            let inner = &shards.inner;
+            inner
+                .tasks
+                .spawn(failover::watch(inner.clone(), link_events, inner.stop.child_token()));
+            inner
+                .tasks
+                .spawn(router::maintain_peers(inner.clone(), inner.stop.child_token()));
+            inner
+                .tasks
+                .spawn(gauges::watch_skew(inner.clone(), inner.stop.child_token()));
+            inner.tasks.spawn(replica_recovery::recover_replicas(
+                inner.clone(),
+                inner.stop.child_token(),
+            ));
+            inner.spawn_maintenance(replica_recovery::follow_leaders(inner.clone()));
+            inner.start_site_tasks();
+            let heartbeat_interval = Duration::from_millis(config.raft.heartbeat_ms);
+            inner.spawn_maintenance(heartbeats::run(inner.clone(), heartbeat_interval));
+            inner.spawn_maintenance(failure_detector::watch(inner.clone(), config.raft));
+            inner
+                .tasks
+                .spawn(slow_disk::watch(inner.clone(), inner.stop.child_token()));
+            Ok(shards)
+        })
     }
 
     /// Returns this node's ID.
@@ -571,8 +575,12 @@ impl Shards {
     /// Returns an error if this node is not in `nodes`, or if a node is unreachable, runs an incompatible build or
     /// already belongs to a different cluster. Also fails if a replica cannot be opened or a shard does not elect a
     /// leader within 30 seconds.
-    pub async fn init(&self, nodes: BTreeMap<NodeId, PeerAddress>, shard_count: u32) -> Result<ClusterId, InitError> {
-        self.inner.bootstrap(nodes, shard_count).await
+    pub fn init(
+        &self,
+        nodes: BTreeMap<NodeId, PeerAddress>,
+        shard_count: u32,
+    ) -> BoxFuture<'_, Result<ClusterId, InitError>> {
+        Box::pin(async move { self.inner.bootstrap(nodes, shard_count).await })
     }
 
     pub(crate) fn replica(&self, shard: ShardId) -> Option<Arc<Replica>> {
@@ -850,17 +858,19 @@ impl Shards {
     ///
     /// Returns [`MembershipError::TooOld`] if a node does not support the version. Also fails if a node or a shard's
     /// leader does not respond in time, or if this node is stopping or is not in a cluster.
-    pub async fn enable_version(&self, to: Option<u16>) -> Result<u16, MembershipError> {
-        let to = to.unwrap_or(self.inner.versions.reads.newest);
-        self.inner.enable_version(to).await?;
-        let here: Vec<_> = self.inner.replicas().iter().map(|replica| replica.shard).collect();
-        for &shard in &here {
-            // A local follower may not have applied the upgrade yet. If the barrier fails, the result falls back to
-            // `to`.
-            let _ = self.read_barrier(shard, versions::UPGRADE_TIMEOUT).await;
-        }
-        let on = here.into_iter().map(|shard| self.version(shard)).min();
-        Ok(on.unwrap_or(to).max(to))
+    pub fn enable_version(&self, to: Option<u16>) -> BoxFuture<'_, Result<u16, MembershipError>> {
+        Box::pin(async move {
+            let to = to.unwrap_or(self.inner.versions.reads.newest);
+            self.inner.enable_version(to).await?;
+            let here: Vec<_> = self.inner.replicas().iter().map(|replica| replica.shard).collect();
+            for &shard in &here {
+                // A local follower may not have applied the upgrade yet. If the barrier fails, the result falls back to
+                // `to`.
+                let _ = self.read_barrier(shard, versions::UPGRADE_TIMEOUT).await;
+            }
+            let on = here.into_iter().map(|shard| self.version(shard)).min();
+            Ok(on.unwrap_or(to).max(to))
+        })
     }
 
     /// Returns whether this node is a member of the shard and has an open replica of it.
@@ -919,8 +929,8 @@ impl Shards {
     ///
     /// Returns an error if the new node is unreachable, runs an incompatible or outdated build, or belongs to another
     /// cluster. Also fails if a shard has no leader, a step times out, or this node is stopping or is not in a cluster.
-    pub async fn add_node(&self, node: NodeId, address: PeerAddress) -> Result<(), MembershipError> {
-        self.inner.add_node(node, address, |_| true).await
+    pub fn add_node(&self, node: NodeId, address: PeerAddress) -> BoxFuture<'_, Result<(), MembershipError>> {
+        Box::pin(async move { self.inner.add_node(node, address, |_| true).await })
     }
 
     /// Adds `node` to the cluster as a voter of the metadata shard (shard 0) only. Use this when a [`Placer`] assigns
@@ -929,8 +939,12 @@ impl Shards {
     /// # Errors
     ///
     /// Fails under the same conditions as [`Self::add_node`].
-    pub async fn add_node_for_placement(&self, node: NodeId, address: PeerAddress) -> Result<(), MembershipError> {
-        self.inner.add_node(node, address, |shard| shard == ShardId(0)).await
+    pub fn add_node_for_placement(
+        &self,
+        node: NodeId,
+        address: PeerAddress,
+    ) -> BoxFuture<'_, Result<(), MembershipError>> {
+        Box::pin(async move { self.inner.add_node(node, address, |shard| shard == ShardId(0)).await })
     }
 
     /// Removes `node` from every shard. If the node leads a shard, leadership is first transferred to another voter.
@@ -939,12 +953,14 @@ impl Shards {
     ///
     /// Returns [`MembershipError::QuorumAtRisk`] if too few voters, or too few responsive voters, would remain. Also
     /// fails if a shard has no leader, a step times out, or this node is stopping or is not in a cluster.
-    pub async fn remove_node(&self, node: NodeId) -> Result<(), MembershipError> {
-        let known = self.inner.identity.get().ok_or(MembershipError::Stopped)?;
-        for shard in known.shards {
-            self.inner.change(shard, ChangeFrame::Remove(node)).await?;
-        }
-        Ok(())
+    pub fn remove_node(&self, node: NodeId) -> BoxFuture<'_, Result<(), MembershipError>> {
+        Box::pin(async move {
+            let known = self.inner.identity.get().ok_or(MembershipError::Stopped)?;
+            for shard in known.shards {
+                self.inner.change(shard, ChangeFrame::Remove(node)).await?;
+            }
+            Ok(())
+        })
     }
 
     /// Transfers the leadership of a shard to the voter `to`, and waits until `to` has committed an entry as the leader.
@@ -953,8 +969,8 @@ impl Shards {
     ///
     /// Returns an error if `to` is not a voter or does not take over in time, if the shard has no leader, or if this
     /// node is stopping.
-    pub async fn transfer_leader(&self, shard: ShardId, to: NodeId) -> Result<(), MembershipError> {
-        self.inner.change(shard, ChangeFrame::Transfer(to)).await
+    pub fn transfer_leader(&self, shard: ShardId, to: NodeId) -> BoxFuture<'_, Result<(), MembershipError>> {
+        Box::pin(async move { self.inner.change(shard, ChangeFrame::Transfer(to)).await })
     }
 
     /// Delays rebalancing, draining and requested transfers of `shard` while a side effect is in progress. Returns
@@ -970,66 +986,71 @@ impl Shards {
     ///
     /// Returns [`MembershipError::Timeout`] if no other voter took over a shard. The remaining shards are still
     /// attempted, and the error names the last one that failed.
-    pub async fn transfer_all_leaderships(&self) -> Result<(), MembershipError> {
-        self.inner.leaves.store(true, Ordering::Relaxed);
-        let mut result = Ok(());
-        for replica in self.inner.replicas() {
-            if replica.leader() != Some(self.inner.node) {
-                continue;
+    pub fn transfer_all_leaderships(&self) -> BoxFuture<'_, Result<(), MembershipError>> {
+        Box::pin(async move {
+            self.inner.leaves.store(true, Ordering::Relaxed);
+            let mut result = Ok(());
+            for replica in self.inner.replicas() {
+                if replica.leader() != Some(self.inner.node) {
+                    continue;
+                }
+                let _handover = replica.handover.begin().await;
+                let deadline = Instant::now() + LEADERSHIP_TRANSFER_TIMEOUT;
+                let done = replica
+                    .transfer_leadership_to_any(TransferReason::Drain, deadline)
+                    .await;
+                if !done {
+                    result = Err(MembershipError::Timeout(
+                        replica.shard,
+                        "no other voter took over leadership".into(),
+                    ));
+                }
             }
-            let _handover = replica.handover.begin().await;
-            let deadline = Instant::now() + LEADERSHIP_TRANSFER_TIMEOUT;
-            let done = replica
-                .transfer_leadership_to_any(TransferReason::Drain, deadline)
-                .await;
-            if !done {
-                result = Err(MembershipError::Timeout(
-                    replica.shard,
-                    "no other voter took over leadership".into(),
-                ));
-            }
-        }
-        result
+            result
+        })
     }
 
     /// Shuts down gracefully by closing the peer connections, stopping the replicas and flushing their rows.
     ///
     /// The data directory can be reopened once the last clone of this handle is dropped.
-    pub async fn stop(&self) {
-        let inner = &self.inner;
-        inner.stop.cancel();
-        inner.links.stop().await;
-        let _nothing_opens = inner.opening.open_lock.lock().await;
-        let replicas = std::mem::take(&mut *inner.replicas.write());
-        for replica in replicas.values() {
-            replica.stop().await;
-            let (rows, shard, index) = (inner.rows.clone(), replica.shard, replica.mark.borrow().index);
-            let flushed = inner
-                .blocking
-                .run(move || rows.barrier(shard, index))
-                .await
-                .and_then(|flushed| flushed);
-            if let Err(error) = flushed {
-                tracing::warn!(%shard, %error, "failed to flush rows; they will be rebuilt from the log");
+    pub fn stop(&self) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            let inner = &self.inner;
+            inner.stop.cancel();
+            inner.links.stop().await;
+            let _nothing_opens = inner.opening.open_lock.lock().await;
+            let replicas = std::mem::take(&mut *inner.replicas.write());
+            for replica in replicas.values() {
+                replica.stop().await;
+                let (rows, shard, index) = (inner.rows.clone(), replica.shard, replica.mark.borrow().index);
+                let flushed = inner
+                    .blocking
+                    .run(move || rows.barrier(shard, index))
+                    .await
+                    .and_then(|flushed| flushed);
+                if let Err(error) = flushed {
+                    tracing::warn!(%shard, %error, "failed to flush rows; they will be rebuilt from the log");
+                }
             }
-        }
-        let in_use: Vec<_> = replicas.values().map(|replica| replica.in_use()).collect();
-        drop(replicas);
-        // Dropping the senders ends the tasks that watch them.
-        inner.leaderships.lock().clear();
-        inner.tasks.close();
-        if tokio::time::timeout(Duration::from_secs(5), inner.tasks.wait())
-            .await
-            .is_err()
-        {
-            tracing::warn!("timed out waiting for background tasks to stop");
-        }
-        // openraft releases the state machine's storage and the row store asynchronously. Wait for that, so that the
-        // data directory can be reopened. Simulations never reopen it immediately and skip the wait.
-        let until = Instant::now() + STORAGE_RELEASE_TIMEOUT;
-        let is_held = || in_use.iter().any(|in_use| in_use.strong_count() > 0) || Arc::strong_count(&inner.rows) > 1;
-        while inner.blocking == Blocking::Threads && is_held() && Instant::now() < until {
-            tokio::time::sleep(Duration::from_millis(5)).await;
-        }
+            let in_use: Vec<_> = replicas.values().map(|replica| replica.in_use()).collect();
+            drop(replicas);
+            // Dropping the senders ends the tasks that watch them.
+            inner.leaderships.lock().clear();
+            inner.tasks.close();
+            if tokio::time::timeout(Duration::from_secs(5), inner.tasks.wait())
+                .await
+                .is_err()
+            {
+                tracing::warn!("timed out waiting for background tasks to stop");
+            }
+            // openraft releases the state machine's storage and the row store asynchronously. Wait for that, so that the
+            // data directory can be reopened. Simulations never reopen it immediately and skip the wait.
+            let until = Instant::now() + STORAGE_RELEASE_TIMEOUT;
+            let is_held =
+                || in_use.iter().any(|in_use| in_use.strong_count() > 0) || Arc::strong_count(&inner.rows) > 1;
+            while inner.blocking == Blocking::Threads && is_held() && Instant::now() < until {
+                tokio::time::sleep(Duration::from_millis(5)).await;
+            }
+        })
     }
 }

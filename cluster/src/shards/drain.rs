@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use futures::future::join_all;
+use futures::future::{BoxFuture, join_all};
 use tokio::time::Instant;
 
 use super::{LEADERSHIP_TRANSFER_TIMEOUT, Shards};
@@ -38,34 +38,38 @@ impl Shards {
 
     /// Asks the other voters of `shard` for their state, and waits up to `timeout` for them. The result is empty if this
     /// node has no open replica.
-    pub async fn probe_voters(&self, shard: ShardId, timeout: Duration) -> VoterProbe {
-        let Some(replica) = self.inner.replica(shard) else {
-            return VoterProbe::default();
-        };
-        let voter_sets = replica.voter_sets();
-        let applied = replica.mark.borrow().index;
-        let mut others: BTreeSet<NodeId> = voter_sets.iter().flatten().copied().collect();
-        others.remove(&self.inner.node);
-        let probes = others.into_iter().map(|peer| async move {
-            let response: FlushesResponse = self.inner.ask_peer(peer, shard, kind::FLUSHES, &(), timeout).await?;
-            response.has_disk_space.then_some((peer, response.applied))
-        });
-        let peers = join_all(probes).await.into_iter().flatten().collect();
-        VoterProbe {
-            voter_sets,
-            applied,
-            peers,
-        }
+    pub fn probe_voters(&self, shard: ShardId, timeout: Duration) -> BoxFuture<'_, VoterProbe> {
+        Box::pin(async move {
+            let Some(replica) = self.inner.replica(shard) else {
+                return VoterProbe::default();
+            };
+            let voter_sets = replica.voter_sets();
+            let applied = replica.mark.borrow().index;
+            let mut others: BTreeSet<NodeId> = voter_sets.iter().flatten().copied().collect();
+            others.remove(&self.inner.node);
+            let probes = others.into_iter().map(|peer| async move {
+                let response: FlushesResponse = self.inner.ask_peer(peer, shard, kind::FLUSHES, &(), timeout).await?;
+                response.has_disk_space.then_some((peer, response.applied))
+            });
+            let peers = join_all(probes).await.into_iter().flatten().collect();
+            VoterProbe {
+                voter_sets,
+                applied,
+                peers,
+            }
+        })
     }
 
     /// Transfers this node's leadership of `shard` to the voter `to`, after waiting for side effects in progress.
     /// Returns whether this node no longer leads the shard.
-    pub async fn drain_leadership(&self, shard: ShardId, to: NodeId) -> bool {
-        let Some(replica) = self.inner.replica(shard) else {
-            return true;
-        };
-        let _handover = replica.handover.begin().await;
-        let deadline = Instant::now() + LEADERSHIP_TRANSFER_TIMEOUT;
-        replica.transfer_leadership(to, TransferReason::Drain, deadline).await
+    pub fn drain_leadership(&self, shard: ShardId, to: NodeId) -> BoxFuture<'_, bool> {
+        Box::pin(async move {
+            let Some(replica) = self.inner.replica(shard) else {
+                return true;
+            };
+            let _handover = replica.handover.begin().await;
+            let deadline = Instant::now() + LEADERSHIP_TRANSFER_TIMEOUT;
+            replica.transfer_leadership(to, TransferReason::Drain, deadline).await
+        })
     }
 }

@@ -6,6 +6,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use futures::future::BoxFuture;
 use tokio::time::Instant;
 
 use super::Shards;
@@ -34,36 +35,40 @@ impl Shards {
     /// # Errors
     ///
     /// Returns an error if a replica cannot be opened or the node's identity cannot be saved.
-    pub async fn open_shards(&self, last: ShardId) -> Result<(), StartError> {
-        let Some(known) = self.inner.identity.get() else {
-            return Ok(());
-        };
-        for shard in (1..=last.0).map(ShardId).filter(|shard| !known.shards.contains(shard)) {
-            // The identity is saved last, so that a replica that cannot open does not keep the node from starting.
-            self.inner.identity.prepare(shard)?;
-            self.inner.open_or_close(shard).await?;
-            self.inner.identity.change(|known| known.shards.insert(shard))?;
-            tracing::info!(%shard, "opened a replica of a new shard");
-        }
-        Ok(())
+    pub fn open_shards(&self, last: ShardId) -> BoxFuture<'_, Result<(), StartError>> {
+        Box::pin(async move {
+            let Some(known) = self.inner.identity.get() else {
+                return Ok(());
+            };
+            for shard in (1..=last.0).map(ShardId).filter(|shard| !known.shards.contains(shard)) {
+                // The identity is saved last, so that a replica that cannot open does not keep the node from starting.
+                self.inner.identity.prepare(shard)?;
+                self.inner.open_or_close(shard).await?;
+                self.inner.identity.change(|known| known.shards.insert(shard))?;
+                tracing::info!(%shard, "opened a replica of a new shard");
+            }
+            Ok(())
+        })
     }
 
     /// Starts the first election of `shard`, unless it has begun, this node is no founder, or a quorum of the founders
     /// has yet to open the shard. All calls for a shard, on all nodes, must pass the same `founders`.
-    pub async fn found_shard(&self, shard: ShardId, founders: &BTreeMap<NodeId, PeerAddress>) {
-        let Some(replica) = self.inner.replica(shard) else {
-            return;
-        };
-        if !founders.contains_key(&self.inner.node) || !replica.members().is_empty() {
-            return;
-        }
-        let mut hosts = self.inner.all_hosted().await;
-        hosts.retain(|node, hosted| founders.contains_key(node) && hosted.shards.contains(&shard));
-        if hosts.len() > founders.len() / 2
-            && let Err(error) = replica.raft.initialize(members_at(founders)).await
-        {
-            tracing::debug!(%shard, %error, "another founder initialized the shard first");
-        }
+    pub fn found_shard<'a>(&'a self, shard: ShardId, founders: &'a BTreeMap<NodeId, PeerAddress>) -> BoxFuture<'a, ()> {
+        Box::pin(async move {
+            let Some(replica) = self.inner.replica(shard) else {
+                return;
+            };
+            if !founders.contains_key(&self.inner.node) || !replica.members().is_empty() {
+                return;
+            }
+            let mut hosts = self.inner.all_hosted().await;
+            hosts.retain(|node, hosted| founders.contains_key(node) && hosted.shards.contains(&shard));
+            if hosts.len() > founders.len() / 2
+                && let Err(error) = replica.raft.initialize(members_at(founders)).await
+            {
+                tracing::debug!(%shard, %error, "another founder initialized the shard first");
+            }
+        })
     }
 
     /// Gives a new shard the learners and the log version of shard 0. Success proves that the shard has a quorum.
@@ -71,19 +76,21 @@ impl Shards {
     /// # Errors
     ///
     /// Returns an error if the shard has no leader, or a member does not confirm that it supports the log version.
-    pub async fn complete_shard(&self, shard: ShardId) -> Result<(), MembershipError> {
-        let unavailable = || MembershipError::NoLeader(METADATA);
-        let voters = self.founders().ok_or_else(unavailable)?;
-        let members = self.inner.replica(METADATA).ok_or_else(unavailable)?.members();
-        let mut steps = vec![ChangeFrame::Switch(self.version(METADATA))];
-        for (node, address) in members {
-            if !voters.contains_key(&node) {
-                steps.push(ChangeFrame::AddLearner(node, address));
+    pub fn complete_shard(&self, shard: ShardId) -> BoxFuture<'_, Result<(), MembershipError>> {
+        Box::pin(async move {
+            let unavailable = || MembershipError::NoLeader(METADATA);
+            let voters = self.founders().ok_or_else(unavailable)?;
+            let members = self.inner.replica(METADATA).ok_or_else(unavailable)?.members();
+            let mut steps = vec![ChangeFrame::Switch(self.version(METADATA))];
+            for (node, address) in members {
+                if !voters.contains_key(&node) {
+                    steps.push(ChangeFrame::AddLearner(node, address));
+                }
             }
-        }
-        for step in steps {
-            self.inner.change_by(shard, step, Instant::now() + STEP_TIMEOUT).await?;
-        }
-        Ok(())
+            for step in steps {
+                self.inner.change_by(shard, step, Instant::now() + STEP_TIMEOUT).await?;
+            }
+            Ok(())
+        })
     }
 }

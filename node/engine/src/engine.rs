@@ -206,9 +206,9 @@ impl Engine {
         tenant: TenantId,
         key: Option<IdempotencyKey>,
         command: Command,
-    ) -> impl Future<Output = Result<Receipt, EngineError>> {
-        self.propose_and_wait(tenant, key, Box::new(command))
-            .inspect_err(metrics::request_failed)
+    ) -> BoxFuture<'_, Result<Receipt, EngineError>> {
+        let applied = self.propose_and_wait(tenant, key, Box::new(command));
+        Box::pin(applied.inspect_err(metrics::request_failed))
     }
 
     async fn propose_and_wait(
@@ -456,27 +456,30 @@ impl Engine {
     ///
     /// # Errors
     /// Returns an error if the tenant is unknown, the shard has no leader within the deadline, or the query fails.
-    pub async fn query_any(&self, tenant: TenantId, query: AnyQuery) -> Result<AnyOutput, EngineError> {
-        let until = Instant::now() + QUERY_DEADLINE;
-        let for_leader = query.class() == QueryClass::Leader || (query.uses_index() && self.inner.indexer.is_shared());
-        let attempt = || async {
-            let shard = self.shard_of(tenant).await?;
-            // The leader is known even on a node without a replica.
-            let result = if for_leader || !self.inner.shards.is_here(shard) {
-                self.query_leader(tenant, shard, &query).await
-            } else {
-                self.query_locally(tenant, shard, query.clone()).await
+    pub fn query_any(&self, tenant: TenantId, query: AnyQuery) -> BoxFuture<'_, Result<AnyOutput, EngineError>> {
+        Box::pin(async move {
+            let until = Instant::now() + QUERY_DEADLINE;
+            let for_leader =
+                query.class() == QueryClass::Leader || (query.uses_index() && self.inner.indexer.is_shared());
+            let attempt = || async {
+                let shard = self.shard_of(tenant).await?;
+                // The leader is known even on a node without a replica.
+                let result = if for_leader || !self.inner.shards.is_here(shard) {
+                    self.query_leader(tenant, shard, &query).await
+                } else {
+                    self.query_locally(tenant, shard, query.clone()).await
+                };
+                let has_moved = match &result {
+                    Err(EngineError::UnknownTenant) => Box::pin(self.wait_for_move(tenant)).await,
+                    Err(EngineError::SearchUnavailable) => self.metadata().shard_of(tenant) != Some(shard),
+                    _ => false,
+                };
+                if has_moved { Err(EngineError::NoLeader) } else { result }
             };
-            let has_moved = match &result {
-                Err(EngineError::UnknownTenant) => Box::pin(self.wait_for_move(tenant)).await,
-                Err(EngineError::SearchUnavailable) => self.metadata().shard_of(tenant) != Some(shard),
-                _ => false,
-            };
-            if has_moved { Err(EngineError::NoLeader) } else { result }
-        };
-        let may_retry = |error: &EngineError| *error == EngineError::NoLeader && Instant::now() < until;
-        let result = attempt.retry(std::iter::repeat(RETRY_DELAY)).when(may_retry).await;
-        result.inspect_err(metrics::request_failed)
+            let may_retry = |error: &EngineError| *error == EngineError::NoLeader && Instant::now() < until;
+            let result = attempt.retry(std::iter::repeat(RETRY_DELAY)).when(may_retry).await;
+            result.inspect_err(metrics::request_failed)
+        })
     }
 
     /// Runs two short queries in order. A node with a replica catches up with the leader only once for both. Neither
@@ -484,28 +487,30 @@ impl Engine {
     ///
     /// # Errors
     /// Returns an error if the tenant is unknown, the shard has no leader within the deadline, or either query fails.
-    pub async fn query_both_any(
+    pub fn query_both_any(
         &self,
         tenant: TenantId,
         [first, second]: [AnyQuery; 2],
-    ) -> Result<[AnyOutput; 2], EngineError> {
-        let shard = self.shard_of(tenant).await?;
-        if self.inner.shards.is_here(shard)
-            && self.barrier(shard).await.is_ok()
-            && let Some(reader) = self.local_reader(shard)
-        {
-            let both = async {
-                let first = reader.query_any(tenant, first.clone()).await?;
-                Ok([first, reader.query_any(tenant, second.clone()).await?])
-            };
-            match both.await {
-                // The tenant may be moving.
-                Err(EngineError::UnknownTenant) => {}
-                result => return result,
+    ) -> BoxFuture<'_, Result<[AnyOutput; 2], EngineError>> {
+        Box::pin(async move {
+            let shard = self.shard_of(tenant).await?;
+            if self.inner.shards.is_here(shard)
+                && self.barrier(shard).await.is_ok()
+                && let Some(reader) = self.local_reader(shard)
+            {
+                let both = async {
+                    let first = reader.query_any(tenant, first.clone()).await?;
+                    Ok([first, reader.query_any(tenant, second.clone()).await?])
+                };
+                match both.await {
+                    // The tenant may be moving.
+                    Err(EngineError::UnknownTenant) => {}
+                    result => return result,
+                }
             }
-        }
-        let first = Box::pin(self.query_any(tenant, first)).await?;
-        Ok([first, Box::pin(self.query_any(tenant, second)).await?])
+            let first = self.query_any(tenant, first).await?;
+            Ok([first, self.query_any(tenant, second).await?])
+        })
     }
 
     /// Runs a query on the local replica, after waiting for the replica to catch up with the shard's leader.
@@ -826,18 +831,20 @@ impl Engine {
     /// # Errors
     /// Returns an error if the command is rejected or needs a newer log version, or if the metadata shard is
     /// unavailable.
-    pub async fn propose_metadata(&self, command: MetadataCommand) -> Result<(), EngineError> {
-        let needs = command.since();
-        let on = self.version_for(METADATA_SHARD, needs).await?;
-        if needs > on {
-            return Err(EngineError::NotSwitchedOn { needs, on });
-        }
-        let reply = self.propose(METADATA_SHARD, 0, codec::encode(&command), true).await?;
-        match codec::decode(&reply, cluster::limits::FRAME_MAX_BYTES) {
-            Ok(MetadataReply::Refused(why)) => Err(EngineError::Rejected(why)),
-            Ok(_) => Ok(()),
-            Err(error) => Err(EngineError::Internal(error.to_string())),
-        }
+    pub fn propose_metadata(&self, command: MetadataCommand) -> BoxFuture<'_, Result<(), EngineError>> {
+        Box::pin(async move {
+            let needs = command.since();
+            let on = self.version_for(METADATA_SHARD, needs).await?;
+            if needs > on {
+                return Err(EngineError::NotSwitchedOn { needs, on });
+            }
+            let reply = self.propose(METADATA_SHARD, 0, codec::encode(&command), true).await?;
+            match codec::decode(&reply, cluster::limits::FRAME_MAX_BYTES) {
+                Ok(MetadataReply::Refused(why)) => Err(EngineError::Rejected(why)),
+                Ok(_) => Ok(()),
+                Err(error) => Err(EngineError::Internal(error.to_string())),
+            }
+        })
     }
 
     /// Returns the underlying Raft cluster, for status, membership changes and initialization.

@@ -62,20 +62,22 @@ impl dyn CommandExecutor {
 ///
 /// # Errors
 /// Returns an error if the tenant is unknown or a query fails.
-pub async fn list_resources(
-    core: &dyn CommandExecutor,
+pub fn list_resources<'a>(
+    core: &'a dyn CommandExecutor,
     tenant: TenantId,
-    kind: &str,
-) -> Result<Vec<ResourceVersion>, EngineError> {
-    let mut all: Vec<ResourceVersion> = Vec::new();
-    loop {
-        let (kind, limit) = (kind.to_owned(), PAGE_MAX);
-        let after = all.last().map_or_else(String::new, |last| last.resource.name.clone());
-        let found = core.query(tenant, query::Resources { kind, after, limit }).await?;
-        let is_last = !is_full(&found, limit);
-        all.extend(found);
-        if is_last {
-            return Ok(all);
+    kind: &'a str,
+) -> BoxFuture<'a, Result<Vec<ResourceVersion>, EngineError>> {
+    Box::pin(async move {
+        let mut all: Vec<ResourceVersion> = Vec::new();
+        loop {
+            let (kind, limit) = (kind.to_owned(), PAGE_MAX);
+            let after = all.last().map_or_else(String::new, |last| last.resource.name.clone());
+            let found = core.query(tenant, query::Resources { kind, after, limit }).await?;
+            let is_last = !is_full(&found, limit);
+            all.extend(found);
+            if is_last {
+                return Ok(all);
+            }
         }
-    }
+    })
 }

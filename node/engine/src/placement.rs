@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 use cluster::error::MembershipError;
 use cluster::shards::{PlacementPolicy, Placer, Step};
 use cluster::transport::NodeId;
+use futures::future::BoxFuture;
 
 use crate::engine::Engine;
 use crate::metadata::{ClusterMetadata, METADATA_SHARD, MetadataCommand, Placement};
@@ -32,39 +33,41 @@ fn wanted(directory: &ClusterMetadata) -> Option<PlacementPolicy> {
 
 /// Moves replicas, one at a time, whenever this node leads the metadata shard. Replicas on a node that has been down
 /// for `replace_after` are replaced. Runs until the future is dropped.
-pub async fn run(engine: Engine, replace_after: Duration) {
-    let mut placer = None;
-    let mut changes = engine.metadata_changes();
-    loop {
-        changes.mark_unchanged();
-        let mut leadership = engine.shards().leadership(METADATA_SHARD);
-        let leads = leadership.as_mut().is_some_and(|now| now.borrow_and_update().ready);
-        let step = match wanted(&engine.metadata()).filter(|_| leads) {
-            Some(wanted) => {
-                let placer = placer.get_or_insert_with(|| Placer::new(engine.shards().clone(), replace_after));
-                placer.step(&wanted).await
-            }
-            None => {
-                placer = None;
-                if let Some(leadership) = &mut leadership {
-                    tokio::select! {
-                        _ = leadership.changed() => {}
-                        _ = changes.changed() => {}
-                    }
+pub fn run(engine: Engine, replace_after: Duration) -> BoxFuture<'static, ()> {
+    Box::pin(async move {
+        let mut placer = None;
+        let mut changes = engine.metadata_changes();
+        loop {
+            changes.mark_unchanged();
+            let mut leadership = engine.shards().leadership(METADATA_SHARD);
+            let leads = leadership.as_mut().is_some_and(|now| now.borrow_and_update().ready);
+            let step = match wanted(&engine.metadata()).filter(|_| leads) {
+                Some(wanted) => {
+                    let placer = placer.get_or_insert_with(|| Placer::new(engine.shards().clone(), replace_after));
+                    placer.step(&wanted).await
                 }
-                Ok(None)
+                None => {
+                    placer = None;
+                    if let Some(leadership) = &mut leadership {
+                        tokio::select! {
+                            _ = leadership.changed() => {}
+                            _ = changes.changed() => {}
+                        }
+                    }
+                    Ok(None)
+                }
+            };
+            match &step {
+                Ok(Some(Step::Add(shard, node))) => tracing::info!(%shard, %node, "added a replica"),
+                Ok(Some(Step::Remove(shard, node))) => tracing::info!(%shard, %node, "removed a replica"),
+                Err(error) => tracing::warn!(%error, "failed to move a replica; will retry"),
+                Ok(None) => {}
             }
-        };
-        match &step {
-            Ok(Some(Step::Add(shard, node))) => tracing::info!(%shard, %node, "added a replica"),
-            Ok(Some(Step::Remove(shard, node))) => tracing::info!(%shard, %node, "removed a replica"),
-            Err(error) => tracing::warn!(%error, "failed to move a replica; will retry"),
-            Ok(None) => {}
+            if !matches!(step, Ok(Some(_))) {
+                tokio::time::sleep(POLL_INTERVAL).await;
+            }
         }
-        if !matches!(step, Ok(Some(_))) {
-            tokio::time::sleep(POLL_INTERVAL).await;
-        }
-    }
+    })
 }
 
 /// Records in the cluster metadata whether `node` is being removed.

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use cluster::shards::Shards;
 use cluster::state_machine::{ShardId, StateMachine, StateMachineFactory};
+use futures::future::BoxFuture;
 use parking_lot::RwLock;
 use protocol::access::RightsVersion;
 use routing::state::State;
@@ -107,36 +108,44 @@ impl Replicas {
     }
 
     /// Starts a supervisor for each tenant shard when its replica opens. Runs until the future is dropped.
-    pub async fn supervise(self, shards: Shards, subscriptions: Subscriptions, sinks: Sinks, opened: OpenedReplicas) {
-        for sink in sinks.iter() {
-            runtime::metrics::register_effects(sink.kind());
-        }
-        let mut opened = opened.0.lock().await;
-        while let Some(shard) = opened.recv().await {
-            let Some(replica) = self.inner.parts.read().get(&shard).cloned() else {
-                continue;
-            };
-            let supervisor = ShardSupervisor {
-                shards: shards.clone(),
-                subscriptions: subscriptions.clone(),
-                shard,
-                state: replica.state,
-                feed: replica.feed,
-                directory: self.inner.directory.clone(),
-                keyring: self.inner.keyring.clone(),
-                reads: self.inner.reads.clone(),
-                metrics: self.inner.metrics.clone(),
-                metadata_changes: self.metadata_changes(),
-                sinks: sinks.clone(),
-                workers: self.inner.workers.clone(),
-            };
-            let replicas = self.clone();
-            runtime::task::spawn(supervisor.run(move |mailbox| {
-                if let Some(replica) = replicas.inner.parts.write().get_mut(&shard) {
-                    replica.supervisor = Some(mailbox);
-                }
-            }));
-        }
+    pub fn supervise(
+        self,
+        shards: Shards,
+        subscriptions: Subscriptions,
+        sinks: Sinks,
+        opened: OpenedReplicas,
+    ) -> BoxFuture<'static, ()> {
+        Box::pin(async move {
+            for sink in sinks.iter() {
+                runtime::metrics::register_effects(sink.kind());
+            }
+            let mut opened = opened.0.lock().await;
+            while let Some(shard) = opened.recv().await {
+                let Some(replica) = self.inner.parts.read().get(&shard).cloned() else {
+                    continue;
+                };
+                let supervisor = ShardSupervisor {
+                    shards: shards.clone(),
+                    subscriptions: subscriptions.clone(),
+                    shard,
+                    state: replica.state,
+                    feed: replica.feed,
+                    directory: self.inner.directory.clone(),
+                    keyring: self.inner.keyring.clone(),
+                    reads: self.inner.reads.clone(),
+                    metrics: self.inner.metrics.clone(),
+                    metadata_changes: self.metadata_changes(),
+                    sinks: sinks.clone(),
+                    workers: self.inner.workers.clone(),
+                };
+                let replicas = self.clone();
+                runtime::task::spawn(supervisor.run(move |mailbox| {
+                    if let Some(replica) = replicas.inner.parts.write().get_mut(&shard) {
+                        replica.supervisor = Some(mailbox);
+                    }
+                }));
+            }
+        })
     }
 
     /// Returns the state of a tenant shard, or `None` if this node has never opened a replica of it.

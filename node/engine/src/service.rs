@@ -32,6 +32,7 @@ pub mod update;
 use std::sync::Arc;
 
 use axum::http::Extensions;
+use futures::future::BoxFuture;
 use policy::resources::{Resource, id_of};
 use policy::rules::{Classifier, RoutingOverrides};
 use protocol::access::{Action, Identity};
@@ -179,9 +180,11 @@ impl AppState {
     ///
     /// # Errors
     /// Returns `blocked` (403) if an entry matches. Also fails if the block list cannot be loaded.
-    pub async fn check_sender(&self, tenant: TenantId, sender: Sender<'_>) -> Result<(), Problem> {
-        // Boxed to keep the queries of a cache miss out of every handler's future.
-        Box::pin(self.blocklists.check(&*self.backend, tenant, sender)).await
+    pub fn check_sender<'a>(&'a self, tenant: TenantId, sender: Sender<'a>) -> BoxFuture<'a, Result<(), Problem>> {
+        Box::pin(async move {
+            // Boxed to keep the queries of a cache miss out of every handler's future.
+            self.blocklists.check(&*self.backend, tenant, sender).await
+        })
     }
 
     /// Runs a query on a tenant's state and returns its output.
@@ -221,12 +224,12 @@ impl AppState {
     /// # Errors
     /// Returns `unknown_conversation` (404) if the conversation does not exist or is hidden from the caller. Also fails
     /// if a query fails or the audit record cannot be written.
-    pub async fn authorize_read(
-        &self,
-        identity: &Identity,
+    pub fn authorize_read<'a>(
+        &'a self,
+        identity: &'a Identity,
         conversation: ConversationId,
-    ) -> Result<ConversationView, Problem> {
-        commands::authorize_read(&*self.backend, identity, conversation).await
+    ) -> BoxFuture<'a, Result<ConversationView, Problem>> {
+        Box::pin(async move { commands::authorize_read(&*self.backend, identity, conversation).await })
     }
 
     /// Returns the current version of the tenant's resource of type `T` with this name, or `None` if there is none.
@@ -319,13 +322,13 @@ impl AppState {
     /// # Errors
     /// Returns `no_queue` (422) if no queue is selected, and `too_large` (422) if there are too many queues or
     /// requirements. Also fails if the cluster is unavailable.
-    pub async fn classify(
-        &self,
-        identity: &Identity,
-        start: &mut Start,
-        wishes: &RoutingOverrides,
-    ) -> Result<Classification, Problem> {
-        classify(self, identity.tenant, start, wishes).await
+    pub fn classify<'a>(
+        &'a self,
+        identity: &'a Identity,
+        start: &'a mut Start,
+        wishes: &'a RoutingOverrides,
+    ) -> BoxFuture<'a, Result<Classification, Problem>> {
+        Box::pin(async move { classify(self, identity.tenant, start, wishes).await })
     }
 
     /// Authorizes and executes `frame` as if the caller had sent it over a WebSocket.
@@ -333,30 +336,37 @@ impl AppState {
     /// # Errors
     /// Returns an error if access is denied, the frame is not a command, the command is rejected, or the cluster is
     /// unavailable.
-    pub async fn execute(&self, identity: &Identity, key: RequestKey, mut frame: ClientFrame) -> Reply<ReceiptBody> {
-        if let ClientFrame::Callback { conversation, .. } = &frame
-            && identity.customer().is_some()
-        {
-            // As on every other route, a refusal of access comes before errors in the body.
-            Box::pin(self.authorize(identity, Action::RequestCallback, *conversation)).await?;
-        }
-        if let Some(typed) = blocklist::callback_of(&frame) {
-            self.check_callback(identity, typed).await?;
-        }
-        if let ClientFrame::Message { conversation, body, .. } = &mut frame
-            && identity.customer().is_none()
-            && let Some(template) = crate::message_text::template_of(body)
-            && let Some(preview) = Box::pin(self.check_template(identity, *conversation, &template)).await?
-        {
-            crate::message_text::set_preview(body, &preview);
-        }
-        let asked = CommandRequest {
-            frame,
-            instance: key.instance,
-            known: None,
-        };
-        let receipt = commands::execute(&*self.backend, identity, asked).await?;
-        Ok(axum::Json(receipt.into()))
+    pub fn execute<'a>(
+        &'a self,
+        identity: &'a Identity,
+        key: RequestKey,
+        mut frame: ClientFrame,
+    ) -> BoxFuture<'a, Reply<ReceiptBody>> {
+        Box::pin(async move {
+            if let ClientFrame::Callback { conversation, .. } = &frame
+                && identity.customer().is_some()
+            {
+                // As on every other route, a refusal of access comes before errors in the body.
+                Box::pin(self.authorize(identity, Action::RequestCallback, *conversation)).await?;
+            }
+            if let Some(typed) = blocklist::callback_of(&frame) {
+                self.check_callback(identity, typed).await?;
+            }
+            if let ClientFrame::Message { conversation, body, .. } = &mut frame
+                && identity.customer().is_none()
+                && let Some(template) = crate::message_text::template_of(body)
+                && let Some(preview) = Box::pin(self.check_template(identity, *conversation, &template)).await?
+            {
+                crate::message_text::set_preview(body, &preview);
+            }
+            let asked = CommandRequest {
+                frame,
+                instance: key.instance,
+                known: None,
+            };
+            let receipt = commands::execute(&*self.backend, identity, asked).await?;
+            Ok(axum::Json(receipt.into()))
+        })
     }
 
     async fn check_template(
@@ -490,18 +500,25 @@ impl AppState {
     ///
     /// # Errors
     /// Returns an error if the command is rejected, the cluster is unavailable, or the outcome is unknown.
-    pub async fn submit(&self, identity: &Identity, key: RequestKey, mut command: Command) -> Reply<ReceiptBody> {
-        if let Command::ChangeResources { changes, .. } = &mut command
-            && changes.iter().any(|change| !hidden_fields(change).is_empty())
-        {
-            let data_key = self.backend.ensure_data_key(identity.tenant).await?;
-            changes
-                .iter_mut()
-                .try_for_each(|change| seal_change(&data_key, change))?;
-        }
-        Box::pin(members::check_command(self, identity, &command)).await?;
-        let key = Some(identity.key(key.instance, key.number));
-        let receipt = commands::submit(&*self.backend, identity, key, command).await?;
-        Ok(axum::Json(receipt.into()))
+    pub fn submit<'a>(
+        &'a self,
+        identity: &'a Identity,
+        key: RequestKey,
+        mut command: Command,
+    ) -> BoxFuture<'a, Reply<ReceiptBody>> {
+        Box::pin(async move {
+            if let Command::ChangeResources { changes, .. } = &mut command
+                && changes.iter().any(|change| !hidden_fields(change).is_empty())
+            {
+                let data_key = self.backend.ensure_data_key(identity.tenant).await?;
+                changes
+                    .iter_mut()
+                    .try_for_each(|change| seal_change(&data_key, change))?;
+            }
+            Box::pin(members::check_command(self, identity, &command)).await?;
+            let key = Some(identity.key(key.instance, key.number));
+            let receipt = commands::submit(&*self.backend, identity, key, command).await?;
+            Ok(axum::Json(receipt.into()))
+        })
     }
 }

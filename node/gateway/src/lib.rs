@@ -22,7 +22,7 @@
 //! let tcp = TcpListener::bind("127.0.0.1:8080").await?;
 //! let router: Router = Router::new().route("/", get(|| async { "hello" }));
 //! let stop = CancellationToken::new();
-//! serve(tcp, router, ListenerLimits::default(), stop).await;
+//! serve(tcp.into(), router, ListenerLimits::default(), stop).await;
 //! # Ok(())
 //! # }
 //! ```

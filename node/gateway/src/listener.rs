@@ -40,6 +40,7 @@ use axum::http::{Request, Response, StatusCode, header};
 use axum::response::IntoResponse;
 use cluster::descriptors::Descriptors;
 use engine::http::client_address::ClientAddress;
+use futures::future::BoxFuture;
 use hyper::body::Incoming;
 use hyper::server::conn::http1;
 use hyper::service::{Service, service_fn};
@@ -194,53 +195,60 @@ impl From<TcpListener> for Listener {
 /// Serves HTTP requests with `router` until `stop` is canceled, then waits for in-flight requests to complete.
 ///
 /// This function does not close or wait for upgraded WebSocket connections.
-pub async fn serve(listener: impl Into<Listener>, router: Router, limits: ListenerLimits, stop: CancellationToken) {
-    let Listener { tcp: listener, https } = listener.into();
-    let mut http = http1::Builder::new();
-    // Timeouts are enforced in `watch`. hyper's header timeout would also close idle keep-alive connections.
-    http.header_read_timeout(None).max_buf_size(HEAD_MAX_BYTES);
-    let listener_state = Arc::new(ListenerState {
-        name: limits.name,
-        slots: ConnectionSlots::new(&limits),
-        proxies: limits.proxies,
-        https,
-        descriptors_end: limits.descriptors_end,
-        deadlines: ConnectionDeadlines {
-            head: limits.head,
-            idle: limits.idle,
-            write: limits.write,
-        },
-        turned_away: AtomicUsize::new(0),
-        http,
-        router: TowerToHyperService::new(router),
-        stop,
-        tasks: TaskTracker::new(),
-    });
-    let mut failing = false;
-    loop {
-        let accepted = tokio::select! {
-            biased;
-            () = listener_state.stop.cancelled() => break,
-            accepted = listener.accept() => accepted,
-        };
-        match accepted {
-            Ok((tcp, from)) => {
-                failing = false;
-                listener_state.enter(tcp, from);
-            }
-            Err(error) if is_client_error(&error) => {}
-            Err(error) => {
-                if !std::mem::replace(&mut failing, true) {
-                    tracing::warn!(listener = listener_state.name, %error, "failed to accept a connection; retrying");
+pub fn serve(
+    listener: Listener,
+    router: Router,
+    limits: ListenerLimits,
+    stop: CancellationToken,
+) -> BoxFuture<'static, ()> {
+    Box::pin(async move {
+        let Listener { tcp: listener, https } = listener;
+        let mut http = http1::Builder::new();
+        // Timeouts are enforced in `watch`. hyper's header timeout would also close idle keep-alive connections.
+        http.header_read_timeout(None).max_buf_size(HEAD_MAX_BYTES);
+        let listener_state = Arc::new(ListenerState {
+            name: limits.name,
+            slots: ConnectionSlots::new(&limits),
+            proxies: limits.proxies,
+            https,
+            descriptors_end: limits.descriptors_end,
+            deadlines: ConnectionDeadlines {
+                head: limits.head,
+                idle: limits.idle,
+                write: limits.write,
+            },
+            turned_away: AtomicUsize::new(0),
+            http,
+            router: TowerToHyperService::new(router),
+            stop,
+            tasks: TaskTracker::new(),
+        });
+        let mut failing = false;
+        loop {
+            let accepted = tokio::select! {
+                biased;
+                () = listener_state.stop.cancelled() => break,
+                accepted = listener.accept() => accepted,
+            };
+            match accepted {
+                Ok((tcp, from)) => {
+                    failing = false;
+                    listener_state.enter(tcp, from);
                 }
-                listener_state.slots.evict_idle();
-                sleep(ACCEPT_RETRY_DELAY).await;
+                Err(error) if is_client_error(&error) => {}
+                Err(error) => {
+                    if !std::mem::replace(&mut failing, true) {
+                        tracing::warn!(listener = listener_state.name, %error, "failed to accept a connection; retrying");
+                    }
+                    listener_state.slots.evict_idle();
+                    sleep(ACCEPT_RETRY_DELAY).await;
+                }
             }
         }
-    }
-    drop(listener);
-    listener_state.tasks.close();
-    listener_state.tasks.wait().await;
+        drop(listener);
+        listener_state.tasks.close();
+        listener_state.tasks.wait().await;
+    })
 }
 
 /// Returns whether an `accept` error affects only one connection, such as a client that has already disconnected.

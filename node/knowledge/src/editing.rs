@@ -125,7 +125,7 @@ async fn write_resource(
         by: identity.principal(),
         note: String::new(),
     };
-    let Json(_) = Box::pin(state.submit(&identity, RequestKey::own(), command)).await?;
+    let Json(_) = state.submit(&identity, RequestKey::own(), command).await?;
     // Authors look at the result right away.
     catalog::refresh(state, tenant).await.map(drop)
 }

@@ -57,27 +57,31 @@ impl Server {
     ///
     /// # Errors
     /// Fails if the input is not an MCP session.
-    pub async fn serve_stdio(self) -> anyhow::Result<()> {
-        let session = self.serve((tokio::io::stdin(), tokio::io::stdout())).await;
-        let session =
-            session.context("cannot start an MCP session on standard input; run this command from an MCP client")?;
-        session.waiting().await?;
-        Ok(())
+    pub fn serve_stdio(self) -> BoxFuture<'static, anyhow::Result<()>> {
+        Box::pin(async move {
+            let session = self.serve((tokio::io::stdin(), tokio::io::stdout())).await;
+            let session = session
+                .context("cannot start an MCP session on standard input; run this command from an MCP client")?;
+            session.waiting().await?;
+            Ok(())
+        })
     }
 
     /// Answers one request of the Streamable HTTP transport. The caller must have checked its credential and `Origin`.
-    pub async fn serve_http(self, request: Request) -> Response {
-        let config = StreamableHttpServerConfig::default()
-            .with_legacy_session_mode(false)
-            .with_json_response(true)
-            // The default accepts only loopback hosts.
-            .disable_allowed_hosts();
-        let service = StreamableHttpService::new(
-            move || Ok(self.clone()),
-            Arc::new(NeverSessionManager::default()),
-            config,
-        );
-        Box::pin(service.handle(request)).await.into_response()
+    pub fn serve_http(self, request: Request) -> BoxFuture<'static, Response> {
+        Box::pin(async move {
+            let config = StreamableHttpServerConfig::default()
+                .with_legacy_session_mode(false)
+                .with_json_response(true)
+                // The default accepts only loopback hosts.
+                .disable_allowed_hosts();
+            let service = StreamableHttpService::new(
+                move || Ok(self.clone()),
+                Arc::new(NeverSessionManager::default()),
+                config,
+            );
+            service.handle(request).await.into_response()
+        })
     }
 
     async fn call(&self, call: CallToolRequestParams) -> anyhow::Result<String> {

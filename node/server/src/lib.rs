@@ -49,7 +49,6 @@ use api::router::Routers;
 use archive::Store;
 use axum::http::Extensions;
 use axum::{Extension, Router};
-use channels::Lmtp;
 use cluster::descriptors::Descriptors;
 use cluster::format::check_data_dir;
 use cluster::private;
@@ -65,7 +64,7 @@ use engine::service::auth::{AdminKeys, Verifier};
 use engine::service::backend::NodeAuthenticator;
 use engine::subscriptions::Subscriptions;
 use engine::{AppState, Engine};
-use futures::future::select_all;
+use futures::future::{LocalBoxFuture, select_all};
 use gateway::cors::AllowedOrigins;
 use gateway::listener::{ClientThreads, Listener, ListenerLimits, TlsCertificateStore, TrustedProxies};
 use gateway::websocket::GatewaySettings;
@@ -115,126 +114,125 @@ pub struct StopCondition {
 /// Fails at startup if the data directory has an incompatible format, a certificate cannot be loaded, an address cannot
 /// be bound, or storage cannot be opened. Fails later if a listener stops, or with [`StorageFailed`] if storage fails.
 /// Returns [`RestartRequired`] if the node was told to rejoin.
-pub async fn run(config: NodeConfig, file: PathBuf, until: StopCondition) -> Result<()> {
-    // First, because a directory of another build must stay untouched, including its permissions.
-    check_data_dir(&config.node.data_dir, FORMAT).context("the node cannot start")?;
-    metrics::install().context("failed to install the metrics recorder")?;
-    restrict_permissions(&config, &file);
-    let descriptors = Descriptors::raise();
-    let proxies = TrustedProxies::new(&config.node.trusted_proxies);
-    let for_clients = ListenerLimits::public(&config.limits, proxies, descriptors);
-    let for_admins = ListenerLimits::admin(&config.limits, descriptors);
-    let https = config
-        .node
-        .api_https
-        .as_ref()
-        .map(TlsCertificateStore::load)
-        .transpose();
-    let https = https.context("node.api_tls_cert_file")?;
-    let api_listener = bind(config.node.api_listen).await.context("node.api_listen")?;
-    let admin_listener = bind(config.node.admin_listen).await.context("node.admin_listen")?;
-    let clients = ClientThreads::start().context("failed to start the threads for client connections")?;
-    let lmtp = match config.node.lmtp_listen {
-        Some(address) => Some(Lmtp {
-            listener: Arc::new(bind(address).await.context("node.lmtp_listen")?),
-            runtime: clients.handle(),
-        }),
-        None => None,
-    };
-    sites::prepare_rejoin(&config.node.data_dir)?;
-    let mut features = features::all(&config, lmtp)?;
-    let failed = config.node.data_dir.join(STORAGE_FAILED);
-    report_failure(&failed);
-    let (engine, replicas, opened) = start_engine(&config).await?;
-    traces::install(&config.tracing, config.node.id, engine.workers())?;
-    let stop = CancellationToken::new();
-    let admin_keys = AdminKeys::new(&config.auth.admin_keys);
-    let reloader = Arc::new(Reloader {
-        egress: Egress::new(config.egress.clone()),
-        file,
-        running: Mutex::new(config.clone()),
-        shards: engine.shards().clone(),
-        https: https.clone(),
-        admin_keys,
-        keyring: engine.keyring().clone(),
-    });
-    let drainer = Drainer::start(&engine);
-    let node = node_control(&config, &engine, &reloader, drainer.clone());
-    features.push(Arc::new(ApiFeature { node }));
-    let mut extensions = install_all(&features).context("the node cannot start")?;
-    if config.site.name.is_some() {
-        let (shards, data_dir) = (engine.shards().clone(), config.node.data_dir.clone());
-        extensions.insert(SiteControl { shards, data_dir });
-    }
-    let (state, public, admin) = routers(&config, &engine, &reloader, &features, extensions);
-    let sinks: Sinks = features.iter().flat_map(|feature| feature.sinks(&state)).collect();
-    let (shards, subscriptions) = (engine.shards().clone(), engine.subscriptions().clone());
-    engine.workers().spawn("replicas", move || {
-        replicas
-            .clone()
-            .supervise(shards.clone(), subscriptions.clone(), sinks.clone(), opened.clone())
-    });
-    let shutdown = Shutdown::default();
-    let [public, admin] = [public, admin].map(|router| router.layer(Extension(shutdown.clone())));
-    let api_listener = Listener::new(api_listener, https.clone());
-    let mut servers = [
-        clients.spawn(gateway::listener::serve(
-            api_listener,
-            public,
-            for_clients,
-            stop.clone(),
-        )),
-        runtime::task::spawn(gateway::listener::serve(
-            admin_listener,
-            admin,
-            for_admins,
-            stop.clone(),
-        )),
-    ];
-    workers::start(&engine, &config, https, reloader);
-    for feature in &features {
-        feature.start(&engine, &state);
-    }
-    tracing::info!(
-        node = %config.node.id, api = %config.node.api_listen, admin = %config.node.admin_listen,
-        cluster = %config.node.cluster_listen, time_zones = time_zones::current().release(), "the node is up"
-    );
-    let must_restart = tokio::select! {
-        () = wait_for_shutdown(until) => false,
-        () = engine.shards().restart_required() => true,
-        // A listener ends early only by a panic, which closes its port. The service manager restarts the node.
-        (ended, ..) = select_all(&mut servers) => bail!("a network listener stopped unexpectedly: {ended:?}"),
-        // The cluster layer has already logged this failure.
-        why = engine.shards().broken() => {
-            // Best effort, because the disk may reject this write too.
-            let _ = std::fs::write(failed, &why);
-            return Err(StorageFailed(why).into());
+pub fn run(config: NodeConfig, file: PathBuf, until: StopCondition) -> LocalBoxFuture<'static, Result<()>> {
+    Box::pin(async move {
+        // First, because a directory of another build must stay untouched, including its permissions.
+        check_data_dir(&config.node.data_dir, FORMAT).context("the node cannot start")?;
+        metrics::install().context("failed to install the metrics recorder")?;
+        restrict_permissions(&config, &file);
+        let descriptors = Descriptors::raise();
+        let proxies = TrustedProxies::new(&config.node.trusted_proxies);
+        let for_clients = ListenerLimits::public(&config.limits, proxies, descriptors);
+        let for_admins = ListenerLimits::admin(&config.limits, descriptors);
+        let https = config
+            .node
+            .api_https
+            .as_ref()
+            .map(TlsCertificateStore::load)
+            .transpose();
+        let https = https.context("node.api_tls_cert_file")?;
+        let api_listener = bind(config.node.api_listen).await.context("node.api_listen")?;
+        let admin_listener = bind(config.node.admin_listen).await.context("node.admin_listen")?;
+        let clients = ClientThreads::start().context("failed to start the threads for client connections")?;
+        let lmtp = match config.node.lmtp_listen {
+            Some(address) => Some((bind(address).await.context("node.lmtp_listen")?, clients.handle())),
+            None => None,
+        };
+        sites::prepare_rejoin(&config.node.data_dir)?;
+        let mut features = features::all(&config, lmtp)?;
+        let failed = config.node.data_dir.join(STORAGE_FAILED);
+        report_failure(&failed);
+        let (engine, replicas, opened) = start_engine(&config).await?;
+        traces::install(&config.tracing, config.node.id, engine.workers())?;
+        let stop = CancellationToken::new();
+        let admin_keys = AdminKeys::new(&config.auth.admin_keys);
+        let reloader = Arc::new(Reloader {
+            egress: Egress::new(config.egress.clone()),
+            file,
+            running: Mutex::new(config.clone()),
+            shards: engine.shards().clone(),
+            https: https.clone(),
+            admin_keys,
+            keyring: engine.keyring().clone(),
+        });
+        let drainer = Drainer::start(&engine);
+        let node = node_control(&config, &engine, &reloader, drainer.clone());
+        features.push(Arc::new(ApiFeature { node }));
+        let mut extensions = install_all(&features).context("the node cannot start")?;
+        if config.site.name.is_some() {
+            let (shards, data_dir) = (engine.shards().clone(), config.node.data_dir.clone());
+            extensions.insert(SiteControl { shards, data_dir });
         }
-    };
-
-    let drain_limit = Duration::from_secs(config.node.drain_timeout_s);
-    // A fenced node has nothing to hand over.
-    if !must_restart && tokio::time::timeout(drain_limit, drainer.shut_down()).await.is_err() {
-        tracing::warn!(
-            seconds = config.node.drain_timeout_s,
-            "the drain timed out; continuing to shut down"
+        let (state, public, admin) = routers(&config, &engine, &reloader, &features, extensions);
+        let sinks: Sinks = features.iter().flat_map(|feature| feature.sinks(&state)).collect();
+        let (shards, subscriptions) = (engine.shards().clone(), engine.subscriptions().clone());
+        engine.workers().spawn("replicas", move || {
+            replicas
+                .clone()
+                .supervise(shards.clone(), subscriptions.clone(), sinks.clone(), opened.clone())
+        });
+        let shutdown = Shutdown::default();
+        let [public, admin] = [public, admin].map(|router| router.layer(Extension(shutdown.clone())));
+        let api_listener = Listener::new(api_listener, https.clone());
+        let mut servers = [
+            clients.spawn(gateway::listener::serve(
+                api_listener,
+                public,
+                for_clients,
+                stop.clone(),
+            )),
+            runtime::task::spawn(gateway::listener::serve(
+                admin_listener.into(),
+                admin,
+                for_admins,
+                stop.clone(),
+            )),
+        ];
+        workers::start(&engine, &config, https, reloader);
+        for feature in &features {
+            feature.start(&engine, &state);
+        }
+        tracing::info!(
+            node = %config.node.id, api = %config.node.api_listen, admin = %config.node.admin_listen,
+            cluster = %config.node.cluster_listen, time_zones = time_zones::current().release(), "the node is up"
         );
-    }
-    shutdown.close_sockets().await;
-    stop.cancel();
-    for server in servers {
-        // Open WebSockets keep a listener's task alive, but they have already had time to close.
-        if tokio::time::timeout(Duration::from_secs(1), server).await.is_err() {
-            tracing::debug!("a listener still had open connections at shutdown");
+        let must_restart = tokio::select! {
+            () = wait_for_shutdown(until) => false,
+            () = engine.shards().restart_required() => true,
+            // A listener ends early only by a panic, which closes its port. The service manager restarts the node.
+            (ended, ..) = select_all(&mut servers) => bail!("a network listener stopped unexpectedly: {ended:?}"),
+            // The cluster layer has already logged this failure.
+            why = engine.shards().broken() => {
+                // Best effort, because the disk may reject this write too.
+                let _ = std::fs::write(failed, &why);
+                return Err(StorageFailed(why).into());
+            }
+        };
+
+        let drain_limit = Duration::from_secs(config.node.drain_timeout_s);
+        // A fenced node has nothing to hand over.
+        if !must_restart && tokio::time::timeout(drain_limit, drainer.shut_down()).await.is_err() {
+            tracing::warn!(
+                seconds = config.node.drain_timeout_s,
+                "the drain timed out; continuing to shut down"
+            );
         }
-    }
-    engine.workers().stop();
-    engine.shards().stop().await;
-    tracing::info!("stopped");
-    if must_restart {
-        return Err(RestartRequired.into());
-    }
-    Ok(())
+        shutdown.close_sockets().await;
+        stop.cancel();
+        for server in servers {
+            // Open WebSockets keep a listener's task alive, but they have already had time to close.
+            if tokio::time::timeout(Duration::from_secs(1), server).await.is_err() {
+                tracing::debug!("a listener still had open connections at shutdown");
+            }
+        }
+        engine.workers().stop();
+        engine.shards().stop().await;
+        tracing::info!("stopped");
+        if must_restart {
+            return Err(RestartRequired.into());
+        }
+        Ok(())
+    })
 }
 
 /// Logs a storage failure that stopped the previous process, records it in the metrics, and deletes the marker file

@@ -8,6 +8,7 @@ use axum::http::header::CONTENT_TYPE;
 use axum::routing::get;
 use cluster::descriptors::Descriptors;
 use cluster::sites::witness::WitnessServer;
+use futures::future::LocalBoxFuture;
 use gateway::listener::{ListenerLimits, serve};
 use routing::command::FORMAT;
 use runtime::certificate::{BETWEEN_NODES, CertificateMonitor};
@@ -25,41 +26,43 @@ const CERTIFICATE_CHECK_INTERVAL: Duration = Duration::from_secs(3600);
 ///
 /// # Errors
 /// Fails if the data directory or the certificates cannot be read, or an address cannot be bound.
-pub async fn run(config: NodeConfig) -> Result<()> {
-    let node = &config.node;
-    let mut hangups = signal(SignalKind::hangup())?;
-    metrics::install().context("failed to install the metrics recorder")?;
-    let admin_listener = bind(node.admin_listen).await.context("node.admin_listen")?;
-    let witness = WitnessServer::start(
-        node.id,
-        FORMAT,
-        node.cluster_listen,
-        config.tls.as_ref(),
-        &node.data_dir,
-    )
-    .context("the witness cannot start")?;
-    let stop = CancellationToken::new();
-    let limits = ListenerLimits::admin(&config.limits, Descriptors::raise());
-    runtime::task::spawn(serve(admin_listener, admin_router(), limits, stop.clone()));
-    tracing::info!(id = %node.id, address = %node.cluster_listen, "the witness is up");
-    let mut shutdown = std::pin::pin!(wait_for_shutdown(StopCondition::default()));
-    let mut certificate = CertificateMonitor::new(BETWEEN_NODES);
-    loop {
-        if let Some(expiry) = witness.certificate_expiry_unix() {
-            certificate.report_expiry(expiry);
+pub fn run(config: NodeConfig) -> LocalBoxFuture<'static, Result<()>> {
+    Box::pin(async move {
+        let node = &config.node;
+        let mut hangups = signal(SignalKind::hangup())?;
+        metrics::install().context("failed to install the metrics recorder")?;
+        let admin_listener = bind(node.admin_listen).await.context("node.admin_listen")?;
+        let witness = WitnessServer::start(
+            node.id,
+            FORMAT,
+            node.cluster_listen,
+            config.tls.as_ref(),
+            &node.data_dir,
+        )
+        .context("the witness cannot start")?;
+        let stop = CancellationToken::new();
+        let limits = ListenerLimits::admin(&config.limits, Descriptors::raise());
+        runtime::task::spawn(serve(admin_listener.into(), admin_router(), limits, stop.clone()));
+        tracing::info!(id = %node.id, address = %node.cluster_listen, "the witness is up");
+        let mut shutdown = std::pin::pin!(wait_for_shutdown(StopCondition::default()));
+        let mut certificate = CertificateMonitor::new(BETWEEN_NODES);
+        loop {
+            if let Some(expiry) = witness.certificate_expiry_unix() {
+                certificate.report_expiry(expiry);
+            }
+            tokio::select! {
+                () = &mut shutdown => break,
+                () = tokio::time::sleep(CERTIFICATE_CHECK_INTERVAL) => {}
+                _ = hangups.recv() => match witness.renew_certificates() {
+                    Ok(()) => tracing::info!("reloaded the certificates"),
+                    Err(error) => tracing::error!(%error, "failed to reload the certificates; the previous ones stay in use"),
+                },
+            }
         }
-        tokio::select! {
-            () = &mut shutdown => break,
-            () = tokio::time::sleep(CERTIFICATE_CHECK_INTERVAL) => {}
-            _ = hangups.recv() => match witness.renew_certificates() {
-                Ok(()) => tracing::info!("reloaded the certificates"),
-                Err(error) => tracing::error!(%error, "failed to reload the certificates; the previous ones stay in use"),
-            },
-        }
-    }
-    stop.cancel();
-    witness.stop().await;
-    Ok(())
+        stop.cancel();
+        witness.stop().await;
+        Ok(())
+    })
 }
 
 fn admin_router() -> Router {

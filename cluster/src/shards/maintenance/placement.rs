@@ -16,7 +16,7 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::future::join_all;
+use futures::future::{BoxFuture, join_all};
 use tokio::time::Instant;
 
 pub use self::plan::Step;
@@ -75,63 +75,65 @@ impl Placer {
     ///
     /// Returns an error if the step cannot be completed, for example because a node or leader is unreachable or the
     /// quorum would be at risk. The next call resumes the step.
-    pub async fn step(&mut self, wanted: &PlacementPolicy) -> Result<Option<Step>, MembershipError> {
-        let inner = &self.shards.inner;
-        let known = inner.identity.get().ok_or(MembershipError::Stopped)?;
-        let held = inner.all_hosted().await;
-        self.silent
-            .retain(|node, _| known.nodes.contains_key(node) && !held.contains_key(node));
-        for &silent in known.nodes.keys().filter(|node| !held.contains_key(node)) {
-            self.silent.entry(silent).or_insert_with(Instant::now);
-        }
-        let is_gone = |node: &NodeId| {
-            let since = self.silent.get(node);
-            since.is_some_and(|since| since.elapsed() >= self.replace_after)
-        };
-        let may_hold = known
-            .nodes
-            .keys()
-            .filter(|node| !wanted.leaving.contains(node) && !is_gone(node));
-        let nodes = may_hold.map(|node| {
-            let zone = wanted.zones.get(node).cloned().unwrap_or_default();
-            let answers = held.contains_key(node);
-            (*node, Node { zone, answers })
-        });
-        let led = led(&held);
-        let sites = inner.nodes_by_site();
-        let step = match unfinished(&held, &led, |node| inner.site_of(node)) {
-            Some(step) => Some(step),
-            // Without a report from every shard's leader, the replicas per node would be undercounted.
-            None if led.len() < known.shards.len() => None,
-            // Some nodes have yet to report their site.
-            None if sites.len() > 1 && sites.contains_key(&None) => None,
-            None => sites.values().find_map(|site| {
-                let placed = led.iter().filter(|(shard, _)| **shard != EVERYWHERE);
-                let placed = placed.map(|(shard, (_, led))| {
-                    let is_standby = led.voters.is_disjoint(site);
-                    (*shard, site & if is_standby { &led.learners } else { &led.voters })
-                });
-                let nodes = nodes.clone().filter(|(node, _)| site.contains(node));
-                next_step(&nodes.collect(), &wanted.leaving, &placed.collect(), wanted.replicas)
-            }),
-        };
-        match step {
-            Some(Step::Add(shard, node)) => {
-                let address = known.nodes.get(&node).ok_or(MembershipError::UnknownNode(node))?;
-                inner.place(shard, node, PlacementFrame::Hold).await?;
-                inner.add_member(shard, node, address).await?;
+    pub fn step<'a>(&'a mut self, wanted: &'a PlacementPolicy) -> BoxFuture<'a, Result<Option<Step>, MembershipError>> {
+        Box::pin(async move {
+            let inner = &self.shards.inner;
+            let known = inner.identity.get().ok_or(MembershipError::Stopped)?;
+            let held = inner.all_hosted().await;
+            self.silent
+                .retain(|node, _| known.nodes.contains_key(node) && !held.contains_key(node));
+            for &silent in known.nodes.keys().filter(|node| !held.contains_key(node)) {
+                self.silent.entry(silent).or_insert_with(Instant::now);
             }
-            Some(Step::Remove(shard, node)) => {
-                inner.change(shard, ChangeFrame::Remove(node)).await?;
-                // An unresponsive node releases the replica later, when `unfinished` finds that it is no longer a
-                // member.
-                if held.contains_key(&node) {
-                    inner.place(shard, node, PlacementFrame::Release).await?;
+            let is_gone = |node: &NodeId| {
+                let since = self.silent.get(node);
+                since.is_some_and(|since| since.elapsed() >= self.replace_after)
+            };
+            let may_hold = known
+                .nodes
+                .keys()
+                .filter(|node| !wanted.leaving.contains(node) && !is_gone(node));
+            let nodes = may_hold.map(|node| {
+                let zone = wanted.zones.get(node).cloned().unwrap_or_default();
+                let answers = held.contains_key(node);
+                (*node, Node { zone, answers })
+            });
+            let led = led(&held);
+            let sites = inner.nodes_by_site();
+            let step = match unfinished(&held, &led, |node| inner.site_of(node)) {
+                Some(step) => Some(step),
+                // Without a report from every shard's leader, the replicas per node would be undercounted.
+                None if led.len() < known.shards.len() => None,
+                // Some nodes have yet to report their site.
+                None if sites.len() > 1 && sites.contains_key(&None) => None,
+                None => sites.values().find_map(|site| {
+                    let placed = led.iter().filter(|(shard, _)| **shard != EVERYWHERE);
+                    let placed = placed.map(|(shard, (_, led))| {
+                        let is_standby = led.voters.is_disjoint(site);
+                        (*shard, site & if is_standby { &led.learners } else { &led.voters })
+                    });
+                    let nodes = nodes.clone().filter(|(node, _)| site.contains(node));
+                    next_step(&nodes.collect(), &wanted.leaving, &placed.collect(), wanted.replicas)
+                }),
+            };
+            match step {
+                Some(Step::Add(shard, node)) => {
+                    let address = known.nodes.get(&node).ok_or(MembershipError::UnknownNode(node))?;
+                    inner.place(shard, node, PlacementFrame::Hold).await?;
+                    inner.add_member(shard, node, address).await?;
                 }
+                Some(Step::Remove(shard, node)) => {
+                    inner.change(shard, ChangeFrame::Remove(node)).await?;
+                    // An unresponsive node releases the replica later, when `unfinished` finds that it is no longer a
+                    // member.
+                    if held.contains_key(&node) {
+                        inner.place(shard, node, PlacementFrame::Release).await?;
+                    }
+                }
+                None => {}
             }
-            None => {}
-        }
-        Ok(step)
+            Ok(step)
+        })
     }
 }
 

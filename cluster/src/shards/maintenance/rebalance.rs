@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use futures::future::join_all;
+use futures::future::{BoxFuture, join_all};
 use tokio::time::Instant;
 
 use crate::limits::SLOW_FLUSH;
@@ -24,29 +24,31 @@ const RPC_TIMEOUT: Duration = Duration::from_secs(1);
 
 impl Shards {
     /// Asks every node for the load of its replicas and their fitness to lead. Waits at most a second.
-    pub async fn survey_load(&self) -> LoadSurvey {
-        let inner = &self.inner;
-        let Some(known) = inner.identity.get() else {
-            return LoadSurvey::default();
-        };
-        let asked = known.nodes.into_keys().map(|node| async move {
-            let reports = match node == inner.node {
-                true => Some(inner.load_reports()),
-                false => inner.ask_peer(node, ShardId(0), kind::LOAD, &(), RPC_TIMEOUT).await,
+    pub fn survey_load(&self) -> BoxFuture<'_, LoadSurvey> {
+        Box::pin(async move {
+            let inner = &self.inner;
+            let Some(known) = inner.identity.get() else {
+                return LoadSurvey::default();
             };
-            (node, reports)
-        });
-        let mut survey = LoadSurvey {
-            shards: known.shards,
-            ..LoadSurvey::default()
-        };
-        for (node, reports) in join_all(asked).await {
-            match reports {
-                Some(reports) => _ = survey.nodes.insert(node, reports),
-                None => _ = survey.unreachable.insert(node),
+            let asked = known.nodes.into_keys().map(|node| async move {
+                let reports = match node == inner.node {
+                    true => Some(inner.load_reports()),
+                    false => inner.ask_peer(node, ShardId(0), kind::LOAD, &(), RPC_TIMEOUT).await,
+                };
+                (node, reports)
+            });
+            let mut survey = LoadSurvey {
+                shards: known.shards,
+                ..LoadSurvey::default()
+            };
+            for (node, reports) in join_all(asked).await {
+                match reports {
+                    Some(reports) => _ = survey.nodes.insert(node, reports),
+                    None => _ = survey.unreachable.insert(node),
+                }
             }
-        }
-        survey
+            survey
+        })
     }
 
     /// Returns each shard's recent commands per second, or 0 if no replica responds. Other nodes are asked only if this
@@ -72,28 +74,30 @@ impl Shards {
     ///
     /// Returns the reason if this node does not lead the shard, `to` is lagging or unfit to lead, a side effect is in
     /// progress, or the transfer times out.
-    pub async fn rebalance_leader(&self, shard: ShardId, to: NodeId) -> Result<(), &'static str> {
-        let inner = &self.inner;
-        let replica = inner.replica(shard).ok_or("this node has no replica")?;
-        if !inner.may_lead(to, &replica).await {
-            return Err("the target is lagging or unfit to lead");
-        }
-        // Rebalancing can wait for a later round, so it never interrupts a side effect.
-        let _handover = replica.handover.begin().await.ok_or("a side effect is in progress")?;
-        // That wait can take seconds, in which the target may have started to drain.
-        let answer: Option<FlushesResponse> = inner.ask_peer(to, shard, kind::FLUSHES, &(), RPC_TIMEOUT).await;
-        if !answer.is_some_and(is_fit_to_lead) || !inner.leads(&replica) {
-            return Err("the leader or the target changed its state");
-        }
-        let deadline = Instant::now() + LEADERSHIP_TRANSFER_TIMEOUT;
-        if !replica
-            .transfer_leadership(to, TransferReason::Rebalance, deadline)
-            .await
-        {
-            return Err("the target did not take over in time");
-        }
-        *replica.rebalanced_at.lock() = Some(Instant::now());
-        Ok(())
+    pub fn rebalance_leader(&self, shard: ShardId, to: NodeId) -> BoxFuture<'_, Result<(), &'static str>> {
+        Box::pin(async move {
+            let inner = &self.inner;
+            let replica = inner.replica(shard).ok_or("this node has no replica")?;
+            if !inner.may_lead(to, &replica).await {
+                return Err("the target is lagging or unfit to lead");
+            }
+            // Rebalancing can wait for a later round, so it never interrupts a side effect.
+            let _handover = replica.handover.begin().await.ok_or("a side effect is in progress")?;
+            // That wait can take seconds, in which the target may have started to drain.
+            let answer: Option<FlushesResponse> = inner.ask_peer(to, shard, kind::FLUSHES, &(), RPC_TIMEOUT).await;
+            if !answer.is_some_and(is_fit_to_lead) || !inner.leads(&replica) {
+                return Err("the leader or the target changed its state");
+            }
+            let deadline = Instant::now() + LEADERSHIP_TRANSFER_TIMEOUT;
+            if !replica
+                .transfer_leadership(to, TransferReason::Rebalance, deadline)
+                .await
+            {
+                return Err("the target did not take over in time");
+            }
+            *replica.rebalanced_at.lock() = Some(Instant::now());
+            Ok(())
+        })
     }
 }
 

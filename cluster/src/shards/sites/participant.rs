@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use futures::future::BoxFuture;
 use openraft::raft::VoteRequest;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
@@ -42,16 +43,18 @@ impl Shards {
     /// # Errors
     ///
     /// Returns an error if this node has no site.
-    pub async fn rejoin_site(&self) -> Result<BTreeSet<NodeId>, SiteError> {
-        let inner = &self.inner;
-        inner.sites.name().ok_or(SiteError::NotConfigured)?;
-        let mut others = inner.all_nodes();
-        others.remove(&inner.node);
-        let mut marked: BTreeMap<NodeId, bool> = inner.ask_sites(&others, &Request::Rejoin, RPC_TIMEOUT).await;
-        // This node goes last, because it may then stop.
-        marked.insert(inner.node, inner.mark_for_rejoin().map_err(super::interrupted)?);
-        marked.retain(|_, is_marked| *is_marked);
-        Ok(marked.into_keys().collect())
+    pub fn rejoin_site(&self) -> BoxFuture<'_, Result<BTreeSet<NodeId>, SiteError>> {
+        Box::pin(async move {
+            let inner = &self.inner;
+            inner.sites.name().ok_or(SiteError::NotConfigured)?;
+            let mut others = inner.all_nodes();
+            others.remove(&inner.node);
+            let mut marked: BTreeMap<NodeId, bool> = inner.ask_sites(&others, &Request::Rejoin, RPC_TIMEOUT).await;
+            // This node goes last, because it may then stop.
+            marked.insert(inner.node, inner.mark_for_rejoin().map_err(super::interrupted)?);
+            marked.retain(|_, is_marked| *is_marked);
+            Ok(marked.into_keys().collect())
+        })
     }
 
     /// Waits until this node is marked for a rejoin. The caller must then stop it, call

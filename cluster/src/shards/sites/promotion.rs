@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::FutureExt;
-use futures::future::{join, join_all};
+use futures::future::{BoxFuture, join, join_all};
 use tokio::time::Instant;
 
 use super::{INTERVAL, RPC_TIMEOUT, interrupted};
@@ -43,18 +43,20 @@ impl Shards {
     /// Returns an error if the cluster is available, a confirmation is missing, this node is fenced, or the site lacks a
     /// majority of its nodes or a replica of a shard. After [`SiteError::Interrupted`], nodes may remain in the role
     /// [`SiteRole::Promoting`] until the call is repeated.
-    pub async fn promote_site(&self, options: PromoteOptions) -> Result<PromotionReport, SiteError> {
-        let inner = &self.inner;
-        let site = inner.sites.name().ok_or(SiteError::NotConfigured)?;
-        let promote = async {
-            let _one_at_a_time = inner.sites.promoting.lock().await;
-            Attempt::survey(inner, site).boxed().await?.run(options).boxed().await
-        };
-        tokio::select! {
-            biased;
-            () = inner.stop.cancelled() => Err(MembershipError::Stopped.into()),
-            report = promote => report,
-        }
+    pub fn promote_site(&self, options: PromoteOptions) -> BoxFuture<'_, Result<PromotionReport, SiteError>> {
+        Box::pin(async move {
+            let inner = &self.inner;
+            let site = inner.sites.name().ok_or(SiteError::NotConfigured)?;
+            let promote = async {
+                let _one_at_a_time = inner.sites.promoting.lock().await;
+                Attempt::survey(inner, site).boxed().await?.run(options).boxed().await
+            };
+            tokio::select! {
+                biased;
+                () = inner.stop.cancelled() => Err(MembershipError::Stopped.into()),
+                report = promote => report,
+            }
+        })
     }
 }
 

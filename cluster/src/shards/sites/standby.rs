@@ -4,6 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::future::BoxFuture;
+
 use super::{INTERVAL, RPC_TIMEOUT};
 use crate::error::InitError;
 use crate::raft::frames::ChangeResponse;
@@ -34,23 +36,25 @@ impl Shards {
 
     /// Waits until the shard's committed entry at `index` would survive any promotion. Returns `false` after
     /// `timeout`, and `true` at once if there is no [standby](Self::has_standby). Any node can call this.
-    pub async fn wait_for_standby(&self, shard: ShardId, index: u64, timeout: Duration) -> bool {
-        let inner = &self.inner;
-        if !self.has_standby() {
-            return true;
-        }
-        let request = Request::IsOnStandby(inner.site_state(SiteState::epoch), shard, index);
-        let poll = async {
-            loop {
-                let leader = inner.ask(shard, None, 0).into_iter().collect();
-                let response: BTreeMap<NodeId, bool> = inner.ask_sites(&leader, &request, RPC_TIMEOUT).await;
-                if response.into_values().any(|is_there| is_there) {
-                    return;
-                }
-                tokio::time::sleep(RETRY).await;
+    pub fn wait_for_standby(&self, shard: ShardId, index: u64, timeout: Duration) -> BoxFuture<'_, bool> {
+        Box::pin(async move {
+            let inner = &self.inner;
+            if !self.has_standby() {
+                return true;
             }
-        };
-        tokio::time::timeout(timeout, poll).await.is_ok()
+            let request = Request::IsOnStandby(inner.site_state(SiteState::epoch), shard, index);
+            let poll = async {
+                loop {
+                    let leader = inner.ask(shard, None, 0).into_iter().collect();
+                    let response: BTreeMap<NodeId, bool> = inner.ask_sites(&leader, &request, RPC_TIMEOUT).await;
+                    if response.into_values().any(|is_there| is_there) {
+                        return;
+                    }
+                    tokio::time::sleep(RETRY).await;
+                }
+            };
+            tokio::time::timeout(timeout, poll).await.is_ok()
+        })
     }
 }
 

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::future::join_all;
+use futures::future::{BoxFuture, join_all};
 use tokio::time::Instant;
 
 use super::{RPC_TIMEOUT, interrupted};
@@ -30,33 +30,35 @@ impl Shards {
     ///
     /// Returns an error if the site is unknown, has too few replicas of a shard, or has a node that is unavailable or does
     /// not catch up. Also fails if a shard has no leader or this node is fenced.
-    pub async fn switch_over(&self, site: &str) -> Result<(), SiteError> {
-        let inner = &self.inner;
-        inner.sites.name().ok_or(SiteError::NotConfigured)?;
-        if inner.site_role() == SiteRole::Fenced {
-            return Err(SiteError::Fenced);
-        }
-        let nodes = inner.nodes_by_site().remove(&Some(site.to_owned()));
-        let nodes = nodes.ok_or_else(|| SiteError::UnknownSite(site.to_owned()))?;
-        for &node in &nodes {
-            let reason = match inner.exchange_heartbeats(node).await.map(|heartbeat| heartbeat.role) {
-                None => "it does not respond",
-                Some(SiteRole::Fenced) => "it is fenced, and must rejoin first",
-                Some(SiteRole::Promoting) => "it takes part in a promotion",
-                Some(_) => continue,
-            };
-            return Err(MembershipError::Unreachable(node, reason.into()).into());
-        }
-        // Shard 0 goes last, because it determines which site is reported as active.
-        let shards = self.all_shards();
-        for &shard in shards.iter().rev() {
-            let step = ChangeFrame::MoveVoters(nodes.clone());
-            inner.change_by(shard, step, Instant::now() + SHARD_TIMEOUT).await?;
-        }
-        match shards == self.all_shards() {
-            true => Ok(()),
-            false => Err(interrupted("shards were added meanwhile")),
-        }
+    pub fn switch_over<'a>(&'a self, site: &'a str) -> BoxFuture<'a, Result<(), SiteError>> {
+        Box::pin(async move {
+            let inner = &self.inner;
+            inner.sites.name().ok_or(SiteError::NotConfigured)?;
+            if inner.site_role() == SiteRole::Fenced {
+                return Err(SiteError::Fenced);
+            }
+            let nodes = inner.nodes_by_site().remove(&Some(site.to_owned()));
+            let nodes = nodes.ok_or_else(|| SiteError::UnknownSite(site.to_owned()))?;
+            for &node in &nodes {
+                let reason = match inner.exchange_heartbeats(node).await.map(|heartbeat| heartbeat.role) {
+                    None => "it does not respond",
+                    Some(SiteRole::Fenced) => "it is fenced, and must rejoin first",
+                    Some(SiteRole::Promoting) => "it takes part in a promotion",
+                    Some(_) => continue,
+                };
+                return Err(MembershipError::Unreachable(node, reason.into()).into());
+            }
+            // Shard 0 goes last, because it determines which site is reported as active.
+            let shards = self.all_shards();
+            for &shard in shards.iter().rev() {
+                let step = ChangeFrame::MoveVoters(nodes.clone());
+                inner.change_by(shard, step, Instant::now() + SHARD_TIMEOUT).await?;
+            }
+            match shards == self.all_shards() {
+                true => Ok(()),
+                false => Err(interrupted("shards were added meanwhile")),
+            }
+        })
     }
 }
 

@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 
 use cluster::codec;
 use cluster::transport::NodeId;
+use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use routing::ids::{AgentId, TenantId};
 use routing::resources::ResourceId;
@@ -99,40 +100,42 @@ impl AgentCache {
 }
 
 /// Refreshes the agent cache by polling shard leaders for changes. Runs until the future is dropped.
-pub async fn run(engine: Engine) {
-    loop {
-        while engine.agent_cache().is_empty() {
-            engine.agent_cache().stored.notified().await;
-        }
-        tokio::time::sleep(POLL_INTERVAL).await;
-        let directory = engine.metadata();
-        let is_needed = |tenant| {
-            let shard = directory.shard_of(tenant);
-            shard.is_some_and(|shard| !engine.shards().is_here(shard))
-        };
-        let mut by_leader: BTreeMap<NodeId, Vec<TenantId>> = BTreeMap::new();
-        for tenant in engine.agent_cache().retain(is_needed) {
-            let leadership = directory
-                .shard_of(tenant)
-                .and_then(|shard| engine.shards().leadership(shard));
-            if let Some(leader) = leadership.and_then(|now| now.borrow().leader) {
-                by_leader.entry(leader).or_default().push(tenant);
+pub fn run(engine: Engine) -> BoxFuture<'static, ()> {
+    Box::pin(async move {
+        loop {
+            while engine.agent_cache().is_empty() {
+                engine.agent_cache().stored.notified().await;
             }
-        }
-        for (leader, tenants) in by_leader {
-            let asked = engine
-                .shards()
-                .call(leader, RIGHTS, codec::encode(&()), RPC_TIMEOUT)
-                .await;
-            let Some(mark) = asked.ok().and_then(|answer| codec::decode(&answer, 64).ok()) else {
-                continue;
+            tokio::time::sleep(POLL_INTERVAL).await;
+            let directory = engine.metadata();
+            let is_needed = |tenant| {
+                let shard = directory.shard_of(tenant);
+                shard.is_some_and(|shard| !engine.shards().is_here(shard))
             };
-            for tenant in engine.agent_cache().stale_tenants(leader, mark, &tenants) {
-                // The agents are read after the version, so they are at least as new.
-                if let Err(error) = engine.load_agents(tenant, Some((leader, mark))).await {
-                    tracing::debug!(%tenant, %error, "failed to refresh the agent cache; will retry");
+            let mut by_leader: BTreeMap<NodeId, Vec<TenantId>> = BTreeMap::new();
+            for tenant in engine.agent_cache().retain(is_needed) {
+                let leadership = directory
+                    .shard_of(tenant)
+                    .and_then(|shard| engine.shards().leadership(shard));
+                if let Some(leader) = leadership.and_then(|now| now.borrow().leader) {
+                    by_leader.entry(leader).or_default().push(tenant);
+                }
+            }
+            for (leader, tenants) in by_leader {
+                let asked = engine
+                    .shards()
+                    .call(leader, RIGHTS, codec::encode(&()), RPC_TIMEOUT)
+                    .await;
+                let Some(mark) = asked.ok().and_then(|answer| codec::decode(&answer, 64).ok()) else {
+                    continue;
+                };
+                for tenant in engine.agent_cache().stale_tenants(leader, mark, &tenants) {
+                    // The agents are read after the version, so they are at least as new.
+                    if let Err(error) = engine.load_agents(tenant, Some((leader, mark))).await {
+                        tracing::debug!(%tenant, %error, "failed to refresh the agent cache; will retry");
+                    }
                 }
             }
         }
-    }
+    })
 }

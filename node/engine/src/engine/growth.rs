@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use cluster::state_machine::ShardId;
 use cluster::transport::{NodeId, PeerAddress};
+use futures::future::BoxFuture;
 use runtime::error::EngineError;
 
 use super::Engine;
@@ -25,23 +26,25 @@ const LOG_EVERY: u32 = 10;
 type Failure = Box<dyn std::error::Error + Send + Sync>;
 
 /// Creates the shards that the metadata lists, until the future is dropped.
-pub async fn run(engine: Engine) {
-    let mut changes = engine.metadata_changes();
-    loop {
-        changes.mark_unchanged();
-        for attempt in 1_u32.. {
-            match engine.grow(attempt).await {
-                Ok(true) => break,
-                Err(error) if attempt.is_multiple_of(LOG_EVERY) => {
-                    tracing::warn!(%error, "failed to add shards; will retry");
+pub fn run(engine: Engine) -> BoxFuture<'static, ()> {
+    Box::pin(async move {
+        let mut changes = engine.metadata_changes();
+        loop {
+            changes.mark_unchanged();
+            for attempt in 1_u32.. {
+                match engine.grow(attempt).await {
+                    Ok(true) => break,
+                    Err(error) if attempt.is_multiple_of(LOG_EVERY) => {
+                        tracing::warn!(%error, "failed to add shards; will retry");
+                    }
+                    _ => {}
                 }
-                _ => {}
+                tokio::time::sleep(RETRY_INTERVAL).await;
             }
-            tokio::time::sleep(RETRY_INTERVAL).await;
+            // The engine owns the sender.
+            let _ = changes.changed().await;
         }
-        // The engine owns the sender.
-        let _ = changes.changed().await;
-    }
+    })
 }
 
 impl Engine {

@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use cluster::state_machine::ShardId;
+use futures::future::BoxFuture;
 use routing::command::Command;
 use routing::ids::TenantId;
 use runtime::error::EngineError;
@@ -20,21 +21,23 @@ const INTERVAL: Duration = Duration::from_secs(1);
 const RECHECK_INTERVAL: Duration = Duration::from_secs(600);
 
 /// Runs until the future is dropped.
-pub async fn run(engine: Engine, quotas: QuotaEnforcer) {
-    let (mut purged, mut purged_since) = (BTreeSet::new(), Instant::now());
-    loop {
-        tokio::time::sleep(INTERVAL).await;
-        engine.report_data_keys();
-        if let Err(error) = engine.update_shards(&quotas).await {
-            tracing::warn!(%error, "failed to apply a tenant's quotas or deletion; will retry");
+pub fn run(engine: Engine, quotas: QuotaEnforcer) -> BoxFuture<'static, ()> {
+    Box::pin(async move {
+        let (mut purged, mut purged_since) = (BTreeSet::new(), Instant::now());
+        loop {
+            tokio::time::sleep(INTERVAL).await;
+            engine.report_data_keys();
+            if let Err(error) = engine.update_shards(&quotas).await {
+                tracing::warn!(%error, "failed to apply a tenant's quotas or deletion; will retry");
+            }
+            if purged_since.elapsed() > RECHECK_INTERVAL {
+                (purged, purged_since) = (BTreeSet::new(), Instant::now());
+            }
+            if let Err(error) = engine.purge_rows(&mut purged).await {
+                tracing::warn!(%error, "failed to remove the rows of a deleted tenant; will retry");
+            }
         }
-        if purged_since.elapsed() > RECHECK_INTERVAL {
-            (purged, purged_since) = (BTreeSet::new(), Instant::now());
-        }
-        if let Err(error) = engine.purge_rows(&mut purged).await {
-            tracing::warn!(%error, "failed to remove the rows of a deleted tenant; will retry");
-        }
-    }
+    })
 }
 
 impl Engine {

@@ -9,6 +9,7 @@ use axum::extract::FromRequestParts;
 use axum::http::header::{AUTHORIZATION, HeaderName};
 use axum::http::request::Parts;
 use axum::http::{HeaderMap, StatusCode};
+use futures::future::BoxFuture;
 use protocol::access::{Identity, IdentityKind, Permissions, built_in_role};
 use protocol::attribute::attributes_in;
 use protocol::token::Role;
@@ -152,31 +153,33 @@ pub async fn verify(
 /// # Errors
 /// Returns `forbidden` (403) if the agent is unknown or disabled, or if the token claims the supervisor role for someone
 /// who has only an agent's permissions. Also fails if the query fails.
-pub async fn identify(backend: &dyn Backend, verified: VerifiedToken) -> Result<Identity, Problem> {
-    let VerifiedToken {
-        tenant,
-        role,
-        subject,
-        agent,
-        attributes,
-        ..
-    } = verified;
-    let signed = Arc::new(attributes_in(attributes));
-    if role == Role::Customer {
-        let customer = Identity::for_customer(tenant, CustomerId(subject));
-        return Ok(Identity { signed, ..customer });
-    }
-    let person = agent.map_or(query::Access::ByName(subject), query::Access::ById);
-    let identity = resolve(backend, tenant, person).await?;
-    if role == Role::Supervisor && token_role(identity.permissions) != Role::Supervisor {
-        return Err(Problem::forbidden(
-            "the token has the supervisor role, but the agent is not a supervisor: change `role` in the agent's settings",
-        ));
-    }
-    Ok(Identity {
-        signed,
-        permissions: identity.permissions.intersection(token_permissions(role)),
-        ..identity
+pub fn identify(backend: &dyn Backend, verified: VerifiedToken) -> BoxFuture<'_, Result<Identity, Problem>> {
+    Box::pin(async move {
+        let VerifiedToken {
+            tenant,
+            role,
+            subject,
+            agent,
+            attributes,
+            ..
+        } = verified;
+        let signed = Arc::new(attributes_in(attributes));
+        if role == Role::Customer {
+            let customer = Identity::for_customer(tenant, CustomerId(subject));
+            return Ok(Identity { signed, ..customer });
+        }
+        let person = agent.map_or(query::Access::ByName(subject), query::Access::ById);
+        let identity = resolve(backend, tenant, person).await?;
+        if role == Role::Supervisor && token_role(identity.permissions) != Role::Supervisor {
+            return Err(Problem::forbidden(
+                "the token has the supervisor role, but the agent is not a supervisor: change `role` in the agent's settings",
+            ));
+        }
+        Ok(Identity {
+            signed,
+            permissions: identity.permissions.intersection(token_permissions(role)),
+            ..identity
+        })
     })
 }
 
@@ -241,22 +244,24 @@ async fn resolve(backend: &dyn Backend, tenant: TenantId, person: query::Access)
 /// # Errors
 /// Returns 401 if the credential is missing or invalid, and 403 if its owner has no access. Also fails if the cluster is
 /// unavailable.
-pub async fn authenticate(parts: &Parts, state: &AppState) -> Result<Identity, Problem> {
-    let backend = &*state.backend;
-    let Some(token) = bearer(&parts.headers) else {
-        let session = session_cookie::authenticate(state, parts).await?;
-        return session_identity(backend, &session.ok_or(AuthError::Missing)?).await;
-    };
-    if is_api_key(token) {
-        let identity = api_key_identity(backend, &verify_api_key(backend, token, clock::now_ms()).await?).await?;
-        record_use(&state.backend, &identity);
-        return Ok(identity);
-    }
-    if is_session_token(token) {
-        return session_identity(backend, &verify_session_token(backend, token, clock::now_ms()).await?).await;
-    }
-    let verified = verify(&*state.authority, &*state.backend, token).await??;
-    identify(&*state.backend, verified).await
+pub fn authenticate<'a>(parts: &'a Parts, state: &'a AppState) -> BoxFuture<'a, Result<Identity, Problem>> {
+    Box::pin(async move {
+        let backend = &*state.backend;
+        let Some(token) = bearer(&parts.headers) else {
+            let session = session_cookie::authenticate(state, parts).await?;
+            return session_identity(backend, &session.ok_or(AuthError::Missing)?).await;
+        };
+        if is_api_key(token) {
+            let identity = api_key_identity(backend, &verify_api_key(backend, token, clock::now_ms()).await?).await?;
+            record_use(&state.backend, &identity);
+            return Ok(identity);
+        }
+        if is_session_token(token) {
+            return session_identity(backend, &verify_session_token(backend, token, clock::now_ms()).await?).await;
+        }
+        let verified = verify(&*state.authority, &*state.backend, token).await??;
+        identify(&*state.backend, verified).await
+    })
 }
 
 /// Authenticates a request on the admin port, and returns the name of the operator's key.

@@ -42,55 +42,58 @@ const REMOVAL_INTERVAL: Duration = Duration::from_secs(2);
 const RECHECK_INTERVAL: Duration = Duration::from_secs(600);
 
 /// Drives moves and follows their results until the future is dropped.
-pub async fn run(engine: Engine) {
-    let (mut changes, mut seen) = (engine.metadata_changes(), BTreeMap::new());
-    let (mut tasks, mut running) = (JoinSet::new(), HashMap::new());
-    loop {
-        while let Some(ended) = tasks.try_join_next_with_id() {
-            running.remove(&ended.map_or_else(|panic| panic.id(), |(id, ())| id));
-        }
-        let (metadata, mut oldest_ms) = (engine.metadata(), None::<u64>);
-        for (&tenant, record) in &metadata.moves {
-            let now = (
-                metadata.tenants.get(&tenant).map_or(1, |place| place.epoch),
-                record.phase.is_finished(),
-            );
-            let before = seen.insert(tenant, now).unwrap_or((1, false));
-            if before.0 != now.0 {
-                engine.subscriptions().tenant_moved(tenant);
+pub fn run(engine: Engine) -> BoxFuture<'static, ()> {
+    Box::pin(async move {
+        let (mut changes, mut seen) = (engine.metadata_changes(), BTreeMap::new());
+        let (mut tasks, mut running) = (JoinSet::new(), HashMap::new());
+        loop {
+            while let Some(ended) = tasks.try_join_next_with_id() {
+                running.remove(&ended.map_or_else(|panic| panic.id(), |(id, ())| id));
             }
-            if before != now {
-                // Sockets check their permissions again, which loads the agent cache if the replica is now elsewhere.
-                engine.replicas().rights().grow();
-            }
-            if record.phase.is_finished() {
-                continue;
-            }
-            oldest_ms = oldest_ms.into_iter().chain([record.started_at_ms]).min();
-            if running.values().any(|other| *other == tenant) {
-                continue;
-            }
-            if leads(&engine, record.from) {
-                running.insert(
-                    tasks.spawn(coordinate(engine.clone(), tenant, record.epoch)).id(),
-                    tenant,
+            let (metadata, mut oldest_ms) = (engine.metadata(), None::<u64>);
+            for (&tenant, record) in &metadata.moves {
+                let now = (
+                    metadata.tenants.get(&tenant).map_or(1, |place| place.epoch),
+                    record.phase.is_finished(),
                 );
-            } else if record.phase == MovePhase::Committed && record.pause_ms.is_none() && leads(&engine, record.to) {
-                running.insert(
-                    tasks.spawn(activate(engine.clone(), tenant, record.clone())).id(),
-                    tenant,
-                );
+                let before = seen.insert(tenant, now).unwrap_or((1, false));
+                if before.0 != now.0 {
+                    engine.subscriptions().tenant_moved(tenant);
+                }
+                if before != now {
+                    // Sockets check their permissions again, which loads the agent cache if the replica is now elsewhere.
+                    engine.replicas().rights().grow();
+                }
+                if record.phase.is_finished() {
+                    continue;
+                }
+                oldest_ms = oldest_ms.into_iter().chain([record.started_at_ms]).min();
+                if running.values().any(|other| *other == tenant) {
+                    continue;
+                }
+                if leads(&engine, record.from) {
+                    running.insert(
+                        tasks.spawn(coordinate(engine.clone(), tenant, record.epoch)).id(),
+                        tenant,
+                    );
+                } else if record.phase == MovePhase::Committed && record.pause_ms.is_none() && leads(&engine, record.to)
+                {
+                    running.insert(
+                        tasks.spawn(activate(engine.clone(), tenant, record.clone())).id(),
+                        tenant,
+                    );
+                }
             }
+            let age_ms = oldest_ms.map_or(0, |at_ms| runtime::clock::now_ms().saturating_sub(at_ms));
+            metrics::tenant_move_age(Duration::from_millis(age_ms));
+            // The sender lives as long as the engine, and a timeout is the regular tick.
+            let _ = timeout(
+                if oldest_ms.is_some() { TICK } else { RECHECK_INTERVAL },
+                changes.changed(),
+            )
+            .await;
         }
-        let age_ms = oldest_ms.map_or(0, |at_ms| runtime::clock::now_ms().saturating_sub(at_ms));
-        metrics::tenant_move_age(Duration::from_millis(age_ms));
-        // The sender lives as long as the engine, and a timeout is the regular tick.
-        let _ = timeout(
-            if oldest_ms.is_some() { TICK } else { RECHECK_INTERVAL },
-            changes.changed(),
-        )
-        .await;
-    }
+    })
 }
 
 fn leads(engine: &Engine, shard: u32) -> bool {
@@ -316,35 +319,37 @@ fn failpoint(name: &str) -> Option<String> {
 }
 
 /// Removes this node's rows of tenants that have left a shard, or never arrived. Runs until the future is dropped.
-pub async fn remove_rows(engine: Engine) {
-    let (mut removed, mut removed_since) = (BTreeSet::new(), Instant::now());
-    loop {
-        sleep(REMOVAL_INTERVAL).await;
-        if removed_since.elapsed() > RECHECK_INTERVAL {
-            (removed, removed_since) = (BTreeSet::new(), Instant::now());
-        }
-        let mut retired = Vec::new();
-        for (shard, state) in engine.replicas().states() {
-            for (tenant, known) in state.read().moves() {
-                retired.extend(known.retired.iter().map(|epoch| (shard, *tenant, *epoch)));
+pub fn remove_rows(engine: Engine) -> BoxFuture<'static, ()> {
+    Box::pin(async move {
+        let (mut removed, mut removed_since) = (BTreeSet::new(), Instant::now());
+        loop {
+            sleep(REMOVAL_INTERVAL).await;
+            if removed_since.elapsed() > RECHECK_INTERVAL {
+                (removed, removed_since) = (BTreeSet::new(), Instant::now());
             }
-        }
-        for stay @ (shard, tenant, epoch) in retired {
-            // A running backup may have a snapshot in which the tenant is still here.
-            if removed.contains(&stay) || engine.archive().is_held() {
-                continue;
-            }
-            let store = engine.shards().rows();
-            let result = spawn_blocking(move || remove_stay(store.as_ref(), shard, tenant, epoch)).await;
-            match result.unwrap_or_else(|panic| Err(panic.into())) {
-                Ok(0) => _ = removed.insert(stay),
-                Ok(rows) => {
-                    tracing::info!(%tenant, %shard, epoch, rows, "removed the rows that a tenant move left behind")
-                }
-                Err(error) => {
-                    tracing::warn!(%tenant, %shard, %error, "failed to remove a moved tenant's rows; will retry")
+            let mut retired = Vec::new();
+            for (shard, state) in engine.replicas().states() {
+                for (tenant, known) in state.read().moves() {
+                    retired.extend(known.retired.iter().map(|epoch| (shard, *tenant, *epoch)));
                 }
             }
+            for stay @ (shard, tenant, epoch) in retired {
+                // A running backup may have a snapshot in which the tenant is still here.
+                if removed.contains(&stay) || engine.archive().is_held() {
+                    continue;
+                }
+                let store = engine.shards().rows();
+                let result = spawn_blocking(move || remove_stay(store.as_ref(), shard, tenant, epoch)).await;
+                match result.unwrap_or_else(|panic| Err(panic.into())) {
+                    Ok(0) => _ = removed.insert(stay),
+                    Ok(rows) => {
+                        tracing::info!(%tenant, %shard, epoch, rows, "removed the rows that a tenant move left behind")
+                    }
+                    Err(error) => {
+                        tracing::warn!(%tenant, %shard, %error, "failed to remove a moved tenant's rows; will retry")
+                    }
+                }
+            }
         }
-    }
+    })
 }

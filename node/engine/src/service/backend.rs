@@ -227,11 +227,11 @@ impl CommandExecutor for Engine {
         key: Option<IdempotencyKey>,
         command: Command,
     ) -> BoxFuture<'_, Result<Receipt, EngineError>> {
-        Box::pin(Engine::command(self, tenant, key, command))
+        Engine::command(self, tenant, key, command)
     }
 
     fn query_any(&self, tenant: TenantId, query: AnyQuery) -> BoxFuture<'_, Result<AnyOutput, EngineError>> {
-        Box::pin(Engine::query_any(self, tenant, query))
+        Engine::query_any(self, tenant, query)
     }
 
     fn agent_settings(&self, tenant: TenantId, agent: AgentId) -> Option<Arc<AgentSettings>> {
@@ -291,7 +291,7 @@ impl Backend for Engine {
     }
 
     fn init(&self, nodes: BTreeMap<NodeId, PeerAddress>, shards: u32) -> BoxFuture<'_, Result<ClusterId, InitError>> {
-        Box::pin(async move { self.shards().init(nodes, shards).await })
+        self.shards().init(nodes, shards)
     }
 
     fn local_view(&self, tenant: TenantId, conversation: ConversationId) -> Option<ConversationView> {
@@ -359,11 +359,11 @@ impl Backend for Engine {
     }
 
     fn transfer_leader(&self, shard: ShardId, to: NodeId) -> BoxFuture<'_, Result<(), MembershipError>> {
-        Box::pin(async move { self.shards().transfer_leader(shard, to).await })
+        self.shards().transfer_leader(shard, to)
     }
 
     fn survey_traffic(&self) -> BoxFuture<'_, TrafficSurvey> {
-        Box::pin(Engine::survey_traffic(self, None))
+        Engine::survey_traffic(self, None)
     }
 
     fn active_shards(&self) -> u32 {
@@ -383,11 +383,11 @@ impl Backend for Engine {
     }
 
     fn survey_load(&self) -> BoxFuture<'_, LoadSurvey> {
-        Box::pin(async move { self.shards().survey_load().await })
+        self.shards().survey_load()
     }
 
     fn enable_version(&self, to: Option<u16>) -> BoxFuture<'_, Result<u16, MembershipError>> {
-        Box::pin(async move { self.shards().enable_version(to).await })
+        self.shards().enable_version(to)
     }
 
     fn back_up(&self, shard: ShardId, after: u64) -> BoxFuture<'_, Result<BackupStream, BackupError>> {

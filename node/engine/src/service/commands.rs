@@ -377,7 +377,7 @@ pub fn submit(
         let applied = applied.map_err(|problem| *problem)?;
         let mut result = applied.await;
         if let (&Err(EngineError::Rejected(Rejection::QueueDeleted(orphan))), Some(retry)) = (&result, retry) {
-            result = Box::pin(reroute::and_retry(core, tenant, orphan, *retry)).await;
+            result = reroute::and_retry(core, tenant, orphan, *retry).await;
         }
         match result {
             Ok(receipt) => Ok(receipt),

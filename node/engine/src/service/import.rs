@@ -12,6 +12,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures::future::BoxFuture;
 use policy::resources::{ChannelAccount, Resource, RetentionRule};
 use protocol::access::Identity;
 use protocol::import::{ImportConversation, ImportReport, ImportResult, ImportStatus, REQUEST_MAX_LINES};
@@ -58,70 +59,72 @@ static TURNS: KeyedMutex<TenantId> = KeyedMutex::new();
 /// # Errors
 /// Returns `too_large` if there are too many lines, and `overloaded` if other imports keep this one from progressing.
 /// Also fails if the tenant is unknown, or the cluster or the archive is unavailable. Some lines may be stored by then.
-pub async fn conversations(
-    state: &AppState,
-    identity: &Identity,
+pub fn conversations<'a>(
+    state: &'a AppState,
+    identity: &'a Identity,
     body: Bytes,
     dry_run: bool,
-) -> Result<ImportReport, Problem> {
-    let tenant = identity.tenant;
-    let (mut results, parsed) = blocking(move || parse::<ImportConversation>(&body)).await??;
-    let (mut lines, mut contacts) = (Vec::new(), Vec::new());
-    for (position, mut line) in parsed {
-        results[position].external_id = Some(shortened(line.external_id.clone()));
-        match Incoming::contact(std::mem::take(&mut line.contact)) {
-            Ok(contact) => {
-                lines.push((position, line));
-                contacts.push(contact);
-            }
-            Err(error) => results[position].error = Some(shortened(error)),
-        }
-    }
-    let converter = converter(state, tenant, &lines).await?;
-    let _turn = timeout(PATIENCE, TURNS.lock(tenant)).await.map_err(|_| BUSY)?;
-    let contacts = match_all(state, tenant, contacts).await?;
-    let converted = blocking(move || {
-        let (mut valid, mut erased) = (Vec::new(), Vec::new());
-        for ((position, line), contact) in lines.into_iter().zip(contacts) {
-            let (result, status) = (&mut results[position], contact.status);
-            result.customer = Some(contact.customer.0.clone());
-            if status != ImportStatus::Exists {
-                result.warnings.clone_from(&contact.warnings);
-            }
-            match converter.convert(line, contact, &mut result.warnings) {
-                converted if status == ImportStatus::Erased => {
-                    result.status = status;
-                    erased.extend(converted.ok().map(|whole| whole.id));
+) -> BoxFuture<'a, Result<ImportReport, Problem>> {
+    Box::pin(async move {
+        let tenant = identity.tenant;
+        let (mut results, parsed) = blocking(move || parse::<ImportConversation>(&body)).await??;
+        let (mut lines, mut contacts) = (Vec::new(), Vec::new());
+        for (position, mut line) in parsed {
+            results[position].external_id = Some(shortened(line.external_id.clone()));
+            match Incoming::contact(std::mem::take(&mut line.contact)) {
+                Ok(contact) => {
+                    lines.push((position, line));
+                    contacts.push(contact);
                 }
-                Ok(whole) if converter.is_expired(&whole) => result.status = ImportStatus::Expired,
-                Ok(whole) => valid.push((position, whole)),
-                Err(error) => result.error = Some(shortened(error)),
+                Err(error) => results[position].error = Some(shortened(error)),
             }
         }
-        (results, valid, erased)
-    });
-    let (results, valid, erased) = converted.await?;
-    if !dry_run {
-        erase_unfinished(state, identity, &erased).await?;
-    }
-    let mut importer = Importer {
-        state,
-        identity,
-        dry_run,
-        report: ImportReport { messages: 0, results },
-        pending: BTreeMap::new(),
-    };
-    if !valid.is_empty() && !dry_run {
-        let count = format!("{} conversations", valid.len());
-        state.audit_change(identity, "import_conversations", count).await?;
-    }
-    let mut rest = valid.into_iter();
-    while !rest.as_slice().is_empty() {
-        wait_for_index(state, tenant).await;
-        importer.pending.extend(rest.by_ref().take(CHECK_MAX));
-        importer.store_pending().await?;
-    }
-    Ok(counted(importer.report, dry_run))
+        let converter = converter(state, tenant, &lines).await?;
+        let _turn = timeout(PATIENCE, TURNS.lock(tenant)).await.map_err(|_| BUSY)?;
+        let contacts = match_all(state, tenant, contacts).await?;
+        let converted = blocking(move || {
+            let (mut valid, mut erased) = (Vec::new(), Vec::new());
+            for ((position, line), contact) in lines.into_iter().zip(contacts) {
+                let (result, status) = (&mut results[position], contact.status);
+                result.customer = Some(contact.customer.0.clone());
+                if status != ImportStatus::Exists {
+                    result.warnings.clone_from(&contact.warnings);
+                }
+                match converter.convert(line, contact, &mut result.warnings) {
+                    converted if status == ImportStatus::Erased => {
+                        result.status = status;
+                        erased.extend(converted.ok().map(|whole| whole.id));
+                    }
+                    Ok(whole) if converter.is_expired(&whole) => result.status = ImportStatus::Expired,
+                    Ok(whole) => valid.push((position, whole)),
+                    Err(error) => result.error = Some(shortened(error)),
+                }
+            }
+            (results, valid, erased)
+        });
+        let (results, valid, erased) = converted.await?;
+        if !dry_run {
+            erase_unfinished(state, identity, &erased).await?;
+        }
+        let mut importer = Importer {
+            state,
+            identity,
+            dry_run,
+            report: ImportReport { messages: 0, results },
+            pending: BTreeMap::new(),
+        };
+        if !valid.is_empty() && !dry_run {
+            let count = format!("{} conversations", valid.len());
+            state.audit_change(identity, "import_conversations", count).await?;
+        }
+        let mut rest = valid.into_iter();
+        while !rest.as_slice().is_empty() {
+            wait_for_index(state, tenant).await;
+            importer.pending.extend(rest.by_ref().take(CHECK_MAX));
+            importer.store_pending().await?;
+        }
+        Ok(counted(importer.report, dry_run))
+    })
 }
 
 /// Erases what an interrupted import stored of conversations whose contact was erased since. That erasure could not

@@ -7,6 +7,7 @@ mod secret_hosts;
 use std::collections::BTreeMap;
 
 use axum::http::StatusCode;
+use futures::future::BoxFuture;
 use policy::resources::{
     AiTool, AutomationAction, AutomationRule, Bot, Campaign, ChannelAccount, Flow, Integration, LlmProvider, Macro,
     McpServer, Resource, RetentionRule, Secret, Stream, VoiceLine, Webhook,
@@ -52,18 +53,24 @@ const DESTINATIONS: [(&str, &str); 20] = [
 /// # Errors
 /// Returns `forbidden` (403), `already_exists` (409), `invalid_value`, `destination_not_allowed`, `weak_secret`, `secret_host_mismatch`,
 /// `template_required` or `templates_unsupported` (422). Field errors have pointers into a batch, such as `/changes/0/resource/url`.
-pub async fn check(state: &AppState, by: &Identity, changes: &[ResourceChange]) -> Result<(), Problem> {
-    check_access(by, changes)?;
-    check_automation(by, changes)?;
-    check_assignees(state, by.tenant, changes).await?;
-    check_bots(state, by.tenant, changes).await?;
-    check_calendars(state, by.tenant, changes).await?;
-    check_destinations(state, changes)?;
-    event_types::check(changes)?;
-    secret_hosts::check(state, by.tenant, changes).await?;
-    check_templates(state, by.tenant, changes).await?;
-    check_inbound_secrets(state, by.tenant, changes).await?;
-    check_mailboxes(state, by, changes).await
+pub fn check<'a>(
+    state: &'a AppState,
+    by: &'a Identity,
+    changes: &'a [ResourceChange],
+) -> BoxFuture<'a, Result<(), Problem>> {
+    Box::pin(async move {
+        check_access(by, changes)?;
+        check_automation(by, changes)?;
+        check_assignees(state, by.tenant, changes).await?;
+        check_bots(state, by.tenant, changes).await?;
+        check_calendars(state, by.tenant, changes).await?;
+        check_destinations(state, changes)?;
+        event_types::check(changes)?;
+        secret_hosts::check(state, by.tenant, changes).await?;
+        check_templates(state, by.tenant, changes).await?;
+        check_inbound_secrets(state, by.tenant, changes).await?;
+        check_mailboxes(state, by, changes).await
+    })
 }
 
 /// Checks what some kinds require in addition to their write permission.

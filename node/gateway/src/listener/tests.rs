@@ -242,7 +242,7 @@ async fn shutdown_finishes_requests_and_closes_idle_connections() {
     };
     let stop = CancellationToken::new();
     let router = Router::new().route("/small", get(answer));
-    let serving = runtime::task::spawn(serve(listener, router, limits(), stop.clone()));
+    let serving = runtime::task::spawn(serve(listener.into(), router, limits(), stop.clone()));
     let mut silent = connect(address).await;
     let asking = runtime::task::spawn(async move { ask(&mut connect(address).await).await });
     began.notified().await;

@@ -119,11 +119,11 @@ impl CommandExecutor for NodeBackend {
         if let Err(error) = self.state.check_request_quota(tenant) {
             return Box::pin(std::future::ready(Err(error)));
         }
-        Box::pin(self.engine.command(tenant, key, command))
+        self.engine.command(tenant, key, command)
     }
 
     fn query_any(&self, tenant: TenantId, query: AnyQuery) -> BoxFuture<'_, Result<AnyOutput, EngineError>> {
-        Box::pin(self.engine.query_any(tenant, query))
+        self.engine.query_any(tenant, query)
     }
 
     fn agent_settings(&self, tenant: TenantId, agent: AgentId) -> Option<Arc<AgentSettings>> {
@@ -211,7 +211,7 @@ impl GatewayBackend for NodeBackend {
         tenant: TenantId,
         queries: [AnyQuery; 2],
     ) -> BoxFuture<'_, Result<[AnyOutput; 2], EngineError>> {
-        Box::pin(self.engine.query_both_any(tenant, queries))
+        self.engine.query_both_any(tenant, queries)
     }
 
     fn follow_conversation(

@@ -1,6 +1,7 @@
 //! Finds a new queue for a conversation that is reopened after its queue was deleted. This runs on the node because the
 //! replicated state machine cannot evaluate routing rules.
 
+use futures::future::BoxFuture;
 use policy::rules::{Classifier, RoutingOverrides, RuleContext, split_draw};
 use routing::command::{Author, Command, IdempotencyKey};
 use routing::event::Receipt;
@@ -37,31 +38,33 @@ pub(super) fn may_reopen(command: &Command) -> bool {
 ///
 /// # Errors
 /// Returns `queue_deleted` if the tenant has no queue left, or any error of `command` itself.
-pub(super) async fn and_retry(
+pub(super) fn and_retry(
     core: &dyn CommandExecutor,
     tenant: TenantId,
     conversation: ConversationId,
     (key, command): (Option<IdempotencyKey>, Command),
-) -> Result<Receipt, EngineError> {
-    for _ in 0..ATTEMPTS {
-        let reroute = Command::Reroute {
-            conversation,
-            classification: classify(core, tenant, conversation).await?,
-        };
-        match core.command(tenant, None, reroute).await {
-            // The policy changed after the rules were read, or the result is unknown. Rerouting twice is harmless.
-            Err(
-                EngineError::Rejected(Rejection::UnknownQueue(_) | Rejection::UnknownSkill(_))
-                | EngineError::OutcomeUnknown,
-            ) => continue,
-            rerouted => rerouted?,
-        };
-        match core.command(tenant, key.clone(), command.clone()).await {
-            Err(EngineError::Rejected(Rejection::QueueDeleted(_))) => {}
-            result => return result,
+) -> BoxFuture<'_, Result<Receipt, EngineError>> {
+    Box::pin(async move {
+        for _ in 0..ATTEMPTS {
+            let reroute = Command::Reroute {
+                conversation,
+                classification: classify(core, tenant, conversation).await?,
+            };
+            match core.command(tenant, None, reroute).await {
+                // The policy changed after the rules were read, or the result is unknown. Rerouting twice is harmless.
+                Err(
+                    EngineError::Rejected(Rejection::UnknownQueue(_) | Rejection::UnknownSkill(_))
+                    | EngineError::OutcomeUnknown,
+                ) => continue,
+                rerouted => rerouted?,
+            };
+            match core.command(tenant, key.clone(), command.clone()).await {
+                Err(EngineError::Rejected(Rejection::QueueDeleted(_))) => {}
+                result => return result,
+            }
         }
-    }
-    Err(EngineError::Rejected(Rejection::QueueDeleted(conversation)))
+        Err(EngineError::Rejected(Rejection::QueueDeleted(conversation)))
+    })
 }
 
 /// Evaluates the tenant's current routing rules for the conversation. Returns `None` if the rules select no queue.

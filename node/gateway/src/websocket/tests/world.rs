@@ -646,7 +646,7 @@ pub(super) async fn serve_behind(
         inbox_watchers: InboxWatchers::default(),
     };
     let app = router(Arc::new(node), settings);
-    runtime::task::spawn(listener::serve(listener, app, limits, CancellationToken::new()));
+    runtime::task::spawn(listener::serve(listener.into(), app, limits, CancellationToken::new()));
     address
 }
 

@@ -188,7 +188,12 @@ impl Replica {
             followers: Followers::new(shard),
         };
         let log_engine = Arc::downgrade(&parts.engine);
-        let log = LogStore::new(parts.engine, failure.clone(), flush_times.clone())?;
+        let log = LogStore::new(
+            parts.engine,
+            failure.clone(),
+            flush_times.clone(),
+            stores.in_use.clone(),
+        )?;
         let promised = log.promised();
         let validator = parts.user.validator();
         let machine = Machine::new(stores, parts.user, mark.clone());

@@ -1043,7 +1043,7 @@ impl Shards {
             {
                 tracing::warn!("timed out waiting for background tasks to stop");
             }
-            // openraft releases the state machine's storage and the row store asynchronously. Wait for that, so that the
+            // openraft releases the log, the snapshots and the row store asynchronously. Wait for that, so that the
             // data directory can be reopened. Simulations never reopen it immediately and skip the wait.
             let until = Instant::now() + STORAGE_RELEASE_TIMEOUT;
             let is_held =

@@ -52,10 +52,17 @@ pub(crate) struct LogStore {
     promised: Promised,
     failure: FailureSlot,
     times: FlushTimes,
+    /// See [`Stores::in_use`](super::machine::Stores::in_use). It must be dropped after `engine`, whose drop unlocks the log.
+    _in_use: Arc<()>,
 }
 
 impl LogStore {
-    pub(crate) fn new(engine: Arc<dyn LogEngine>, failure: FailureSlot, times: FlushTimes) -> io::Result<Self> {
+    pub(crate) fn new(
+        engine: Arc<dyn LogEngine>,
+        failure: FailureSlot,
+        times: FlushTimes,
+        in_use: Arc<()>,
+    ) -> io::Result<Self> {
         let vote = match engine.state()?.vote {
             Some(bytes) => Some(decode_vote(&bytes)?),
             None => None,
@@ -68,6 +75,7 @@ impl LogStore {
             promised,
             failure,
             times,
+            _in_use: in_use,
         })
     }
 

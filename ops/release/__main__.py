@@ -28,17 +28,6 @@ def local_paths():
     )
 
 
-def size_flags():
-    """Returns linker flags that make the binary smaller without changing the instructions that it runs."""
-    # This needs glibc 2.36, as in Debian 12.
-    flags = ["-Wl,-z,pack-relative-relocs"]
-    # Many crates compile the same generic functions. LLD can keep one copy, and Rust links with it only on this target.
-    libraries = Path(run("rustc", "--print", "target-libdir").strip())
-    if libraries.parent.name == "x86_64-unknown-linux-gnu" and (libraries.parent / "bin/gcc-ld/ld.lld").exists():
-        flags.append("-Wl,--icf=all")
-    return flags
-
-
 def compile_binary(profile):
     mappings = [f"{path}={name}" for path, name in local_paths().items()]
     cflags = [os.environ.get("CFLAGS", ""), *(f"-ffile-prefix-map={mapping}" for mapping in mappings)]
@@ -49,10 +38,12 @@ def compile_binary(profile):
     # A build of modified sources reports its checksum instead, so that it cannot pass for the release.
     if (commit := last_commit("%h")) and not run("git", "status", "--porcelain", "--untracked-files=no"):
         environment["KAIWA_COMMIT"] = commit
+    flags = [f"--remap-path-prefix={mapping}" for mapping in mappings]
+    # This saves 7 MB. It needs glibc 2.36, as in Debian 12.
+    flags.append("-Clink-arg=-Wl,-z,pack-relative-relocs")
     # Unlike RUSTFLAGS, this adds to the flags in .cargo/config.toml.
-    rustflags = "build.rustflags=" + json.dumps([f"--remap-path-prefix={mapping}" for mapping in mappings])
-    build = [*PRODUCTION_BUILD, "--bin=kaiwa", f"--profile={profile}", f"--config={rustflags}"]
-    run("cargo", "rustc", "--locked", *build, "--", *(f"-Clink-arg={flag}" for flag in size_flags()), env=environment)
+    rustflags = "build.rustflags=" + json.dumps(flags)
+    run("cargo", "build", "--locked", *PRODUCTION_BUILD, "--profile", profile, "--config", rustflags, env=environment)
     return target_directory() / profile / "kaiwa"
 
 

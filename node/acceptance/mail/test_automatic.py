@@ -194,7 +194,7 @@ def test_bounce_in_plain_text(desk):
 
 
 def test_refused_by_filter(desk):
-    """A Sieve `reject` (RFC 5429) comes as a disposition notice, `deleted`: the agent is told."""
+    """A Sieve `reject` (RFC 5429) arrives as a `deleted` disposition notice, which the agent sees."""
     _, sent = desk.answered("abe@example.net")
     fields = (
         f"Final-Recipient: rfc822; abe@example.net\nOriginal-Message-ID: {sent['message-id']}\n"

@@ -15,7 +15,7 @@ use routing::channels::ChannelAddress;
 use routing::ids::{Channel, CustomerId, TenantId};
 use runtime::problem::Problem;
 
-/// Allows web chats and externally delivered conversations, and rejects all that needs a channel account.
+/// Allows web chats and externally delivered conversations, and rejects everything that needs a channel account.
 pub(super) struct NoChannels;
 
 fn unsupported<T>() -> Result<T, Problem> {

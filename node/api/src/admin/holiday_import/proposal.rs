@@ -63,7 +63,7 @@ pub struct SkippedCalendarEvent {
 /// Returns the exceptions for a file.
 ///
 /// # Errors
-/// Returns `invalid` if the file or the schedule is, and `too_large` once `deadline` has passed.
+/// Returns `invalid` if the file or the schedule is invalid, and `too_large` once `deadline` has passed.
 pub fn propose(request: &HolidayImportRequest, deadline: Instant) -> Result<HolidayProposal, Problem> {
     let invalid = |pointer: &str, detail: String| Problem::invalid("invalid", pointer, detail);
     let zone = zone(&request.time_zone).map_err(|error| invalid("/time_zone", error.to_string()))?;

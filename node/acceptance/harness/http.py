@@ -11,6 +11,8 @@ from urllib.parse import urlsplit
 
 from harness.waiting import require, until
 
+RATE_LIMIT_ATTEMPTS = 30
+
 
 class HttpError(RuntimeError):
     """A request that had to succeed was answered with `response`."""
@@ -104,13 +106,16 @@ def request(method, url, token=None, body=None, headers=None, **options):
 
 
 def call_api(method, url, token=None, body=None, headers=None, **options):
-    """Like `request`, for kaiwa's API. Retries a 429 that asks for a short delay. Raises if the route is unknown."""
-    for _ in range(200):
+    """Like `request`, for kaiwa's API. Raises if the route is unknown.
+
+    Waits for the caller's request limit, which a loop reaches against a release build. Limits that ask for a longer
+    delay are what a test is about, so their refusals are returned.
+    """
+    for _ in range(RATE_LIMIT_ATTEMPTS):
         response = request(method, url, token, body, headers, **options)
-        delay_ms = response.status == 429 and response.json.get("retry_after_ms")
-        if not delay_ms or delay_ms > 500:
+        if not (response.status == 429 and "rate_limited" in response.text and response.headers["Retry-After"] == "1"):
             break
-        time.sleep(delay_ms / 1000)
+        time.sleep(1)
     # A refusal proves nothing if the route was renamed.
     is_admin = urlsplit(url).path.startswith("/v1/admin/")
     require(is_admin or '"unknown_route"' not in response.text, f"{method} {url} does not exist")

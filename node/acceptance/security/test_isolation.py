@@ -115,23 +115,13 @@ def test_operator_routes_require_the_admin_key(server):
         assert statuses == [401, 401, 401, 404, 404], (method, path, statuses)
 
 
-def status_of(server, method, path, token):
-    """Returns the status of a request, once the caller's rate limit admits it. A release build reaches that limit."""
-
-    def attempt():
-        status = server.call(method, path, token, {}).status
-        return status != 429 and status
-
-    return until(f"the rate limit admits {method} {path}", attempt)
-
-
 def test_workspace_routes_require_a_member(server):
     """On the public port, administration routes refuse the admin key, customers and another tenant's API key."""
     tenant, other = Tenant(server), Tenant(server)
     expected = {None: 401, server.key: 401, tenant.customer("hana"): 403, other.api_key(*all_scopes(server)): 404}
     for method, path, permission in admin_operations(server, tenant):
         if permission != "operator":
-            statuses = [status_of(server, method, path, token) for token in expected]
+            statuses = [server.call(method, path, token, {}).status for token in expected]
             assert statuses == list(expected.values()), (method, path, statuses)
             assert server.call_admin(method, path, tenant.sue, {}).status == 401, (method, path)
 

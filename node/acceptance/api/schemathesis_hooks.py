@@ -115,10 +115,9 @@ RULES = [
     "is not an event type or a group of types",
     "a CloudEvent attribute must be",
     "you cannot swap a shift with yourself",
-    # JSON Schema counts characters.
-    "channel length in bytes",
-    "skill name length in bytes",
+    # These limits are only in the description, because v1 cannot add a constraint to a schema.
     "resource name length in bytes",
+    "conversation field name length in bytes",
     # JSON Schema counts 1.0 as an integer, but the frame protocol does not.
     "the request body is invalid: invalid type: floating point",
 ]
@@ -133,6 +132,31 @@ RESOURCE_CODES = ["invalid", "invalid_value", "missing_field", "unknown_field"]
 
 schemathesis.serializer.alias("application/offset+octet-stream", "application/octet-stream")
 schemathesis.serializer.alias("application/x-ndjson", "application/json")
+
+
+def values_in(value):
+    """Yields a JSON value and everything in it, including the keys of objects."""
+    yield value
+    members = [*value, *value.values()] if isinstance(value, dict) else value if isinstance(value, list) else []
+    for member in members:
+        yield from values_in(member)
+
+
+def is_too_long_only_in_bytes(case, response):
+    """Returns whether the node refused a text that has few enough characters, which is what JSON Schema counts."""
+    if not (sizes := re.search(r"length in bytes is too large: (\d+) exceeds the limit of (\d+)", response.text)):
+        return False
+    size, limit = map(int, sizes.groups())
+    texts = (text for text in values_in([case.body, case.query]) if isinstance(text, str))
+    return any(len(text) <= limit and len(text.encode(errors="replace")) == size for text in texts)
+
+
+@schemathesis.hook
+def before_load_schema(context, raw_schema):
+    """Widens the format of unsigned integers. Fuzzing would take a value between 2^31 and `maximum` for invalid."""
+    for schema in values_in(raw_schema):
+        if isinstance(schema, dict) and schema.get("format") == "int32" and schema.get("maximum", 0) >= 2**31:
+            schema["format"] = "int64"
 
 
 @schemathesis.hook
@@ -162,6 +186,8 @@ def after_call(context, case, response):
     if is_resource and response.json()["code"] in RESOURCE_CODES:
         response.status_code = 409
     if response.status_code in (400, 413, 422) and any(rule in response.text for rule in RULES):
+        response.status_code = 409
+    if response.status_code == 413 and is_too_long_only_in_bytes(case, response):
         response.status_code = 409
 
 

@@ -351,7 +351,7 @@ async fn save(
     put, path = "/v1/admin/tenants/{tenant}/resources/{kind}/{name}", tag = "resources", request_body = AnyResource,
     params(
         ("tenant" = String, Path, description = "The ID of the tenant."), ("kind" = String, Path, description = "The kind of resource, such as `canned_response`."),
-        ("name" = String, Path, description = "The name of the resource."), ChangeNoteParams,
+        ("name" = String, Path, description = "The name of the resource, at most 64 bytes, or 52 for a `conversation_field`."), ChangeNoteParams,
         ("If-Match" = Option<String>, Header, description = "The version that the resource must have.", pattern = "^\"?[0-9]{1,15}\"?$"),
         ("If-None-Match" = Option<String>, Header, description = "`*` creates the resource only if it does not exist.", pattern = "^[*]$")
     ),

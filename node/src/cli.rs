@@ -42,6 +42,7 @@ mod replay;
 mod report;
 mod sharding;
 mod site;
+#[cfg(feature = "full")]
 mod start;
 mod status;
 mod tenant;
@@ -73,12 +74,18 @@ use runtime::config::reference;
 use server::StopCondition;
 use server::StorageFailed;
 
+/// The output of `--version`. `cargo xtask dist` rejects a binary with anything after the number.
+const VERSION: &str = match cfg!(feature = "full") {
+    true => env!("CARGO_PKG_VERSION"),
+    false => concat!(env!("CARGO_PKG_VERSION"), " (only for measurements)"),
+};
+
 /// A distributed routing cluster for live chat and contact centers.
 ///
 /// Exit codes: 0 on success, 1 if the operation failed or was rejected, 2 for invalid arguments or an invalid file, 3
 /// if the node is unreachable, and 4 if the node's storage failed.
 #[derive(Debug, Parser)]
-#[command(name = "kaiwa", version, propagate_version = true, arg_required_else_help = true)]
+#[command(name = "kaiwa", version = VERSION, propagate_version = true, arg_required_else_help = true)]
 pub(crate) struct Cli {
     #[command(subcommand)]
     command: Command,
@@ -90,6 +97,7 @@ enum Command {
     #[cfg(feature = "full")]
     Demo(demo::DemoArgs),
     /// Run a single-node cluster without writing a configuration file, and print a link that creates the owner's account
+    #[cfg(feature = "full")]
     Start(start::StartArgs),
     /// Run a node from a configuration file
     Serve {
@@ -311,6 +319,7 @@ fn run(cli: Cli) -> Result<(), CliError> {
     match cli.command {
         #[cfg(feature = "full")]
         Command::Demo(args) => demo::run(args),
+        #[cfg(feature = "full")]
         Command::Start(args) => start::run(&args),
         Command::Serve { args, join } if join.is_empty() => serve(args, async { Ok(()) }),
         Command::Serve { args, join } => {

@@ -117,9 +117,12 @@ def main():
             if not options.binary:
                 sys.exit(f"error: {problem}. Does your Cargo configuration set `rustflags` for this target?")
             print(f"warning: {problem}. Omit --binary for artifacts that you will publish.", file=sys.stderr)
+        _, version, *restriction = run(binary, "--version").split()
+        if restriction:
+            sys.exit(f"error: {unstripped} is not a complete build: {version} {' '.join(restriction)}")
         release = Release(
             binary=binary,
-            version=run(binary, "--version").split()[1],
+            version=version,
             architecture=run("dpkg", "--print-architecture").strip(),
             timestamp=source_date(),
             fast=options.fast,

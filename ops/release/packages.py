@@ -9,7 +9,7 @@ from project import ROOT, run, write
 NOTICES = "THIRD-PARTY-NOTICES.txt"
 DEBIAN = ROOT / "ops/debian"
 # The parts of ops/ that are not installed as samples. Hidden files include the secrets of a local Compose deployment.
-UNSHIPPED = ["debian", "helm", "release", "systemd", "*.test.*", "__pycache__", ".*"]
+UNSHIPPED = ["debian", "helm", "release", "systemd", "tests", "*.test.*", "__pycache__", ".*"]
 COMPLETIONS = {
     "bash": "bash-completion/completions/kaiwa",
     "zsh": "zsh/vendor-completions/_kaiwa",

@@ -53,6 +53,13 @@ def test_every_package_has_the_binary_of_the_sbom(artifacts, work):
         assert run(binary, "--version").split() == ["kaiwa", artifacts.version]
 
 
+def test_no_package_installs_tests(work):
+    for binary in binaries(work):
+        samples = binary.parents[1] / "share/kaiwa"
+        assert (samples / "prometheus/alerts.yml").is_file()
+        assert not [*samples.rglob("test_*"), *samples.rglob("*.test.*")]
+
+
 def test_lintian_has_no_warnings(artifacts):
     run("lintian", "--allow-root", "--fail-on=error,warning", artifacts.deb)
 

@@ -143,3 +143,10 @@ async fn a_registered_driver_is_validated_receives_and_sends() {
     }
     provider.abort();
 }
+
+#[test]
+fn the_guide_shows_the_tested_driver() {
+    let source = include_str!("toy_channel/pigeon.rs");
+    let after_imports = &source[source.find("\n///").unwrap()..];
+    assert!(include_str!("../../docs/developers/adding-a-channel.md").contains(after_imports));
+}

@@ -9,7 +9,7 @@
 //! Run a bundled scenario on a local three-node cluster and write a report:
 //!
 //! ```sh
-//! cargo build --release -p kaiwa -p kaiwa-bench --features jemalloc
+//! cargo build-release
 //! target/release/kaiwa-bench run steady-chat --out report/
 //! ```
 //!

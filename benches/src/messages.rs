@@ -137,7 +137,7 @@ pub(crate) fn binary(named: Option<&Path>) -> Result<PathBuf> {
     };
     ensure!(
         binary.exists(),
-        "{} does not exist; build it with `cargo build --release -p kaiwa -p kaiwa-bench --features jemalloc`",
+        "{} does not exist; build it with `cargo build-release`",
         binary.display()
     );
     Ok(binary)

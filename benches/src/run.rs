@@ -143,7 +143,7 @@ impl LocalClusterArgs {
             Some(binary) => binary.clone(),
             None => std::env::current_exe()?.with_file_name("kaiwa"),
         };
-        let how = "cargo build --release -p kaiwa -p kaiwa-bench --features jemalloc";
+        let how = "cargo build-release";
         ensure!(
             binary.exists(),
             "{} does not exist; run `{how}` or pass --binary",

@@ -23,7 +23,7 @@ mod cli;
 static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 
 #[cfg(not(any(feature = "jemalloc", debug_assertions)))]
-compile_error!("an optimized build needs its allocator: add `--features jemalloc` to the cargo command");
+compile_error!("an optimized build needs its allocator: run `cargo build-release`, or add `--features jemalloc`");
 
 fn main() -> std::process::ExitCode {
     cli::main()

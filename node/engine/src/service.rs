@@ -181,10 +181,7 @@ impl AppState {
     /// # Errors
     /// Returns `blocked` (403) if an entry matches. Also fails if the block list cannot be loaded.
     pub fn check_sender<'a>(&'a self, tenant: TenantId, sender: Sender<'a>) -> BoxFuture<'a, Result<(), Problem>> {
-        Box::pin(async move {
-            // Boxed to keep the queries of a cache miss out of every handler's future.
-            self.blocklists.check(&*self.backend, tenant, sender).await
-        })
+        Box::pin(self.blocklists.check(&*self.backend, tenant, sender))
     }
 
     /// Runs a query on a tenant's state and returns its output.

@@ -8,7 +8,7 @@
 //! | `format::next_build=return` | the next release, which reads `VERSION + 1` and uses the next format once that version is enabled |
 //! | `format::unversioned_change=return` | a faulty release, which uses the next format without a new version |
 //!
-//! Without the feature `failpoints` of the crate `fail`, both switches are compiled out and this module changes nothing.
+//! In a build without [failpoints](cluster::failpoints), both switches are compiled out and this module changes nothing.
 
 use std::io::{self, Read};
 use std::sync::Arc;

@@ -1,5 +1,4 @@
-//! Lets tests inject faults into a running node. The route exists only in builds that enable the `failpoints` feature
-//! of the `fail` crate.
+//! Lets tests inject faults into a running node. The route exists only in builds that have failpoints.
 
 use axum::extract::Path;
 use engine::http::caller::Administrator;

@@ -813,7 +813,7 @@ impl Suites<'_> {
     fn release(&self) -> Vec<Check> {
         /// The maximum number of CPU instructions per message for each processing step in the debug build. Each limit
         /// is 20% above the measured value, or 50% where the count depends on batch sizes.
-        const BOUNDS: &str = "read=55000,engine=162000,apply=247000,apply.state=56000,hub=9000,write=108000";
+        const BOUNDS: &str = "read=48000,engine=134000,apply=185000,apply.state=42000,hub=8900,write=105000";
         let target = |path| self.workspace.target(path);
         let instructions = [
             // With debug information, valgrind takes longer to load the binary than a node may take to start.

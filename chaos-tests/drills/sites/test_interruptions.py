@@ -128,3 +128,14 @@ def test_interrupted_rejoin(deployment, step, fault):
     deployment.wait_healthy("west")
     customer.wait_for_acks()
     customer.audit(deployment.nodes)
+
+
+def test_rejoin_names_the_nodes_that_it_cannot_reach(deployment):
+    deployment.kill("east")
+    deployment.promote("west")
+    start(deployment.east[:2])
+    node = deployment.west[0]
+    command = deployment.sandbox.spawn("rejoin", node.kaiwa, "site", "rejoin", env=node.environment)
+    assert command.wait(PATIENCE_S) == 0, command.output()
+    assert "nodes {1, 2} have rejoined" in command.output()
+    assert "warning: node 3 is unreachable" in command.output()

@@ -5,7 +5,7 @@ mod syncing;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
-use std::io::{self, BufReader, BufWriter, Read, Seek, Write};
+use std::io::{self, BufReader, BufWriter, Read, Seek};
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -32,7 +32,7 @@ use self::point_in_time::PointInTime;
 use self::syncing::SyncingFile;
 use super::admin::{Admin, AdminArgs, KeyArg, read};
 use super::cluster::node_at;
-use super::{CliError, block_on, counted, print_line};
+use super::{CliError, block_on, counted, print_line, warn};
 use engine::metadata::read_state;
 use engine::metadata::{BackupRun, ClusterMetadata, METADATA_SHARD, TenantRecord};
 use engine::moves::Cut;
@@ -131,11 +131,6 @@ impl DamagedArg {
             content => content.map(Some),
         }
     }
-}
-
-fn warn(message: &str) {
-    // A closed standard error must not stop the command.
-    let _ = writeln!(io::stderr(), "warning: {message}");
 }
 
 #[derive(Clone, Args)]

@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 
 use super::admin::{Admin, AdminArgs, read};
 use super::status::table;
-use super::{CliError, print_json, print_line};
+use super::{CliError, print_json, print_line, warn};
 
 const PATH: &str = "/v1/admin/cluster/sites";
 const CLUSTER_PATH: &str = "/v1/admin/cluster/status";
@@ -26,6 +26,9 @@ const DIAGNOSTIC_TIMEOUT: Duration = Duration::from_secs(2);
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// The number of polls in a row for which a rejoining node may be unreachable.
 const SILENT_POLLS_MAX: u32 = 120;
+/// The number of polls for which a rejoin waits for nodes that it has not heard from. A node that has just started, or
+/// whose link has just healed, is unreachable for a moment and then turns out to be fenced.
+const CONNECT_POLLS: u32 = 10;
 
 #[derive(Debug, Subcommand)]
 pub(super) enum SiteCommand {
@@ -202,24 +205,36 @@ fn lost_quorums(status: &SitesBody, cluster: &StatusBody) -> Vec<String> {
 
 async fn rejoin(admin: &Admin) -> Result<(), CliError> {
     let (mut nodes, mut shown, mut silent_polls) = (BTreeSet::new(), String::new(), 0);
-    while silent_polls < SILENT_POLLS_MAX {
+    for poll in 0.. {
         silent_polls += 1;
+        if silent_polls > SILENT_POLLS_MAX {
+            break;
+        }
         match advance_rejoin(admin, &mut nodes).await {
             // The node at `--admin` may be one of those that restart.
             Err(CliError::Unreachable { .. }) if !nodes.is_empty() => {}
             Err(error) => return Err(error),
-            Ok(pending) if pending.is_empty() => {
-                print_line(&match nodes.is_empty() {
-                    true => "no reachable node is fenced".to_owned(),
-                    false => format!("nodes {nodes:?} have rejoined, and keep their previous data in `diverged-*`"),
-                });
-                return Ok(());
-            }
-            Ok(pending) => {
-                if pending.iter().any(|node| node.role == "rejoining") {
+            Ok(unhealthy) => {
+                let is_pending = |node: &SiteNodeBody| {
+                    nodes.contains(&node.node) || (node.role == "unreachable" && poll < CONNECT_POLLS)
+                };
+                if !unhealthy.iter().any(is_pending) {
+                    print_line(&match nodes.is_empty() {
+                        true => "no reachable node is fenced".to_owned(),
+                        false => format!("nodes {nodes:?} have rejoined, and keep their previous data in `diverged-*`"),
+                    });
+                    for node in &unhealthy {
+                        warn(&format!(
+                            "{}; run the command again if it returns as fenced",
+                            describe(node)
+                        ));
+                    }
+                    return Ok(());
+                }
+                if unhealthy.iter().any(|node| node.role == "rejoining") {
                     silent_polls = 0;
                 }
-                let progress = pending.iter().map(describe).collect::<Vec<_>>().join(", ");
+                let progress = unhealthy.iter().map(describe).collect::<Vec<_>>().join(", ");
                 if progress != shown {
                     print_line(&progress);
                     shown = progress;
@@ -231,8 +246,8 @@ async fn rejoin(admin: &Admin) -> Result<(), CliError> {
     Err(anyhow::anyhow!("some nodes did not come back; check their logs, and run the command again").into())
 }
 
-/// Adds the fenced and rejoining nodes to `nodes`, and returns those of them that are not back yet. Fenced nodes are asked
-/// each time, because a request is lost if its link is still reconnecting.
+/// Adds the fenced and rejoining nodes to `nodes`, and returns all nodes that are not healthy. Fenced nodes are asked each
+/// time, because a request is lost if its link is still reconnecting.
 async fn advance_rejoin(admin: &Admin, nodes: &mut BTreeSet<u64>) -> Result<Vec<SiteNodeBody>, CliError> {
     let mut all = status(admin).await?.nodes;
     let affected = all
@@ -242,7 +257,7 @@ async fn advance_rejoin(admin: &Admin, nodes: &mut BTreeSet<u64>) -> Result<Vec<
     if all.iter().any(|node| node.role == "fenced") {
         admin.call(Method::POST, &format!("{PATH}/rejoin"), None).await?;
     }
-    all.retain(|node| nodes.contains(&node.node) && !is_healthy(node));
+    all.retain(|node| !is_healthy(node));
     Ok(all)
 }
 

@@ -20,8 +20,8 @@ use runtime::config::NodeConfig;
 use runtime::next_format::supported_versions;
 use runtime::object_store::{Timeouts, open_attachments};
 
-use super::{open, warn};
-use crate::cli::{counted, print_line};
+use super::open;
+use crate::cli::{counted, print_line, warn};
 
 const CONCURRENCY: usize = 8;
 /// How long before a backup's time an object can have been sealed without being listed in that backup.

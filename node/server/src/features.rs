@@ -41,9 +41,27 @@ pub(crate) fn all(config: &NodeConfig, lmtp: Option<(TcpListener, Handle)>) -> a
     ])
 }
 
-/// Returns only what the core API depends on, and closes the listener for inbound email.
+/// Returns only what the core API depends on, and closes the listener for inbound email. `kaiwa-bench` configures that
+/// listener on every node, and a sender notices that it is closed.
+///
+/// # Errors
+///
+/// Returns an error if `config` enables a feature that nobody would notice is missing.
 #[cfg(not(feature = "full"))]
-pub(crate) fn all(_: &NodeConfig, _: Option<(TcpListener, Handle)>) -> anyhow::Result<Vec<Arc<dyn Feature>>> {
+pub(crate) fn all(config: &NodeConfig, _: Option<(TcpListener, Handle)>) -> anyhow::Result<Vec<Arc<dyn Feature>>> {
+    for (setting, value) in [
+        ("analytics.url", &config.analytics.url),
+        ("embeddings.model", &config.embeddings.model),
+        ("embeddings.url", &config.embeddings.url),
+        ("files.bucket", &config.files.bucket),
+        ("files.clamd", &config.files.clamd),
+        ("mail.smtp_url", &config.mail.smtp_url),
+    ] {
+        anyhow::ensure!(
+            value.is_none(),
+            "{setting}: this build is for measurements and lacks the feature; use a release build"
+        );
+    }
     tracing::warn!("this build is for measurements, and has only the message path and the core API");
     Ok(vec![Arc::new(no_channels::NoChannels)])
 }

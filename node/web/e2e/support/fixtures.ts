@@ -139,12 +139,13 @@ export const test = base.extend<Options & Fixtures, { sharedCluster: () => Promi
     expect([...new Set(errors)], "uncaught errors and CSP violations").toEqual([]);
   },
 
-  context: async ({ context, pageErrors }, use) => {
+  // Depending on `serve` keeps sites up until their pages have closed. A page may fetch at any time, such as to prefetch.
+  context: async ({ context, pageErrors, serve: _ }, use) => {
     await watchErrors(context, pageErrors);
     await use(context);
   },
 
-  newPage: async ({ browser, pageErrors }, use, info) => {
+  newPage: async ({ browser, pageErrors, serve: _ }, use, info) => {
     const contexts: BrowserContext[] = [];
     await use(async (options) => {
       const context = await browser.newContext(options);

@@ -22,7 +22,7 @@ PHASE_S = 37
 WARM_UP_S = 3
 
 
-def flood(urls, tokens, floor, start, stop, acknowledged):
+def flood(urls, tokens, start, stop, acknowledged, rejected):
     """Runs in its own process, so that the neighbors' clients do not wait for its interpreter lock."""
     while not start.wait(0.2):
         if not multiprocessing.parent_process().is_alive():
@@ -32,12 +32,11 @@ def flood(urls, tokens, floor, start, stop, acknowledged):
     while not stop.wait(0.2) and multiprocessing.parent_process().is_alive():
         acknowledged.value = sum(len(one.acks) for one in flooders)
     note(f"flood: {stop_and_verify(flooders)}")
-    # A command is rejected only if more than a second's worth is waiting.
-    assert floor * 2 > FLOODERS or any(one.errors["tenant_throttled"] for one in flooders)
+    rejected.value = sum(one.errors["tenant_throttled"] for one in flooders)
 
 
 def measure(phase, neighbors, acknowledged, seconds):
-    """Lets the load run for `seconds`, and reports the latencies and the rate in that time."""
+    """Lets the load run for `seconds`, reports the latencies in that time, and returns the flood's rate."""
     time.sleep(SETTLE_S)
     start, before = time.monotonic(), acknowledged.value
     time.sleep(seconds)
@@ -45,6 +44,7 @@ def measure(phase, neighbors, acknowledged, seconds):
     rate = (acknowledged.value - before) / seconds
     p50, p99 = (latencies[len(latencies) * percent // 100] for percent in (50, 99))
     note(f"{phase}: neighbors' p50 {p50:.1f} ms, p99 {p99:.1f} ms ({len(latencies)} messages), flood {rate:.0f}/s")
+    return rate
 
 
 def test_flooding_tenant_is_throttled_isolated_and_released(sandbox, parameter):
@@ -63,10 +63,11 @@ def test_flooding_tenant_is_throttled_isolated_and_released(sandbox, parameter):
     quiet = [token for number in range(5) for token in create_tenant(first, f"neighbor-{number}", 4)]
     # A forked process would inherit the pipes that stop the nodes when this process dies.
     processes = multiprocessing.get_context("spawn")
-    begin, stop, acknowledged = processes.Event(), processes.Event(), processes.Value("q")
+    begin, stop = processes.Event(), processes.Event()
+    acknowledged, rejected = processes.Value("q"), processes.Value("q")
     flooder = processes.Process(
         target=flood,
-        args=([node.api_url for node in cluster.nodes[1:]], tokens, throttle_above, begin, stop, acknowledged),
+        args=([node.api_url for node in cluster.nodes[1:]], tokens, begin, stop, acknowledged, rejected),
         daemon=True,
     )
     flooder.start()
@@ -75,7 +76,7 @@ def test_flooding_tenant_is_throttled_isolated_and_released(sandbox, parameter):
     time.sleep(WARM_UP_S)
     measure("no flood", neighbors, acknowledged, PHASE_S)
     begin.set()
-    measure("throttling off", neighbors, acknowledged, 5)
+    unthrottled = measure("throttling off", neighbors, acknowledged, 5)
     assert not noisy()["throttled_to"]
 
     first.run("cluster", "balance", "--throttle-above", throttle_above)
@@ -83,7 +84,8 @@ def test_flooding_tenant_is_throttled_isolated_and_released(sandbox, parameter):
     until("the flood is throttled", lambda: noisy()["throttled_to"])
     note(f"throttled after {time.monotonic() - start:.1f} s")
     time.sleep(SETTLE_S)
-    measure("throttled", neighbors, acknowledged, PHASE_S)
+    throttled = measure("throttled", neighbors, acknowledged, PHASE_S)
+    assert throttled < unthrottled
     note(first.run("cluster", "balance"))
 
     until(
@@ -102,3 +104,6 @@ def test_flooding_tenant_is_throttled_isolated_and_released(sandbox, parameter):
     stop.set()
     flooder.join()
     assert flooder.exitcode == 0
+    # A command is rejected only if more than a second's worth is waiting. The limit settles at what the neighbors
+    # tolerate, which is far above `throttle_above` in a release build.
+    assert throttled * 2 > FLOODERS or rejected.value

@@ -101,7 +101,7 @@ def run_api(cluster, key, count, clients):
 def measure(args, way, export, count):
     with Sandbox(args.kaiwa) as sandbox:
         sandbox.tolerate_overload()
-        sandbox.environment |= {f"KAIWA_LIMITS__{limit}_PER_PRINCIPAL": "1000000" for limit in ("RATE", "BURST")}
+        sandbox.lift_rate_limits()
         cluster = ContactCenter(sandbox, args.nodes).open("web_chat")
         scopes = ["conversations:read", "conversations:write", "conversations:manage"]
         key = cluster.nodes[0].ask(

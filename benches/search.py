@@ -78,9 +78,9 @@ def main():
     parser.add_argument("--kaiwa", type=Path, default=ROOT / "target/release/kaiwa", help="the binary")
     parser.add_argument("counts", nargs="*", type=int, default=[100_000], metavar="MESSAGES")
     given = parser.parse_args()
-    more = "[limits]\nrate_per_principal = 100000\nburst_per_principal = 100000\n"
     with Sandbox(given.kaiwa) as sandbox:
-        node = Node(sandbox, config=more).start().init()
+        sandbox.lift_rate_limits()
+        node = Node(sandbox).start().init()
         tenant = node.load_sample_tenant(SUPERVISOR + CHANNEL)
         signed = ["--role", "supervisor", "--sub", "boss", "--kid", "bench", "--secret-env", "SECRET"]
         token = node.run("token", "issue", "--tenant", tenant, *signed, SECRET=SECRET).strip()

@@ -32,7 +32,8 @@ WITH_OWN_TENANT = ["DELETE /v1/admin/tenants/{tenant}", "PUT /v1/admin/tenants/{
 
 @pytest.fixture(scope="module")
 def node(module_sandbox):
-    node = Node(module_sandbox, config="[limits]\nrate_per_principal = 1000000\nburst_per_principal = 1000000\n")
+    module_sandbox.lift_rate_limits()
+    node = Node(module_sandbox)
     node.environment["SECRET"] = secrets.token_hex(32)
     return node.start().init()
 

@@ -34,10 +34,8 @@ RETRY_FOR_S = 90
 def start_cluster(sandbox, shards):
     """Returns an initialized cluster without tenants, whose rate limits allow any load."""
     sandbox.tolerate_overload()
-    cluster = Cluster(sandbox)
-    for node in cluster.nodes:
-        node.environment |= {f"KAIWA_LIMITS__{limit}_PER_PRINCIPAL": "100000" for limit in ("RATE", "BURST")}
-    return cluster.start().init("--shards", shards)
+    sandbox.lift_rate_limits()
+    return Cluster(sandbox).start().init("--shards", shards)
 
 
 def plan(node):

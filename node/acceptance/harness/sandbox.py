@@ -54,6 +54,10 @@ class Sandbox(ExitStack):
         timeouts = {"KAIWA_CLUSTER__ELECTION_MIN_MS": "3000", "KAIWA_CLUSTER__ELECTION_MAX_MS": "6000"}
         self.environment |= {name: os.environ.get(name, value) for name, value in timeouts.items()}
 
+    def lift_rate_limits(self):
+        """Lets one token send any number of requests, for a test in which it stands for many people."""
+        self.environment |= {f"KAIWA_LIMITS__{limit}_PER_PRINCIPAL": "1000000" for limit in ("RATE", "BURST")}
+
     def spawn(self, name, *command, grace_s=0, **options):
         """Starts a `Process` that logs to `NAME.log`. `options` are those of `subprocess.Popen`.
 

@@ -188,6 +188,7 @@ def test_each_email_and_reply_arrives_once(sandbox, parameter):
     """`--set emails=N` changes the number of emails, which must be at least 300."""
     emails = parameter("emails", 10_000)
     sandbox.tolerate_overload()
+    sandbox.lift_rate_limits()
     cluster = ContactCenter(sandbox).open("email")
     relay = Relay(sandbox).start(cluster)
     kills = exchange(cluster, relay, emails)

@@ -79,7 +79,7 @@ fn declared(suite: Suite) -> (&'static str, &'static str) {
         ),
         Suite::Ops => (
             "analytics automation backup bench bridge channels demo engagement files identity knowledge streams voice webhooks",
-            ".cargo/deny.toml docs/operators ops/compose ops/grafana ops/helm ops/release/image-setup.sh ops/telephone",
+            ".cargo/deny.toml docs/operators node/acceptance/history/sample_traffic.py ops/compose ops/grafana ops/helm ops/release/image-setup.sh ops/telephone",
         ),
         Suite::Upgrade => (
             "analytics automation backup channels engagement files identity import knowledge quality reports streams voice webhooks workforce",

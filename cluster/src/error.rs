@@ -12,7 +12,7 @@ use crate::version::Unreadable;
 pub enum StartError {
     /// A log, a snapshot or the row store could not be opened.
     #[error("cannot open storage: {0}")]
-    Storage(#[from] io::Error),
+    Storage(io::Error),
     /// The data directory was written by a build that uses a different data format. The directory was not modified.
     #[error(
         "the data directory {} has data format {found}, but this build uses format {expected}. It was left unchanged: run the \
@@ -47,6 +47,13 @@ pub enum StartError {
         /// The error message from openraft.
         reason: String,
     },
+}
+
+// With `#[from]`, the cause would also be the source, and a report of the error chain would print it twice.
+impl From<io::Error> for StartError {
+    fn from(error: io::Error) -> Self {
+        Self::Storage(error)
+    }
 }
 
 /// An error from initializing a new cluster.

@@ -45,22 +45,25 @@ pub fn check_data_dir(dir: &Path, format: u16) -> Result<(), StartError> {
 fn format_of(dir: &Path) -> io::Result<Option<u16>> {
     let file = dir.join(FILE);
     let in_file = |error: io::Error| io::Error::new(error.kind(), format!("{}: {error}", file.display()));
+    let unusable = |problem: &str| {
+        let remedy =
+            "copy it from another node of this cluster, or from a new data directory of the build that last ran here";
+        in_file(io::Error::new(
+            io::ErrorKind::InvalidData,
+            format!("the file {problem}: {remedy}"),
+        ))
+    };
     match fs::read_to_string(&file) {
         Ok(text) => {
-            let invalid = |_| {
-                in_file(io::Error::new(
-                    io::ErrorKind::InvalidData,
-                    "the file does not contain a valid data format version number",
-                ))
-            };
+            let invalid = |_| unusable("does not contain a valid data format version number");
             text.trim().parse().map(Some).map_err(invalid)
         }
         Err(error) if error.kind() == io::ErrorKind::NotFound => {
-            // Every build that writes such an identity has recorded its format first.
-            if fs::read(dir.join("identity")).is_ok_and(|identity| identity.starts_with(IDENTITY_MAGIC)) {
-                let why = "the file is missing: copy it from another node of this cluster, or from a new data directory \
-                    of the build that last ran here";
-                return Err(in_file(io::Error::new(io::ErrorKind::InvalidData, why)));
+            // Every build that writes such an identity or a watermark has recorded its format first.
+            if fs::read(dir.join("identity")).is_ok_and(|identity| identity.starts_with(IDENTITY_MAGIC))
+                || dir.join("shards/0.watermark").exists()
+            {
+                return Err(unusable("is missing"));
             }
             Ok(DATA.iter().any(|name| dir.join(name).exists()).then_some(UNRECORDED))
         }

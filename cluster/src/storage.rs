@@ -37,7 +37,7 @@ use crate::state_machine::{Row, ShardId};
 const COUNT_PAGE_ROWS: usize = 1_000;
 
 /// The instructions for the operator of a node whose data cannot be rebuilt locally.
-pub(crate) const REPLACE_NODE: &str = "remove this node from the cluster with `kaiwa cluster remove-node`, empty its data \
+const REPLACE_NODE: &str = "remove this node from the cluster with `kaiwa cluster remove-node`, empty its data \
     directory, and let it rejoin under a new node id. If there are no other nodes, or they cannot regain a quorum, run \
     `kaiwa cluster recover` on an intact node or `kaiwa restore` into an empty directory";
 

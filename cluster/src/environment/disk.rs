@@ -6,9 +6,9 @@
 //!   <data>/shards/<n>/log        the Raft log and vote (raft-log), kept after the replica has moved away
 //!   <data>/shards/<n>/snapshots
 //!   <data>/shards/<n>/refill     the scope of a pending resync, if any
+//!   <data>/shards/<n>.watermark  which log is the shard's, and how far it reaches
 //!   <data>/rows                  the row store (sled)
 //!   <data>/diverged-<epoch>      the data that a fenced node had before it rejoined
-//!   <data>/rows-lost             why this node must be replaced, if it must
 //!   <data>/storage-failed        why the node stopped, until the next start logs it (`node/server/src/lib.rs`)
 //! ```
 
@@ -35,15 +35,12 @@ use crate::storage::durable_file::{replace, retry_on_fd_exhaustion, sync_dir};
 use crate::storage::log::WalLog;
 use crate::storage::rows::{ReopenedRows, RowsOpened, SledRows};
 use crate::storage::snapshot::{SnapshotMeta, SnapshotStore};
-use crate::storage::{LogEngine, LogPosition, LogState, REPLACE_NODE, RowStore, StorageError};
+use crate::storage::{LogEngine, LogPosition, LogState, RowStore, StorageError};
 use crate::transport::Transport;
 use crate::transport::tcp::TcpTransport;
 use crate::transport::tls::TlsError;
 
 const IDENTITY: &str = "identity";
-/// The name of a marker file that records why the key-value store cannot be rebuilt. The node refuses to start while it
-/// exists. The marker is needed because the damaged store itself is moved aside.
-const ROWS_LOST: &str = "rows-lost";
 /// The name of a marker file that says a replica must be rebuilt from the leader. It lists the data to fetch and is
 /// stored next to the shard's snapshot directory.
 const RESYNC_MARKER: &str = "refill";
@@ -67,10 +64,7 @@ impl Environment {
         let (log_data, snapshot_data) = (data.clone(), data.clone());
         let (node, format, listen, tls) = (config.node, config.format, config.listen, config.tls.clone());
         Ok(Self {
-            open_log: Arc::new(move |shard| {
-                let log = WalLog::open_existing(&log_dir(&log_data, shard))?;
-                Ok(Arc::new(log) as Arc<dyn LogEngine>)
-            }),
+            open_log: Arc::new(move |shard| Ok(Arc::new(open_log(&log_data, shard)?) as Arc<dyn LogEngine>)),
             open_snapshots: Arc::new(move |shard| {
                 let folder = shard_dir(&snapshot_data, shard).join("snapshots");
                 let store = SnapshotStore::open(&folder, shard)?;
@@ -105,6 +99,11 @@ fn log_dir(data: &Path, shard: ShardId) -> PathBuf {
     shard_dir(data, shard).join("log")
 }
 
+fn open_log(data: &Path, shard: ShardId) -> Result<WalLog, StorageError> {
+    let watermark = shard_dir(data, shard).with_extension("watermark");
+    WalLog::open_existing(&log_dir(data, shard), &watermark)
+}
+
 /// Returns the shards whose log was created completely and is still there.
 fn shards_with_logs(data: &Path) -> io::Result<Vec<ShardId>> {
     let dirs = match fs::read_dir(data.join("shards")) {
@@ -132,11 +131,7 @@ fn missing_identity(data: &Path) -> io::Error {
 /// If the store is damaged or missing, it is moved aside together with the snapshots that depend on it. Its data is then
 /// rebuilt by replaying the Raft logs. Opening fails if a log lacks entries that the replay needs.
 fn open_rows(data: &Path) -> Result<Arc<dyn RowStore>, StartError> {
-    let mark = data.join(ROWS_LOST);
-    let must_be_replaced = |why: String| StartError::Storage(io::Error::new(io::ErrorKind::InvalidData, why));
-    if let Ok(why) = fs::read_to_string(&mark) {
-        return Err(must_be_replaced(why));
-    }
+    let existed = data.join("rows").try_exists()?;
     let (rows, lost) = match SledRows::open(&data.join("rows")).map_err(io::Error::from)? {
         RowsOpened::Ready(rows) => (rows, None),
         RowsOpened::Resync {
@@ -162,17 +157,19 @@ fn open_rows(data: &Path) -> Result<Arc<dyn RowStore>, StartError> {
         if lost.is_none() && rows.durable_index(shard)? >= newest {
             continue;
         }
-        let log = WalLog::open_existing(&log_dir(data, shard)).map_err(io::Error::from)?;
+        let log = open_log(data, shard).map_err(io::Error::from)?;
         let state = log.state()?;
         // A snapshot from a leader or a backup is ahead of the log until the log is purged.
         if state.purged.is_some() || state.last.map_or(0, |last| last.index) < newest {
-            let reason = lost.clone().unwrap_or_else(|| "the row store is missing data".into());
-            let why = format!(
-                "{}: {reason}, and the log of shard {shard} no longer has the entries to rebuild it: {REPLACE_NODE}",
-                data.join("rows").display()
-            );
-            fs::write(&mark, &why)?;
-            return Err(must_be_replaced(why));
+            if !existed {
+                // The new, empty store would be in the way of the one that the operator puts back.
+                drop(rows);
+                fs::remove_dir_all(data.join("rows"))?;
+            }
+            let reason = lost.map(|reason| format!(" ({reason})")).unwrap_or_default();
+            let what = format!("data that the log of shard {shard} cannot rebuild{reason}");
+            let path = data.join("rows");
+            return Err(io::Error::from(StorageError::Missing { what, path }).into());
         }
         snapshots.quarantine_all()?;
     }
@@ -238,6 +235,8 @@ impl SnapshotFiles for DirSnapshots {
         if self.newest()?.is_some_and(|newest| newest.index >= purged.index) || self.is_resync_pending()?.is_some() {
             return Ok(());
         }
+        // Opening has created the directory if it was missing. It would be in the way of the one that is put back.
+        let _ = fs::remove_dir(&self.folder);
         let what = format!("an intact snapshot of the log up to entry {}", purged.index);
         let path = self.folder.clone();
         Err(StorageError::Missing { what, path }.into())
@@ -352,7 +351,7 @@ impl IdentityFile for IdentityOnDisk {
     fn check_unused(&self) -> io::Result<()> {
         // A crash while joining a cluster leaves empty logs.
         for shard in shards_with_logs(&self.folder)? {
-            if WalLog::open_existing(&log_dir(&self.folder, shard))?.state()? != LogState::default() {
+            if open_log(&self.folder, shard)?.state()? != LogState::default() {
                 return Err(missing_identity(&self.folder));
             }
         }

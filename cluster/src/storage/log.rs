@@ -22,6 +22,7 @@ use raft_log::codeq::OffsetSize;
 
 use self::log_codec::{WalEntry, WalPosition, WalTypes, WalVote};
 use self::segments::{CREATED_MARK, WAL_DIR};
+use self::watermark::Watermark;
 use super::durable_file::{FailStop, create_directory, forget_cached};
 use super::{LogEngine, LogPosition, LogState, OnFlushed, StorageError, instruments, is_full};
 use crate::known_bugs::put_in;
@@ -38,6 +39,7 @@ struct Shared {
     folder: PathBuf,
     /// The offset of the newest segment that the marker file names.
     recorded_segment: AtomicU64,
+    watermark: Option<Watermark>,
     inner: RwLock<Inner>,
     /// Buffered writes that will share the next flush. Never lock `inner` while holding this lock.
     waiting: Mutex<Vec<Waiter>>,
@@ -66,6 +68,8 @@ pub(super) struct FlushDone {
     started: Instant,
     /// The offset of the segment that the flush ends in, if the marker file does not name it yet.
     new_segment: Option<u64>,
+    /// The offset at which the flush ends.
+    end: u64,
     waiters: Vec<Waiter>,
 }
 
@@ -87,6 +91,9 @@ impl raft_log::Callback for FlushDone {
             }
             Ok(()) => {
                 instruments::record_fsync("log", self.started.elapsed());
+                if let Some(watermark) = &shared.watermark {
+                    watermark.advance(self.end);
+                }
                 shared.start_next_flush();
                 shared.settle(waiters, Ok(()));
             }
@@ -111,13 +118,13 @@ impl Shared {
         Ok(())
     }
 
-    /// Returns the offset of the segment that `log` writes to, if the marker file does not name it yet.
-    fn unrecorded_segment(&self, log: &mut RaftLog) -> io::Result<Option<u64>> {
+    /// Returns the offset of the segment that `log` writes to, if the marker file does not name it yet. `end` is the
+    /// offset at which the log ends.
+    fn unrecorded_segment(&self, log: &RaftLog, end: u64) -> Option<u64> {
         let recorded = self.recorded_segment.load(Ordering::Acquire);
-        // `newest_segment` is too slow for every flush. An empty append only returns the position of the last record.
-        let end = log.append([])?.end().0;
+        // `newest_segment` is too slow for every flush.
         let is_full = end >= recorded + limits::LOG_CHUNK_BYTES as u64;
-        Ok(is_full.then(|| newest_segment(log)).filter(|newest| *newest > recorded))
+        is_full.then(|| newest_segment(log)).filter(|newest| *newest > recorded)
     }
 
     /// Reports the result of a flush to the callback of each write in `waiters`. Also wakes appends that are blocked by
@@ -161,6 +168,7 @@ impl Shared {
             shared: Arc::downgrade(self),
             started: Instant::now(),
             new_segment: None,
+            end: 0,
             waiters,
         };
         // If the log is closed or returns an error, dropping `done` fails the waiters.
@@ -172,7 +180,9 @@ impl Shared {
             let mark = vote.next_flush();
             log.save_vote(mark)?;
         }
-        done.new_segment = self.unrecorded_segment(log)?;
+        // An empty append only returns the position of the last record.
+        done.end = log.append([])?.end().0;
+        done.new_segment = self.unrecorded_segment(log, done.end);
         inner.in_flight = true;
         log.flush(true, Some(done))
     }
@@ -197,10 +207,11 @@ impl WalLog {
         Err(StorageError::Missing { what, path })
     }
 
-    /// Works like [`Self::open`], but fails instead of creating a log.
-    pub(crate) fn open_existing(folder: &Path) -> Result<Self, StorageError> {
+    /// Works like [`Self::open`], but fails instead of creating a log. Also fails if the log lacks a write that the file
+    /// `watermark` records, and keeps that file up to date. The file must be outside `folder`.
+    pub(crate) fn open_existing(folder: &Path, watermark: &Path) -> Result<Self, StorageError> {
         Self::check(folder)?;
-        Self::open(folder)
+        Self::open_with(folder, Some(watermark))
     }
 
     /// Opens the shard log in `folder`, or creates it if there is none.
@@ -213,6 +224,10 @@ impl WalLog {
     /// Returns an error if the log is damaged, any of its segments is missing, another process has it open, or an I/O
     /// operation fails.
     pub fn open(folder: &Path) -> Result<Self, StorageError> {
+        Self::open_with(folder, None)
+    }
+
+    fn open_with(folder: &Path, watermark: Option<&Path>) -> Result<Self, StorageError> {
         let failed = |source| StorageError::Io {
             folder: folder.to_owned(),
             source,
@@ -223,7 +238,9 @@ impl WalLog {
         for segment in segments::list(&wal_dir).map_err(failed)? {
             forget_cached(&segment).map_err(failed)?;
         }
-        let log = torn::open(&wal_dir).map_err(|error| open_error(folder, error))?;
+        // This comes first, because opening repairs what looks like a torn write.
+        let durable_end = watermark.map_or(Ok(0), |path| Watermark::check(folder, path))?;
+        let log = torn::open(&wal_dir, durable_end).map_err(|error| open_error(folder, error))?;
         // Opening discards a last segment whose first record is incomplete.
         if let Some(recorded) = recorded.filter(|recorded| newest_segment(&log) < *recorded) {
             return Err(segments::lost(folder, recorded));
@@ -237,6 +254,10 @@ impl WalLog {
         let shared = Shared {
             folder: folder.to_owned(),
             recorded_segment: AtomicU64::new(recorded.unwrap_or(0)),
+            watermark: watermark
+                .map(|path| Watermark::open(folder, path))
+                .transpose()
+                .map_err(failed)?,
             inner: RwLock::new(Inner {
                 log: Some(log),
                 in_flight: false,
@@ -573,6 +594,7 @@ fn open_error(folder: &Path, error: io::Error) -> StorageError {
 mod log_codec;
 mod segments;
 mod torn;
+mod watermark;
 
 #[cfg(test)]
 mod tests;

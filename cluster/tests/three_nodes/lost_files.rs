@@ -73,6 +73,8 @@ async fn is_refused_until_put_back(log: Log, part: &str, named: &str) {
     let aside = lose(&cluster, part);
     let data = cluster.nodes[&NODE].config.data_dir.display().to_string();
     assert_refused(&mut cluster, &[data.as_str(), named, "kaiwa cluster remove-node"]).await;
+    // `mv` would put the part inside a directory that the refused start has left.
+    assert!(!path(&cluster, part).exists());
     fs::rename(aside, path(&cluster, part)).unwrap();
     cluster.open(NODE).await;
     cluster.assert_equal(SHARD, &[1, 2, 3], &acked).await;
@@ -156,6 +158,14 @@ async fn lost_identity_and_shards_are_refused() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn lost_identity_and_format_are_not_mistaken_for_an_old_format() {
+    let (mut cluster, _) = with_stopped_node(Log::Complete).await;
+    lose(&cluster, "identity");
+    lose(&cluster, "format");
+    assert_refused(&mut cluster, &["/format", "is missing"]).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn lost_format_is_refused_until_it_is_copied() {
     let (mut cluster, acked) = with_stopped_node(Log::Complete).await;
     lose(&cluster, "format");
@@ -178,12 +188,52 @@ async fn lost_snapshots_are_rebuilt_from_a_complete_log() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn lost_rows_are_refused_after_a_purge() {
+    is_refused_until_put_back(Log::Purged, "rows", "/rows").await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn lost_row_database_is_refused_after_a_purge() {
     let (mut cluster, _) = with_stopped_node(Log::Purged).await;
-    lose(&cluster, "rows");
+    lose(&cluster, "rows/sled/db");
     assert_refused(&mut cluster, &["/rows", "kaiwa cluster remove-node"]).await;
-    // The refusal does not depend on its marker.
-    lose(&cluster, "rows-lost");
-    assert_refused(&mut cluster, &["/rows", "kaiwa cluster remove-node"]).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn log_of_another_shard_or_node_is_refused() {
+    let (mut cluster, _) = with_stopped_node(Log::Complete).await;
+    cluster.close(1).await;
+    lose(&cluster, "shards/1/log");
+    let (own, foreign) = (
+        path(&cluster, "shards/1/log"),
+        cluster.nodes[&1].config.data_dir.join("shards/1/log"),
+    );
+    fs::rename(&foreign, &own).unwrap();
+    assert_refused(&mut cluster, &["shards/1/log", "another log"]).await;
+    fs::rename(&own, &foreign).unwrap();
+    fs::rename(path(&cluster, "shards/0/log"), &own).unwrap();
+    fs::rename(&foreign, path(&cluster, "shards/0/log")).unwrap();
+    assert_refused(&mut cluster, &["another log"]).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn older_copy_of_a_log_is_refused() {
+    let (mut cluster, _) = with_stopped_node(Log::Complete).await;
+    let segments = || {
+        fs::read_dir(path(&cluster, "shards/1/log/wal"))
+            .unwrap()
+            .map(|entry| entry.unwrap().path())
+    };
+    let copies = Vec::from_iter(segments().map(|segment| (fs::read(&segment).unwrap(), segment)));
+    cluster.open(NODE).await;
+    cluster.close(NODE).await;
+    for (content, segment) in copies {
+        fs::write(segment, content).unwrap();
+    }
+    assert_refused(
+        &mut cluster,
+        &["shards/1/log", "older copy", "kaiwa cluster remove-node"],
+    )
+    .await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

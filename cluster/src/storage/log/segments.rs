@@ -39,6 +39,20 @@ pub(super) fn list(wal_dir: &Path) -> io::Result<Vec<PathBuf>> {
     Ok(segments)
 }
 
+/// Returns the offset of the last segment that starts before `end`.
+pub(super) fn last_before(folder: &Path, end: u64) -> io::Result<Option<u64>> {
+    Ok(list(&folder.join(WAL_DIR))?
+        .iter()
+        .filter_map(|segment| offset_of(segment))
+        .filter(|start| *start < end)
+        .max())
+}
+
+/// Returns the offset at which `segment` starts.
+pub(super) fn offset_of(segment: &Path) -> Option<u64> {
+    Config::parse_chunk_file_name(segment.file_name()?.to_str()?).ok()
+}
+
 /// Durably records that the log in `folder` has a segment at `offset`.
 pub(super) fn record(folder: &Path, offset: u64) -> io::Result<()> {
     replace(folder, CREATED_MARK, offset.to_string().as_bytes())

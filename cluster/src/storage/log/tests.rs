@@ -332,9 +332,13 @@ fn three_segments() -> (tempfile::TempDir, [PathBuf; 3]) {
     (dir, files)
 }
 
+fn reopen(dir: &Path) -> Result<WalLog, StorageError> {
+    WalLog::open_existing(dir, &dir.join("watermark"))
+}
+
 /// Asserts that the log in `dir` is refused, also on a second attempt, and returns the message.
 fn refusal(dir: &Path) -> String {
-    let [_, message] = [(); 2].map(|()| WalLog::open_existing(dir).err().expect("a refusal").to_string());
+    let [_, message] = [(); 2].map(|()| reopen(dir).err().expect("a refusal").to_string());
     assert!(message.contains(dir.to_str().unwrap()), "{message}");
     assert!(message.contains("kaiwa cluster remove-node"), "{message}");
     message
@@ -364,7 +368,7 @@ fn segment_that_a_purge_deleted_is_not_lost() {
     flushed(|done| log.purge(position(1, 1), done)).unwrap();
     drop(log);
     assert!(!first.exists());
-    let log = WalLog::open_existing(dir.path()).unwrap();
+    let log = reopen(dir.path()).unwrap();
     assert_eq!(log.read(3, 4).unwrap(), [entry(1, 3)]);
 }
 
@@ -385,7 +389,7 @@ fn lost_last_segment_with_the_vote_is_refused() {
         assert!(refusal(dir.path()).contains(last.to_str().unwrap()));
     }
     fs::write(&last, &content).unwrap();
-    drop(WalLog::open_existing(dir.path()).unwrap());
+    drop(reopen(dir.path()).unwrap());
     fs::remove_file(&last).unwrap();
     assert!(refusal(dir.path()).contains(last.to_str().unwrap()));
 }
@@ -396,11 +400,87 @@ fn lost_last_segment_is_refused_after_a_lagging_marker_was_adopted() {
     for marker in ["", "0"] {
         let (dir, [.., last]) = three_segments();
         fs::write(dir.path().join(CREATED_MARK), marker).unwrap();
-        let log = WalLog::open_existing(dir.path()).unwrap();
+        let log = reopen(dir.path()).unwrap();
         assert_eq!(log.state().unwrap().last, Some(position(1, 3)));
         drop(log);
         fs::remove_file(last).unwrap();
         refusal(dir.path());
+    }
+}
+
+/// Writes a log with a watermark and a vote, and one flush of entries with `bytes` each. Returns its only segment.
+fn with_watermark(bytes: usize) -> (tempfile::TempDir, PathBuf) {
+    let dir = temp_dir();
+    drop(WalLog::open(dir.path()).unwrap());
+    let log = reopen(dir.path()).unwrap();
+    flushed(|done| log.save_vote(Bytes::from_static(b"vote"), done)).unwrap();
+    append(
+        &log,
+        (0..3).map(|index| (position(1, index), Bytes::from(vec![7; bytes]))),
+    )
+    .unwrap();
+    let [segment] = wal_files(dir.path()).try_into().unwrap();
+    (dir, segment)
+}
+
+#[test]
+fn log_that_is_cut_or_zeroed_anywhere_is_refused() {
+    let (dir, segment) = with_watermark(10);
+    let whole = fs::read(&segment).unwrap();
+    for kept in 0..whole.len() {
+        let mut zeroed = whole.clone();
+        zeroed[kept..].fill(0);
+        for damaged in [&whole[..kept], &zeroed]
+            .into_iter()
+            .filter(|damaged| **damaged != whole)
+        {
+            fs::write(&segment, damaged).unwrap();
+            refusal(dir.path());
+        }
+    }
+    fs::write(&segment, whole).unwrap();
+    assert_eq!(reopen(dir.path()).unwrap().state().unwrap().last, Some(position(1, 2)));
+}
+
+#[test]
+fn hole_in_the_last_acknowledged_flush_is_refused() {
+    let (dir, segment) = with_watermark(5_000);
+    let mut bytes = fs::read(&segment).unwrap();
+    bytes[4096..8192].fill(0);
+    fs::write(&segment, bytes).unwrap();
+    refusal(dir.path());
+}
+
+#[test]
+fn torn_write_after_the_watermark_is_truncated() {
+    let (dir, segment) = with_watermark(10);
+    let (watermark, acknowledged) = (dir.path().join("watermark"), fs::read(&segment).unwrap().len());
+    let before = fs::read(&watermark).unwrap();
+    append(&reopen(dir.path()).unwrap(), [entry(1, 3)]).unwrap();
+    fs::write(&segment, &fs::read(&segment).unwrap()[..acknowledged + 5]).unwrap();
+    fs::write(&watermark, before).unwrap();
+    for _ in 0..2 {
+        assert_eq!(reopen(dir.path()).unwrap().state().unwrap().last, Some(position(1, 2)));
+    }
+}
+
+/// A power failure can leave the watermark torn, or behind a purge.
+#[test]
+fn lagging_or_torn_watermark_is_accepted() {
+    let (dir, first) = with_watermark(10);
+    let watermark = dir.path().join("watermark");
+    let old = fs::read(&watermark).unwrap();
+    let log = reopen(dir.path()).unwrap();
+    append(&log, [(position(1, 3), Bytes::from(vec![7; limits::LOG_CHUNK_BYTES]))]).unwrap();
+    drop(log);
+    let log = reopen(dir.path()).unwrap();
+    append(&log, [entry(1, 4)]).unwrap();
+    flushed(|done| log.purge(position(1, 3), done)).unwrap();
+    drop(log);
+    assert!(!first.exists());
+    for content in [&old[..], &old[..10], &[0; 20]] {
+        fs::write(&watermark, content).unwrap();
+        assert_eq!(reopen(dir.path()).unwrap().read(4, 5).unwrap(), [entry(1, 4)]);
     }
 }
 

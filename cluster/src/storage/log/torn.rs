@@ -32,14 +32,15 @@ const PAGE: usize = 4096;
 /// not indicate a lost write.
 const TYPE_BYTES: usize = 4;
 
-/// Opens the log. If a power failure left the last flush partly written, truncates that flush first.
-pub(super) fn open(wal_dir: &Path) -> io::Result<RaftLog> {
+/// Opens the log. If a power failure left the last flush partly written, truncates that flush first. Nothing before the
+/// offset `durable_end` is truncated.
+pub(super) fn open(wal_dir: &Path, durable_end: u64) -> io::Result<RaftLog> {
     let config = Arc::new(super::wal_config(wal_dir));
     let error = match RaftLog::open(config.clone()) {
         Err(error) if error.kind() == io::ErrorKind::InvalidData => error,
         opened => return opened,
     };
-    let Some(bytes) = cut_off(wal_dir)? else {
+    let Some(bytes) = cut_off(wal_dir, durable_end)? else {
         return Err(error);
     };
     tracing::warn!(
@@ -52,7 +53,7 @@ pub(super) fn open(wal_dir: &Path) -> io::Result<RaftLog> {
 /// Truncates the last flush if a power failure left it partly written, and returns the number of bytes removed.
 ///
 /// Returns `None` and changes nothing if the log is damaged in any other way.
-fn cut_off(wal_dir: &Path) -> io::Result<Option<usize>> {
+fn cut_off(wal_dir: &Path, durable_end: u64) -> io::Result<Option<usize>> {
     // Only the newest file can be torn, because each file is synced before the next is created.
     let Some(newest) = super::segments::list(wal_dir)?.into_iter().max() else {
         return Ok(None);
@@ -61,7 +62,8 @@ fn cut_off(wal_dir: &Path) -> io::Result<Option<usize>> {
     let Some((end, last_flush)) = whole_records(&bytes) else {
         return Ok(None);
     };
-    if !lacks_a_page(&bytes, end) || newest_flush(&bytes[end..]) > Some(last_flush + 1) {
+    let was_durable = super::segments::offset_of(&newest).is_some_and(|start| start + (end as u64) < durable_end);
+    if was_durable || !lacks_a_page(&bytes, end) || newest_flush(&bytes[end..]) > Some(last_flush + 1) {
         return Ok(None);
     }
     let file = OpenOptions::new().write(true).open(&newest)?;

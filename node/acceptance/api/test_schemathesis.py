@@ -71,6 +71,9 @@ include-name = "{operation}"
 parameters = {{ "path.tenant" = "{own}", "query.confirm" = "{name}" }}
 """
     return f"""{text}
+# The defaults, and 413, with which the node rejects a value that is too long.
+[checks.negative_data_rejection]
+expected-statuses = ["400", "401", "403", "404", "405", "406", "409", "413", "415", "422", "428", "429", "5xx"]
 # An import reports invalid lines, and a connection invalid frames, in a successful response.
 [[operations]]
 include-path-regex = "/import/(companies|contacts|conversations)$|^/v1/connections"

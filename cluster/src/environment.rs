@@ -18,7 +18,7 @@ use crate::state_machine::{ShardId, SnapshotWriter};
 use crate::status::ClusterId;
 use crate::storage::{LogEngine, LogPosition, RowStore};
 use crate::transport::tls::TlsError;
-use crate::transport::{SharedHandler, Transport};
+use crate::transport::{NodeId, SharedHandler, Transport};
 
 /// Storage for the snapshots of one shard.
 pub trait SnapshotFiles: Send + Sync + 'static {
@@ -147,20 +147,20 @@ pub trait IdentityFile: Send + Sync + 'static {
     fn create_log(&self, _shard: ShardId) -> io::Result<()> {
         Ok(())
     }
-    /// Checks that the log of a listed shard still exists, without changing it.
+    /// Checks that `node` still has its log of a listed shard, without changing it.
     ///
     /// # Errors
     ///
-    /// Returns an error if the log is missing.
-    fn check_log(&self, _shard: ShardId) -> io::Result<()> {
+    /// Returns an error if the log is missing, lacks its end, or is another log.
+    fn check_log(&self, _shard: ShardId, _node: NodeId) -> io::Result<()> {
         Ok(())
     }
-    /// Checks that a node without this file is new.
+    /// Checks that `node`, which lacks this file, is new.
     ///
     /// # Errors
     ///
     /// Returns an error if a log has a vote or an entry.
-    fn check_unused(&self) -> io::Result<()> {
+    fn check_unused(&self, _node: NodeId) -> io::Result<()> {
         Ok(())
     }
 }

@@ -65,11 +65,14 @@ impl Identity {
         })
     }
 
-    /// Checks that every listed shard still has its log or, without an identity, that no log has been used.
-    pub(crate) fn check_logs(&self) -> io::Result<()> {
+    /// Checks that `node` still has its log of every listed shard or, without an identity, that no log has been used.
+    pub(crate) fn check_logs(&self, node: NodeId) -> io::Result<()> {
         match self.get() {
-            Some(known) => known.shards.iter().try_for_each(|shard| self.file.check_log(*shard)),
-            None => self.file.check_unused(),
+            Some(known) => known
+                .shards
+                .iter()
+                .try_for_each(|shard| self.file.check_log(*shard, node)),
+            None => self.file.check_unused(node),
         }
     }
 
@@ -202,13 +205,13 @@ mod tests {
         let identity = on_disk(data.path());
         identity.set(membership()).unwrap();
         identity.change(|known| known.remote_shards.insert(ShardId(1))).unwrap();
-        identity.check_logs().unwrap();
+        identity.check_logs(NodeId(1)).unwrap();
         fs::remove_dir_all(data.path().join("shards/1")).unwrap();
         // None of these may replace the log with an empty one.
         identity.prepare(ShardId(1)).unwrap();
         identity.change(|known| known.remote_shards.clear()).unwrap();
         identity.change(|known| known.shards.insert(ShardId(2))).unwrap();
-        let error = on_disk(data.path()).check_logs().unwrap_err().to_string();
+        let error = on_disk(data.path()).check_logs(NodeId(1)).unwrap_err().to_string();
         assert!(error.contains("shards/1/log"), "{error}");
     }
 
@@ -218,9 +221,9 @@ mod tests {
         on_disk(data.path()).prepare(ShardId(0)).unwrap();
         fs::create_dir_all(data.path().join("shards/1/log/wal")).unwrap();
         let identity = on_disk(data.path());
-        identity.check_logs().unwrap();
+        identity.check_logs(NodeId(1)).unwrap();
         identity.set(membership()).unwrap();
-        on_disk(data.path()).check_logs().unwrap();
+        on_disk(data.path()).check_logs(NodeId(1)).unwrap();
     }
 
     #[test]

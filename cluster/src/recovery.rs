@@ -305,7 +305,7 @@ mod tests {
             fs::write(data.join("identity"), &fenced).unwrap();
             let aside = set_aside_diverged(data, &[]).unwrap().unwrap();
             assert!(aside.join("shards/0/diverged").exists() && !data.join("shards/0/diverged").exists());
-            load().check_logs().unwrap();
+            load().check_logs(NodeId(1)).unwrap();
         }
     }
 }

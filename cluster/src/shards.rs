@@ -467,7 +467,7 @@ impl Shards {
                     "this node is configured as node {node}, but the data directory belongs to node {disk}"
                 )));
             }
-            identity.check_logs()?;
+            identity.check_logs(config.node)?;
             let router = Arc::new(Router::default());
             let links = (environment.connect)(router.clone())?;
             let sites = Sites::new(config.site.clone(), links.transport());

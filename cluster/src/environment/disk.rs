@@ -6,7 +6,7 @@
 //!   <data>/shards/<n>/log        the Raft log and vote (raft-log), kept after the replica has moved away
 //!   <data>/shards/<n>/snapshots
 //!   <data>/shards/<n>/refill     the scope of a pending resync, if any
-//!   <data>/shards/<n>.watermark  which log is the shard's, and how far it reaches
+//!   <data>/shards/<n>.watermark  which log is this node's, and how far it reaches
 //!   <data>/rows                  the row store (sled)
 //!   <data>/diverged-<epoch>      the data that a fenced node had before it rejoined
 //!   <data>/storage-failed        why the node stopped, until the next start logs it (`node/server/src/lib.rs`)
@@ -36,9 +36,9 @@ use crate::storage::log::WalLog;
 use crate::storage::rows::{ReopenedRows, RowsOpened, SledRows};
 use crate::storage::snapshot::{SnapshotMeta, SnapshotStore};
 use crate::storage::{LogEngine, LogPosition, LogState, RowStore, StorageError};
-use crate::transport::Transport;
 use crate::transport::tcp::TcpTransport;
 use crate::transport::tls::TlsError;
+use crate::transport::{NodeId, Transport};
 
 const IDENTITY: &str = "identity";
 /// The name of a marker file that says a replica must be rebuilt from the leader. It lists the data to fetch and is
@@ -60,11 +60,11 @@ impl Environment {
     pub fn open(config: &Config) -> Result<Self, StartError> {
         let data = config.data_dir.clone();
         prepare_data_dir(&data, config.format)?;
-        let rows = open_rows(&data)?;
+        let rows = open_rows(&data, config.node)?;
         let (log_data, snapshot_data) = (data.clone(), data.clone());
         let (node, format, listen, tls) = (config.node, config.format, config.listen, config.tls.clone());
         Ok(Self {
-            open_log: Arc::new(move |shard| Ok(Arc::new(open_log(&log_data, shard)?) as Arc<dyn LogEngine>)),
+            open_log: Arc::new(move |shard| Ok(Arc::new(open_log(&log_data, shard, node)?) as Arc<dyn LogEngine>)),
             open_snapshots: Arc::new(move |shard| {
                 let folder = shard_dir(&snapshot_data, shard).join("snapshots");
                 let store = SnapshotStore::open(&folder, shard)?;
@@ -99,9 +99,12 @@ fn log_dir(data: &Path, shard: ShardId) -> PathBuf {
     shard_dir(data, shard).join("log")
 }
 
-fn open_log(data: &Path, shard: ShardId) -> Result<WalLog, StorageError> {
-    let watermark = shard_dir(data, shard).with_extension("watermark");
-    WalLog::open_existing(&log_dir(data, shard), &watermark)
+fn watermark_file(data: &Path, shard: ShardId) -> PathBuf {
+    shard_dir(data, shard).with_extension("watermark")
+}
+
+fn open_log(data: &Path, shard: ShardId, node: NodeId) -> Result<WalLog, StorageError> {
+    WalLog::open_existing(&log_dir(data, shard), &watermark_file(data, shard), node)
 }
 
 /// Returns the shards whose log was created completely and is still there.
@@ -130,17 +133,17 @@ fn missing_identity(data: &Path) -> io::Error {
 ///
 /// If the store is damaged or missing, it is moved aside together with the snapshots that depend on it. Its data is then
 /// rebuilt by replaying the Raft logs. Opening fails if a log lacks entries that the replay needs.
-fn open_rows(data: &Path) -> Result<Arc<dyn RowStore>, StartError> {
+fn open_rows(data: &Path, node: NodeId) -> Result<Arc<dyn RowStore>, StartError> {
     let existed = data.join("rows").try_exists()?;
-    let (rows, lost) = match SledRows::open(&data.join("rows")).map_err(io::Error::from)? {
-        RowsOpened::Ready(rows) => (rows, None),
+    let (rows, is_lost) = match SledRows::open(&data.join("rows")).map_err(io::Error::from)? {
+        RowsOpened::Ready(rows) => (rows, false),
         RowsOpened::Resync {
             rows,
             quarantine,
             reason,
         } => {
             tracing::error!(reason, ?quarantine, "quarantined the damaged row store");
-            (rows, Some(reason))
+            (rows, true)
         }
     };
     // A new cluster would reuse the log indexes of these rows.
@@ -154,10 +157,10 @@ fn open_rows(data: &Path) -> Result<Arc<dyn RowStore>, StartError> {
         }
         let snapshots = SnapshotStore::open(&dir.join("snapshots"), shard).map_err(io::Error::from)?;
         let newest = snapshots.latest().map_or(0, |newest| newest.meta.position.index);
-        if lost.is_none() && rows.durable_index(shard)? >= newest {
+        if !is_lost && rows.durable_index(shard)? >= newest {
             continue;
         }
-        let log = open_log(data, shard).map_err(io::Error::from)?;
+        let log = open_log(data, shard, node).map_err(io::Error::from)?;
         let state = log.state()?;
         // A snapshot from a leader or a backup is ahead of the log until the log is purged.
         if state.purged.is_some() || state.last.map_or(0, |last| last.index) < newest {
@@ -166,8 +169,7 @@ fn open_rows(data: &Path) -> Result<Arc<dyn RowStore>, StartError> {
                 drop(rows);
                 fs::remove_dir_all(data.join("rows"))?;
             }
-            let reason = lost.map(|reason| format!(" ({reason})")).unwrap_or_default();
-            let what = format!("data that the log of shard {shard} cannot rebuild{reason}");
+            let what = format!("data that the log of shard {shard} cannot rebuild");
             let path = data.join("rows");
             return Err(io::Error::from(StorageError::Missing { what, path }).into());
         }
@@ -344,14 +346,16 @@ impl IdentityFile for IdentityOnDisk {
         Ok(())
     }
 
-    fn check_log(&self, shard: ShardId) -> io::Result<()> {
-        Ok(WalLog::check(&log_dir(&self.folder, shard))?)
+    fn check_log(&self, shard: ShardId, node: NodeId) -> io::Result<()> {
+        let watermark = watermark_file(&self.folder, shard);
+        WalLog::check(&log_dir(&self.folder, shard), &watermark, node)?;
+        Ok(())
     }
 
-    fn check_unused(&self) -> io::Result<()> {
+    fn check_unused(&self, node: NodeId) -> io::Result<()> {
         // A crash while joining a cluster leaves empty logs.
         for shard in shards_with_logs(&self.folder)? {
-            if open_log(&self.folder, shard)?.state()? != LogState::default() {
+            if open_log(&self.folder, shard, node)?.state()? != LogState::default() {
                 return Err(missing_identity(&self.folder));
             }
         }

@@ -10,8 +10,7 @@
 //! ```
 
 use std::io;
-use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::path::Path;
 use std::sync::{Arc, Weak, mpsc};
 use std::time::{Duration, Instant};
 
@@ -23,10 +22,11 @@ use raft_log::codeq::OffsetSize;
 use self::log_codec::{WalEntry, WalPosition, WalTypes, WalVote};
 use self::segments::{CREATED_MARK, WAL_DIR};
 use self::watermark::Watermark;
-use super::durable_file::{FailStop, create_directory, forget_cached};
+use super::durable_file::{FailStop, create_directory, forget_cached, replace};
 use super::{LogEngine, LogPosition, LogState, OnFlushed, StorageError, instruments, is_full};
 use crate::known_bugs::put_in;
 use crate::limits;
+use crate::transport::NodeId;
 
 type RaftLog = raft_log::RaftLog<WalTypes>;
 
@@ -36,9 +36,6 @@ pub struct WalLog {
 }
 
 struct Shared {
-    folder: PathBuf,
-    /// The offset of the newest segment that the marker file names.
-    recorded_segment: AtomicU64,
     watermark: Option<Watermark>,
     inner: RwLock<Inner>,
     /// Buffered writes that will share the next flush. Never lock `inner` while holding this lock.
@@ -53,6 +50,8 @@ struct Inner {
     /// The underlying `raft-log` instance, or `None` once the log is closed.
     log: Option<RaftLog>,
     in_flight: bool,
+    /// The offset of the segment that the last flush ended in, or `None` before the first flush.
+    segment: Option<u64>,
 }
 
 struct Waiter {
@@ -66,8 +65,8 @@ struct Waiter {
 pub(super) struct FlushDone {
     shared: Weak<Shared>,
     started: Instant,
-    /// The offset of the segment that the flush ends in, if the marker file does not name it yet.
-    new_segment: Option<u64>,
+    /// Whether the flush ends in another segment than the one before it.
+    is_new_segment: bool,
     /// The offset at which the flush ends.
     end: u64,
     waiters: Vec<Waiter>,
@@ -79,8 +78,8 @@ impl raft_log::Callback for FlushDone {
         let Some(shared) = self.shared.upgrade() else {
             return;
         };
-        let record = |()| self.new_segment.map_or(Ok(()), |offset| shared.record_segment(offset));
-        match result.and_then(record) {
+        let advance = |watermark: &Watermark| watermark.advance(self.end, self.is_new_segment);
+        match result.and_then(|()| shared.watermark.as_ref().map_or(Ok(()), advance)) {
             Err(_) if put_in("cluster::fsync_error_ignored") => {
                 shared.start_next_flush();
                 shared.settle(waiters, Ok(()));
@@ -91,9 +90,6 @@ impl raft_log::Callback for FlushDone {
             }
             Ok(()) => {
                 instruments::record_fsync("log", self.started.elapsed());
-                if let Some(watermark) = &shared.watermark {
-                    watermark.advance(self.end);
-                }
                 shared.start_next_flush();
                 shared.settle(waiters, Ok(()));
             }
@@ -112,21 +108,6 @@ impl Drop for FlushDone {
 }
 
 impl Shared {
-    fn record_segment(&self, offset: u64) -> io::Result<()> {
-        segments::record(&self.folder, offset)?;
-        self.recorded_segment.store(offset, Ordering::Release);
-        Ok(())
-    }
-
-    /// Returns the offset of the segment that `log` writes to, if the marker file does not name it yet. `end` is the
-    /// offset at which the log ends.
-    fn unrecorded_segment(&self, log: &RaftLog, end: u64) -> Option<u64> {
-        let recorded = self.recorded_segment.load(Ordering::Acquire);
-        // `newest_segment` is too slow for every flush.
-        let is_full = end >= recorded + limits::LOG_CHUNK_BYTES as u64;
-        is_full.then(|| newest_segment(log)).filter(|newest| *newest > recorded)
-    }
-
     /// Reports the result of a flush to the callback of each write in `waiters`. Also wakes appends that are blocked by
     /// the limit on unflushed bytes.
     fn settle(&self, waiters: Vec<Waiter>, result: Result<(), &io::Error>) {
@@ -167,7 +148,7 @@ impl Shared {
         let mut done = FlushDone {
             shared: Arc::downgrade(self),
             started: Instant::now(),
-            new_segment: None,
+            is_new_segment: false,
             end: 0,
             waiters,
         };
@@ -182,7 +163,14 @@ impl Shared {
         }
         // An empty append only returns the position of the last record.
         done.end = log.append([])?.end().0;
-        done.new_segment = self.unrecorded_segment(log, done.end);
+        // `newest_segment` is too slow for every flush.
+        if inner
+            .segment
+            .is_none_or(|start| done.end >= start + limits::LOG_CHUNK_BYTES as u64)
+        {
+            let newest = newest_segment(log);
+            done.is_new_segment = inner.segment.replace(newest) != Some(newest);
+        }
         inner.in_flight = true;
         log.flush(true, Some(done))
     }
@@ -194,10 +182,11 @@ impl WalLog {
         folder.join(CREATED_MARK).exists()
     }
 
-    /// Checks that `folder` has a log and its newest segment, without reading or changing the log.
-    pub(crate) fn check(folder: &Path) -> Result<(), StorageError> {
-        if segments::check_newest(folder)?.is_some() {
-            return Ok(());
+    /// Checks that `folder` has the log of `node`, with every write that the file `watermark` records. Changes nothing,
+    /// and reads only the end of the log. Returns the offset up to which the log is known to be durable.
+    pub(crate) fn check(folder: &Path, watermark: &Path, node: NodeId) -> Result<u64, StorageError> {
+        if segments::is_created(folder)? {
+            return Watermark::check(folder, watermark, node);
         }
         let what = match folder.join(WAL_DIR).exists() {
             true => format!("the file `{CREATED_MARK}`"),
@@ -207,11 +196,14 @@ impl WalLog {
         Err(StorageError::Missing { what, path })
     }
 
-    /// Works like [`Self::open`], but fails instead of creating a log. Also fails if the log lacks a write that the file
-    /// `watermark` records, and keeps that file up to date. The file must be outside `folder`.
-    pub(crate) fn open_existing(folder: &Path, watermark: &Path) -> Result<Self, StorageError> {
-        Self::check(folder)?;
-        Self::open_with(folder, Some(watermark))
+    /// Works like [`Self::open`], but fails unless [`Self::check`] passes, and keeps the file `watermark` up to date. The
+    /// file must be outside `folder`.
+    pub(crate) fn open_existing(folder: &Path, watermark: &Path, node: NodeId) -> Result<Self, StorageError> {
+        // This comes first, because opening repairs what looks like a torn write.
+        let durable_end = Self::check(folder, watermark, node)?;
+        Self::open_with(folder, durable_end, || {
+            Watermark::open(folder, watermark, node).map(Some)
+        })
     }
 
     /// Opens the shard log in `folder`, or creates it if there is none.
@@ -221,30 +213,28 @@ impl WalLog {
     ///
     /// # Errors
     ///
-    /// Returns an error if the log is damaged, any of its segments is missing, another process has it open, or an I/O
+    /// Returns an error if the log is damaged, a segment before its last is missing, another process has it open, or an I/O
     /// operation fails.
     pub fn open(folder: &Path) -> Result<Self, StorageError> {
-        Self::open_with(folder, None)
+        Self::open_with(folder, 0, || Ok(None))
     }
 
-    fn open_with(folder: &Path, watermark: Option<&Path>) -> Result<Self, StorageError> {
+    fn open_with(
+        folder: &Path,
+        durable_end: u64,
+        open_watermark: impl FnOnce() -> io::Result<Option<Watermark>>,
+    ) -> Result<Self, StorageError> {
         let failed = |source| StorageError::Io {
             folder: folder.to_owned(),
             source,
         };
-        let recorded = segments::check_newest(folder)?;
+        let is_created = segments::is_created(folder)?;
         let wal_dir = folder.join(WAL_DIR);
         create_directory(&wal_dir).map_err(failed)?;
         for segment in segments::list(&wal_dir).map_err(failed)? {
             forget_cached(&segment).map_err(failed)?;
         }
-        // This comes first, because opening repairs what looks like a torn write.
-        let durable_end = watermark.map_or(Ok(0), |path| Watermark::check(folder, path))?;
         let log = torn::open(&wal_dir, durable_end).map_err(|error| open_error(folder, error))?;
-        // Opening discards a last segment whose first record is incomplete.
-        if let Some(recorded) = recorded.filter(|recorded| newest_segment(&log) < *recorded) {
-            return Err(segments::lost(folder, recorded));
-        }
         if !has_oldest_segment(&log, folder).map_err(|error| open_error(folder, error))? {
             return Err(segments::damaged(
                 folder,
@@ -252,15 +242,11 @@ impl WalLog {
             ));
         }
         let shared = Shared {
-            folder: folder.to_owned(),
-            recorded_segment: AtomicU64::new(recorded.unwrap_or(0)),
-            watermark: watermark
-                .map(|path| Watermark::open(folder, path))
-                .transpose()
-                .map_err(failed)?,
+            watermark: open_watermark().map_err(failed)?,
             inner: RwLock::new(Inner {
                 log: Some(log),
                 in_flight: false,
+                segment: None,
             }),
             waiting: Mutex::default(),
             fail_stop: FailStop::default(),
@@ -272,9 +258,8 @@ impl WalLog {
         };
         // Sync now, so that everything that was read back is durable before the node relies on it.
         engine.change_and_wait(|_| Ok(())).map_err(failed)?;
-        let newest = engine.with_log(|log| Ok(newest_segment(log))).map_err(failed)?;
-        if recorded != Some(newest) {
-            engine.shared.record_segment(newest).map_err(failed)?;
+        if !is_created {
+            replace(folder, CREATED_MARK, &[]).map_err(failed)?;
         }
         Ok(engine)
     }

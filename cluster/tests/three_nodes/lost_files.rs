@@ -216,6 +216,19 @@ async fn log_of_another_shard_or_node_is_refused() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn shards_directory_of_another_node_is_refused() {
+    let (mut cluster, _) = with_stopped_node(Log::Complete).await;
+    cluster.close(1).await;
+    lose(&cluster, "shards");
+    fs::rename(
+        cluster.nodes[&1].config.data_dir.join("shards"),
+        path(&cluster, "shards"),
+    )
+    .unwrap();
+    assert_refused(&mut cluster, &["one of node 1", "kaiwa cluster remove-node"]).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn older_copy_of_a_log_is_refused() {
     let (mut cluster, _) = with_stopped_node(Log::Complete).await;
     let segments = || {

@@ -1,5 +1,6 @@
 use std::collections::BTreeSet;
 use std::fs;
+use std::path::PathBuf;
 
 use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
@@ -209,8 +210,6 @@ fn torn_tail_is_truncated() {
         for file in wal_files(dir.path()) {
             fs::remove_file(file).unwrap();
         }
-        // The previous round began a segment that did not exist when the power failed.
-        segments::record(dir.path(), 0).unwrap();
         let mut bytes = bytes[..usize::try_from(torn).unwrap()].to_vec();
         // The length may reach the disk before the data.
         bytes.resize(bytes.len() + zeros, 0);
@@ -321,7 +320,8 @@ fn missing_log_files_are_reported_as_damage() {
 /// Writes a log with the entries 0 to 3 in three segments. Only the newest segment has the vote.
 fn three_segments() -> (tempfile::TempDir, [PathBuf; 3]) {
     let dir = temp_dir();
-    let log = WalLog::open(dir.path()).unwrap();
+    drop(WalLog::open(dir.path()).unwrap());
+    let log = reopen(dir.path()).unwrap();
     let large = Bytes::from(vec![7; limits::LOG_CHUNK_BYTES]);
     append(&log, [entry(1, 0), (position(1, 1), large.clone())]).unwrap();
     append(&log, [(position(1, 2), large)]).unwrap();
@@ -333,7 +333,7 @@ fn three_segments() -> (tempfile::TempDir, [PathBuf; 3]) {
 }
 
 fn reopen(dir: &Path) -> Result<WalLog, StorageError> {
-    WalLog::open_existing(dir, &dir.join("watermark"))
+    WalLog::open_existing(dir, &dir.join("watermark"), NodeId(1))
 }
 
 /// Asserts that the log in `dir` is refused, also on a second attempt, and returns the message.
@@ -381,7 +381,7 @@ fn lost_middle_segment_is_refused() {
 
 #[test]
 fn lost_last_segment_with_the_vote_is_refused() {
-    let (dir, [.., last]) = three_segments();
+    let (dir, [_, middle, last]) = three_segments();
     let content = fs::read(&last).unwrap();
     // Without a complete first record, a segment is as good as missing.
     for length in [0, 5] {
@@ -391,21 +391,23 @@ fn lost_last_segment_with_the_vote_is_refused() {
     fs::write(&last, &content).unwrap();
     drop(reopen(dir.path()).unwrap());
     fs::remove_file(&last).unwrap();
-    assert!(refusal(dir.path()).contains(last.to_str().unwrap()));
+    let message = refusal(dir.path());
+    assert!(message.contains(middle.to_str().unwrap()), "{message}");
+    assert!(message.contains("has lost a later file"), "{message}");
 }
 
-/// Version 1.0.0 leaves the marker empty. A crash, or a rollback to that version, leaves an old offset in it.
+/// Version 1.0.0 writes no watermark.
 #[test]
-fn lost_last_segment_is_refused_after_a_lagging_marker_was_adopted() {
-    for marker in ["", "0"] {
-        let (dir, [.., last]) = three_segments();
-        fs::write(dir.path().join(CREATED_MARK), marker).unwrap();
-        let log = reopen(dir.path()).unwrap();
-        assert_eq!(log.state().unwrap().last, Some(position(1, 3)));
-        drop(log);
-        fs::remove_file(last).unwrap();
-        refusal(dir.path());
+fn lost_last_segment_is_refused_after_a_log_without_a_watermark_was_adopted() {
+    let (dir, [.., last]) = three_segments();
+    for file in ["watermark", "log-id"] {
+        fs::remove_file(dir.path().join(file)).unwrap();
     }
+    let log = reopen(dir.path()).unwrap();
+    assert_eq!(log.state().unwrap().last, Some(position(1, 3)));
+    drop(log);
+    fs::remove_file(last).unwrap();
+    refusal(dir.path());
 }
 
 /// Writes a log with a watermark and a vote, and one flush of entries with `bytes` each. Returns its only segment.
@@ -478,7 +480,7 @@ fn lagging_or_torn_watermark_is_accepted() {
     flushed(|done| log.purge(position(1, 3), done)).unwrap();
     drop(log);
     assert!(!first.exists());
-    for content in [&old[..], &old[..10], &[0; 20]] {
+    for content in [&old[..], &old[..10], &[0; 28]] {
         fs::write(&watermark, content).unwrap();
         assert_eq!(reopen(dir.path()).unwrap().read(4, 5).unwrap(), [entry(1, 4)]);
     }

@@ -1,9 +1,9 @@
 //! Detection of a log that was cut short, rolled back or replaced by another one.
 //!
-//! Such a log is valid in itself, so the evidence must be outside its directory. A watermark file holds the log's random
-//! ID and the offset at which its last durable flush ends. The file is overwritten after each flush, before the flush is
-//! acknowledged, and is not synced. It is therefore exact after a crash of the process, can lag after a power failure,
-//! and is never ahead.
+//! Such a log is valid in itself, so the evidence must be outside its directory. A watermark file holds the node's ID,
+//! the log's random ID and the offset at which its last durable flush ends. The file is overwritten after each flush,
+//! before the flush is acknowledged, but is synced only for a new segment. It is therefore exact after a crash of the
+//! process, can lag within the newest segment after a power failure, and is never ahead.
 //!
 //! Version 1.0.0 ignores the file, which also only makes it lag.
 
@@ -17,36 +17,42 @@ use rand::Rng;
 use super::segments;
 use crate::storage::StorageError;
 use crate::storage::durable_file::{self, replace, retry_on_fd_exhaustion};
+use crate::transport::NodeId;
 
 /// The file in the log's directory that holds its ID.
 const ID_FILE: &str = "log-id";
-/// The size of the file: the ID, the offset and a CRC-32 of both.
-const FILE_BYTES: usize = 8 + 8 + 4;
+/// The size of the file: the two IDs, the offset and a CRC-32 of them.
+const FILE_BYTES: usize = 8 + 8 + 8 + 4;
 /// The number of bytes before the watermark that must not all be zero. They include the checksum of a record.
 const TAIL_BYTES: u64 = 32;
 
 /// The open watermark file of a log.
 pub(super) struct Watermark {
     file: File,
+    node: NodeId,
     id: [u8; 8],
 }
 
 impl Watermark {
-    /// Checks that the log in `folder` is the one that the file at `path` describes, and reaches its watermark. Returns
-    /// the watermark, or 0 if the file is missing or torn. Changes nothing.
-    pub(super) fn check(folder: &Path, path: &Path) -> Result<u64, StorageError> {
+    /// Checks that the file at `path` belongs to `node`, and that the log in `folder` is the one that the file describes
+    /// and reaches its watermark. Returns the watermark, or 0 if the file is missing or torn. Changes nothing.
+    pub(super) fn check(folder: &Path, path: &Path, node: NodeId) -> Result<u64, StorageError> {
         let failed = |source| StorageError::Io {
             folder: folder.to_owned(),
             source,
         };
-        let Some((id, end)) = decode(&read_or_empty(path).map_err(failed)?) else {
+        let Some((owner, id, end)) = decode(&read_or_empty(path).map_err(failed)?) else {
             return Ok(0);
         };
+        let foreign = |why: String| StorageError::Missing {
+            what: format!("this node's own log of the shard ({why})"),
+            path: folder.to_owned(),
+        };
+        if owner != node {
+            return Err(foreign(format!("found one of node {owner}")));
+        }
         if read_or_empty(&folder.join(ID_FILE)).map_err(failed)? != id {
-            return Err(StorageError::Missing {
-                what: format!("this node's own log of the shard (`{ID_FILE}` is absent or names another log)"),
-                path: folder.to_owned(),
-            });
+            return Err(foreign(format!("`{ID_FILE}` is absent or names another log")));
         }
         // Without such a segment, a purge has passed a watermark that lags.
         let Some(start) = segments::last_before(folder, end).map_err(failed)? else {
@@ -61,7 +67,8 @@ impl Watermark {
             _ => Err(segments::damaged(
                 folder,
                 format!(
-                    "it had {length} bytes from the start of {}, and was cut short, zeroed or replaced by an older copy",
+                    "it had {length} bytes from the start of {}, and has lost a later file, or was cut short, zeroed \
+                     or replaced by an older copy",
                     segment.display()
                 ),
             )),
@@ -70,25 +77,30 @@ impl Watermark {
 
     /// Opens the file at `path`, after [`Self::check`] has passed and the log in `folder` is locked. If the check found no
     /// watermark, gives the log a new ID and creates the file.
-    pub(super) fn open(folder: &Path, path: &Path) -> io::Result<Self> {
+    pub(super) fn open(folder: &Path, path: &Path, node: NodeId) -> io::Result<Self> {
         let id = match decode(&read_or_empty(path)?) {
-            Some((id, _)) => id,
+            Some((_, id, _)) => id,
             None => {
+                // A log without an ID is new, or was written by version 1.0.0.
+                if folder.join(ID_FILE).try_exists()? {
+                    let path = path.display();
+                    tracing::warn!(%path, "the watermark is missing or damaged; assuming that the log is complete");
+                }
                 let id: [u8; 8] = rand::rng().random();
                 replace(folder, ID_FILE, &id)?;
                 let (dir, name) = path.parent().zip(path.file_name()).expect("the path names a file");
-                replace(dir, &name.to_string_lossy(), &encode(id, 0))?;
+                replace(dir, &name.to_string_lossy(), &encode(node, id, 0))?;
                 id
             }
         };
         let file = retry_on_fd_exhaustion(|| File::options().write(true).open(path))?;
-        Ok(Self { file, id })
+        Ok(Self { file, node, id })
     }
 
-    /// Records that the log is durable up to the offset `end`.
-    pub(super) fn advance(&self, end: u64) {
-        // A watermark may lag, so a failure must not fail writes that are already durable.
-        let _ = self.file.write_all_at(&encode(self.id, end), 0);
+    /// Records that the log is durable up to the offset `end`. With `sync`, the record survives a power failure.
+    pub(super) fn advance(&self, end: u64, sync: bool) -> io::Result<()> {
+        self.file.write_all_at(&encode(self.node, self.id, end), 0)?;
+        if sync { self.file.sync_data() } else { Ok(()) }
     }
 }
 
@@ -99,17 +111,18 @@ fn read_or_empty(path: &Path) -> io::Result<Vec<u8>> {
     }
 }
 
-fn encode(id: [u8; 8], end: u64) -> [u8; FILE_BYTES] {
+fn encode(node: NodeId, id: [u8; 8], end: u64) -> [u8; FILE_BYTES] {
     let mut bytes = [0; FILE_BYTES];
-    bytes[..8].copy_from_slice(&id);
-    bytes[8..16].copy_from_slice(&end.to_be_bytes());
-    let checksum = crc32fast::hash(&bytes[..16]);
-    bytes[16..].copy_from_slice(&checksum.to_be_bytes());
+    bytes[..24].copy_from_slice([node.0.to_be_bytes(), id, end.to_be_bytes()].as_flattened());
+    let checksum = crc32fast::hash(&bytes[..24]);
+    bytes[24..].copy_from_slice(&checksum.to_be_bytes());
     bytes
 }
 
-fn decode(bytes: &[u8]) -> Option<([u8; 8], u64)> {
-    let (id, rest) = bytes.split_first_chunk()?;
-    let end = u64::from_be_bytes(*rest.first_chunk()?);
-    (bytes == encode(*id, end)).then_some((*id, end))
+fn decode(bytes: &[u8]) -> Option<(NodeId, [u8; 8], u64)> {
+    let &[node, id, end] = bytes.as_chunks().0 else {
+        return None;
+    };
+    let (node, end) = (NodeId(u64::from_be_bytes(node)), u64::from_be_bytes(end));
+    (bytes == encode(node, id, end)).then_some((node, id, end))
 }

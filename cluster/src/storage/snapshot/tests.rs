@@ -81,7 +81,7 @@ fn empty_state_round_trips() {
     let store = SnapshotStore::open(dir.path(), SHARD).unwrap();
     store.publish(meta(1), Box::new(|_| Ok(()))).unwrap();
     let store = SnapshotStore::open(dir.path(), SHARD).unwrap();
-    assert_eq!(read(&store, meta(1).position).unwrap(), []);
+    assert_eq!(read(&store, meta(1).position).unwrap(), b"");
 }
 
 #[test]

@@ -15,7 +15,7 @@ import pytest
 from harness import ContactCenter, Node, note, request, until
 
 START = datetime.date.today() + datetime.timedelta(days=1)
-SHORT_SAMPLE, MEDIUM_SAMPLE, LONG_SAMPLE = 1_000, 6_000, 1_000_000
+SHORT_SAMPLE, LONG_SAMPLE = 1_000, 1_000_000
 
 
 class Planner:
@@ -44,13 +44,31 @@ class Planner:
         current["settings"]["staffing"]["sample_size"] = size
         self.ask("PUT", "settings", current)
 
-    def start_long_job(self, forecast, sample_size=LONG_SAMPLE):
+    def start_long_job(self, forecast):
         """Starts a job whose first attempt is long. A later one reads the settings again, and is short."""
-        self.set_sample_size(sample_size)
+        self.set_sample_size(LONG_SAMPLE)
         job = self.ask("POST", "staffing-plans", {"forecast": forecast["id"]})
         until("the job has a thread", lambda: job_priorities(self.cluster), seconds=120)
         self.set_sample_size(SHORT_SAMPLE)
         return job
+
+    def start_job_in_progress(self, forecast):
+        """Returns a job that has reported progress and has seconds of work left. A later attempt is short.
+
+        The sample that takes that long depends on the build and the machine, so it grows until one does.
+        """
+        for growth in range(7):
+            self.set_sample_size(SHORT_SAMPLE * 4**growth)
+            began, job = time.monotonic(), self.ask("POST", "staffing-plans", {"forecast": forecast["id"]})
+            job = self.wait(job, lambda job: job["percent"] > 0)
+            if (time.monotonic() - began) * (100 - job["percent"]) / job["percent"] > 5:
+                self.set_sample_size(SHORT_SAMPLE)
+                return job
+            self.finish(job)
+        pytest.fail("no sample is large enough")
+
+    def staffing_plans(self):
+        return [plan["id"] for plan in self.ask("GET", "staffing-plans")["items"]]
 
 
 def job_priorities(cluster):
@@ -103,13 +121,14 @@ def check_cancellation(cluster, planner, forecast):
 
 
 def check_failover(cluster, planner, forecast):
-    job = planner.wait(planner.start_long_job(forecast, MEDIUM_SAMPLE), lambda job: job["percent"] > 0)
+    job = planner.start_job_in_progress(forecast)
+    earlier = planner.staffing_plans()
     queued = planner.ask("POST", "forecasts", {"start": str(START), "days": 1})
     assert job["status"] == "running", job
     note(f"killed node {cluster.kill_leader()} at {job['percent']}%")
     assert planner.finish(job)["attempts"] > job["attempts"]
     planner.finish(queued)
-    assert [plan["id"] for plan in planner.ask("GET", "staffing-plans")["items"]] == [job["id"]]
+    assert sorted(planner.staffing_plans()) == sorted([*earlier, job["id"]])
     return job
 
 

@@ -86,6 +86,17 @@ pub enum StorageError {
         /// The directory that should contain it.
         path: PathBuf,
     },
+    /// The log is intact, but was written by another node or for another shard.
+    #[error(
+        "the log in {folder} is not the one that this node wrote for the shard ({reason}). If directories were swapped, \
+         put them back, but never use an older copy. Otherwise, {REPLACE_NODE}"
+    )]
+    ForeignLog {
+        /// The shard's log directory.
+        folder: PathBuf,
+        /// The evidence.
+        reason: String,
+    },
     /// Another process has locked the directory.
     #[error("{folder} is in use by another process")]
     InUse {
@@ -105,7 +116,9 @@ pub enum StorageError {
 impl From<StorageError> for io::Error {
     fn from(error: StorageError) -> Self {
         let kind = match &error {
-            StorageError::DamagedLog { .. } | StorageError::Missing { .. } => io::ErrorKind::InvalidData,
+            StorageError::DamagedLog { .. } | StorageError::Missing { .. } | StorageError::ForeignLog { .. } => {
+                io::ErrorKind::InvalidData
+            }
             StorageError::InUse { .. } => io::ErrorKind::ResourceBusy,
             StorageError::Io { source, .. } => source.kind(),
         };

@@ -225,7 +225,7 @@ async fn shards_directory_of_another_node_is_refused() {
         path(&cluster, "shards"),
     )
     .unwrap();
-    assert_refused(&mut cluster, &["one of node 1", "kaiwa cluster remove-node"]).await;
+    assert_refused(&mut cluster, &["belongs to node 1", "kaiwa cluster remove-node"]).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -393,7 +393,7 @@ fn lost_last_segment_with_the_vote_is_refused() {
     fs::remove_file(&last).unwrap();
     let message = refusal(dir.path());
     assert!(message.contains(middle.to_str().unwrap()), "{message}");
-    assert!(message.contains("has lost a later file"), "{message}");
+    assert!(message.contains("a later file is missing"), "{message}");
 }
 
 /// Version 1.0.0 writes no watermark.

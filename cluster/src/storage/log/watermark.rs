@@ -44,12 +44,12 @@ impl Watermark {
         let Some((owner, id, end)) = decode(&read_or_empty(path).map_err(failed)?) else {
             return Ok(0);
         };
-        let foreign = |why: String| StorageError::Missing {
-            what: format!("this node's own log of the shard ({why})"),
-            path: folder.to_owned(),
+        let foreign = |reason| StorageError::ForeignLog {
+            folder: folder.to_owned(),
+            reason,
         };
         if owner != node {
-            return Err(foreign(format!("found one of node {owner}")));
+            return Err(foreign(format!("it belongs to node {owner}")));
         }
         if read_or_empty(&folder.join(ID_FILE)).map_err(failed)? != id {
             return Err(foreign(format!("`{ID_FILE}` is absent or names another log")));
@@ -67,8 +67,8 @@ impl Watermark {
             _ => Err(segments::damaged(
                 folder,
                 format!(
-                    "it had {length} bytes from the start of {}, and has lost a later file, or was cut short, zeroed \
-                     or replaced by an older copy",
+                    "it ends before its last acknowledged write: {} was cut short, zeroed or replaced by an older \
+                     copy, or a later file is missing",
                     segment.display()
                 ),
             )),
@@ -125,4 +125,24 @@ fn decode(bytes: &[u8]) -> Option<(NodeId, [u8; 8], u64)> {
     };
     let (node, end) = (NodeId(u64::from_be_bytes(node)), u64::from_be_bytes(end));
     (bytes == encode(node, id, end)).then_some((node, id, end))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::WalLog;
+    use super::*;
+
+    #[test]
+    fn flush_fails_if_its_watermark_cannot_be_written() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("watermark");
+        let read_only = || {
+            let watermark = Watermark::open(dir.path(), &path, NodeId(1))?;
+            let file = File::open(&path)?;
+            Ok(Some(Watermark { file, ..watermark }))
+        };
+        // Opening ends with a flush.
+        let error = WalLog::open_with(dir.path(), 0, read_only).err().expect("an error");
+        assert!(error.to_string().contains("Bad file descriptor"), "{error}");
+    }
 }

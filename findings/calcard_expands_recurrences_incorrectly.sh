@@ -8,7 +8,7 @@
 #            compared with local time, so a series east of Greenwich can lose its last day.
 # Versions:  calcard 0.3.14
 # Date:      2026-12-28
-# Impact:    An imported calendar would be closed on the wrong days. node/api/src/admin/holiday_import/events.rs expands one
+# Impact:    An imported calendar would be closed on the wrong days. node/core/api/src/admin/holiday_import/events.rs expands one
 #            rule at a time, and applies zones, exclusions and overrides itself.
 # Source:    RFC 5545, sections 3.3.10, 3.8.4.4 and 3.8.5.1
 #

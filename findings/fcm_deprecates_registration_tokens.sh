@@ -6,7 +6,7 @@
 #            During a transition period, `token` accepts both. The field's description gives no end date.
 # Versions:  Revision 20261023 of the discovery document, in google-api-python-client 2.204.1 (PyPI). The live service was not tested.
 # Date:      2026-12-29
-# Impact:    A server must accept both kinds of address from apps. node/channels/src/push/fcm.rs selects the field by the address's length.
+# Impact:    A server must accept both kinds of address from apps. node/features/channels/src/push/fcm.rs selects the field by the address's length.
 # Source:    googleapiclient/discovery_cache/documents/fcm.v1.json, schema `Message`
 set -euo pipefail
 folder=$(mktemp -d)

@@ -6,7 +6,7 @@
 #            newline, "1." and "--" are not escaped, so text becomes a renumbered list and a signature line makes a heading.
 # Versions:  htmd 0.8.0
 # Date:      2026-12-30
-# Impact:    An imported price table would lose its product names. node/import/src/sources/markup.rs rewrites both first.
+# Impact:    An imported price table would lose its product names. node/libs/import/src/sources/markup.rs rewrites both first.
 # Source:    The HTML standard, "The th element"; CommonMark 0.31.2, sections 4.3 and 5.2
 #
 # Fails if the behavior changes.

@@ -7,7 +7,7 @@
 # Versions:  mail-parser 0.11.9
 # Date:      2026-12-28
 # Impact:    Text files that are not UTF-8 are destroyed. Truncation needs a short boundary, as scripts write them. The part's offsets
-#            are wrong then too, so the file cannot be recovered from them. node/mail/src/mime.rs splits parts itself.
+#            are wrong then too, so the file cannot be recovered from them. node/libs/mail/src/mime.rs splits parts itself.
 # Source:    RFC 2046, section 5.1.1: "The boundary delimiter MUST occur at the beginning of a line"
 #
 # Fails if the behavior changes.

@@ -6,7 +6,7 @@
 #            it, although both SDKs support that grant. openid-client accepts the same document.
 # Versions:  @modelcontextprotocol/client 2.6.0, mcp 2.4.1, openid-client 6.9.1
 # Date:      2026-12-30
-# Impact:    node/identity/src/oauth.rs advertises an authorization endpoint that refuses every request.
+# Impact:    node/features/identity/src/oauth.rs advertises an authorization endpoint that refuses every request.
 # Source:    RFC 8414, section 2
 #
 # Fails if the behavior changes.

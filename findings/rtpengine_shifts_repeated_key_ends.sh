@@ -5,7 +5,7 @@
 # Observed:  If the sender keeps sending audio during the event, the three end packets leave 160 samples apart.
 # Version:   rtpengine 10.5.3.5 (Debian 12, 10.5.3.5-1+deb12u1)
 # Date:      2026-12-30
-# Impact:    A receiver that identifies events by timestamp counts each key from baresip 1.0.0 three times. See node/bridge/src/dtmf.rs.
+# Impact:    A receiver that identifies events by timestamp counts each key from baresip 1.0.0 three times. See node/tools/bridge/src/dtmf.rs.
 # Source:    Observation. RFC 4733, sections 2.5.1.2 and 2.5.1.4, specifies the timestamp and the retransmissions.
 set -euo pipefail
 folder=$(mktemp -d)

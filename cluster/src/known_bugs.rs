@@ -5,6 +5,6 @@
 
 /// Returns whether a test has enabled the deliberate bug (a failpoint) called `name`.
 #[inline]
-pub(crate) fn put_in(name: &str) -> bool {
+pub(crate) fn is_injected(name: &str) -> bool {
     crate::failpoints::is_set(name)
 }

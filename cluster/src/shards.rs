@@ -44,7 +44,7 @@ use crate::config::Config;
 use crate::environment::{Blocking, Environment, Links, OpenLog, OpenSnapshots};
 use crate::error::{InitError, MembershipError, ProposeError, ReadError, StartError};
 use crate::identity::Identity;
-use crate::known_bugs::put_in;
+use crate::known_bugs::is_injected;
 use crate::log_retention::RetentionPolicy;
 use crate::raft::frames::{ChangeFrame, ChangeResponse, ProposeFrame, ProposeResponse, ReadResponse};
 pub use crate::raft::frames::{Lane, Proposed};
@@ -663,7 +663,7 @@ impl Shards {
                 ProposeResponse::Overloaded { retry_after_ms } => {
                     return Err(ProposeError::Overloaded { retry_after_ms });
                 }
-                ProposeResponse::Unknown if put_in("cluster::unknown_called_failed") => break,
+                ProposeResponse::Unknown if is_injected("cluster::unknown_called_failed") => break,
                 ProposeResponse::Unknown => return Err(ProposeError::OutcomeUnknown),
                 ProposeResponse::TooLarge => return Err(ProposeError::TooLarge),
                 ProposeResponse::DiskFull => return Err(ProposeError::DiskFull),

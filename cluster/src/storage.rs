@@ -29,7 +29,7 @@ use std::sync::mpsc;
 
 use bytes::Bytes;
 
-use crate::known_bugs::put_in;
+use crate::known_bugs::is_injected;
 use crate::limits;
 use crate::state_machine::{Row, ShardId};
 
@@ -147,7 +147,7 @@ pub fn flushed(call: impl FnOnce(OnFlushed) -> io::Result<()>) -> io::Result<()>
 /// durable too early. If the bug is enabled, calls `flushed` immediately and returns a no-op callback. Otherwise
 /// returns `flushed` unchanged.
 fn early_if_bug_enabled(flushed: OnFlushed) -> OnFlushed {
-    if !put_in("cluster::ack_before_fsync") {
+    if !is_injected("cluster::ack_before_fsync") {
         return flushed;
     }
     flushed(Ok(()));

@@ -19,7 +19,7 @@ use protocol::token::Role;
 use reqwest::Method;
 use routing::event::Entry;
 use routing::ids::ConversationId;
-use routing::keys::{KeyPath, Keys, Seed};
+use routing::platform::keys::{KeyPath, Keys, Seed};
 use routing::state::State;
 use serde_json::{Value, json};
 

@@ -6,17 +6,17 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use crate::channels::{ChannelAddress, DeliveryStatus, ProviderId, SentMessage};
-use crate::contacts::ContactUpdate;
-use crate::features::PushChange;
-use crate::files::{Blob, FileRole, SmallFile, StoredFile};
-use crate::helpdesk::{Editor, Update};
-use crate::holds::HoldTarget;
+use crate::conversation::channels::{ChannelAddress, DeliveryStatus, ProviderId, SentMessage};
+use crate::conversation::features::PushChange;
+use crate::conversation::files::{Blob, FileRole, SmallFile, StoredFile};
+use crate::conversation::helpdesk::{Editor, Update};
 use crate::ids::{
     AgentId, CalendarId, Channel, ConversationId, CustomerId, Epoch, FileId, Millis, QueueId, Seq, SkillName, TenantId,
 };
-use crate::keys::{RuleNumber, Seed};
-use crate::resources::{ResourceChange, ResourceId};
+use crate::platform::contacts::ContactUpdate;
+use crate::platform::holds::HoldTarget;
+use crate::platform::keys::{RuleNumber, Seed};
+use crate::settings::resources::{ResourceChange, ResourceId};
 use crate::settings::{
     AgentSettings, Calendar, Classification, OpenHours, Policy, QueueSettings, Requirement, RoutingSettings, Rule,
 };
@@ -28,6 +28,7 @@ pub use self::timer::{Due, Timer};
 pub use crate::payload::{Author, Body, Principal, Schedule, ScheduleUntil, Value};
 
 mod email;
+pub mod factor;
 mod import;
 mod redaction;
 mod timer;
@@ -716,7 +717,7 @@ pub enum Command {
         /// The configuration resource, such as a webhook, whose progress through the event feed is saved.
         resource: ResourceId,
         /// Which of the resource's checkpoints to save.
-        slot: crate::resources::CheckpointSlot,
+        slot: crate::settings::resources::CheckpointSlot,
         /// The expected revision of the stored checkpoint. A mismatch is rejected with `stale_version`.
         expected: u64,
         /// The consumer's progress through the event feed. Each consumer defines its own format.
@@ -849,20 +850,20 @@ pub enum Command {
     // ---- archive
     /// Changes the catalog of the archive atomically. A repeated command that adds objects succeeds without effect.
     UpdateArchive {
-        /// The new objects, which must be durable, and no older than [`crate::archive::ADD_WITHIN_MS`].
-        add: Vec<crate::archive::ArchiveObject>,
+        /// The new objects, which must be durable, and no older than [`crate::platform::archive::ADD_WITHIN_MS`].
+        add: Vec<crate::platform::archive::ArchiveObject>,
         /// The objects to remove. All must be in the catalog, so that two leaders cannot both rewrite one.
-        remove: Vec<crate::archive::ObjectId>,
+        remove: Vec<crate::platform::archive::ObjectId>,
         /// The redacted conversations that have a new block in `add`, each with the slot of that block's key. The keys
         /// of their earlier blocks, which hold the redacted text, are erased.
-        rekeyed: Vec<(ConversationId, crate::keys::Slot)>,
+        rekeyed: Vec<(ConversationId, crate::platform::keys::Slot)>,
     },
 
     // ---- tenant lifecycle
     /// Replaces the tenant's quotas, which are a copy of those in the cluster metadata.
     SetQuotas {
         /// The quotas to enforce from now on.
-        quotas: crate::quotas::StateQuotas,
+        quotas: crate::platform::quotas::StateQuotas,
     },
     /// Removes the tenant from the shard, with the seeds of its encryption keys. It emits no events.
     DeleteTenant,
@@ -915,7 +916,7 @@ pub enum Command {
         /// The ID of the view.
         view: crate::ids::ViewId,
         /// The new definition, or `None` to delete the view.
-        saved: Option<crate::saved_views::SavedView>,
+        saved: Option<crate::settings::saved_views::SavedView>,
     },
 
     // ---- bot handoff
@@ -933,7 +934,7 @@ pub enum Command {
         /// The sender's address and the channel account that received the message.
         from: ChannelAddress,
         /// What is known about the sender, or `None` if the channel's provider vouches for their address.
-        claim: Option<Box<crate::email::SenderClaim>>,
+        claim: Option<Box<crate::conversation::email::SenderClaim>>,
         /// The hash of the provider's message ID, which is used to detect redeliveries.
         provider: ProviderId,
         /// The conversation that the message replies to, if the message identifies one.
@@ -957,7 +958,7 @@ pub enum Command {
         /// The text and media type of the message.
         body: Body,
         /// The details of a message from a messaging service.
-        chat: Option<Box<crate::chat::ChatInput>>,
+        chat: Option<Box<crate::conversation::chat::ChatInput>>,
     },
     /// Records the delivery status of an outbound message.
     UpdateDelivery {
@@ -990,7 +991,7 @@ pub enum Command {
         pace_ms: u64,
     },
     /// Applies a bot's response or an LLM's analysis to a conversation atomically.
-    ApplyTurn(Box<crate::turn::Turn>),
+    ApplyTurn(Box<crate::conversation::turn::Turn>),
     /// Assigns a new queue to a closed conversation whose queue was deleted. This allows the conversation to be
     /// reopened.
     ///
@@ -1015,7 +1016,7 @@ pub enum Command {
         /// The attributes from the stored view.
         attributes: std::sync::Arc<BTreeMap<String, Value>>,
         /// The feature state from the stored view.
-        features: crate::features::Features,
+        features: crate::conversation::features::Features,
         /// A log time at which the conversation was not in memory, and after which the record was read. The command is
         /// rejected once this is the tenant's `evict_after_ms` in the past, because the record may then be stale.
         read_at_ms: Millis,
@@ -1027,9 +1028,9 @@ pub enum Command {
         conversation: ConversationId,
     },
     /// Starts and queues a conversation in which staff contact a customer by email or a messaging service.
-    StartOutbound(Box<crate::channels::OutboundStart>),
+    StartOutbound(Box<crate::conversation::channels::OutboundStart>),
     /// Continues a conversation on another channel.
-    ChangeChannel(Box<crate::channels::ChannelChange>),
+    ChangeChannel(Box<crate::conversation::channels::ChannelChange>),
     /// Sends one email to the customer, or to third parties in a side conversation.
     SendEmail(Box<SendEmail>),
     /// Records the email that carries an ordinary message.
@@ -1067,7 +1068,7 @@ pub enum Command {
     /// Stores contacts, and conversations with their original timestamps.
     Import(Box<Import>),
     /// Adds repeat contacts to the reports.
-    CountRepeats(crate::repeats::RepeatBatch),
+    CountRepeats(crate::platform::repeats::RepeatBatch),
 
     // ---- accounts
     /// Copies from the cluster metadata whether an agent's account is disabled. A disabled agent's asynchronous
@@ -1101,11 +1102,11 @@ pub enum Command {
 
     // ---- automation
     /// Runs a rule or macro, or records an external event.
-    Automation(Box<crate::automation::AutomationCommand>),
+    Automation(Box<crate::platform::automation::AutomationCommand>),
 
     // ---- messaging services
     /// Records a reaction, an edit or another event that is not a customer's message. Duplicate deliveries are ignored.
-    RecordChatEvent(Box<crate::chat::RecordChatEvent>),
+    RecordChatEvent(Box<crate::conversation::chat::RecordChatEvent>),
     /// Gives up the download of a file, and reports that in the transcript.
     FailDownload {
         /// The conversation that waits for the file.
@@ -1118,7 +1119,7 @@ pub enum Command {
 
     // ---- records
     /// Stores and deletes records of features atomically.
-    WriteRecords(Box<crate::records::RecordWrite>),
+    WriteRecords(Box<crate::platform::records::RecordWrite>),
 }
 
 impl Command {
@@ -1128,7 +1129,7 @@ impl Command {
         1
     }
 
-    /// Returns whether the command changes settings. The log stores such a command as JSON ([`crate::json_encoding`]).
+    /// Returns whether the command changes settings. The log stores such a command as JSON ([`crate::util::json_encoding`]).
     pub fn is_settings(&self) -> bool {
         matches!(
             self,

@@ -1,7 +1,9 @@
 //! The events that are emitted when a command is applied. They drive transcripts, client notifications, metrics and the
 //! queue manager.
 
+pub mod audit;
 mod change;
+pub mod feed;
 
 use std::sync::Arc;
 
@@ -10,15 +12,15 @@ use utoipa::ToSchema;
 
 pub use self::change::ConversationChange;
 use crate::command::{Author, Body, Due, Explanation, ImportedEntry, Principal, Reader, Role, Schedule, Timer};
-use crate::contacts::ContactUpdateRecord;
-use crate::files::{Blob, FileHead, StoredFile};
-use crate::helpdesk::{ConversationStatus, FIELD_ATTRIBUTES, FieldChange, MergeDirection};
+use crate::conversation::files::{Blob, FileHead, StoredFile};
+use crate::conversation::helpdesk::{ConversationStatus, FIELD_ATTRIBUTES, FieldChange, MergeDirection};
 use crate::ids::{
     AgentId, CalendarId, Channel, ConversationId, CustomerId, Epoch, FileId, Millis, QueueId, Seq, TenantId,
 };
-use crate::keys::{CustomerNumber, Slot};
+use crate::platform::contacts::ContactUpdateRecord;
+use crate::platform::keys::{CustomerNumber, Slot};
 use crate::report::{Metrics, RowKey};
-use crate::resources::ResourceVersion;
+use crate::settings::resources::ResourceVersion;
 use crate::settings::{Requirement, RoutingSettings, Selector};
 use crate::sla::{ConversationSla, SlaAlert, SlaMetric};
 use crate::view::{Demand, Presence, QueueRates, QueueView, Supply};
@@ -369,11 +371,11 @@ pub enum Event {
         /// The conversation, unless it is open or more parts follow.
         closed: Option<Box<ClosedConversation>>,
         /// The customer's rating, with the sequence number of its entry.
-        feedback: Option<Box<(Seq, crate::contacts::Feedback)>>,
+        feedback: Option<Box<(Seq, crate::platform::contacts::Feedback)>>,
     },
     /// An import added data to a contact. The last update of each contact sets fields.
     ContactImported(Arc<ContactUpdateRecord>),
-    /// A customer made contact or had a conversation resolved. See [`crate::repeats`].
+    /// A customer made contact or had a conversation resolved. See [`crate::platform::repeats`].
     Marked {
         /// The conversation.
         conversation: ConversationId,
@@ -382,17 +384,17 @@ pub enum Event {
         /// When it happened, in Unix milliseconds.
         at_ms: Millis,
         /// What happened.
-        mark: crate::repeats::Mark,
+        mark: crate::platform::repeats::Mark,
     },
     /// The repeat contact that followed this resolution was added to the reports.
-    RepeatCounted(crate::repeats::MarkId),
+    RepeatCounted(crate::platform::repeats::MarkId),
     /// An agent was deliberately given a conversation beyond their capacity, for example by a manual assignment.
     CapacityWaived {
         /// The agent whose load now exceeds their capacity.
         agent: AgentId,
     },
     /// Another system posted an event.
-    External(Arc<crate::automation::ExternalEvent>),
+    External(Arc<crate::platform::automation::ExternalEvent>),
     /// An SLA target was met or breached.
     SlaResult {
         /// The conversation that was measured.
@@ -405,7 +407,7 @@ pub enum Event {
         is_met: bool,
     },
     /// The tenant's records changed.
-    Records(crate::records::RecordEvent),
+    Records(crate::platform::records::RecordEvent),
     /// An open conversation was imported. It follows the [`Event::Imported`] with its last entries.
     ImportedOpen {
         /// The conversation.
@@ -571,7 +573,7 @@ pub enum EntryKind {
         /// The sequence number of the entry that holds the email's text.
         of: Seq,
         /// The headers and files.
-        email: Box<crate::email::Email>,
+        email: Box<crate::conversation::email::Email>,
     },
     /// An earlier entry was redacted. Connected clients use this entry to replace their copy.
     Redacted {
@@ -600,7 +602,7 @@ pub enum EntryKind {
         direction: MergeDirection,
     },
     /// An automation rule or a macro ran. This entry is hidden from the customer.
-    Automation(Box<crate::automation::RunRecord>),
+    Automation(Box<crate::platform::automation::RunRecord>),
     /// An SLA deadline is near or has passed. This entry is hidden from the customer.
     Sla {
         /// Whether this is a warning or a breach.
@@ -614,7 +616,7 @@ pub enum EntryKind {
     },
     /// The details of a message from a messaging service, or another event in the chat. This entry is hidden from the
     /// customer.
-    ChannelEvent(Box<crate::chat::ChannelEvent>),
+    ChannelEvent(Box<crate::conversation::chat::ChannelEvent>),
     /// A file could not be downloaded from a messaging service. This entry is hidden from the customer.
     DownloadFailed {
         /// The sequence number of the [`Self::ChannelEvent`] that lists the file.
@@ -746,7 +748,7 @@ impl EntryKind {
             | Self::ChannelChanged { .. }
             | Self::File { private: true, .. }
             | Self::Undelivered { .. } => false,
-            Self::File { name, .. } if name == crate::files::ORIGINAL_EMAIL => false,
+            Self::File { name, .. } if name == crate::conversation::files::ORIGINAL_EMAIL => false,
             Self::Message { author, .. } | Self::File { author, .. } => !matches!(author, Author::ThirdParty { .. }),
             Self::ParticipantJoined { role, .. } | Self::ParticipantLeft { role, .. } => role.for_customer(),
             Self::Redacted { for_customer, .. } => *for_customer,
@@ -887,7 +889,7 @@ pub struct ConversationView {
     /// The conversation's attributes, by name.
     pub attributes: Arc<std::collections::BTreeMap<String, crate::command::Value>>,
     /// The conversation's tags, mentioned agents, external participants, bot progress and push subscription.
-    pub features: crate::features::Features,
+    pub features: crate::conversation::features::Features,
     /// How far each party has read the transcript, as (reader, sequence number of the last entry read).
     pub read: Vec<(Reader, Seq)>,
     /// Why the agent was chosen for the latest offer or assignment, or `None` if there has been neither.
@@ -944,7 +946,7 @@ pub struct ConversationView {
     /// Whether staff marked the conversation as spam.
     pub spam: bool,
     /// The reason why the conversation is in quarantine, if it is.
-    pub quarantine: Option<crate::quarantine::QuarantineReason>,
+    pub quarantine: Option<crate::conversation::quarantine::QuarantineReason>,
     /// The conversation that this one was merged into.
     pub merged_into: Option<ConversationId>,
     /// The conversations that were merged into this one, in ID order.
@@ -982,7 +984,7 @@ impl ConversationView {
 
     /// Returns the conversation's subject, if it has one.
     pub fn subject(&self) -> Option<&str> {
-        match self.attributes.get(crate::channels::SUBJECT) {
+        match self.attributes.get(crate::conversation::channels::SUBJECT) {
             Some(crate::command::Value::Text(subject)) if !subject.is_empty() => Some(subject),
             _ => None,
         }

@@ -19,16 +19,16 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use crate::command::{Due, Timer};
+use crate::conversation::helpdesk::FieldChange;
 use crate::event::{AgentItem, AgentItemKind, EntryKind, Event, Phase};
-use crate::helpdesk::FieldChange;
 use crate::ids::{AgentId, Channel, ConversationId, Epoch, Millis, QueueId, Seq, TenantId};
 use crate::limits;
 use crate::settings::{ChannelCapacity, RoutingSettings};
 use crate::sla::{SlaAlert, SlaMetric};
 use crate::state::{State, Tenant};
+pub use crate::util::violation::Violation;
+use crate::util::violation::{follows, holds};
 use crate::view::{Demand, QueueRates, QueueView, RotationState, Supply, Views};
-pub use crate::violation::Violation;
-use crate::violation::{follows, holds};
 
 /// Checks all invariants on the whole state. This reads every row.
 ///
@@ -436,5 +436,4 @@ fn raised_within_capacity(before: Option<&Supply>, after: &Supply) -> Result<(),
 const _: () = assert!(limits::IDEMPOTENCY_WINDOW > 0 && limits::AGENT_STREAM_WINDOW > 0);
 
 #[cfg(test)]
-#[path = "invariants_tests.rs"]
 mod tests;

@@ -1,5 +1,5 @@
-//! The deterministic core of kaiwa: the state machine for conversations, agents and queues, and the queue manager that
-//! matches conversations to agents.
+//! The deterministic core of kaiwa: a tenant's whole state machine, and the queue manager that matches conversations to
+//! agents.
 //!
 //! Both are plain single-threaded values that receive the time as an argument:
 //!
@@ -13,6 +13,19 @@
 //!                      ▼                                                                    │
 //!   commands ──► State::apply(at, tenant, command) ──► events ──► QueueManager::observe ──► decide(now)
 //! ```
+//!
+//! # Modules
+//!
+//! | Modules | Contents |
+//! |---|---|
+//! | [`command`], [`event`], [`rejection`] | What goes into the state machine, and what comes out |
+//! | [`state`] | The rows, and the handler of each command |
+//! | [`queue_manager`], [`view`] | Routing decisions, and the views of the state that they are made from |
+//! | [`conversation`], [`sla`] | What a conversation carries |
+//! | [`platform`], [`report`] | The rest of a tenant's data, and the counters of its reports |
+//! | [`settings`], [`conditions`] | A tenant's configuration |
+//! | [`invariants`], [`simulation`] | Checks of the state, and a contact center on a virtual clock |
+//! | [`ids`], [`limits`], [`util`] | Shared by all of the above |
 //!
 //! # Example
 //!
@@ -59,52 +72,21 @@
 //! order, so equal logs produce byte-identical states. Replication, storage and the evaluation of routing rules belong
 //! to other crates.
 
-pub mod archive;
-pub mod audit;
-pub mod automation;
-mod binary_encoding;
-pub mod channels;
-pub mod chat;
-mod chunked_map;
 pub mod command;
 pub mod conditions;
-pub mod contacts;
-pub mod decimal;
-pub mod email;
+pub mod conversation;
 pub mod event;
-pub mod explanation;
-pub mod factor;
-pub mod features;
-pub mod feed;
-pub mod files;
-pub mod helpdesk;
-pub mod holds;
 pub mod ids;
 pub mod invariants;
-pub mod json_encoding;
-pub mod keys;
-mod known_bugs;
 pub mod limits;
-pub mod outbound_email;
 mod payload;
-pub mod quarantine;
+pub mod platform;
 pub mod queue_manager;
-pub mod quotas;
-pub mod random;
-pub mod records;
 pub mod rejection;
-pub mod repeats;
 pub mod report;
-pub mod residence;
-pub mod resources;
-pub mod rich;
-pub mod roles;
-pub mod saved_views;
 pub mod settings;
 pub mod simulation;
 pub mod sla;
 pub mod state;
-pub mod turn;
-pub mod verification;
+pub mod util;
 pub mod view;
-mod violation;

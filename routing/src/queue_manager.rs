@@ -19,6 +19,7 @@ mod choice;
 mod cross;
 mod draw;
 mod explain;
+pub mod explanation;
 mod hashing;
 mod heads;
 mod index;
@@ -46,9 +47,9 @@ use self::waiting::RecordedEstimate;
 use crate::command::{Command, Explanation, WaitEstimate};
 use crate::event::{AgentItemKind, Event, OfferOutcome};
 use crate::ids::{AgentId, Channel, ConversationId, Millis, QueueId};
-use crate::known_bugs;
 use crate::rejection::Rejection;
 use crate::settings::Classification;
+use crate::util::known_bugs;
 use crate::view::{NoCapacity, Presence, Views};
 
 /// Identifies a decision until its outcome is known. IDs are unique only within one [`QueueManager`].
@@ -336,7 +337,7 @@ impl QueueManager {
         demands
             .iter()
             .for_each(|demand| manager.index.put_demand(demand, false));
-        if !known_bugs::put_in("queue_manager::timers_unheard") {
+        if !known_bugs::is_injected("queue_manager::timers_unheard") {
             timers.into_iter().for_each(|due| manager.timers.set(due));
         }
         // These conversations began to wait before this queue manager started, so they have no initial estimate.
@@ -371,8 +372,8 @@ impl QueueManager {
             }
             // An injected bug, used to verify that the tests detect it.
             Event::Supply(supply)
-                if supply.presence == Presence::Available && known_bugs::put_in("queue_manager::available_unheard") => {
-            }
+                if supply.presence == Presence::Available
+                    && known_bugs::is_injected("queue_manager::available_unheard") => {}
             Event::Supply(supply) => {
                 self.pending.end_backoff(BackoffTarget::Agent(supply.agent));
                 let pending = &self.pending;
@@ -439,7 +440,7 @@ impl QueueManager {
     }
 
     fn decide_with(&mut self, now_ms: Millis, limit: usize, explained: bool) -> Vec<Decision> {
-        if self.now_ms == 0 && known_bugs::put_in("queue_manager::overdue_forgotten") {
+        if self.now_ms == 0 && known_bugs::is_injected("queue_manager::overdue_forgotten") {
             // An injected bug, used to verify that the tests detect it.
             while self.timers.propose_due(now_ms, DecisionId(0)).is_some() {}
         }
@@ -502,7 +503,7 @@ impl QueueManager {
             heard: false,
         };
         self.pending.add(id, PendingDecision::Offer(offer));
-        if known_bugs::put_in("queue_manager::reservation_forgotten") {
+        if known_bugs::is_injected("queue_manager::reservation_forgotten") {
             self.give_back(id); // injected bug
         }
         Some(Decision { id, command })
@@ -589,7 +590,7 @@ impl QueueManager {
     /// [`Self::observe`]. At that point, no more events can arrive for those decisions.
     pub fn barrier_passed(&mut self) {
         // An injected bug, used to verify that the tests detect it.
-        let forgotten = known_bugs::put_in("queue_manager::unknown_forgotten");
+        let forgotten = known_bugs::is_injected("queue_manager::unknown_forgotten");
         for id in self.pending.take_awaiting_barrier().into_iter().filter(|_| !forgotten) {
             if let Some(&PendingDecision::Fire(timer)) = self.pending.get(id) {
                 self.timers.again(timer, id, self.now_ms);

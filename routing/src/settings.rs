@@ -5,6 +5,9 @@ mod agent;
 mod classification;
 mod policy;
 mod queue;
+pub mod resources;
+pub mod roles;
+pub mod saved_views;
 mod sla;
 
 pub use agent::{AgentSettings, AssignmentRate, BOT, Capacity, ChannelCapacity, Membership};

@@ -29,8 +29,8 @@ use std::collections::{BTreeMap, BinaryHeap};
 pub use outcome::{Counts, End, Outcome, Sink};
 pub use workload::{Arrival, Input, InputKind, Patience, Reply, Service, Step, StepAction, shift};
 
-use crate::channels::ChannelAddress;
 use crate::command::{Author, Body, COMMAND_SCHEMA, Command, Envelope};
+use crate::conversation::channels::ChannelAddress;
 use crate::event::{AgentItemKind, CloseOutcome, ClosedConversation, Event, Receipt, TenantEvent, UnassignReason};
 use crate::ids::{Channel, ConversationId, CustomerId, Millis, TenantId};
 use crate::limits;

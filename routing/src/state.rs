@@ -55,15 +55,15 @@ use self::platform::{
 };
 use self::rows::conversation::{Conversation, Stage};
 use self::rows::{index, tenant};
-use crate::audit;
 use crate::command::{COMMAND_SCHEMA, Command, Envelope, IdempotencyKey, Principal};
+use crate::event::audit;
+use crate::event::feed::FeedItem;
 use crate::event::{Event, Receipt, TenantEvent};
-use crate::feed::FeedItem;
 use crate::ids::{Millis, TenantId};
-use crate::known_bugs;
 use crate::limits;
 use crate::rejection::Rejection;
 use crate::settings::Classification;
+use crate::util::known_bugs;
 use draft::{Changes, Draft, LogPosition};
 use idempotency::CommandFingerprint;
 
@@ -163,16 +163,16 @@ impl State {
         events: &mut Vec<TenantEvent>,
     ) -> Result<Receipt, Rejection> {
         self.at_ms = self.at_ms.max(at_ms);
-        if known_bugs::put_in("routing::clock_unclamped") {
+        if known_bugs::is_injected("routing::clock_unclamped") {
             self.at_ms = at_ms; // injected bug, used to verify the tests
         }
-        if known_bugs::put_in("routing::diverges") && self.scratch.events.capacity() == 0 {
+        if known_bugs::is_injected("routing::diverges") && self.scratch.events.capacity() == 0 {
             self.digest = 0; // injected bug: the result depends on data that is not in snapshots
         }
         self.index = self.index.max(index);
-        let told = events.len();
+        let emitted = events.len();
         let result = self.apply_stamped(envelope, events);
-        let new = (index, self.at_ms, &result, &events[told..]);
+        let new = (index, self.at_ms, &result, &events[emitted..]);
         self.digest = digest::chain_in(&mut self.scratch.encoded, self.digest, &new);
         result
     }
@@ -204,7 +204,7 @@ impl State {
             .transpose()?
             .flatten()
             // Injected bug, used to verify the tests.
-            .filter(|_| !known_bugs::put_in("routing::repeat_done_again"))
+            .filter(|_| !known_bugs::is_injected("routing::repeat_done_again"))
         {
             return Ok(first);
         }
@@ -212,21 +212,21 @@ impl State {
             Command::PutAgent { agent, .. } => tenant.agent(*agent).map(|view| view.settings),
             _ => None,
         };
-        let mut told = std::mem::take(&mut self.scratch.events);
-        let receipt = match tenant.apply_fast_path(&envelope.command, moment.at_ms, &mut told) {
+        let mut emitted = std::mem::take(&mut self.scratch.events);
+        let receipt = match tenant.apply_fast_path(&envelope.command, moment.at_ms, &mut emitted) {
             Some(receipt) => receipt,
             None => {
-                let decided = decide(tenant, moment, envelope, told);
+                let decided = decide(tenant, moment, envelope, emitted);
                 let (receipt, changes) = decided.map_err(|why| tenant.ask_for_restore(why, moment.at_ms))?;
                 // A timer is proposed again until it fires, so it must not be rejected.
                 if !matches!(envelope.command, Command::Fire { .. }) {
                     quotas::check(tenant, &changes)?;
                 }
-                told = tenant.commit(changes);
+                emitted = tenant.commit(changes);
                 receipt
             }
         };
-        self.scratch.events = finish(envelope, tenant, (&receipt, told), replaced.as_deref(), events);
+        self.scratch.events = finish(envelope, tenant, (&receipt, emitted), replaced.as_deref(), events);
         Ok(receipt)
     }
 
@@ -234,8 +234,8 @@ impl State {
     fn found(&mut self, envelope: &Envelope, events: &mut Vec<TenantEvent>) -> Result<Receipt, Rejection> {
         let mut tenant = Tenant::default();
         let (receipt, changes) = decide(&tenant, self.moment(), envelope, Vec::new())?;
-        let told = tenant.commit(changes);
-        finish(envelope, &mut tenant, (&receipt, told), None, events);
+        let emitted = tenant.commit(changes);
+        finish(envelope, &mut tenant, (&receipt, emitted), None, events);
         self.tenants.insert(envelope.tenant, tenant);
         Ok(receipt)
     }
@@ -385,32 +385,32 @@ impl State {
 fn finish(
     envelope: &Envelope,
     tenant: &mut Tenant,
-    (receipt, mut told): (&Receipt, Vec<Event>),
+    (receipt, mut emitted): (&Receipt, Vec<Event>),
     replaced: Option<&crate::settings::AgentSettings>,
     events: &mut Vec<TenantEvent>,
 ) -> Vec<Event> {
     match &envelope.key {
         Some(key) if key.is_opaque() => tenant.stored.request_results.insert(key, receipt),
-        Some(key) => tenant.remember(key, (receipt, CommandFingerprint::of(&envelope.command)), &mut told),
+        Some(key) => tenant.remember(key, (receipt, CommandFingerprint::of(&envelope.command)), &mut emitted),
         None => {}
     }
-    let fed = told.iter().filter_map(FeedItem::of).count() as u64;
+    let fed = emitted.iter().filter_map(FeedItem::of).count() as u64;
     if fed > 0 {
         Arc::make_mut(&mut tenant.stored.feed).grow(fed, receipt.at_ms);
     }
-    let mut actions = audit::actions(&envelope.command, &told);
+    let mut actions = audit::actions(&envelope.command, &emitted);
     if let (Command::PutAgent { agent, settings }, Some(before)) = (&envelope.command, replaced) {
         actions.extend(audit::membership_changes(*agent, before, settings));
     }
     if !actions.is_empty() {
         let chain = Arc::make_mut(&mut tenant.stored.audit);
-        told.extend(chain.note(actions, envelope, receipt.at_ms));
+        emitted.extend(chain.note(actions, envelope, receipt.at_ms));
     }
-    events.extend(told.drain(..).map(|event| TenantEvent {
+    events.extend(emitted.drain(..).map(|event| TenantEvent {
         tenant: envelope.tenant,
         event,
     }));
-    told
+    emitted
 }
 
 /// Executes a command without modifying the tenant, and returns the receipt and the changes to commit. `room` is an
@@ -864,7 +864,7 @@ impl Tenant {
         &mut self,
         key: &IdempotencyKey,
         (receipt, planned): (&Receipt, CommandFingerprint),
-        told: &mut Vec<Event>,
+        emitted: &mut Vec<Event>,
     ) {
         let window = (key.principal.clone(), key.instance);
         let remember = |row: &mut idempotency::Window| row.remember(key.number, receipt, planned);
@@ -874,7 +874,7 @@ impl Tenant {
         }
         if self.stored.expire_at_ms.is_none() {
             self.stored.expire_at_ms = Some(idempotency::expire_at_ms(receipt.at_ms));
-            told.extend(idempotency::expiry_timer(self.stored.expire_at_ms).map(Event::TimerSet));
+            emitted.extend(idempotency::expiry_timer(self.stored.expire_at_ms).map(Event::TimerSet));
         }
     }
 
@@ -905,7 +905,7 @@ impl Tenant {
             row.attributes = index.attributes(row.attributes);
             row.needs = index.needs.share(row.needs);
             // Injected bug, used to verify the tests.
-            if row.stage != Stage::Waiting || !known_bugs::put_in("routing::index_not_rebuilt") {
+            if row.stage != Stage::Waiting || !known_bugs::is_injected("routing::index_not_rebuilt") {
                 index.conversation(None, Some(&row));
             }
             stored.conversations.put(id, Arc::new(row));

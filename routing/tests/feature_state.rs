@@ -3,16 +3,18 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use routing::channels::ChannelAddress;
 use routing::command::{Author, Body, COMMAND_SCHEMA, Command, Envelope, PresenceChange, Principal, Value};
+use routing::conversation::channels::ChannelAddress;
+use routing::conversation::features::{
+    BotState, FeatureState, FlowState, PushChange, PushSubscription, PushTransport, RunningFlow,
+};
+use routing::conversation::turn::{BotActions, BotOutcome, Turn};
 use routing::event::ConversationView;
-use routing::features::{BotState, FeatureState, FlowState, PushChange, PushSubscription, PushTransport, RunningFlow};
 use routing::ids::{AgentId, Channel, ConversationId, CustomerId, QueueId, TenantId};
 use routing::limits;
 use routing::rejection::Rejection;
 use routing::settings::{AgentSettings, ChannelCapacity, Classification, Membership, QueueSettings};
 use routing::state::State;
-use routing::turn::{BotActions, BotOutcome, Turn};
 
 const TENANT: TenantId = TenantId(1);
 const CHAT: ConversationId = ConversationId(1);

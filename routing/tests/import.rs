@@ -7,15 +7,15 @@ use routing::command::{
     Author, Body, COMMAND_SCHEMA, Command, Envelope, Import, ImportSummary, ImportedConversation, ImportedEntry,
     OpenImport, Principal,
 };
+use routing::conversation::helpdesk::ConversationStatus;
 use routing::event::Event;
-use routing::feed::FeedItem;
-use routing::helpdesk::ConversationStatus;
+use routing::event::feed::FeedItem;
 use routing::ids::{AgentId, Channel, ConversationId, CustomerId, Millis, QueueId, TenantId};
 use routing::invariants;
-use routing::keys::CustomerNumber;
 use routing::limits::FCR_WINDOW_MS;
+use routing::platform::keys::CustomerNumber;
+use routing::platform::repeats::{self, Mark, MarkId, Resolution};
 use routing::rejection::Rejection;
-use routing::repeats::{self, Mark, MarkId, Resolution};
 use routing::report::{Metrics, Subject, quarter_hour_of};
 use routing::settings::{AgentSettings, Capacity, Classification, QueueSettings};
 use routing::state::{State, Tenant};

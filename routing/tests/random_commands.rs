@@ -10,9 +10,9 @@ use std::collections::BTreeMap;
 
 use proptest::prelude::*;
 use routing::command::*;
+use routing::conversation::features::FeatureState;
+use routing::event::feed::FeedItem;
 use routing::event::{ClosedConversation, ConversationChange, ConversationView, Event, TenantEvent};
-use routing::features::FeatureState;
-use routing::feed::FeedItem;
 use routing::ids::*;
 use routing::invariants::{self, History};
 use routing::settings::*;

@@ -37,12 +37,15 @@ const PYTEST_CONFIGURATION: &str = "pyproject.toml pytest.ini pytest.toml";
 fn declared(suite: Suite) -> (&'static str, &'static str) {
     match suite {
         Suite::Smoke => (
-            "channels client demo webhooks",
+            "channels client demo reports webhooks",
             "docs/getting-started ops/channels ops/helm",
         ),
-        Suite::Chaos => ("backup channels files webhooks", "docs/operators/site-failover.md"),
-        Suite::Failover => ("webhooks", "docs/reference/metrics.md"),
-        Suite::KnownBugs => ("webhooks", ""),
+        Suite::Chaos => (
+            "backup channels files reports webhooks",
+            "docs/operators/site-failover.md",
+        ),
+        Suite::Failover => ("reports webhooks", "docs/reference/metrics.md"),
+        Suite::KnownBugs => ("reports webhooks", ""),
         Suite::Simulation | Suite::Fuzz => ("", ""),
         Suite::Workforce => ("backup reports workforce", ""),
         // The web application's types come from the API description, to which every feature contributes.
@@ -59,10 +62,10 @@ fn declared(suite: Suite) -> (&'static str, &'static str) {
             "docs/administrators/bots.md ops/bots ops/channels ops/translate.py",
         ),
         Suite::Voice => (
-            "bridge demo engagement voice web",
+            "bridge demo engagement reports voice web",
             "docs/administrators/ivr.md ops/telephone",
         ),
-        Suite::Integrations => ("automation knowledge", "ops/bots ops/integrations"),
+        Suite::Integrations => ("automation knowledge reports", "ops/bots ops/integrations"),
         Suite::Ai => ("automation knowledge mcp", "ops/bots"),
         Suite::Storage => ("backup channels files webhooks", ""),
         Suite::History => (
@@ -78,7 +81,7 @@ fn declared(suite: Suite) -> (&'static str, &'static str) {
             "",
         ),
         Suite::Ops => (
-            "analytics automation backup bench bridge channels demo engagement files identity knowledge streams voice webhooks",
+            "analytics automation backup bench bridge channels demo engagement files identity knowledge reports streams voice webhooks",
             ".cargo/deny.toml docs/operators node/acceptance/history/sample_traffic.py ops/compose ops/grafana ops/helm ops/release/image-setup.sh ops/telephone",
         ),
         Suite::Upgrade => (

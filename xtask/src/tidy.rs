@@ -1,5 +1,6 @@
 //! Tests that enforce the workspace's conventions, such as crate layering, module structure and banned APIs.
 
+mod layers;
 mod module_graph;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -7,84 +8,11 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use cargo_metadata::{DependencyKind, Package};
+use cargo_metadata::Package;
 use clap::ValueEnum;
 
 use crate::Workspace;
 use crate::suites::{self, Suite};
-
-/// The workspace crates that each crate may depend on, without the `kaiwa-` prefix.
-///
-/// Listing `engine` also allows the engine's own dependencies. Any crate's tests may also depend on [`TEST_SUPPORT`].
-/// The tests of crates built on the engine may also depend on [`FEATURES`].
-const ALLOWED_DEPENDENCIES: &[(&str, &str)] = &[
-    ("routing", ""),
-    ("cluster", ""),
-    ("gcm-siv", ""),
-    ("text", ""),
-    ("mail", ""),
-    ("web", ""),
-    ("protocol", "routing"),
-    ("policy", "protocol routing text"),
-    ("messaging", "protocol text"),
-    ("mcp", "routing"),
-    ("client", "protocol routing"),
-    ("replay", "policy protocol routing"),
-    ("import", "mail policy protocol routing text"),
-    ("planning", "policy routing"),
-    ("runtime", "cluster policy protocol routing"),
-    ("archive", "routing runtime"),
-    ("search", "routing runtime"),
-    (
-        "engine",
-        "gcm-siv archive cluster policy protocol routing runtime search text",
-    ),
-    ("api", "engine replay"),
-    ("gateway", "engine"),
-    ("webhooks", "engine"),
-    ("files", "engine mail"),
-    ("identity", "engine"),
-    ("streams", "engine webhooks"),
-    ("analytics", "engine"),
-    ("backup", "archive engine"),
-    ("nlu", "search text"),
-    ("knowledge", "engine files nlu"),
-    ("automation", "engine knowledge nlu text webhooks"),
-    ("voice", "automation call-control engine files text"),
-    ("channels", "engine files mail messaging text webhooks"),
-    ("quality", "engine"),
-    ("workforce", "engine planning"),
-    ("reports", "channels engine knowledge nlu"),
-    ("engagement", "channels engine files mail text webhooks"),
-    (
-        "server",
-        "analytics api archive automation backup channels engagement engine files gateway identity knowledge mcp quality reports streams voice web webhooks workforce",
-    ),
-    ("testing", "api archive engine"),
-    ("call-control", "routing"),
-    ("bridge", "call-control protocol routing runtime"),
-    ("local-cluster", "cluster protocol routing"),
-    ("demo", "client cluster local-cluster policy protocol routing runtime"),
-    (
-        "kaiwa",
-        "analytics api archive backup bridge demo engine gateway import knowledge mcp nlu planning replay server",
-    ),
-    (
-        "bench",
-        "client cluster local-cluster planning policy protocol replay routing",
-    ),
-    ("chaos-tests", "client cluster local-cluster protocol routing"),
-    ("fuzz", "engine mail"),
-    ("xtask", ""),
-    ("workspace-hack", ""),
-];
-
-/// The feature crates that plug into the engine. `api` and `gateway` are not listed, because no feature crate may
-/// depend on them.
-const FEATURES: &str = "analytics automation channels engagement files identity knowledge quality reports streams voice webhooks workforce";
-
-/// The crates that any crate's tests may depend on.
-const TEST_SUPPORT: &str = "client local-cluster testing workspace-hack";
 
 /// The dependency cycles between sibling modules that are tolerated for now, by crate directory. Remove entries as they
 /// are fixed, and do not add new ones.
@@ -237,72 +165,6 @@ fn the_npm_lock_file_has_no_download_addresses() {
     assert_eq!(lock.lines().find(|line| line.contains(r#""resolved":"#)), None);
 }
 
-fn short_name(package: &str) -> &str {
-    package.strip_prefix("kaiwa-").unwrap_or(package)
-}
-
-fn allowed_dependencies(name: &str) -> Vec<&'static str> {
-    let row = ALLOWED_DEPENDENCIES.iter().find(|row| row.0 == name);
-    let row = row.unwrap_or_else(|| panic!("add {name} to ALLOWED_DEPENDENCIES"));
-    let mut allowed: Vec<&str> = row.1.split_whitespace().collect();
-    if allowed.contains(&"engine") {
-        allowed.extend(allowed_dependencies("engine"));
-    }
-    allowed
-}
-
-#[test]
-fn crates_have_only_allowed_dependencies() {
-    let packages = packages();
-    let members: BTreeSet<&str> = packages.iter().map(|package| package.name.as_str()).collect();
-    assert_eq!(
-        members.len(),
-        ALLOWED_DEPENDENCIES.len(),
-        "ALLOWED_DEPENDENCIES needs one row per crate"
-    );
-    let is_feature = |name: &str| FEATURES.split(' ').any(|feature| feature == name);
-    let mut found = Vec::new();
-    for package in &packages {
-        let from = short_name(package.name.as_str());
-        let allowed = allowed_dependencies(from);
-        for dependency in package
-            .dependencies
-            .iter()
-            .filter(|d| members.contains(d.name.as_str()))
-        {
-            let to = short_name(&dependency.name);
-            let allowed_in_tests =
-                TEST_SUPPORT.split(' ').any(|name| name == to) || (allowed.contains(&"engine") && is_feature(to));
-            // Binaries depend on it, so that building one alone reuses the workspace build.
-            let is_unifying = to == "workspace-hack" && package.targets.iter().any(|target| target.is_bin());
-            let is_allowed = allowed.contains(&to)
-                || is_unifying
-                || (dependency.kind == DependencyKind::Development && allowed_in_tests);
-            if !is_allowed {
-                found.push(format!("{from} may not depend on {to}"));
-            }
-        }
-    }
-    assert!(found.is_empty(), "{found:#?}");
-}
-
-#[test]
-fn allowed_dependencies_keep_the_layers() {
-    let upper_layers = ["api", "gateway", "server"];
-    for name in ["engine", "runtime"] {
-        let allowed = allowed_dependencies(name);
-        for above in FEATURES.split(' ').chain(upper_layers) {
-            assert!(!allowed.contains(&above), "{name} may not depend on {above}");
-        }
-    }
-    for name in FEATURES.split(' ').chain(["api", "gateway"]) {
-        let allowed = allowed_dependencies(name);
-        for above in upper_layers {
-            assert!(!allowed.contains(&above), "{name} may not depend on {above}");
-        }
-    }
-}
-
 #[test]
 fn sibling_modules_have_no_cycles() {
     let mut found = BTreeMap::new();
@@ -435,17 +297,17 @@ fn wrapped_libraries_are_not_used_directly() {
     let wrapped: [(String, &[&str], &str); 3] = [
         (
             ["fail", "fail_point!"].join("::"),
-            &["cluster/src/failpoints.rs", "routing/src/known_bugs.rs"],
+            &["cluster/src/failpoints.rs", "routing/src/util/known_bugs.rs"],
             "`cluster::fail_point!`, which optimized builds leave out",
         ),
         (
             ["utoipa_axum", "routes"].join("::"),
-            &["node/engine/src/http/routes.rs"],
+            &["node/core/engine/src/http/routes.rs"],
             "`engine::routes!`, which compiles faster",
         ),
         (
             ["moka", ""].join("::"),
-            &["node/runtime/src/cache/erased.rs", "node/policy/src/rules.rs"],
+            &["node/core/runtime/src/cache/erased.rs", "node/core/policy/src/rules.rs"],
             "`runtime::cache`, which compiles faster",
         ),
     ];

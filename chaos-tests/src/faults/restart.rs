@@ -9,7 +9,7 @@ use serde_json::json;
 use super::{Fault, FaultEffect, FaultRng, Impact, Kind, any};
 use crate::testbed::{Testbed, WAIT_TIMEOUT};
 
-/// The failpoint that makes a node simulate the next release of kaiwa (see `node/runtime/src/next_format.rs`).
+/// The failpoint that makes a node simulate the next release of kaiwa (see `node/core/runtime/src/next_format.rs`).
 const NEXT_BUILD: &str = "format::next_build=return";
 /// The Raft log format version that only the simulated next release can read.
 const NEXT_VERSION: u16 = VERSION + 1;

@@ -9,7 +9,7 @@
 //!   <data>/shards/<n>.watermark  which log is this node's, and how far it reaches
 //!   <data>/rows                  the row store (sled)
 //!   <data>/diverged-<epoch>      the data that a fenced node had before it rejoined
-//!   <data>/storage-failed        why the node stopped, until the next start logs it (`node/server/src/lib.rs`)
+//!   <data>/storage-failed        why the node stopped, until the next start logs it (`node/core/server/src/lib.rs`)
 //! ```
 
 use std::fs::{self, File};

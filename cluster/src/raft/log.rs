@@ -15,7 +15,7 @@ use tokio::sync::oneshot;
 use super::failure::FailureSlot;
 use super::{CommittedLeaderId, Entry, LogId, Payload, TypeConfig, Vote};
 use crate::codec;
-use crate::known_bugs::put_in;
+use crate::known_bugs::is_injected;
 use crate::limits::{FRAME_MAX_BYTES, READ_MAX_BYTES};
 use crate::storage::flush_times::FlushTimes;
 use crate::storage::{LogEngine, LogPosition, OnFlushed};
@@ -241,7 +241,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
 
     async fn save_vote(&mut self, vote: &Vote) -> Result<(), io::Error> {
         self.promised.raise(vote.leader_id.term);
-        if put_in("cluster::vote_not_durable") {
+        if is_injected("cluster::vote_not_durable") {
             *self.vote.lock() = Some(*vote);
             return Ok(());
         }

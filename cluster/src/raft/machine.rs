@@ -28,7 +28,7 @@ use super::log_growth::LogGrowth;
 use super::{Entry, LogId, Snapshot, SnapshotMeta, StoredMembership, TypeConfig};
 use crate::codec;
 use crate::environment::{Blocking, SnapshotFiles, Spool};
-use crate::known_bugs::put_in;
+use crate::known_bugs::is_injected;
 use crate::limits;
 use crate::scheduling::block_in_place;
 use crate::state_machine::{Batch, ShardId, SnapshotWriter, StateMachine};
@@ -373,7 +373,7 @@ impl Builder {
         let blocking = stores.blocking;
         blocking
             .run_in_background("snapshot", limits::SNAPSHOT_NICE, move || {
-                if put_in("cluster::purge_before_snapshot_durable") {
+                if is_injected("cluster::purge_before_snapshot_durable") {
                     return Ok(());
                 }
                 stores.rows.barrier(stores.shard, index)?;

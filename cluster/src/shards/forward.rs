@@ -9,7 +9,7 @@ use serde::de::DeserializeOwned;
 use tokio::time::Instant;
 
 use super::{Inner, RETRY};
-use crate::known_bugs::put_in;
+use crate::known_bugs::is_injected;
 use crate::limits::COMMAND_MAX_BYTES;
 use crate::raft::frames::{ChangeFrame, ChangeResponse, ProposeFrame, ProposeResponse, kind, pack, unpack};
 use crate::state_machine::ShardId;
@@ -21,7 +21,7 @@ const SUCCEEDED_GRACE: Duration = Duration::from_millis(200);
 /// Returns the outcome to report for a command when the RPC that forwarded it to the leader failed with `error`.
 pub(super) fn not_answered(error: &CallError) -> ProposeResponse {
     match error {
-        CallError::OutcomeUnknown(..) if put_in("cluster::forward_repeated") => ProposeResponse::NotLeader(None),
+        CallError::OutcomeUnknown(..) if is_injected("cluster::forward_repeated") => ProposeResponse::NotLeader(None),
         CallError::OutcomeUnknown(..) => ProposeResponse::Unknown,
         CallError::Busy(_) => ProposeResponse::Overloaded { retry_after_ms: 100 },
         CallError::Refused(_) | CallError::Unreachable(..) | CallError::Incompatible(..) => {

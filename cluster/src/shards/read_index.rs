@@ -25,7 +25,7 @@ use serde::de::DeserializeOwned;
 use tokio::time::Instant;
 
 use super::Inner;
-use crate::known_bugs::put_in;
+use crate::known_bugs::is_injected;
 use crate::limits::{QUORUM_ROUND_TIMEOUT, READ_INDEX_TIMEOUT};
 use crate::raft::frames::{ReadResponse, kind, pack, unpack};
 use crate::shard::Replica;
@@ -125,7 +125,7 @@ impl Inner {
         }
         // Every command that this leader acknowledged has been applied locally.
         let index = replica.mark.borrow().index;
-        if put_in("cluster::lease_read") || self.is_followed(replica, now.term, vouched).await {
+        if is_injected("cluster::lease_read") || self.is_followed(replica, now.term, vouched).await {
             return ReadResponse::Index(index);
         }
         ReadResponse::NotLeader(replica.leader().filter(|&leader| leader != self.node))

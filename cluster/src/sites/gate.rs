@@ -14,7 +14,7 @@ use tokio::sync::broadcast;
 use super::messages::{IN_EPOCH, SITE, WITNESS};
 use super::plan::Epoch;
 use crate::config::WitnessConfig;
-use crate::known_bugs::put_in;
+use crate::known_bugs::is_injected;
 use crate::transport::{CallError, LinkEvent, NodeId, PeerAddress, Purpose, Transport};
 
 /// The size of the epoch and the frame kind that precede a wrapped frame.
@@ -54,7 +54,7 @@ impl EpochGate {
 
     pub(crate) fn is_open_to(&self, epoch: Epoch) -> bool {
         let state = self.state.read();
-        !state.is_closed && (state.epoch.is_none_or(|own| own == epoch) || put_in("cluster::unfenced_old_site"))
+        !state.is_closed && (state.epoch.is_none_or(|own| own == epoch) || is_injected("cluster::unfenced_old_site"))
     }
 
     fn wrap(&self, kind: u16, body: Bytes) -> (u16, Bytes) {

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 
 use super::{PromotedShard, PromotionReport, SiteError};
-use crate::known_bugs::put_in;
+use crate::known_bugs::is_injected;
 use crate::state_machine::ShardId;
 use crate::storage::LogPosition;
 use crate::transport::{NodeId, PeerAddress};
@@ -66,7 +66,7 @@ pub(crate) fn choose(
     committed: u64,
 ) -> Result<(PromotedShard, LogPosition), SiteError> {
     let mut usable = replicas.iter().filter(|(_, replica)| !replica.needs_resync);
-    let best = match put_in("cluster::promote_any_replica") {
+    let best = match is_injected("cluster::promote_any_replica") {
         true => usable.next(),
         false => usable.max_by_key(|(node, it)| (it.last, it.can_follow(it.last.index), Reverse(**node))),
     };

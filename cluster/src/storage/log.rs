@@ -24,7 +24,7 @@ use self::segments::{CREATED_MARK, WAL_DIR};
 use self::watermark::Watermark;
 use super::durable_file::{FailStop, create_directory, forget_cached, replace};
 use super::{LogEngine, LogPosition, LogState, OnFlushed, StorageError, instruments, is_full};
-use crate::known_bugs::put_in;
+use crate::known_bugs::is_injected;
 use crate::limits;
 use crate::transport::NodeId;
 
@@ -80,11 +80,11 @@ impl raft_log::Callback for FlushDone {
         };
         let advance = |watermark: &Watermark| watermark.advance(self.end, self.is_new_segment);
         match result.and_then(|()| shared.watermark.as_ref().map_or(Ok(()), advance)) {
-            Err(_) if put_in("cluster::fsync_error_ignored") => {
+            Err(_) if is_injected("cluster::fsync_error_ignored") => {
                 shared.start_next_flush();
                 shared.settle(waiters, Ok(()));
             }
-            Err(_) if put_in("cluster::fsync_retried") => {
+            Err(_) if is_injected("cluster::fsync_retried") => {
                 shared.waiting.lock().splice(0..0, waiters);
                 shared.start_next_flush();
             }

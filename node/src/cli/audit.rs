@@ -6,7 +6,7 @@ use std::path::PathBuf;
 
 use anyhow::anyhow;
 use clap::Subcommand;
-use routing::audit::AuditVerifier;
+use routing::event::audit::AuditVerifier;
 
 use super::admin::{Admin, AdminArgs};
 use super::tenant::named;

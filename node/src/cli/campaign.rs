@@ -9,7 +9,7 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use clap::Args;
 use reqwest::Method;
-use routing::channels::provider_id;
+use routing::conversation::channels::provider_id;
 use serde_json::{Map, Value, json};
 
 use super::admin::{Admin, AdminArgs, ApiError};

@@ -12,8 +12,6 @@ use routing::view::Presence;
 use super::admin::{Admin, AdminArgs, read};
 use super::tenant::{get_with_retry, named};
 use super::{CliError, block_on, duration, print_json, print_line, read_file};
-use api::admin::history::HistoryExportPage;
-use api::admin::history::PresencePage;
 use policy::tenant_file::{Existing, TenantFile};
 use replay::imported::{Assumptions, infer};
 use replay::metrics::{RunMetrics, recorded};
@@ -21,6 +19,7 @@ use replay::people::People;
 use replay::simulation::{Plan, plan_from_file, recorded_plan, simulate};
 use replay::trace::{Setting, TRACE_FORMAT, Trace};
 use replay::{plot, table, waits};
+use reports::kpis::history_export::{HistoryExportPage, PresencePage};
 use runtime::clock;
 
 /// The number of rows to request per page of the history export.

@@ -8,10 +8,8 @@ use super::replay::moment;
 use super::status::table;
 use super::tenant::named;
 use super::{CliError, block_on, print_json, print_line};
-use api::model::report::LiveBody;
-use api::model::report::Report;
-use api::model::report::ReportRow;
-use api::reports::to_csv;
+use reports::kpis::model::{LiveBody, Report, ReportRow};
+use reports::kpis::to_csv;
 use runtime::clock;
 
 #[derive(Clone, Copy, Debug, ValueEnum)]

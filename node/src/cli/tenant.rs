@@ -9,7 +9,7 @@ use clap::{Args, Subcommand};
 use futures::future::BoxFuture;
 use reqwest::Method;
 use routing::ids::{AgentId, TenantId};
-use routing::resources::{Needed, ResourceId};
+use routing::settings::resources::{Needed, ResourceId};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
@@ -22,8 +22,8 @@ use policy::resources::{KINDS, Kind};
 use policy::settings::{AgentBody, PolicyBody};
 use policy::tenant_file::{Existing, Named, Plan, TenantFile};
 use protocol::token::KeyAlgorithm;
-use routing::roles::{ROLE_KIND, TEAM_KIND};
 use routing::settings::AgentSettings;
+use routing::settings::roles::{ROLE_KIND, TEAM_KIND};
 use runtime::clock;
 
 /// The number of rows to request per page of a list endpoint.

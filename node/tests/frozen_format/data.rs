@@ -10,15 +10,15 @@ use engine::rpc;
 use engine::store::report_rows::PackedRow;
 use engine::store::tables;
 use routing::command::{COMMAND_SCHEMA, Command, Envelope};
-use routing::contacts::{ContactUpdateRecord, Feedback};
+use routing::conversation::files::FileHead;
+use routing::event::feed::FeedItem;
 use routing::event::{ClosedConversation, Entry, Receipt};
-use routing::feed::FeedItem;
-use routing::files::FileHead;
 use routing::ids::{AgentId, Channel, ConversationId, FileId, TenantId};
-use routing::keys::{CustomerNumber, KeyPath};
+use routing::platform::contacts::{ContactUpdateRecord, Feedback};
+use routing::platform::keys::{CustomerNumber, KeyPath};
 use routing::rejection::Rejection;
 use routing::report::{Metrics, RowKey};
-use routing::resources::{ResourceId, ResourceVersion};
+use routing::settings::resources::{ResourceId, ResourceVersion};
 use routing::state::State;
 use routing::view::Presence;
 use serde::de::DeserializeOwned;
@@ -97,7 +97,7 @@ fn add_row_values(all: &mut Description) {
     all.visit::<FeedItem>();
     all.visit::<tables::FeedData>();
     all.visit::<tables::ContactVisibility>();
-    all.visit::<routing::repeats::Mark>();
+    all.visit::<routing::platform::repeats::Mark>();
     all.visit::<Feedback>();
     all.visit::<PackedRow>();
     all.visit::<Metrics>();
@@ -157,7 +157,7 @@ fn add_row_keys(all: &mut Description) {
             tables::MARKS,
             tables::mark_key(
                 TENANT,
-                routing::repeats::MarkId {
+                routing::platform::repeats::MarkId {
                     at_ms: 4,
                     index: 5,
                     place: 6,

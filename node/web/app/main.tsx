@@ -6,7 +6,7 @@ import * as Aria from "react-aria-components";
 import { createRoot } from "react-dom/client";
 import { queryClient } from "@/data";
 import { language, locale } from "@/i18n";
-import { watchPreferences } from "@/shell/preferences";
+import { watchPreferences } from "@/navigation/preferences";
 import { Toaster } from "@/ui";
 import { followLink, router } from "./router";
 

@@ -1,20 +1,20 @@
 import { createRoute, createRouter, parseSearchWith, redirect, stringifySearchWith } from "@tanstack/react-router";
-import { contactRoutes } from "@/contacts/routes";
 import { getSession } from "@/data";
 import { withCatalogs } from "@/i18n";
-import { inboxRoutes } from "@/inbox/routes";
-import { knowledgeRoute } from "@/knowledge/routes";
-import { liveRoutes } from "@/live/routes";
-import { qualityRoute } from "@/quality/routes";
-import { reportsRoute } from "@/reports/routes";
-import { searchRoutes } from "@/search/routes";
-import { settingsRoutes } from "@/settings/routes";
-import { homePath, isAppPath } from "@/shell/destinations";
-import { lazyPage } from "@/shell/lazyPage";
-import { appRoute, rootRoute } from "@/shell/routes";
-import { ErrorPage, LoadingPage, NotFoundPage } from "@/shell/StatusPages";
-import { systemRoute } from "@/system/routes";
-import { workforceRoute } from "@/workforce/routes";
+import { homePath, isAppPath } from "@/navigation/destinations";
+import { lazyPage } from "@/navigation/lazyPage";
+import { ErrorPage, LoadingPage, NotFoundPage } from "@/navigation/StatusPages";
+import { contactRoutes } from "@/routes/contacts";
+import { inboxRoutes } from "@/routes/inbox";
+import { knowledgeRoute } from "@/routes/knowledge";
+import { liveRoutes } from "@/routes/live";
+import { qualityRoute } from "@/routes/quality";
+import { reportsRoute } from "@/routes/reports";
+import { appRoute, rootRoute } from "@/routes/root";
+import { searchRoutes } from "@/routes/search";
+import { settingsRoutes } from "@/routes/settings";
+import { systemRoute } from "@/routes/system";
+import { workforceRoute } from "@/routes/workforce";
 
 const homeRoute = createRoute({
   getParentRoute: () => appRoute,

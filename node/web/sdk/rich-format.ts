@@ -1,7 +1,7 @@
 import type { Schemas } from "./types";
 
 /**
- * Returns the decimal places of a currency's ISO 4217 minor unit, as in `node/engine/src/interactive/plain.rs`.
+ * Returns the decimal places of a currency's ISO 4217 minor unit, as in `node/core/engine/src/interactive/plain.rs`.
  * `Intl` reports the places in everyday use instead, which would show IQD 1,000 times too high.
  */
 export function currencyExponent(currency: string): number {

@@ -3,8 +3,8 @@
 use serde::{Deserialize, Serialize};
 
 use super::Author;
-use crate::email::Email;
-use crate::files::FileHead;
+use crate::conversation::email::Email;
+use crate::conversation::files::FileHead;
 use crate::ids::{ConversationId, Seq};
 use crate::payload::Body;
 

@@ -5,10 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 
 use super::Author;
-use crate::channels::ChannelAddress;
-use crate::contacts::ContactUpdate;
+use crate::conversation::channels::ChannelAddress;
 use crate::ids::{AgentId, Channel, ConversationId, CustomerId, FileId, Millis, QueueId, Seq};
 use crate::payload::{Body, Principal, Value};
+use crate::platform::contacts::ContactUpdate;
 
 /// A batch of contacts and conversations. Only open conversations enter the state, and the rest goes straight to storage.
 ///
@@ -67,7 +67,7 @@ pub enum ImportedEntry {
     },
     /// The conversation was assigned to this agent.
     Joined(AgentId),
-    /// A file that was stored with [`crate::files::FileRole::Imported`].
+    /// A file that was stored with [`crate::conversation::files::FileRole::Imported`].
     File {
         /// Who attached the file.
         author: Author,

@@ -6,8 +6,8 @@ use serde::{Deserialize, Serialize};
 
 use super::Author;
 use crate::ids::{AgentId, ConversationId, Millis, Seq};
-use crate::keys::Slot;
 use crate::payload::{Body, Principal};
+use crate::platform::keys::Slot;
 
 /// A request to replace a transcript entry and destroy the key of its current content.
 ///
@@ -49,12 +49,12 @@ pub enum RedactedKind {
         /// The sequence number of the entry that holds the email's text.
         of: Seq,
         /// The remaining headers and files.
-        email: Box<crate::email::Email>,
+        email: Box<crate::conversation::email::Email>,
     },
     /// An event from a messaging service. The redaction's `body` is not used.
     ChannelEvent {
         /// What remains of the event.
-        event: Box<crate::chat::ChannelEvent>,
+        event: Box<crate::conversation::chat::ChannelEvent>,
         /// Whether to cancel the downloads of its files that have not finished.
         cancels_downloads: bool,
     },

@@ -6,8 +6,8 @@ use serde::{Deserialize, Serialize};
 
 use super::{ConversationView, Phase};
 use crate::command::Value;
-use crate::features::Features;
-use crate::helpdesk::ConversationStatus;
+use crate::conversation::features::Features;
+use crate::conversation::helpdesk::ConversationStatus;
 use crate::ids::{AgentId, ConversationId, CustomerId, Millis, QueueId};
 
 /// The new value of a field of [`ConversationView`].
@@ -51,7 +51,7 @@ pub enum ConversationChange {
     /// The end of the snooze, in Unix milliseconds.
     SnoozedUntil(Option<Millis>),
     /// The reason why the conversation is in quarantine.
-    Quarantine(Option<crate::quarantine::QuarantineReason>),
+    Quarantine(Option<crate::conversation::quarantine::QuarantineReason>),
     /// The tags in the accompanying [`Self::Tags`] that are new.
     TagsAdded(BTreeSet<String>),
 }

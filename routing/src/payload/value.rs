@@ -4,7 +4,7 @@ use std::cmp::Ordering;
 
 use serde::{Deserialize, Serialize};
 
-use crate::decimal::{Decimal, Number};
+use crate::util::decimal::{Decimal, Number};
 
 /// The value of a conversation attribute, agent attribute or contact field.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]

@@ -34,7 +34,7 @@ use super::choice::Choice;
 use super::hashing::IdMap;
 use super::index::{Index, SharedChannel};
 use crate::command::Explanation;
-use crate::factor::Factor;
+use crate::command::factor::Factor;
 use crate::ids::Millis;
 use crate::settings::AssignmentMethod;
 

@@ -7,7 +7,7 @@ use super::index::{Index, Queue};
 use super::slab::NONE;
 use super::slowdown::{self, Slowdown};
 use super::waiting::{Class, Spec};
-use crate::factor::Factor;
+use crate::command::factor::Factor;
 use crate::ids::{AgentId, Millis};
 use crate::settings::AssignmentMethod;
 

@@ -11,7 +11,7 @@ use super::slab::NONE;
 use super::wait_estimate::quantiles_of;
 use super::waiting::{Class, RecordedEstimate, Waiting};
 use crate::command::Explanation;
-use crate::factor::Factor;
+use crate::command::factor::Factor;
 use crate::ids::{AgentId, ConversationId, Millis};
 use crate::limits::EXPLAINED_CANDIDATES;
 

@@ -25,7 +25,7 @@ use std::sync::Arc;
 
 use super::index::{Index, Queue};
 use super::order::{OrderInput, OrderKey};
-use crate::factor::Factor;
+use crate::command::factor::Factor;
 use crate::ids::Millis;
 use crate::settings::{CrossQueue, RoutingSettings};
 use crate::view::{QueueRates, stride};

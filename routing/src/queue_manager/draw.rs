@@ -13,7 +13,7 @@ use super::index::{Index, Queue};
 use super::ranked::Ranked;
 use super::waiting::{Class, Spec};
 use crate::ids::{AgentId, ConversationId};
-use crate::random::SplitMix64;
+use crate::util::random::SplitMix64;
 
 fn seeded(conversation: ConversationId, offers: u32) -> SplitMix64 {
     let mut seed = 0;

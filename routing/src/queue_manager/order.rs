@@ -8,11 +8,11 @@
 //! sorted by age. Only the first conversations of the classes are compared when a decision is made
 //! ([`OrderKey::standing`]).
 
-use crate::factor::Factor;
+use crate::command::factor::Factor;
 use crate::ids::Millis;
-use crate::known_bugs;
 use crate::limits::{PRIORITIES, PRIORITY_MAX};
 use crate::settings::{Order, QueueSettings};
+use crate::util::known_bugs;
 
 /// The attributes of a conversation that determine its position in a queue.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -71,7 +71,7 @@ impl OrderKey {
             }
         };
         // An injected bug, used to verify that the tests detect it.
-        let newest_first = known_bugs::put_in("queue_manager::newest_first");
+        let newest_first = known_bugs::is_injected("queue_manager::newest_first");
         Self {
             rank,
             since_ms: if newest_first {

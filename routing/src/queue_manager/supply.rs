@@ -10,8 +10,8 @@ use super::index::Index;
 use super::pool::{FreeKey, Pool};
 use super::profile::{Profile, ProfileKey};
 use crate::ids::{AgentId, Channel, Millis};
-use crate::known_bugs;
 use crate::settings::{AgentSettings, AssignmentMethod};
+use crate::util::known_bugs;
 use crate::view::Supply;
 
 /// The cleanup threshold for empty agent profiles (groups of interchangeable agents). Cleanup runs when the number of
@@ -102,7 +102,7 @@ impl Index {
     }
 
     pub(super) fn reserve_for(&mut self, handle: u32, channel: &Channel, paced: bool) {
-        if !known_bugs::put_in("queue_manager::room_unreserved") {
+        if !known_bugs::is_injected("queue_manager::room_unreserved") {
             self.count_reserved(handle, channel, paced, true);
         }
         self.refresh(handle);

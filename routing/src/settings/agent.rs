@@ -13,10 +13,10 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use crate::ids::{Channel, QueueId, SkillName};
-use crate::json_encoding::{self, PositiveDuration};
 use crate::payload::Value;
-use crate::resources::ResourceId;
-use crate::roles;
+use crate::settings::resources::ResourceId;
+use crate::settings::roles;
+use crate::util::json_encoding::{self, PositiveDuration};
 
 /// An agent's capacity limits for one channel.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]

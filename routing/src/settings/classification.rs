@@ -7,10 +7,10 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use crate::conditions::Conditions;
-use crate::decimal::{Decimal, Number};
 use crate::ids::{AgentId, QueueId, SkillName};
-use crate::json_encoding::Duration;
 use crate::payload::Value;
+use crate::util::decimal::{Decimal, Number};
+use crate::util::json_encoding::Duration;
 
 /// A skill that a conversation requires or prefers in an agent, together with the minimum level.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, ToSchema)]

@@ -11,8 +11,8 @@ use super::classification::{Classification, Rule};
 use super::queue::QueueSettings;
 use super::sla::SlaPolicy;
 use crate::ids::{CalendarId, Millis, QueueId, SkillName};
-use crate::json_encoding;
 use crate::payload::Principal;
+use crate::util::json_encoding;
 
 /// A tenant's routing rules, and the fallback that applies when no rule matches. They are always replaced together.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -5,8 +5,8 @@ use utoipa::ToSchema;
 
 use super::classification::Requirement;
 use crate::ids::{CalendarId, QueueId, SkillName};
-use crate::json_encoding::{self, Duration, PositiveDuration};
 use crate::limits::{LAST_AGENT_WAIT_MS, PRIORITIES, RINGS_MAX, SKILL_LEVELS};
+use crate::util::json_encoding::{self, Duration, PositiveDuration};
 
 /// The order in which a queue's conversations are served. Ties go to the conversation that arrived first.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]

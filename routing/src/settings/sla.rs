@@ -5,8 +5,8 @@ use utoipa::ToSchema;
 
 use crate::conditions::{Conditions, Field, Usage};
 use crate::ids::{CalendarId, QueueId};
-use crate::json_encoding::PositiveDuration;
 use crate::limits::{DURATION_MAX_MS, NAME_MAX_BYTES};
+use crate::util::json_encoding::PositiveDuration;
 
 /// A duration for which an SLA policy can set a target.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, ToSchema)]

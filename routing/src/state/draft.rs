@@ -14,16 +14,16 @@ use super::rows::email_tables::{KnownEmail, ReplyCount};
 use super::rows::queue::Queue;
 use super::rows::sla::TenantSlas;
 use super::rows::tenant::{CalendarRow, OfferTurn, Tenant, TenantRows};
-use crate::archive::{ArchiveObject, ObjectId};
 use crate::command::Principal;
+use crate::conversation::files::Upload;
 use crate::event::{AgentItem, AgentItemKind, EntryKind, Event, Receipt};
-use crate::files::Upload;
-use crate::holds::{Hold, HoldTarget};
 use crate::ids::{AgentId, CalendarId, ConversationId, Epoch, FileId, Millis, QueueId, Seq, SkillName};
-use crate::known_bugs;
+use crate::platform::archive::{ArchiveObject, ObjectId};
+use crate::platform::holds::{Hold, HoldTarget};
 use crate::rejection::Rejection;
-use crate::resources::{Checkpoint, CheckpointSlot, ResourceId};
+use crate::settings::resources::{Checkpoint, CheckpointSlot, ResourceId};
 use crate::settings::{PolicyVersion, RoutingSettings, Rules};
+use crate::util::known_bugs;
 
 /// The log index and the timestamp of a command.
 #[derive(Clone, Copy, Debug)]
@@ -75,7 +75,7 @@ pub(crate) struct Changes {
     pub(super) visitor_files_bytes: Option<u64>,
     /// The finished files whose quota was released.
     pub(super) deleted_files: Vec<FileId>,
-    pub(super) quotas: Option<crate::quotas::StateQuotas>,
+    pub(super) quotas: Option<crate::platform::quotas::StateQuotas>,
     /// The objects that enter and leave the catalog of the archive.
     pub(super) archive: Option<(Vec<ArchiveObject>, Vec<ObjectId>)>,
     pub(super) keys: Vec<KeyChange>,
@@ -86,13 +86,17 @@ pub(crate) struct Changes {
     /// The legal hold that was placed, updated or (if `None`) released.
     pub(super) hold: Option<(HoldTarget, Option<Hold>)>,
     pub(super) mentions: Vec<super::platform::mentions::Change>,
-    pub(super) saved_view: Option<(AgentId, crate::ids::ViewId, Option<Arc<crate::saved_views::SavedView>>)>,
+    pub(super) saved_view: Option<(
+        AgentId,
+        crate::ids::ViewId,
+        Option<Arc<crate::settings::saved_views::SavedView>>,
+    )>,
     pub(super) records: Option<Box<super::rows::records::RecordChanges>>,
     pub(super) policies: Option<Arc<Vec<PolicyVersion>>>,
     pub(super) arrivals: u64,
     pub(super) last_number: u64,
     pub(super) imports: Option<u64>,
-    pub(super) repeats: Option<crate::repeats::RepeatProgress>,
+    pub(super) repeats: Option<crate::platform::repeats::RepeatProgress>,
     pub(super) turn: Option<OfferTurn>,
     pub(super) outbound: Option<super::platform::outbound::Pace>,
     pub(super) forget: Option<Vec<super::idempotency::WindowKey>>,
@@ -360,7 +364,7 @@ impl<'a> Draft<'a> {
         match due_ms {
             None => Err(Rejection::NothingOutstanding),
             // Injected bug, used to verify the tests.
-            Some(due_ms) if known_bugs::put_in("routing::deadline_unchecked") => Ok(due_ms),
+            Some(due_ms) if known_bugs::is_injected("routing::deadline_unchecked") => Ok(due_ms),
             Some(due_ms) if due_ms > self.at_ms => Err(Rejection::NotDue {
                 due_ms,
                 at_ms: self.at_ms,

@@ -8,14 +8,14 @@ use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::digest;
-use crate::binary_encoding;
 use crate::command::{Author, Command, Due, Principal, TOKEN_ATTRIBUTES, Timer};
 use crate::event::Receipt;
 use crate::ids::{ConversationId, Epoch, Millis, Seq};
-use crate::json_encoding;
 use crate::limits;
 use crate::rejection::Rejection;
 use crate::settings::{Calendar, Classification};
+use crate::util::binary_encoding;
+use crate::util::json_encoding;
 
 pub(crate) type WindowKey = (Principal, u64);
 
@@ -108,7 +108,7 @@ impl CommandFingerprint {
 fn without_node_fields(mut said: Command) -> Command {
     let is_from_caller = |name: &str| {
         !name.starts_with(TOKEN_ATTRIBUTES)
-            && !crate::turn::LABELS.contains(&name)
+            && !crate::conversation::turn::LABELS.contains(&name)
             && name != crate::conditions::COMPANY
     };
     match &mut said {
@@ -129,7 +129,7 @@ fn without_node_fields(mut said: Command) -> Command {
         Command::SendEmail(request) => {
             (request.author, request.staged) = (Author::System, Vec::new());
             let email = std::mem::take(&mut request.email);
-            request.email = crate::email::Email {
+            request.email = crate::conversation::email::Email {
                 to: email.to,
                 cc: email.cc,
                 bcc: email.bcc,
@@ -139,7 +139,7 @@ fn without_node_fields(mut said: Command) -> Command {
             };
         }
         Command::Automation(command) => {
-            if let crate::automation::AutomationCommand::RunMacro(run) = &mut **command {
+            if let crate::platform::automation::AutomationCommand::RunMacro(run) = &mut **command {
                 run.plan.steps.clear();
                 (run.editor.supervising, run.may_write) = (false, false);
             }

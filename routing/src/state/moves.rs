@@ -14,12 +14,12 @@ use serde::{Deserialize, Serialize};
 
 use super::{State, Tenant, digest};
 use crate::command::Envelope;
+use crate::conversation::files::Blob;
 use crate::event::Receipt;
-use crate::files::Blob;
 use crate::ids::{Millis, TenantId};
-use crate::known_bugs;
+use crate::platform::residence::Residence;
 use crate::rejection::Rejection;
-use crate::residence::Residence;
+use crate::util::known_bugs;
 
 /// How far the source's clock may be ahead of the target's. Activation advances the target's time by the difference.
 const CLOCK_LEAD_MAX_MS: Millis = 2_000;
@@ -196,7 +196,7 @@ impl State {
         }
         let leaving = self.tenants.remove(&tenant).ok_or(MoveRefusal::Misplaced)?;
         // Injected bug, used to verify the tests: the source relies on routing to keep commands away.
-        if known_bugs::put_in("moves::two_owners") {
+        if known_bugs::is_injected("moves::two_owners") {
             self.tenants.insert(tenant, Tenant::of(leaving.stored.clone()));
         }
         self.parked.insert(tenant, leaving);

@@ -6,7 +6,7 @@ use super::draft::Changes;
 use super::rows::conversation::Conversation;
 use super::rows::tenant::Tenant;
 use crate::event::Phase;
-use crate::quotas::{StateQuotas, StateUsage};
+use crate::platform::quotas::{StateQuotas, StateUsage};
 use crate::rejection::Rejection;
 
 impl Tenant {

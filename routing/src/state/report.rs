@@ -34,16 +34,16 @@ use super::rows::agent::Agent;
 use super::rows::conversation::{Conversation, Stage};
 use super::rows::queue::Queue;
 use super::rows::tenant::{CalendarRow, TenantRows};
-use crate::chunked_map::ChunkedMap;
 use crate::command::{Due, Timer};
 use crate::event::{CloseOutcome, Event, Receipt};
 use crate::ids::{AgentId, CalendarId, ConversationId, Millis, QueueId};
-use crate::keys::Keys;
 use crate::limits;
+use crate::platform::keys::Keys;
+use crate::platform::repeats::RepeatProgress;
 use crate::rejection::Rejection;
-use crate::repeats::RepeatProgress;
 use crate::report::{Metrics, QUARTER_HOUR_MS, RowKey, Subject, quarter_hour_of};
 use crate::settings::RoutingSettings;
+use crate::util::chunked_map::ChunkedMap;
 
 /// A tenant's recent KPI metrics, and the running measurements needed to keep them up to date.
 #[derive(Clone, Debug, Default)]

@@ -6,12 +6,12 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use super::digest;
-use crate::chunked_map::ChunkedMap;
 use crate::command::IdempotencyKey;
 use crate::event::Receipt;
 use crate::ids::Millis;
 use crate::limits::{IDEMPOTENCY_TTL_MS, OPAQUE_KEYS_MAX};
 use crate::rejection::Rejection;
+use crate::util::chunked_map::ChunkedMap;
 
 /// The number of expired results that each new one removes. It exceeds 1, so the table shrinks without a timer.
 const SWEEP_ROWS: usize = 8;

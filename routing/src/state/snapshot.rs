@@ -1,7 +1,7 @@
 //! The snapshot format: a header, one length-prefixed frame per row, and a hash of all preceding bytes.
 //!
 //! Rows are encoded with bincode. Configuration (skills, rules, calendars, policies, and queue and agent settings) is
-//! encoded as JSON ([`crate::json_encoding`]) in separate frames. The settings of a queue or agent precede its row.
+//! encoded as JSON ([`crate::util::json_encoding`]) in separate frames. The settings of a queue or agent precede its row.
 //!
 //! The reader treats its input as untrusted. It checks each length against a limit, and fails if a frame cannot be
 //! decoded or the hash does not match.
@@ -23,17 +23,17 @@ use super::rows::queue::Queue;
 use super::rows::records::{RecordRows, RecordTotals};
 use super::rows::tenant::TenantRows;
 use super::rows::tombstones::Tombstones;
-use crate::archive::{ArchiveObject, Catalog};
-use crate::audit::AuditChain;
-use crate::binary_encoding;
-use crate::chunked_map::ChunkedMap;
 use crate::command::VERSION;
-use crate::feed::FeedCount;
-use crate::files::Upload;
+use crate::conversation::files::Upload;
+use crate::event::audit::AuditChain;
+use crate::event::feed::FeedCount;
 use crate::ids::{AgentId, Channel, FileId, Millis, QueueId, TenantId};
-use crate::json_encoding;
-use crate::keys::Keys;
+use crate::platform::archive::{ArchiveObject, Catalog};
+use crate::platform::keys::Keys;
 use crate::settings::{AgentSettings, PolicyVersion, QueueSettings};
+use crate::util::binary_encoding;
+use crate::util::chunked_map::ChunkedMap;
+use crate::util::json_encoding;
 use crate::view::{HandleTimes, Mention, Presence, QueueRates, RotationState};
 
 const MAGIC: [u8; 6] = *b"kaiwaS";
@@ -66,7 +66,7 @@ struct Header {
 struct TenantHeader {
     id: TenantId,
     name: Arc<str>,
-    residence: crate::residence::Residence,
+    residence: crate::platform::residence::Residence,
     arrivals: u64,
     imports: u64,
     last_number: u64,
@@ -80,7 +80,7 @@ struct TenantHeader {
     files_bytes: u64,
     visitor_files_bytes: u64,
     deleted_files: Arc<VecDeque<FileId>>,
-    quotas: crate::quotas::StateQuotas,
+    quotas: crate::platform::quotas::StateQuotas,
     mentions: Arc<BTreeMap<AgentId, Vec<Mention>>>,
     next_outbound_ms: Arc<BTreeMap<QueueId, Millis>>,
     record_totals: Arc<RecordTotals>,
@@ -112,7 +112,7 @@ struct ReportHeader {
     waited_ms: BTreeMap<QueueId, u64>,
     rows: u64,
     meters: u64,
-    repeats: crate::repeats::RepeatProgress,
+    repeats: crate::platform::repeats::RepeatProgress,
 }
 
 impl CapturedState {

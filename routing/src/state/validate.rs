@@ -5,12 +5,12 @@ use std::collections::BTreeMap;
 use super::draft::Draft;
 use super::rows::conversation::{Conversation, Stage};
 use crate::command::{Author, Body, Explanation, Principal, Value};
+use crate::conversation::rich::{Origin, RichMessage};
 use crate::ids::{AgentId, CalendarId, Channel, ConversationId, CustomerId, Epoch, QueueId, SkillName};
-use crate::known_bugs;
 use crate::limits;
 use crate::rejection::Rejection;
-use crate::rich::{Origin, RichMessage};
 use crate::settings::{Classification, Requirement, Selector, SelectorTest};
+use crate::util::known_bugs;
 
 /// Existence checks for the skills, queues and calendars referenced by settings.
 pub(crate) trait KnownIds {
@@ -173,7 +173,7 @@ pub(crate) fn channel(channel: &Channel) -> Result<(), Rejection> {
 pub(crate) fn body(body: &Body) -> Result<(), Rejection> {
     name("media type", &body.media_type)?;
     at_most("message size in bytes", body.text.len(), limits::BODY_MAX_BYTES)?;
-    crate::rich::validate(&body.media_type, &body.text).map_err(Rejection::InvalidRichMessage)
+    crate::conversation::rich::validate(&body.media_type, &body.text).map_err(Rejection::InvalidRichMessage)
 }
 
 /// Like [`body`], and also checks that `author` may send this content. For example, a customer cannot send a cart.
@@ -206,7 +206,7 @@ pub(crate) fn first_message(d: &Draft<'_>, message: &Body) -> Result<(), Rejecti
 
 fn message_from(origin: Origin, message: &Body) -> Result<(), Rejection> {
     body(message)?;
-    crate::rich::permit(origin, &message.media_type, &message.text).map_err(Rejection::InvalidRichMessage)
+    crate::conversation::rich::permit(origin, &message.media_type, &message.text).map_err(Rejection::InvalidRichMessage)
 }
 
 /// Checks the limits on the number and size of a conversation's attributes, regardless of their source.
@@ -392,7 +392,7 @@ pub(crate) fn staff(d: &Draft<'_>, by: &Principal) -> Result<(), Rejection> {
 /// Rejects a stale command by checking that `epoch` matches the conversation's current epoch (fencing token).
 pub(crate) fn current(row: &Conversation, epoch: Epoch) -> Result<(), Rejection> {
     // Injected bug, used to verify the tests.
-    if epoch == row.epoch || known_bugs::put_in("routing::epoch_unchecked") {
+    if epoch == row.epoch || known_bugs::is_injected("routing::epoch_unchecked") {
         return Ok(());
     }
     Err(Rejection::StaleEpoch {

@@ -3,20 +3,20 @@
 use proptest::collection::vec;
 use proptest::option;
 use proptest::prelude::*;
-use routing::automation::{AutomationCommand, MacroRun, Operation, Plan, Step};
-use routing::channels::{ChannelAddress, DeliveryStatus, SentMessage};
-use routing::chat::{ChatEventKind, ChatInput, RecordChatEvent, ResolvedStart};
 use routing::command::*;
-use routing::contacts::ContactUpdate;
+use routing::conversation::channels::{ChannelAddress, DeliveryStatus, SentMessage};
+use routing::conversation::chat::{ChatEventKind, ChatInput, RecordChatEvent, ResolvedStart};
+use routing::conversation::features::{BotState, PushChange, PushSubscription, PushTransport};
+use routing::conversation::files::Blob;
+use routing::conversation::helpdesk::{Editor, StatusChange, Update};
+use routing::conversation::turn::{BotActions, BotOutcome, Turn};
 use routing::event::ConversationView;
-use routing::features::{BotState, PushChange, PushSubscription, PushTransport};
-use routing::files::Blob;
-use routing::helpdesk::{Editor, StatusChange, Update};
 use routing::ids::*;
-use routing::keys::RuleNumber;
-use routing::resources::{CheckpointSlot, Needed, ResourceChange, ResourceContent, ResourceId};
+use routing::platform::automation::{AutomationCommand, MacroRun, Operation, Plan, Step};
+use routing::platform::contacts::ContactUpdate;
+use routing::platform::keys::RuleNumber;
+use routing::settings::resources::{CheckpointSlot, Needed, ResourceChange, ResourceContent, ResourceId};
 use routing::settings::*;
-use routing::turn::{BotActions, BotOutcome, Turn};
 
 use super::{agent, author, body, conversation, epoch, principal, queue};
 
@@ -279,10 +279,10 @@ fn platform() -> impl Strategy<Value = Command> {
             by: by(),
             name: "a.png".to_owned(),
             bytes,
-            role: routing::files::FileRole::Message,
+            role: routing::conversation::files::FileRole::Message,
         }),
         (file(), conversation(), 0usize..3, 0usize..4).prop_map(move |(file, conversation, bytes, role)| {
-            use routing::files::{FileRole, SmallFile};
+            use routing::conversation::files::{FileRole, SmallFile};
             let attachment = FileRole::EmailAttachment(routing::command::Author::Customer);
             Command::StoreFile(Box::new(SmallFile {
                 file,
@@ -308,7 +308,7 @@ fn platform() -> impl Strategy<Value = Command> {
         }),
         file().prop_map(|file| Command::RemoveFile { file }),
         (conversation(), file(), bytes(), any::<bool>()).prop_map(move |(conversation, file, bytes, erased)| {
-            let file = routing::files::StoredFile {
+            let file = routing::conversation::files::StoredFile {
                 conversation,
                 file,
                 bytes,
@@ -320,7 +320,7 @@ fn platform() -> impl Strategy<Value = Command> {
             }
         }),
         (conversation(), proptest::option::of(customer()), any::<bool>()).prop_map(move |(id, customer, place)| {
-            use routing::holds::HoldTarget;
+            use routing::platform::holds::HoldTarget;
             let target = customer.map_or(HoldTarget::Conversation(id), HoldTarget::Contact);
             match place {
                 true => Command::PlaceHold {
@@ -347,7 +347,7 @@ fn platform() -> impl Strategy<Value = Command> {
             }))
         }),
         (0u128..4, proptest::option::of(0u128..4)).prop_map(|(id, removed)| {
-            use routing::archive::{ArchiveObject, ObjectId, ObjectKind};
+            use routing::platform::archive::{ArchiveObject, ObjectId, ObjectKind};
             let object = ArchiveObject {
                 id: ObjectId(id),
                 kind: ObjectKind::Reports {
@@ -388,7 +388,7 @@ fn platform() -> impl Strategy<Value = Command> {
         (agent(), 0u128..3, any::<Option<bool>>()).prop_map(|(agent, view, shared)| Command::PutView {
             agent,
             view: routing::ids::ViewId(view),
-            saved: shared.map(|shared| routing::saved_views::SavedView {
+            saved: shared.map(|shared| routing::settings::saved_views::SavedView {
                 name: "Open".to_owned(),
                 filter: [("status".to_owned(), "open".to_owned())].into(),
                 shared
@@ -457,7 +457,7 @@ fn platform() -> impl Strategy<Value = Command> {
             }
         }),
         (conversation(), body(), any::<bool>(), 0u64..4).prop_map(|(conversation, body, starts_side, of)| {
-            let email = routing::email::Email {
+            let email = routing::conversation::email::Email {
                 account: "line".to_owned(),
                 to: vec![Default::default()],
                 composition: Some(Default::default()),
@@ -482,7 +482,7 @@ fn platform() -> impl Strategy<Value = Command> {
             }
         }),
         (conversation(), customer()).prop_map(|(conversation, customer)| {
-            Command::ChangeChannel(Box::new(routing::channels::ChannelChange {
+            Command::ChangeChannel(Box::new(routing::conversation::channels::ChannelChange {
                 conversation,
                 by: Principal::Admin("ops".to_owned()),
                 channel: Channel("line".to_owned()),
@@ -536,7 +536,7 @@ fn platform() -> impl Strategy<Value = Command> {
                 DeliveryStatus::PartAccepted(seq),
                 DeliveryStatus::Delivered,
                 DeliveryStatus::Read,
-                DeliveryStatus::Bounced(Box::new(routing::channels::Bounce {
+                DeliveryStatus::Bounced(Box::new(routing::conversation::channels::Bounce {
                     id: seq,
                     recipients: Vec::new(),
                     reason: String::new(),
@@ -664,24 +664,24 @@ pub(super) fn rightly(view: &ConversationView, owner: AgentId, act: u8) -> Comma
     }
 }
 
-fn sender_claim() -> impl Strategy<Value = Box<routing::email::SenderClaim>> {
+fn sender_claim() -> impl Strategy<Value = Box<routing::conversation::email::SenderClaim>> {
     (0u8..3, 0u8..3, 0u8..6).prop_map(|(id, parent, kind)| {
-        Box::new(routing::email::SenderClaim {
-            email: routing::email::Email {
+        Box::new(routing::conversation::email::SenderClaim {
+            email: routing::conversation::email::Email {
                 message_id: Some(id.to_string()),
                 references: vec![parent.to_string()],
                 side: (kind == 0).then_some(1),
-                automatic: (kind == 1).then(|| routing::channels::AUTO_REPLY.to_owned()),
+                automatic: (kind == 1).then(|| routing::conversation::channels::AUTO_REPLY.to_owned()),
                 ..Default::default()
             },
-            quarantine: (kind == 2).then_some(routing::quarantine::QuarantineReason::Spam),
+            quarantine: (kind == 2).then_some(routing::conversation::quarantine::QuarantineReason::Spam),
             ..Default::default()
         })
     })
 }
 
 fn write_records() -> impl Strategy<Value = Command> {
-    use routing::records::{RecordCondition, RecordId, RecordPart, RecordValue, RecordWrite};
+    use routing::platform::records::{RecordCondition, RecordId, RecordPart, RecordValue, RecordWrite};
 
     let owner = proptest::option::of(conversation());
     ("[ab]", any::<u128>(), owner, any::<[bool; 4]>()).prop_map(|(key, id, conversation, choices)| {
@@ -697,7 +697,7 @@ fn write_records() -> impl Strategy<Value = Command> {
                 conversation,
             },
             offset: 0,
-            content: routing::files::Blob([7].into()),
+            content: routing::conversation::files::Blob([7].into()),
         };
         let mut write = RecordWrite::default();
         write.parts.extend(stages.then_some(part));

@@ -9,8 +9,8 @@ use proptest::test_runner::TestRunner;
 use routing::command::{Author, Command, Import, ImportSummary, ImportedConversation, ImportedEntry, Principal, Timer};
 use routing::event::Phase;
 use routing::ids::{ConversationId, CustomerId, Millis};
-use routing::keys::CustomerNumber;
-use routing::repeats::{MarkId, RepeatBatch, Resolution};
+use routing::platform::keys::CustomerNumber;
+use routing::platform::repeats::{MarkId, RepeatBatch, Resolution};
 use routing::state::Tenant;
 
 use super::{Step, TENANT, World, agent, body, channel, conversation, queue, step, through_bytes};

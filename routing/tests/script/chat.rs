@@ -1,9 +1,9 @@
 //! Parses the script commands for events from messaging services.
 
-use routing::channels::ChannelAddress;
-use routing::chat::{ChannelEvent, ChatEventKind, ChatInput, RecordChatEvent, ResolvedStart};
 use routing::command::{Command, Principal, RedactedKind, Redaction};
-use routing::files::{Blob, FileRole, SmallFile};
+use routing::conversation::channels::ChannelAddress;
+use routing::conversation::chat::{ChannelEvent, ChatEventKind, ChatInput, RecordChatEvent, ResolvedStart};
+use routing::conversation::files::{Blob, FileRole, SmallFile};
 use routing::ids::{Channel, CustomerId, FileId};
 use routing::settings::Classification;
 

@@ -1,15 +1,15 @@
 //! Parses the script commands for channel messages, contacts and bot turns.
 
-use routing::channels::{ACCOUNT_KIND, Bounce, ChannelAddress, DeliveryStatus, SentMessage};
 use routing::command::{Command, Principal, Value};
-use routing::contacts::ContactUpdate;
-use routing::email::{Email, Mailbox, SenderClaim};
+use routing::conversation::channels::{ACCOUNT_KIND, Bounce, ChannelAddress, DeliveryStatus, SentMessage};
+use routing::conversation::email::{Email, Mailbox, SenderClaim};
+use routing::conversation::quarantine::QuarantineReason;
+use routing::conversation::turn::{BotActions, BotOutcome, Turn};
+use routing::conversation::verification::VerificationSource;
 use routing::ids::{Channel, CustomerId};
-use routing::quarantine::QuarantineReason;
-use routing::resources::{ResourceChange, ResourceContent, ResourceId};
+use routing::platform::contacts::ContactUpdate;
 use routing::settings::Classification;
-use routing::turn::{BotActions, BotOutcome, Turn};
-use routing::verification::VerificationSource;
+use routing::settings::resources::{ResourceChange, ResourceContent, ResourceId};
 
 use super::parse::{Arguments, Fallible, Names, attributes, body, parts, principal};
 
@@ -64,7 +64,9 @@ fn email(args: &mut Arguments<'_>) -> Fallible<Option<Box<SenderClaim>>> {
         references: parts(args.key("references")).map(str::to_owned).collect(),
         cc: parts(args.key("cc")).map(mailbox).collect(),
         side: args.key("side").map(str::parse).transpose()?,
-        automatic: args.flag("away").then(|| routing::channels::AUTO_REPLY.to_owned()),
+        automatic: args
+            .flag("away")
+            .then(|| routing::conversation::channels::AUTO_REPLY.to_owned()),
         source: VerificationSource::FromHeader,
         ..Email::default()
     };

@@ -6,10 +6,10 @@ use std::error::Error;
 use goldenscript::{Argument, Command as Line};
 use routing::command::{Author, Body, Explanation, Override, PresenceChange, Principal, Timer, TransferTarget, Value};
 use routing::command::{Command, Reader};
-use routing::files::{Blob, StoredFile};
+use routing::conversation::files::{Blob, StoredFile};
 use routing::ids::{AgentId, CalendarId, Channel, ConversationId, CustomerId, Epoch, FileId, QueueId, SkillName};
-use routing::keys::RuleNumber;
-use routing::resources::{CheckpointSlot, Needed, ResourceChange, ResourceContent, ResourceId};
+use routing::platform::keys::RuleNumber;
+use routing::settings::resources::{CheckpointSlot, Needed, ResourceChange, ResourceContent, ResourceId};
 use routing::settings::*;
 
 use super::{chat, customers, participants, settings, triage};
@@ -451,7 +451,7 @@ fn upload(names: &mut Names, args: &mut Arguments<'_>) -> Fallible<Command> {
             by: Principal::Admin("root".to_owned()),
             name: "a.png".to_owned(),
             bytes,
-            role: routing::files::FileRole::Message,
+            role: routing::conversation::files::FileRole::Message,
         },
         ("part", _) => Command::AppendFile {
             file,

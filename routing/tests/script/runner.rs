@@ -24,12 +24,12 @@ use std::error::Error;
 use std::fmt::Write as _;
 
 use goldenscript::{Command as Line, Context};
-use routing::audit::AuditVerifier;
 use routing::command::{COMMAND_SCHEMA, Command, Envelope, IdempotencyKey, Principal, Timer, WaitEstimate};
+use routing::event::audit::AuditVerifier;
 use routing::event::{ClosedConversation, Event, Receipt, TenantEvent};
-use routing::explanation;
 use routing::ids::{AgentId, ConversationId, CustomerId, Millis, QueueId, TenantId};
 use routing::invariants::{self, History};
+use routing::queue_manager::explanation;
 use routing::queue_manager::{DecisionOutcome, QueueManager};
 use routing::rejection::Rejection;
 use routing::settings::Policy;

@@ -1,9 +1,9 @@
 //! Parses the script commands that send email.
 
 use routing::command::{Command, RecordEmail, SendEmail};
-use routing::email::{Email, Mailbox};
+use routing::conversation::email::{Email, Mailbox};
+use routing::conversation::outbound_email::Composition;
 use routing::ids::ConversationId;
-use routing::outbound_email::Composition;
 
 use super::parse::{Arguments, Fallible, Names, author, body, parts};
 

@@ -37,7 +37,7 @@ pub(crate) use self::coverage::highest_row_index;
 use self::messages::{CHUNK_TIMEOUT, Chunk, MESSAGE_TIMEOUT, TransferFrame, TransferId, TransferResponse};
 pub(crate) use self::receiver::Receiver;
 use super::Links;
-use crate::known_bugs::put_in;
+use crate::known_bugs::is_injected;
 use crate::limits::{SNAPSHOT_CHUNK_BYTES, SNAPSHOT_CHUNKS_IN_FLIGHT};
 use crate::raft::followers::Sending;
 use crate::raft::frames::{kind, pack, unpack};
@@ -214,7 +214,7 @@ impl Pipeline<'_> {
         // An export after index 0 would omit deletions, which the receiver needs for the rows that it already has. No
         // row is lost, because entry 1 is the first leader's blank entry.
         let after = known.index().max(1);
-        if after >= up_to || put_in("cluster::snapshot_without_rows") {
+        if after >= up_to || is_injected("cluster::snapshot_without_rows") {
             return Ok(());
         }
         let (links, known) = (self.route.links, Arc::new(known));

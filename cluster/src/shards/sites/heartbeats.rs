@@ -10,7 +10,7 @@ use std::sync::Arc;
 use tokio::time::Instant;
 
 use super::{INTERVAL, Lease, RPC_TIMEOUT};
-use crate::known_bugs::put_in;
+use crate::known_bugs::is_injected;
 use crate::shards::Inner;
 use crate::sites::messages::{self, Heartbeat, Request, WitnessRequest, WitnessResponse};
 use crate::sites::plan::{Epoch, Plan};
@@ -172,7 +172,7 @@ impl Inner {
         };
         let by_sites = sites.values().map(by_majority).min().flatten();
         match &self.sites.gate.witness {
-            Some(_) if put_in("cluster::site_lease_ignored") => Lease::Unlimited,
+            Some(_) if is_injected("cluster::site_lease_ignored") => Lease::Unlimited,
             Some(witness) => {
                 let renewed = by_sites.max(grants.get(&witness.node).copied());
                 renewed.map_or(Lease::None, |at| Lease::Until(epoch, at + witness.lease))

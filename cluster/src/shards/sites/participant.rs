@@ -16,7 +16,7 @@ use tokio::time::Instant;
 use super::{INTERVAL, RPC_TIMEOUT};
 use crate::environment::{Resync, SnapshotFiles};
 use crate::error::{MembershipError, StartError};
-use crate::known_bugs::put_in;
+use crate::known_bugs::is_injected;
 use crate::raft::frames::{kind, unpack};
 use crate::raft::log::{entry_bytes, term_of_vote, timestamp_of, vote_bytes};
 use crate::raft::machine::read_head;
@@ -153,7 +153,7 @@ impl Inner {
     /// Adopts `plan`, or fences this node. Returns `None` if that could not be saved.
     pub(super) async fn learn_plan(&self, plan: &Plan) -> Option<()> {
         let is_known = self.site_state(|state| state.newest_plan().is_some_and(|known| known.epoch >= plan.epoch));
-        if is_known || (put_in("cluster::unfenced_old_site") && self.sites.name() != Some(&plan.report.site)) {
+        if is_known || (is_injected("cluster::unfenced_old_site") && self.sites.name() != Some(&plan.report.site)) {
             return Some(());
         }
         let _transition = self.sites.transition.lock().await;

@@ -9,7 +9,7 @@ use parking_lot::Mutex;
 
 use super::super::{LogEngine, LogPosition, LogState, OnFlushed, StorageError, early_if_bug_enabled};
 use super::Disk;
-use crate::known_bugs::put_in;
+use crate::known_bugs::is_injected;
 use crate::state_machine::ShardId;
 
 #[derive(Clone, Default)]
@@ -273,7 +273,7 @@ fn failure(kind: io::ErrorKind) -> io::Error {
 /// Returns whether a test has injected a bug (see [`crate::known_bugs`]) that ignores or retries a failed fsync. Both
 /// bugs hide the failure, because a retried fsync reports success.
 fn survives_failures() -> bool {
-    put_in("cluster::fsync_error_ignored") || put_in("cluster::fsync_retried")
+    is_injected("cluster::fsync_error_ignored") || is_injected("cluster::fsync_retried")
 }
 
 /// Runs simulated flushes until the shard's log has no unflushed changes. Each flush covers all changes that were

@@ -25,7 +25,7 @@ use crate::cli::{counted, print_line, warn};
 
 const CONCURRENCY: usize = 8;
 /// How long before a backup's time an object can have been sealed without being listed in that backup.
-const OBJECT_MARGIN_MS: u64 = 2 * routing::archive::ADD_WITHIN_MS;
+const OBJECT_MARGIN_MS: u64 = 2 * routing::platform::archive::ADD_WITHIN_MS;
 
 /// Parses an RFC 3339 time into Unix milliseconds.
 pub(super) fn parse_time(text: &str) -> Result<u64, String> {

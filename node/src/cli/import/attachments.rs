@@ -11,7 +11,7 @@ use import::sources::Credentials;
 use protocol::import::{FILE_MAX_BYTES, ImportedFile};
 use reqwest::header::{CONTENT_TYPE, LOCATION, RETRY_AFTER};
 use reqwest::{Method, Response, Url};
-use routing::files::clean_name;
+use routing::conversation::files::clean_name;
 use routing::ids::{ConversationId, FileId};
 use runtime::egress::{Allowlist, Egress, EgressError};
 

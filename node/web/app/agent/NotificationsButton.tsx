@@ -2,8 +2,8 @@ import { AtSign, Bell, CircleAlert, Moon, PhoneMissed, UserMinus, UserPlus } fro
 import { useState } from "react";
 import { Button as Pressable } from "react-aria-components";
 import { useShallow } from "zustand/react/shallow";
-import { parseBody } from "@/conversation/body";
 import { discardMessage, errorMessage, type UnsentMessage, useUnsent } from "@/data";
+import { parseBody } from "@/data/body";
 import { t } from "@/i18n";
 import { Button, CopyButton, DialogTrigger, EmptyState, IconButton, Popover, RelativeTime, Switch } from "@/ui";
 import { enableAlerts, notificationPermission, playSound, useAlertSettings } from "./alerts";

@@ -1,8 +1,8 @@
 // The server keeps mentions until they are seen, so they also reach a user who was offline.
 
 import type { Schemas } from "@kaiwa/sdk";
-import { parseBody } from "@/conversation/body";
 import { api, customerName, getConversation, getSession, onFrame, unwrap } from "@/data";
+import { parseBody } from "@/data/body";
 import { t } from "@/i18n";
 import { addNotice, markNoticesRead, type Notice, restoreNotices, useNotices } from "./notices";
 

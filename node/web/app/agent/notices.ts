@@ -1,6 +1,5 @@
 import { Emitter, readStored, type ServerFrame, writeStored } from "@kaiwa/sdk";
 import { create } from "zustand";
-import { describePreview } from "@/conversation/callMarker";
 import {
   type AgentState,
   api,
@@ -15,6 +14,7 @@ import {
   unwrap,
   useAgentState,
 } from "@/data";
+import { describePreview } from "@/data/callMarker";
 import { isMessageKey, t } from "@/i18n";
 import { isOwnChange } from "./ownChanges";
 

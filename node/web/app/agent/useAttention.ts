@@ -1,6 +1,5 @@
 import type { TranscriptEntry } from "@kaiwa/sdk";
 import { useEffect } from "react";
-import { parseBody } from "@/conversation/body";
 import {
   customerName,
   errorMessage,
@@ -13,6 +12,7 @@ import {
   useTranscripts,
   useUnsent,
 } from "@/data";
+import { parseBody } from "@/data/body";
 import { t } from "@/i18n";
 import { setTitleBadge, toast } from "@/ui";
 import { notifyDesktop, playSound } from "./alerts";

@@ -1,7 +1,7 @@
 import type { Conversation } from "@kaiwa/sdk";
 import { Suspense } from "react";
 import { withCatalogs } from "@/i18n";
-import { lazyPage } from "@/shell/lazyPage";
+import { lazyPage } from "@/navigation/lazyPage";
 import { ErrorBoundary } from "@/ui";
 
 const load = () => withCatalogs(import("./inbox"), "ai");

@@ -4,7 +4,7 @@ import { create } from "zustand";
 import { api, unwrap } from "@/data";
 import { credential } from "@/data/client";
 import { isMessageKey, t } from "@/i18n";
-import { homePath } from "@/shell/destinations";
+import { homePath } from "@/navigation/destinations";
 import { errorCode, messageForCode } from "./errors";
 import { safeReturnTo } from "./returnTo";
 

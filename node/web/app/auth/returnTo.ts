@@ -1,4 +1,4 @@
-import { isAppPath } from "@/shell/destinations";
+import { isAppPath } from "@/navigation/destinations";
 
 /** Returns the path and query of a `return_to` parameter if it names a staff page of `origin`. */
 export function safeReturnTo(value: string | null, origin: string): string | undefined {

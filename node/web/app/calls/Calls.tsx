@@ -1,8 +1,8 @@
 import { lazy, Suspense } from "react";
 import { useShallow } from "zustand/react/shallow";
-import { CobrowseCard, useCobrowsing } from "@/cobrowse/state";
 import { isPhoneCall } from "@/conversation/access";
 import { useAgentState } from "@/data";
+import { CobrowseCard, useCobrowsing } from "./cobrowse/state";
 import { PhonePanel } from "./lazy";
 import { useChatCalls } from "./state";
 

@@ -1,5 +1,5 @@
-import { useCobrowsing } from "@/cobrowse/state";
 import { command, useAgentState } from "@/data";
+import { useCobrowsing } from "./cobrowse/state";
 import { isHandling, setFlag, useChatCalls } from "./state";
 
 /** Keeps the queue from pausing a chat as idle during a call or co-browsing, when nobody types. */

@@ -1,5 +1,5 @@
-import { CALL_MARKER } from "@/conversation/callMarker";
 import { apiFetch, getConnection, useAgentState } from "@/data";
+import { CALL_MARKER } from "@/data/callMarker";
 import { t } from "@/i18n";
 import { formatClock, toast } from "@/ui";
 import { type CallFailure, type CallRequest, SignaledCall } from "../../sdk/call/signaled";

@@ -4,22 +4,22 @@ import type { Editor } from "@tiptap/core";
 import { AtSign, CaseSensitive, Languages, Paperclip, Sparkles, SquareSlash } from "lucide-react";
 import { memo, useState } from "react";
 import { FileTrigger } from "react-aria-components";
+import { paragraphs, plainText } from "@/conversation/drafts/document";
+import { appendToReply, getDrafts, type Mode, updateDraft } from "@/conversation/drafts/drafts";
+import { stageFiles } from "@/conversation/drafts/files";
 import { attempt } from "@/conversation/operations";
 import { pathOf, translate, useForeignLanguage } from "@/conversation/queries";
 import { api, keys, unwrap } from "@/data";
 import { t } from "@/i18n";
 import { IconButton, ToggleIconButton, toast } from "@/ui";
-import { paragraphs, plainText } from "./document";
-import { appendToReply, getDrafts, type Mode, updateDraft } from "./drafts";
 import { Formatting } from "./Formatting";
-import { stageFiles } from "./files";
 
 async function suggestReply(conversation: Conversation): Promise<void> {
   const { text, model, sources, error } = await unwrap(
     api.GET("/v1/conversations/{conversation}/suggestion", { params: pathOf(conversation) }),
   );
   if (!text) return toast(t("composer.suggest.none"), { description: error ?? undefined });
-  const { toReply } = await import("@/knowledge/html");
+  const { toReply } = await import("./html");
   appendToReply(conversation.conversation, toReply(text));
   const message = model ? t("composer.suggest.model", { model }) : t("composer.suggest.article");
   toast(message, { description: error ?? sources.map(({ title }) => title).join(" · ") });

@@ -1,13 +1,13 @@
 import { FileText, X } from "lucide-react";
 import { type ReactNode, useEffect, useState } from "react";
+import { plainText } from "@/conversation/drafts/document";
+import { type Draft, type Mode, type StagedFile, updateDraft } from "@/conversation/drafts/drafts";
+import { loadFile, unstageFile, useSaving, useUploads } from "@/conversation/drafts/files";
+import { useUploadingDraft } from "@/conversation/drafts/pending";
 import { IMAGE_TYPES } from "@/conversation/transcript/Attachment";
 import { t } from "@/i18n";
 import { formatBytes, IconButton, Tag } from "@/ui";
 import styles from "./Composer.module.css";
-import { plainText } from "./document";
-import { type Draft, type Mode, type StagedFile, updateDraft } from "./drafts";
-import { loadFile, unstageFile, useSaving, useUploads } from "./files";
-import { useUploadingDraft } from "./pending";
 
 export function FileChip({ file: { id, name, bytes }, onRemove }: { file: StagedFile; onRemove: () => void }) {
   const { progress, error } = useUploads((uploads) => uploads[id]) ?? {};

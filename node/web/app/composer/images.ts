@@ -1,5 +1,5 @@
+import { loadFile } from "@/conversation/drafts/files";
 import { image } from "./extensions";
-import { loadFile } from "./files";
 
 /** The image node, with a preview of its staged file. */
 export const stagedImage = image.extend({

@@ -2,10 +2,10 @@ import type { Schemas } from "@kaiwa/sdk";
 import { decodeHtmlEntities, type JSONContent, Node } from "@tiptap/core";
 import { MarkdownManager } from "@tiptap/markdown";
 import { Lexer, type Token } from "marked";
-import { MARKDOWN, RICH } from "@/conversation/body";
+import { flatten, plainText } from "@/conversation/drafts/document";
+import type { Draft } from "@/conversation/drafts/drafts";
 import { splitLinks } from "@/conversation/links";
-import { flatten, plainText } from "./document";
-import type { Draft } from "./drafts";
+import { MARKDOWN, RICH } from "@/data/body";
 import { formatting, image } from "./extensions";
 
 const backslash = Node.create({ name: "backslash", renderMarkdown: () => "\\" });

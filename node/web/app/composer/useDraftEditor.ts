@@ -1,12 +1,12 @@
 import { Placeholder } from "@tiptap/extensions";
 import { type Editor, type UseEditorOptions, useEditor } from "@tiptap/react";
 import { type RefObject, useLayoutEffect, useMemo, useRef } from "react";
+import { type Mode, updateDraft, useDrafts } from "@/conversation/drafts/drafts";
+import { useFocusRequest } from "@/conversation/drafts/focus";
 import prose from "@/conversation/transcript/Markdown.module.css";
 import { t } from "@/i18n";
 import styles from "./Composer.module.css";
-import { type Mode, updateDraft, useDrafts } from "./drafts";
 import { formatting, mention } from "./extensions";
-import { useFocusRequest } from "./focus";
 import { stagedImage } from "./images";
 
 interface Options {

@@ -1,6 +1,8 @@
 import type { Conversation } from "@kaiwa/sdk";
 import { type Editor, useEditorState } from "@tiptap/react";
 import { useEffect, useId, useState } from "react";
+import { paragraphs, plainText } from "@/conversation/drafts/document";
+import { type Mode, updateDraft } from "@/conversation/drafts/drafts";
 import { agentItem } from "@/conversation/pickers";
 import { attributeOf, useQueueResources } from "@/conversation/queries";
 import { useDirectory, useSession } from "@/data";
@@ -8,8 +10,6 @@ import { t } from "@/i18n";
 import type { OptionItem } from "@/ui";
 import styles from "./Composer.module.css";
 import { fillPlaceholders } from "./canned";
-import { paragraphs, plainText } from "./document";
-import { type Mode, updateDraft } from "./drafts";
 
 const MAX_SUGGESTIONS = 50;
 /** A `/` or `@`, also full-width, at the start of a word, and the text from there to the cursor. */

@@ -3,7 +3,7 @@ import { Building2, Plus, SearchX } from "lucide-react";
 import { useState } from "react";
 import { useCanInAllQueues } from "@/data";
 import { t } from "@/i18n";
-import { useCommands } from "@/shell/commands";
+import { useCommands } from "@/navigation/commands";
 import { Avatar, Button, EmptyState, formatNumber, PageHeader, RelativeTime, useIsPhone, usePageTitle } from "@/ui";
 import { CompanyDialog } from "./CompanyDialog";
 import styles from "./Lists.module.css";

@@ -1,8 +1,8 @@
 import { useState } from "react";
 import { api, unwrap, useCanInAllQueues } from "@/data";
+import { FormDialog } from "@/forms/FormDialog";
 import { t } from "@/i18n";
 import { TextField } from "@/ui";
-import { FormDialog } from "./FormDialog";
 import { type Company, refreshContacts } from "./queries";
 
 interface CompanyDialogProps {

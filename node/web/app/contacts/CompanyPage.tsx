@@ -2,6 +2,7 @@ import { useNavigate, useParams, useSearch } from "@tanstack/react-router";
 import { AtSign, Download, Ellipsis, Pencil, Trash2, UserMinus, UserPlus, Users } from "lucide-react";
 import { useState } from "react";
 import { api, unwrap, useCan, useCanInAllQueues } from "@/data";
+import { FormDialog } from "@/forms/FormDialog";
 import { t } from "@/i18n";
 import {
   Avatar,
@@ -25,7 +26,6 @@ import { CompanyDialog } from "./CompanyDialog";
 import { ContactPicker } from "./ContactPicker";
 import { ContactTable } from "./ContactTable";
 import { contactName } from "./display";
-import { FormDialog } from "./FormDialog";
 import styles from "./Profile.module.css";
 import { type Company, type Contact, resetContacts, updateContact, useCompany, useContacts } from "./queries";
 import { RecordPage } from "./RecordPage";

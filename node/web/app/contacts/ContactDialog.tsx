@@ -1,12 +1,12 @@
 import type { Schemas } from "@kaiwa/sdk";
 import { useState } from "react";
 import { api, unwrap, useCanInAllQueues, useResources } from "@/data";
+import { FormDialog } from "@/forms/FormDialog";
 import { t } from "@/i18n";
 import { Select, TextField } from "@/ui";
 import { AddressFields, addressChanges, addressRows } from "./AddressFields";
 import { CompanyPicker } from "./CompanyPicker";
 import { fieldLabel, fieldText } from "./display";
-import { FormDialog } from "./FormDialog";
 import styles from "./Forms.module.css";
 import { type CustomField, customFields, parseValue } from "./fields";
 import { type CompanyRef, type Contact, refreshContacts, updateContact } from "./queries";

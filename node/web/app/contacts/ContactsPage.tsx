@@ -3,7 +3,7 @@ import { Download, Ellipsis, Plus, SearchX, Upload, Users } from "lucide-react";
 import { useState } from "react";
 import { useCan, useCanInAllQueues } from "@/data";
 import { t } from "@/i18n";
-import { useCommands } from "@/shell/commands";
+import { useCommands } from "@/navigation/commands";
 import {
   Button,
   EmptyState,

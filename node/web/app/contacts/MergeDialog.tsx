@@ -1,10 +1,10 @@
 import { useState } from "react";
+import { FormDialog } from "@/forms/FormDialog";
 import { t } from "@/i18n";
 import { Banner, Properties, Property, Radio, RadioGroup } from "@/ui";
 import { withUndo } from "./actions";
 import { ContactPicker } from "./ContactPicker";
 import { allAddresses, contactDetail, contactName, fieldLabel, fieldText, isExternalId } from "./display";
-import { FormDialog } from "./FormDialog";
 import styles from "./Forms.module.css";
 import { type Contact, setMerged } from "./queries";
 

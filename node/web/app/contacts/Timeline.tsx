@@ -2,8 +2,8 @@ import type { Conversation } from "@kaiwa/sdk";
 import { useInfiniteQuery } from "@tanstack/react-query";
 import { MessagesSquare } from "lucide-react";
 import { Link } from "react-aria-components";
-import { describePreview } from "@/conversation/callMarker";
 import { api, customerName, keys, unwrap } from "@/data";
+import { describePreview } from "@/data/callMarker";
 import { locale, t } from "@/i18n";
 import {
   Button,

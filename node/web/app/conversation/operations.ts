@@ -1,5 +1,4 @@
 import type { Conversation, ConversationUpdate, Schemas } from "@kaiwa/sdk";
-import { waitForSends } from "@/composer/pending";
 import {
   api,
   command,
@@ -15,6 +14,7 @@ import {
 import { t } from "@/i18n";
 import { toast } from "@/ui";
 import { accessTo } from "./access";
+import { waitForSends } from "./drafts/pending";
 import { pathOf } from "./queries";
 import { affectsReplies, setAside, setsAside } from "./unseen";
 

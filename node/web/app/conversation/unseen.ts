@@ -2,11 +2,11 @@
 // user's decision and that change would be hidden, so the client looks for it afterward.
 
 import { type Conversation, type ConversationUpdate, checkEntry, type TranscriptEntry } from "@kaiwa/sdk";
-import { getDrafts, hasContent } from "@/composer/drafts";
-import { waitForSends } from "@/composer/pending";
 import { ApiError, api, getConnection, getConversation, unwrap, updateConversation } from "@/data";
 import { t } from "@/i18n";
 import { toast } from "@/ui";
+import { getDrafts, hasContent } from "./drafts/drafts";
+import { waitForSends } from "./drafts/pending";
 import { isInbound, isOriginalEmail } from "./transcript/rows";
 
 /** For each open transcript, the sequence number after which incoming messages are new to the user. */

@@ -1,4 +1,4 @@
-// The API of `kaiwa demo` (node/demo/src/site.rs). The demo's process serves it, so it works while nodes are down.
+// The API of `kaiwa demo` (node/tools/demo/src/site.rs). The demo's process serves it, so it works while nodes are down.
 
 export interface DemoNode {
   id: number;

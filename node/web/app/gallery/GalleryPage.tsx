@@ -1,6 +1,6 @@
 /** A reference for developers, with each component of `@/ui` in its states. Its sample text is not translated. */
 import { t } from "@/i18n";
-import { THEMES, usePreferences } from "@/shell/preferences";
+import { THEMES, usePreferences } from "@/navigation/preferences";
 import { Logo, PageHeader, Select, usePageTitle } from "@/ui";
 import { Buttons, Fields, Overlays } from "./Controls";
 import { Content, Feedback, Foundations, Labels } from "./Displays";

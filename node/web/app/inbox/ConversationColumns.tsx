@@ -1,10 +1,10 @@
 import { ArrowLeft, MessagesSquare, PanelRight, Pin, PinOff, SearchX } from "lucide-react";
 import { memo, type ReactNode, Suspense, useCallback, useDeferredValue, useEffect, useRef, useState } from "react";
-import { CobrowseViewer, useCobrowsing } from "@/cobrowse/state";
+import { CobrowseViewer, useCobrowsing } from "@/calls/cobrowse/state";
 import { ApiError, customerName, useConversation, useConversationByNumber } from "@/data";
 import { t, withCatalogs } from "@/i18n";
-import { useCommands } from "@/shell/commands";
-import { lazyPage } from "@/shell/lazyPage";
+import { useCommands } from "@/navigation/commands";
+import { lazyPage } from "@/navigation/lazyPage";
 import {
   EmptyState,
   ErrorBoundary,
@@ -22,7 +22,7 @@ import {
 import styles from "./Inbox.module.css";
 import { ROOM_FOR, useLayout } from "./layout";
 
-const ConversationPane = lazyPage(() => import("@/conversation/ConversationPane"), "ConversationPane");
+const ConversationPane = lazyPage(() => import("./pane/ConversationPane"), "ConversationPane");
 const SidePanel = lazyPage(() => withCatalogs(import("@/panel/SidePanel"), "explanation", "insights"), "SidePanel");
 
 /** Loads the code of a conversation at the user's first input, so that it delays neither the list nor the first click. */

@@ -2,7 +2,7 @@ import { useNavigate, useParams, useSearch } from "@tanstack/react-router";
 import { BookmarkX, PanelLeft } from "lucide-react";
 import { useEffect, useState } from "react";
 import { t } from "@/i18n";
-import { useCommands } from "@/shell/commands";
+import { useCommands } from "@/navigation/commands";
 import {
   EmptyState,
   ErrorBoundary,

@@ -2,10 +2,10 @@ import { useQuery } from "@tanstack/react-query";
 import type { JSONContent } from "@tiptap/core";
 import clsx from "clsx";
 import { CornerDownLeft, Link } from "lucide-react";
+import { toReply } from "@/composer/html";
 import { api, unwrap } from "@/data";
 import { t } from "@/i18n";
 import { Button, ErrorState, Skeleton } from "@/ui";
-import { toReply } from "./html";
 import styles from "./Prose.module.css";
 
 interface ArticleReaderProps {

@@ -4,7 +4,6 @@ import { useNavigate } from "@tanstack/react-router";
 import { BookOpen, ExternalLink, Plus, ThumbsDown, ThumbsUp } from "lucide-react";
 import { useState } from "react";
 import { useCan } from "@/data";
-import { t } from "@/i18n";
 import {
   Actions,
   Excerpt,
@@ -16,8 +15,9 @@ import {
   localized,
   SettingsPage,
   usePageLocation,
-} from "@/settings/kit";
-import { lazyPage } from "@/shell/lazyPage";
+} from "@/forms";
+import { t } from "@/i18n";
+import { lazyPage } from "@/navigation/lazyPage";
 import {
   Badge,
   Button,

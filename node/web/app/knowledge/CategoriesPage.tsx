@@ -1,5 +1,5 @@
+import { Excerpt, LocalizedField, localized, NumberField, ResourcePage } from "@/forms";
 import { t } from "@/i18n";
-import { Excerpt, LocalizedField, localized, NumberField, ResourcePage } from "@/settings/kit";
 import { Card, formatNumber } from "@/ui";
 import { useHelpCenter } from "./queries";
 

@@ -1,7 +1,6 @@
 import type { Schemas } from "@kaiwa/sdk";
 import { ExternalLink } from "lucide-react";
 import { api, unwrap, useDirectory } from "@/data";
-import { language, t } from "@/i18n";
 import {
   Actions,
   Advanced,
@@ -24,8 +23,9 @@ import {
   useCanWrite,
   useForm,
   useResourceList,
-} from "@/settings/kit";
-import { ResourceHistory } from "@/settings/kit/ResourceActions";
+} from "@/forms";
+import { ResourceHistory } from "@/forms/ResourceActions";
+import { language, t } from "@/i18n";
 import { ColorField } from "@/settings/widgets/ColorField";
 import { Badge, Card, Checkbox, LinkButton, TextField } from "@/ui";
 import { fetchHelpCenter, useHelpCenter } from "./queries";

@@ -1,5 +1,5 @@
 import { api, unwrap } from "@/data";
-import { inWorkspace } from "@/settings/kit";
+import { inWorkspace } from "@/forms";
 import { KNOWLEDGE } from "./queries";
 
 const MAX_BYTES = 2 * 1024 * 1024;

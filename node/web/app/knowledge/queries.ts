@@ -1,8 +1,8 @@
 import type { paths, Schemas } from "@kaiwa/sdk";
 import { useQuery } from "@tanstack/react-query";
 import { ApiError, api, errorMessage, keys, unwrap } from "@/data";
+import { fieldProblems, inWorkspace, localized, useResourceList } from "@/forms";
 import { t } from "@/i18n";
-import { fieldProblems, inWorkspace, localized, useResourceList } from "@/settings/kit";
 
 export type Article = Schemas["Article"];
 export type Editable = Schemas["EditableArticle"];

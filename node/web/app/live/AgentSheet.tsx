@@ -1,7 +1,7 @@
 import { useQuery } from "@tanstack/react-query";
 import { MessagesSquare } from "lucide-react";
-import { describePreview } from "@/conversation/callMarker";
 import { customerName } from "@/data";
+import { describePreview } from "@/data/callMarker";
 import { t } from "@/i18n";
 import {
   Avatar,

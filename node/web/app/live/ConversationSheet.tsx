@@ -3,7 +3,6 @@ import { queryOptions, useMutation, useQuery } from "@tanstack/react-query";
 import { ArrowUpToLine, ChevronDown } from "lucide-react";
 import { useState } from "react";
 import { STATUS_DOTS, statusName, statusOf } from "@/agent/status";
-import { describePreview } from "@/conversation/callMarker";
 import { pathOf } from "@/conversation/queries";
 import {
   api,
@@ -18,6 +17,7 @@ import {
   useDirectory,
   useNames,
 } from "@/data";
+import { describePreview } from "@/data/callMarker";
 import { t } from "@/i18n";
 import { explain } from "@/panel/explanation";
 import {

@@ -5,7 +5,6 @@ import { Link } from "react-aria-components";
 import { Stat, Stats } from "@/charts/Stat";
 import { paging } from "@/contacts/queries";
 import { api, queryClient, unwrap, useCan, useNames } from "@/data";
-import { t } from "@/i18n";
 import {
   Actions,
   DurationField,
@@ -18,7 +17,8 @@ import {
   ResourceField,
   ResourcePage,
   useAction,
-} from "@/settings/kit";
+} from "@/forms";
+import { t } from "@/i18n";
 import { Badge, Button, Card, Checkbox, EmptyState, formatDateTime, formatNumber, IconButton, TextField } from "@/ui";
 import { formatPhone } from "@/ui/phone";
 import { ImportButton } from "./ImportButton";

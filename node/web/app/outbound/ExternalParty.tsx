@@ -1,9 +1,9 @@
 import type { Conversation } from "@kaiwa/sdk";
 import { PhoneForwarded, X } from "lucide-react";
 import { useState } from "react";
-import { FormDialog } from "@/contacts/FormDialog";
 import { attempt } from "@/conversation/operations";
 import { api, unwrap } from "@/data";
+import { FormDialog } from "@/forms/FormDialog";
 import { isMessageKey, t } from "@/i18n";
 import { Button, IconButton, Identifier, TextField } from "@/ui";
 import { useCallerIds } from "./callerIds";

@@ -1,9 +1,9 @@
 import type { Schemas } from "@kaiwa/sdk";
 import { Plus, X } from "lucide-react";
 import type { ReactNode } from "react";
+import { FieldGroup, FieldRow, ListField, QueueField, type Scope } from "@/forms";
+import { TimeZoneField } from "@/forms/TimeZoneField";
 import { locale, t } from "@/i18n";
-import { FieldGroup, FieldRow, ListField, QueueField, type Scope } from "@/settings/kit";
-import { TimeZoneField } from "@/settings/policy/TimeZoneField";
 import { Button, Card, Checkbox, IconButton, TextField } from "@/ui";
 import styles from "./Outbound.module.css";
 

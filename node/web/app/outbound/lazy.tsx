@@ -1,6 +1,6 @@
 import { lazy } from "react";
 import { withCatalogs } from "@/i18n";
-import { Isolated } from "@/shell/Isolated";
+import { Isolated } from "@/navigation/Isolated";
 import type { CallButtonProps } from "./CallButton";
 import { useCallerIds } from "./callerIds";
 

@@ -3,11 +3,11 @@ import { keepPreviousData, useQuery } from "@tanstack/react-query";
 import type { JSONContent } from "@tiptap/core";
 import { FileText } from "lucide-react";
 import { useState } from "react";
-import { insertIntoDraft } from "@/composer/drafts";
+import { insertIntoDraft } from "@/conversation/drafts/drafts";
 import { api, keys, unwrap, useCan, useTranscripts } from "@/data";
 import { language, t } from "@/i18n";
-import { Isolated } from "@/shell/Isolated";
-import { lazyPage } from "@/shell/lazyPage";
+import { Isolated } from "@/navigation/Isolated";
+import { lazyPage } from "@/navigation/lazyPage";
 import { Badge, ErrorState, SearchField, Section, Skeleton } from "@/ui";
 import styles from "./Panel.module.css";
 

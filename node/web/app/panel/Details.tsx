@@ -6,7 +6,7 @@ import { applyUpdate } from "@/conversation/operations";
 import { AssigneePicker, TagPicker } from "@/conversation/pickers";
 import { errorMessage, useCan, useDirectory, useNames, useResources, useSession } from "@/data";
 import { t } from "@/i18n";
-import { useCommands } from "@/shell/commands";
+import { useCommands } from "@/navigation/commands";
 import {
   Avatar,
   Button,

@@ -3,8 +3,8 @@ import { useQuery } from "@tanstack/react-query";
 import { Link } from "@tanstack/react-router";
 import { Suspense } from "react";
 import { CallerHistory } from "@/calls/lazy";
-import { describePreview } from "@/conversation/callMarker";
 import { ApiError, api, unwrap } from "@/data";
+import { describePreview } from "@/data/callMarker";
 import { t } from "@/i18n";
 import { referenceOf } from "@/inbox/location";
 import {

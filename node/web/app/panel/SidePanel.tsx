@@ -1,8 +1,8 @@
 import type { Conversation } from "@kaiwa/sdk";
 import { startTransition, useEffect, useState } from "react";
 import { AiPart } from "@/ai/lazy";
-import { ContactCard } from "@/contacts/ContactCard";
 import { useCan, useResources } from "@/data";
+import { ContactCard } from "@/profile/ContactCard";
 import { RiskSection } from "@/reports/insights/RiskSection";
 import { ErrorBoundary, SkeletonRows } from "@/ui";
 import { Articles } from "./Articles";

@@ -1,5 +1,5 @@
+import { SettingsPage } from "@/forms";
 import { t } from "@/i18n";
-import { SettingsPage } from "@/settings/kit";
 import { LinkButton } from "@/ui";
 import { CalibrationScreen, CalibrationStatus } from "./CalibrationScreen";
 import { ConversationTable, useListLocation } from "./lists";

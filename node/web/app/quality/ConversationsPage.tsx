@@ -1,5 +1,5 @@
+import { SettingsPage } from "@/forms";
 import { t } from "@/i18n";
-import { SettingsPage } from "@/settings/kit";
 import { Banner } from "@/ui";
 import { ReviewStatusBadge, ScoreBadge } from "./badges";
 import { AgentFilter, ConversationTable, useListLocation } from "./lists";

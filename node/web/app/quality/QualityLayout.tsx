@@ -1,7 +1,7 @@
 import { ClipboardCheck, ClipboardList, Dices, Flag, ListTodo, MessagesSquare, Scale, UserRound } from "lucide-react";
 import type { ReactElement } from "react";
-import { AreaLayout, type AreaPage } from "@/shell/AreaLayout";
-import { lazyPage } from "@/shell/lazyPage";
+import { AreaLayout, type AreaPage } from "@/navigation/AreaLayout";
+import { lazyPage } from "@/navigation/lazyPage";
 import { CalibrationsPage } from "./CalibrationsPage";
 import { ConversationsPage } from "./ConversationsPage";
 import { ReviewsPage } from "./ReviewsPage";

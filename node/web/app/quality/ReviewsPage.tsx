@@ -1,8 +1,8 @@
 import type { Schemas } from "@kaiwa/sdk";
 import { ChartColumn } from "lucide-react";
 import { useCan, useNames, useSession } from "@/data";
+import { type Column, SettingsPage } from "@/forms";
 import { t } from "@/i18n";
-import { type Column, SettingsPage } from "@/settings/kit";
 import { LinkButton } from "@/ui";
 import { ReviewStatusBadge, ScoreBadge } from "./badges";
 import { AgentFilter, ConversationTable, useListLocation } from "./lists";

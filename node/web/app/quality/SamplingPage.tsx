@@ -1,14 +1,6 @@
 import { ConditionBuilder, ConditionSummary, conditionErrors, isEmpty } from "@/conditions";
+import { ChoiceField, type EditorProps, FieldRow, Loaded, NumberField, ResourcePage, useResourceList } from "@/forms";
 import { t } from "@/i18n";
-import {
-  ChoiceField,
-  type EditorProps,
-  FieldRow,
-  Loaded,
-  NumberField,
-  ResourcePage,
-  useResourceList,
-} from "@/settings/kit";
 import { Badge, Card, Checkbox, type OptionItem, TextField } from "@/ui";
 import { formatScore } from "./model";
 

@@ -1,7 +1,7 @@
 import { ArrowDown, ArrowUp, Plus, X } from "lucide-react";
 import { useState } from "react";
+import { Actions, type EditorProps, FieldRow, NumberField, ResourcePage, type Scope } from "@/forms";
 import { t } from "@/i18n";
-import { Actions, type EditorProps, FieldRow, NumberField, ResourcePage, type Scope } from "@/settings/kit";
 import { Banner, Button, Card, Checkbox, IconButton, Select, TextField } from "@/ui";
 import {
   type Answer,

@@ -5,8 +5,8 @@ import { type ReactNode, useMemo, useState } from "react";
 import { Entries } from "@/conversation/transcript/Entries";
 import { buildRows } from "@/conversation/transcript/rows";
 import { ApiError, customerName, useConversation, useNames, useTranscript } from "@/data";
+import { Loaded, PageFooter } from "@/forms";
 import { t } from "@/i18n";
-import { Loaded, PageFooter } from "@/settings/kit";
 import {
   Badge,
   ChannelIcon,

@@ -3,8 +3,8 @@ import { useMutation, useQuery } from "@tanstack/react-query";
 import { useNavigate } from "@tanstack/react-router";
 import { useState } from "react";
 import { ApiError, api, errorMessage, unwrap, useNames, useSession } from "@/data";
+import { ChoicesField } from "@/forms";
 import { t } from "@/i18n";
-import { ChoicesField } from "@/settings/kit";
 import { Banner, Button, Dialog, LinkButton, Select } from "@/ui";
 import { about, useScorecards } from "./queries";
 

@@ -3,9 +3,9 @@ import type { InfiniteData, UseInfiniteQueryResult } from "@tanstack/react-query
 import { useNavigate } from "@tanstack/react-router";
 import type { ReactNode } from "react";
 import { useNames } from "@/data";
+import { AgentField, type Column, ItemTable, Loaded, usePageLocation } from "@/forms";
 import { t } from "@/i18n";
 import { LoadMore } from "@/reports/LoadMore";
-import { AgentField, type Column, ItemTable, Loaded, usePageLocation } from "@/settings/kit";
 import { ChannelIcon, EmptyState, formatDateTime } from "@/ui";
 import styles from "./Quality.module.css";
 

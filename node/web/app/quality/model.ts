@@ -38,7 +38,7 @@ export function ratingLabel(question: Question, rating: Answer["rating"]): strin
   return t(rating === 0 ? "common.no" : creditOf(question, rating) === 1 ? "common.yes" : "quality.partly");
 }
 
-/** Previews the score of the answers so far. The server computes the real one in `node/quality/src/evaluation.rs`. */
+/** Previews the score of the answers so far. The server computes the real one in `node/features/quality/src/evaluation.rs`. */
 export function previewScore(
   { questions, passing_score = DEFAULT_PASSING_SCORE }: Scorecard,
   answers: Answer[],

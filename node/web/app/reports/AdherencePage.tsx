@@ -6,8 +6,8 @@ import { statusName, statusOf } from "@/agent/status";
 import { Chart, Stat, Stats } from "@/charts";
 import { saveFile } from "@/contacts/actions";
 import { api, apiFetch, errorMessage, unwrap } from "@/data";
+import { Loaded, SettingsPage } from "@/forms";
 import { t } from "@/i18n";
-import { Loaded, SettingsPage } from "@/settings/kit";
 import {
   Badge,
   Button,

@@ -3,8 +3,8 @@ import type { InfiniteData, UseInfiniteQueryResult } from "@tanstack/react-query
 import type { ReactNode } from "react";
 import { Link } from "react-aria-components";
 import { useNames } from "@/data";
+import { Loaded } from "@/forms";
 import { locale, t } from "@/i18n";
-import { Loaded } from "@/settings/kit";
 import { Banner, ChannelIcon, EmptyState } from "@/ui";
 import { LoadMore } from "./LoadMore";
 import styles from "./Reports.module.css";

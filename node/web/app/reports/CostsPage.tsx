@@ -1,5 +1,4 @@
 import { api, unwrap } from "@/data";
-import { locale, t } from "@/i18n";
 import {
   ChoiceField,
   FieldRow,
@@ -14,8 +13,9 @@ import {
   useCanWrite,
   useForm,
   useResourceList,
-} from "@/settings/kit";
-import { ResourceHistory } from "@/settings/kit/ResourceActions";
+} from "@/forms";
+import { ResourceHistory } from "@/forms/ResourceActions";
+import { locale, t } from "@/i18n";
 import { Card, channelLabel } from "@/ui";
 import { CHANNELS } from "./model";
 

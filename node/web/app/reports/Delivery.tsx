@@ -1,8 +1,8 @@
 import { useMutation, useQuery } from "@tanstack/react-query";
 import { Send } from "lucide-react";
 import { api, errorMessage, keys, unwrap } from "@/data";
+import { Hint, inWorkspace, refreshSettings, useCanWrite } from "@/forms";
 import { t } from "@/i18n";
-import { Hint, inWorkspace, refreshSettings, useCanWrite } from "@/settings/kit";
 import { Badge, Banner, Button, Card, formatDateTime, Properties, Property, RelativeTime } from "@/ui";
 
 const POLL_MS = 15_000;

@@ -1,7 +1,7 @@
 import type { Presence } from "@kaiwa/sdk";
 import { statusName, statusOf } from "@/agent/status";
+import { Loaded } from "@/forms";
 import { locale, t } from "@/i18n";
-import { Loaded } from "@/settings/kit";
 import { EmptyState, Table } from "@/ui";
 import { formatValue } from "./format";
 import { LoadMore } from "./LoadMore";

@@ -3,8 +3,8 @@ import { BookOpen, CalendarClock, ChartLine, Code, Download, Table2 } from "luci
 import { useState } from "react";
 import { saveFile } from "@/contacts/actions";
 import { apiFetch, errorMessage } from "@/data";
+import { CopyField, useCanWrite } from "@/forms";
 import { language, t } from "@/i18n";
-import { CopyField, useCanWrite } from "@/settings/kit";
 import { Button, Dialog, IconButton, Menu, MenuItem, MenuSeparator, MenuTrigger, Sheet, toast, useIsPhone } from "@/ui";
 import type { Summary } from "./model";
 import styles from "./Reports.module.css";

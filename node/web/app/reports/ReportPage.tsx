@@ -1,5 +1,5 @@
+import { Loaded, SettingsPage, useCanWrite } from "@/forms";
 import { t } from "@/i18n";
-import { Loaded, SettingsPage, useCanWrite } from "@/settings/kit";
 import { Banner, LinkButton, Spinner } from "@/ui";
 import { Breakdown } from "./Breakdown";
 import { Comments } from "./Comments";

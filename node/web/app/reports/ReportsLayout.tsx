@@ -23,10 +23,10 @@ import {
 import { type ReactElement, useEffect } from "react";
 import { Link } from "react-aria-components";
 import { useCan } from "@/data";
+import { PageContext } from "@/forms";
 import { t } from "@/i18n";
-import { PageContext } from "@/settings/kit";
-import styles from "@/settings/Settings.module.css";
-import { NotFoundPage } from "@/shell/StatusPages";
+import styles from "@/navigation/AreaLayout.module.css";
+import { NotFoundPage } from "@/navigation/StatusPages";
 import { EmptyState, useIsPhone } from "@/ui";
 import { AdherencePage } from "./AdherencePage";
 import { CostsPage } from "./CostsPage";

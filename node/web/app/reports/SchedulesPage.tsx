@@ -1,5 +1,5 @@
 import { useResources } from "@/data";
-import { LANGUAGES, language, t } from "@/i18n";
+import { browserZone, timeZones } from "@/data/period";
 import {
   Advanced,
   AgentField,
@@ -13,11 +13,11 @@ import {
   ResourcePage,
   TeamField,
   useResourceList,
-} from "@/settings/kit";
+} from "@/forms";
+import { LANGUAGES, language, t } from "@/i18n";
 import { Banner, Card, Checkbox, channelLabel, LinkButton, Select, TextField } from "@/ui";
 import { Delivery, LastDelivery } from "./Delivery";
 import { CHANNELS, DIMENSIONS, dimensionsOf, oneOf, REPORTS } from "./model";
-import { browserZone, timeZones } from "./period";
 
 type Schedule = Resource<"report_schedule">;
 type Choice = { id: string; label: string };

@@ -1,6 +1,7 @@
 import { Calendar, Globe, ListFilter } from "lucide-react";
 import { type ReactNode, useState } from "react";
 import { useDirectory, useResources } from "@/data";
+import { PERIODS, timeZones } from "@/data/period";
 import { t } from "@/i18n";
 import {
   Button,
@@ -18,7 +19,6 @@ import {
 import { isDate } from "@/workforce/calendar";
 import { formatPeriod } from "./format";
 import { CHANNELS, COMPARISONS, type Dimension, dimensionsOf, type Summary } from "./model";
-import { PERIODS, timeZones } from "./period";
 import styles from "./Reports.module.css";
 import { useReportUrl } from "./useReportUrl";
 

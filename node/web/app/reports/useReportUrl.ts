@@ -1,7 +1,7 @@
 import { useNavigate } from "@tanstack/react-router";
-import { usePageLocation } from "@/settings/kit/location";
+import { browserZone, datesOf, isTimeZone, PERIODS } from "@/data/period";
+import { usePageLocation } from "@/navigation/location";
 import { COMPARISONS, dimensionsOf, INTERVALS, oneOf, REPORTS, type ReportQuery } from "./model";
-import { browserZone, datesOf, isTimeZone, PERIODS } from "./period";
 
 /** New values of URL parameters. `undefined` removes one. */
 type Changes = Record<string, string | number | undefined>;

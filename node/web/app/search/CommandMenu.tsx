@@ -5,7 +5,7 @@ import * as Aria from "react-aria-components";
 import { customerName, getConversation, useAgentState } from "@/data";
 import { t } from "@/i18n";
 import { referenceOf } from "@/inbox/location";
-import { type Command, useCommandList, useCommands } from "@/shell/commands";
+import { type Command, useCommandList, useCommands } from "@/navigation/commands";
 import { ConfirmDialog, Kbd, MenuItem, MenuSection, Modal } from "@/ui";
 import styles from "./CommandMenu.module.css";
 

@@ -1,8 +1,8 @@
 import type { Schemas } from "@kaiwa/sdk";
 import { Link } from "@tanstack/react-router";
 import { Fragment } from "react";
-import { describePreview } from "@/conversation/callMarker";
 import { customerName } from "@/data";
+import { describePreview } from "@/data/callMarker";
 import { t } from "@/i18n";
 import { referenceOf } from "@/inbox/location";
 import { attributeLabel, isTechnical } from "@/panel/attributes";

@@ -1,7 +1,7 @@
 import { useNavigate } from "@tanstack/react-router";
 import { useRef, useState } from "react";
 import { t } from "@/i18n";
-import { useCommands } from "@/shell/commands";
+import { useCommands } from "@/navigation/commands";
 import { Kbd, SearchField } from "@/ui";
 import { conversationNumber } from "./params";
 import styles from "./SearchBox.module.css";

@@ -1,13 +1,14 @@
 import { Outlet, useLocation } from "@tanstack/react-router";
 import { type ReactElement, useEffect } from "react";
-import { ConnectionBanner, Offers } from "@/agent";
+import { ConnectionBanner } from "@/agent";
 import { watchOutbox } from "@/composer/email/outbox";
 import { t } from "@/i18n";
+import { listenForShortcuts } from "@/navigation/commands";
+import { Isolated } from "@/navigation/Isolated";
 import { CommandMenu } from "@/search/CommandMenu";
 import styles from "./AppShell.module.css";
-import { listenForShortcuts } from "./commands";
-import { Isolated } from "./Isolated";
 import { NavigationRail } from "./NavigationRail";
+import { Offers } from "./Offers";
 import { prefetchChunks } from "./prefetch";
 import { TopBar } from "./TopBar";
 

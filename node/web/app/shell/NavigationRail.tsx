@@ -2,10 +2,10 @@ import { useLocation, useNavigate } from "@tanstack/react-router";
 import { Link } from "react-aria-components";
 import { useSession } from "@/data";
 import { t } from "@/i18n";
+import { useCommands } from "@/navigation/commands";
+import { destinationsFor } from "@/navigation/destinations";
 import { usePageTitle } from "@/ui";
 import styles from "./AppShell.module.css";
-import { useCommands } from "./commands";
-import { destinationsFor } from "./destinations";
 
 /** The tab bar of a phone scrolls if the user has many areas. */
 function reveal(link: HTMLElement | null) {

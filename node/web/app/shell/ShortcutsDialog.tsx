@@ -1,7 +1,7 @@
 import { t } from "@/i18n";
+import { useCommandList } from "@/navigation/commands";
+import { usePreferences } from "@/navigation/preferences";
 import { Dialog, Kbd, Switch } from "@/ui";
-import { useCommandList } from "./commands";
-import { usePreferences } from "./preferences";
 import styles from "./ShortcutsDialog.module.css";
 
 /** Lists the shortcuts that work on the current screen. */

@@ -1,21 +1,22 @@
 import { SquarePen } from "lucide-react";
 import { lazy } from "react";
-import { NotificationsButton, StatusMenu } from "@/agent";
-import { useNewConversationOpen } from "@/composer/email/compose";
+import { NotificationsButton } from "@/agent";
+import { useNewConversationOpen } from "@/conversation/drafts/compose";
 import { useCan, useDirectory, useSession } from "@/data";
 import { DemoPanel } from "@/demo/DemoPanel";
 import { t } from "@/i18n";
+import { useCommands } from "@/navigation/commands";
+import { destinationsFor } from "@/navigation/destinations";
+import { Isolated } from "@/navigation/Isolated";
 import { CallButton } from "@/outbound/lazy";
 import { SearchBox } from "@/search/SearchBox";
 import { Button, IconButton, Logo, Tooltip, useIsPhone, useMediaQuery } from "@/ui";
 import styles from "./AppShell.module.css";
-import { useCommands } from "./commands";
-import { destinationsFor } from "./destinations";
-import { Isolated } from "./Isolated";
+import { StatusMenu } from "./StatusMenu";
 import { UserMenu } from "./UserMenu";
 
 const NewConversationDialog = lazy(async () => ({
-  default: (await import("@/conversation/NewConversationDialog")).NewConversationDialog,
+  default: (await import("@/composer/NewConversationDialog")).NewConversationDialog,
 }));
 
 const SetupLink = lazy(async () => ({ default: (await import("@/settings/onboarding/SetupLink")).SetupLink }));

@@ -1,8 +1,8 @@
 import type { Schemas } from "@kaiwa/sdk";
 import { useQuery } from "@tanstack/react-query";
 import { useState } from "react";
-import { FormDialog } from "@/contacts/FormDialog";
 import { unwrap } from "@/data";
+import { FormDialog } from "@/forms/FormDialog";
 import { language, t } from "@/i18n";
 import { Banner, Button, Dialog, formatDateTime, TextField } from "@/ui";
 import { operator, refreshAll, tenantPath, tenantsQuery } from "./api";

@@ -1,8 +1,8 @@
 import { CalendarCheck, CalendarDays } from "lucide-react";
 import type { ReactElement } from "react";
 import { withCatalogs } from "@/i18n";
-import { AreaLayout, type AreaPage } from "@/shell/AreaLayout";
-import { lazyPage } from "@/shell/lazyPage";
+import { AreaLayout, type AreaPage } from "@/navigation/AreaLayout";
+import { lazyPage } from "@/navigation/lazyPage";
 import { PLAN_PAGES, SETUP_PAGES } from "./plannerPages";
 
 const PAGES: AreaPage[] = [

@@ -12,8 +12,8 @@ import {
 } from "lucide-react";
 import type { ComponentType } from "react";
 import { withCatalogs } from "@/i18n";
-import type { AreaPage } from "@/shell/AreaLayout";
-import { lazyPage } from "@/shell/lazyPage";
+import type { AreaPage } from "@/navigation/AreaLayout";
+import { lazyPage } from "@/navigation/lazyPage";
 
 function plannerPage<Id extends string>(id: Id, icon: LucideIcon, load: () => Promise<ComponentType>) {
   const component = lazyPage(async () => ({ Page: await withCatalogs(load(), "planning") }), "Page");

@@ -1,5 +1,5 @@
 import { useNavigate } from "@tanstack/react-router";
-import { usePageLocation } from "@/settings/kit";
+import { usePageLocation } from "@/forms";
 
 /** Returns the page's URL parameters, and a function that changes some of them. `undefined` removes one. */
 export function useParameters() {

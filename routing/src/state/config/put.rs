@@ -10,7 +10,7 @@ use crate::event::Receipt;
 use crate::ids::{AgentId, QueueId, SkillName};
 use crate::limits;
 use crate::rejection::Rejection;
-use crate::resources::Needed;
+use crate::settings::resources::Needed;
 use crate::settings::{AgentSettings, Classification, QueueSettings, Requirement, Rule, Rules};
 use crate::state::conversation::{participants, relax};
 use crate::state::draft::Draft;
@@ -185,7 +185,8 @@ pub(crate) fn agent(d: &mut Draft<'_>, id: AgentId, settings: &AgentSettings) ->
     match d.agent(id).is_ok() {
         true => {
             let row = d.agent_mut(id)?;
-            let keeps_role = row.settings.role == settings.role || crate::roles::is_supervisory(&settings.role);
+            let keeps_role =
+                row.settings.role == settings.role || crate::settings::roles::is_supervisory(&settings.role);
             let keeps_rights = keeps_role && row.settings.teams == settings.teams;
             row.settings = settings;
             row.trim_recent();

@@ -2,8 +2,8 @@
 
 use super::{offer, ownership, participants, start, status};
 use crate::command::Principal;
+use crate::command::factor::Factor;
 use crate::event::{OfferOutcome, Receipt, UnassignReason};
-use crate::factor::Factor;
 use crate::ids::{AgentId, ConversationId};
 use crate::limits;
 use crate::rejection::Rejection;

@@ -10,12 +10,11 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use crate::binary_encoding::encoded_len;
-use crate::channels::{ACCOUNT_KIND, EMAIL, IN_REPLY_TO, ProviderId, SUBJECT};
 use crate::command::{IdempotencyKey, Principal, Reader, Value};
+use crate::conversation::channels::{ACCOUNT_KIND, EMAIL, IN_REPLY_TO, ProviderId, SUBJECT};
+use crate::conversation::features::Features;
+use crate::conversation::files::Blob;
 use crate::event::{Event, Receipt};
-use crate::features::Features;
-use crate::files::Blob;
 use crate::ids::{Channel, ConversationId, CustomerId, Millis};
 use crate::limits;
 use crate::rejection::Rejection;
@@ -28,6 +27,7 @@ use crate::state::rows::conversation::{Alarm, Conversation, Stage};
 use crate::state::rows::tenant::Tenant;
 use crate::state::rows::tombstones::Tombstone;
 use crate::state::{digest, validate};
+use crate::util::binary_encoding::encoded_len;
 
 /// The side effects of an eviction or a restore, applied once the command has succeeded.
 pub(crate) enum Residency {

@@ -12,8 +12,8 @@
 //! Neither applies to telephone calls, and a chat is not paused during a call in it.
 
 use super::{close, transfer};
-use crate::channels::IN_CALL;
 use crate::command::Value;
+use crate::conversation::channels::IN_CALL;
 use crate::event::{CloseOutcome, Receipt};
 use crate::ids::{ConversationId, Epoch};
 use crate::rejection::Rejection;

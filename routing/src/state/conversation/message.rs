@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::{close, idle, ownership, participants, reopening, resume, snooze, start};
-use crate::channels::CALL_ANSWERED;
 use crate::command::{Author, Body, Principal, Reader, Value};
+use crate::conversation::channels::CALL_ANSWERED;
 use crate::event::{EntryKind, Event, Receipt};
 use crate::ids::{Channel, ConversationId, Seq};
 use crate::limits;
@@ -334,7 +334,7 @@ fn record_source(
     changes: &BTreeMap<String, Option<Value>>,
     source: AttributeSource,
 ) -> Result<(), Rejection> {
-    let before: &crate::features::FeatureState = d.conversation(id)?.features();
+    let before: &crate::conversation::features::FeatureState = d.conversation(id)?.features();
     let mut names = before.automated_attributes.clone();
     for (name, value) in changes {
         let is_automated = matches!(source, AttributeSource::Automation) && value.is_some();

@@ -12,10 +12,9 @@ use std::sync::Arc;
 use super::start;
 use super::{idle, ownership, participants};
 use crate::command::Explanation;
+use crate::command::factor::Factor;
 use crate::event::{AgentItemKind, Event, OfferOutcome, Receipt};
-use crate::factor::Factor;
 use crate::ids::{AgentId, Channel, ConversationId, Epoch, Millis, QueueId};
-use crate::known_bugs;
 use crate::limits;
 use crate::rejection::Rejection;
 use crate::settings::{AssignmentMethod, CrossQueue};
@@ -25,6 +24,7 @@ use crate::state::rows::conversation::{Alarm, Conversation, OfferTerms, Stage};
 use crate::state::rows::queue::Queue;
 use crate::state::rows::tenant::OfferTurn;
 use crate::state::{presence, validate};
+use crate::util::known_bugs;
 use crate::view::{NoCapacity, Presence};
 
 pub(crate) fn offer(
@@ -270,7 +270,7 @@ fn no_capacity(why: Option<NoCapacity>) -> Result<(), Rejection> {
     let why = match why {
         None => return Ok(()),
         // Injected bug, used to verify the tests.
-        Some(_) if known_bugs::put_in("routing::capacity_unchecked") => return Ok(()),
+        Some(_) if known_bugs::is_injected("routing::capacity_unchecked") => return Ok(()),
         Some(NoCapacity::InterruptibleFull) => "their capacity for interruptible work is fully used",
         Some(NoCapacity::RateReached) => "they have reached their offer rate limit",
         Some(NoCapacity::WarmingUp) => "they signed in recently and are still in their warm-up period",
@@ -454,7 +454,7 @@ fn outstanding(d: &Draft<'_>, id: ConversationId, agent: AgentId, epoch: Epoch) 
     match row.stage {
         Stage::Offered { .. } if epoch == row.epoch && row.is_offered_to(agent) => Ok(()),
         // Injected bug, used to verify the tests.
-        Stage::Offered { .. } if known_bugs::put_in("routing::offer_unchecked") => Ok(()),
+        Stage::Offered { .. } if known_bugs::is_injected("routing::offer_unchecked") => Ok(()),
         _ if epoch > row.epoch => Err(Rejection::NothingOutstanding),
         Stage::Offered { .. } if epoch == row.epoch => over("the conversation is currently offered to other agents"),
         Stage::Offered { .. } => over("it was replaced by a newer offer"),

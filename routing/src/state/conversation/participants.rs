@@ -17,9 +17,9 @@
 //! - A conference participant's message counts as a first reply. A supervisor's message does not.
 
 use super::{offer, start};
+use crate::command::factor::Factor;
 use crate::command::{Body, Principal, Role};
 use crate::event::{AgentItemKind, EntryKind, Event, OfferOutcome, Receipt, UnassignReason};
-use crate::factor::Factor;
 use crate::ids::{AgentId, ConversationId, Epoch, Millis};
 use crate::limits;
 use crate::rejection::Rejection;

@@ -10,8 +10,8 @@
 //!   there is none, the conversation is requeued at its old position for any agent.
 
 use super::{idle, offer, ownership, participants, snooze, start};
+use crate::command::factor::Factor;
 use crate::event::{AgentItemKind, EntryKind, Phase, UnassignReason};
-use crate::factor::Factor;
 use crate::ids::{AgentId, Channel, ConversationId};
 use crate::rejection::Rejection;
 use crate::settings::ReturnWhenFull;

@@ -7,11 +7,10 @@ use thin_vec::ThinVec;
 
 use super::admission::{self, Admission};
 use super::{close, deferred_admission, escalate, message, offer, participants, relax, resume, snooze};
-use crate::channels::{ChannelAddress, IVR_OUTCOME};
 use crate::command::{Author, Body, Principal, Schedule, ScheduleUntil, Value};
+use crate::conversation::channels::{ChannelAddress, IVR_OUTCOME};
 use crate::event::{AgentItemKind, CloseOutcome, EntryKind, Event, OfferOutcome, Phase, Receipt, UnassignReason};
 use crate::ids::{AgentId, Channel, ConversationId, CustomerId, Epoch, QueueId};
-use crate::known_bugs;
 use crate::limits;
 use crate::rejection::Rejection;
 use crate::settings::Classification;
@@ -22,6 +21,7 @@ use crate::state::rows::agent::Agent;
 use crate::state::rows::conversation::{Alarm, Conversation, RoutingRequirements, Stage, Tracking};
 use crate::state::rows::sparse_box::SparseBox;
 use crate::state::validate;
+use crate::util::known_bugs;
 use crate::view::Presence;
 
 /// The parameters of a conversation that is being started.
@@ -315,7 +315,12 @@ fn start_call(d: &mut Draft<'_>, who: &NewConversation<'_>, agent: AgentId) -> R
         channel: who.channel.clone(),
         queue,
     });
-    offer::force_assign(d, id, agent, crate::factor::Factor::SelfAssigned.text().to_owned())?;
+    offer::force_assign(
+        d,
+        id,
+        agent,
+        crate::command::factor::Factor::SelfAssigned.text().to_owned(),
+    )?;
     Ok(Receipt {
         epoch: Some(d.conversation(id)?.epoch),
         ..d.receipt_for(id)
@@ -362,13 +367,15 @@ fn take_message(d: &mut Draft<'_>, id: ConversationId, message: Option<&Body>) -
             return message::record_customer_message(d, id, EntryKind::Message { author, body }).map(Some);
         }
         // The role only selects how the message is labeled.
-        Some(by @ Principal::Agent(agent)) => match crate::roles::is_supervisory(&d.agent(*agent)?.settings.role) {
-            true => Author::Supervisor(by.clone()),
-            false => Author::Agent {
-                agent: *agent,
-                epoch: d.conversation(id)?.epoch,
-            },
-        },
+        Some(by @ Principal::Agent(agent)) => {
+            match crate::settings::roles::is_supervisory(&d.agent(*agent)?.settings.role) {
+                true => Author::Supervisor(by.clone()),
+                false => Author::Agent {
+                    agent: *agent,
+                    epoch: d.conversation(id)?.epoch,
+                },
+            }
+        }
         Some(by @ Principal::Admin(_)) => Author::Supervisor(by.clone()),
     };
     message::record_response(d, id, &author)?;
@@ -561,7 +568,7 @@ pub(crate) fn wait(d: &mut Draft<'_>, id: ConversationId) -> Result<(), Rejectio
     let settings = d.queue(queue)?.settings.clone();
     let row = d.conversation_mut(id)?;
     let held = row.held();
-    if known_bugs::put_in("routing::age_lost") {
+    if known_bugs::is_injected("routing::age_lost") {
         row.since_ms = at_ms; // injected bug, used to verify the tests
     }
     escalate::set_alarms(row, &settings);
@@ -689,7 +696,7 @@ pub(crate) fn customer_left(d: &mut Draft<'_>, id: ConversationId) -> Result<Rec
 /// reply does. A bot's reply does not count once the bot has released the conversation.
 fn keep_if_unanswered(d: &mut Draft<'_>, id: ConversationId) -> Result<(), Rejection> {
     let row = d.conversation(id)?;
-    if !row.in_queue() || !row.held() || known_bugs::put_in("routing::unanswered_abandoned") {
+    if !row.in_queue() || !row.held() || known_bugs::is_injected("routing::unanswered_abandoned") {
         return Ok(());
     }
     let is_bot = |agent| d.agent(agent).is_ok_and(|agent| agent.settings.is_bot());

@@ -1,9 +1,9 @@
 //! Commands that take a conversation from its assignee or return it: pause, resume, transfer, override and the no-reply timeout.
 
 use super::{admission, escalate, offer, ownership, participants, resume, start, transfer_exclusion};
+use crate::command::factor::Factor;
 use crate::command::{Author, Override, Principal, TransferTarget};
 use crate::event::{EntryKind, OfferOutcome, Receipt, UnassignReason};
-use crate::factor::Factor;
 use crate::ids::{AgentId, ConversationId, Epoch};
 use crate::rejection::Rejection;
 use crate::state::draft::Draft;

@@ -2,14 +2,14 @@
 
 use super::message::{self, AttributeSource};
 use super::{assignment, close, eviction, offer, snooze, start, status};
-use crate::channels::SUBJECT;
 use crate::command::{Author, Principal};
+use crate::conversation::channels::SUBJECT;
+use crate::conversation::helpdesk::{ConversationStatus, Editor, FieldChange, StatusChange, Update};
 use crate::event::{EntryKind, OfferOutcome, Receipt};
-use crate::helpdesk::{ConversationStatus, Editor, FieldChange, StatusChange, Update};
 use crate::ids::{AgentId, ConversationId, QueueId};
 use crate::rejection::Rejection;
-use crate::resources::ResourceId;
-use crate::roles::TEAM_KIND;
+use crate::settings::resources::ResourceId;
+use crate::settings::roles::TEAM_KIND;
 use crate::state::draft::Draft;
 use crate::state::platform::features;
 use crate::state::rows::conversation::{Alarm, Conversation, Stage};

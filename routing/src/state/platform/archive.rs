@@ -3,10 +3,12 @@
 use std::sync::Arc;
 
 use super::erasure::{self, KeyChange};
-use crate::archive::{ADD_WITHIN_MS, ArchiveObject, Catalog, ObjectId, ObjectKind, UPDATE_OBJECTS_MAX, partition_of};
 use crate::event::Receipt;
 use crate::ids::ConversationId;
-use crate::keys::Slot;
+use crate::platform::archive::{
+    ADD_WITHIN_MS, ArchiveObject, Catalog, ObjectId, ObjectKind, UPDATE_OBJECTS_MAX, partition_of,
+};
+use crate::platform::keys::Slot;
 use crate::rejection::Rejection;
 use crate::state::draft::Draft;
 use crate::state::rows::tenant::Tenant;
@@ -79,7 +81,7 @@ mod tests {
     use super::*;
     use crate::command::{COMMAND_SCHEMA, Command, Envelope};
     use crate::ids::{Millis, TenantId};
-    use crate::keys::RuleNumber;
+    use crate::platform::keys::RuleNumber;
     use crate::state::State;
 
     const TENANT: TenantId = TenantId(1);

@@ -1,20 +1,20 @@
-//! Admits each run of an automation rule once, and keeps the rules' statistics. See [`crate::automation`].
+//! Admits each run of an automation rule once, and keeps the rules' statistics. See [`crate::platform::automation`].
 
 mod steps;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use crate::automation::{
+use crate::event::feed::FeedItem;
+use crate::event::{EntryKind, Event, Receipt};
+use crate::ids::{ConversationId, Millis};
+use crate::limits;
+use crate::platform::automation::{
     AutomationCommand, Cause, Cursor, EVENT_IDS_MAX, EVENT_MAX_BYTES, ElapsedSince, ExternalEvent, RULE_KIND,
     RuleFailure, RuleRun, RuleState,
 };
-use crate::event::{EntryKind, Event, Receipt};
-use crate::feed::FeedItem;
-use crate::ids::{ConversationId, Millis};
-use crate::limits;
 use crate::rejection::Rejection;
-use crate::resources::ResourceId;
+use crate::settings::resources::ResourceId;
 use crate::state::draft::Draft;
 use crate::state::rows::email_tables::insert_bounded;
 use crate::state::{Tenant, validate};

@@ -1,8 +1,9 @@
 //! Applies a bot's response to a conversation as one atomic command, including its messages, tags and attribute
-//! changes. See [`crate::turn`].
+//! changes. See [`crate::conversation::turn`].
 
 use super::features;
 use crate::command::{Author, Principal};
+use crate::conversation::turn::{BotActions, BotOutcome, MESSAGES_MAX, Turn};
 use crate::event::{Receipt, UnassignReason};
 use crate::ids::{AgentId, ConversationId, Epoch, QueueId};
 use crate::limits;
@@ -10,7 +11,6 @@ use crate::rejection::Rejection;
 use crate::state::conversation::{admission, close, message, offer, start};
 use crate::state::draft::Draft;
 use crate::state::validate;
-use crate::turn::{BotActions, BotOutcome, MESSAGES_MAX, Turn};
 
 pub(crate) fn take(d: &mut Draft<'_>, turn: &Turn) -> Result<Receipt, Rejection> {
     let id = turn.conversation;

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use super::outbox;
-use crate::channels::ChannelChange;
+use crate::conversation::channels::ChannelChange;
 use crate::event::{EntryKind, Receipt};
 use crate::limits;
 use crate::rejection::Rejection;

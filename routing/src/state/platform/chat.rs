@@ -3,16 +3,16 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{downloads, outbound};
-use crate::channels::{ChannelAddress, ProviderId};
-use crate::chat::{
+use crate::command::{Author, Value};
+use crate::conversation::channels::{ChannelAddress, ProviderId};
+use crate::conversation::chat::{
     ChannelEvent, ChatEventKind, ChatInput, ChatSummary, LastMessage, PendingDownload, REFERRAL_ATTRIBUTES,
     REPLY_DEADLINE, RecordChatEvent, ResolvedStart,
 };
-use crate::command::{Author, Value};
-use crate::contacts::NAME;
 use crate::event::{EntryKind, Receipt};
 use crate::ids::{ConversationId, FileId, Millis, Seq};
 use crate::limits;
+use crate::platform::contacts::NAME;
 use crate::rejection::Rejection;
 use crate::state::conversation::start::{self, NewConversation};
 use crate::state::conversation::{eviction, message, reopening};

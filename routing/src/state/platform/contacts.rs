@@ -4,10 +4,10 @@
 use std::sync::Arc;
 
 use crate::command::{Principal, Value};
-use crate::contacts::{ContactUpdate, ContactUpdateRecord, FeedbackKind, NOTES};
 use crate::event::{EntryKind, Event, Receipt};
 use crate::ids::CustomerId;
 use crate::limits;
+use crate::platform::contacts::{ContactUpdate, ContactUpdateRecord, FeedbackKind, NOTES};
 use crate::rejection::Rejection;
 use crate::state::conversation::eviction;
 use crate::state::draft::Draft;

@@ -1,17 +1,17 @@
 //! Delivery receipts and bounces for outbound messages.
 
 use super::outbox::{self, push_bounded};
-use crate::channels::{Bounce, DeliveryStatus, ProviderId, SentMessage};
 use crate::command::Reader;
+use crate::conversation::channels::{Bounce, DeliveryStatus, ProviderId, SentMessage};
 use crate::event::Receipt;
 use crate::ids::{ConversationId, Seq};
-use crate::known_bugs;
 use crate::limits;
 use crate::rejection::Rejection;
 use crate::state::conversation::{eviction, merge, message, reopening};
 use crate::state::draft::Draft;
 use crate::state::rows::conversation::Conversation;
 use crate::state::validate;
+use crate::util::known_bugs;
 
 /// Records the delivery status of an outbound message. The status can arrive before the provider has returned the
 /// message's ID, in which case it is saved and applied later.
@@ -138,7 +138,7 @@ fn apply_delivery_status(
             message::read(d, id, Reader::Device, seq)?;
             message::read(d, id, Reader::Customer, seq)
         }
-        DeliveryStatus::Failed(_) if known_bugs::put_in("routing::failure_not_shown") => Ok(d.receipt_for(id)),
+        DeliveryStatus::Failed(_) if known_bugs::is_injected("routing::failure_not_shown") => Ok(d.receipt_for(id)),
         DeliveryStatus::Failed(why) => outbox::mark_failed(d, id, seq, why).map(|entry| undelivered(d, entry)),
         DeliveryStatus::Missed(why) => outbox::report(d, id, seq, why).map(|entry| undelivered(d, entry)),
     }

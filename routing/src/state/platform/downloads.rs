@@ -4,7 +4,7 @@
 //! entry or reports its failure, so it is stored exactly once and never lost silently.
 
 use super::{files, outbox};
-use crate::chat::PendingDownload;
+use crate::conversation::chat::PendingDownload;
 use crate::event::{EntryKind, Receipt};
 use crate::ids::{ConversationId, FileId, Millis, Seq};
 use crate::limits;

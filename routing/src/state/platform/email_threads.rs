@@ -1,7 +1,7 @@
 //! Finds earlier inbound emails, to recognize redeliveries and replies that refer to none of our own emails.
 
-use crate::channels::{ChannelAddress, ProviderId};
-use crate::email::Email;
+use crate::conversation::channels::{ChannelAddress, ProviderId};
+use crate::conversation::email::Email;
 use crate::ids::{ConversationId, Millis, Seq};
 use crate::limits;
 use crate::rejection::Rejection;

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use crate::channels::ChannelAddress;
+use crate::conversation::channels::ChannelAddress;
+use crate::conversation::features::{BotState, ExternalParticipant, FeatureState, Features, PushChange, PushTransport};
 use crate::event::{EntryKind, Receipt};
-use crate::features::{BotState, ExternalParticipant, FeatureState, Features, PushChange, PushTransport};
 use crate::ids::{ConversationId, CustomerId};
 use crate::limits;
 use crate::rejection::Rejection;

@@ -5,10 +5,10 @@ use std::sync::Arc;
 use super::holds;
 use super::outbox::push_bounded;
 use super::upload_limits::{self, free, is_visitor};
-use crate::chat::PendingDownload;
 use crate::command::{Author, Principal};
+use crate::conversation::chat::PendingDownload;
+use crate::conversation::files::{Blob, FileHead, FileRole, SmallFile, StoredFile, Upload};
 use crate::event::{EntryKind, Event, Receipt};
-use crate::files::{Blob, FileHead, FileRole, SmallFile, StoredFile, Upload};
 use crate::ids::{ConversationId, CustomerId, FileId};
 use crate::limits;
 use crate::rejection::Rejection;
@@ -264,7 +264,9 @@ fn author(d: &Draft<'_>, conversation: ConversationId, by: &Principal) -> Result
             epoch: row.epoch,
         },
         Principal::Agent(agent) if row.role_of(*agent).is_some() => Author::Participant { agent: *agent },
-        Principal::Admin(name) if row.is_call() && !name.starts_with(crate::roles::API_KEY_PREFIX) => Author::System,
+        Principal::Admin(name) if row.is_call() && !name.starts_with(crate::settings::roles::API_KEY_PREFIX) => {
+            Author::System
+        }
         _ => Author::Supervisor(by.clone()),
     })
 }

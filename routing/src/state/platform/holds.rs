@@ -4,11 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use crate::command::Principal;
-use crate::contacts::ContactUpdate;
 use crate::event::{Event, Receipt};
-use crate::holds::{Hold, HoldTarget};
 use crate::ids::{ConversationId, CustomerId, Millis};
 use crate::limits;
+use crate::platform::contacts::ContactUpdate;
+use crate::platform::holds::{Hold, HoldTarget};
 use crate::rejection::Rejection;
 use crate::state::draft::Draft;
 use crate::state::rows::tenant::Tenant;

@@ -8,11 +8,11 @@ use super::{contacts, email_threads, erasure, features};
 use crate::command::{
     Import, ImportSummary, ImportedConversation, ImportedEntry, OpenImport, Principal, Reader, TOKEN_ATTRIBUTES,
 };
-use crate::contacts::{ContactUpdate, ContactUpdateRecord, Feedback, FeedbackKind};
+use crate::conversation::features::FeatureState;
 use crate::event::{AgentItemKind, CloseOutcome, Entry, EntryKind, Event, Receipt};
-use crate::features::FeatureState;
 use crate::ids::{CustomerId, Epoch, Millis, Seq};
 use crate::limits;
+use crate::platform::contacts::{ContactUpdate, ContactUpdateRecord, Feedback, FeedbackKind};
 use crate::rejection::Rejection;
 use crate::settings::{Classification, Selector};
 use crate::state::conversation::ownership;
@@ -386,7 +386,10 @@ fn validate_summary(summary: &ImportSummary, started_at_ms: Millis) -> Result<()
             open.email_message_ids.len(),
             limits::INBOUND_DEDUP_WINDOW,
         )?;
-        let is_call = summary.channel.is_spoken() || summary.attributes.contains_key(crate::channels::TELEPHONE_LINE);
+        let is_call = summary.channel.is_spoken()
+            || summary
+                .attributes
+                .contains_key(crate::conversation::channels::TELEPHONE_LINE);
         if summary.queue.is_none() || summary.rating.is_some() || is_call {
             let why = "an open conversation needs a queue, and cannot be rated or be a call";
             return Err(validate::invalid("status", why));

@@ -6,17 +6,17 @@
 use super::email_threads::{self, Thread};
 use super::outbox::{self, push_bounded};
 use super::{chat, quarantine, reply_limits};
-use crate::channels::{
+use crate::command::{Author, Body, Reader, STAFF_ATTRIBUTES, TOKEN_ATTRIBUTES, Value};
+use crate::conversation::channels::{
     AUTO_REPLY, AUTOMATIC, CAMPAIGN, ChannelAddress, EMAIL, IN_REPLY_TO, ProviderId, RECIPIENT, SUBJECT,
 };
-use crate::chat::ChatInput;
-use crate::command::{Author, Body, Reader, STAFF_ATTRIBUTES, TOKEN_ATTRIBUTES, Value};
-use crate::email::{Email, SenderClaim};
+use crate::conversation::chat::ChatInput;
+use crate::conversation::email::{Email, SenderClaim};
+use crate::conversation::helpdesk::ConversationStatus;
+use crate::conversation::quarantine::QuarantineReason;
 use crate::event::{EntryKind, Event, Receipt};
-use crate::helpdesk::ConversationStatus;
 use crate::ids::{ConversationId, CustomerId, Seq};
 use crate::limits;
-use crate::quarantine::QuarantineReason;
 use crate::rejection::Rejection;
 use crate::state::conversation::start::{self, NewConversation};
 use crate::state::conversation::{eviction, merge, message, reopening};

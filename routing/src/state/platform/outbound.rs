@@ -3,10 +3,10 @@
 use std::sync::Arc;
 
 use super::outbox;
-use crate::channels::{ChannelAddress, OutboundStart, TRANSCRIPT_OF};
+use crate::command::factor::Factor;
 use crate::command::{Body, Principal, Value};
+use crate::conversation::channels::{ChannelAddress, OutboundStart, TRANSCRIPT_OF};
 use crate::event::{Event, Receipt};
-use crate::factor::Factor;
 use crate::ids::{Millis, QueueId};
 use crate::limits;
 use crate::rejection::Rejection;

@@ -7,14 +7,14 @@
 use serde::{Deserialize, Serialize};
 
 use super::{mentions, reply_limits};
-use crate::channels::{ACCOUNT_KIND, AUTOMATIC, ChannelAddress, DeliveryState, SUBJECT};
 use crate::command::{Author, Principal, Value};
-use crate::email::{Email, Mailbox};
+use crate::conversation::channels::{ACCOUNT_KIND, AUTOMATIC, ChannelAddress, DeliveryState, SUBJECT};
+use crate::conversation::email::{Email, Mailbox};
 use crate::event::{EntryKind, Event, Receipt};
 use crate::ids::{AgentId, ConversationId, Millis, Seq};
 use crate::limits;
 use crate::rejection::Rejection;
-use crate::resources::ResourceId;
+use crate::settings::resources::ResourceId;
 use crate::state::Tenant;
 use crate::state::draft::Draft;
 use crate::state::rows::conversation::{Alarm, Conversation};

@@ -1,11 +1,11 @@
-//! Starts conversations in [quarantine](crate::quarantine).
+//! Starts conversations in [quarantine](crate::conversation::quarantine).
 
 use crate::command::{Author, Body};
-use crate::email::SenderClaim;
+use crate::conversation::email::SenderClaim;
+use crate::conversation::quarantine::QuarantineReason;
 use crate::event::{EntryKind, Event};
 use crate::ids::Seq;
 use crate::limits;
-use crate::quarantine::QuarantineReason;
 use crate::rejection::Rejection;
 use crate::state::conversation::start::{self, NewConversation};
 use crate::state::draft::Draft;

@@ -1,10 +1,10 @@
-//! Writes and lists [records](crate::records).
+//! Writes and lists [records](crate::platform::records).
 
 use super::contacts;
-use crate::contacts::ContactUpdate;
 use crate::event::{Event, Receipt};
 use crate::limits::FILE_PART_MAX_BYTES;
-use crate::records::{
+use crate::platform::contacts::ContactUpdate;
+use crate::platform::records::{
     KEY_MAX_BYTES, KeyRange, RECORDS_MAX, RecordCondition, RecordEvent, RecordHead, RecordId, RecordPart, RecordValue,
     RecordWrite, STAGED_LIFETIME_MS, TOTAL_MAX_BYTES,
 };

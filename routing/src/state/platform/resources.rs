@@ -5,17 +5,17 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use crate::automation::{RULE_KIND, RULES_MAX};
 use crate::command::Principal;
+use crate::conversation::helpdesk::{CONVERSATION_FIELD_KIND, FIELD_NAME_MAX_BYTES};
 use crate::event::{Event, Receipt};
-use crate::helpdesk::{CONVERSATION_FIELD_KIND, FIELD_NAME_MAX_BYTES};
 use crate::limits;
+use crate::platform::automation::{RULE_KIND, RULES_MAX};
 use crate::rejection::Rejection;
-use crate::resources::{
+use crate::settings::resources::{
     BOT_KIND, Checkpoint, CheckpointSlot, Needed, ResourceChange, ResourceContent, ResourceId, ResourceVersion,
     SECRET_KIND, TAG_KIND,
 };
-use crate::roles;
+use crate::settings::roles;
 use crate::state::conversation::participants;
 use crate::state::draft::Draft;
 use crate::state::{presence, validate};

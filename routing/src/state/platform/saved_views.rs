@@ -5,7 +5,7 @@ use std::sync::Arc;
 use crate::event::Receipt;
 use crate::ids::{AgentId, ViewId};
 use crate::rejection::Rejection;
-use crate::saved_views::{SAVED_VIEWS_MAX, SavedView, VIEW_FILTER_MAX_BYTES, VIEW_NAME_MAX_BYTES};
+use crate::settings::saved_views::{SAVED_VIEWS_MAX, SavedView, VIEW_FILTER_MAX_BYTES, VIEW_NAME_MAX_BYTES};
 use crate::state::draft::Draft;
 use crate::state::rows::tenant::Tenant;
 use crate::state::validate;

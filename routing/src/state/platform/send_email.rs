@@ -1,12 +1,14 @@
 //! Outbound email: replies and side conversations that staff compose, and the emails that carry ordinary messages.
 
 use super::{files, outbox};
-use crate::channels::ChannelAddress;
 use crate::command::{Author, Principal, RecordEmail, SendEmail};
-use crate::email::Email;
+use crate::conversation::channels::ChannelAddress;
+use crate::conversation::email::Email;
+use crate::conversation::outbound_email::{
+    ATTACHMENTS_MAX, QUOTED_MAX, RECIPIENTS_MAX, SIGNATURE_MAX_BYTES, message_id,
+};
 use crate::event::{EntryKind, Receipt};
 use crate::ids::{ConversationId, Seq};
-use crate::outbound_email::{ATTACHMENTS_MAX, QUOTED_MAX, RECIPIENTS_MAX, SIGNATURE_MAX_BYTES, message_id};
 use crate::rejection::Rejection;
 use crate::state::conversation::message;
 use crate::state::draft::Draft;

@@ -2,8 +2,8 @@
 //! the room of a more trusted one.
 
 use crate::command::Principal;
+use crate::conversation::files::{FileRole, Upload};
 use crate::event::Event;
-use crate::files::{FileRole, Upload};
 use crate::ids::{ConversationId, FileId};
 use crate::limits;
 use crate::rejection::Rejection;

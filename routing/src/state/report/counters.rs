@@ -4,7 +4,7 @@ use super::ReportFold;
 use crate::event::{AgentItem, AgentItemKind, CloseOutcome, Event, OfferOutcome};
 use crate::ids::{AgentId, ConversationId, Millis};
 use crate::limits::RATING_MAX;
-use crate::repeats::{Mark, Resolution};
+use crate::platform::repeats::{Mark, Resolution};
 use crate::report::{Metrics, Subject, quarter_hour_of};
 use crate::state::rows::conversation::Conversation;
 

@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 
 use super::Report;
-use crate::chunked_map::ChunkedMap;
 use crate::ids::{AgentId, ConversationId, Millis, QueueId};
 use crate::report::{AgentTime, Metrics, RowKey, Subject};
 use crate::state::rows::tenant::Tenant;
+use crate::util::chunked_map::ChunkedMap;
 use crate::view::QueueRates;
 
 /// A summary of the conversations that are waiting in one queue at one priority.

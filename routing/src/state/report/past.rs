@@ -7,7 +7,7 @@ use super::{Report, ReportFold};
 use crate::event::{CloseOutcome, Event};
 use crate::ids::Millis;
 use crate::limits::RATING_MAX;
-use crate::repeats::Mark;
+use crate::platform::repeats::Mark;
 use crate::report::{ATTENTION_ONE, Metrics, Subject, quarter_hour_of};
 use crate::state::draft::Changes;
 use crate::state::rows::conversation::{Conversation, FirstWait, WaitEnd};

@@ -1,4 +1,4 @@
-//! Emits the marks from which repeat contacts are found, and counts those that were found. See [`crate::repeats`].
+//! Emits the marks from which repeat contacts are found, and counts those that were found. See [`crate::platform::repeats`].
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -6,8 +6,8 @@ use std::sync::Arc;
 use super::ReportFold;
 use crate::event::{Event, Receipt};
 use crate::limits;
+use crate::platform::repeats::{Mark, RepeatBatch, RepeatProgress};
 use crate::rejection::Rejection;
-use crate::repeats::{Mark, RepeatBatch, RepeatProgress};
 use crate::report::{Metrics, RowKey, Subject, quarter_hour_of};
 use crate::state::draft::Draft;
 use crate::state::rows::conversation::Conversation;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use super::ReportFold;
 use crate::event::CloseOutcome;
-use crate::repeats::Mark;
+use crate::platform::repeats::Mark;
 use crate::report::{Subject, quarter_hour_of};
 use crate::state::rows::conversation::{Conversation, Stage};
 

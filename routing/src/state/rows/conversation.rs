@@ -22,8 +22,8 @@ use self::triage::Triage;
 use super::interned::Interned;
 use super::sparse_box::SparseBox;
 use crate::command::{Due, Role, Schedule, ScheduleUntil, Timer, Value};
+use crate::conversation::features::Features;
 use crate::event::{ConversationView, Entry, EntryKind, Phase};
-use crate::features::Features;
 use crate::ids::{AgentId, Channel, ConversationId, CustomerId, Epoch, Millis, QueueId, Seq};
 use crate::state::report::Leg;
 use crate::view::Demand;
@@ -386,12 +386,13 @@ impl Conversation {
 
     /// Returns whether the conversation is a phone call, in which a lack of messages does not mean inactivity.
     pub(crate) fn is_call(&self) -> bool {
-        self.attributes.contains_key(crate::channels::TELEPHONE_LINE)
+        self.attributes
+            .contains_key(crate::conversation::channels::TELEPHONE_LINE)
     }
 
     /// Returns whether the conversation is a phone call that an agent placed.
     pub(crate) fn is_outbound_call(&self) -> bool {
-        self.is_call() && self.attributes.contains_key(crate::channels::DIAL_STATUS)
+        self.is_call() && self.attributes.contains_key(crate::conversation::channels::DIAL_STATUS)
     }
 
     pub(crate) fn open(&self) -> bool {

@@ -7,8 +7,8 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 use thin_vec::ThinVec;
 
-use crate::chunked_map::ChunkedMap;
 use crate::ids::{ConversationId, Millis, Seq};
+use crate::util::chunked_map::ChunkedMap;
 
 /// The number of rows that each insertion checks for expiry.
 const SWEEP_LEN: usize = 8;
@@ -56,7 +56,7 @@ pub(crate) fn insert_bounded<V>(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::random::SplitMix64;
+    use crate::util::random::SplitMix64;
 
     #[test]
     fn a_table_is_bounded_by_expiry_and_by_capacity() {

@@ -7,8 +7,8 @@ use super::agent::Agent;
 use super::conversation::{Conversation, RoutingRequirements};
 use super::interned::Interned;
 use super::queue::Queue;
-use crate::channels::ChannelAddress;
 use crate::command::Value;
+use crate::conversation::channels::ChannelAddress;
 use crate::event::Phase;
 use crate::ids::{AgentId, Channel, ConversationId, CustomerId, Millis, QueueId};
 

@@ -8,14 +8,14 @@ use super::conversation::{Alarm, Conversation, ConversationExtras, Stage};
 use super::index::Index;
 use super::tenant::Tenant;
 use crate::command::Reader;
-use crate::helpdesk::ConversationStatus;
+use crate::conversation::helpdesk::ConversationStatus;
 use crate::ids::{AgentId, Channel, ConversationId, QueueId};
 use crate::limits;
 use crate::settings::AbsentAssignee;
 use crate::sla::{SlaMetric, SlaStatus};
 use crate::state::report::WaitingClass;
+use crate::util::violation::{Violation, bounded, follows, holds};
 use crate::view::Presence;
-use crate::violation::{Violation, bounded, follows, holds};
 
 impl Tenant {
     /// Checks the assignee, participants, timers, read positions, requirements and size limits of up to `rows`

@@ -1,13 +1,13 @@
-//! The index of a tenant's [records](crate::records).
+//! The index of a tenant's [records](crate::platform::records).
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use crate::chunked_map::ChunkedMap;
 use crate::ids::Millis;
-use crate::records::{RecordHead, RecordId, RecordValue};
+use crate::platform::records::{RecordHead, RecordId, RecordValue};
+use crate::util::chunked_map::ChunkedMap;
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct RecordRows {

@@ -10,24 +10,24 @@ use super::index::{Index, PhaseCounts};
 use super::queue::Queue;
 use super::sla::TenantSlas;
 use super::tombstones::Tombstones;
-use crate::archive::Catalog;
-use crate::audit::AuditChain;
-use crate::chunked_map::ChunkedMap;
 use crate::command::Principal;
+use crate::conversation::files::Upload;
+use crate::event::audit::AuditChain;
+use crate::event::feed::FeedCount;
 use crate::event::{AgentItem, ClosedConversation, ConversationView};
-use crate::feed::FeedCount;
-use crate::files::Upload;
-use crate::holds::{Hold, HoldTarget};
 use crate::ids::{AgentId, CalendarId, ConversationId, CustomerId, FileId, Millis, QueueId, Seq, SkillName, ViewId};
-use crate::keys::Keys;
-use crate::known_bugs;
-use crate::quotas::StateQuotas;
-use crate::resources::{BOT_KIND, Checkpoint, CheckpointSlot, ResourceId};
-use crate::saved_views::SavedView;
+use crate::platform::archive::Catalog;
+use crate::platform::holds::{Hold, HoldTarget};
+use crate::platform::keys::Keys;
+use crate::platform::quotas::StateQuotas;
+use crate::settings::resources::{BOT_KIND, Checkpoint, CheckpointSlot, ResourceId};
+use crate::settings::saved_views::SavedView;
 use crate::settings::{Calendar, Classification, PolicyVersion, RoutingSettings, Rule, Rules};
 use crate::state::idempotency::{Window, WindowKey};
 use crate::state::platform::resources::Resource;
 use crate::state::report::Report;
+use crate::util::chunked_map::ChunkedMap;
+use crate::util::known_bugs;
 use crate::view::{Mention, Presence, QueueRates, QueueView, RotationState, Views, stride};
 
 /// A business hours calendar and its current open or closed status.
@@ -47,7 +47,7 @@ pub(crate) struct CalendarRow {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct TenantRows {
     pub name: Arc<str>,
-    pub residence: crate::residence::Residence,
+    pub residence: crate::platform::residence::Residence,
     pub conversations: ChunkedMap<ConversationId, Conversation>,
     pub tombstones: Tombstones,
     /// Recent inbound emails, both by their content and by their `Message-ID`.
@@ -171,13 +171,13 @@ impl TenantRows {
     pub(crate) fn as_captured(&self) -> Self {
         let mut stored = self.clone();
         // Deliberate bugs, which can be injected to verify that the tests detect them.
-        if known_bugs::put_in("routing::windows_lost_in_snapshot") {
+        if known_bugs::is_injected("routing::windows_lost_in_snapshot") {
             stored.windows = ChunkedMap::default();
         }
-        if known_bugs::put_in("routing::snapshot_without_side_tables") {
+        if known_bugs::is_injected("routing::snapshot_without_side_tables") {
             (stored.calendars, stored.streams) = (BTreeMap::new(), ChunkedMap::default());
         }
-        if known_bugs::put_in("routing::timers_only_in_memory") {
+        if known_bugs::is_injected("routing::timers_only_in_memory") {
             for (id, row) in self.conversations.iter() {
                 let alarms = Default::default();
                 stored.conversations.put(

@@ -9,8 +9,8 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 use thin_vec::ThinVec;
 
-use crate::chunked_map::ChunkedMap;
 use crate::ids::{ConversationId, Millis};
+use crate::util::chunked_map::ChunkedMap;
 
 /// The number of tombstones that each insertion checks for expiry. In a steady state, about one in this many is expired.
 const SWEEP_LEN: usize = 8;
@@ -105,7 +105,7 @@ impl Tombstones {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::random::SplitMix64;
+    use crate::util::random::SplitMix64;
 
     #[test]
     fn expired_tombstones_do_not_accumulate() {

@@ -176,7 +176,7 @@ fn unsupported_version_is_named_in_the_error() {
 
 #[test]
 fn holds_may_exceed_the_size_of_one_frame() {
-    use crate::holds::{Hold, HoldTarget};
+    use crate::platform::holds::{Hold, HoldTarget};
 
     let hold = Hold {
         // Stands in for a long list of conversations, which is slow to build.

@@ -1,18 +1,10 @@
 import { useNavigate } from "@tanstack/react-router";
+import { Actions, FieldRow, ResourceField, SettingsForm, SettingsPage, useAction, usePageLocation } from "@/forms";
+import { ResourceHistory } from "@/forms/ResourceActions";
 import { t } from "@/i18n";
 import { BotMenu, StatusBadge } from "@/settings/bots/BotActions";
 import { DeploymentFields } from "@/settings/bots/DeploymentFields";
 import { deleteDraft } from "@/settings/bots/queries";
-import {
-  Actions,
-  FieldRow,
-  ResourceField,
-  SettingsForm,
-  SettingsPage,
-  useAction,
-  usePageLocation,
-} from "@/settings/kit";
-import { ResourceHistory } from "@/settings/kit/ResourceActions";
 import { Banner, Button, Card, LinkButton, TextField } from "@/ui";
 import { MessagesAndLimits, ToolsCard } from "./AgentFields";
 import { BenchCard, BenchDialog } from "./Bench";

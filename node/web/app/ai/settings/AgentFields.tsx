@@ -1,4 +1,3 @@
-import { t } from "@/i18n";
 import {
   Advanced,
   DurationField,
@@ -8,7 +7,8 @@ import {
   NumberField,
   type Scope,
   useResourceList,
-} from "@/settings/kit";
+} from "@/forms";
+import { t } from "@/i18n";
 import { Card, Checkbox, LinkButton } from "@/ui";
 import styles from "../Ai.module.css";
 import { type Agent, useUsage } from "./queries";

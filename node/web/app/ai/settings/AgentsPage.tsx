@@ -1,17 +1,9 @@
 import { Plus } from "lucide-react";
+import { editPath, ItemTable, Loaded, SettingsPage, useCanWrite, usePageLocation, useResourceList } from "@/forms";
 import { t } from "@/i18n";
+import { NotFoundPage } from "@/navigation/StatusPages";
 import { StatusBadge } from "@/settings/bots/BotActions";
 import { useBots } from "@/settings/bots/queries";
-import {
-  editPath,
-  ItemTable,
-  Loaded,
-  SettingsPage,
-  useCanWrite,
-  usePageLocation,
-  useResourceList,
-} from "@/settings/kit";
-import { NotFoundPage } from "@/shell/StatusPages";
 import { EmptyState, formatNumber, LinkButton } from "@/ui";
 import { AgentEditor } from "./AgentEditor";
 import { useUsage } from "./queries";

@@ -1,4 +1,3 @@
-import { t } from "@/i18n";
 import {
   Excerpt,
   editPath,
@@ -8,7 +7,8 @@ import {
   ResourcePage,
   SecretField,
   useResourceList,
-} from "@/settings/kit";
+} from "@/forms";
+import { t } from "@/i18n";
 import { Banner, Button, Card, LinkButton, SkeletonRows, TextField } from "@/ui";
 import styles from "../Ai.module.css";
 import { useMcpTools } from "./queries";

@@ -1,7 +1,6 @@
 import { useMutation } from "@tanstack/react-query";
 import { Cloud, PlugZap, Server } from "lucide-react";
 import { api, errorMessage, unwrap } from "@/data";
-import { t } from "@/i18n";
 import {
   Actions,
   DurationField,
@@ -13,7 +12,8 @@ import {
   Tiles,
   useCanWrite,
   usePageLocation,
-} from "@/settings/kit";
+} from "@/forms";
+import { t } from "@/i18n";
 import { Banner, Button, Card, Checkbox, TextField } from "@/ui";
 
 const PRESETS: Record<string, string> = {

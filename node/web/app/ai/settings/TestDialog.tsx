@@ -1,6 +1,6 @@
 import { useState } from "react";
+import { ChoiceField, createScope, FieldRow, ResourceField, useResourceList } from "@/forms";
 import { t } from "@/i18n";
-import { ChoiceField, createScope, FieldRow, ResourceField, useResourceList } from "@/settings/kit";
 import { Button, Dialog, Select, TextField } from "@/ui";
 import styles from "../Ai.module.css";
 import { Fold } from "../Turn";

@@ -1,7 +1,7 @@
 import type { Schemas } from "@kaiwa/sdk";
 import { Plus, X } from "lucide-react";
+import { Actions, FieldRow, ListField, type Scope, useResourceList } from "@/forms";
 import { t } from "@/i18n";
-import { Actions, FieldRow, ListField, type Scope, useResourceList } from "@/settings/kit";
 import { Banner, Button, Card, Checkbox, IconButton, Select, TextField } from "@/ui";
 import styles from "../Ai.module.css";
 import { Fold } from "../Turn";

@@ -1,15 +1,7 @@
 import type { Schemas } from "@kaiwa/sdk";
 import { useState } from "react";
+import { Advanced, FieldRow, OAuthClientFields, ResourceField, SchemaForm, type Scope, SecretField } from "@/forms";
 import { t } from "@/i18n";
-import {
-  Advanced,
-  FieldRow,
-  OAuthClientFields,
-  ResourceField,
-  SchemaForm,
-  type Scope,
-  SecretField,
-} from "@/settings/kit";
 import { Card, Radio, RadioGroup, Select, TextField } from "@/ui";
 import { type Tool, toolFromOffer, useMcpTools } from "./queries";
 import { toExpression, toTemplate } from "./urlTemplate";

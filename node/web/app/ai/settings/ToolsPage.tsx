@@ -1,5 +1,5 @@
+import { Excerpt, LocalizedField, ResourcePage, type Scope, usePageLocation } from "@/forms";
 import { t } from "@/i18n";
-import { Excerpt, LocalizedField, ResourcePage, type Scope, usePageLocation } from "@/settings/kit";
 import { Badge, Card, Checkbox, Radio, RadioGroup, SkeletonRows, TextField } from "@/ui";
 import { type Tool, toolFromOffer, useMcpTools } from "./queries";
 import { ToolParameters } from "./ToolParameters";

@@ -2,17 +2,9 @@ import type { Schemas } from "@kaiwa/sdk";
 import { useNavigate } from "@tanstack/react-router";
 import { useRef, useState } from "react";
 import { api, unwrap } from "@/data";
+import { editPath, type Item, inWorkspace, refreshSettings, useCanWrite, useForm, usePageLocation } from "@/forms";
 import { t } from "@/i18n";
 import { BOT_DEFAULTS, type BotEntry } from "@/settings/bots/queries";
-import {
-  editPath,
-  type Item,
-  inWorkspace,
-  refreshSettings,
-  useCanWrite,
-  useForm,
-  usePageLocation,
-} from "@/settings/kit";
 import { AGENT_DEFAULTS } from "./AgentFields";
 import type { Agent } from "./queries";
 

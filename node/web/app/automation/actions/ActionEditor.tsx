@@ -1,7 +1,7 @@
 import { ArrowDown, ArrowUp, Ellipsis, Plus, Trash2 } from "lucide-react";
 import { useRef } from "react";
+import { FieldGroup, type Scope } from "@/forms";
 import { t } from "@/i18n";
-import { FieldGroup, type Scope } from "@/settings/kit";
 import { Button, IconButton, Menu, MenuItem, MenuTrigger, Picker } from "@/ui";
 import { ActionFields } from "./ActionFields";
 import styles from "./Actions.module.css";

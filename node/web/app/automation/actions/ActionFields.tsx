@@ -6,7 +6,6 @@ import { TemplateEditor } from "@/composer/templates/TemplateEditor";
 import { attempt } from "@/conversation/operations";
 import { useChannelAccounts } from "@/conversation/queries";
 import { useCan, useResources } from "@/data";
-import { t } from "@/i18n";
 import {
   AgentField,
   ChoiceField,
@@ -20,7 +19,8 @@ import {
   TagsField,
   TeamField,
   useResourceList,
-} from "@/settings/kit";
+} from "@/forms";
+import { t } from "@/i18n";
 import {
   Button,
   Checkbox,

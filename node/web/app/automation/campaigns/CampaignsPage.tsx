@@ -1,7 +1,6 @@
 import { useTemplates } from "@/composer/templates/queries";
 import { TemplateEditor } from "@/composer/templates/TemplateEditor";
 import { useNames, useResources } from "@/data";
-import { t } from "@/i18n";
 import {
   Advanced,
   ChoiceField,
@@ -12,8 +11,9 @@ import {
   QueueField,
   ResourcePage,
   useResourceList,
-} from "@/settings/kit";
-import { BROWSER_ZONE, TimeZoneField } from "@/settings/policy/TimeZoneField";
+} from "@/forms";
+import { BROWSER_ZONE, TimeZoneField } from "@/forms/TimeZoneField";
+import { t } from "@/i18n";
 import { Banner, Card, ChannelIcon, humanize, TextField } from "@/ui";
 import { SendCard } from "./SendCard";
 

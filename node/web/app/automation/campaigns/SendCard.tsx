@@ -1,8 +1,8 @@
 import { useMutation } from "@tanstack/react-query";
 import { useMemo, useState } from "react";
 import { unwrap, useCan, useDirectory } from "@/data";
+import { Actions, Advanced, CopyField, Hint, type Item } from "@/forms";
 import { t } from "@/i18n";
-import { Actions, Advanced, CopyField, Hint, type Item } from "@/settings/kit";
 import { Banner, Button, Card, Form, humanize, TextField } from "@/ui";
 import { ListDialog } from "./ListDialog";
 import { postMessage, refusalOf } from "./sending";

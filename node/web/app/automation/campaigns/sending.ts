@@ -1,8 +1,8 @@
 import type { Schemas } from "@kaiwa/sdk";
 import { useEffect, useRef, useState } from "react";
 import { ApiError, api, errorMessage, unwrap } from "@/data";
+import { inWorkspace } from "@/forms";
 import { isMessageKey, t } from "@/i18n";
-import { inWorkspace } from "@/settings/kit";
 import type { Row } from "./recipients";
 
 export const postMessage = (campaign: string, body: Schemas["CampaignRecipient"]) =>

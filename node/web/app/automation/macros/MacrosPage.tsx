@@ -1,5 +1,5 @@
+import { Excerpt, ResourcePage } from "@/forms";
 import { t } from "@/i18n";
-import { Excerpt, ResourcePage } from "@/settings/kit";
 import { Card, TextField } from "@/ui";
 import { ActionEditor } from "../actions/ActionEditor";
 import { actionErrors, numberActions, useActionText } from "../actions/model";

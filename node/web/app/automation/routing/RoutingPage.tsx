@@ -1,7 +1,7 @@
 import { useNavigate } from "@tanstack/react-router";
 import { Plus } from "lucide-react";
+import { usePageLocation } from "@/forms";
 import { t } from "@/i18n";
-import { usePageLocation } from "@/settings/kit";
 import { BackToList, DeleteMenu, nameOf, PolicyPage, usePolicyDraft } from "@/settings/policy";
 import { PublishedFindings } from "@/settings/policy/Findings";
 import { Button } from "@/ui";

@@ -1,7 +1,7 @@
 import { Split, X } from "lucide-react";
 import { ConditionBuilder } from "@/conditions";
+import { Actions, Advanced, FieldRow, NumberField, type Scope } from "@/forms";
 import { t } from "@/i18n";
-import { Actions, Advanced, FieldRow, NumberField, type Scope } from "@/settings/kit";
 import { type Classification, effectiveFallback, type Policy, type Rule } from "@/settings/policy";
 import { CLASSIFICATION, CLASSIFICATION_DEFAULTS } from "@/settings/policy/definitions";
 import styles from "@/settings/policy/Policy.module.css";

@@ -1,7 +1,7 @@
 import { ArrowDown, ArrowUp } from "lucide-react";
 import { useConditionText } from "@/conditions";
+import { Excerpt, ItemTable, type Scope } from "@/forms";
 import { t } from "@/i18n";
-import { Excerpt, ItemTable, type Scope } from "@/settings/kit";
 import { type Classification, effectiveFallback, nameOf, type Policy, type Rule } from "@/settings/policy";
 import { CLASSIFICATION_DEFAULTS } from "@/settings/policy/definitions";
 import styles from "@/settings/policy/Policy.module.css";

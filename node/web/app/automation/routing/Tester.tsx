@@ -4,7 +4,6 @@ import { useState } from "react";
 import { useCompanyChoices } from "@/conditions/companies";
 import { useFields } from "@/conditions/fields";
 import { api, errorMessage, unwrap } from "@/data";
-import { t } from "@/i18n";
 import {
   Actions,
   Advanced,
@@ -16,7 +15,8 @@ import {
   isEqual,
   ListField,
   TagsField,
-} from "@/settings/kit";
+} from "@/forms";
+import { t } from "@/i18n";
 import { nameOf, type Policy, usePolicyDraft } from "@/settings/policy";
 import { asSentence } from "@/settings/policy/Findings";
 import styles from "@/settings/policy/Policy.module.css";

@@ -1,7 +1,6 @@
 import { useQuery } from "@tanstack/react-query";
 import { ConditionBuilder, isEmpty } from "@/conditions";
 import { describeActionError } from "@/conversation/transcript/events";
-import { t } from "@/i18n";
 import {
   Advanced,
   ChoiceField,
@@ -12,7 +11,8 @@ import {
   Hint,
   ResourceField,
   type Scope,
-} from "@/settings/kit";
+} from "@/forms";
+import { t } from "@/i18n";
 import { choicesOf } from "@/settings/policy/model";
 import { policyQuery } from "@/settings/policy/queries";
 import { Banner, Card, Checkbox, formatDateTime, LinkButton, Select, statusLabel, TextField } from "@/ui";

@@ -2,7 +2,6 @@ import { useMutation } from "@tanstack/react-query";
 import { Plus, TriangleAlert, Zap } from "lucide-react";
 import { useConditionText } from "@/conditions";
 import { errorMessage } from "@/data";
-import { t } from "@/i18n";
 import {
   type Column,
   changeResources,
@@ -18,7 +17,8 @@ import {
   useCanWrite,
   usePageLocation,
   useResourceList,
-} from "@/settings/kit";
+} from "@/forms";
+import { t } from "@/i18n";
 import { Badge, EmptyState, formatNumber, LinkButton, RelativeTime, Switch, toast } from "@/ui";
 import { OrderMenu } from "../actions/ActionEditor";
 import { actionLabel, move } from "../actions/model";

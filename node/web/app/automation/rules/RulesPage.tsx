@@ -1,7 +1,7 @@
 import { useConditionDescriber } from "@/conditions";
 import { useCanInAllQueues } from "@/data";
+import { ResourcePage, useResourceList } from "@/forms";
 import { t } from "@/i18n";
-import { ResourcePage, useResourceList } from "@/settings/kit";
 import { numberActions, useActionText } from "../actions/model";
 import { DryRun } from "./DryRun";
 import { ruleErrors, TRIGGERS, triggerText } from "./model";

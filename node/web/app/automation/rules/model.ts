@@ -2,8 +2,8 @@ import type { Schemas } from "@kaiwa/sdk";
 import { useQuery } from "@tanstack/react-query";
 import { conditionErrors } from "@/conditions";
 import { api, keys, unwrap } from "@/data";
+import { inWorkspace } from "@/forms";
 import { t } from "@/i18n";
-import { inWorkspace } from "@/settings/kit";
 import { formatDuration, humanize, statusLabel } from "@/ui";
 import { actionErrors, HOUR_MS, requiredErrors } from "../actions/model";
 

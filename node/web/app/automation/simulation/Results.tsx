@@ -1,7 +1,7 @@
 import type { Schemas } from "@kaiwa/sdk";
 import { Chart } from "@/charts";
+import { Advanced, Hint } from "@/forms";
 import { t } from "@/i18n";
-import { Advanced, Hint } from "@/settings/kit";
 import { Comparison } from "@/settings/policy/Comparison";
 import { asSentence } from "@/settings/policy/Findings";
 import styles from "@/settings/policy/Policy.module.css";

@@ -1,8 +1,8 @@
 import { Trash2 } from "lucide-react";
 import { Fragment, useState } from "react";
+import { ChoiceField } from "@/forms";
 import { t } from "@/i18n";
 import { ScheduleFields } from "@/settings/hours/ScheduleFields";
-import { ChoiceField } from "@/settings/kit";
 import { subjectAt, subjectsOf, usePolicyDraft } from "@/settings/policy";
 import { Changes } from "@/settings/policy/Changes";
 import { ROUTING } from "@/settings/policy/definitions";

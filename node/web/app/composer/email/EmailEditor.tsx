@@ -3,13 +3,20 @@ import { type Editor, EditorContent } from "@tiptap/react";
 import { ImagePlus, MessageSquareQuote, Signature, Trash2 } from "lucide-react";
 import { type DragEvent, type KeyboardEvent, type ReactNode, type RefObject, useState } from "react";
 import { FileTrigger } from "react-aria-components";
+import {
+  type EmailFields,
+  hasContent,
+  isWorthKeeping,
+  type Mode,
+  updateDraft,
+  useDrafts,
+} from "@/conversation/drafts/drafts";
+import { deleteFiles, stageFiles, storeFiles } from "@/conversation/drafts/files";
 import { IMAGE_TYPES } from "@/conversation/transcript/Attachment";
 import { Markdown } from "@/conversation/transcript/Markdown";
 import { t } from "@/i18n";
 import { Banner, ConfirmDialog, IconButton, ToggleIconButton } from "@/ui";
 import composer from "../Composer.module.css";
-import { type EmailFields, hasContent, isWorthKeeping, type Mode, updateDraft, useDrafts } from "../drafts";
-import { deleteFiles, stageFiles, storeFiles } from "../files";
 import { Tools } from "../Tools";
 import { FileChip, Tray } from "../Tray";
 import { isComposing, useDraftEditor } from "../useDraftEditor";

@@ -1,8 +1,8 @@
 import { Plus } from "lucide-react";
 import { type ReactNode, useId, useState } from "react";
+import type { EmailFields } from "@/conversation/drafts/drafts";
 import { t } from "@/i18n";
 import { Button, IconButton, Menu, MenuItem, MenuTrigger, Skeleton, useIsPhone } from "@/ui";
-import type { EmailFields } from "../drafts";
 import styles from "./Email.module.css";
 import type { EmailDefaults, Envelope } from "./message";
 import { RecipientField } from "./RecipientField";

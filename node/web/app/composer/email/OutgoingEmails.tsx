@@ -1,7 +1,7 @@
+import { plainText } from "@/conversation/drafts/document";
+import { useUploads } from "@/conversation/drafts/files";
 import { t } from "@/i18n";
 import { Button, Spinner } from "@/ui";
-import { plainText } from "../document";
-import { useUploads } from "../files";
 import { undoEmail } from "./delivery";
 import styles from "./Email.module.css";
 import { type OutgoingEmail, useOutbox } from "./outbox";

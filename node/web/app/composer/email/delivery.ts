@@ -3,6 +3,13 @@
 
 import { ApiError, randomId, type Schemas, sleep } from "@kaiwa/sdk";
 import { addNotice, reportNotSent } from "@/agent/notices";
+import { NEW_EMAIL, useNewConversationOpen } from "@/conversation/drafts/compose";
+import { stagedUrl } from "@/conversation/drafts/document";
+import { isWorthKeeping, setMode, updateDraft } from "@/conversation/drafts/drafts";
+import { deleteFiles, loadFile, useUploads } from "@/conversation/drafts/files";
+import { focusComposer } from "@/conversation/drafts/focus";
+import { trackSubmission } from "@/conversation/drafts/pending";
+import { prepareReply } from "@/conversation/drafts/send";
 import {
   api,
   conversationQuery,
@@ -19,13 +26,6 @@ import {
 import { t } from "@/i18n";
 import { followLink } from "@/router";
 import { toast } from "@/ui";
-import { stagedUrl } from "../document";
-import { isWorthKeeping, setMode, updateDraft } from "../drafts";
-import { deleteFiles, loadFile, useUploads } from "../files";
-import { focusComposer } from "../focus";
-import { trackSubmission } from "../pending";
-import { prepareReply } from "../send";
-import { NEW_EMAIL, useNewConversationOpen } from "./compose";
 import { deleteOutgoing, type OutgoingEmail, outboxKey, readOutgoing, useOutbox, writeOutgoing } from "./outbox";
 
 const UNDO_MS = 5000;

@@ -1,7 +1,5 @@
 import type { Schemas } from "@kaiwa/sdk";
-import { t } from "@/i18n";
-import { formatBytes } from "@/ui";
-import { flatten } from "../document";
+import { flatten } from "@/conversation/drafts/document";
 import {
   type Draft,
   type EmailFields,
@@ -10,8 +8,10 @@ import {
   type Mode,
   type StagedFile,
   updateDraft,
-} from "../drafts";
-import { TEXT_MAX_BYTES } from "../send";
+} from "@/conversation/drafts/drafts";
+import { TEXT_MAX_BYTES } from "@/conversation/drafts/send";
+import { t } from "@/i18n";
+import { formatBytes } from "@/ui";
 import { serializeDocument } from "../serialize";
 import { sendEmail } from "./delivery";
 import type { OutgoingEmail } from "./outbox";

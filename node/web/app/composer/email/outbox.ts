@@ -2,8 +2,8 @@
 
 import type { Schemas } from "@kaiwa/sdk";
 import { create } from "zustand";
+import { type Draft, type Mode, type StagedFile, warnNotSaved } from "@/conversation/drafts/drafts";
 import { storageKey } from "@/data";
-import { type Draft, type Mode, type StagedFile, warnNotSaved } from "../drafts";
 
 export interface OutgoingEmail {
   /** Also the client instance of its idempotency keys. */

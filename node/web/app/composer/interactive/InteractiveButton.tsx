@@ -2,8 +2,8 @@ import type { Conversation } from "@kaiwa/sdk";
 import { ListChecks } from "lucide-react";
 import { useState } from "react";
 import { t, withCatalogs } from "@/i18n";
-import { Isolated } from "@/shell/Isolated";
-import { lazyPage } from "@/shell/lazyPage";
+import { Isolated } from "@/navigation/Isolated";
+import { lazyPage } from "@/navigation/lazyPage";
 import { IconButton } from "@/ui";
 
 const InteractiveDialog = lazyPage(

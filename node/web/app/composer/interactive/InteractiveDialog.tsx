@@ -1,12 +1,12 @@
 import { useState } from "react";
 import { type ConversationDialogProps, FormDialog } from "@/conversation/dialogs/FormDialog";
+import { prepareReply } from "@/conversation/drafts/send";
 import { pathOf } from "@/conversation/queries";
 import { api, unwrap } from "@/data";
 import { language, t } from "@/i18n";
 import { Banner, channelLabel, Tab, TabList, TabPanel, Tabs, TextField } from "@/ui";
 import { richBody } from "../../../sdk/rich";
 import { resolveZone } from "../../../sdk/rich-format";
-import { prepareReply } from "../send";
 import { EDITORS, required } from "./editors";
 import styles from "./Interactive.module.css";
 import { type Draft, emptyDraft, KINDS, type Kind, messageOf } from "./model";

@@ -1,5 +1,5 @@
+import { ChoiceField } from "@/forms/ChoiceField";
 import { locale, t } from "@/i18n";
-import { ChoiceField } from "@/settings/kit/ChoiceField";
 import { Checkbox, Select, TextField } from "@/ui";
 import { currencyExponent, formatMoney, summarizeCart } from "../../../sdk/rich-format";
 import styles from "./Interactive.module.css";

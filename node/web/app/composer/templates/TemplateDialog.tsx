@@ -1,9 +1,9 @@
 import { useState } from "react";
 import { type ConversationDialogProps, FormDialog } from "@/conversation/dialogs/FormDialog";
+import { prepareReply } from "@/conversation/drafts/send";
 import { pathOf } from "@/conversation/queries";
 import { api, unwrap } from "@/data";
 import { t } from "@/i18n";
-import { prepareReply } from "../send";
 import { bodyOf, type FilledTemplate, findTemplate } from "./model";
 import { useTemplates } from "./queries";
 import { TemplateEditor } from "./TemplateEditor";

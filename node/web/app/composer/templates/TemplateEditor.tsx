@@ -1,6 +1,6 @@
 import { type ComponentProps, Suspense } from "react";
 import { withCatalogs } from "@/i18n";
-import { lazyPage } from "@/shell/lazyPage";
+import { lazyPage } from "@/navigation/lazyPage";
 import { ErrorBoundary, SkeletonRows } from "@/ui";
 
 const Editor = lazyPage(() => withCatalogs(import("./Editor"), "templates"), "Editor");

@@ -1,5 +1,5 @@
 import type { Schemas } from "@kaiwa/sdk";
-import { RICH } from "@/conversation/body";
+import { RICH } from "@/data/body";
 
 export type Template = Schemas["MessageTemplate"];
 export type FilledTemplate = Schemas["FilledTemplate"];

@@ -1,7 +1,6 @@
 import type { Conversation } from "@kaiwa/sdk";
 import { keepPreviousData, useQuery } from "@tanstack/react-query";
 import { useState } from "react";
-import { waitForSends } from "@/composer/pending";
 import {
   api,
   cacheConversation,
@@ -12,9 +11,10 @@ import {
   unwrap,
   updateConversation,
 } from "@/data";
+import { describePreview } from "@/data/callMarker";
 import { t } from "@/i18n";
 import { Banner, ChannelIcon, channelLabel, formatRelative, PickerList, StatusBadge, toast } from "@/ui";
-import { describePreview } from "../callMarker";
+import { waitForSends } from "../drafts/pending";
 import { attempt, statusSnapshot } from "../operations";
 import { pathOf } from "../queries";
 import { useDebounced } from "../useDebounced";

@@ -1,9 +1,9 @@
 import type { TranscriptEntry } from "@kaiwa/sdk";
 import { useState } from "react";
 import { api, refresh, unwrap } from "@/data";
+import { parseBody } from "@/data/body";
 import { t } from "@/i18n";
 import { TextField } from "@/ui";
-import { parseBody } from "../body";
 import { messageOf } from "../transcript/chat/model";
 import styles from "./Dialogs.module.css";
 import { FormDialog } from "./FormDialog";

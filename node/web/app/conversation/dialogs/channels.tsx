@@ -1,7 +1,6 @@
 import type { Schemas } from "@kaiwa/sdk";
 import { useQuery } from "@tanstack/react-query";
 import { useState } from "react";
-import { waitForSends } from "@/composer/pending";
 import { allAddresses, emailOf } from "@/contacts/display";
 import { useContact } from "@/contacts/queries";
 import { VerificationMark } from "@/contacts/VerificationMark";
@@ -21,6 +20,7 @@ import {
   TextField,
   toast,
 } from "@/ui";
+import { waitForSends } from "../drafts/pending";
 import { claim } from "../operations";
 import { attributeOf, pathOf, useChannelAccounts } from "../queries";
 import { type ConversationDialogProps, FormDialog } from "./FormDialog";

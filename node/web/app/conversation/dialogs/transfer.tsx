@@ -1,11 +1,11 @@
 import type { ConversationUpdate, Schemas } from "@kaiwa/sdk";
 import { useQuery } from "@tanstack/react-query";
 import { Layers, UsersRound } from "lucide-react";
-import { waitForSends } from "@/composer/pending";
 import { command, errorMessage, findTargets, serverNow, useDirectory, useSession } from "@/data";
 import { t } from "@/i18n";
 import { Banner, Dialog, formatDuration, type PickerItem, PickerList, toast } from "@/ui";
 import { accessTo } from "../access";
+import { waitForSends } from "../drafts/pending";
 import { updateWithUndo } from "../operations";
 import { agentItem } from "../pickers";
 import styles from "./Dialogs.module.css";

@@ -1,7 +1,7 @@
 import { renderToStaticMarkup } from "react-dom/server";
 import { expect, test } from "vitest";
-import { toEditorHtml } from "@/knowledge/html";
-import { parseBody, RICH } from "../body";
+import { toEditorHtml } from "@/composer/html";
+import { parseBody, RICH } from "@/data/body";
 import { splitLinks } from "../links";
 import { Markdown } from "./Markdown";
 

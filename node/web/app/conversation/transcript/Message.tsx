@@ -3,7 +3,6 @@ import { useMutation } from "@tanstack/react-query";
 import clsx from "clsx";
 import { Check, CheckCheck, CircleAlert, Clock, Copy, Ellipsis, Eraser, Lock } from "lucide-react";
 import { type ReactNode, Suspense, useState } from "react";
-import { prepareReply } from "@/composer/send";
 import {
   discardMessage,
   errorMessage,
@@ -17,7 +16,7 @@ import {
   useSession,
 } from "@/data";
 import { loadCatalog, t, withCatalogs } from "@/i18n";
-import { lazyPage } from "@/shell/lazyPage";
+import { lazyPage } from "@/navigation/lazyPage";
 import {
   Avatar,
   Button,
@@ -35,6 +34,7 @@ import {
 } from "@/ui";
 import { accessTo } from "../access";
 import { RedactDialog } from "../dialogs/RedactDialog";
+import { prepareReply } from "../drafts/send";
 import { attempt } from "../operations";
 import { Attachment } from "./Attachment";
 import { ChatContent, ChatFooter } from "./chat";

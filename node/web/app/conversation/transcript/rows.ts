@@ -42,7 +42,7 @@ export const anchorOf = ({ entry }: Row) => `${entry.conversation}-${entry.seq}`
 export const fileEntryOf = ({ files }: Row, file?: string | null) =>
   files?.find(({ content }) => content.kind === "file" && content.file === file);
 
-/** Returns a parameter of a note that the server wrote about audio. See `node/protocol/src/audio_notes.rs`. */
+/** Returns a parameter of a note that the server wrote about audio. See `node/core/protocol/src/audio_notes.rs`. */
 export const audioNote = ({ content }: TranscriptEntry, name: "event" | "transcript-of") =>
   content.kind === "note" && content.api_key === "voice" ? content.body.media_type?.split(`; ${name}=`)[1] : undefined;
 

@@ -4,7 +4,7 @@ import { useRef, useState } from "react";
 import { Toolbar } from "react-aria-components";
 import { AssigneePicker, SnoozeMenu, TagPicker } from "@/conversation/pickers";
 import { t } from "@/i18n";
-import { useCommands } from "@/shell/commands";
+import { useCommands } from "@/navigation/commands";
 import { Button, ConfirmDialog } from "@/ui";
 import styles from "./Bulk.module.css";
 import { type BulkAction, runBulk } from "./run";

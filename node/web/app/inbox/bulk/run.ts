@@ -1,7 +1,7 @@
 /** Runs bulk updates. Their state is outside React, so that they continue when the user leaves the view. */
 import { type Conversation, type ConversationUpdate, randomId, sleep } from "@kaiwa/sdk";
 import { create } from "zustand";
-import { waitForSends } from "@/composer/pending";
+import { waitForSends } from "@/conversation/drafts/pending";
 import { affectsReplies, reopenIfUnseen, setsAside } from "@/conversation/unseen";
 import { api, keys, refresh, refreshLists, serverNow, unwrap } from "@/data";
 import { t } from "@/i18n";

@@ -1,7 +1,7 @@
 import { ListFilter } from "lucide-react";
 import { useState } from "react";
 import { t } from "@/i18n";
-import { useCommands } from "@/shell/commands";
+import { useCommands } from "@/navigation/commands";
 import { Button, DialogTrigger, PickerList, Popover } from "@/ui";
 import { ConditionsDialog } from "./conditions";
 import styles from "./Filters.module.css";

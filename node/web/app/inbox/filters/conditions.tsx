@@ -2,7 +2,7 @@
 import { Suspense } from "react";
 import type { ConditionsDialogProps } from "@/conditions/ViewConditions";
 import { loadCatalog, t } from "@/i18n";
-import { lazyPage } from "@/shell/lazyPage";
+import { lazyPage } from "@/navigation/lazyPage";
 import { ErrorBoundary } from "@/ui";
 
 const load = async () => (await Promise.all([import("@/conditions/ViewConditions"), loadCatalog("conditions")]))[0];

@@ -2,10 +2,10 @@ import type { Conversation } from "@kaiwa/sdk";
 import clsx from "clsx";
 import { AlarmClock, Lock, Reply } from "lucide-react";
 import { type MouseEvent, memo } from "react";
-import { useHasDraft } from "@/composer/drafts";
-import { describePreview } from "@/conversation/callMarker";
+import { useHasDraft } from "@/conversation/drafts/drafts";
 import { mostUrgentTarget, SlaCountdown } from "@/conversation/SlaCountdown";
 import { customerName, useSession } from "@/data";
+import { describePreview } from "@/data/callMarker";
 import { t } from "@/i18n";
 import {
   Avatar,

@@ -2,7 +2,7 @@ import { hashKey } from "@tanstack/react-query";
 import { CheckCheck } from "lucide-react";
 import { useCan } from "@/data";
 import { t } from "@/i18n";
-import { useCommands } from "@/shell/commands";
+import { useCommands } from "@/navigation/commands";
 import { Banner, Button, Checkbox, ErrorState, SkeletonRows } from "@/ui";
 import { BulkBar } from "../bulk/BulkBar";
 import { BulkStatus } from "../bulk/BulkStatus";

@@ -1,5 +1,5 @@
 import { t } from "@/i18n";
-import { useCommands } from "@/shell/commands";
+import { useCommands } from "@/navigation/commands";
 import { useOpenView } from "../location";
 import { viewIcon } from "./icons";
 import { type View, viewName } from "./queries";

@@ -1,5 +1,5 @@
+import { Diff, fetchVersions, Hint, History, languageName } from "@/forms";
 import { t } from "@/i18n";
-import { Diff, fetchVersions, Hint, History, languageName } from "@/settings/kit";
 import { toast } from "@/ui";
 import { type Article, useCategoryOptions } from "../queries";
 

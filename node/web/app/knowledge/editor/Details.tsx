@@ -1,17 +1,8 @@
 import { ExternalLink, Globe } from "lucide-react";
 import { useState } from "react";
 import { errorMessage, useCan } from "@/data";
+import { Actions, Advanced, ChoiceField, changeResources, Hint, ListField, NumberField, uniqueName } from "@/forms";
 import { t } from "@/i18n";
-import {
-  Actions,
-  Advanced,
-  ChoiceField,
-  changeResources,
-  Hint,
-  ListField,
-  NumberField,
-  uniqueName,
-} from "@/settings/kit";
 import { Card, formatNumber, LinkButton, Properties, Property, Radio, RadioGroup, TextField, toast } from "@/ui";
 import { useCategoryOptions, useHelpCenter } from "../queries";
 import { StatusBadge } from "../StatusBadge";

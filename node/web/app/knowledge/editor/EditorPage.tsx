@@ -3,7 +3,6 @@ import { useBlocker, useNavigate } from "@tanstack/react-router";
 import { Ellipsis, EyeOff, FileQuestion, Trash2, Undo2 } from "lucide-react";
 import { useEffect, useState } from "react";
 import { queryClient, useCan } from "@/data";
-import { t, language as userLanguage } from "@/i18n";
 import {
   Actions,
   editPath,
@@ -15,8 +14,9 @@ import {
   SettingsPage,
   useConfirm,
   usePageLocation,
-} from "@/settings/kit";
-import { useCommands } from "@/shell/commands";
+} from "@/forms";
+import { t, language as userLanguage } from "@/i18n";
+import { useCommands } from "@/navigation/commands";
 import { Banner, Button, EmptyState, IconButton, Menu, MenuItem, MenuTrigger, toast } from "@/ui";
 import {
   ARTICLES_PATH,

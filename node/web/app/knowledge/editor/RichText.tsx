@@ -1,10 +1,10 @@
 import { Placeholder } from "@tiptap/extensions";
 import { EditorContent, useEditor } from "@tiptap/react";
 import { useEffect, useLayoutEffect, useRef, useState } from "react";
+import { toEditorHtml } from "@/composer/html";
 import { ApiError, errorMessage } from "@/data";
 import { t } from "@/i18n";
 import { toast } from "@/ui";
-import { toEditorHtml } from "../html";
 import { uploadImage } from "../images";
 import prose from "../Prose.module.css";
 import styles from "./Editor.module.css";

@@ -1,6 +1,6 @@
 import { useEffect, useState } from "react";
 import { createStore, useStore } from "zustand";
-import { isConflict, localized, uniqueName } from "@/settings/kit";
+import { isConflict, localized, uniqueName } from "@/forms";
 import { type Article, type Editable, findArticle, saveDraft, UNSAVED } from "../queries";
 
 const AUTOSAVE_MS = 1000;

@@ -4,17 +4,8 @@ import { Files, FolderOpen } from "lucide-react";
 import { useEffect, useRef, useState } from "react";
 import { FileTrigger } from "react-aria-components";
 import { errorMessage } from "@/data";
+import { Actions, COMMON_LANGUAGES, editPath, Hint, ItemTable, languageName, SettingsPage, useConfirm } from "@/forms";
 import { language, t } from "@/i18n";
-import {
-  Actions,
-  COMMON_LANGUAGES,
-  editPath,
-  Hint,
-  ItemTable,
-  languageName,
-  SettingsPage,
-  useConfirm,
-} from "@/settings/kit";
 import { Badge, Banner, Button, Card, Checkbox, Progress, Select } from "@/ui";
 import styles from "../Knowledge.module.css";
 import { ARTICLES_PATH } from "../queries";

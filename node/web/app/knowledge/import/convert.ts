@@ -2,12 +2,12 @@
 import { getSchema } from "@tiptap/core";
 import { DOMParser as SchemaParser } from "@tiptap/pm/model";
 import { Marked, type TokenizerAndRendererExtension } from "marked";
+import { trimCodeBlocks } from "@/composer/html";
 import { bareUrl } from "@/conversation/bareUrl";
 import { safeUrl } from "@/conversation/links";
 import { t } from "@/i18n";
 import { extensions, isRelative } from "../editor/schema";
 import { toMarkdown } from "../editor/toMarkdown";
-import { trimCodeBlocks } from "../html";
 import { expandShortcodes } from "./shortcodes";
 import { humanize, type Source } from "./source";
 

@@ -1,6 +1,6 @@
 import { ApiError } from "@/data";
+import { changeResources, fetchResourceList, uniqueName } from "@/forms";
 import { t } from "@/i18n";
-import { changeResources, fetchResourceList, uniqueName } from "@/settings/kit";
 import { uploadImage } from "../images";
 import { type Article, findArticle, publishDraft, saveDraft, saveError, UNSAVED } from "../queries";
 import { convert, type References } from "./convert";

@@ -1,8 +1,8 @@
 import type { Schemas } from "@kaiwa/sdk";
 import { BookCheck, PenLine } from "lucide-react";
 import { Link } from "react-aria-components";
+import { Loaded, SettingsPage, useCanWrite } from "@/forms";
 import { t } from "@/i18n";
-import { Loaded, SettingsPage, useCanWrite } from "@/settings/kit";
 import { Banner, EmptyState, LinkButton, Panel, RelativeTime, Select, Table, usePager } from "@/ui";
 import { oneOf } from "../model";
 import { Definitions } from "../ReportActions";

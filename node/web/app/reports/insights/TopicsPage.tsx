@@ -1,8 +1,8 @@
 import { Shapes, TrendingDown, TrendingUp } from "lucide-react";
 import { Link } from "react-aria-components";
 import { Chart } from "@/charts";
+import { Loaded, SettingsPage } from "@/forms";
 import { t } from "@/i18n";
-import { Loaded, SettingsPage } from "@/settings/kit";
 import { Badge, EmptyState, Panel, Select, Table, usePager } from "@/ui";
 import { formatPeriod, formatValue, pointLabels } from "../format";
 import { oneOf } from "../model";

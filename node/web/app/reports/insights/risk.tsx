@@ -2,7 +2,7 @@ import type { Schemas } from "@kaiwa/sdk";
 import { lazy, useState } from "react";
 import { Button } from "react-aria-components";
 import { locale, t, withCatalogs } from "@/i18n";
-import { Isolated } from "@/shell/Isolated";
+import { Isolated } from "@/navigation/Isolated";
 import { Badge } from "@/ui";
 import styles from "./Insights.module.css";
 

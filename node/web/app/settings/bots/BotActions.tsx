@@ -2,8 +2,6 @@ import { useNavigate } from "@tanstack/react-router";
 import { ChartColumn, CircleUser, Copy, Ellipsis, Pause, Play, Trash2 } from "lucide-react";
 import { type ReactNode, useState } from "react";
 import { useCan } from "@/data";
-import { t } from "@/i18n";
-import { Badge, IconButton, Menu, MenuItem, MenuTrigger } from "@/ui";
 import {
   changeResources,
   DeleteDialog,
@@ -12,7 +10,9 @@ import {
   useAction,
   useCanWrite,
   usePageLocation,
-} from "../kit";
+} from "@/forms";
+import { t } from "@/i18n";
+import { Badge, IconButton, Menu, MenuItem, MenuTrigger } from "@/ui";
 import { type BotEntry, deleteDraft } from "./queries";
 
 const TONES = { live: "success", draft: "neutral", paused: "warning", idle: "warning" } as const;

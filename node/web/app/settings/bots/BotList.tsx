@@ -1,10 +1,7 @@
 import { useQuery } from "@tanstack/react-query";
 import { Phone, Plus, Sparkles, Webhook, Workflow } from "lucide-react";
 import { api, unwrap, useCan, useNames } from "@/data";
-import { t } from "@/i18n";
-import type { ReportQuery, Summary } from "@/reports/model";
-import { browserZone, datesOf } from "@/reports/period";
-import { formatNumber, LinkButton } from "@/ui";
+import { browserZone, datesOf } from "@/data/period";
 import {
   Actions,
   type Column,
@@ -15,7 +12,10 @@ import {
   SettingsPage,
   useCanWrite,
   usePageLocation,
-} from "../kit";
+} from "@/forms";
+import { t } from "@/i18n";
+import type { ReportQuery, Summary } from "@/reports/model";
+import { formatNumber, LinkButton } from "@/ui";
 import { BotMenu, StatusBadge } from "./BotActions";
 import { Gallery } from "./NewBot";
 import type { BotEntry } from "./queries";

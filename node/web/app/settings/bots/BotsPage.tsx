@@ -1,7 +1,7 @@
 import { Navigate } from "@tanstack/react-router";
-import { lazyPage } from "@/shell/lazyPage";
-import { NotFoundPage } from "@/shell/StatusPages";
-import { Loaded, SettingsPage, usePageLocation } from "../kit";
+import { Loaded, SettingsPage, usePageLocation } from "@/forms";
+import { lazyPage } from "@/navigation/lazyPage";
+import { NotFoundPage } from "@/navigation/StatusPages";
 import { aiAgentPath, BotList } from "./BotList";
 import { NewBot } from "./NewBot";
 import { useBots } from "./queries";

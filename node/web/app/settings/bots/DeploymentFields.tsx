@@ -1,8 +1,8 @@
 import type { Schemas } from "@kaiwa/sdk";
 import { useChannelAccounts } from "@/conversation/queries";
+import { ChoicesField, DurationField, QueueField, QueuesField, type Scope } from "@/forms";
 import { t } from "@/i18n";
 import { ChannelIcon, channelLabel } from "@/ui";
-import { ChoicesField, DurationField, QueueField, QueuesField, type Scope } from "../kit";
 import { BOT_DEFAULTS } from "./queries";
 
 export function useChannelChoices() {

@@ -3,8 +3,6 @@ import { useNavigate } from "@tanstack/react-router";
 import { BookOpen, Moon, Package, Smile, Sparkles, Target, Webhook, Workflow } from "lucide-react";
 import { useState } from "react";
 import { errorMessage, useDirectory } from "@/data";
-import { isMessageKey, LANGUAGES, language, t } from "@/i18n";
-import { Banner, Button, Dialog, TextField } from "@/ui";
 import {
   ChoicesField,
   editPath,
@@ -14,7 +12,9 @@ import {
   SettingsPage,
   Tiles,
   usePageLocation,
-} from "../kit";
+} from "@/forms";
+import { isMessageKey, LANGUAGES, language, t } from "@/i18n";
+import { Banner, Button, Dialog, TextField } from "@/ui";
 import { flowTemplate } from "../templates";
 import { keepLanguages, renameStep } from "./flow/edits";
 import { type Flow, toGraph } from "./flow/model";

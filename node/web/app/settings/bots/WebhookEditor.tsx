@@ -1,6 +1,6 @@
+import { Advanced, ResourceEditor, SecretField } from "@/forms";
 import { t } from "@/i18n";
 import { Card, Checkbox, TextField } from "@/ui";
-import { Advanced, ResourceEditor, SecretField } from "../kit";
 import { DeploymentFields, TimeoutFields } from "./DeploymentFields";
 import { BOT_DEFAULTS } from "./queries";
 

@@ -1,7 +1,7 @@
 import type { Schemas } from "@kaiwa/sdk";
 import { useQuery } from "@tanstack/react-query";
 import { api, keys, unwrap, useDirectory } from "@/data";
-import { type Item, inWorkspace, useResourceList } from "../kit";
+import { type Item, inWorkspace, useResourceList } from "@/forms";
 import { type Flow, toGraph } from "./flow/model";
 import { type Route, routesOf } from "./ivr/routes";
 

@@ -1,5 +1,5 @@
+import { Excerpt, GeneratedFields, ResourcePage } from "@/forms";
 import { t } from "@/i18n";
-import { Excerpt, GeneratedFields, ResourcePage } from "../kit";
 
 export function CallsPage() {
   return (

@@ -1,8 +1,4 @@
 import { Bell, Code } from "lucide-react";
-import { t } from "@/i18n";
-import { Badge, ChannelIcon, channelLabel } from "@/ui";
-import { DeliveryBadge } from "../delivery/Delivery";
-import { pathOf } from "../email/queries";
 import {
   Actions,
   editPath,
@@ -13,7 +9,11 @@ import {
   useCanWrite,
   usePageLocation,
   useResourceList,
-} from "../kit";
+} from "@/forms";
+import { t } from "@/i18n";
+import { Badge, ChannelIcon, channelLabel } from "@/ui";
+import { DeliveryBadge } from "../delivery/Delivery";
+import { pathOf } from "../email/queries";
 import { HealthBadge } from "../messaging/Health";
 import { serviceText } from "../messaging/labels";
 import { accountPath, useAccounts, useServices } from "../messaging/queries";

@@ -1,8 +1,4 @@
 import { getSession } from "@/data";
-import { t } from "@/i18n";
-import { Banner, Card, channelLabel, humanize, LinkButton } from "@/ui";
-import { DeliveryCard } from "../delivery/Delivery";
-import { pathOf } from "../email/queries";
 import {
   Advanced,
   CopyField,
@@ -12,7 +8,11 @@ import {
   SchemaForm,
   SecretField,
   usePageLocation,
-} from "../kit";
+} from "@/forms";
+import { t } from "@/i18n";
+import { Banner, Card, channelLabel, humanize, LinkButton } from "@/ui";
+import { DeliveryCard } from "../delivery/Delivery";
+import { pathOf } from "../email/queries";
 import { AccountPage } from "../messaging/AccountPage";
 import { ConnectPage } from "../messaging/ConnectPage";
 import { missingSecrets } from "../templates";

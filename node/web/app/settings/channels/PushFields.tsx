@@ -1,7 +1,7 @@
+import { Advanced, type EditorProps, SchemaForm, SecretField } from "@/forms";
 import { t } from "@/i18n";
 import { Banner, Card, Checkbox } from "@/ui";
 import { useDeliveryStatus } from "../delivery/Delivery";
-import { Advanced, type EditorProps, SchemaForm, SecretField } from "../kit";
 
 const NEW_APNS = { key: "", key_id: "", team_id: "", bundle_id: "" };
 

@@ -1,8 +1,8 @@
 import { attempt } from "@/conversation/operations";
 import { useDirectory } from "@/data";
+import { changeResources, ResourcePage, useCanWrite, useResourceList } from "@/forms";
 import { t } from "@/i18n";
 import { Banner, Button, Card, TextField } from "@/ui";
-import { changeResources, ResourcePage, useCanWrite, useResourceList } from "../kit";
 import { descriptionColumn } from "./columns";
 
 /** The first custom status replaces the built-in ones, so this offers to copy them. */

@@ -1,10 +1,10 @@
 import { Plus } from "lucide-react";
 import { useId } from "react";
 import { useSession } from "@/data";
+import { Actions, Advanced, type EditorProps, Excerpt, QueuesField, ResourcePage, SchemaForm } from "@/forms";
 import { t } from "@/i18n";
 import { Button, Card, TextField } from "@/ui";
 import { Bubble } from "../bots/Bubble";
-import { Actions, Advanced, type EditorProps, Excerpt, QueuesField, ResourcePage, SchemaForm } from "../kit";
 import { queuesColumn } from "./columns";
 
 const VARIABLES = ["customer", "agent"] as const;

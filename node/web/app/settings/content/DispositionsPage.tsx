@@ -1,6 +1,6 @@
+import { QueuesField, ResourcePage } from "@/forms";
 import { t } from "@/i18n";
 import { Card, TextField } from "@/ui";
-import { QueuesField, ResourcePage } from "../kit";
 import { descriptionColumn, queuesColumn } from "./columns";
 
 export function DispositionsPage() {

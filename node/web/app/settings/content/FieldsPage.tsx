@@ -1,7 +1,7 @@
 import type { Schemas } from "@kaiwa/sdk";
+import { ListField, ResourcePage } from "@/forms";
 import { t } from "@/i18n";
 import { Card, Select, TextField } from "@/ui";
-import { ListField, ResourcePage } from "../kit";
 import { descriptionColumn } from "./columns";
 
 const TYPES = ["text", "dropdown", "number", "bool"] as const;

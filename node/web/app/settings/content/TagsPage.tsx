@@ -1,6 +1,6 @@
+import { ResourcePage } from "@/forms";
 import { t } from "@/i18n";
 import { Badge, Card, Checkbox, TextField } from "@/ui";
-import { ResourcePage } from "../kit";
 import { descriptionColumn } from "./columns";
 
 export function TagsPage() {

@@ -1,6 +1,6 @@
 import { useNames } from "@/data";
+import { type Column, Excerpt } from "@/forms";
 import { t } from "@/i18n";
-import { type Column, Excerpt } from "../kit";
 
 function QueueNames({ queues = [] }: { queues?: string[] }) {
   const { queueName } = useNames();

@@ -1,6 +1,6 @@
+import { Actions, Excerpt, generateSecret, ListField, ResourcePage } from "@/forms";
 import { t } from "@/i18n";
 import { Button, Card, CopyButton, TextField } from "@/ui";
-import { Actions, Excerpt, generateSecret, ListField, ResourcePage } from "../kit";
 
 export function CredentialsPage() {
   return (

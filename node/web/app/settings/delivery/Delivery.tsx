@@ -1,9 +1,9 @@
 import type { Schemas } from "@kaiwa/sdk";
 import { useMutation, useQuery } from "@tanstack/react-query";
 import { api, apiFetch, errorMessage, getSession, keys, unwrap, useCan } from "@/data";
+import { Actions, Loaded, refreshSettings } from "@/forms";
 import { t } from "@/i18n";
 import { Badge, Banner, Button, Card, formatDateTime, formatNumber, Properties, Property, toast } from "@/ui";
-import { Actions, Loaded, refreshSettings } from "../kit";
 
 /** Something that delivers events or messages to another system. */
 interface Sender {

@@ -1,5 +1,5 @@
+import { GeneratedFields, ResourcePage } from "@/forms";
 import { t } from "@/i18n";
-import { GeneratedFields, ResourcePage } from "../kit";
 import { DeliveryBadge, DeliveryCard } from "./Delivery";
 
 const FIRST = ["broker", "servers", "topic", "types", "authentication", "username", "secret", "paused"];

@@ -1,4 +1,4 @@
-import { usePageLocation } from "../kit";
+import { usePageLocation } from "@/forms";
 import { ConnectPage } from "./ConnectPage";
 import { MailboxesPage } from "./MailboxesPage";
 import { MailboxPage } from "./MailboxPage";

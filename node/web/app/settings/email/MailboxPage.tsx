@@ -3,6 +3,8 @@ import { useNavigate } from "@tanstack/react-router";
 import { Ellipsis, SlidersHorizontal, Trash2 } from "lucide-react";
 import { type ReactElement, useState } from "react";
 import { errorMessage } from "@/data";
+import { editPath, SettingsPage, usePageLocation, useResourceList } from "@/forms";
+import { ResourceHistory } from "@/forms/ResourceActions";
 import { t } from "@/i18n";
 import {
   Banner,
@@ -21,8 +23,6 @@ import {
   SkeletonRows,
   toast,
 } from "@/ui";
-import { editPath, SettingsPage, usePageLocation, useResourceList } from "../kit";
-import { ResourceHistory } from "../kit/ResourceActions";
 import { ConnectionForm } from "./ConnectionForm";
 import { DnsCard } from "./DnsCard";
 import { Failures, HealthBadge, Problems } from "./Health";

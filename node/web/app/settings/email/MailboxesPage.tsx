@@ -1,7 +1,7 @@
 import { Mail, Plus } from "lucide-react";
+import { ItemTable, Loaded, SettingsPage } from "@/forms";
 import { t } from "@/i18n";
 import { EmptyState, LinkButton } from "@/ui";
-import { ItemTable, Loaded, SettingsPage } from "../kit";
 import { HealthBadge } from "./Health";
 import { LIST_PATH, pathOf, useCanEdit, useMailboxes } from "./queries";
 

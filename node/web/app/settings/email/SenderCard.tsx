@@ -1,8 +1,8 @@
 import { Markdown } from "@/conversation/transcript/Markdown";
 import { useSession } from "@/data";
+import { SettingsForm, useForm } from "@/forms";
 import { t } from "@/i18n";
 import { Card, TextField } from "@/ui";
-import { SettingsForm, useForm } from "../kit";
 import styles from "./Mailboxes.module.css";
 import { type Mailbox, saveMailbox, useCanEdit } from "./queries";
 

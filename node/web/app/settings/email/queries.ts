@@ -1,7 +1,7 @@
 import type { Schemas } from "@kaiwa/sdk";
 import { useQuery } from "@tanstack/react-query";
 import { api, getSession, keys, queryClient, refresh, unwrap } from "@/data";
-import { newId, useCanWrite } from "../kit";
+import { newId, useCanWrite } from "@/forms";
 
 export type Mailbox = Schemas["MailboxDetails"];
 export type Settings = Schemas["MailboxSettings"];

@@ -1,9 +1,9 @@
 import { Pencil, Plus, Upload, X } from "lucide-react";
 import { useState } from "react";
 import { FileTrigger } from "react-aria-components";
+import { Actions, Excerpt, ItemTable, type Scope } from "@/forms";
 import { t } from "@/i18n";
 import { Button, Card, Checkbox, Dialog, IconButton, TextField } from "@/ui";
-import { Actions, Excerpt, ItemTable, type Scope } from "../kit";
 import type { Calendar } from "../policy";
 import styles from "../policy/Policy.module.css";
 import { nameError } from "../policy/review";

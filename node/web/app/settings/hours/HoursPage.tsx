@@ -1,10 +1,10 @@
 import { useNavigate } from "@tanstack/react-router";
 import { Plus } from "lucide-react";
+import { Excerpt, ItemTable, newId, usedBy, usePageLocation } from "@/forms";
+import { BROWSER_ZONE } from "@/forms/TimeZoneField";
 import { t } from "@/i18n";
 import { Button, EmptyState } from "@/ui";
-import { Excerpt, ItemTable, newId, usedBy, usePageLocation } from "../kit";
 import { BackToList, DeleteMenu, nameOf, type Policy, PolicyPage, usePolicyDraft, usersOf } from "../policy";
-import { BROWSER_ZONE } from "../policy/TimeZoneField";
 import { withCalendar } from "../queues/QueueFields";
 import { Month } from "./Month";
 import { ScheduleFields } from "./ScheduleFields";

@@ -1,9 +1,9 @@
 import { useQuery } from "@tanstack/react-query";
 import { useId, useState } from "react";
 import { api, errorMessage, unwrap } from "@/data";
+import { Advanced, Excerpt, fieldProblems, Hint, ItemTable, inWorkspace, type Scope } from "@/forms";
 import { t } from "@/i18n";
 import { Banner, Button, Checkbox, Dialog, Select, SkeletonRows } from "@/ui";
-import { Advanced, Excerpt, fieldProblems, Hint, ItemTable, inWorkspace, type Scope } from "../kit";
 import type { Calendar } from "../policy";
 import { TENANT } from "../policy/queries";
 import { formatDate, formatHours, HOLIDAYS_MAX, type Holiday, holidayOn, typicalHours, withHolidays } from "./schedule";

@@ -1,8 +1,8 @@
 import { ChevronLeft, ChevronRight } from "lucide-react";
 import { useState } from "react";
+import { Actions, Hint, type Scope } from "@/forms";
 import { t } from "@/i18n";
 import { Badge, Card, IconButton } from "@/ui";
-import { Actions, Hint, type Scope } from "../kit";
 import type { Calendar } from "../policy";
 import { HolidayDialog } from "./Holidays";
 import styles from "./Hours.module.css";

@@ -1,8 +1,8 @@
+import { FieldRow, type Scope } from "@/forms";
+import { TimeZoneField } from "@/forms/TimeZoneField";
 import { t } from "@/i18n";
 import { Card, Checkbox, TextField } from "@/ui";
-import { FieldRow, type Scope } from "../kit";
 import { choicesOf, nameOf, type Policy } from "../policy";
-import { TimeZoneField } from "../policy/TimeZoneField";
 import { AfterHoursFields, withCalendar } from "../queues/QueueFields";
 import { Holidays } from "./Holidays";
 import styles from "./Hours.module.css";

@@ -1,8 +1,8 @@
 import { CopyCheck, Plus, X } from "lucide-react";
 import { type ReactNode, useState } from "react";
+import { FieldGroup, Hint, type Scope } from "@/forms";
 import { t } from "@/i18n";
 import { Checkbox, IconButton, TextField } from "@/ui";
-import { FieldGroup, Hint, type Scope } from "../kit";
 import type { Calendar } from "../policy";
 import styles from "./Hours.module.css";
 import {

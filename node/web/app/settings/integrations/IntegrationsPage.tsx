@@ -1,8 +1,8 @@
 import type { Schemas } from "@kaiwa/sdk";
 import { useState } from "react";
+import { Advanced, type EditorProps, FieldRow, OAuthClientFields, ResourcePage, SchemaForm, type Scope } from "@/forms";
 import { t } from "@/i18n";
 import { Card, Checkbox, TextField, type TextFieldProps } from "@/ui";
-import { Advanced, type EditorProps, FieldRow, OAuthClientFields, ResourcePage, SchemaForm, type Scope } from "../kit";
 import styles from "../policy/Policy.module.css";
 import { missingSecrets } from "../templates";
 import { LookupTest } from "./LookupTest";

@@ -1,9 +1,9 @@
 import { useMutation } from "@tanstack/react-query";
 import { useState } from "react";
 import { ApiError, api, errorMessage, findConversation, unwrap } from "@/data";
+import { Actions, Hint, NumberField } from "@/forms";
 import { t } from "@/i18n";
 import { Banner, Button, Card, Form } from "@/ui";
-import { Actions, Hint, NumberField } from "../kit";
 
 /** Runs the saved lookup for the customer of a conversation. */
 export function LookupTest({ name }: { name: string }) {

@@ -1,6 +1,6 @@
+import { Advanced, ResourcePage, SchemaForm, useResourceList } from "@/forms";
 import { t } from "@/i18n";
 import { Badge, Banner, Card, LinkButton } from "@/ui";
-import { Advanced, ResourcePage, SchemaForm, useResourceList } from "../kit";
 import { IntentTest } from "./IntentTest";
 
 const FOR_AGENTS = ["suggestions", "summaries", "translation"];

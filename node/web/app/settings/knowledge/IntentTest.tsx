@@ -1,9 +1,9 @@
 import type { Schemas } from "@kaiwa/sdk";
 import { useMutation } from "@tanstack/react-query";
 import { api, errorMessage, unwrap } from "@/data";
+import { fieldProblems, inWorkspace } from "@/forms";
 import { t } from "@/i18n";
 import { Banner } from "@/ui";
-import { fieldProblems, inWorkspace } from "../kit";
 import { TestField } from "./TestField";
 
 /** Classifies a sample message with examples that need not be saved. */

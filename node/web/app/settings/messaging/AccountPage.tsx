@@ -5,6 +5,19 @@ import { useState } from "react";
 import { describeTemplate, TemplateStatus } from "@/composer/templates/labels";
 import { useTemplates } from "@/composer/templates/queries";
 import { errorMessage } from "@/data";
+import {
+  Actions,
+  changeResources,
+  Excerpt,
+  editPath,
+  ItemTable,
+  SettingsPage,
+  useAction,
+  useCanWrite,
+  usePageLocation,
+  useResourceList,
+} from "@/forms";
+import { ResourceHistory } from "@/forms/ResourceActions";
 import { t } from "@/i18n";
 import {
   Banner,
@@ -27,19 +40,6 @@ import {
 } from "@/ui";
 import { DeliveryCard } from "../delivery/Delivery";
 import styles from "../email/Mailboxes.module.css";
-import {
-  Actions,
-  changeResources,
-  Excerpt,
-  editPath,
-  ItemTable,
-  SettingsPage,
-  useAction,
-  useCanWrite,
-  usePageLocation,
-  useResourceList,
-} from "../kit";
-import { ResourceHistory } from "../kit/ResourceActions";
 import { CredentialsForm } from "./CredentialsForm";
 import { HealthBadge, Problems } from "./Health";
 import { sentence } from "./labels";

@@ -1,10 +1,10 @@
 import { useNavigate } from "@tanstack/react-router";
 import { useState } from "react";
 import { attempt } from "@/conversation/operations";
+import { Loaded, SettingsPage, uniqueName, useResourceList } from "@/forms";
 import { t } from "@/i18n";
 import { Card, Checkbox, EmptyState, LinkButton, TextField } from "@/ui";
 import { ensureQueue } from "../email/queries";
-import { Loaded, SettingsPage, uniqueName, useResourceList } from "../kit";
 import { CredentialsForm } from "./CredentialsForm";
 import { serviceText } from "./labels";
 import { CopyValue, Instructions, Steps } from "./parts";

@@ -3,10 +3,10 @@ import { Link } from "@tanstack/react-router";
 import { CircleAlert, CircleCheck, Clock, Pause, TriangleAlert } from "lucide-react";
 import type { ReactNode } from "react";
 import { attempt } from "@/conversation/operations";
+import { useCanWrite } from "@/forms";
 import { isMessageKey, t } from "@/i18n";
 import { Badge, Banner, Button, channelLabel, formatDateTime, LinkButton } from "@/ui";
 import styles from "../email/Mailboxes.module.css";
-import { useCanWrite } from "../kit";
 import { sentence } from "./labels";
 import { type Account, dismissProblems } from "./queries";
 

@@ -6,9 +6,9 @@ import { webUrl } from "@/conversation/links";
 import { Entries } from "@/conversation/transcript/Entries";
 import { authorOf, buildRows, receiptOf } from "@/conversation/transcript/rows";
 import { api, errorMessage, unwrap, useCan, useConversation, useTranscript } from "@/data";
+import { Actions, Hint } from "@/forms";
 import { t } from "@/i18n";
 import { Banner, Button, Card, ErrorState, Form, LinkButton, SkeletonRows, Spinner, TextField } from "@/ui";
-import { Actions, Hint } from "../kit";
 import styles from "./Messaging.module.css";
 import { type Account, type Service, useTestMessage } from "./queries";
 

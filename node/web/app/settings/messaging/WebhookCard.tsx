@@ -1,9 +1,9 @@
 import { useMutation } from "@tanstack/react-query";
 import { CircleCheck } from "lucide-react";
+import { Actions, FieldGroup, Hint, LocalAddressNotice, useAction, useCanWrite } from "@/forms";
 import { t } from "@/i18n";
 import { Badge, Banner, Button, Card, formatDateTime } from "@/ui";
 import styles from "../email/Mailboxes.module.css";
-import { Actions, FieldGroup, Hint, LocalAddressNotice, useAction, useCanWrite } from "../kit";
 import { fieldLabel, sentence, serviceText } from "./labels";
 import { CopyValue, Instructions } from "./parts";
 import { type Account, registerWebhook, type Service, updateAccount, useOutcomes } from "./queries";

@@ -1,8 +1,8 @@
+import { FieldGroup } from "@/forms";
 import { t } from "@/i18n";
 import { CopyField } from "../email/CopyField";
 import styles from "../email/Mailboxes.module.css";
 import { StepList } from "../email/Steps";
-import { FieldGroup } from "../kit";
 import own from "./Messaging.module.css";
 import type { Service } from "./queries";
 

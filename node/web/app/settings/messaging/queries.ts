@@ -2,7 +2,7 @@ import type { Schemas } from "@kaiwa/sdk";
 import { useQuery } from "@tanstack/react-query";
 import { create } from "zustand";
 import { ApiError, api, errorMessage, keys, queryClient, refresh, unwrap } from "@/data";
-import { inWorkspace } from "../kit";
+import { inWorkspace } from "@/forms";
 
 export type Service = Schemas["MessagingService"];
 export type Account = Schemas["MessagingAccount"];

@@ -1,8 +1,8 @@
 import { useQuery } from "@tanstack/react-query";
 import { CalendarClock, Check, Code, ExternalLink, Mail, MessageCircle, Timer, UserPlus, Zap } from "lucide-react";
 import { api, unwrap, useCan, useSession } from "@/data";
+import { editPath, Hint, type Item, Loaded, SettingsPage } from "@/forms";
 import { t } from "@/i18n";
-import { editPath, Hint, type Item, Loaded, SettingsPage } from "@/settings/kit";
 import { Banner, LinkButton, Progress, Switch } from "@/ui";
 import { testPageOf } from "../widgets/links";
 import styles from "./GetStarted.module.css";

@@ -1,6 +1,6 @@
 import { useQuery } from "@tanstack/react-query";
 import { api, getSession, keys, unwrap, useCan, useDirectory } from "@/data";
-import { fetchResourceList } from "../kit/resources";
+import { fetchResourceList } from "@/forms/resources";
 import { websitesOf } from "../widgets/links";
 
 export const STEPS = ["chat", "team", "widget", "mailbox", "hours", "sla", "rule"] as const;

@@ -1,10 +1,10 @@
 import type { Schemas } from "@kaiwa/sdk";
 import { ChevronDown } from "lucide-react";
 import { type ReactNode, useState } from "react";
-import { FormDialog } from "@/contacts/FormDialog";
 import { ApiError, api, unwrap, useCan, useSession } from "@/data";
+import { CopyField, inWorkspace, refreshSettings, useAction } from "@/forms";
+import { FormDialog } from "@/forms/FormDialog";
 import { language, t } from "@/i18n";
-import { CopyField, inWorkspace, refreshSettings, useAction } from "@/settings/kit";
 import {
   Button,
   Card,

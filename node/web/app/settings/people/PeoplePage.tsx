@@ -1,9 +1,9 @@
 import { useNavigate } from "@tanstack/react-router";
 import { Ellipsis, UserPlus } from "lucide-react";
 import { useCan, useNames } from "@/data";
+import { Excerpt, ItemTable, Loaded, SettingsPage, usePageLocation } from "@/forms";
 import { t } from "@/i18n";
-import { Excerpt, ItemTable, Loaded, SettingsPage, usePageLocation } from "@/settings/kit";
-import { NotFoundPage } from "@/shell/StatusPages";
+import { NotFoundPage } from "@/navigation/StatusPages";
 import { IconButton, LinkButton, Menu, MenuItem, MenuTrigger } from "@/ui";
 import { AuditHistory } from "../privacy/AuditHistory";
 import { roleName } from "./access";

@@ -2,7 +2,6 @@ import { useNavigate } from "@tanstack/react-router";
 import { Ellipsis } from "lucide-react";
 import { useState } from "react";
 import { ApiError, api, errorMessage, unwrap, useCan } from "@/data";
-import { t } from "@/i18n";
 import {
   Advanced,
   DeleteDialog,
@@ -19,7 +18,8 @@ import {
   useConfirm,
   useForm,
   usePageLocation,
-} from "@/settings/kit";
+} from "@/forms";
+import { t } from "@/i18n";
 import { Banner, Card, Checkbox, IconButton, LinkButton, Menu, MenuItem, MenuTrigger, TextField, toast } from "@/ui";
 import { AuditHistory } from "../privacy/AuditHistory";
 import type { AuditRecord } from "../privacy/auditEvents";

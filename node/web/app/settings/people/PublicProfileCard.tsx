@@ -2,8 +2,8 @@ import type { Schemas } from "@kaiwa/sdk";
 import { useMutation, useQuery, useQueryClient } from "@tanstack/react-query";
 import { useState } from "react";
 import { api, errorMessage, unwrap, useCan } from "@/data";
+import { Actions, ImageField, inWorkspace, Loaded } from "@/forms";
 import { t } from "@/i18n";
-import { Actions, ImageField, inWorkspace, Loaded } from "@/settings/kit";
 import { Button, Card, Form, TextField, toast } from "@/ui";
 
 type Changes = Schemas["AgentProfileUpdate"];

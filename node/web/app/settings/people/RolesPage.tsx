@@ -1,8 +1,8 @@
 import type { Schemas } from "@kaiwa/sdk";
 import { Plus } from "lucide-react";
 import { useCan } from "@/data";
+import { Excerpt, editPath, ItemTable, Loaded, ResourcePage, SettingsPage, usePageLocation } from "@/forms";
 import { t } from "@/i18n";
-import { Excerpt, editPath, ItemTable, Loaded, ResourcePage, SettingsPage, usePageLocation } from "@/settings/kit";
 import { Badge, Card, LinkButton, TextField } from "@/ui";
 import { PermissionsField, permissionLabel, roleDescription, roleName } from "./access";
 import { usePeople, useRoles } from "./queries";

@@ -1,8 +1,8 @@
 import type { Schemas } from "@kaiwa/sdk";
 import { useQuery } from "@tanstack/react-query";
 import { api, keys, unwrap, useCan, useDirectory } from "@/data";
+import { ChoicesField, FieldRow, Hint, NumberField, type Scope } from "@/forms";
 import { t } from "@/i18n";
-import { ChoicesField, FieldRow, Hint, NumberField, type Scope } from "@/settings/kit";
 import { Checkbox } from "@/ui";
 import type { AgentSettings } from "./queries";
 

@@ -1,8 +1,8 @@
 import type { Schemas } from "@kaiwa/sdk";
 import { Plus, X } from "lucide-react";
 import { api, unwrap, useNames } from "@/data";
+import { Advanced, Excerpt, Hint, inWorkspace, QueuesField, ResourcePage, SchemaForm, useAction } from "@/forms";
 import { t } from "@/i18n";
-import { Advanced, Excerpt, Hint, inWorkspace, QueuesField, ResourcePage, SchemaForm, useAction } from "@/settings/kit";
 import { Button, Card, Checkbox, IconButton, Picker, TextField } from "@/ui";
 import styles from "./People.module.css";
 import { PersonLabel } from "./PersonLabel";

@@ -1,7 +1,7 @@
 import type { Permission, Schemas } from "@kaiwa/sdk";
 import { useSession } from "@/data";
+import { FieldGroup } from "@/forms";
 import { isMessageKey, t } from "@/i18n";
-import { FieldGroup } from "@/settings/kit";
 import { Checkbox, Select } from "@/ui";
 import styles from "./People.module.css";
 import { useRoles } from "./queries";

@@ -1,4 +1,4 @@
-import { isEqual } from "../kit";
+import { isEqual } from "@/forms";
 import type { AuditRecord } from "../privacy/auditEvents";
 import type { AgentSettings } from "./queries";
 

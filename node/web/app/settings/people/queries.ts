@@ -1,7 +1,7 @@
 import type { Schemas } from "@kaiwa/sdk";
 import { useQuery } from "@tanstack/react-query";
 import { api, keys, unwrap, useCan } from "@/data";
-import { fetchAgents, inWorkspace } from "@/settings/kit";
+import { fetchAgents, inWorkspace } from "@/forms";
 
 export const AGENT = "/v1/admin/tenants/{tenant}/agents/{agent}";
 export const INVITATIONS = "/v1/admin/tenants/{tenant}/invitations";

@@ -1,7 +1,5 @@
 /** The settings that decide what callers to a line hear. */
 import type { Schemas } from "@kaiwa/sdk";
-import { t } from "@/i18n";
-import { Card, Checkbox, LinkButton, Radio, RadioGroup, TextField } from "@/ui";
 import {
   ChoiceField,
   COMMON_LANGUAGES,
@@ -19,7 +17,9 @@ import {
   ResourceField,
   type Scope,
   useResourceList,
-} from "../kit";
+} from "@/forms";
+import { t } from "@/i18n";
+import { Card, Checkbox, LinkButton, Radio, RadioGroup, TextField } from "@/ui";
 import styles from "./Phone.module.css";
 import { PlayButton } from "./playback";
 import { type LineProps, synthesize } from "./queries";

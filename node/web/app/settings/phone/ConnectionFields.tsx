@@ -1,10 +1,10 @@
 import type { Schemas } from "@kaiwa/sdk";
 import { getCountries, getCountryCallingCode } from "libphonenumber-js/min";
 import { useState } from "react";
+import { ChoiceField, FieldRow, ListField, NumberField, type Scope, SecretField } from "@/forms";
 import { locale, t } from "@/i18n";
 import { Checkbox, Select, TextField } from "@/ui";
 import { dialable } from "../bots/ivr/routes";
-import { ChoiceField, FieldRow, ListField, NumberField, type Scope, SecretField } from "../kit";
 import type { LineProps } from "./queries";
 
 type Trunk = Schemas["SipTrunk"];

@@ -1,7 +1,7 @@
 import type { Schemas } from "@kaiwa/sdk";
+import { Hint, Loaded } from "@/forms";
 import { t } from "@/i18n";
 import { Badge, Banner, Card, RelativeTime } from "@/ui";
-import { Hint, Loaded } from "../kit";
 import styles from "./Phone.module.css";
 import { useLineHealth } from "./queries";
 

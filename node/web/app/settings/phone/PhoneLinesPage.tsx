@@ -1,10 +1,10 @@
 import { attempt } from "@/conversation/operations";
+import { Advanced, type EditorProps, Excerpt, ListField, ResourcePage, usePageLocation } from "@/forms";
 import { locale, t } from "@/i18n";
 import { OutboundFields } from "@/outbound/OutboundFields";
 import { Banner, Card, LinkButton } from "@/ui";
 import { formatPhone } from "@/ui/phone";
 import { ensureQueue } from "../email/queries";
-import { Advanced, type EditorProps, Excerpt, ListField, ResourcePage, usePageLocation } from "../kit";
 import { IncomingCard, RecordingCard, SpeechCard, VoicemailCard } from "./CallCards";
 import { CarrierFields, MachineFields, NEW_TRUNK, NumberFields } from "./ConnectionFields";
 import { HealthCard, LineBadge } from "./Health";

@@ -1,11 +1,11 @@
 import type { Schemas } from "@kaiwa/sdk";
 import { Download } from "lucide-react";
 import { saveFile } from "@/contacts/actions";
+import { Actions, Advanced, editPath, FieldGroup, Hint, Loaded, SettingsPage, useResourceList } from "@/forms";
 import { t } from "@/i18n";
 import { Button, Card, LinkButton } from "@/ui";
 import wizard from "../email/Mailboxes.module.css";
 import { StepList } from "../email/Steps";
-import { Actions, Advanced, editPath, FieldGroup, Hint, Loaded, SettingsPage, useResourceList } from "../kit";
 import { CopyValue } from "../messaging/parts";
 import { HealthCard } from "./Health";
 import { installer } from "./installer";

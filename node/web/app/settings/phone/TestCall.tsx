@@ -3,9 +3,9 @@ import { useMutation } from "@tanstack/react-query";
 import { Phone, PhoneCall } from "lucide-react";
 import { useState } from "react";
 import { ApiError, errorMessage } from "@/data";
+import { FieldGroup, Hint, useCanWrite } from "@/forms";
 import { isMessageKey, t } from "@/i18n";
 import { Banner, Button, Card, Form, RelativeTime, TextField } from "@/ui";
-import { FieldGroup, Hint, useCanWrite } from "../kit";
 import styles from "./Phone.module.css";
 import { placeTestCall, useLineHealth } from "./queries";
 

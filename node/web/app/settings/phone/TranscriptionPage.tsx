@@ -1,7 +1,7 @@
+import { ChoicesField, Excerpt, NumberField, ResourceField, ResourcePage } from "@/forms";
 import { t } from "@/i18n";
 import { Card, channelLabel } from "@/ui";
 import { useChannelChoices } from "../bots/DeploymentFields";
-import { ChoicesField, Excerpt, NumberField, ResourceField, ResourcePage } from "../kit";
 import { SpokenLanguageField } from "./CallCards";
 
 export function TranscriptionPage() {

@@ -1,7 +1,7 @@
 import type { Schemas } from "@kaiwa/sdk";
 import { useQuery } from "@tanstack/react-query";
 import { api, keys, unwrap } from "@/data";
-import { editPath, inWorkspace, type Scope } from "../kit";
+import { editPath, inWorkspace, type Scope } from "@/forms";
 
 export type Line = Schemas["VoiceLine"];
 export interface LineProps {

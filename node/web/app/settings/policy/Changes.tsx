@@ -1,10 +1,10 @@
 import type { Schemas } from "@kaiwa/sdk";
 import { type Conditions, useConditionText } from "@/conditions";
 import { useNames } from "@/data";
+import { Actions, Diff, Hint, isEqual } from "@/forms";
 import { t } from "@/i18n";
 import { Badge, formatDuration } from "@/ui";
 import { describeCalendar } from "../hours/schedule";
-import { Actions, Diff, Hint, isEqual } from "../kit";
 import { CLASSIFICATION, CLASSIFICATION_DEFAULTS, QUEUE, QUEUE_DEFAULTS, ROUTING } from "./definitions";
 import { type Calendar, type Policy, type Queue, type Rule, type Subject, subjectsOf } from "./model";
 import styles from "./Policy.module.css";

@@ -1,7 +1,7 @@
 import type { Schemas } from "@kaiwa/sdk";
+import { Hint, ItemTable } from "@/forms";
 import { t } from "@/i18n";
 import { Badge, formatDuration, formatNumber } from "@/ui";
-import { Hint, ItemTable } from "../kit";
 import type { Policy } from "./model";
 
 type Metrics = Schemas["ReplayMetrics"];

@@ -3,8 +3,6 @@ import { useNavigate } from "@tanstack/react-router";
 import { Ellipsis, Trash2 } from "lucide-react";
 import { type ComponentProps, useEffect, useState } from "react";
 import { queryClient } from "@/data";
-import { t } from "@/i18n";
-import { Badge, IconButton, Menu, MenuItem, MenuTrigger } from "@/ui";
 import {
   DeleteDialog,
   type FormStatus,
@@ -17,7 +15,9 @@ import {
   type Target,
   useConfirm,
   usePageLocation,
-} from "../kit";
+} from "@/forms";
+import { t } from "@/i18n";
+import { Badge, IconButton, Menu, MenuItem, MenuTrigger } from "@/ui";
 import { Changes } from "./Changes";
 import { setDraft, usePolicyDraft } from "./draft";
 import { POLICY_PATHS, SIMULATION_PATH, subjectAt, subjectsOf } from "./model";

@@ -1,7 +1,7 @@
 import { useDirectory, useSession } from "@/data";
+import { Advanced, CopyField, FieldRow } from "@/forms";
 import { t } from "@/i18n";
 import { Card } from "@/ui";
-import { Advanced, CopyField, FieldRow } from "../kit";
 import { ROUTING } from "./definitions";
 import { usePolicyDraft } from "./draft";
 import { PolicyPage } from "./PolicyPage";

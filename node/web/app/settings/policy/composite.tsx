@@ -1,9 +1,9 @@
 /** Settings that consist of other settings. */
 import { ArrowUp, Plus, X } from "lucide-react";
 import { Fragment } from "react";
+import { Actions, DurationField, FieldGroup, FieldRow, isRecord, NumberField } from "@/forms";
 import { type MessageKey, t } from "@/i18n";
 import { Button, Checkbox, IconButton, Select } from "@/ui";
-import { Actions, DurationField, FieldGroup, FieldRow, isRecord, NumberField } from "../kit";
 import styles from "./Policy.module.css";
 import {
   child,

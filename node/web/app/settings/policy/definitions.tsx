@@ -1,4 +1,6 @@
 /** Every setting of the policy. The `satisfies` clauses fail to compile when the API gains one that has no control. */
+
+import { TimeZoneField } from "@/forms/TimeZoneField";
 import { choice, list, optional, payload, perPriority, record } from "./composite";
 import type { Classification, Policy, Queue } from "./model";
 import {
@@ -15,7 +17,6 @@ import {
   setting,
   text,
 } from "./setting";
-import { TimeZoneField } from "./TimeZoneField";
 
 const MINUTE = 60_000;
 const DAY = 1440 * MINUTE;

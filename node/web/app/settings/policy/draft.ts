@@ -1,7 +1,7 @@
 import { useQuery } from "@tanstack/react-query";
 import { useSyncExternalStore } from "react";
 import { useCanInAllQueues } from "@/data";
-import { createScope, errorsBelow, fieldProblems, isEqual } from "../kit";
+import { createScope, errorsBelow, fieldProblems, isEqual } from "@/forms";
 import { EMPTY_POLICY, effectiveFallback, type Policy } from "./model";
 import { policyQuery } from "./queries";
 

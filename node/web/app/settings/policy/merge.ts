@@ -1,4 +1,4 @@
-import { isEqual, isRecord } from "../kit/values";
+import { isEqual, isRecord } from "@/forms/values";
 
 /** Parts of the policy, their items, and the settings of an item. A deeper merge could mix two variants of a setting. */
 const DEPTH = 3;

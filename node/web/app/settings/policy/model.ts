@@ -1,6 +1,6 @@
 import type { Schemas } from "@kaiwa/sdk";
+import { type Impact, usedBy } from "@/forms";
 import { locale, t } from "@/i18n";
-import { type Impact, usedBy } from "../kit";
 
 export type Policy = Required<Schemas["PolicyBody"]>;
 export type Queue = Schemas["QueueSettings"];

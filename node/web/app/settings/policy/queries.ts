@@ -1,7 +1,7 @@
 import type { Schemas } from "@kaiwa/sdk";
 import { queryOptions, useQuery } from "@tanstack/react-query";
 import { api, keys, unwrap, useCan } from "@/data";
-import { fetchAgents, inWorkspace } from "../kit";
+import { fetchAgents, inWorkspace } from "@/forms";
 import { EMPTY_POLICY, type Policy } from "./model";
 
 export const TENANT = "/v1/admin/tenants/{tenant}";

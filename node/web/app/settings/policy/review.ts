@@ -1,9 +1,9 @@
 import type { Schemas } from "@kaiwa/sdk";
 import { conditionErrors } from "@/conditions";
 import { ApiError, queryClient } from "@/data";
+import { type FieldProblem, isEqual } from "@/forms";
 import { t } from "@/i18n";
 import { calendarErrors } from "../hours/schedule";
-import { type FieldProblem, isEqual } from "../kit";
 import { getDraft, setDraft } from "./draft";
 import { merge } from "./merge";
 import type { Policy } from "./model";

@@ -1,7 +1,5 @@
 /** Each setting is defined once, with its control and its wording, so that the form and the review cannot disagree. */
 import { type ReactNode, useState } from "react";
-import { isMessageKey, type MessageKey, t } from "@/i18n";
-import { Checkbox, formatDuration, PRIORITIES, priorityLabel, Select, TextField } from "@/ui";
 import {
   AgentField,
   type Binding,
@@ -11,7 +9,9 @@ import {
   DurationField,
   NumberField,
   type Scope,
-} from "../kit";
+} from "@/forms";
+import { isMessageKey, type MessageKey, t } from "@/i18n";
+import { Checkbox, formatDuration, PRIORITIES, priorityLabel, Select, TextField } from "@/ui";
 import { choicesOf, nameOf, type Policy } from "./model";
 
 export type Suffix<Prefix extends string, Key = MessageKey> = Key extends `${Prefix}${infer Rest}` ? Rest : never;

@@ -1,8 +1,8 @@
 import { useMutation } from "@tanstack/react-query";
 import { Undo2 } from "lucide-react";
 import { errorMessage, useCan } from "@/data";
+import { Actions, Hint, HistoryButton, HistoryEntry, HistoryList, Loaded } from "@/forms";
 import { t } from "@/i18n";
-import { Actions, Hint, HistoryButton, HistoryEntry, HistoryList, Loaded } from "@/settings/kit";
 import { Banner, Button, formatDateTime } from "@/ui";
 import type { AuditRecord } from "./auditEvents";
 import { useAuditLog } from "./auditLog";

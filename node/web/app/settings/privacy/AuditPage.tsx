@@ -3,8 +3,8 @@ import { ChevronRight, Download } from "lucide-react";
 import { useState } from "react";
 import { saveFile, showError } from "@/contacts/actions";
 import { useDirectory } from "@/data";
+import { AgentField, ChoiceField, Excerpt, ItemTable, Loaded, SettingsPage, usePageLocation } from "@/forms";
 import { t } from "@/i18n";
-import { AgentField, ChoiceField, Excerpt, ItemTable, Loaded, SettingsPage, usePageLocation } from "@/settings/kit";
 import {
   Avatar,
   Button,

@@ -1,6 +1,6 @@
 import type { Schemas } from "@kaiwa/sdk";
+import { type EditorProps, Excerpt, ResourcePage, randomHex } from "@/forms";
 import { t } from "@/i18n";
-import { type EditorProps, Excerpt, ResourcePage, randomHex } from "@/settings/kit";
 import { Badge, Card, formatDate, Select, TextField } from "@/ui";
 import { ContactField, ContactName } from "./references";
 

@@ -5,8 +5,8 @@ import { exportContact, saveFile, showError } from "@/contacts/actions";
 import { contactDetail, contactName } from "@/contacts/display";
 import { ofContact, resetContacts, useContact } from "@/contacts/queries";
 import { ApiError, api, keys, unwrap, useCan } from "@/data";
+import { Actions, Hint, inWorkspace, SettingsPage, useAction } from "@/forms";
 import { t } from "@/i18n";
-import { Actions, Hint, inWorkspace, SettingsPage, useAction } from "@/settings/kit";
 import { Button, Card, toast } from "@/ui";
 import { ContactField } from "./references";
 

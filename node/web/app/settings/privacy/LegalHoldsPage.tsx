@@ -2,11 +2,11 @@ import type { Schemas } from "@kaiwa/sdk";
 import { useQuery } from "@tanstack/react-query";
 import { Plus } from "lucide-react";
 import { useState } from "react";
-import { FormDialog } from "@/contacts/FormDialog";
 import { ofContact } from "@/contacts/queries";
 import { api, findConversation, keys, unwrap, useConversation, useNames } from "@/data";
+import { Excerpt, ItemTable, Loaded, refreshSettings, SettingsPage, useAction, usePageLocation } from "@/forms";
+import { FormDialog } from "@/forms/FormDialog";
 import { t } from "@/i18n";
-import { Excerpt, ItemTable, Loaded, refreshSettings, SettingsPage, useAction, usePageLocation } from "@/settings/kit";
 import { Button, EmptyState, formatDate, Radio, RadioGroup, TextField } from "@/ui";
 import { ContactField, ContactName } from "./references";
 

@@ -1,5 +1,5 @@
+import { Excerpt, Hint, ResourcePage } from "@/forms";
 import { t } from "@/i18n";
-import { Excerpt, Hint, ResourcePage } from "@/settings/kit";
 import { Card, Radio, RadioGroup, TextField } from "@/ui";
 
 export function RedactionPage() {

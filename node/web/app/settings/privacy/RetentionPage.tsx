@@ -1,6 +1,5 @@
 import type { Schemas } from "@kaiwa/sdk";
 import { api, unwrap, useCan, useNames } from "@/data";
-import { t } from "@/i18n";
 import {
   ChoicesField,
   type Confirmation,
@@ -12,7 +11,8 @@ import {
   QueuesField,
   ResourcePage,
   useResourceList,
-} from "@/settings/kit";
+} from "@/forms";
+import { t } from "@/i18n";
 import { Banner, Card, channelLabel, formatDate, formatDateTime } from "@/ui";
 import styles from "./Privacy.module.css";
 

@@ -1,7 +1,7 @@
 import { useInfiniteQuery } from "@tanstack/react-query";
 import { useEffect, useMemo } from "react";
 import { api, unwrap, useNames } from "@/data";
-import { inWorkspace } from "@/settings/kit";
+import { inWorkspace } from "@/forms";
 import { type AuditEvent, type AuditRecord, describeRecord } from "./auditEvents";
 
 const PAGE_SIZE = 500;

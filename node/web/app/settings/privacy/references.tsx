@@ -2,8 +2,8 @@ import { ContactPicker } from "@/contacts/ContactPicker";
 import { contactName, fallbackName } from "@/contacts/display";
 import { useContact } from "@/contacts/queries";
 import { useCan } from "@/data";
+import { FieldGroup } from "@/forms";
 import { t } from "@/i18n";
-import { FieldGroup } from "@/settings/kit";
 import { TextField } from "@/ui";
 
 export function ContactName({ customer }: { customer: string }) {

@@ -1,9 +1,9 @@
 import { useMutation } from "@tanstack/react-query";
 import { useState } from "react";
 import { api, errorMessage, unwrap, useCan } from "@/data";
+import { Actions, AgentsField, fetchAgents, Hint, inWorkspace, refreshSettings } from "@/forms";
 import { t } from "@/i18n";
 import { Banner, Button, Card, Dialog, Tag, toast } from "@/ui";
-import { Actions, AgentsField, fetchAgents, Hint, inWorkspace, refreshSettings } from "../kit";
 import { isMember, TENANT, useAgents } from "../policy/queries";
 
 const SHOWN_MAX = 24;

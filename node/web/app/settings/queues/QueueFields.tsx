@@ -1,7 +1,7 @@
 import type { ReactNode } from "react";
+import { Advanced, FieldRow, Hint, isRecord, type Scope } from "@/forms";
 import { t } from "@/i18n";
 import { Banner, Card } from "@/ui";
-import { Advanced, FieldRow, Hint, isRecord, type Scope } from "../kit";
 import type { Policy, Queue } from "../policy";
 import { QUEUE } from "../policy/definitions";
 import { controlsOf } from "../policy/setting";

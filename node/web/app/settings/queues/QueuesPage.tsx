@@ -1,8 +1,8 @@
 import { useNavigate } from "@tanstack/react-router";
 import { Plus } from "lucide-react";
+import { ItemTable, newId, usePageLocation } from "@/forms";
 import { t } from "@/i18n";
 import { Badge, Button, EmptyState, formatDuration } from "@/ui";
-import { ItemTable, newId, usePageLocation } from "../kit";
 import { BackToList, choicesOf, DeleteMenu, nameOf, PolicyPage, usePolicyDraft, usersOf } from "../policy";
 import { QUEUE_DEFAULTS } from "../policy/definitions";
 import { PublishedFindings } from "../policy/Findings";

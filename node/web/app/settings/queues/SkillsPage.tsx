@@ -1,8 +1,8 @@
 import { Plus } from "lucide-react";
 import { useState } from "react";
+import { Excerpt, Hint, ItemTable, usePageLocation } from "@/forms";
 import { t } from "@/i18n";
 import { Button, Dialog, EmptyState, TextField } from "@/ui";
-import { Excerpt, Hint, ItemTable, usePageLocation } from "../kit";
 import { DeleteMenu, PolicyPage, usePolicyDraft, usersOf } from "../policy";
 import { useAgents } from "../policy/queries";
 import { nameError } from "../policy/review";

@@ -2,9 +2,7 @@ import type { Permission, Schemas } from "@kaiwa/sdk";
 import { useQuery } from "@tanstack/react-query";
 import { Ellipsis, Plus } from "lucide-react";
 import { useState } from "react";
-import { FormDialog } from "@/contacts/FormDialog";
 import { api, keys, unwrap, useCan } from "@/data";
-import { t } from "@/i18n";
 import {
   ChoicesField,
   CopyField,
@@ -18,7 +16,9 @@ import {
   useAction,
   usePageLocation,
   useResourceList,
-} from "@/settings/kit";
+} from "@/forms";
+import { FormDialog } from "@/forms/FormDialog";
+import { t } from "@/i18n";
 import {
   Badge,
   Button,

@@ -1,7 +1,6 @@
 import type { Schemas } from "@kaiwa/sdk";
 import { Plus, Trash2 } from "lucide-react";
 import { api, unwrap } from "@/data";
-import { t } from "@/i18n";
 import {
   Actions,
   Advanced,
@@ -18,7 +17,8 @@ import {
   useAction,
   useConfirm,
   useForm,
-} from "@/settings/kit";
+} from "@/forms";
+import { t } from "@/i18n";
 import { Badge, Button, Card, Checkbox, IconButton, TextField } from "@/ui";
 import { RoleField } from "../people/access";
 import { AuditHistory } from "../privacy/AuditHistory";

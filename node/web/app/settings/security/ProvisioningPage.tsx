@@ -1,5 +1,5 @@
+import { Actions, CopyField, Loaded, randomHex, SettingsPage, useAction, usePageLocation } from "@/forms";
 import { t } from "@/i18n";
-import { Actions, CopyField, Loaded, randomHex, SettingsPage, useAction, usePageLocation } from "@/settings/kit";
 import { Badge, Button, Card, EmptyState, LinkButton } from "@/ui";
 import { fetchSso, type Sso, saveSso, useSso } from "./sso";
 import { useSecretDialog } from "./useSecretDialog";

@@ -2,10 +2,10 @@ import type { Schemas } from "@kaiwa/sdk";
 import { useQuery } from "@tanstack/react-query";
 import { Plus, Trash2 } from "lucide-react";
 import { useState } from "react";
-import { FormDialog } from "@/contacts/FormDialog";
 import { ApiError, api, getSession, keys, unwrap } from "@/data";
+import { Actions, ItemTable, inWorkspace, Loaded, randomHex, refreshSettings, useAction } from "@/forms";
+import { FormDialog } from "@/forms/FormDialog";
 import { t } from "@/i18n";
-import { Actions, ItemTable, inWorkspace, Loaded, randomHex, refreshSettings, useAction } from "@/settings/kit";
 import { Button, Card, IconButton, TextField } from "@/ui";
 import { useSecretDialog } from "./useSecretDialog";
 

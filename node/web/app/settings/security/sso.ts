@@ -1,7 +1,7 @@
 import type { Schemas } from "@kaiwa/sdk";
 import { useQuery } from "@tanstack/react-query";
 import { api, keys, unwrap } from "@/data";
-import { inWorkspace } from "@/settings/kit";
+import { inWorkspace } from "@/forms";
 
 export const LOGIN = "/v1/admin/tenants/{tenant}/login";
 

@@ -1,6 +1,6 @@
 import { useState } from "react";
+import { CopyField } from "@/forms";
 import { t } from "@/i18n";
-import { CopyField } from "@/settings/kit";
 import { RevealDialog } from "./RevealDialog";
 
 /** Returns a dialog to render, and a function that shows a new secret in it. */

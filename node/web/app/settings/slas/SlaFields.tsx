@@ -1,7 +1,7 @@
 import { ConditionBuilder } from "@/conditions";
+import { Actions, DurationField, FieldRow } from "@/forms";
 import { t } from "@/i18n";
 import { Card, LinkButton, Select, TextField } from "@/ui";
-import { Actions, DurationField, FieldRow } from "../kit";
 import { choicesOf, POLICY_PATHS, usePolicyDraft } from "../policy";
 import { DEFAULT_WARNING_PERCENT, METRICS } from "./model";
 

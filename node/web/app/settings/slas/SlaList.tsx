@@ -1,8 +1,8 @@
 import { ArrowDown, ArrowUp } from "lucide-react";
 import { useConditionText } from "@/conditions";
+import { type Column, Excerpt, Hint, ItemTable, usePageLocation } from "@/forms";
 import { t } from "@/i18n";
 import { EmptyState, formatDuration, IconButton } from "@/ui";
-import { type Column, Excerpt, Hint, ItemTable, usePageLocation } from "../kit";
 import { nameOf, usePolicyDraft } from "../policy";
 import styles from "../policy/Policy.module.css";
 import { HOUR_MS, METRICS, type Sla } from "./model";

@@ -1,9 +1,9 @@
 import { useNavigate } from "@tanstack/react-router";
 import { Plus } from "lucide-react";
 import { isEmpty } from "@/conditions";
+import { usePageLocation } from "@/forms";
 import { t } from "@/i18n";
 import { Button } from "@/ui";
-import { usePageLocation } from "../kit";
 import { BackToList, DeleteMenu, nameOf, PolicyPage, usePolicyDraft } from "../policy";
 import { newSla } from "./model";
 import { SlaFields } from "./SlaFields";

@@ -1,8 +1,8 @@
 import type { Schemas } from "@kaiwa/sdk";
 import { useState } from "react";
+import { Loaded, languageName } from "@/forms";
 import { language, t } from "@/i18n";
 import { Card, Select } from "@/ui";
-import { Loaded, languageName } from "../kit";
 import { useWidgetCode } from "../widgets/queries";
 
 /** Renders a survey with the code and styles that customers get. Its answers are discarded. */

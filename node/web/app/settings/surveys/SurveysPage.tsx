@@ -1,20 +1,6 @@
 import type { Schemas } from "@kaiwa/sdk";
 import { ArrowUp, Plus, X } from "lucide-react";
 import { useNames } from "@/data";
-import { t } from "@/i18n";
-import {
-  Banner,
-  Button,
-  Card,
-  formatDuration,
-  IconButton,
-  Menu,
-  MenuItem,
-  MenuTrigger,
-  Radio,
-  RadioGroup,
-  TextField,
-} from "@/ui";
 import {
   Actions,
   Advanced,
@@ -29,7 +15,21 @@ import {
   ResourcePage,
   type Scope,
   uniqueName,
-} from "../kit";
+} from "@/forms";
+import { t } from "@/i18n";
+import {
+  Banner,
+  Button,
+  Card,
+  formatDuration,
+  IconButton,
+  Menu,
+  MenuItem,
+  MenuTrigger,
+  Radio,
+  RadioGroup,
+  TextField,
+} from "@/ui";
 import { SurveyPreview } from "./SurveyPreview";
 
 const TYPES = ["satisfaction", "nps", "text"] as const;

@@ -1,5 +1,5 @@
+import type { Resource } from "@/forms";
 import { t } from "@/i18n";
-import type { Resource } from "../kit";
 import samples from "./samples.generated.json";
 
 const FLOWS = new Map<string, unknown>(Object.entries(samples));

@@ -2,9 +2,9 @@ import type { Schemas } from "@kaiwa/sdk";
 import { useInfiniteQuery } from "@tanstack/react-query";
 import { RefreshCw, RotateCcw } from "lucide-react";
 import { ApiError, api, keys, unwrap, useCan } from "@/data";
+import { Excerpt, ItemTable, inWorkspace, Loaded, refreshSettings, useAction } from "@/forms";
 import { t } from "@/i18n";
 import { Badge, Button, Card, formatDateTime, IconButton } from "@/ui";
-import { Excerpt, ItemTable, inWorkspace, Loaded, refreshSettings, useAction } from "../kit";
 
 type Delivery = Schemas["Delivery"];
 

@@ -1,8 +1,8 @@
 import { useQuery } from "@tanstack/react-query";
 import { apiFetch } from "@/data";
+import { type Binding, ChoicesField, FieldRow } from "@/forms";
 import { t } from "@/i18n";
 import { Checkbox, Radio, RadioGroup } from "@/ui";
-import { type Binding, ChoicesField, FieldRow } from "../kit";
 
 const COMMON = [
   "conversation.started",

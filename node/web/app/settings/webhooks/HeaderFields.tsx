@@ -1,8 +1,8 @@
 import type { Schemas } from "@kaiwa/sdk";
 import { Lock, Plus, X } from "lucide-react";
+import { Actions, FieldRow, type Scope, SecretField } from "@/forms";
 import { t } from "@/i18n";
 import { Button, IconButton, TextField } from "@/ui";
-import { Actions, FieldRow, type Scope, SecretField } from "../kit";
 import styles from "./HeaderFields.module.css";
 
 type Header = Schemas["WebhookHeader"];

@@ -1,6 +1,3 @@
-import { t } from "@/i18n";
-import { Card, Checkbox, TextField } from "@/ui";
-import { DeliveryBadge, DeliveryCard } from "../delivery/Delivery";
 import {
   Advanced,
   type EditorProps,
@@ -10,7 +7,10 @@ import {
   OAuthClientFields,
   ResourcePage,
   SecretField,
-} from "../kit";
+} from "@/forms";
+import { t } from "@/i18n";
+import { Card, Checkbox, TextField } from "@/ui";
+import { DeliveryBadge, DeliveryCard } from "../delivery/Delivery";
 import { Deliveries } from "./Deliveries";
 import { EventPicker, modeOf } from "./EventPicker";
 import { HeaderFields } from "./HeaderFields";

@@ -1,6 +1,6 @@
 import type { Schemas } from "@kaiwa/sdk";
+import { ChoiceField, FieldRow, ImageField, LocalizedField, NumberField, type Scope } from "@/forms";
 import { t } from "@/i18n";
-import { ChoiceField, FieldRow, ImageField, LocalizedField, NumberField, type Scope } from "@/settings/kit";
 import { Card, Select } from "@/ui";
 import { ColorField } from "./ColorField";
 import { useWidgetCode } from "./queries";

@@ -1,6 +1,6 @@
 import type { Schemas } from "@kaiwa/sdk";
+import { ListField, type Scope } from "@/forms";
 import { t } from "@/i18n";
-import { ListField, type Scope } from "@/settings/kit";
 import { Card, Checkbox } from "@/ui";
 import { isSelector } from "../../../sdk/cobrowse/elements";
 

@@ -1,7 +1,7 @@
 import { Check } from "lucide-react";
+import type { ControlProps } from "@/forms";
+import { FieldGroup } from "@/forms";
 import { t } from "@/i18n";
-import type { ControlProps } from "@/settings/kit";
-import { FieldGroup } from "@/settings/kit";
 import { TextField } from "@/ui";
 import styles from "./Widgets.module.css";
 

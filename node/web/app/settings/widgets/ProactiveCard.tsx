@@ -1,15 +1,7 @@
 import type { Schemas } from "@kaiwa/sdk";
 import { Plus, Trash2 } from "lucide-react";
+import { Actions, ChoicesField, FieldRow, LocalizedField, NumberField, type Scope, useResourceList } from "@/forms";
 import { t } from "@/i18n";
-import {
-  Actions,
-  ChoicesField,
-  FieldRow,
-  LocalizedField,
-  NumberField,
-  type Scope,
-  useResourceList,
-} from "@/settings/kit";
 import { Button, Card, IconButton, LinkButton, TextField } from "@/ui";
 import styles from "./Widgets.module.css";
 

@@ -1,6 +1,6 @@
 import { ConditionBuilder, ConditionSummary, conditionErrors, isEmpty } from "@/conditions";
+import { type EditorProps, ResourcePage } from "@/forms";
 import { t } from "@/i18n";
-import { type EditorProps, ResourcePage } from "@/settings/kit";
 import { Card, TextField } from "@/ui";
 
 function SegmentFields({ form, saved }: EditorProps<"segment">) {

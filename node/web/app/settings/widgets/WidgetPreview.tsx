@@ -1,7 +1,7 @@
 import type { Schemas } from "@kaiwa/sdk";
 import { useEffect, useRef, useState } from "react";
+import { Loaded, languageName } from "@/forms";
 import { language as ownLanguage, t } from "@/i18n";
-import { Loaded, languageName } from "@/settings/kit";
 import { Select } from "@/ui";
 import { isColor } from "./ColorField";
 import { useWidgetCode, type WidgetCode } from "./queries";

@@ -1,5 +1,4 @@
 import { Copy, ExternalLink } from "lucide-react";
-import { t } from "@/i18n";
 import {
   Actions,
   Advanced,
@@ -10,7 +9,8 @@ import {
   LocalAddressNotice,
   ResourcePage,
   SchemaForm,
-} from "@/settings/kit";
+} from "@/forms";
+import { t } from "@/i18n";
 import { Button, Card, Checkbox, copyText, LinkButton, TextField } from "@/ui";
 import { BrandingCards } from "./BrandingCards";
 import { CobrowseCard, cobrowseErrors } from "./CobrowseCard";

@@ -1,7 +1,7 @@
 import type { Schemas } from "@kaiwa/sdk";
 import { Chart, Stat, Stats } from "@/charts";
+import { Loaded } from "@/forms";
 import { t } from "@/i18n";
-import { Loaded } from "@/settings/kit";
 import { Badge, Banner, Card, Panel } from "@/ui";
 import { formatDayName } from "../calendar";
 import { findSeries, formatChange, formatCount, formatPercent } from "../plans/format";

@@ -1,7 +1,7 @@
 import { useState } from "react";
-import { FormDialog } from "@/contacts/FormDialog";
+import { createScope, FieldRow, isEqual, NumberField } from "@/forms";
+import { FormDialog } from "@/forms/FormDialog";
 import { t } from "@/i18n";
-import { createScope, FieldRow, isEqual, NumberField } from "@/settings/kit";
 import { Select, TextField } from "@/ui";
 import { ChannelField, QueueNameField } from "../plans/fields";
 import { type Adjustment, changeAdjustments } from "./queries";

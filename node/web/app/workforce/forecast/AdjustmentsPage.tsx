@@ -1,10 +1,10 @@
 import type { Schemas } from "@kaiwa/sdk";
 import { Pencil, Plus, SlidersHorizontal, Trash2 } from "lucide-react";
 import { useState } from "react";
-import { FormDialog } from "@/contacts/FormDialog";
 import { serverNow, useCan } from "@/data";
+import { FieldRow, ItemTable, isEqual, Loaded, NumberField, SettingsPage, useAction } from "@/forms";
+import { FormDialog } from "@/forms/FormDialog";
 import { t } from "@/i18n";
-import { FieldRow, ItemTable, isEqual, Loaded, NumberField, SettingsPage, useAction } from "@/settings/kit";
 import { Badge, Button, Card, channelLabel, EmptyState, IconButton, Select, TextField, toast } from "@/ui";
 import { dateAt, formatDateRange } from "../calendar";
 import { named } from "../plans/fields";

@@ -1,9 +1,9 @@
 import type { Schemas } from "@kaiwa/sdk";
 import { useState } from "react";
-import { FormDialog } from "@/contacts/FormDialog";
 import { api } from "@/data";
+import { FieldRow, NumberField } from "@/forms";
+import { FormDialog } from "@/forms/FormDialog";
 import { t } from "@/i18n";
-import { FieldRow, NumberField } from "@/settings/kit";
 import { Select, TextField } from "@/ui";
 import { addDays, mondayOf } from "../calendar";
 import { PATHS, type Plan, startJob } from "../plans/queries";

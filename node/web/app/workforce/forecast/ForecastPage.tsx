@@ -1,8 +1,8 @@
 import type { Schemas } from "@kaiwa/sdk";
 import { ChartSpline, Plus, Upload } from "lucide-react";
 import { useState } from "react";
+import { Loaded } from "@/forms";
 import { t } from "@/i18n";
-import { Loaded } from "@/settings/kit";
 import { Banner, Button, EmptyState, MenuItem } from "@/ui";
 import { type Planning, PlanPage, WithPlanning } from "../plans/PlanPage";
 import styles from "../plans/Plans.module.css";

@@ -1,12 +1,12 @@
 import { FileUp } from "lucide-react";
 import { useState } from "react";
 import { FileTrigger } from "react-aria-components";
-import { FormDialog } from "@/contacts/FormDialog";
 import { detectEncoding, isWorkbook } from "@/contacts/import/csv";
 import { api, unwrap } from "@/data";
+import { Actions, FieldRow, Hint, refreshSettings } from "@/forms";
+import { FormDialog } from "@/forms/FormDialog";
+import { TimeZoneField } from "@/forms/TimeZoneField";
 import { t } from "@/i18n";
-import { Actions, FieldRow, Hint, refreshSettings } from "@/settings/kit";
-import { TimeZoneField } from "@/settings/policy/TimeZoneField";
 import { Banner, Button, toast } from "@/ui";
 import { ChannelField, QueueNameField } from "../plans/fields";
 import styles from "../plans/Plans.module.css";

@@ -1,8 +1,8 @@
 import type { Schemas } from "@kaiwa/sdk";
 import { CircleCheck } from "lucide-react";
 import { useCan } from "@/data";
+import { useAction } from "@/forms";
 import { t } from "@/i18n";
-import { useAction } from "@/settings/kit";
 import { Badge, Button, EmptyState, Panel } from "@/ui";
 import { formatDateRange } from "../calendar";
 import { formatCount, type SeriesKey, seriesId, seriesName } from "../plans/format";

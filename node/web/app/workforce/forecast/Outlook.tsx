@@ -1,7 +1,7 @@
 import { Chart } from "@/charts";
 import { serverNow } from "@/data";
+import { Loaded } from "@/forms";
 import { t } from "@/i18n";
-import { Loaded } from "@/settings/kit";
 import { Card } from "@/ui";
 import { addDays, dateAt, daysFrom, formatDayName } from "../calendar";
 import { findSeries, formatCount } from "../plans/format";

@@ -1,7 +1,7 @@
 import { useState } from "react";
 import { api, unwrap, useCan, useNames } from "@/data";
+import { useAction, usePageLocation } from "@/forms";
 import { locale, t } from "@/i18n";
-import { useAction, usePageLocation } from "@/settings/kit";
 import { Banner, Button, LinkButton, Progress } from "@/ui";
 import styles from "./Plans.module.css";
 import { byId, isActive, type Job } from "./queries";

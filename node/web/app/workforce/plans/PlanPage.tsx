@@ -3,8 +3,8 @@ import { Check, Ellipsis, Trash2 } from "lucide-react";
 import type { ComponentType, ReactNode } from "react";
 import { Link } from "react-aria-components";
 import { api, unwrap, useCan } from "@/data";
+import { Loaded, SettingsPage, useAction } from "@/forms";
 import { t } from "@/i18n";
-import { Loaded, SettingsPage, useAction } from "@/settings/kit";
 import {
   formatDateTime,
   formatRelative,

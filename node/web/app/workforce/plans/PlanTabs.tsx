@@ -1,5 +1,5 @@
 import type { ReactNode } from "react";
-import { usePageLocation } from "@/settings/kit";
+import { usePageLocation } from "@/forms";
 import { Badge, Tab, TabList, TabPanel, Tabs } from "@/ui";
 import { useParameters } from "../useParameters";
 import styles from "./Plans.module.css";

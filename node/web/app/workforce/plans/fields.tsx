@@ -1,7 +1,7 @@
 import { Trash2 } from "lucide-react";
 import type { ComponentProps, ReactNode } from "react";
+import { ChoiceField, ChoicesField, type ControlProps, NumberField, type OneProps } from "@/forms";
 import { t } from "@/i18n";
-import { ChoiceField, ChoicesField, type ControlProps, NumberField, type OneProps } from "@/settings/kit";
 import { channelLabel, IconButton, Select, TextField } from "@/ui";
 import { daysFrom, formatWeekday, fromClock, toClock } from "../calendar";
 import styles from "./Plans.module.css";

@@ -1,10 +1,10 @@
 import type { Schemas } from "@kaiwa/sdk";
 import { Plus, Trash2 } from "lucide-react";
 import { useState } from "react";
-import { FormDialog } from "@/contacts/FormDialog";
 import { api, unwrap } from "@/data";
+import { FieldRow, NumberField, useAction } from "@/forms";
+import { FormDialog } from "@/forms/FormDialog";
 import { t } from "@/i18n";
-import { FieldRow, NumberField, useAction } from "@/settings/kit";
 import { Button, Checkbox, formatDate, IconButton, Select } from "@/ui";
 import { formatChange } from "./format";
 import { byId, PATHS, type Plan, type PlanKind, useChoices } from "./queries";

@@ -1,9 +1,9 @@
 import { ArrowRight, CalendarRange, EyeOff, Undo2, WandSparkles } from "lucide-react";
 import { Stat, Stats } from "@/charts";
 import { api } from "@/data";
+import { Loaded, useAction } from "@/forms";
 import { t } from "@/i18n";
-import { Loaded, useAction } from "@/settings/kit";
-import { useCommands } from "@/shell/commands";
+import { useCommands } from "@/navigation/commands";
 import { Banner, Button, EmptyState, IconButton, LinkButton, MenuItem } from "@/ui";
 import { formatHours, formatPercent, sum } from "../plans/format";
 import { coversWeek, type Planning, PlanPage, WithPlanning } from "../plans/PlanPage";

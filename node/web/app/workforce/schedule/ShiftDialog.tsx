@@ -1,8 +1,8 @@
 import type { Schemas } from "@kaiwa/sdk";
 import { Plus } from "lucide-react";
 import { useState } from "react";
+import { Actions, ChoiceField, FieldRow, NumberField } from "@/forms";
 import { t } from "@/i18n";
-import { Actions, ChoiceField, FieldRow, NumberField } from "@/settings/kit";
 import { Banner, Button, Dialog, Select, TextField } from "@/ui";
 import { addDays, clockAt, dateAt, daysFrom, formatDayName, MINUTE, timeOn, toClock } from "../calendar";
 import { ItemRow, named, PayField } from "../plans/fields";

@@ -1,7 +1,7 @@
 import type { Schemas } from "@kaiwa/sdk";
 import { CircleCheck } from "lucide-react";
+import { ItemTable } from "@/forms";
 import { t } from "@/i18n";
-import { ItemTable } from "@/settings/kit";
 import { Button, EmptyState } from "@/ui";
 import { dateAt, formatDayName, formatTimeIn, MINUTE } from "../calendar";
 import { formatHours } from "../plans/format";

@@ -1,9 +1,9 @@
 import type { Schemas } from "@kaiwa/sdk";
 import { useState } from "react";
-import { FormDialog } from "@/contacts/FormDialog";
 import { api, queryClient, unwrap } from "@/data";
+import { refreshSettings } from "@/forms";
+import { FormDialog } from "@/forms/FormDialog";
 import { t } from "@/i18n";
-import { refreshSettings } from "@/settings/kit";
 import { Badge, Banner, Button, Checkbox, toast, useIsPhone } from "@/ui";
 import { byId } from "../plans/queries";
 import { SCHEDULE, type Schedule, scheduleKey } from "./useEditor";

@@ -1,6 +1,6 @@
 import type { Schemas } from "@kaiwa/sdk";
+import { Advanced, FieldRow, Hint, NumberField, type Scope } from "@/forms";
 import { t } from "@/i18n";
-import { Advanced, FieldRow, Hint, NumberField, type Scope } from "@/settings/kit";
 import { Select, TextField } from "@/ui";
 import { ClockField, HoursField, ItemRow, PayField, WeekdaysField } from "../plans/fields";
 import { ListEditor, SetupForm } from "./SetupForm";

@@ -1,7 +1,7 @@
 import type { Schemas } from "@kaiwa/sdk";
+import { Advanced, DurationField, FieldRow, NumberField, type Scope } from "@/forms";
+import { TimeZoneField } from "@/forms/TimeZoneField";
 import { t } from "@/i18n";
-import { Advanced, DurationField, FieldRow, NumberField, type Scope } from "@/settings/kit";
-import { TimeZoneField } from "@/settings/policy/TimeZoneField";
 import { Card, channelLabel, Select } from "@/ui";
 import { ChannelField, ItemRow, PercentField, QueueNameField } from "../plans/fields";
 import { useChoices } from "../plans/queries";

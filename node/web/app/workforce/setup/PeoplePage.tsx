@@ -3,20 +3,11 @@ import { useQuery } from "@tanstack/react-query";
 import { Pencil } from "lucide-react";
 import { useState } from "react";
 import { useFilter } from "react-aria-components";
-import { FormDialog } from "@/contacts/FormDialog";
 import { api, unwrap, useCan } from "@/data";
+import { Actions, ChoiceField, Excerpt, FieldRow, ItemTable, Loaded, refreshSettings, SettingsPage } from "@/forms";
+import { FormDialog } from "@/forms/FormDialog";
+import { TimeZoneField } from "@/forms/TimeZoneField";
 import { t } from "@/i18n";
-import {
-  Actions,
-  ChoiceField,
-  Excerpt,
-  FieldRow,
-  ItemTable,
-  Loaded,
-  refreshSettings,
-  SettingsPage,
-} from "@/settings/kit";
-import { TimeZoneField } from "@/settings/policy/TimeZoneField";
 import { Badge, Button, Checkbox, IconButton, SearchField } from "@/ui";
 import { formatTimeIn, MINUTE } from "../calendar";
 import { ClockField, named, WEEKDAYS, WeekdaysField } from "../plans/fields";

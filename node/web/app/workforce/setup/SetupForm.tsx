@@ -2,7 +2,7 @@ import type { Schemas } from "@kaiwa/sdk";
 import { Plus } from "lucide-react";
 import { Fragment, type ReactNode } from "react";
 import { api, unwrap, useCan } from "@/data";
-import { Actions, Loaded, refreshSettings, type Scope, SettingsForm, SettingsPage, useForm } from "@/settings/kit";
+import { Actions, Loaded, refreshSettings, type Scope, SettingsForm, SettingsPage, useForm } from "@/forms";
 import { Button } from "@/ui";
 import { useSettings } from "../plans/queries";
 

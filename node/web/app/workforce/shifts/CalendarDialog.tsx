@@ -1,7 +1,7 @@
 import { useQuery } from "@tanstack/react-query";
 import { api, unwrap } from "@/data";
+import { CopyField, Loaded } from "@/forms";
 import { language, t } from "@/i18n";
-import { CopyField, Loaded } from "@/settings/kit";
 import { Banner, Button, Dialog, formatDate } from "@/ui";
 import { failureText, useChange } from "./queries";
 

@@ -1,8 +1,8 @@
 import type { Schemas } from "@kaiwa/sdk";
 import { useState } from "react";
 import { api, unwrap } from "@/data";
+import { Actions, FieldGroup } from "@/forms";
 import { t } from "@/i18n";
-import { Actions, FieldGroup } from "@/settings/kit";
 import { Checkbox, TextField } from "@/ui";
 import { daysFrom, formatWeekday, fromClock, toClock } from "../calendar";
 import { FormDialog } from "./FormDialog";

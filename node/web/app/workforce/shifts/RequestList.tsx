@@ -1,8 +1,8 @@
 import { ArrowLeftRight, TreePalm } from "lucide-react";
 import type { ReactNode } from "react";
 import { useNames } from "@/data";
+import { browserZone } from "@/data/period";
 import { t } from "@/i18n";
-import { browserZone } from "@/reports/period";
 import { Badge, type Tone, usePager } from "@/ui";
 import { formatShift, formatTimeOff, zoneName } from "./format";
 import type { AgentRequest } from "./queries";

@@ -1,8 +1,8 @@
 import { useQuery } from "@tanstack/react-query";
 import { useState } from "react";
 import { api, unwrap, useNames } from "@/data";
+import { ChoiceField, Loaded } from "@/forms";
 import { t } from "@/i18n";
-import { ChoiceField, Loaded } from "@/settings/kit";
 import { Banner, Radio, RadioGroup, TextField } from "@/ui";
 import { FormDialog } from "./FormDialog";
 import { formatShift } from "./format";

@@ -1,7 +1,7 @@
 import { useState } from "react";
 import { api, serverNow, unwrap } from "@/data";
+import { ChoiceField, FieldRow } from "@/forms";
 import { t } from "@/i18n";
-import { ChoiceField, FieldRow } from "@/settings/kit";
 import { Checkbox, Select, TextField } from "@/ui";
 import { addDays, dateAt, fromClock } from "../calendar";
 import { FormDialog } from "./FormDialog";

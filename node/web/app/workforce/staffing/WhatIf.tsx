@@ -1,8 +1,8 @@
 import type { Schemas } from "@kaiwa/sdk";
 import { useQueries } from "@tanstack/react-query";
 import { api } from "@/data";
+import { isEqual } from "@/forms";
 import { t } from "@/i18n";
-import { isEqual } from "@/settings/kit";
 import { Badge, Card, ErrorState, Panel } from "@/ui";
 import { daysFrom } from "../calendar";
 import { DayPicker } from "../plans/DayPicker";

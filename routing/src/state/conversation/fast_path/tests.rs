@@ -7,8 +7,8 @@ use std::collections::BTreeMap;
 use proptest::prelude::*;
 use proptest::test_runner::{Config, TestRunner};
 
-use crate::channels::ChannelAddress;
 use crate::command::{Author, Body, COMMAND_SCHEMA, Command, Envelope, PresenceChange, Timer, TransferTarget};
+use crate::conversation::channels::ChannelAddress;
 use crate::event::{Event, Receipt};
 use crate::ids::{AgentId, Channel, ConversationId, CustomerId, Epoch, Millis, QueueId, TenantId};
 use crate::rejection::Rejection;

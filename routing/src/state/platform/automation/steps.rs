@@ -2,16 +2,16 @@
 
 use std::collections::BTreeSet;
 
-use crate::automation::{
+use crate::command::{Author, Body, Principal, Value};
+use crate::conversation::channels::AUTOMATIC;
+use crate::conversation::helpdesk::Editor;
+use crate::event::{EntryKind, Receipt};
+use crate::ids::{ConversationId, CustomerId, Seq};
+use crate::limits;
+use crate::platform::automation::{
     ACTIONS_MAX, ACTOR, ActionError, ActionResult, MESSAGES_PER_DAY_MAX, MacroRun, Operation, Plan, ProactiveStart,
     RuleFailure, RuleRun, RunRecord, Step,
 };
-use crate::channels::AUTOMATIC;
-use crate::command::{Author, Body, Principal, Value};
-use crate::event::{EntryKind, Receipt};
-use crate::helpdesk::Editor;
-use crate::ids::{ConversationId, CustomerId, Seq};
-use crate::limits;
 use crate::rejection::Rejection;
 use crate::settings::Classification;
 use crate::state::conversation::start::{self, NewConversation};

@@ -3,10 +3,10 @@
 use serde::{Deserialize, Serialize};
 
 use super::Conversation;
-use crate::automation::ElapsedSince;
 use crate::command::Author;
 use crate::event::EntryKind;
 use crate::ids::Millis;
+use crate::platform::automation::ElapsedSince;
 
 /// Times in Unix milliseconds. Zero means never.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

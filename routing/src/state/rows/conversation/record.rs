@@ -5,16 +5,16 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use super::Conversation;
-use crate::binary_encoding;
-use crate::channels::{ChannelAddress, ProviderId};
-use crate::chat::ChatSummary;
 use crate::command::Command;
+use crate::conversation::channels::{ChannelAddress, ProviderId};
+use crate::conversation::chat::ChatSummary;
+use crate::conversation::features::Features;
+use crate::conversation::files::Blob;
 use crate::event::ClosedConversation;
-use crate::features::Features;
-use crate::files::Blob;
 use crate::ids::{Millis, Seq};
 use crate::limits;
 use crate::state::idempotency::Unpacked;
+use crate::util::binary_encoding;
 
 /// The content of [`ClosedConversation::record`].
 #[derive(Serialize, Deserialize)]

@@ -8,9 +8,9 @@ use serde::{Deserialize, Serialize};
 
 use super::Conversation;
 use super::activity::Activity;
-use crate::channels::{ChannelAddress, DeliveryStatus, ProviderId};
-use crate::chat::{ChatSummary, LastMessage, PendingDownload};
 use crate::command::Author;
+use crate::conversation::channels::{ChannelAddress, DeliveryStatus, ProviderId};
+use crate::conversation::chat::{ChatSummary, LastMessage, PendingDownload};
 use crate::ids::{AgentId, CustomerId, Millis, QueueId, Seq};
 use crate::limits;
 use crate::sla::ConversationSla;

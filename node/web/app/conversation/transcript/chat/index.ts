@@ -1,6 +1,6 @@
 /** The content from messaging services is loaded on demand, because most conversations have none. */
 import { withCatalogs } from "@/i18n";
-import { lazyPage } from "@/shell/lazyPage";
+import { lazyPage } from "@/navigation/lazyPage";
 
 const load = () => withCatalogs(import("./ChatContent"), "chat");
 

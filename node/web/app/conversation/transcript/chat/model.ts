@@ -1,5 +1,5 @@
 import type { EntryContent, Schemas, TranscriptEntry } from "@kaiwa/sdk";
-import { parseBody } from "../../body";
+import { parseBody } from "@/data/body";
 import type { Row } from "../rows";
 
 export type ChannelEvent = Extract<EntryContent, { kind: "channel_event" }>;

@@ -1,8 +1,8 @@
 import { ChevronDown, ChevronRight, Download, FileX, Mail } from "lucide-react";
 import { useMemo, useState } from "react";
+import { MARKDOWN } from "@/data/body";
 import { t } from "@/i18n";
 import { ErrorState, formatBytes, IconButton, SkeletonRows, Spinner } from "@/ui";
-import { MARKDOWN } from "../../body";
 import { Attachment, downloadFile } from "../Attachment";
 import { InlineImages } from "../Markdown";
 import { MessageBody } from "../MessageBody";

@@ -1,7 +1,7 @@
 import { ChevronDown, ChevronRight, ImageOff } from "lucide-react";
 import { type ReactNode, useEffect, useLayoutEffect, useState } from "react";
 import { t } from "@/i18n";
-import { usePreferences } from "@/shell/preferences";
+import { usePreferences } from "@/navigation/preferences";
 import { Button, useMediaQuery } from "@/ui";
 import styles from "./Email.module.css";
 import { type Findings, FrameDocument } from "./frameDocument";

@@ -2,8 +2,9 @@ import { ReactFlowProvider } from "@xyflow/react";
 import { ArrowLeft, Undo2 } from "lucide-react";
 import { useState } from "react";
 import { errorMessage } from "@/data";
+import { Actions, isConflict, refreshSettings, useAction, useCanWrite, usePageLocation } from "@/forms";
 import { t } from "@/i18n";
-import { useCommands } from "@/shell/commands";
+import { useCommands } from "@/navigation/commands";
 import {
   Badge,
   Banner,
@@ -18,7 +19,6 @@ import {
   toast,
   usePageTitle,
 } from "@/ui";
-import { Actions, isConflict, refreshSettings, useAction, useCanWrite, usePageLocation } from "../../kit";
 import { BotMenu, StatusBadge } from "../BotActions";
 import { Inspector } from "../inspector/Inspector";
 import { CallPreview } from "../ivr/CallPreview";

@@ -1,8 +1,8 @@
 import type { Schemas } from "@kaiwa/sdk";
 import { keys } from "@/data";
+import { type Describe, Diff, fetchVersions, Hint, History, useDescribe } from "@/forms";
 import { language, t } from "@/i18n";
 import { toast } from "@/ui";
-import { type Describe, Diff, fetchVersions, Hint, History, useDescribe } from "../../kit";
 import { conditionLabel, outputLabel, stepTitle } from "../flow/labels";
 import { findStep, outputsOf, retarget, toGraph, UNCONNECTED } from "../flow/model";
 import { useEditor } from "./store";

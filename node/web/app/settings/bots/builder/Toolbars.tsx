@@ -12,9 +12,9 @@ import {
   ZoomIn,
   ZoomOut,
 } from "lucide-react";
+import { COMMON_LANGUAGES, languageName } from "@/forms";
 import { t } from "@/i18n";
 import { Button, IconButton, Menu, MenuItem, MenuSeparator, MenuTrigger, SubmenuTrigger } from "@/ui";
-import { COMMON_LANGUAGES, languageName } from "../../kit";
 import { keepLanguages, mapSteps } from "../flow/edits";
 import { stepTitle } from "../flow/labels";
 import { hasPositions } from "../flow/layout";

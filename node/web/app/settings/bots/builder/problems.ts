@@ -1,8 +1,8 @@
 import { keepPreviousData, useQuery } from "@tanstack/react-query";
 import { useDebounced } from "@/conversation/useDebounced";
 import { api, unwrap } from "@/data";
+import { type FieldProblem, inWorkspace, languageName, useResourceList } from "@/forms";
 import { isMessageKey, t } from "@/i18n";
-import { type FieldProblem, inWorkspace, languageName, useResourceList } from "../../kit";
 import { parseText, placeholdersOf } from "../flow/expressions";
 import { outputLabel, term } from "../flow/labels";
 import {

@@ -1,7 +1,7 @@
 import { CircleAlert } from "lucide-react";
+import { Advanced } from "@/forms";
 import { t } from "@/i18n";
 import { Button, EmptyState, Properties, Property, useIsPhone } from "@/ui";
-import { Advanced } from "../../kit";
 import { stepTitle } from "../flow/labels";
 import { type Step, variablesOf } from "../flow/model";
 import { useEditor } from "./store";

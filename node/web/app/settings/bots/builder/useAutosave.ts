@@ -1,7 +1,7 @@
 import { useBlocker } from "@tanstack/react-router";
 import { useEffect, useEffectEvent, useRef, useState } from "react";
+import { isConflict, isEqual, useConfirm } from "@/forms";
 import { t } from "@/i18n";
-import { isConflict, isEqual, useConfirm } from "../../kit";
 import { type BotEntry, type Draft, fetchDrafts, saveDraft } from "../queries";
 import { useEditor, useEditorStore } from "./store";
 

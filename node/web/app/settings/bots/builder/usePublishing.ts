@@ -1,8 +1,8 @@
 import { useMutation } from "@tanstack/react-query";
 import { api, errorMessage, unwrap } from "@/data";
+import { fetchResourceList, fieldProblems, inWorkspace, refreshSettings, useConfirm } from "@/forms";
 import { t } from "@/i18n";
 import { toast } from "@/ui";
-import { fetchResourceList, fieldProblems, inWorkspace, refreshSettings, useConfirm } from "../../kit";
 import { term } from "../flow/labels";
 import { toResource } from "../flow/model";
 import { publishIvr } from "../ivr/publish";

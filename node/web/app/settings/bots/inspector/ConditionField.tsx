@@ -1,8 +1,8 @@
 import { Code, X } from "lucide-react";
 import { useState } from "react";
+import { Actions, ChoiceField, FieldGroup, type Scope } from "@/forms";
 import { t } from "@/i18n";
 import { IconButton, Select, TextField, ToggleIconButton } from "@/ui";
-import { Actions, ChoiceField, FieldGroup, type Scope } from "../../kit";
 import { useEditor } from "../builder/store";
 import { useChannelChoices } from "../DeploymentFields";
 import {

@@ -1,8 +1,8 @@
 import { Code, X } from "lucide-react";
 import { useState } from "react";
+import { type ControlProps, FieldGroup, isEqual, type Scope } from "@/forms";
 import { t } from "@/i18n";
 import { IconButton, TextField, ToggleIconButton } from "@/ui";
-import { type ControlProps, FieldGroup, isEqual, type Scope } from "../../kit";
 import { parseText, textExpression } from "../flow/expressions";
 import { AddButton } from "./fields";
 import styles from "./Inspector.module.css";

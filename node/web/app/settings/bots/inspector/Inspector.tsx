@@ -1,8 +1,8 @@
 import { Copy, Play, Trash2 } from "lucide-react";
 import { type KeyboardEvent, useEffect, useRef, useState } from "react";
+import { Advanced, createScope, Hint } from "@/forms";
 import { t } from "@/i18n";
 import { Banner, IconButton, TextField } from "@/ui";
-import { Advanced, createScope, Hint } from "../../kit";
 import type { Problem } from "../builder/problems";
 import { useEditor } from "../builder/store";
 import { DeploymentFields, TimeoutFields } from "../DeploymentFields";

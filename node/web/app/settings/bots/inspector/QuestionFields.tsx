@@ -1,7 +1,7 @@
 import type { Schemas } from "@kaiwa/sdk";
+import { ListField, type Scope } from "@/forms";
 import { t } from "@/i18n";
 import { Checkbox, Select, TextField } from "@/ui";
-import { ListField, type Scope } from "../../kit";
 import { useEditor } from "../builder/store";
 import { term, textIn } from "../flow/labels";
 import { variablesOf } from "../flow/model";

@@ -1,7 +1,7 @@
 import type { ReactNode } from "react";
+import { Advanced, AgentField, ChoiceField, Hint, QueueField } from "@/forms";
 import { t } from "@/i18n";
 import { Checkbox } from "@/ui";
-import { Advanced, AgentField, ChoiceField, Hint, QueueField } from "../../kit";
 import { useEditor, useIsVoice } from "../builder/store";
 import { attribute } from "../flow/expressions";
 import { term } from "../flow/labels";

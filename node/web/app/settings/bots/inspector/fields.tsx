@@ -1,8 +1,8 @@
 import { ArrowDown, ArrowUp, Braces, CornerDownRight, Ellipsis, Plus, Trash2 } from "lucide-react";
 import { type ReactNode, useRef } from "react";
+import { Actions, ChoiceField, errorsBelow, FieldGroup, type Scope } from "@/forms";
 import { t } from "@/i18n";
 import { Button, IconButton, Menu, MenuItem, MenuTrigger, TextField } from "@/ui";
-import { Actions, ChoiceField, errorsBelow, FieldGroup, type Scope } from "../../kit";
 import { useEditor, useIsVoice } from "../builder/store";
 import { connect } from "../flow/edits";
 import { kindIcon, outputLabel, stepSummary, stepTitle, term, textIn } from "../flow/labels";

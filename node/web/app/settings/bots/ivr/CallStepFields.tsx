@@ -1,6 +1,5 @@
 /** The inspector's fields for the steps of an IVR. */
-import { t } from "@/i18n";
-import { Checkbox, Select, TextField } from "@/ui";
+
 import {
   ChoiceField,
   DurationField,
@@ -10,7 +9,9 @@ import {
   type OneProps,
   QueueField,
   useResourceList,
-} from "../../kit";
+} from "@/forms";
+import { t } from "@/i18n";
+import { Checkbox, Select, TextField } from "@/ui";
 import { useEditor } from "../builder/store";
 import { attribute } from "../flow/expressions";
 import { KEYS, variablesOf } from "../flow/model";

@@ -1,9 +1,9 @@
 import { AudioLines, Plus } from "lucide-react";
+import { Actions, Excerpt, editPath, ItemTable, Loaded, SettingsPage, useCanWrite, usePageLocation } from "@/forms";
 import { t } from "@/i18n";
-import { lazyPage } from "@/shell/lazyPage";
-import { NotFoundPage } from "@/shell/StatusPages";
+import { lazyPage } from "@/navigation/lazyPage";
+import { NotFoundPage } from "@/navigation/StatusPages";
 import { LinkButton } from "@/ui";
-import { Actions, Excerpt, editPath, ItemTable, Loaded, SettingsPage, useCanWrite, usePageLocation } from "../../kit";
 import { BotMenu, StatusBadge } from "../BotActions";
 import { type BotEntry, useBots } from "../queries";
 import { Gallery, NewIvr } from "./NewIvr";

@@ -3,8 +3,6 @@ import { useNavigate } from "@tanstack/react-router";
 import { Grip, PhoneOutgoing, Workflow } from "lucide-react";
 import { useState } from "react";
 import { errorMessage } from "@/data";
-import { language, t } from "@/i18n";
-import { Banner, Button, Dialog, TextField } from "@/ui";
 import {
   ChoicesField,
   editPath,
@@ -13,7 +11,9 @@ import {
   Tiles,
   usePageLocation,
   useResourceList,
-} from "../../kit";
+} from "@/forms";
+import { language, t } from "@/i18n";
+import { Banner, Button, Dialog, TextField } from "@/ui";
 import { flowTemplate } from "../../templates";
 import { keepLanguages } from "../flow/edits";
 import { toGraph } from "../flow/model";

@@ -1,8 +1,8 @@
 import { Plus } from "lucide-react";
 import { useState } from "react";
+import { ChoiceField, FieldGroup } from "@/forms";
 import { t } from "@/i18n";
 import { formatClock, IconButton } from "@/ui";
-import { ChoiceField, FieldGroup } from "../../kit";
 import { PlayButton } from "../../phone/playback";
 import { useEditor } from "../builder/store";
 import { MessageField, type StepProps, withText } from "../inspector/fields";

@@ -1,8 +1,6 @@
 import { AudioLines, Download, Ellipsis, Plus, Trash2, Upload } from "lucide-react";
 import { useState } from "react";
 import { saveFile } from "@/contacts/actions";
-import { t } from "@/i18n";
-import { Button, EmptyState, formatClock, IconButton, Menu, MenuItem, MenuTrigger } from "@/ui";
 import {
   Actions,
   DeleteDialog,
@@ -15,7 +13,9 @@ import {
   useCanWrite,
   usedBy,
   usePageLocation,
-} from "../../kit";
+} from "@/forms";
+import { t } from "@/i18n";
+import { Button, EmptyState, formatClock, IconButton, Menu, MenuItem, MenuTrigger } from "@/ui";
 import { PlayButton } from "../../phone/playback";
 import { type BotEntry, draftOf } from "../queries";
 import { RecordingDialog } from "./RecordingDialog";

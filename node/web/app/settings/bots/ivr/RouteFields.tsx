@@ -1,7 +1,7 @@
 import { X } from "lucide-react";
+import { Actions, createScope, FieldGroup, type FieldProblem, Hint, ResourceField, useResourceList } from "@/forms";
 import { t } from "@/i18n";
 import { IconButton, LinkButton, TextField } from "@/ui";
-import { Actions, createScope, FieldGroup, type FieldProblem, Hint, ResourceField, useResourceList } from "../../kit";
 import { useEditor } from "../builder/store";
 import { START } from "../flow/model";
 import { AddButton } from "../inspector/fields";

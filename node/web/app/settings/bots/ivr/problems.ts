@@ -1,5 +1,5 @@
+import type { FieldProblem } from "@/forms";
 import { t } from "@/i18n";
-import type { FieldProblem } from "../../kit";
 import type { Problem } from "../builder/problems";
 import { type Flow, START, type Step } from "../flow/model";
 import { type Line, type Route, routeLabel } from "./routes";

@@ -1,5 +1,5 @@
 import { ApiError } from "@/data";
-import { changeResources, type Item, isEqual, type ResourceChange } from "../../kit";
+import { changeResources, type Item, isEqual, type ResourceChange } from "@/forms";
 import { toResource } from "../flow/model";
 import { type Draft, deleteDraft, fetchDrafts } from "../queries";
 import { withRoutes } from "./routes";

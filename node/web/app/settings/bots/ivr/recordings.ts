@@ -1,6 +1,6 @@
 import { useQuery } from "@tanstack/react-query";
 import { api, keys, unwrap } from "@/data";
-import { inWorkspace, refreshSettings } from "../../kit";
+import { inWorkspace, refreshSettings } from "@/forms";
 
 const RECORDING = "/v1/admin/tenants/{tenant}/ivr-recordings/{name}";
 export const RECORDING_MAX_MS = 120_000;

@@ -1,4 +1,4 @@
-import { useResourceList } from "../../kit";
+import { useResourceList } from "@/forms";
 import { synthesize } from "../../phone/queries";
 import { useEditor } from "../builder/store";
 

@@ -2,9 +2,9 @@ import type { Schemas } from "@kaiwa/sdk";
 import { useMutation } from "@tanstack/react-query";
 import { useState } from "react";
 import { api, unwrap, useNames } from "@/data";
+import { inWorkspace } from "@/forms";
 import { isMessageKey, t } from "@/i18n";
 import { formatDuration } from "@/ui";
-import { inWorkspace } from "../../kit";
 import type { Sender } from "../Bubble";
 import { type Flow, toResource } from "../flow/model";
 

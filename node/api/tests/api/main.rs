@@ -1,8 +1,0 @@
-//! Tests of the functions behind the API. `kaiwa-server` tests the routes themselves.
-
-mod balancer;
-mod holiday_import;
-mod idempotency;
-mod openapi;
-mod reports;
-mod tenant_balancer;

@@ -1,0 +1,148 @@
+//! Shows what a change to a retention rule would erase, before it is saved.
+
+use std::collections::BTreeMap;
+
+use axum::extract::State;
+use engine::http::caller::Administrator;
+use engine::http::input::{JsonBody, PathParams};
+use engine::query::{self, RetentionCounts};
+use engine::service::scope::require_all_queues;
+use engine::{AppState, Reply, routes};
+use policy::resources::RetentionRule;
+use routing::ids::{Millis, TenantId};
+use routing::platform::keys::RuleNumber;
+use runtime::clock::now_ms;
+use runtime::problem::Problem;
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+use utoipa_axum::router::OpenApiRouter;
+
+/// Returns the admin route that previews a retention rule.
+pub fn routes() -> OpenApiRouter<AppState> {
+    OpenApiRouter::new().routes(routes!(preview_retention))
+}
+
+/// A proposed change to a retention rule.
+#[derive(Debug, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct RetentionChange {
+    /// The name of the `retention_rule` resource.
+    #[schema(min_length = 1, example = "default")]
+    pub name: String,
+    /// The new content of the rule. Omit it to preview the rule's deletion.
+    pub rule: Option<RetentionRule>,
+}
+
+/// The effect of a retention rule on the existing conversations.
+#[derive(Debug, Default, Serialize, ToSchema)]
+pub struct RetentionPreview {
+    /// The period that would apply, in days, or `null` if there would be none. It differs from the proposed period if
+    /// another default rule is shorter, or takes over from a deleted one.
+    pub retention_days: Option<u32>,
+    /// The start time before which conversations would have expired, in Unix milliseconds.
+    pub cutoff_ms: Option<u64>,
+    /// The number of conversations that would be permanently erased, usually within a minute.
+    pub erased_now: u64,
+    /// The number of expired conversations that would be erased once they are closed and cannot be reopened.
+    pub erased_after_closing: u64,
+    /// The number of expired conversations that a legal hold protects until it is released.
+    pub held: u64,
+    /// The number of newer conversations that would be erased as they reach the end of the period.
+    pub erased_later: u64,
+    /// The time at which the first of the newer conversations would expire, in Unix milliseconds.
+    pub next_expiry_ms: Option<u64>,
+    /// The number of conversations that the change would leave without a rule, and that would be kept indefinitely.
+    pub kept_indefinitely: u64,
+}
+
+/// Counts the conversations that saving or deleting a retention rule would erase.
+///
+/// This changes nothing. The counts are exact and include archived conversations. A conversation stays under the rule
+/// that it had when it started, so a new rule with queues or channels covers no existing conversation.
+///
+/// # Errors
+/// Returns `invalid` if the name is empty or the period is out of range, and `forbidden` if your teams limit you to some
+/// queues.
+#[utoipa::path(
+    post, path = "/v1/admin/tenants/{tenant}/retention/preview", tag = "settings", request_body = RetentionChange,
+    params(("tenant" = String, Path, description = "The ID of the tenant.")),
+    responses((status = 200, body = RetentionPreview)),
+    extensions(("x-permission" = json!("data:erase")))
+)]
+pub async fn preview_retention(
+    State(state): State<AppState>,
+    admin: Administrator,
+    PathParams(tenant): PathParams<TenantId>,
+    JsonBody(RetentionChange { name, rule }): JsonBody<RetentionChange>,
+) -> Reply<RetentionPreview> {
+    require_all_queues(&admin.within(tenant))?;
+    crate::admin::require_name(&name)?;
+    if rule
+        .as_ref()
+        .is_some_and(|rule| !(1..=36_500).contains(&rule.retention_days))
+    {
+        let detail = "the period must be from 1 to 36500 days";
+        return Err(Problem::invalid("invalid", "/rule/retention_days", detail));
+    }
+    let saved = state.query(tenant, query::Rules).await?.retention;
+    let mut rules: BTreeMap<String, RetentionRule> = saved
+        .iter()
+        .filter_map(|one| {
+            Some((
+                one.resource.name.clone(),
+                serde_json::from_str(one.body.as_deref()?).ok()?,
+            ))
+        })
+        .collect();
+    let previous = rules.remove(&name).map(|rule| rule.number(&name));
+    let proposed = rule.as_ref().map(|rule| rule.number(&name));
+    rules.extend(rule.map(|rule| (name, rule)));
+
+    let mut preview = RetentionPreview::default();
+    if let Some(number) = proposed.or(previous)
+        && let Some(rule) = shortest(&rules, number)
+    {
+        let cutoff_ms = rule.cutoff_ms(now_ms());
+        let counts = count(&state, tenant, number, cutoff_ms).await?;
+        preview = RetentionPreview {
+            retention_days: Some(rule.retention_days),
+            cutoff_ms: Some(cutoff_ms),
+            erased_now: counts.erasable,
+            erased_after_closing: counts.open,
+            held: counts.held,
+            erased_later: counts.unexpired,
+            next_expiry_ms: counts.oldest_unexpired_ms.map(|at_ms| rule.expires_at_ms(at_ms)),
+            kept_indefinitely: 0,
+        };
+    }
+    if let Some(number) = previous.filter(|number| shortest(&rules, *number).is_none()) {
+        preview.kept_indefinitely = count(&state, tenant, number, 0).await?.unexpired;
+    }
+    Ok(axum::Json(preview))
+}
+
+/// Returns the rule that decides when the conversations under `number` expire. All default rules share one number.
+fn shortest(rules: &BTreeMap<String, RetentionRule>, number: RuleNumber) -> Option<&RetentionRule> {
+    let sharing = rules.iter().filter(|(name, rule)| rule.number(name) == number);
+    sharing.map(|(_, rule)| rule).min_by_key(|rule| rule.retention_days)
+}
+
+async fn count(
+    state: &AppState,
+    tenant: TenantId,
+    rule: RuleNumber,
+    before_ms: Millis,
+) -> Result<RetentionCounts, Problem> {
+    let mut progress = RetentionCounts::default();
+    loop {
+        let request = query::CountRetained {
+            rule,
+            before_ms,
+            progress,
+        };
+        progress = state.query(tenant, request).await?;
+        if progress.next.is_none() {
+            return Ok(progress);
+        }
+    }
+}

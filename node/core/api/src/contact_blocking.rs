@@ -1,0 +1,164 @@
+//! Routes that block and unblock a contact by managing its entries in the block list.
+
+use axum::Json;
+use axum::extract::State;
+use engine::executor::list_resources;
+use engine::http::caller::Staff;
+use engine::http::input::{JsonBody, PathParams};
+use engine::query::customers::Profile;
+use engine::service::request_key::RequestKey;
+use engine::{AppState, Reply, routes};
+use policy::resources::{Blocklist, BlocklistEntry, Resource, id_of};
+use protocol::access::Identity;
+use routing::command::Command;
+use routing::ids::CustomerId;
+use routing::settings::resources::{ResourceChange, ResourceContent, ResourceId};
+use runtime::clock::now_ms;
+use runtime::problem::Problem;
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+use utoipa_axum::router::OpenApiRouter;
+
+use crate::customers::profile;
+
+/// Returns the routes that block contacts.
+pub fn routes() -> OpenApiRouter<AppState> {
+    OpenApiRouter::new().routes(routes!(get, block, unblock))
+}
+
+/// A request to block a contact.
+#[derive(Debug, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct BlockContactRequest {
+    /// The reason to show in the block list. It is ignored if the contact is already blocked.
+    #[schema(max_length = 1000)]
+    pub reason: Option<String>,
+}
+
+/// How the block list affects a contact.
+#[derive(Debug, Serialize, ToSchema)]
+pub struct ContactBlock {
+    /// Whether the contact itself is blocked, on every channel.
+    pub blocked: bool,
+    /// The contact's addresses that match an `email` or `phone` entry. Unblocking the contact does not change these.
+    pub blocked_addresses: Vec<String>,
+}
+
+/// Returns the contact's status, and the entries that name one of its IDs.
+async fn read(state: &AppState, by: &Identity, contact: &Profile) -> Result<(ContactBlock, Vec<ResourceId>), Problem> {
+    let (mut entries, mut own) = (Vec::new(), Vec::new());
+    for stored in list_resources(&*state.backend, by.tenant, BlocklistEntry::KIND).await? {
+        let Some(body) = stored.body else { continue };
+        let entry: BlocklistEntry = serde_json::from_str(&body).map_err(|_| Problem::internal())?;
+        if contact.ids().any(|id| entry.contact.as_ref() == Some(&id.0)) {
+            own.push(stored.resource);
+        }
+        entries.push(entry);
+    }
+    let (list, now_ms): (Blocklist, _) = (entries.into_iter().collect(), now_ms());
+    let addresses = contact.addresses.keys().map(|(_, address)| address);
+    let addresses =
+        addresses.filter(|address| list.blocks_email(address, now_ms) || list.blocks_phone(address, now_ms));
+    let status = ContactBlock {
+        blocked: contact.ids().any(|id| list.blocks_contact(&id.0, now_ms)),
+        blocked_addresses: addresses.cloned().collect(),
+    };
+    Ok((status, own))
+}
+
+/// Blocks a contact, or unblocks it if `block` is `None`.
+async fn set_blocked(
+    state: &AppState,
+    identity: &Identity,
+    customer: String,
+    block: Option<BlockContactRequest>,
+) -> Reply<ContactBlock> {
+    let blocked = block.is_some();
+    let contact = profile(state, identity, customer).await?;
+    let (status, own) = read(state, identity, &contact).await?;
+    if status.blocked == blocked {
+        return Ok(Json(status));
+    }
+    let change = |resource, content| ResourceChange {
+        resource,
+        expected: None,
+        content,
+    };
+    let mut changes: Vec<_> = own.into_iter().map(|resource| change(resource, None)).collect();
+    if let Some(block) = block {
+        let entry = BlocklistEntry {
+            contact: Some(contact.customer.0),
+            reason: block.reason.unwrap_or_default(),
+            ..BlocklistEntry::default()
+        };
+        let content = ResourceContent {
+            body: serde_json::to_string(&entry).map_err(|_| Problem::internal())?.into(),
+            needs: Vec::new(),
+        };
+        // The name goes into the audit log, which must not identify customers.
+        let name = CustomerId::contact(rand::random()).0;
+        changes.push(change(id_of::<BlocklistEntry>(&name), Some(content)));
+    }
+    let (by, note) = (identity.principal(), String::new());
+    let command = Command::ChangeResources { changes, by, note };
+    state.submit(identity, RequestKey::own(), command).await.map(drop)?;
+    Ok(Json(ContactBlock { blocked, ..status }))
+}
+
+/// Returns whether a contact is blocked.
+///
+/// # Errors
+/// Returns `unknown_customer` if the contact does not exist.
+#[utoipa::path(
+    get, path = "/v1/contacts/{customer}/block", tag = "contacts",
+    params(("customer" = String, Path, description = "The customer ID of the contact.")),
+    responses((status = 200, body = ContactBlock)),
+    extensions(("x-permission" = json!("contacts:read")))
+)]
+pub async fn get(
+    State(state): State<AppState>,
+    Staff(identity): Staff,
+    PathParams(customer): PathParams<String>,
+) -> Reply<ContactBlock> {
+    let contact = profile(&state, &identity, customer).await?;
+    Ok(Json(read(&state, &identity, &contact).await?.0))
+}
+
+/// Blocks a contact.
+///
+/// Within a few seconds, all nodes refuse the contact's messages and calls. Open conversations stay open.
+///
+/// # Errors
+/// Returns `unknown_customer` if the contact does not exist.
+#[utoipa::path(
+    put, path = "/v1/contacts/{customer}/block", tag = "contacts", request_body = BlockContactRequest,
+    params(("customer" = String, Path, description = "The customer ID of the contact.")),
+    responses((status = 200, body = ContactBlock)),
+    extensions(("x-permission" = json!("blocklist:write")))
+)]
+pub async fn block(
+    State(state): State<AppState>,
+    Staff(identity): Staff,
+    PathParams(customer): PathParams<String>,
+    JsonBody(request): JsonBody<BlockContactRequest>,
+) -> Reply<ContactBlock> {
+    set_blocked(&state, &identity, customer, Some(request)).await
+}
+
+/// Unblocks a contact, including the IDs that were merged into it.
+///
+/// # Errors
+/// Returns `unknown_customer` if the contact does not exist.
+#[utoipa::path(
+    delete, path = "/v1/contacts/{customer}/block", tag = "contacts",
+    params(("customer" = String, Path, description = "The customer ID of the contact.")),
+    responses((status = 200, body = ContactBlock)),
+    extensions(("x-permission" = json!("blocklist:write")))
+)]
+pub async fn unblock(
+    State(state): State<AppState>,
+    Staff(identity): Staff,
+    PathParams(customer): PathParams<String>,
+) -> Reply<ContactBlock> {
+    set_blocked(&state, &identity, customer, None).await
+}

@@ -1,0 +1,199 @@
+//! Routes that permanently erase a conversation or all of a customer's data, for example to fulfill a GDPR request.
+
+mod references;
+
+use axum::extract::State;
+use axum::http::StatusCode;
+use engine::http::caller::Caller;
+use engine::http::input::PathParams;
+use engine::query::customers::Profile;
+use engine::service::privacy;
+use engine::service::request_key::RequestKey;
+use engine::{AppState, Reply, query, routes};
+use protocol::access::{Action, Identity, Permission};
+use routing::command::Command;
+use routing::event::{ConversationView, Phase};
+use routing::ids::{ConversationId, CustomerId};
+use routing::limits::ERASE_BATCH_MAX;
+use routing::platform::holds::HoldTarget;
+use runtime::limits::MERGED_MAX;
+use runtime::problem::Problem;
+use serde::Serialize;
+use utoipa::ToSchema;
+use utoipa_axum::router::OpenApiRouter;
+
+use crate::customers::profile;
+use crate::idempotency::erase_contact_responses;
+
+/// Returns the routes that erase contacts and conversations.
+pub fn routes() -> OpenApiRouter<AppState> {
+    OpenApiRouter::new()
+        .routes(routes!(erase_customer))
+        .routes(routes!(erase_conversation))
+}
+
+/// A summary of the data that was erased.
+#[derive(Debug, Serialize, ToSchema)]
+pub struct ErasureResponse {
+    /// The number of conversations that were erased, including those that copy or quote another one.
+    pub conversations: usize,
+    /// The customer IDs that were erased, including merged IDs. Empty if only a conversation was erased.
+    pub customers: Vec<String>,
+    /// The number of saved views that were deleted because they filter by the contact. Absent if there were none.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub deleted_views: Option<usize>,
+    /// The names of the `blocklist` resources that still block one of the contact's IDs or addresses, and were
+    /// therefore kept. Absent if there are none.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub kept_blocklist_entries: Vec<String>,
+}
+
+/// Permanently erases a contact and their conversations.
+///
+/// This erases the messages, files and contact details stored under all of the contact's IDs. The data becomes
+/// unreadable immediately. The guide "Privacy, retention and GDPR" describes the effect on disks and backups.
+///
+/// # Errors
+/// Returns `forbidden` if the caller is not a supervisor. Returns `unknown_customer` if the contact does not exist.
+/// Returns `conversation_open` if one of their conversations is not closed, and `legal_hold` if any of the data is
+/// under a legal hold.
+#[utoipa::path(
+    delete, path = "/v1/contacts/{customer}", tag = "contacts",
+    params(("customer" = String, Path, description = "The customer ID of the contact.")),
+    responses((status = 200, body = ErasureResponse)),
+    extensions(("x-permission" = json!("data:erase")))
+)]
+pub async fn erase_customer(
+    State(state): State<AppState>,
+    Caller(identity): Caller,
+    PathParams(customer): PathParams<String>,
+) -> Reply<ErasureResponse> {
+    identity.require(Permission::DataErase)?;
+    erase_customer_data(&state, &identity, customer).await
+}
+
+/// Erases a contact, including all of its merged IDs and their conversations.
+pub(super) async fn erase_customer_data(
+    state: &AppState,
+    identity: &Identity,
+    customer: String,
+) -> Reply<ErasureResponse> {
+    let known = profile(state, identity, customer).await?;
+    let customers = privacy::covered_ids(state, identity.tenant, &known).await?;
+    let own = privacy::conversation_ids_of(state, identity.tenant, &customers).await?;
+    erase_all(state, identity, own, &customers, Some(&known)).await
+}
+
+/// Permanently erases a closed conversation's transcript and files.
+///
+/// Emailed copies of the transcript, and replies to it that started a new conversation, are erased too.
+///
+/// # Errors
+/// Returns `forbidden` if the caller is not a supervisor. Returns `unknown_conversation` if the conversation does not
+/// exist. Returns `conversation_open` if it is not closed, and `legal_hold` if it is under a legal hold.
+#[utoipa::path(
+    delete, path = "/v1/conversations/{conversation}", tag = "conversations",
+    params(("conversation" = String, Path, description = "The ID of the conversation.")),
+    responses((status = 200, body = ErasureResponse)),
+    extensions(("x-permission" = json!("data:erase")))
+)]
+pub async fn erase_conversation(
+    State(state): State<AppState>,
+    Caller(identity): Caller,
+    PathParams(conversation): PathParams<ConversationId>,
+) -> Reply<ErasureResponse> {
+    identity.require(Permission::DataErase)?;
+    match state.authorize(&identity, Action::Read, conversation).await {
+        Err(problem) if !may_erase_unread(&identity, &problem) => Err(problem),
+        _ => erase_all(&state, &identity, vec![conversation], &[], None).await,
+    }
+}
+
+/// Returns whether the caller may erase a conversation although reading it failed with `problem`.
+///
+/// A lost segment must not block an erasure. Its conversations are closed, but their queues are unknown.
+fn may_erase_unread(identity: &Identity, problem: &Problem) -> bool {
+    problem.code == "archive_corrupt" && identity.queues.is_all() && identity.has_authority(Action::Read)
+}
+
+fn closed(view: &ConversationView) -> Result<(), Problem> {
+    match view.phase {
+        Phase::Closed => Ok(()),
+        _ => Err(Problem::new(
+            StatusCode::CONFLICT,
+            "conversation_open",
+            format!(
+                "conversation {} is still open; close it before erasing it",
+                view.conversation
+            ),
+        )),
+    }
+}
+
+/// Erases `sources`, the conversations derived from them, and `customers`. Nothing is erased if any of them is
+/// held, open or outside the caller's teams.
+async fn erase_all(
+    state: &AppState,
+    identity: &Identity,
+    sources: Vec<ConversationId>,
+    customers: &[CustomerId],
+    contact: Option<&Profile>,
+) -> Reply<ErasureResponse> {
+    let derived = privacy::derived_from(state, identity.tenant, sources.clone()).await?;
+    let (mut ids, mut conversations) = (Vec::new(), Vec::new());
+    for id in sources.into_iter().chain(derived) {
+        match state.query(identity.tenant, query::Conversation(id)).await {
+            Ok(None) => continue,
+            Ok(Some(view)) => conversations.push(view),
+            Err(problem) if may_erase_unread(identity, &problem) => {}
+            Err(problem) => return Err(problem),
+        }
+        ids.push(id);
+    }
+    let is_in_scope = |view: &ConversationView| identity.queues.covers(view.queue) || identity.may_see(view);
+    if !conversations.iter().all(is_in_scope) {
+        return Err(Problem::forbidden(
+            "the erasure includes conversations outside the queues of your teams",
+        ));
+    }
+    let contacts = customers.iter().cloned().map(HoldTarget::Contact);
+    let targets: Vec<_> = contacts
+        .chain(ids.iter().copied().map(HoldTarget::Conversation))
+        .collect();
+    privacy::must_not_be_held(state, identity.tenant, &targets).await?;
+    conversations.iter().try_for_each(closed)?;
+    let (mut views, mut kept_blocklist_entries) = (0, Vec::new());
+    if let Some(contact) = contact {
+        privacy::erase_contact_records(state, identity.tenant, contact).await?;
+        erase_contact_responses(state, identity.tenant).await?;
+        views = references::delete_views(state, identity, contact, customers).await?;
+        kept_blocklist_entries = references::prune_blocklist(state, identity, contact, customers).await?;
+    }
+    // Erase in reverse order of discovery, so that a retry of an interrupted request finds what is left.
+    for some in ids.rchunks(ERASE_BATCH_MAX) {
+        erase(state, identity, some.to_vec(), Vec::new()).await?;
+    }
+    for some in customers.rchunks(MERGED_MAX) {
+        erase(state, identity, Vec::new(), some.to_vec()).await?;
+    }
+    Ok(axum::Json(ErasureResponse {
+        conversations: ids.len(),
+        deleted_views: (views > 0).then_some(views),
+        kept_blocklist_entries,
+        customers: customers.iter().map(|customer| customer.0.clone()).collect(),
+    }))
+}
+
+async fn erase(
+    state: &AppState,
+    identity: &Identity,
+    conversations: Vec<ConversationId>,
+    customers: Vec<CustomerId>,
+) -> Result<(), Problem> {
+    let command = Command::Erase {
+        conversations,
+        customers,
+        by: identity.principal(),
+    };
+    state.submit(identity, RequestKey::own(), command).await.map(drop)
+}

@@ -1,0 +1,83 @@
+//! Registers this crate's routes and shared state with a node.
+
+use std::sync::Arc;
+
+use axum::http::Extensions;
+use engine::actors::sink::Sink;
+use engine::feature::Dependency;
+use engine::service::addresses::ChannelDrivers;
+use engine::{AppState, Feature, routes};
+use utoipa_axum::router::OpenApiRouter;
+
+use crate::health::{self, NodeControl};
+use crate::idempotency::ResponseExpiry;
+use crate::{
+    admin, bulk, changes, companies, contact_blocking, contact_csv, contact_export, contact_import, conversations,
+    customers, directory, erasure, handling, holds, me, mentions, messages, openapi, participants, policy_versions,
+    resources, search, snooze, tags, triage, views,
+};
+
+/// The node feature that provides the core REST API.
+pub struct ApiFeature {
+    /// The callbacks that the health and admin routes use to inspect and control this node.
+    pub node: NodeControl,
+}
+
+/// Returns the routes that both ports serve without a credential. The router adds them to the admin port, because it
+/// mounts `admin_routes` on the public port too, where they would be duplicates.
+pub(crate) fn on_both_listeners() -> OpenApiRouter<AppState> {
+    OpenApiRouter::new()
+        .routes(routes!(health::livez))
+        .routes(routes!(health::readyz))
+        .routes(routes!(health::readyz_active))
+        .routes(routes!(openapi::document_json))
+}
+
+impl Feature for ApiFeature {
+    fn install(&self, extensions: &mut Extensions) {
+        extensions.insert(self.node.clone());
+    }
+
+    fn dependencies(&self) -> Vec<Dependency> {
+        vec![Dependency::on::<Arc<dyn ChannelDrivers>>()]
+    }
+
+    fn sinks(&self, state: &AppState) -> Vec<Arc<dyn Sink>> {
+        vec![Arc::new(ResponseExpiry(state.clone()))]
+    }
+
+    fn public_routes(&self) -> OpenApiRouter<AppState> {
+        conversations::routes()
+            .merge(messages::routes())
+            .merge(tags::routes())
+            .merge(triage::routes())
+            .merge(handling::routes())
+            .merge(participants::routes())
+            .merge(snooze::routes())
+            .merge(me::routes())
+            .merge(mentions::routes())
+            .merge(search::routes())
+            .merge(views::routes())
+            .merge(bulk::routes())
+            .merge(changes::routes())
+            .merge(directory::routes())
+            .merge(resources::routes())
+            .merge(customers::routes())
+            .merge(companies::routes())
+            .merge(contact_blocking::routes())
+            .merge(contact_csv::routes())
+            .merge(contact_import::routes())
+            .merge(erasure::routes())
+            .merge(holds::routes())
+            .merge(contact_export::routes())
+            .merge(policy_versions::routes())
+            .routes(routes!(openapi::asyncapi_json))
+            .merge(on_both_listeners())
+    }
+
+    fn admin_routes(&self) -> OpenApiRouter<AppState> {
+        admin::routes()
+            .merge(contact_export::admin_routes())
+            .routes(routes!(health::metrics))
+    }
+}

@@ -1,0 +1,310 @@
+//! The actor of one conversation on any channel. It runs the conversation's side effects, tracks whether the customer
+//! is present, and relays typing and call signals. Transcript entries bypass it: the supervisor sends them directly to
+//! subscribed nodes.
+//!
+//! The actor starts when a client subscribes or a side effect is submitted, and stops when it has neither. Its handler
+//! never waits for I/O: each side effect runs in a child task that reports back with a message.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use cluster::transport::NodeId;
+use protocol::inbox::ViewerActivity;
+use ractor::{Actor, ActorProcessingErr, ActorRef};
+use routing::command::{Command, Reader};
+use routing::event::Phase;
+use routing::ids::{AgentId, ConversationId, TenantId};
+use routing::settings::resources::ResourceId;
+use tokio_util::task::AbortOnDropHandle;
+
+use super::leader_context::LeaderContext;
+use super::mailbox::{Envelope, Mailbox};
+use super::supervisor_mailbox::{Effect, SupervisorMessage};
+use crate::rpc::{Listeners, WirePushKind, WirePushRef};
+
+/// The value of the `actor_type` metric label for conversation actors.
+pub const ACTOR_TYPE: &str = "conversation";
+
+/// How long a disconnected customer has to reconnect before being marked as gone. It is long enough for a page reload.
+const CUSTOMER_GRACE: Duration = Duration::from_secs(2);
+/// The delay before a change of the customer's presence is tried again while the tenant moves.
+const MOVE_RETRY_DELAY: Duration = Duration::from_millis(500);
+/// How long an idle conversation actor keeps running after its last side effect. Side effects come in bursts, so this
+/// avoids repeated starts.
+const LINGER: Duration = Duration::from_secs(5);
+/// The maximum number of a conversation's side effects that can be queued for one destination, such as a webhook. Any
+/// more are dropped and must be submitted again.
+const QUEUED_EFFECTS_MAX: usize = 16;
+
+/// A message to a conversation's actor.
+pub enum ConversationMessage {
+    /// An updated count of the client connections on the given node that subscribe to this conversation.
+    Listeners(NodeId, Listeners),
+    /// A participant started (`true`) or stopped (`false`) typing.
+    Typing(Reader, bool),
+    /// An agent has the conversation on screen.
+    Viewing(AgentId, ViewerActivity),
+    /// A WebRTC signaling message from the given participant, to be relayed to the other browser.
+    Signal(Reader, Arc<str>),
+    /// The customer connected. The value is a counter of connects and disconnects, used to ignore the message if the
+    /// customer has since disconnected.
+    ///
+    /// This happens after a leader change, when nodes report each recently departed customer as a connect followed by a
+    /// disconnect.
+    CustomerConnected(u64),
+    /// A disconnected customer's time to reconnect has run out. The value is a counter of connects and disconnects,
+    /// used to ignore the message if the customer has since reconnected.
+    CustomerGraceOver(u64),
+    /// A side effect to run, such as an outbound delivery.
+    Effect(Effect),
+    /// The side effect that was running for this destination, such as a webhook, has finished. The next one can start.
+    EffectDone(Arc<ResourceId>),
+    /// The idle period after the last effect has passed, so the actor may be stopped.
+    LingerOver,
+}
+
+/// The actor that runs one conversation's side effects, tracks the customer's presence, and relays typing and call
+/// signals.
+pub struct Conversation {
+    leader: Arc<LeaderContext>,
+    tenant: TenantId,
+    conversation: ConversationId,
+    supervisor: Mailbox<SupervisorMessage>,
+    /// Whether a customer has connected and has not been reported as gone. It survives a restart of the actor, so that
+    /// a disconnect during the restart is noticed.
+    customer_seen: Arc<AtomicBool>,
+}
+
+/// The state of a conversation actor: subscriber counts per node and queued side effects per destination.
+#[derive(Default)]
+pub struct ConversationState {
+    nodes: BTreeMap<NodeId, Listeners>,
+    absences: u64,
+    /// The queued side effects of each destination, such as a webhook. A destination has an entry only while one of its
+    /// side effects is running.
+    effects: BTreeMap<Arc<ResourceId>, VecDeque<Effect>>,
+    linger: Option<AbortOnDropHandle<()>>,
+}
+
+impl ConversationState {
+    fn customers(&self) -> u32 {
+        self.nodes.values().map(|l| l.customers).sum()
+    }
+}
+
+impl Conversation {
+    /// Creates the actor for `conversation` in the leadership term of `leader`.
+    pub fn new(
+        leader: Arc<LeaderContext>,
+        tenant: TenantId,
+        conversation: ConversationId,
+        supervisor: Mailbox<SupervisorMessage>,
+        customer_seen: Arc<AtomicBool>,
+    ) -> Self {
+        Self {
+            leader,
+            tenant,
+            conversation,
+            supervisor,
+            customer_seen,
+        }
+    }
+
+    fn listeners(
+        &self,
+        node: NodeId,
+        listeners: Listeners,
+        myself: &ActorRef<Envelope<ConversationMessage>>,
+        state: &mut ConversationState,
+    ) {
+        let before = state.customers();
+        if listeners.none() {
+            state.nodes.remove(&node);
+        } else {
+            state.nodes.insert(node, listeners);
+        }
+        let after = state.customers();
+        if after > 0 {
+            self.customer_seen.store(true, Ordering::Relaxed);
+            if before == 0 {
+                state.absences += 1;
+                let _ = Mailbox::new(myself.clone(), ACTOR_TYPE)
+                    .post(ConversationMessage::CustomerConnected(state.absences));
+            }
+        } else if before > 0 {
+            Self::start_grace(myself, state);
+        }
+        self.report_if_idle(state);
+    }
+
+    fn start_grace(myself: &ActorRef<Envelope<ConversationMessage>>, state: &mut ConversationState) {
+        state.absences += 1;
+        let (absence, mailbox) = (state.absences, Mailbox::new(myself.clone(), ACTOR_TYPE));
+        runtime::task::spawn(async move {
+            tokio::time::sleep(CUSTOMER_GRACE).await;
+            // The actor may have stopped in the meantime.
+            let _ = mailbox.post(ConversationMessage::CustomerGraceOver(absence));
+        });
+    }
+
+    fn customer_reconnected(&self) {
+        let away = self
+            .leader
+            .state
+            .read()
+            .tenant(self.tenant)
+            .and_then(|t| t.conversation(self.conversation))
+            .is_some_and(|c| !c.customer_present);
+        if away {
+            self.leader.propose(
+                self.tenant,
+                Command::CustomerReturned {
+                    conversation: self.conversation,
+                },
+            );
+        }
+    }
+
+    fn customer_left(&self) {
+        let (state, conversation) = (self.leader.state.read(), self.conversation);
+        let view = state.tenant(self.tenant).and_then(|of| of.conversation(conversation));
+        // Most customers leave after the conversation has closed, when the command would change nothing.
+        if view.is_none_or(|view| view.phase != Phase::Closed) {
+            self.leader.propose(self.tenant, Command::CustomerLeft { conversation });
+        }
+    }
+
+    fn enqueue(effect: Effect, myself: &ActorRef<Envelope<ConversationMessage>>, state: &mut ConversationState) {
+        state.linger = None;
+        match state.effects.get_mut(&effect.destination) {
+            Some(queue) if queue.len() < QUEUED_EFFECTS_MAX => queue.push_back(effect),
+            Some(_) => runtime::metrics::actor_mailbox_rejected(ACTOR_TYPE),
+            None => {
+                state.effects.insert(effect.destination.clone(), VecDeque::new());
+                Self::start_effect(effect, myself);
+            }
+        }
+    }
+
+    /// Runs a side effect in its own task and notifies the actor when it ends. The task continues if the actor fails,
+    /// because canceling a delivery would leave its outcome unknown.
+    fn start_effect(effect: Effect, myself: &ActorRef<Envelope<ConversationMessage>>) {
+        // A new `Mailbox` has its own count, so the report is never rejected as overflow.
+        let mailbox = Mailbox::new(myself.clone(), ACTOR_TYPE);
+        let Effect { destination, work } = effect;
+        runtime::task::spawn(async move {
+            work.await;
+            let _ = mailbox.post(ConversationMessage::EffectDone(destination));
+        });
+    }
+
+    fn effect_done(
+        destination: &ResourceId,
+        myself: &ActorRef<Envelope<ConversationMessage>>,
+        state: &mut ConversationState,
+    ) {
+        if let Some(next) = state.effects.get_mut(destination).and_then(VecDeque::pop_front) {
+            Self::start_effect(next, myself);
+            return;
+        }
+        state.effects.remove(destination);
+        if state.effects.is_empty() {
+            let mailbox = Mailbox::new(myself.clone(), ACTOR_TYPE);
+            state.linger = Some(AbortOnDropHandle::new(runtime::task::spawn(async move {
+                tokio::time::sleep(LINGER).await;
+                let _ = mailbox.post(ConversationMessage::LingerOver);
+            })));
+        }
+    }
+
+    /// Asks the supervisor to stop this actor if it has no subscribers, no pending or recent side effects, and no
+    /// customer to track.
+    fn report_if_idle(&self, state: &ConversationState) {
+        let has_effects = !state.effects.is_empty() || state.linger.is_some();
+        if !has_effects && state.nodes.is_empty() && !self.customer_seen.load(Ordering::Relaxed) {
+            // If the mailbox is full, the actor is merely stopped later.
+            let _ = self
+                .supervisor
+                .post(SupervisorMessage::ConversationIdle(self.tenant, self.conversation));
+        }
+    }
+}
+
+impl Actor for Conversation {
+    type Msg = Envelope<ConversationMessage>;
+    type State = ConversationState;
+    type Arguments = ();
+
+    async fn pre_start(&self, myself: ActorRef<Self::Msg>, (): ()) -> Result<ConversationState, ActorProcessingErr> {
+        let mut state = ConversationState::default();
+        if self.customer_seen.load(Ordering::Relaxed) {
+            // The previous actor failed. If the customer is still connected, the supervisor reports that right away.
+            Self::start_grace(&myself, &mut state);
+        }
+        Ok(state)
+    }
+
+    async fn handle(
+        &self,
+        myself: ActorRef<Self::Msg>,
+        message: Self::Msg,
+        state: &mut ConversationState,
+    ) -> Result<(), ActorProcessingErr> {
+        cluster::fail_point!("actors::conversation");
+        let (message, _handling) = message.open(ACTOR_TYPE);
+        match message {
+            ConversationMessage::Listeners(node, listeners) => self.listeners(node, listeners, &myself, state),
+            ConversationMessage::Effect(effect) => {
+                cluster::fail_point!(&format!("actors::conversation::{}", self.conversation));
+                Self::enqueue(effect, &myself, state);
+            }
+            ConversationMessage::EffectDone(destination) => Self::effect_done(&destination, &myself, state),
+            ConversationMessage::LingerOver => {
+                state.linger = None;
+                self.report_if_idle(state);
+            }
+            ConversationMessage::Typing(who, typing) => {
+                let what = WirePushKind::Typing(self.conversation, who, typing);
+                let tenant = self.tenant;
+                let nodes = state.nodes.keys().copied();
+                self.leader.fan_out.gather().push(nodes, &WirePushRef { tenant, what });
+            }
+            ConversationMessage::Viewing(agent, activity) => {
+                let (tenant, what) = (self.tenant, WirePushKind::Viewing(self.conversation, agent, activity));
+                let nodes = state.nodes.keys().copied();
+                self.leader.fan_out.gather().push(nodes, &WirePushRef { tenant, what });
+            }
+            ConversationMessage::Signal(who, signal) => {
+                let (tenant, what) = (self.tenant, WirePushKind::Signal(self.conversation, who, signal));
+                let nodes = state.nodes.keys().copied();
+                self.leader.fan_out.gather().push(nodes, &WirePushRef { tenant, what });
+            }
+            // A tenant that is moving cannot record the customer's presence now, but may be served here afterward.
+            later @ (ConversationMessage::CustomerConnected(_) | ConversationMessage::CustomerGraceOver(_))
+                if self.leader.state.read().parked(self.tenant).is_some() =>
+            {
+                let mailbox = Mailbox::new(myself.clone(), ACTOR_TYPE);
+                runtime::task::spawn(async move {
+                    tokio::time::sleep(MOVE_RETRY_DELAY).await;
+                    // The actor may have stopped in the meantime.
+                    let _ = mailbox.post(later);
+                });
+            }
+            ConversationMessage::CustomerConnected(coming) => {
+                if coming == state.absences && state.customers() > 0 {
+                    self.customer_reconnected();
+                }
+            }
+            ConversationMessage::CustomerGraceOver(absence) => {
+                if absence == state.absences && state.customers() == 0 {
+                    self.customer_seen.store(false, Ordering::Relaxed);
+                    self.customer_left();
+                    self.report_if_idle(state);
+                }
+            }
+        }
+        Ok(())
+    }
+}

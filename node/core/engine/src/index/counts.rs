@@ -1,0 +1,130 @@
+//! Counts the unresolved conversations of many views at once.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use routing::conversation::helpdesk::ConversationStatus;
+use routing::ids::TenantId;
+use routing::state::Tenant;
+use runtime::error::EngineError;
+use runtime::metrics;
+use search::{Filter, Query, TextQuery};
+
+use super::indexer::Indexer;
+use super::paging::query_error;
+use super::pending::Coverage;
+use super::source::ReplicaSource;
+use super::{filter, memory};
+use crate::query::{CountConversations, Replica};
+
+/// The time for all counts that need the index. The rest are left out, so that the views still load.
+const INDEX_BUDGET: Duration = Duration::from_secs(2);
+
+/// The counts that memory provides, and the queries for the others with their positions.
+type PartialCounts = (Vec<Option<u64>>, Vec<(usize, Query)>);
+
+fn from_memory(replica: &Replica<'_>, request: &CountConversations) -> Result<PartialCounts, EngineError> {
+    let readable = request.scope.as_ref().map_or(Filter::All, filter::readable);
+    let mut counts = vec![None; request.searches.len()];
+    let (mut scanned, mut indexed) = (Vec::new(), Vec::new());
+    for (position, (text, criteria)) in request.searches.iter().enumerate() {
+        let mut statuses = vec![
+            ConversationStatus::Open,
+            ConversationStatus::Pending,
+            ConversationStatus::Snoozed,
+        ];
+        // Quarantined email is resolved but still awaits review. Only the index has it after its eviction.
+        let is_quarantine = criteria.quarantine == Some(true);
+        if is_quarantine {
+            statuses = vec![ConversationStatus::Resolved];
+        }
+        statuses.retain(|status| criteria.statuses.is_empty() || criteria.statuses.contains(status));
+        if statuses.is_empty() || criteria.spam == Some(true) {
+            continue;
+        }
+        let mut criteria = criteria.clone();
+        criteria.statuses = statuses;
+        let filter = match filter::conversations(replica, &criteria) {
+            // A saved view can outlive its team.
+            Err(EngineError::InvalidSearch(_)) => continue,
+            filter => Filter::And(vec![filter?, readable.clone()]),
+        };
+        let query = Query {
+            text: TextQuery::parse(text),
+            filter,
+            limit: 0,
+            count: true,
+            ..Query::default()
+        };
+        if is_quarantine || !query.text.is_empty() || criteria.customers.is_some() {
+            indexed.push((position, query));
+        } else if let Some(agent) = memory::only_agent(&criteria) {
+            let count = counts[position].insert(0);
+            memory::scan(replica, Some(agent), |view| {
+                *count += u64::from(memory::matches(&query.filter, view))
+            })?;
+        } else {
+            scanned.push((position, query, 0));
+        }
+    }
+    let is_scanned = memory::scan(replica, None, |view| {
+        if view.status != ConversationStatus::Resolved {
+            for (_, query, count) in &mut scanned {
+                *count += u64::from(memory::matches(&query.filter, view));
+            }
+        }
+    })?;
+    for (position, query, count) in scanned {
+        match is_scanned {
+            true => counts[position] = Some(count),
+            false => indexed.push((position, query)),
+        }
+    }
+    indexed.sort_by_key(|(position, _)| *position);
+    Ok((counts, indexed))
+}
+
+impl Indexer {
+    pub(super) async fn counts(
+        &self,
+        source: &impl ReplicaSource,
+        tenant: TenantId,
+        request: Arc<CountConversations>,
+    ) -> Result<Vec<Option<u64>>, EngineError> {
+        let reads_contacts = request.reads_contacts;
+        let prepared = source.read(tenant, move |replica| {
+            Ok((replica.with_tenant(Tenant::feed)?.1, from_memory(replica, &request)?))
+        });
+        let (feed, (mut counts, queries)) = prepared.await?;
+        metrics::inbox::queried(if queries.is_empty() { "memory" } else { "index" });
+        if queries.is_empty() {
+            return Ok(counts);
+        }
+        let from_index = async {
+            // Counts are refreshed constantly. Waiting for text would reindex every chat after each message.
+            let wanted = Coverage {
+                metadata: feed,
+                ..Coverage::default()
+            };
+            let (index, state) = self.wait_for(source, tenant, wanted).await?;
+            for (position, mut query) in queries {
+                let alternatives = self.alternatives(source, tenant, (index, &state), &query.text, reads_contacts);
+                let Ok((alternatives, _)) = alternatives.await else {
+                    continue;
+                };
+                query.alternatives = alternatives;
+                let _turn = self.queries.acquire().await;
+                let page = index.search_conversations(tenant, &query).await;
+                counts[position] = page
+                    .map_err(|error| query_error(&state, &error))
+                    .ok()
+                    .and_then(|page| page.total);
+            }
+            Ok::<(), EngineError>(())
+        };
+        if !matches!(tokio::time::timeout(INDEX_BUDGET, from_index).await, Ok(Ok(()))) {
+            tracing::debug!(%tenant, "some views have no count, because the search index is unavailable or slow");
+        }
+        Ok(counts)
+    }
+}

@@ -1,0 +1,302 @@
+//! Writes one tenant's index, and tells queries how current it is.
+
+use std::sync::Weak;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::{Duration, Instant};
+
+use parking_lot::Mutex;
+use routing::ids::TenantId;
+use routing::platform::keys::Keys;
+use routing::state::Tenant;
+use runtime::error::EngineError;
+use runtime::metrics;
+use search::{Position, SearchError, SearchIndex};
+use tokio::sync::watch;
+
+use super::pending::Coverage;
+use super::source::ReplicaSource;
+use super::tracker::{Prepared, Progress, Step, Tracker};
+
+/// The interval between steps while no query waits and nothing is overdue. It lets changes gather into batches.
+pub(super) const INTERVAL: Duration = Duration::from_secs(1);
+/// The pause between steps while there is more to do.
+const BUSY_PAUSE: Duration = Duration::from_millis(5);
+/// After a flush for queries, the next one waits for this multiple of its duration, within the bounds below. Even a
+/// flush of one document creates a segment, which must later be merged and synced.
+const FLUSH_PAUSE_FACTOR: u32 = 3;
+const FLUSH_PAUSE_MIN: Duration = Duration::from_millis(250);
+const FLUSH_PAUSE_MAX: Duration = Duration::from_secs(1);
+/// How often the position is written while no document changes.
+const POSITION_INTERVAL: Duration = Duration::from_secs(60);
+
+/// The reason why a step failed.
+#[derive(Debug, thiserror::Error)]
+enum StepError {
+    #[error(transparent)]
+    Index(#[from] SearchError),
+    #[error(transparent)]
+    Replica(#[from] EngineError),
+}
+
+/// What queries can expect of an index.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(super) struct Status {
+    /// The progress after the last successful step.
+    pub progress: Progress,
+    /// Whether `progress` describes the index. It does not before the first step, or after a failed one.
+    pub is_valid: bool,
+    /// Why the last step failed.
+    pub failure: Option<String>,
+}
+
+/// The state that is only used by steps.
+#[derive(Default)]
+struct Writer {
+    /// `None` before the first step, and after one that failed or was canceled.
+    tracker: Option<Tracker>,
+    /// The last position that was written, and when.
+    written: Option<(Position, Instant)>,
+    flush: Option<Flush>,
+    next_flush: Option<Instant>,
+    next_step: Option<Instant>,
+}
+
+/// The steps that serve all queries that were waiting when the first of them began.
+struct Flush {
+    wanted: Coverage,
+    started: Instant,
+    has_written: bool,
+}
+
+/// One tenant's index on this node.
+pub(super) struct TenantIndex {
+    tenant: TenantId,
+    writer: tokio::sync::Mutex<Writer>,
+    pub status: watch::Sender<Status>,
+    /// What the queries need that arrived since the last flush began.
+    pub wanted: Mutex<Coverage>,
+    /// Set to discard the index and rebuild it.
+    pub must_rebuild: AtomicBool,
+    /// Set to read the index's position again, because the index may be lost.
+    pub must_reopen: AtomicBool,
+    /// Set when erased data was deleted from the index, until it is purged from the files.
+    pub must_purge: AtomicBool,
+    /// The numbers of conversations and contacts, until the next write.
+    pub documents: Mutex<Option<(u64, u64)>>,
+    /// When this process last emptied the index to rebuild it.
+    pub cleared_at: Mutex<Option<Instant>>,
+}
+
+impl TenantIndex {
+    pub(super) fn new(tenant: TenantId) -> Self {
+        Self {
+            tenant,
+            writer: tokio::sync::Mutex::default(),
+            status: watch::Sender::new(Status::default()),
+            wanted: Mutex::default(),
+            must_rebuild: AtomicBool::new(false),
+            must_reopen: AtomicBool::new(false),
+            must_purge: AtomicBool::new(false),
+            documents: Mutex::default(),
+            cleared_at: Mutex::default(),
+        }
+    }
+
+    /// Runs a step if one is due, and returns when to call again unless a query arrives first. `head` holds the
+    /// tenant's latest feed event and its keys.
+    pub(super) async fn poll(
+        &self,
+        source: &impl ReplicaSource,
+        index: &dyn SearchIndex,
+        head: (u64, &Weak<Keys>),
+    ) -> Instant {
+        let mut writer = self.writer.lock().await;
+        let now = Instant::now();
+        let is_awaited = *self.wanted.lock() != Coverage::default();
+        if is_awaited && writer.flush.is_none() && writer.next_flush.is_none_or(|at| now >= at) {
+            writer.flush = Some(Flush {
+                wanted: std::mem::take(&mut *self.wanted.lock()),
+                started: now,
+                has_written: false,
+            });
+            writer.next_step = None;
+        }
+        let is_requested = self.must_rebuild.load(Ordering::Relaxed) || self.must_reopen.load(Ordering::Relaxed);
+        let is_idle = writer.tracker.as_ref().is_some_and(|one| one.is_idle(head.0, head.1));
+        if is_idle && !is_requested && writer.flush.is_none() {
+            writer.next_step = None;
+        } else if writer.next_step.is_none_or(|at| now >= at) {
+            let has_more = self.step(&mut writer, source, index).await;
+            writer.next_step = Some(Instant::now() + if has_more { BUSY_PAUSE } else { INTERVAL });
+        }
+        let next_step = writer.next_step.unwrap_or(now + INTERVAL);
+        let is_awaited = writer.flush.is_none() && *self.wanted.lock() != Coverage::default();
+        match is_awaited {
+            true => next_step.min(writer.next_flush.unwrap_or(now)),
+            false => next_step,
+        }
+    }
+
+    /// Indexes everything that `wanted` requires and finishes any rebuild, without pausing.
+    pub(super) async fn catch_up(&self, source: &impl ReplicaSource, index: &dyn SearchIndex, wanted: Coverage) {
+        let mut writer = self.writer.lock().await;
+        writer.flush = Some(Flush {
+            wanted,
+            started: Instant::now(),
+            has_written: false,
+        });
+        while self.step(&mut writer, source, index).await {}
+    }
+
+    /// Runs one step, and returns whether more work is due now.
+    async fn step(&self, writer: &mut Writer, source: &impl ReplicaSource, index: &dyn SearchIndex) -> bool {
+        let error = match self.try_step(writer, source, index).await {
+            Ok(has_more) => return has_more,
+            Err(error) => error,
+        };
+        (writer.flush, writer.next_flush) = (None, Some(Instant::now() + INTERVAL));
+        self.status.send_modify(|status| status.is_valid = false);
+        // The replica is closed or catching up, which is not a fault of the index.
+        if !matches!(
+            error,
+            StepError::Replica(EngineError::NoLeader | EngineError::UnknownTenant | EngineError::Stopping)
+        ) {
+            metrics::index_error(if matches!(error, StepError::Index(_)) {
+                "write"
+            } else {
+                "read"
+            });
+            if self.status.borrow().failure.is_none() {
+                tracing::warn!(tenant = %self.tenant, %error, "failed to update the search index; will retry");
+            }
+            self.status
+                .send_modify(|status| status.failure = Some(error.to_string()));
+        }
+        if matches!(error, StepError::Index(SearchError::Missing)) {
+            self.must_rebuild.store(true, Ordering::Relaxed);
+        }
+        false
+    }
+
+    async fn try_step(
+        &self,
+        writer: &mut Writer,
+        source: &impl ReplicaSource,
+        index: &dyn SearchIndex,
+    ) -> Result<bool, StepError> {
+        // A replica that is replaying its log or has just installed a snapshot can lack both the rows of a sealed
+        // conversation and its segment's entry in the catalog. The conversation would never be indexed.
+        source.catch_up(self.tenant).await?;
+        let must_reopen = self.must_reopen.swap(false, Ordering::Relaxed);
+        let mut tracker = match writer.tracker.take().filter(|_| !must_reopen) {
+            _ if self.must_rebuild.load(Ordering::Relaxed) => {
+                self.clear(source, index, "it was requested or lost").await?
+            }
+            Some(tracker) => tracker,
+            None => match index.position(self.tenant).await?.as_ref().and_then(Tracker::resuming) {
+                Some(tracker) => tracker,
+                None => self.clear(source, index, "it does not exist").await?,
+            },
+        };
+        let wanted = writer
+            .flush
+            .as_ref()
+            .map_or_else(Coverage::default, |flush| flush.wanted);
+        let mut has_caught_up = false;
+        let step = loop {
+            let prepared;
+            (tracker, prepared) = prepare(source, self.tenant, tracker, wanted).await?;
+            match prepared {
+                Prepared::Step(step) => break step,
+                Prepared::OutdatedKeys => {}
+                Prepared::Ahead if !has_caught_up => {
+                    source.catch_up(self.tenant).await?;
+                    has_caught_up = true;
+                }
+                Prepared::Ahead => tracker = self.clear(source, index, "it is ahead of the feed").await?,
+                Prepared::Expired => tracker = self.clear(source, index, "its feed position has expired").await?,
+            }
+        };
+        let has_more = self.write(writer, index, step).await?;
+        writer.tracker = Some(tracker);
+        Ok(has_more)
+    }
+
+    /// Empties the index and returns the tracker that rebuilds it.
+    async fn clear(
+        &self,
+        source: &impl ReplicaSource,
+        index: &dyn SearchIndex,
+        reason: &'static str,
+    ) -> Result<Tracker, StepError> {
+        tracing::info!(tenant = %self.tenant, reason, "rebuilding the search index");
+        self.status.send_modify(|status| {
+            status.is_valid = false;
+            status.progress.rebuild_percent = Some(0);
+        });
+        index.clear(self.tenant).await?;
+        *self.cleared_at.lock() = Some(Instant::now());
+        self.must_rebuild.store(false, Ordering::Relaxed);
+        *self.documents.lock() = None;
+        let (_, last) = source
+            .read(self.tenant, |replica| replica.with_tenant(Tenant::feed))
+            .await?;
+        Ok(Tracker::rebuilding(last))
+    }
+
+    /// Writes a step's batch and publishes its progress. Returns whether more work is due now.
+    async fn write(&self, writer: &mut Writer, index: &dyn SearchIndex, step: Step) -> Result<bool, SearchError> {
+        let Step {
+            batch,
+            position,
+            progress,
+            has_more,
+        } = step;
+        let has_changes = !batch.changes.is_empty();
+        let was_rebuilding = self.status.borrow().progress.rebuild_percent.is_some();
+        let has_finished_rebuild = was_rebuilding && progress.rebuild_percent.is_none();
+        let is_position_due = (writer.written.as_ref())
+            .is_none_or(|(written, at)| *written != position && at.elapsed() >= POSITION_INTERVAL);
+        if has_changes || has_finished_rebuild || is_position_due {
+            index.apply(self.tenant, batch.changes, position.clone()).await?;
+            writer.written = Some((position, Instant::now()));
+            *self.documents.lock() = None;
+        }
+        self.must_purge.fetch_or(batch.erases, Ordering::Relaxed);
+        if has_finished_rebuild {
+            let incomplete = progress.lacks_conversations || progress.lacks_contacts;
+            tracing::info!(tenant = %self.tenant, incomplete, "rebuilt the search index");
+        }
+        if let Some(flush) = &mut writer.flush {
+            flush.has_written |= has_changes;
+        }
+        let finished = writer.flush.take_if(|flush| progress.covered.includes(flush.wanted));
+        if let Some(flush) = finished.filter(|flush| flush.has_written) {
+            let pause = (flush.started.elapsed() * FLUSH_PAUSE_FACTOR).clamp(FLUSH_PAUSE_MIN, FLUSH_PAUSE_MAX);
+            writer.next_flush = Some(Instant::now() + pause);
+        }
+        // A flush that cannot finish is given up. The queries that still wait ask for another one.
+        writer
+            .flush
+            .take_if(|flush| !has_more && flush.started.elapsed() > INTERVAL);
+        self.status.send_replace(Status {
+            progress,
+            is_valid: true,
+            failure: None,
+        });
+        Ok(has_more || writer.flush.is_some())
+    }
+}
+
+async fn prepare(
+    source: &impl ReplicaSource,
+    tenant: TenantId,
+    mut tracker: Tracker,
+    wanted: Coverage,
+) -> Result<(Tracker, Prepared), EngineError> {
+    let prepared = source.read(tenant, move |replica| {
+        let prepared = tracker.prepare(replica, wanted)?;
+        Ok((tracker, prepared))
+    });
+    prepared.await
+}

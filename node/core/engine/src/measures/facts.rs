@@ -1,0 +1,85 @@
+//! What reports know about a conversation.
+
+use routing::ids::{AgentId, ConversationId, Millis, QueueId};
+use routing::platform::contacts::ReviewResult;
+use serde::{Deserialize, Serialize};
+
+use super::handoff::HandoffReason;
+
+/// A conversation's row of facts. After changing it, increment `VERSION` in `node/core/search/src/record.rs`, so that indexes
+/// are rebuilt.
+///
+/// The fields with few distinct values come first, because the index stores common prefixes once.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct Facts {
+    pub channel: String,
+    pub queue: Option<QueueId>,
+    pub team: Option<String>,
+    pub sla_policy: Option<String>,
+    /// The current or last assignee.
+    pub agent: Option<AgentId>,
+    /// The first agent who replied.
+    pub responder: Option<AgentId>,
+    pub disposition: Option<String>,
+    pub tags: Vec<String>,
+    /// The `topic` attribute, unless it is also a tag.
+    pub topic: Option<String>,
+    /// Whether each [`routing::sla::SlaMetric`] was met.
+    pub sla: [Option<bool>; 3],
+    pub is_resolved_by_agent: bool,
+    /// Whether it was reopened, other than by an undo.
+    pub is_reopened: bool,
+    /// The first person who transferred the conversation.
+    pub transferred_by: Option<AgentId>,
+    pub rating: Option<u8>,
+    pub nps: Option<u8>,
+    pub has_comments: bool,
+    pub mentions_cancellation: bool,
+    pub is_angry: bool,
+    /// Whether a bot recorded a question that the articles did not answer.
+    pub has_unanswered: bool,
+    pub bot: Option<BotFacts>,
+    pub review: Option<ReviewResult>,
+    /// The value of the customer's cart, unless it is empty.
+    pub cart: Option<f64>,
+    /// The currency and the total, in thousandths, of each order.
+    pub orders: Vec<(String, u64)>,
+    pub wait: Option<Wait>,
+    pub first_response_ms: Option<u64>,
+    pub resolution_ms: Option<u64>,
+    pub handle_ms: Option<u64>,
+    pub started_at_ms: Millis,
+    pub closed_at_ms: Option<Millis>,
+    /// A keyed hash of the contact's primary ID.
+    pub contact: u64,
+    pub id: ConversationId,
+}
+
+/// The customer's first wait, once it was answered or abandoned.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub(crate) struct Wait {
+    pub is_answered: bool,
+    pub within_target: bool,
+    pub duration_ms: u64,
+}
+
+/// The part that bots played in a conversation.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub(crate) struct BotFacts {
+    /// The first bot that was assigned.
+    pub agent: AgentId,
+    pub handoff: Option<HandoffReason>,
+    /// Whether the bot's last turn left it waiting for the customer.
+    pub is_waiting: bool,
+    pub handle_ms: u64,
+}
+
+impl Facts {
+    /// Returns the total of the orders in a currency, or `None` if there are none.
+    pub(super) fn revenue(&self, currency: &str) -> Option<f64> {
+        let orders = self.orders.iter().filter(|(code, _)| code == currency);
+        orders
+            .map(|(_, thousandths)| *thousandths as f64 / 1_000.0)
+            .reduce(|sum, total| sum + total)
+    }
+}

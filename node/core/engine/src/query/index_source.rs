@@ -1,0 +1,120 @@
+//! The reads from which the search index is built.
+
+use routing::event::Entry;
+use routing::event::feed::FeedItem;
+use routing::ids::{ConversationId, CustomerId, Millis};
+use routing::platform::archive::ObjectKind;
+use routing::platform::keys::CustomerNumber;
+use runtime::error::EngineError;
+use runtime::limits::ENTRIES_PAGE_MAX;
+
+use super::conversations::Entries;
+use super::customers::Profile;
+use super::page::is_full;
+use super::replica::{Replica, internal};
+use crate::store::tables::{CLOSED, FeedData, FeedRow, read_plain};
+
+/// A feed event as it is stored, without the data that it refers to.
+pub(crate) struct StoredEvent {
+    pub number: u64,
+    pub at_ms: Millis,
+    pub item: FeedItem,
+    /// The contact that changed, if any.
+    pub contact: Option<CustomerNumber>,
+    /// Whether that contact was merged or split.
+    pub is_merge: bool,
+}
+
+impl Replica<'_> {
+    /// Returns up to `limit` feed events with numbers in `(after, last]`.
+    pub(crate) fn stored_events(&self, after: u64, last: u64, limit: usize) -> Result<Vec<StoredEvent>, EngineError> {
+        let mut events = Vec::new();
+        for (key, row) in self.feed_rows(after, last, limit)? {
+            let (at_ms, item, data): FeedRow = read_plain(&row).map_err(internal)?;
+            let contact = match data {
+                Some(FeedData::Contact(number, ..)) => Some(number),
+                Some(FeedData::Contacted(number, ..)) if matches!(item, FeedItem::Imported { .. }) => Some(number),
+                _ => None,
+            };
+            let is_merge = match data {
+                Some(FeedData::Contact(number, index, place)) => self.merge_update(number, index, place)?.is_some(),
+                _ => false,
+            };
+            events.push(StoredEvent {
+                number: key.last_chunk().copied().map_or(0, u64::from_be_bytes),
+                at_ms,
+                item,
+                contact,
+                is_merge,
+            });
+        }
+        Ok(events)
+    }
+
+    /// Calls `visit` with each page of a conversation's transcript, in order.
+    pub(crate) fn visit_transcript(
+        &self,
+        conversation: ConversationId,
+        mut visit: impl FnMut(&[Entry]),
+    ) -> Result<(), EngineError> {
+        let (mut after, limit) = (0, ENTRIES_PAGE_MAX);
+        loop {
+            let next = Entries {
+                conversation,
+                after,
+                limit,
+            };
+            let page = next.execute(self)?;
+            visit(&page);
+            match page.last().filter(|_| is_full(&page, limit)) {
+                Some(last) => after = last.seq,
+                None => return Ok(()),
+            }
+        }
+    }
+
+    /// Returns the customer ID with this number, and every ID that was ever merged with it or split from it.
+    pub(crate) fn related_customers(&self, number: CustomerNumber) -> Result<Vec<CustomerId>, EngineError> {
+        let contacts = self.contacts();
+        match contacts.whose(number).map_err(internal)? {
+            Some(customer) => contacts.ever_merged(customer).map_err(internal),
+            None => Ok(Vec::new()),
+        }
+    }
+
+    /// Returns a page of all contacts, each with the cursor that follows it.
+    pub(crate) fn contacts_after(
+        &self,
+        after: Option<CustomerNumber>,
+        limit: usize,
+    ) -> Result<Vec<(CustomerNumber, Profile)>, EngineError> {
+        let contacts = self.contacts();
+        let page = contacts.list_after(after, limit).map_err(internal)?.into_iter();
+        Ok(page.map(|one| (contacts.number(&one.customer), one)).collect())
+    }
+
+    /// Returns the latest conversations of these customer IDs, including erased ones.
+    pub(crate) fn latest_conversations(
+        &self,
+        customers: &[CustomerId],
+        limit: usize,
+    ) -> Result<Vec<ConversationId>, EngineError> {
+        self.contacts().history(customers, None, limit).map_err(internal)
+    }
+
+    /// Returns a lower bound of the IDs of stored conversations, or `None` if there are none. It reads no segment.
+    pub(crate) fn lowest_closed_id(&self) -> Result<Option<ConversationId>, EngineError> {
+        let local = self.local_ids(CLOSED, (ConversationId(0), ConversationId(u128::MAX)), 1)?;
+        let catalog = self.catalog()?;
+        let archived = catalog.iter().filter_map(|object| match object.kind {
+            ObjectKind::Conversations { first, .. } => Some(first),
+            _ => None,
+        });
+        Ok(archived.chain(local).min())
+    }
+
+    /// Returns the key of a contact's document in the search index.
+    pub(crate) fn contact_key(&self, customer: &CustomerId) -> CustomerNumber {
+        self.contacts().number(customer)
+    }
+}

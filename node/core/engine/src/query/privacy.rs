@@ -1,0 +1,184 @@
+//! Queries that support erasure, redaction and legal holds.
+
+use protocol::limits::PAGE_MAX;
+use routing::conversation::files::StoredFile;
+use routing::event::Entry;
+use routing::ids::{ConversationId, CustomerId, Millis, Seq};
+use routing::limits::RELEASE_BATCH_MAX;
+use routing::platform::holds::HoldTarget;
+use routing::platform::keys::{Seed, Slot};
+use runtime::error::EngineError;
+use serde::{Deserialize, Serialize};
+
+use super::replica::{Replica, internal};
+use crate::store::tables::{DERIVED, STORED_FILES, child_key, read_plain};
+
+/// The maximum number of files that one [`ErasedFiles`] query examines.
+const FILES_SCAN_MAX: usize = 4_096;
+
+/// Returns all customer IDs of a contact, given its primary ID. The primary ID comes first, and every other ID comes
+/// after the one that it was merged into.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct ContactIds(pub CustomerId);
+
+impl ContactIds {
+    pub(super) fn execute(self, replica: &Replica<'_>) -> Result<Vec<CustomerId>, EngineError> {
+        replica.contacts().all_ids(self.0).map_err(internal)
+    }
+}
+
+/// Returns the next conversations of a contact that are not erased, newest first. It never reads the archive. Only the
+/// page after the last conversation is empty.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct ContactConversationIds {
+    /// The contact's customer IDs, including merged ones.
+    pub customers: Vec<CustomerId>,
+    /// The last ID of the previous page, or `None` for the first page.
+    pub before: Option<ConversationId>,
+}
+
+impl ContactConversationIds {
+    pub(super) fn execute(mut self, replica: &Replica<'_>) -> Result<Vec<ConversationId>, EngineError> {
+        loop {
+            let page = replica.contacts().history(&self.customers, self.before, PAGE_MAX);
+            let mut ids = page.map_err(internal)?;
+            self.before = ids.last().copied();
+            ids.retain(|id| !replica.keys().is_erased(*id));
+            if !ids.is_empty() || self.before.is_none() {
+                return Ok(ids);
+            }
+        }
+    }
+}
+
+/// Returns the conversations that started with a copy or quotation of a conversation. They may be erased.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct DerivedConversations(pub ConversationId);
+
+impl DerivedConversations {
+    pub(super) fn execute(self, replica: &Replica<'_>) -> Result<Vec<ConversationId>, EngineError> {
+        let [mut from, until] = [0, u128::MAX].map(|child| child_key(replica.tenant, self.0, child));
+        let mut all = Vec::new();
+        loop {
+            let found = replica.scan(DERIVED, &from, &until, PAGE_MAX)?;
+            for (_, row) in &found {
+                all.push(read_plain(row).map_err(internal)?);
+            }
+            match found.last().filter(|_| found.len() == PAGE_MAX) {
+                Some((last, _)) => from = [last.as_slice(), &[0]].concat(),
+                None => return Ok(all),
+            }
+        }
+    }
+}
+
+/// Returns a transcript entry and, if it was redacted before, the slot that identifies its current content.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct EntryVersion {
+    /// The conversation that contains the entry.
+    pub conversation: ConversationId,
+    /// The entry's sequence number.
+    pub seq: Seq,
+}
+
+impl EntryVersion {
+    pub(super) fn execute(self, replica: &Replica<'_>) -> Result<Option<(Entry, Option<Slot>)>, EngineError> {
+        let slot = replica.decryptor.keys().replacement(self.conversation, self.seq);
+        Ok(replica.entry(self.conversation, self.seq)?.map(|entry| (entry, slot)))
+    }
+}
+
+/// Returns the next files that are still stored although their conversations are erased.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct ErasedFiles {
+    /// The `next` value of the previous page, or `None` for the first page.
+    pub after: Option<StoredFile>,
+}
+
+/// A page of files to delete, as returned by [`ErasedFiles`].
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ErasedFilesPage {
+    /// At most [`RELEASE_BATCH_MAX`] files. The list can be empty even if more follow.
+    pub files: Vec<StoredFile>,
+    /// The last file that was examined, or `None` at the end.
+    pub next: Option<StoredFile>,
+}
+
+impl ErasedFiles {
+    pub(super) fn execute(self, replica: &Replica<'_>) -> Result<ErasedFilesPage, EngineError> {
+        let mut from = match self.after {
+            Some(after) => child_key(replica.tenant, after.conversation, after.file.0),
+            None => child_key(replica.tenant, ConversationId(0), 0),
+        };
+        from.push(0);
+        let until = child_key(replica.tenant, ConversationId(u128::MAX), u128::MAX);
+        let mut page = ErasedFilesPage::default();
+        for (_, row) in replica.scan(STORED_FILES, &from, &until, FILES_SCAN_MAX)? {
+            let file: StoredFile = read_plain(&row).map_err(internal)?;
+            page.next = Some(file);
+            if replica.decryptor.keys().is_erased(file.conversation) {
+                page.files.push(file);
+            }
+            if page.files.len() == RELEASE_BATCH_MAX {
+                break;
+            }
+        }
+        Ok(page)
+    }
+}
+
+/// Returns the key that encrypts the tenant's commands in the Raft log, or `None` if the tenant has no keys.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct LogKey;
+
+impl LogKey {
+    pub(super) fn execute(self, replica: &Replica<'_>) -> Result<Option<Seed>, EngineError> {
+        Ok(replica.keys().log_key())
+    }
+}
+
+/// Returns the tenant's legal holds.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Holds;
+
+/// A legal hold, as returned by [`Holds`].
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct HoldRecord {
+    /// The contact or conversation on which the hold was placed.
+    pub target: HoldTarget,
+    /// Why the data must be kept.
+    pub reason: String,
+    /// The staff member or API key that placed the hold.
+    pub by: routing::command::Principal,
+    /// The time at which the hold was placed, in Unix milliseconds.
+    pub at_ms: Millis,
+}
+
+impl Holds {
+    pub(super) fn execute(self, replica: &Replica<'_>) -> Result<Vec<HoldRecord>, EngineError> {
+        replica.with_tenant(|tenant| {
+            let records = tenant.holds().iter().map(|(target, hold)| HoldRecord {
+                target: target.clone(),
+                reason: hold.reason.clone(),
+                by: hold.by.clone(),
+                at_ms: hold.at_ms,
+            });
+            records.collect()
+        })
+    }
+}
+
+/// Returns whether a legal hold protects any of the given contacts and conversations.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct IsHeld(pub Vec<HoldTarget>);
+
+impl IsHeld {
+    pub(super) fn execute(self, replica: &Replica<'_>) -> Result<bool, EngineError> {
+        replica.with_tenant(|tenant| {
+            self.0.iter().any(|target| match target {
+                HoldTarget::Contact(customer) => tenant.is_customer_held(customer),
+                HoldTarget::Conversation(id) => tenant.is_conversation_held(*id),
+            })
+        })
+    }
+}

@@ -1,0 +1,132 @@
+//! Queries for configuration resources.
+
+use std::collections::BTreeMap;
+
+use policy::resources::{Resource as _, RetentionRule};
+use protocol::limits::PAGE_MAX;
+use routing::platform::automation::RuleState;
+use routing::settings::resources::{CheckpointSlot, ResourceId, ResourceVersion};
+use runtime::error::EngineError;
+use serde::{Deserialize, Serialize};
+
+use super::page::page_read;
+use super::replica::{Replica, internal};
+use crate::store::tables::{RESOURCES, read_plain, resource_key};
+
+/// Returns the statistics of each automation rule, by name.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct RuleStates;
+
+impl RuleStates {
+    pub(super) fn execute(self, replica: &Replica<'_>) -> Result<BTreeMap<String, RuleState>, EngineError> {
+        replica.with_tenant(|tenant| tenant.automation_rules().clone())
+    }
+}
+
+/// Returns one version of a configuration resource, such as a webhook.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Resource {
+    /// The resource's kind and name.
+    pub id: ResourceId,
+    /// The version, or `None` for the current one.
+    pub version: Option<u64>,
+}
+
+impl Resource {
+    pub(super) fn execute(self, replica: &Replica<'_>) -> Result<Option<ResourceVersion>, EngineError> {
+        let current = replica.with_tenant(|tenant| tenant.resource(&self.id))?;
+        match self.version.or(current) {
+            Some(version) => replica.resource(&self.id, version),
+            None => Ok(None),
+        }
+    }
+}
+
+/// Returns a page of the resources of one kind, ordered by name.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Resources {
+    /// The kind, such as `webhook`.
+    pub kind: String,
+    /// The name of the last resource on the previous page, or an empty string for the first page.
+    pub after: String,
+    /// The maximum page size.
+    pub limit: usize,
+}
+
+impl Resources {
+    pub(super) fn execute(self, replica: &Replica<'_>) -> Result<Vec<ResourceVersion>, EngineError> {
+        replica.resources(&self.kind, &self.after, self.limit.clamp(1, PAGE_MAX))
+    }
+}
+
+/// Returns the name and current version of every resource of one kind, ordered by name. It reads no bodies.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct ResourceHeads {
+    /// The kind, such as `article`.
+    pub kind: String,
+}
+
+impl ResourceHeads {
+    pub(super) fn execute(self, replica: &Replica<'_>) -> Result<Vec<(String, u64)>, EngineError> {
+        replica.with_tenant(|tenant| {
+            let heads = tenant.resources(&self.kind, "");
+            heads.map(|(id, version)| (id.name.clone(), version)).collect()
+        })
+    }
+}
+
+/// Returns a page of a resource's versions, oldest first.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct ResourceVersions {
+    /// The resource's kind and name.
+    pub id: ResourceId,
+    /// The last version number on the previous page, or 0 for the first page.
+    pub after: u64,
+    /// The maximum page size.
+    pub limit: usize,
+}
+
+impl ResourceVersions {
+    pub(super) fn execute(self, replica: &Replica<'_>) -> Result<Vec<ResourceVersion>, EngineError> {
+        let key = |version| resource_key(replica.tenant, &self.id, version);
+        let (from, until) = (key(self.after.saturating_add(1)), key(u64::MAX));
+        let found = replica.scan(RESOURCES, &from, &until, self.limit.clamp(1, PAGE_MAX))?;
+        page_read(found.iter().map(|(_, row)| read_plain(row)), self.limit).map_err(internal)
+    }
+}
+
+/// Returns the checkpoint of a resource, such as a webhook's position in the feed.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Checkpoint(pub ResourceId, pub CheckpointSlot);
+
+impl Checkpoint {
+    pub(super) fn execute(
+        self,
+        replica: &Replica<'_>,
+    ) -> Result<Option<routing::settings::resources::Checkpoint>, EngineError> {
+        replica.with_tenant(|tenant| tenant.checkpoint(&self.0, self.1).cloned())
+    }
+}
+
+impl Replica<'_> {
+    /// Returns the tenant's retention rules, ordered by name.
+    pub(crate) fn retention_rules(&self) -> Result<Vec<ResourceVersion>, EngineError> {
+        self.resources(RetentionRule::KIND, "", PAGE_MAX)
+    }
+
+    pub(super) fn resources(&self, kind: &str, after: &str, limit: usize) -> Result<Vec<ResourceVersion>, EngineError> {
+        let current = self.with_tenant(|tenant| {
+            let page = tenant.resources(kind, after).take(limit);
+            page.map(|(id, version)| (id.clone(), version)).collect::<Vec<_>>()
+        })?;
+        let rows = current
+            .iter()
+            .filter_map(|(id, version)| self.resource(id, *version).transpose());
+        page_read(rows, limit)
+    }
+
+    pub(super) fn resource(&self, id: &ResourceId, version: u64) -> Result<Option<ResourceVersion>, EngineError> {
+        let row = self.get(RESOURCES, &resource_key(self.tenant, id, version))?;
+        row.map(|row| read_plain(&row)).transpose().map_err(internal)
+    }
+}

@@ -1,0 +1,334 @@
+//! The queries that the search index answers. See [`crate::index`].
+
+use std::collections::BTreeSet;
+
+pub use search::{Direction, Sort, SortKey};
+
+use protocol::access::QueueScope;
+use routing::command::ScheduleUntil;
+use routing::conversation::helpdesk::ConversationStatus;
+use routing::event::{ConversationView, Phase};
+use routing::ids::{AgentId, Channel, ConversationId, CustomerId, Millis, QueueId, Seq};
+use search::TextQuery;
+use serde::{Deserialize, Serialize};
+
+use super::customers::{COMPANY_DOMAIN, Profile};
+use super::page::Paged;
+use super::summary::{ListReader, RowSummary};
+
+/// Returns whether `text` contains at least one word to search for.
+pub fn has_search_terms(text: &str) -> bool {
+    !TextQuery::parse(text).clauses().is_empty()
+}
+
+/// Returns a page of the conversations that match, out of all history.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct Search {
+    /// The words and phrases that must all occur in a conversation. Blank text matches every conversation.
+    pub text: String,
+    /// The other conditions.
+    pub criteria: SearchCriteria,
+    /// The conversations that the caller may read, or `None` for all.
+    pub scope: Option<SearchScope>,
+    /// The order of the results.
+    pub sort: Sort,
+    /// [`PageInfo::next`] of the previous page, or `None` for the first page.
+    pub cursor: Option<String>,
+    /// The maximum page size.
+    pub limit: usize,
+    /// Whether to return excerpts. If `text` is blank, the excerpt is the comment of the customer's rating.
+    pub excerpts: bool,
+    /// Whether [`PageInfo::total`] is needed. Counting takes time in proportion to the number of matches.
+    pub count: bool,
+    /// The reader for whom to fill in [`SearchHit::summary`], or `None` to leave it empty.
+    pub reader: Option<ListReader>,
+}
+
+/// Returns the number of unresolved conversations that match each search. A count is `None` if the search matches only
+/// resolved conversations, is invalid, or needs the index while that is unavailable or slow.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct CountConversations {
+    /// The text and the conditions of each search.
+    pub searches: Vec<(String, SearchCriteria)>,
+    /// The conversations that the caller may read, or `None` for all.
+    pub scope: Option<SearchScope>,
+    /// Whether text also matches contacts' fields.
+    pub reads_contacts: bool,
+}
+
+/// Returns the agents for whom [`protocol::access::Identity::is_party_to`] holds. An agent can occur several times.
+pub(crate) fn involved_agents(view: &ConversationView) -> impl Iterator<Item = AgentId> {
+    let awaited = match view.schedule.map(|schedule| schedule.until) {
+        Some(ScheduleUntil::AgentReturns { agent, .. }) => Some(agent),
+        _ => None,
+    };
+    [view.agent, view.assignee, awaited]
+        .into_iter()
+        .flatten()
+        .chain(view.features.mentioned.iter().copied())
+        .chain(view.also_offered.iter().copied())
+        .chain(view.participants.iter().map(|(agent, _)| *agent))
+        .chain(view.invited.iter().map(|(agent, ..)| *agent))
+}
+
+/// Returns whether the members of a conversation's queue may read it without being involved.
+pub(crate) fn is_visible_to_queue(view: &ConversationView) -> bool {
+    matches!(view.phase, Phase::Waiting | Phase::Scheduled) || view.is_open_to_triage()
+}
+
+/// The conditions of a [`Search`], all of which must hold. The default matches every conversation.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SearchCriteria {
+    /// The acceptable statuses. An empty list accepts all.
+    pub statuses: Vec<ConversationStatus>,
+    /// The conversation's number.
+    pub number: Option<u64>,
+    /// An agent who currently has any role in the conversation. It cannot be combined with text.
+    pub agent: Option<AgentId>,
+    /// An agent who was mentioned.
+    pub mentioned: Option<AgentId>,
+    /// Whether the conversation is marked as spam.
+    pub spam: Option<bool>,
+    /// Whether the conversation is in quarantine.
+    pub quarantine: Option<bool>,
+    /// Whether a running SLA clock has passed its warning threshold or its deadline.
+    pub sla_at_risk: Option<bool>,
+    /// The lowest acceptable priority.
+    pub priority_min: Option<u8>,
+    /// The acceptable customer IDs, such as those of a company's contacts.
+    pub customers: Option<Vec<CustomerId>>,
+    /// The acceptable phases. An empty list accepts all.
+    pub phases: Vec<Phase>,
+    /// The assignee. For a closed conversation, this is the last one.
+    pub assignee: Option<AssigneeFilter>,
+    /// The name of a team. A conversation without a team matches through its queue or assignee.
+    pub team: Option<String>,
+    /// The current or last queue.
+    pub queue: Option<QueueId>,
+    /// The channel.
+    pub channel: Option<Channel>,
+    /// The tags that a conversation must all have.
+    pub tags: Vec<String>,
+    /// The attributes or custom fields that a conversation must all have, as (name, value).
+    pub fields: Vec<(String, String)>,
+    /// Further conditions, which must be valid for a view.
+    pub conditions: Option<routing::conditions::Conditions>,
+    /// The disposition code.
+    pub disposition: Option<String>,
+    /// Any ID of the contact. It matches the conversations of all IDs that are merged with it.
+    pub customer: Option<CustomerId>,
+    /// When the conversation started.
+    pub started: TimeBounds,
+    /// When the conversation last changed.
+    pub updated: TimeBounds,
+    /// When the conversation was closed.
+    pub closed: TimeBounds,
+}
+
+impl SearchCriteria {
+    /// Returns whether no closed conversation can match, so that all matches are in memory.
+    pub fn excludes_closed(&self) -> bool {
+        let by_status = !self.statuses.is_empty() && !self.statuses.contains(&ConversationStatus::Resolved);
+        by_status
+            || self.sla_at_risk == Some(true)
+            || self.agent.is_some()
+            || (!self.phases.is_empty() && !self.phases.contains(&Phase::Closed))
+    }
+}
+
+/// A condition on a conversation's assignee.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum AssigneeFilter {
+    /// The conversation has no assignee.
+    Nobody,
+    /// The conversation is assigned to this agent.
+    Agent(AgentId),
+}
+
+/// A range of time. The default sets no condition.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct TimeBounds {
+    /// The inclusive lower bound, in Unix milliseconds.
+    pub from_ms: Option<Millis>,
+    /// The exclusive upper bound, in Unix milliseconds.
+    pub until_ms: Option<Millis>,
+}
+
+impl TimeBounds {
+    /// Returns whether there is at least one bound.
+    pub fn is_set(&self) -> bool {
+        self.from_ms.is_some() || self.until_ms.is_some()
+    }
+}
+
+/// The conversations that an agent may search and read. Closed conversations whose last assignee was this agent are
+/// always included.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SearchScope {
+    /// The agent who is searching, or `None` for an API key.
+    pub agent: Option<AgentId>,
+    /// The conversations that the agent is involved in now.
+    pub conversations: BTreeSet<ConversationId>,
+    /// The IDs of the customers that the agent is currently serving, including merged IDs. The agent may read their
+    /// closed conversations in `queues`.
+    pub customers: BTreeSet<CustomerId>,
+    /// The queues that the agent or their teams serve.
+    pub queues: QueueScope,
+    /// Whether the agent may read every conversation in `queues`.
+    pub reads_queues: bool,
+    /// The queues whose waiting and snoozed conversations the agent may read, because they can take them.
+    pub own_queues: BTreeSet<QueueId>,
+}
+
+impl SearchScope {
+    /// Returns whether the conversation is readable as the history of a customer whom the agent is serving.
+    pub fn has_history(&self, view: &ConversationView) -> bool {
+        view.phase == Phase::Closed && self.customers.contains(&view.customer) && self.queues.covers(view.queue)
+    }
+
+    /// Returns whether the conversation is in scope.
+    pub(crate) fn includes(&self, view: &ConversationView) -> bool {
+        let can_be_taken =
+            is_visible_to_queue(view) && view.queue.is_some_and(|queue| self.own_queues.contains(&queue));
+        can_be_taken
+            || involved_agents(view).any(|agent| Some(agent) == self.agent)
+            || self.has_history(view)
+            || (self.reads_queues && self.queues.covers(view.queue))
+    }
+}
+
+/// What a page of results from the search index says about the other pages.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PageInfo {
+    /// The cursor of the next page, or `None` if this is the last one.
+    pub next: Option<String>,
+    /// The number of matches on all pages.
+    pub total: u64,
+    /// Whether matches may be missing, because the index is being rebuilt or cannot read some of its source data.
+    pub incomplete: bool,
+}
+
+/// The output of [`Search`].
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FoundConversations {
+    /// The matches, in the requested order.
+    pub found: Vec<SearchHit>,
+    /// The position and size of the result.
+    pub page: PageInfo,
+    /// Whether the text matches more contacts than can contribute their conversations.
+    pub too_many_contacts: bool,
+}
+
+/// The output of [`SearchContacts`].
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FoundContacts {
+    /// The matches.
+    pub found: Vec<Profile>,
+    /// The position and size of the result.
+    pub page: PageInfo,
+}
+
+/// A conversation that matches a [`Search`].
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SearchHit {
+    /// The matching conversation.
+    pub view: ConversationView,
+    /// Excerpts from the matching transcript entries, and then from the matching fields. In each group, those that
+    /// contain more of the search terms come first.
+    pub excerpts: Vec<Excerpt>,
+    /// The details that a list shows with the conversation.
+    pub summary: RowSummary,
+}
+
+impl Paged for SearchHit {
+    fn text_bytes(&self) -> usize {
+        self.view.text_bytes() + self.excerpts.iter().map(|excerpt| excerpt.text.len()).sum::<usize>()
+    }
+}
+
+/// A part of a matching transcript entry or field.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Excerpt {
+    /// The entry's sequence number, or `None` for a field.
+    pub seq: Option<Seq>,
+    /// The time of the entry in Unix milliseconds, or `None` for a field.
+    pub at_ms: Option<Millis>,
+    /// The field's name in the API, such as `tags` or `attributes.subject`, or `None` for an entry.
+    pub field: Option<String>,
+    /// The text around the match.
+    pub text: String,
+    /// The start and end of each match in `text`, in UTF-16 code units.
+    pub highlights: Vec<(usize, usize)>,
+}
+
+/// The records that a [`SearchContacts`] looks through.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub enum ContactSelection {
+    /// All contacts.
+    #[default]
+    Contacts,
+    /// All companies.
+    Companies,
+    /// The contacts of one company.
+    Members {
+        /// The company's ID.
+        company: CustomerId,
+        /// The company's email domains.
+        domains: Vec<String>,
+    },
+}
+
+impl ContactSelection {
+    /// Selects the contacts of `company`.
+    pub fn members_of(company: &Profile) -> Self {
+        Self::Members {
+            company: company.customer.clone(),
+            domains: company.addresses_on(COMPANY_DOMAIN).map(str::to_owned).collect(),
+        }
+    }
+}
+
+/// Returns a page of contacts: the best matches first, or all in an arbitrary but stable order if `text` is blank.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct SearchContacts {
+    /// The records to look through.
+    pub selection: ContactSelection,
+    /// Whether to sort by the latest update or conversation if `text` is blank.
+    pub recent_first: bool,
+    /// The words and phrases that must all occur in a contact's IDs, addresses or fields.
+    pub text: String,
+    /// The custom fields that a contact must all have, as (name, value).
+    pub fields: Vec<(String, String)>,
+    /// The caller's queues and conversations, or `None` if they see all contacts.
+    pub scope: Option<SearchScope>,
+    /// [`PageInfo::next`] of the previous page, or `None` for the first page.
+    pub cursor: Option<String>,
+    /// The maximum page size.
+    pub limit: usize,
+}
+
+/// Returns the state of the index that answers this node's searches.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct IndexStatus {
+    /// Whether to discard the index and rebuild it first. The query does not wait for the rebuild.
+    pub rebuild: bool,
+}
+
+/// The state of a tenant's search index.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct IndexReport {
+    /// The node that writes the index.
+    pub node: u64,
+    /// Whether all nodes use this index.
+    pub shared: bool,
+    /// The numbers of indexed conversations and contacts, or `None` if the index is unavailable.
+    pub documents: Option<(u64, u64)>,
+    /// The number of feed events since the oldest change that is overdue. Deliberately deferred changes are not.
+    pub lag_events: u64,
+    /// The age of the oldest change that is overdue, in milliseconds.
+    pub lag_ms: u64,
+    /// The estimated progress of a running rebuild, in percent.
+    pub rebuild_percent: Option<u8>,
+    /// The current reason why the index cannot be updated, if any.
+    pub error: Option<String>,
+}

@@ -1,0 +1,203 @@
+//! The details that a list shows with a conversation: the contact's name, a preview, and whether it is unread.
+//!
+//! They are read with the conversation and never stored, so redaction and erasure apply to them at once.
+
+use protocol::access::{Identity, Permission};
+use protocol::inbox::{MessagePreview, PreviewSource};
+use routing::command::{Author, Body, Reader, Value};
+use routing::conversation::files::ORIGINAL_EMAIL;
+use routing::conversation::helpdesk::ConversationStatus;
+use routing::conversation::rich::RICH;
+use routing::event::{ConversationView, Entry, EntryKind};
+use routing::ids::{AgentId, ConversationId};
+use routing::platform::contacts::NAME;
+use runtime::error::EngineError;
+use serde::{Deserialize, Serialize};
+
+use super::customers::Profile;
+use super::replica::{Replica, internal};
+use crate::message_text::text_and_choices;
+
+const PREVIEW_CHARS: usize = 160;
+/// The lengths of the transcript's end in which to look for a message. The first is almost always enough.
+const TAIL_ENTRIES: [usize; 2] = [6, 64];
+
+/// The member of staff or API key for whom a list is built.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub struct ListReader {
+    /// The agent whose read position counts, or `None` for a key.
+    pub agent: Option<AgentId>,
+    /// Whether contacts' fields may be shown and searched.
+    pub reads_contacts: bool,
+}
+
+impl From<&Identity> for ListReader {
+    fn from(identity: &Identity) -> Self {
+        Self {
+            agent: identity.agent(),
+            reads_contacts: identity.has(Permission::ContactsRead),
+        }
+    }
+}
+
+/// The details that a list shows with a conversation.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RowSummary {
+    /// The contact's `name` field, else the name that the customer gave, else their address.
+    pub contact_name: Option<String>,
+    /// The latest message or note, or `None` if there is none or its archive segment cannot be read.
+    pub preview: Option<MessagePreview>,
+    /// Whether the conversation is unresolved and has an unanswered customer message that the reader has not read.
+    pub unread: bool,
+}
+
+/// Returns the summary of one conversation. It is empty if the conversation does not exist.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Summarize(pub ConversationId, pub ListReader);
+
+impl Summarize {
+    pub(super) fn execute(self, replica: &Replica<'_>) -> Result<RowSummary, EngineError> {
+        match replica.conversation(self.0)? {
+            Some(view) => replica.summary(&view, self.1),
+            None => Ok(RowSummary::default()),
+        }
+    }
+}
+
+impl Replica<'_> {
+    /// Summarizes a conversation. Call it directly after loading `view`, so that an archived block is decoded only once.
+    pub(crate) fn summary(&self, view: &ConversationView, reader: ListReader) -> Result<RowSummary, EngineError> {
+        let (mut tail, mut preview) = (Vec::new(), None);
+        for length in TAIL_ENTRIES {
+            let after = view.last_seq.saturating_sub(length as u64);
+            tail = match self.entries(view.conversation, after, length) {
+                // The row is still useful without a preview.
+                Err(
+                    EngineError::ArchiveCorrupt(_)
+                    | EngineError::ArchiveUnavailable(_)
+                    | EngineError::Overloaded { .. },
+                ) => break,
+                entries => entries?,
+            };
+            preview = latest_preview(&tail);
+            if after == 0 || preview.as_ref().is_some_and(|(_, is_file)| !is_file) {
+                break;
+            }
+        }
+        let profile = match reader.reads_contacts {
+            true => self.contacts().profile(&view.customer).map_err(internal)?,
+            false => None,
+        };
+        Ok(RowSummary {
+            contact_name: contact_name(view, profile.as_ref()).map(one_line),
+            preview: preview.map(|(preview, _)| preview),
+            unread: reader.agent.is_some_and(|agent| is_unread(view, &tail, agent)),
+        })
+    }
+}
+
+/// Returns the name or address that the customer gave in a conversation, without reading their contact.
+pub(super) fn given_name(view: &ConversationView) -> Option<String> {
+    contact_name(view, None).map(one_line)
+}
+
+fn contact_name<'a>(view: &'a ConversationView, profile: Option<&'a Profile>) -> Option<&'a str> {
+    let attribute = |name: &str| match view.attributes.get(name) {
+        Some(Value::Text(text)) => Some(text.as_str()),
+        _ => None,
+    };
+    let address = view.customer.address_on(&view.channel.0);
+    let candidates = [
+        profile.and_then(|profile| profile.text(NAME)),
+        attribute("token.name"),
+        // Channels fill in the address if a message carries no name.
+        attribute(NAME).filter(|name| Some(*name) != address),
+        profile.and_then(Profile::name),
+        address,
+        attribute("token.email"),
+        attribute("email"),
+        attribute("phone"),
+        profile
+            .and_then(|profile| profile.addresses.keys().next())
+            .map(|(_, address)| address.as_str()),
+        view.callback.as_deref(),
+    ];
+    candidates.into_iter().flatten().find(|name| !name.trim().is_empty())
+}
+
+fn is_unread(view: &ConversationView, tail: &[Entry], agent: AgentId) -> bool {
+    let read = view.read.iter().find(|(reader, _)| *reader == Reader::Agent(agent));
+    let is_from_customer = |entry: &&Entry| source(entry) == Some(PreviewSource::Customer);
+    let latest = match tail.iter().rev().find(is_from_customer) {
+        Some(entry) => entry.seq,
+        None => view.last_seq.saturating_sub(tail.len() as u64),
+    };
+    view.awaiting_reply && view.status != ConversationStatus::Resolved && latest > read.map_or(0, |(_, seq)| *seq)
+}
+
+/// Returns the side that wrote an entry, or `None` if a person would not call the entry a message.
+fn source(entry: &Entry) -> Option<PreviewSource> {
+    match &entry.kind {
+        EntryKind::File { name, .. } if name == ORIGINAL_EMAIL => None,
+        kind if protocol::audio_notes::transcript_of(kind).is_some() => Some(PreviewSource::Customer),
+        // An automatic note would hide the customer's question.
+        EntryKind::Note {
+            by: routing::command::Principal::Admin(name),
+            ..
+        } if name == routing::platform::automation::ACTOR || name == protocol::audio_notes::ACTOR => None,
+        EntryKind::Note { .. } | EntryKind::File { private: true, .. } => Some(PreviewSource::Note),
+        EntryKind::Message { author, .. } | EntryKind::File { author, .. } => match author {
+            Author::System => None,
+            Author::Customer | Author::External { .. } | Author::ThirdParty { .. } => Some(PreviewSource::Customer),
+            Author::Agent { .. } | Author::Participant { .. } | Author::Supervisor(_) => Some(PreviewSource::Staff),
+        },
+        _ => None,
+    }
+}
+
+/// Returns the preview of the latest message, and whether it is a file name. Attachments follow their message, which
+/// says more than their names do.
+fn latest_preview(entries: &[Entry]) -> Option<(MessagePreview, bool)> {
+    let mut previews = entries.iter().rev().filter_map(|entry| {
+        let from = source(entry)?;
+        let (text, is_file) = match &entry.kind {
+            EntryKind::Message { body, .. } | EntryKind::Note { body, .. } => (one_line(&plain_text(body)?), false),
+            EntryKind::File { name, .. } => (one_line(name), true),
+            _ => return None,
+        };
+        // Channels store a dash for a message that has only attachments.
+        (!matches!(text.as_str(), "" | "–")).then_some((
+            MessagePreview {
+                text,
+                from,
+                at_ms: entry.at_ms,
+            },
+            is_file,
+        ))
+    });
+    let (latest, is_file) = previews.next()?;
+    let mut same_side = previews.take_while(|(earlier, _)| earlier.from == latest.from);
+    let message = if is_file {
+        same_side.find(|(_, is_file)| !is_file)
+    } else {
+        None
+    };
+    Some(message.unwrap_or((latest, is_file)))
+}
+
+/// Returns a body as plain text, or `None` if it is data for a program.
+fn plain_text(body: &Body) -> Option<String> {
+    let is_readable = [RICH, "text/plain", text::markdown::MEDIA_TYPE]
+        .iter()
+        .any(|known| body.media_type.starts_with(known));
+    let (text, choices) = is_readable.then(|| text_and_choices(&body.into()))?;
+    Some(if text.is_empty() { choices.join(", ") } else { text })
+}
+
+/// Collapses whitespace and shortens the text to [`PREVIEW_CHARS`].
+fn one_line(text: &str) -> String {
+    let words = text
+        .split_whitespace()
+        .flat_map(|word| std::iter::once(' ').chain(word.chars()));
+    words.skip(1).take(PREVIEW_CHARS).collect()
+}

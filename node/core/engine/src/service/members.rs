@@ -1,0 +1,232 @@
+//! Prevents privilege escalation through changes to agents, roles and teams.
+//!
+//! Nobody can grant access that they lack, or act on someone who has more access than they do. [`AppState::submit`]
+//! applies these rules to every command. Changes that are stored elsewhere, such as disabling an account or issuing a
+//! credential for it, must call [`check_can_disable`] or [`check_can_manage`].
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use axum::http::StatusCode;
+use policy::resources::{CustomRole, Team};
+use protocol::access::{Identity, IdentityKind, Permission, Permissions, QueueScope, built_in_role};
+use routing::command::Command;
+use routing::ids::{AgentId, QueueId, TenantId};
+use routing::settings::AgentSettings;
+use routing::settings::resources::{ResourceChange, ResourceId};
+use routing::settings::roles::{OWNER, ROLE_KIND, TEAM_KIND};
+use runtime::problem::Problem;
+
+use super::AppState;
+use crate::executor::list_resources;
+use crate::query;
+
+/// A tenant's custom roles and teams.
+#[derive(Clone, Default)]
+struct Definitions {
+    roles: BTreeMap<String, Permissions>,
+    /// The queues of each team that lists any.
+    teams: BTreeMap<String, Vec<QueueId>>,
+}
+
+impl Definitions {
+    async fn load(state: &AppState, tenant: TenantId) -> Result<Self, Problem> {
+        let mut all = Self::default();
+        for kind in [ROLE_KIND, TEAM_KIND] {
+            for current in list_resources(&*state.backend, tenant, kind).await? {
+                all.set(&current.resource, current.body.as_deref())?;
+            }
+        }
+        Ok(all)
+    }
+
+    /// Replaces the definition of a role or team with the JSON `body`, or removes it.
+    fn set(&mut self, id: &ResourceId, body: Option<&str>) -> Result<(), Problem> {
+        let invalid = |_: serde_json::Error| Problem::internal();
+        if id.kind == ROLE_KIND {
+            let role = body
+                .map(serde_json::from_str::<CustomRole>)
+                .transpose()
+                .map_err(invalid)?;
+            let permissions = role.unwrap_or_default().permissions.into_iter().collect();
+            self.roles.insert(id.name.clone(), permissions);
+        } else {
+            let team = body.map(serde_json::from_str::<Team>).transpose().map_err(invalid)?;
+            match team.and_then(|team| team.queues) {
+                Some(queues) => self.teams.insert(id.name.clone(), queues),
+                None => self.teams.remove(&id.name),
+            };
+        }
+        Ok(())
+    }
+
+    /// Returns the permissions and queues that a role or team lists.
+    fn listed(&self, id: &ResourceId) -> (Permissions, QueueScope) {
+        let permissions = self.roles.get(&id.name).filter(|_| id.kind == ROLE_KIND);
+        let queues = self.teams.get(&id.name).filter(|_| id.kind == TEAM_KIND);
+        (
+            permissions.copied().unwrap_or_default(),
+            QueueScope::only(queues.into_iter().flatten().copied()),
+        )
+    }
+
+    /// Returns the permissions and queues of an agent with these settings.
+    fn access(&self, settings: &AgentSettings) -> (Permissions, QueueScope) {
+        let mut limit: Option<BTreeSet<QueueId>> = None;
+        for queues in settings.teams.iter().filter_map(|team| self.teams.get(team)) {
+            limit
+                .get_or_insert_with(|| settings.queues.keys().copied().collect())
+                .extend(queues);
+        }
+        let scope = limit.map_or(QueueScope::All, QueueScope::only);
+        let permissions = built_in_role(&settings.role).or_else(|| self.roles.get(&settings.role).copied());
+        (scope.confine(permissions.unwrap_or_default()), scope)
+    }
+}
+
+const GRANT: &str = "you cannot grant permissions or queues that you do not have";
+const MANAGE: &str = "you cannot change a member, role or team that has permissions or queues that you do not have";
+
+/// Returns whether the caller is an owner or the operator. An owner must be able to lift any limit, even their own.
+fn is_unrestricted(by: &Identity) -> bool {
+    by.has(Permission::WorkspaceOwn) && !matches!(by.who, IdentityKind::ApiKey(_))
+}
+
+fn require_within(
+    by: &Identity,
+    (permissions, queues): &(Permissions, QueueScope),
+    detail: &str,
+) -> Result<(), Problem> {
+    match is_unrestricted(by) || by.includes(*permissions, queues) {
+        true => Ok(()),
+        false => Err(Problem::forbidden(detail)),
+    }
+}
+
+fn is_operator(by: &Identity) -> bool {
+    matches!(by.who, IdentityKind::Operator(_))
+}
+
+/// Checks a command that changes an agent, a role or a team. Other commands pass.
+pub(super) async fn check_command(state: &AppState, by: &Identity, command: &Command) -> Result<(), Problem> {
+    match command {
+        Command::PutAgent { agent, settings } => check_agent_change(state, by, *agent, settings).await,
+        Command::RemoveAgent { agent } => check_can_disable(state, by, *agent).await,
+        Command::ChangeResources { changes, .. } => check_resource_changes(state, by, changes).await,
+        _ => Ok(()),
+    }
+}
+
+/// Checks that the caller has all the access that `agent` has, and may therefore act on their account. An agent who
+/// does not exist passes.
+///
+/// # Errors
+/// Returns `forbidden` (403) if the agent has a permission or queue that the caller lacks. Also fails if a query fails.
+pub async fn check_can_manage(state: &AppState, by: &Identity, agent: AgentId) -> Result<(), Problem> {
+    let Some(access) = state.query(by.tenant, query::Access::ById(agent)).await? else {
+        return Ok(());
+    };
+    let scope = access.scope();
+    require_within(by, &(scope.confine(access.permissions), scope), MANAGE)
+}
+
+/// Checks that the caller may disable or remove `agent`.
+///
+/// # Errors
+/// Returns `forbidden` (403) if the caller lacks `members:write` or fails [`check_can_manage`], and `last_owner` (409)
+/// if no other enabled owner would remain. Also fails if a query fails.
+pub async fn check_can_disable(state: &AppState, by: &Identity, agent: AgentId) -> Result<(), Problem> {
+    by.require(Permission::MembersWrite)?;
+    check_can_manage(state, by, agent).await?;
+    match is_operator(by) {
+        true => Ok(()),
+        false => check_not_last_owner(state, by.tenant, agent).await,
+    }
+}
+
+/// Checks that the caller may create `agent` with the settings `after`, or replace the agent's settings with them.
+///
+/// # Errors
+/// Returns `forbidden` (403) if the agent has or would have access that the caller lacks, or if the change affects
+/// access and the caller lacks `members:write`. Returns `last_owner` (409) if it demotes the last enabled owner. Also
+/// fails if a query fails.
+pub async fn check_agent_change(
+    state: &AppState,
+    by: &Identity,
+    agent: AgentId,
+    after: &AgentSettings,
+) -> Result<(), Problem> {
+    if is_operator(by) {
+        return Ok(());
+    }
+    let before = state
+        .query(by.tenant, query::Agent(agent))
+        .await?
+        .map(|record| record.settings);
+    // The name counts, because tokens and single sign-on identify an agent by it.
+    let keeps_access = (before.as_ref())
+        .is_some_and(|before| before.name == after.name && before.role == after.role && before.teams == after.teams);
+    if !keeps_access {
+        by.require(Permission::MembersWrite)?;
+    }
+    let definitions = Definitions::load(state, by.tenant).await?;
+    if let Some(before) = &before {
+        require_within(by, &definitions.access(before), MANAGE)?;
+    }
+    require_within(by, &definitions.access(after), GRANT)?;
+    match before.is_some_and(|before| before.role == OWNER) && after.role != OWNER {
+        true => check_not_last_owner(state, by.tenant, agent).await,
+        false => Ok(()),
+    }
+}
+
+/// Checks that the caller may make the changes to roles and teams that are among `changes`.
+///
+/// # Errors
+/// Returns `forbidden` (403) if the caller lacks `members:write`, or lacks access that a changed role, team or affected
+/// member has before or after the change. Also fails if a query fails.
+pub async fn check_resource_changes(
+    state: &AppState,
+    by: &Identity,
+    changes: &[ResourceChange],
+) -> Result<(), Problem> {
+    let changes: Vec<_> = changes
+        .iter()
+        .filter(|change| policy::resources::defines_access(&change.resource))
+        .collect();
+    if changes.is_empty() || is_operator(by) {
+        return Ok(());
+    }
+    by.require(Permission::MembersWrite)?;
+    let before = Definitions::load(state, by.tenant).await?;
+    let mut after = before.clone();
+    for ResourceChange { resource, content, .. } in changes {
+        after.set(resource, content.as_ref().map(|content| &*content.body))?;
+        require_within(by, &before.listed(resource), MANAGE)?;
+        require_within(by, &after.listed(resource), GRANT)?;
+    }
+    for (_, settings) in state.query(by.tenant, query::Settings).await?.agents {
+        let (old, new) = (before.access(&settings), after.access(&settings));
+        if old != new {
+            require_within(by, &old, MANAGE)?;
+            require_within(by, &new, GRANT)?;
+        }
+    }
+    Ok(())
+}
+
+/// Checks that `agent` is not the tenant's only enabled owner.
+///
+/// # Errors
+/// Returns `last_owner` (409) if they are. Also fails if the query fails.
+pub async fn check_not_last_owner(state: &AppState, tenant: TenantId, agent: AgentId) -> Result<(), Problem> {
+    let agents = state.query(tenant, query::Settings).await?.agents;
+    let metadata = state.backend.metadata();
+    let owners = agents
+        .into_iter()
+        .filter(|(id, settings)| settings.role == OWNER && !metadata.is_disabled(tenant, *id));
+    if owners.map(|(id, _)| id).eq([agent]) {
+        let detail = "this is the workspace's last enabled owner; appoint another owner first";
+        return Err(Problem::new(StatusCode::CONFLICT, "last_owner", detail));
+    }
+    Ok(())
+}

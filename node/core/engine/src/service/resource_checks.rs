@@ -1,0 +1,452 @@
+//! Checks of resource changes that need more than the resource itself: the caller's access, the node's settings, the
+//! values of secrets, or other tenants' resources.
+
+mod event_types;
+mod secret_hosts;
+
+use std::collections::BTreeMap;
+
+use axum::http::StatusCode;
+use futures::future::BoxFuture;
+use policy::resources::{
+    AiTool, AutomationAction, AutomationRule, Bot, Campaign, ChannelAccount, Flow, Integration, LlmProvider, Macro,
+    McpServer, Resource, RetentionRule, Secret, Stream, VoiceLine, Webhook,
+};
+use protocol::access::{Identity, IdentityKind, Permission};
+use protocol::weak_secret::{WeakSecret, check_inbound_secret};
+use routing::ids::{CalendarId, TenantId};
+use routing::settings::resources::ResourceChange;
+use runtime::problem::Problem;
+use serde_json::Value;
+
+use super::AppState;
+use super::reads::load_secrets;
+use super::scope::require_all_queues;
+use crate::executor::list_resources;
+
+/// The settings that hold a destination, as a resource kind and a JSON pointer.
+const DESTINATIONS: [(&str, &str); 20] = [
+    (Webhook::KIND, "/url"),
+    (Bot::KIND, "/url"),
+    (AiTool::KIND, "/http/url"),
+    (McpServer::KIND, "/url"),
+    (LlmProvider::KIND, "/url"),
+    (VoiceLine::KIND, "/bridge_url"),
+    (ChannelAccount::KIND, "/email/smtp"),
+    (ChannelAccount::KIND, "/email/imap"),
+    (ChannelAccount::KIND, "/email/oauth/token_url"),
+    (ChannelAccount::KIND, "/http/send/url"),
+    (ChannelAccount::KIND, "/driver/options/api_url"),
+    (ChannelAccount::KIND, "/push/fcm/api_url"),
+    (ChannelAccount::KIND, "/push/apns/api_url"),
+    (ChannelAccount::KIND, "/push/apns/sandbox_url"),
+    (Integration::KIND, "/lookup/url"),
+    (Integration::KIND, "/notes/url"),
+    (Integration::KIND, "/oauth/token_url"),
+    (Webhook::KIND, "/oauth/token_url"),
+    (McpServer::KIND, "/oauth/token_url"),
+    (AiTool::KIND, "/http/oauth/token_url"),
+];
+
+/// Checks `changes` before they are proposed, while their secrets are still in plaintext.
+///
+/// # Errors
+/// Returns `forbidden` (403), `already_exists` (409), `invalid_value`, `destination_not_allowed`, `weak_secret`, `secret_host_mismatch`,
+/// `template_required` or `templates_unsupported` (422). Field errors have pointers into a batch, such as `/changes/0/resource/url`.
+pub fn check<'a>(
+    state: &'a AppState,
+    by: &'a Identity,
+    changes: &'a [ResourceChange],
+) -> BoxFuture<'a, Result<(), Problem>> {
+    Box::pin(async move {
+        check_access(by, changes)?;
+        check_automation(by, changes)?;
+        check_assignees(state, by.tenant, changes).await?;
+        check_bots(state, by.tenant, changes).await?;
+        check_calendars(state, by.tenant, changes).await?;
+        check_destinations(state, changes)?;
+        event_types::check(changes)?;
+        secret_hosts::check(state, by.tenant, changes).await?;
+        check_templates(state, by.tenant, changes).await?;
+        check_inbound_secrets(state, by.tenant, changes).await?;
+        check_mailboxes(state, by, changes).await
+    })
+}
+
+/// Checks what some kinds require in addition to their write permission.
+fn check_access(by: &Identity, changes: &[ResourceChange]) -> Result<(), Problem> {
+    for change in changes {
+        let kind = change.resource.kind.as_str();
+        if kind == RetentionRule::KIND {
+            require_all_queues(by)?;
+        }
+        if kind == policy::resources::ReportSchedule::KIND && change.content.is_some() {
+            by.require(Permission::ReportsRead)?;
+        }
+        // Whoever chooses a destination can read the conversations that are sent there. A flow's steps have their own.
+        let has_destination =
+            [Flow::KIND, Stream::KIND].contains(&kind) || DESTINATIONS.iter().any(|(other, _)| *other == kind);
+        if has_destination && change.content.is_some() && !by.has(Permission::EventsRead) {
+            return Err(Problem::forbidden(format!(
+                "{} can send conversations to another system, so saving it also requires the `events:read` permission",
+                change.resource
+            )));
+        }
+    }
+    Ok(())
+}
+
+/// Checks that the author of a rule could read and do by hand whatever the rule can.
+fn check_automation(by: &Identity, changes: &[ResourceChange]) -> Result<(), Problem> {
+    use Permission::{
+        CampaignsSend, ContactsRead, ConversationsManage, ConversationsRead, ConversationsWrite, EventsRead,
+        SettingsWrite,
+    };
+    for rule in changed::<AutomationRule>(changes).into_values().flatten() {
+        require_all_queues(by)?;
+        for permission in [ConversationsRead, ConversationsWrite, ConversationsManage, ContactsRead] {
+            by.require(permission)?;
+        }
+        if matches!(rule.trigger, policy::resources::AutomationTrigger::Event { .. }) {
+            by.require(EventsRead)?;
+        }
+        if rule
+            .actions
+            .iter()
+            .any(|action| matches!(action, AutomationAction::StartConversation { .. }))
+        {
+            by.require(CampaignsSend)?;
+        }
+    }
+    // A macro's other actions are checked against the permissions of its user.
+    let mut actions = changed::<Macro>(changes)
+        .into_values()
+        .flatten()
+        .flat_map(|saved| saved.actions);
+    if actions.any(|action| matches!(action, AutomationAction::CallWebhook { .. })) {
+        by.require(SettingsWrite)?;
+    }
+    Ok(())
+}
+
+/// Checks that macros and enabled rules assign only to existing agents. A rule whose agent was deleted can be disabled.
+async fn check_assignees(state: &AppState, tenant: TenantId, changes: &[ResourceChange]) -> Result<(), Problem> {
+    for (index, change) in changes.iter().enumerate() {
+        let one = std::slice::from_ref(change);
+        let mut actions = Vec::new();
+        if let Some((_, Some(rule))) = changed::<AutomationRule>(one).pop_first()
+            && rule.enabled
+        {
+            actions = rule.actions;
+        }
+        if let Some((_, Some(saved))) = changed::<Macro>(one).pop_first() {
+            actions = saved.actions;
+        }
+        for (position, action) in actions.into_iter().enumerate() {
+            if let AutomationAction::AssignAgent { agent } = action
+                && state.query(tenant, crate::query::Agent(agent)).await?.is_none()
+            {
+                let pointer = format!("/changes/{index}/resource/actions/{position}/agent");
+                let detail = format!("the agent that {} assigns to was not found", change.resource);
+                return Err(Problem::invalid("invalid_value", pointer, detail));
+            }
+        }
+    }
+    Ok(())
+}
+
+/// Checks that each bot with `queues` can get an agent of its name, and that no other bot answers its conversations.
+/// A bot cannot follow an IVR flow.
+async fn check_bots(state: &AppState, tenant: TenantId, changes: &[ResourceChange]) -> Result<(), Problem> {
+    for (name, bot) in changed::<Bot>(changes) {
+        if let Some(wanted) = bot.as_ref().and_then(|bot| bot.flow.as_ref()) {
+            let flows = resulting::<Flow>(state, tenant, changes).await?;
+            if flows.iter().any(|(name, flow)| name == wanted && flow.voice) {
+                let detail = format!("`{wanted}` is an IVR flow, which a chat bot cannot follow");
+                let problem = Problem::unprocessable("invalid_value", detail);
+                return Err(locate(problem, changes, Bot::KIND, &name, "/flow"));
+            }
+        }
+        let Some(bot) = bot.filter(|bot| !bot.queues.is_empty()) else {
+            continue;
+        };
+        let agent = state.query(tenant, crate::query::AgentByName(name.clone())).await?;
+        if agent.is_some_and(|agent| !agent.settings.is_bot()) {
+            let detail = format!("a member is already named `{name}`; choose another name for the bot");
+            return Err(Problem::new(StatusCode::CONFLICT, "already_exists", detail));
+        }
+        let all = resulting::<Bot>(state, tenant, changes).await?;
+        if let Some((other, _)) = all
+            .iter()
+            .find(|(other, settings)| *other != name && settings.overlaps(&bot))
+        {
+            let detail = format!(
+                "the bots `{name}` and `{other}` would answer in the same queue and channel; disable one or choose another queue"
+            );
+            let problem = Problem::new(StatusCode::CONFLICT, "already_exists", detail);
+            return Err(locate(problem, changes, Bot::KIND, &name, "/queues"));
+        }
+    }
+    Ok(())
+}
+
+/// Checks that campaigns, flows and enabled rules use a message template exactly if their channel account needs one.
+async fn check_templates(state: &AppState, tenant: TenantId, changes: &[ResourceChange]) -> Result<(), Problem> {
+    // Each use is the resource's kind and name, a pointer into it, the account, and whether it has a template.
+    let mut uses = Vec::new();
+    for (name, campaign) in changed::<Campaign>(changes) {
+        if let Some(Campaign { account, template, .. }) = campaign {
+            uses.push((Campaign::KIND, name, String::new(), account, template.is_some()));
+        }
+    }
+    for (name, rule) in changed::<AutomationRule>(changes) {
+        let actions = rule
+            .filter(|rule| rule.enabled)
+            .into_iter()
+            .flat_map(|rule| rule.actions);
+        for (index, action) in actions.enumerate() {
+            if let AutomationAction::StartConversation { account, template, .. } = action {
+                let at = format!("/actions/{index}");
+                uses.push((AutomationRule::KIND, name.clone(), at, account, template.is_some()));
+            }
+        }
+    }
+    for (name, flow) in changed::<Flow>(changes) {
+        for (index, step) in flow.into_iter().flat_map(|flow| flow.steps).enumerate() {
+            if let Some(message) = step.send_message {
+                let at = format!("/steps/{index}/send_message");
+                uses.push((Flow::KIND, name.clone(), at, message.account, false));
+            }
+        }
+    }
+    if uses.is_empty() {
+        return Ok(());
+    }
+    let accounts = BTreeMap::from_iter(resulting::<ChannelAccount>(state, tenant, changes).await?);
+    for (kind, name, at, account, is_template) in uses {
+        if let Some(account) = accounts.get(&account) {
+            let checked = state.channel_drivers().check_unsolicited(account, is_template);
+            checked.map_err(|problem| locate(problem, changes, kind, &name, &format!("{at}/template")))?;
+        }
+    }
+    Ok(())
+}
+
+/// Checks that rules count the business hours of existing calendars.
+async fn check_calendars(state: &AppState, tenant: TenantId, changes: &[ResourceChange]) -> Result<(), Problem> {
+    let rules = changed::<AutomationRule>(changes).into_iter();
+    let used: Vec<(String, CalendarId)> = rules
+        .filter_map(|(name, rule)| Some((name, rule?.trigger.calendar()?)))
+        .collect();
+    if used.is_empty() {
+        return Ok(());
+    }
+    let policy = state
+        .query(tenant, crate::query::Policy { version: None })
+        .await?
+        .policy;
+    for (name, id) in used {
+        if policy.as_ref().is_none_or(|policy| !policy.calendars.contains_key(&id)) {
+            let problem = Problem::unprocessable("invalid_value", format!("calendar {id} was not found"));
+            return Err(locate(
+                problem,
+                changes,
+                AutomationRule::KIND,
+                &name,
+                "/trigger/calendar",
+            ));
+        }
+    }
+    Ok(())
+}
+
+/// Checks that no automation rule uses a calendar for which `is_deleted` returns `true`. The state machine tracks only a
+/// resource's references to queues and to other resources.
+///
+/// # Errors
+/// Returns `in_use` (409) with the name of the first such rule.
+pub async fn check_calendar_deletion(
+    state: &AppState,
+    tenant: TenantId,
+    is_deleted: impl Fn(CalendarId) -> bool,
+) -> Result<(), Problem> {
+    for (name, rule) in resulting::<AutomationRule>(state, tenant, &[]).await? {
+        if let Some(id) = rule.trigger.calendar().filter(|id| is_deleted(*id)) {
+            let detail =
+                format!("calendar {id} is used by the automation rule `{name}`; change or delete the rule first");
+            return Err(Problem::new(StatusCode::CONFLICT, "in_use", detail));
+        }
+    }
+    Ok(())
+}
+
+/// Returns the resources of type `T` that `changes` save (`Some`) or delete (`None`), by name.
+fn changed<T: Resource>(changes: &[ResourceChange]) -> BTreeMap<String, Option<T>> {
+    let of_kind = changes.iter().filter(|change| change.resource.kind == T::KIND);
+    of_kind
+        .map(|change| {
+            let content = change.content.as_ref();
+            let resource = content.and_then(|content| serde_json::from_str(&content.body).ok());
+            (change.resource.name.clone(), resource)
+        })
+        .collect()
+}
+
+/// Returns the tenant's resources of type `T` as they will be after `changes`.
+async fn resulting<T: Resource>(
+    state: &AppState,
+    tenant: TenantId,
+    changes: &[ResourceChange],
+) -> Result<Vec<(String, T)>, Problem> {
+    let stored = list_resources(&*state.backend, tenant, T::KIND).await?;
+    let mut all = BTreeMap::<String, Option<T>>::new();
+    for version in stored {
+        let resource = version.body.as_deref().and_then(|body| serde_json::from_str(body).ok());
+        all.insert(version.resource.name, resource);
+    }
+    all.extend(changed::<T>(changes));
+    Ok(all
+        .into_iter()
+        .filter_map(|(name, resource)| Some((name, resource?)))
+        .collect())
+}
+
+/// Marks `field`, a JSON pointer into the resource `kind`/`name`, as the cause of a problem.
+fn locate(problem: Problem, changes: &[ResourceChange], kind: &str, name: &str, field: &str) -> Problem {
+    let is_match = |change: &ResourceChange| change.resource.kind == kind && change.resource.name == name;
+    match changes.iter().position(is_match) {
+        Some(index) => problem.at(format!("/changes/{index}/resource{field}")),
+        None => problem,
+    }
+}
+
+/// Rejects private IP addresses early, for a clear error. The check that protects the node runs on every connection.
+fn check_destinations(state: &AppState, changes: &[ResourceChange]) -> Result<(), Problem> {
+    for change in changes {
+        let Some(content) = &change.content else { continue };
+        for (kind, pointer) in DESTINATIONS.iter().filter(|(kind, _)| change.resource.kind == *kind) {
+            let body: Value = serde_json::from_str(&content.body).unwrap_or_default();
+            let url = body.pointer(pointer).and_then(Value::as_str).and_then(fixed_url);
+            state.egress.check_url(url.unwrap_or_default()).map_err(|error| {
+                let problem =
+                    Problem::unprocessable("destination_not_allowed", format!("{}: {error}", change.resource));
+                locate(problem, changes, kind, &change.resource.name, pointer)
+            })?;
+        }
+    }
+    for (name, stream) in changed::<Stream>(changes) {
+        for server in stream.into_iter().flat_map(|stream| stream.servers) {
+            state.egress.check_url(&format!("tcp://{server}")).map_err(|error| {
+                let problem = Problem::unprocessable("destination_not_allowed", format!("stream `{name}`: {error}"));
+                locate(problem, changes, Stream::KIND, &name, "/servers")
+            })?;
+        }
+    }
+    Ok(())
+}
+
+/// Returns a plain URL, or the string literal that begins a URL expression if it includes the whole host.
+fn fixed_url(setting: &str) -> Option<&str> {
+    match setting.strip_prefix('\'') {
+        Some(rest) => rest.split('\'').next().filter(|start| start.matches('/').count() >= 3),
+        None => Some(setting),
+    }
+}
+
+/// Rejects a guessable secret that would authenticate inbound requests, whether the secret or its user changes.
+async fn check_inbound_secrets(state: &AppState, tenant: TenantId, changes: &[ResourceChange]) -> Result<(), Problem> {
+    let kinds = [Secret::KIND, ChannelAccount::KIND, VoiceLine::KIND];
+    if !changes
+        .iter()
+        .any(|change| kinds.contains(&change.resource.kind.as_str()))
+    {
+        return Ok(());
+    }
+    // Each use is the user's kind and name, the secret's name, and whether the secret may be short.
+    let mut uses = Vec::new();
+    for (name, account) in resulting::<ChannelAccount>(state, tenant, changes).await? {
+        if let Some(secret) = account
+            .http
+            .as_ref()
+            .and_then(|http| http.secrets.get(&http.signature.secret))
+        {
+            uses.push((ChannelAccount::KIND, name.clone(), secret.clone(), false));
+        }
+        // Only a custom driver knows which of its secrets authenticate inbound requests.
+        for secret in account
+            .driver
+            .into_iter()
+            .flat_map(|driver| driver.secrets.into_values())
+        {
+            uses.push((ChannelAccount::KIND, name.clone(), secret, true));
+        }
+    }
+    for (name, line) in resulting::<VoiceLine>(state, tenant, changes).await? {
+        uses.push((VoiceLine::KIND, name, line.secret, false));
+    }
+    let secrets = changed::<Secret>(changes);
+    for (kind, name, secret, may_be_short) in uses {
+        let is_changed = changes
+            .iter()
+            .any(|change| change.resource.kind == kind && change.resource.name == name);
+        let value = match secrets.get(&secret) {
+            Some(value) => value.clone(),
+            None if is_changed => load_secrets(state, tenant, std::iter::once(secret.as_str()))
+                .await?
+                .remove(&secret),
+            None => None,
+        };
+        let weakness = value.and_then(|value| check_inbound_secret(&value.value).err());
+        if let Some(weakness) = weakness.filter(|weakness| !may_be_short || *weakness == WeakSecret::Placeholder) {
+            let detail = format!("the secret `{secret}` cannot authenticate requests to {kind} `{name}`: {weakness}");
+            let problem = Problem::unprocessable("weak_secret", detail);
+            return Err(locate(problem, changes, Secret::KIND, &secret, "/value"));
+        }
+    }
+    Ok(())
+}
+
+/// Rejects an LMTP address that another tenant has. Only the operator may add an address in another tenant's domain,
+/// because a mail server may deliver the whole domain to the cluster.
+async fn check_mailboxes(state: &AppState, by: &Identity, changes: &[ResourceChange]) -> Result<(), Problem> {
+    let saved = changed::<ChannelAccount>(changes).into_values().flatten();
+    let mut claimed: Vec<String> = saved.filter_map(|account| account.email?.lmtp_address()).collect();
+    if claimed.is_empty() {
+        return Ok(());
+    }
+    let own = lmtp_addresses(state, by.tenant).await?;
+    claimed.retain(|address| !own.contains(address));
+    if claimed.is_empty() {
+        return Ok(());
+    }
+    let is_operator = matches!(by.who, IdentityKind::Operator(_));
+    let tenants: Vec<TenantId> = state.backend.metadata().tenants.keys().copied().collect();
+    for tenant in tenants {
+        if tenant == by.tenant {
+            continue;
+        }
+        for taken in lmtp_addresses(state, tenant).await? {
+            let conflicts =
+                |address: &&String| **address == taken || (!is_operator && domain(address) == domain(&taken));
+            if let Some(address) = claimed.iter().find(conflicts) {
+                let detail = format!(
+                    "another workspace receives email for `{address}` or its domain; ask the operator, or use `imap`"
+                );
+                return Err(Problem::new(StatusCode::CONFLICT, "already_exists", detail));
+            }
+        }
+    }
+    Ok(())
+}
+
+async fn lmtp_addresses(state: &AppState, tenant: TenantId) -> Result<Vec<String>, Problem> {
+    let accounts = resulting::<ChannelAccount>(state, tenant, &[]).await?;
+    Ok(accounts
+        .into_iter()
+        .filter_map(|(_, account)| account.email?.lmtp_address())
+        .collect())
+}
+
+fn domain(address: &str) -> &str {
+    address.rsplit_once('@').map_or(address, |(_, domain)| domain)
+}

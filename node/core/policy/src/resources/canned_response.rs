@@ -1,0 +1,90 @@
+use std::collections::BTreeMap;
+use std::sync::LazyLock;
+
+use protocol::access::Permission;
+use regex::Regex;
+use routing::ids::QueueId;
+use routing::settings::resources::Needed;
+use serde::{Deserialize, Serialize};
+use text::template::Template;
+use utoipa::ToSchema;
+
+use super::Resource;
+
+/// Matches the `{{ customer }}` and `{{ agent }}` placeholders in a canned response. The agent workspace substitutes
+/// them without a template engine, so keep this in sync with `node/web/app/composer/canned.ts`.
+static PLACEHOLDER: LazyLock<Regex> =
+    LazyLock::new(|| Regex::new(r"\{\{ *(customer|agent) *\}\}").expect("the pattern is valid"));
+
+/// A saved reply that agents pick by name. They can edit it before they send it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct CannedResponse {
+    /// The text of the reply. `{{ customer }}` and `{{ agent }}` are replaced with the customer's and the agent's name.
+    /// No other template syntax is supported.
+    #[schema(
+        min_length = 1,
+        max_length = 8000,
+        example = "Good day, {{ customer }}. How can I help you?"
+    )]
+    pub text: String,
+    /// Quick replies that the customer can select with one click.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schema(max_items = 12, example = json!(["Yes", "No"]))]
+    pub choices: Vec<String>,
+    /// A location as latitude and longitude. Messaging apps show it on a map, with the text as its description.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(max_length = 64, example = "35.6812, 139.7671")]
+    pub location: Option<String>,
+    /// A sticker to send instead of the text. Maps each channel name to the provider's sticker ID.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    #[schema(example = json!({"line": "446 1988"}))]
+    pub sticker: BTreeMap<String, String>,
+    /// The queues in which this response is available. Empty means all queues.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schema(max_items = 64)]
+    pub queues: Vec<QueueId>,
+}
+
+impl Resource for CannedResponse {
+    const KIND: &'static str = "canned_response";
+    const WRITE_PERMISSION: Permission = Permission::ContentWrite;
+    const STAFF_READABLE: bool = true;
+
+    fn needs(&self) -> Vec<Needed> {
+        self.queues.iter().copied().map(Needed::Queue).collect()
+    }
+
+    fn validation_error(&self) -> Option<(&'static str, String)> {
+        if let Err(error) = Template::parse(&self.text) {
+            return Some(("text", error.to_string()));
+        }
+        let rest = PLACEHOLDER.replace_all(&self.text, " ");
+        let has_other_tags = ["{{", "{%", "{#"].into_iter().any(|tag| rest.contains(tag));
+        let error = "a canned response supports only `{{ customer }}` and `{{ agent }}`";
+        has_other_tags.then(|| ("text", error.to_owned()))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn error_of(text: &str) -> Option<String> {
+        let response: CannedResponse = serde_json::from_value(serde_json::json!({ "text": text })).unwrap();
+        response.validation_error().map(|(_, error)| error)
+    }
+
+    #[test]
+    fn only_placeholders_that_the_workspace_fills_are_accepted() {
+        assert_eq!(error_of("Hello, {{ customer }}. I am {{agent}}."), None);
+        assert!(
+            error_of("Hello, {customer}.")
+                .unwrap()
+                .contains("write `{{ customer }}`")
+        );
+        for text in ["{{ order }}", "{{ agent | upper }}", "{% if agent %}x{% endif %}"] {
+            assert!(error_of(text).unwrap().contains("supports only"), "{text}");
+        }
+    }
+}

@@ -1,0 +1,31 @@
+use protocol::access::Permission;
+use routing::ids::QueueId;
+use routing::settings::resources::Needed;
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+use super::Resource;
+
+/// A conversation outcome that agents select when they close a conversation or finish wrap-up.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct Disposition {
+    /// Guidance for agents on when to select this disposition.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    #[schema(max_length = 1000, example = "The customer received a refund.")]
+    pub description: String,
+    /// The queues in which this disposition is available. Empty means all queues.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schema(max_items = 64)]
+    pub queues: Vec<QueueId>,
+}
+
+impl Resource for Disposition {
+    const KIND: &'static str = "disposition";
+    const WRITE_PERMISSION: Permission = Permission::ContentWrite;
+    const STAFF_READABLE: bool = true;
+
+    fn needs(&self) -> Vec<Needed> {
+        self.queues.iter().copied().map(Needed::Queue).collect()
+    }
+}

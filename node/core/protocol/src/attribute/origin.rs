@@ -1,0 +1,204 @@
+//! The origin of conversation attributes, which is encoded in the prefix of their names.
+//!
+//! | Example | Set by | Changed by | Visible to |
+//! |---|---|---|---|
+//! | `topic` | The customer or their web page | The customer (staff may remove it) | Everyone |
+//! | `token.vip` | The customer's signed token | Immutable | Everyone |
+//! | `staff.fraud_suspected` | Agents, supervisors, administrators | Staff | Staff |
+//!
+//! Routing rules see all attributes, without prefixes, in the variable `attributes`. Staff values take precedence over
+//! token values, and token values over customer values. The variable `trusted` contains only staff and token values.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use routing::command::{TOKEN_ATTRIBUTES as TOKEN, Value};
+use routing::conversation::channels::TELEPHONE_LINE;
+use routing::conversation::turn::LABELS;
+use routing::conversation::verification::VerificationSource;
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+use crate::access::{Denied, Identity, STAFF};
+
+/// The prefix that routing rules use to refer to a conversation's tags. For example, `'tag.press' in trusted` tests for
+/// the tag `press`.
+pub const TAG: &str = "tag.";
+
+/// Whether an address, contact field or attribute is verified, and by what.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct Verification {
+    /// Whether something other than the customer's or sender's own word vouches for the value.
+    pub verified: bool,
+    /// Where the value comes from.
+    pub source: VerificationSource,
+}
+
+impl From<VerificationSource> for Verification {
+    fn from(source: VerificationSource) -> Self {
+        Self {
+            verified: source.is_verified(),
+            source,
+        }
+    }
+}
+
+/// Returns the verification of each of a conversation's attributes, which follows from the prefix of its name.
+/// `automated` has the names of those that a bot or an LLM set.
+pub fn verification_of(all: &BTreeMap<String, Value>, automated: &BTreeSet<String>) -> BTreeMap<String, Verification> {
+    let source = |name: &str| match name {
+        TELEPHONE_LINE => VerificationSource::Provider,
+        // Both can derive from an email that was not authenticated.
+        routing::conditions::COMPANY | routing::conditions::SENDER => VerificationSource::FromHeader,
+        "phone" if all.contains_key(TELEPHONE_LINE) => VerificationSource::CallerId,
+        _ if name.starts_with(TOKEN) => VerificationSource::Token,
+        _ if automated.contains(name) || LABELS.contains(&name) => VerificationSource::Automation,
+        _ if name.starts_with(STAFF) => VerificationSource::Staff,
+        _ => VerificationSource::Customer,
+    };
+    all.keys().map(|name| (name.clone(), source(name).into())).collect()
+}
+
+/// Returns the verification of a callback number, which is that of the most trusted `phone` attribute with the same
+/// value. Without one, the number is only the customer's word.
+pub fn callback_verification(
+    callback: &str,
+    all: &BTreeMap<String, Value>,
+    automated: &BTreeSet<String>,
+) -> Verification {
+    let holds_it = |name: &String| matches!(all.get(name), Some(Value::Text(number)) if number == callback);
+    let name = [TOKEN, STAFF, ""]
+        .map(|prefix| format!("{prefix}phone"))
+        .into_iter()
+        .find(holds_it);
+    let found = name.and_then(|name| verification_of(all, automated).remove(&name));
+    found.unwrap_or(VerificationSource::Customer.into())
+}
+
+/// Builds the `attributes` and `trusted` variables for routing rules, with the `staff.` and `token.` prefixes removed
+/// from the names.
+///
+/// The first map contains all attributes. The second contains only those set by staff or by a signed token.
+pub fn for_rules(all: &BTreeMap<String, Value>) -> (BTreeMap<&str, &Value>, BTreeMap<&str, &Value>) {
+    let of = |begin: &'static str| {
+        all.iter()
+            .filter_map(move |(name, value)| Some((name.strip_prefix(begin)?, value)))
+    };
+    let trusted: BTreeMap<_, _> = of(TOKEN).chain(of(STAFF)).collect();
+    let customers = all
+        .iter()
+        .filter(|(name, _)| !name.starts_with(TOKEN) && !name.starts_with(STAFF));
+    let mut said: BTreeMap<_, _> = customers.map(|(name, value)| (name.as_str(), value)).collect();
+    said.extend(&trusted);
+    (said, trusted)
+}
+
+impl Identity {
+    /// Combines the attributes that the caller supplied in `said` with those in their token, for a new conversation.
+    /// Names get a prefix such as `token.` or `staff.` that records who set them.
+    ///
+    /// # Errors
+    /// Returns [`Denied::Forbidden`] if a name in `said` has a prefix that the caller may not use.
+    pub fn attributes(&self, said: BTreeMap<String, Value>) -> Result<BTreeMap<String, Value>, Denied> {
+        let said = said.into_iter().map(|(name, value)| Ok((self.name_of(name)?, value)));
+        let signed = self
+            .signed
+            .iter()
+            .map(|(name, value)| Ok((format!("{TOKEN}{name}"), value.clone())));
+        said.chain(signed).collect()
+    }
+
+    /// Prepares the caller's attribute changes by adding the name prefix, such as `staff.`, that records who set them.
+    /// A value of `None` removes the attribute.
+    ///
+    /// # Errors
+    /// Returns [`Denied::Forbidden`] if a name in `said` has a prefix that the caller may not use.
+    pub fn attribute_changes(
+        &self,
+        said: BTreeMap<String, Option<Value>>,
+    ) -> Result<BTreeMap<String, Option<Value>>, Denied> {
+        let mut changes = BTreeMap::new();
+        for (name, value) in said {
+            let own = self.name_of(name.clone())?;
+            if own != name && value.is_none() {
+                // A removal by staff also removes the customer's attribute of the same name.
+                changes.insert(name, None);
+            }
+            changes.insert(own, value);
+        }
+        Ok(changes)
+    }
+
+    fn name_of(&self, name: String) -> Result<String, Denied> {
+        let name = match self.customer() {
+            _ if name.starts_with(TOKEN) => {
+                return Err(Denied::Forbidden("only a signed token can set `token.*` attributes"));
+            }
+            Some(_) if name.starts_with(STAFF) => {
+                return Err(Denied::Forbidden("only staff can set `staff.*` attributes"));
+            }
+            None if !name.starts_with(STAFF) => format!("{STAFF}{name}"),
+            _ => name,
+        };
+        // Rules would mistake such an attribute for a tag.
+        match name.strip_prefix(STAFF).is_some_and(|name| name.starts_with(TAG)) {
+            true => Err(Denied::Forbidden(
+                "an attribute name cannot start with `tag.`: add a tag instead",
+            )),
+            false => Ok(name),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use routing::ids::{CustomerId, TenantId};
+
+    use super::*;
+    use crate::access::IdentityKind;
+    use crate::access::for_customers;
+
+    fn attributes<const N: usize>(all: [(&str, i64); N]) -> BTreeMap<String, Value> {
+        all.map(|(name, value)| (name.to_owned(), Value::Number(value))).into()
+    }
+
+    #[test]
+    fn attributes_are_prefixed_by_origin() {
+        let who = |who, signed| Identity {
+            signed: Arc::new(signed),
+            ..Identity::new(TenantId(1), who, Default::default())
+        };
+        let customer = who(
+            IdentityKind::Customer(CustomerId("ann".to_owned())),
+            attributes([("vip", 1)]),
+        );
+        let staff = who(IdentityKind::ApiKey("crm".to_owned()), BTreeMap::new());
+
+        let begun = customer.attributes(attributes([("vip", 9), ("topic", 2)])).unwrap();
+        assert_eq!(begun, attributes([("vip", 9), ("topic", 2), ("token.vip", 1)]));
+        let (all, trusted) = for_rules(&begun);
+        assert_eq!((all["vip"], all["topic"]), (&Value::Number(1), &Value::Number(2)));
+        assert_eq!(trusted, BTreeMap::from([("vip", &Value::Number(1))]));
+
+        for stolen in ["token.vip", "staff.fraud"] {
+            assert!(customer.attributes(attributes([(stolen, 1)])).is_err());
+            assert!(customer.attribute_changes([(stolen.to_owned(), None)].into()).is_err());
+        }
+        assert_eq!(
+            staff.attributes(attributes([("fraud", 1)])).unwrap(),
+            attributes([("staff.fraud", 1)])
+        );
+        assert!(staff.attributes(attributes([("token.vip", 1)])).is_err());
+        assert!(
+            staff.attributes(attributes([("tag.press", 1)])).is_err(),
+            "an attribute must not imitate a tag"
+        );
+        let taken = staff.attribute_changes([("topic".to_owned(), None)].into()).unwrap();
+        assert_eq!(
+            taken,
+            BTreeMap::from([("topic".to_owned(), None), ("staff.topic".to_owned(), None)])
+        );
+        assert!(for_customers("topic") && for_customers("token.vip") && !for_customers("staff.fraud"));
+    }
+}

@@ -1,0 +1,202 @@
+//! Tests of built-in and saved views.
+
+use routing::command::Command;
+use routing::settings::saved_views::SAVED_VIEWS_MAX;
+use serde_json::{Value, json};
+use testing::{AIKO, BERT, OWN_TENANT, QUEUE, TestNode, agent, supervisor};
+
+use super::inbox::{numbers, staffed_rig, start, update};
+
+async fn views(rig: &TestNode, token: &str) -> Vec<Value> {
+    rig.get("/v1/views", token).await.ok()["views"]
+        .as_array()
+        .unwrap()
+        .clone()
+}
+
+/// Returns the name, count and editability of each saved view.
+async fn saved(rig: &TestNode, token: &str) -> Value {
+    let saved = views(rig, token)
+        .await
+        .into_iter()
+        .filter(|view| view["kind"] == "saved");
+    saved
+        .map(|view| json!([view["name"], view["count"], view["editable"]]))
+        .collect()
+}
+
+fn path(view: &Value) -> String {
+    format!("/v1/views/{}", view["id"].as_str().unwrap())
+}
+
+#[tokio::test]
+async fn counts_match_the_lists_that_the_caller_sees() {
+    let (rig, sue, aiko, bert) = (staffed_rig().await, supervisor(), agent("aiko"), agent("bert"));
+    for (name, change) in [
+        ("ann", json!({"assignee": AIKO})),
+        ("bob", json!({"assignee": BERT})),
+        ("cy", json!({"assignee": AIKO, "snoozed_until_ms": 86_400_000})),
+        ("dee", json!({"snoozed_until_ms": 86_400_000})),
+        ("eve", json!({"status": "resolved"})),
+        ("fay", json!({"spam": true})),
+    ] {
+        update(&rig, &start(&rig, name).await, change).await;
+    }
+    let notes = format!("/v1/conversations/{}/notes", start(&rig, "gus").await);
+    rig.post(&notes, &sue, json!({"body": {"text": "Yours?"}, "mentions": [BERT]}))
+        .await
+        .ok();
+
+    let queue = format!("queue-{QUEUE}");
+    for (token, id, expected) in [
+        (&aiko, "mine", &[1][..]),
+        (&aiko, "unassigned", &[7]),
+        (&aiko, "mentions", &[]),
+        (&aiko, "snoozed", &[4, 3]),
+        (&aiko, "all", &[7, 1]),
+        (&bert, "mentions", &[7]),
+        (&bert, "snoozed", &[]),
+        (&bert, "channel-web_chat", &[7, 2]),
+        (&sue, queue.as_str(), &[7, 2, 1]),
+        (&sue, "resolved", &[5]),
+        (&sue, "spam", &[6]),
+    ] {
+        let view = views(&rig, token)
+            .await
+            .into_iter()
+            .find(|view| view["id"] == id)
+            .unwrap();
+        let filter = view["filter"].as_object().unwrap().iter();
+        let query: Vec<_> = filter
+            .map(|(name, value)| format!("{name}={}", value.as_str().unwrap()))
+            .collect();
+        assert_eq!(numbers(&rig, token, &query.join("&")).await, expected, "{id}");
+        let count = (!["resolved", "spam"].contains(&id)).then_some(expected.len());
+        assert_eq!(view["count"], json!(count), "{id}");
+    }
+    assert!(views(&rig, &bert).await.iter().all(|view| view["kind"] != "queue"));
+}
+
+#[tokio::test]
+async fn personal_views_are_private_survive_a_snapshot_and_go_with_their_owner() {
+    let (rig, sue, aiko) = (crate::tests::rig().await, supervisor(), agent("aiko"));
+    start(&rig, "ann").await;
+    let body = json!({"name": "Parcels", "filter": {"text": "parcel"}});
+    let path = path(&rig.post("/v1/views", &aiko, body.clone()).await.ok());
+    rig.node.restore_state(&rig.node.save_state());
+    assert_eq!(saved(&rig, &aiko).await, json!([["Parcels", 1, true]]));
+    assert_eq!(saved(&rig, &sue).await, json!([]));
+    for method in ["PUT", "DELETE"] {
+        assert_eq!(
+            rig.call(method, &path, &sue, body.clone()).await.problem(),
+            (404, "unknown_view")
+        );
+    }
+    let export = rig
+        .admin("GET", &format!("/v1/admin/tenants/{OWN_TENANT}/export"), None)
+        .await;
+    assert!(export.text.contains("Parcels"));
+
+    rig.run(OWN_TENANT, Command::SignOut { agent: AIKO });
+    rig.run(OWN_TENANT, Command::RemoveAgent { agent: AIKO });
+    assert_eq!(
+        rig.node
+            .state
+            .read()
+            .tenant(OWN_TENANT)
+            .unwrap()
+            .saved_views(Some(AIKO))
+            .count(),
+        0
+    );
+}
+
+#[tokio::test]
+async fn shared_views_need_content_write_and_outlive_their_team() {
+    let (rig, sue, aiko) = (crate::tests::rig().await, supervisor(), agent("aiko"));
+    rig.resource("team", "billing", json!({})).await.ok();
+    let body = |shared| json!({"name": "Bills", "filter": {"team": "billing"}, "shared": shared});
+    assert_eq!(rig.post("/v1/views", &aiko, body(true)).await.status, 403);
+    let path = path(&rig.post("/v1/views", &sue, body(true)).await.ok());
+    assert_eq!(saved(&rig, &aiko).await, json!([["Bills", 0, false]]));
+    for method in ["PUT", "DELETE"] {
+        assert_eq!(rig.call(method, &path, &aiko, body(false)).await.status, 403);
+    }
+    rig.call("PUT", &path, &sue, body(false)).await.ok();
+    assert_eq!(saved(&rig, &aiko).await, json!([]));
+
+    rig.admin(
+        "DELETE",
+        &format!("/v1/admin/tenants/{OWN_TENANT}/resources/team/billing"),
+        None,
+    )
+    .await
+    .ok();
+    assert_eq!(saved(&rig, &sue).await, json!([["Bills", null, true]]));
+    rig.call("DELETE", &path, &sue, json!(null)).await.ok();
+    assert_eq!(saved(&rig, &sue).await, json!([]));
+}
+
+#[tokio::test]
+async fn saved_views_are_validated_and_limited() {
+    let (rig, aiko) = (crate::tests::rig().await, agent("aiko"));
+    let save = async |name: &str, filter: Value| {
+        rig.post("/v1/views", &aiko, json!({"name": name, "filter": filter}))
+            .await
+    };
+    for filter in [
+        json!({"color": "red"}),
+        json!({"status": "busy"}),
+        json!({"limit": "5"}),
+        json!({"team": "none"}),
+    ] {
+        assert_eq!(save("View", filter).await.problem(), (422, "invalid_value"));
+    }
+    assert_eq!(save(" ", json!({})).await.problem(), (422, "invalid_value"));
+    assert_eq!(
+        save("View", json!({"tag": "x".repeat(3_000)})).await.problem().1,
+        "too_large"
+    );
+    for _ in 0..SAVED_VIEWS_MAX {
+        save("View", json!({})).await.ok();
+    }
+    assert_eq!(save("View", json!({})).await.problem().1, "too_large");
+}
+
+#[tokio::test]
+async fn erasure_deletes_a_contacts_views_and_reports_the_blocks_that_stay() {
+    let (rig, sue, aiko) = (crate::tests::rig().await, supervisor(), agent("aiko"));
+    let addresses = json!([{"channel": "email", "address": "nora@example.org"}]);
+    let details = json!({"fields": {"name": "Nora Lind"}, "add_addresses": addresses});
+    let created = rig.post("/v1/contacts", &sue, details).await.ok();
+    let id = created["customer"].as_str().unwrap();
+    for (token, name, filter) in [
+        (&sue, "shared", json!({"customer": id})),
+        (&aiko, "name", json!({"text": "\"nora lind\" refund"})),
+        (&aiko, "address", json!({"field": "email:Nora@example.org"})),
+        (&aiko, "other", json!({"text": "leonora@example.org"})),
+    ] {
+        let view = json!({"name": name, "filter": filter, "shared": name == "shared"});
+        rig.post("/v1/views", token, view).await.ok();
+    }
+    for (name, entry) in [
+        ("id", json!({"contact": id})),
+        ("address", json!({"email": "nora@example.org"})),
+        ("other", json!({"contact": "bob"})),
+    ] {
+        rig.resource("blocklist", name, entry).await.ok();
+    }
+
+    let erased = rig
+        .call("DELETE", &format!("/v1/contacts/{id}"), &sue, json!({}))
+        .await
+        .ok();
+    assert_eq!(erased["deleted_views"], 3);
+    assert_eq!(erased["kept_blocklist_entries"], json!(["address"]));
+    let left = saved(&rig, &aiko).await;
+    assert_eq!(json!([left[0][0], left[1]]), json!(["other", null]));
+    for (name, status) in [("id", 404), ("address", 200), ("other", 200)] {
+        let entry = format!("/v1/admin/tenants/{OWN_TENANT}/resources/blocklist/{name}");
+        assert_eq!(rig.admin("GET", &entry, None).await.status.as_u16(), status, "{name}");
+    }
+}

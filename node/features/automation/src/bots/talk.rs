@@ -1,0 +1,141 @@
+//! The working state of one bot turn. Flows and webhook bots read their input from it and add their actions to it.
+
+use std::collections::BTreeMap;
+
+use engine::measures::{HANDOFF_REASON, HandoffReason};
+use engine::message_text::{RICH, text_and_choices};
+use protocol::attribute::Attribute;
+use protocol::attribute::origin::for_rules;
+use protocol::frames::Text;
+use routing::command::{Author, Body, Value as AttributeValue};
+use routing::conversation::turn::{BotActions, BotOutcome, MESSAGES_MAX};
+use routing::event::{Entry, EntryKind};
+use routing::ids::{QueueId, TenantId};
+use routing::limits::ATTRIBUTE_VALUE_MAX_BYTES;
+use serde_json::{Value, json};
+
+use super::notices::Notice;
+
+/// The inputs of one bot turn and the actions collected so far.
+pub(crate) struct BotTurn {
+    pub tenant: TenantId,
+    pub channel: String,
+    pub language: String,
+    /// The queue for handoffs to human agents.
+    pub people: QueueId,
+    /// The messages that the customer has sent since the last reply to them.
+    pub messages: Vec<String>,
+    /// The conversation attributes, including this turn's changes.
+    pub attributes: BTreeMap<String, AttributeValue>,
+    pub moves: BotActions,
+    /// The name of an article that the customer voted on, and whether they found it helpful.
+    pub vote: Option<(String, bool)>,
+}
+
+impl BotTurn {
+    pub(crate) fn text(&self) -> String {
+        self.messages.join("\n")
+    }
+
+    /// Returns two JSON objects: all conversation attributes, and only the trusted ones. Both use the same format as
+    /// the input to routing rules.
+    pub(crate) fn known(&self) -> [Value; 2] {
+        <[_; 2]>::from(for_rules(&self.attributes)).map(|all| {
+            all.into_iter()
+                .map(|(name, value)| (name, json!(Attribute::from(value))))
+                .collect()
+        })
+    }
+
+    /// Sets the attribute `name`, or removes it if `value` is `null`.
+    pub(crate) fn set(&mut self, name: String, value: Value) -> Result<(), String> {
+        let value: Option<Attribute> = serde_json::from_value(value)
+            .map_err(|_| format!("attribute `{name}` must be a string, a number or a boolean"))?;
+        match value.map(AttributeValue::from) {
+            Some(AttributeValue::Text(text)) => self.attributes.insert(name, attribute(&text)),
+            Some(other) => self.attributes.insert(name, other),
+            None => self.attributes.remove(&name),
+        };
+        Ok(())
+    }
+
+    pub(crate) fn say(&mut self, text: &str, choices: &[String]) {
+        self.moves.messages.push(match choices.is_empty() {
+            true => Text::plain(text).into(),
+            false => Body {
+                media_type: RICH.to_owned(),
+                text: json!({ "text": text, "choices": choices }).to_string(),
+            },
+        });
+    }
+
+    /// Adds a built-in message, unless the turn has no room for it.
+    pub(crate) fn say_notice(&mut self, notice: Notice) {
+        if self.moves.messages.len() < MESSAGES_MAX {
+            self.say(notice.text(&self.language), &[]);
+        }
+    }
+
+    /// Ends the turn with a handoff to the bot's handoff queue, and records the reason for reports.
+    pub(crate) fn hand_off(&mut self, reason: HandoffReason) {
+        self.attributes
+            .insert(HANDOFF_REASON.to_owned(), attribute(reason.as_str()));
+        self.moves.then = BotOutcome::Handoff {
+            queue: self.people,
+            agent: None,
+        };
+    }
+
+    /// Hands off where the bot's author did not plan it. Tells the customer, and leaves `why` in an internal note. Pending
+    /// messages are kept, and other pending actions are discarded.
+    pub(crate) fn hand_off_with_note(&mut self, reason: HandoffReason, why: &str) {
+        self.moves = BotActions {
+            messages: std::mem::take(&mut self.moves.messages),
+            note: Some(Text::plain(format!("Handed off by the bot: {why:.500}.")).into()),
+            ..BotActions::default()
+        };
+        self.say_notice(Notice::Handoff);
+        self.hand_off(reason);
+    }
+
+    pub(crate) fn hand_off_with_error(&mut self, why: &str) {
+        self.hand_off_with_note(HandoffReason::Error, why);
+    }
+
+    /// Returns whether one of the customer's new messages asks for a human agent.
+    pub(crate) fn requests_human(&self) -> bool {
+        self.messages.iter().any(|text| nlu::handoff::requests_human(text))
+    }
+
+    pub(crate) fn hand_off_on_request(&mut self) {
+        self.hand_off_with_note(HandoffReason::Requested, "the customer requested a human agent");
+    }
+}
+
+/// Converts `text` to an attribute value, truncating it to the size limit.
+pub(crate) fn attribute(text: &str) -> AttributeValue {
+    AttributeValue::Text(text[..text.floor_char_boundary(ATTRIBUTE_VALUE_MAX_BYTES)].to_owned())
+}
+
+/// Returns `(from_customer, text)` for a message, or `(from_customer, file name)` for a file.
+///
+/// Returns `None` for any other entry, and for entries from the system, external participants or third parties.
+pub(crate) fn message_text(entry: &Entry) -> Option<(bool, String)> {
+    let (author, text) = match &entry.kind {
+        EntryKind::Message { author, body } => (
+            author,
+            text_and_choices(&Text {
+                media_type: body.media_type.clone(),
+                text: body.text.clone(),
+            })
+            .0,
+        ),
+        EntryKind::File { author, name, .. } if entry.kind.for_customer() => (author, name.clone()),
+        _ => return None,
+    };
+    (!matches!(
+        author,
+        Author::System | Author::External { .. } | Author::ThirdParty { .. }
+    ))
+    .then_some((*author == Author::Customer, text))
+}

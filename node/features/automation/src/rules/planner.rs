@@ -1,0 +1,303 @@
+//! Turns actions into the steps of a command: renders templates, validates values and finds recipients.
+
+use axum::http::StatusCode;
+use engine::message_text::template_message;
+use engine::query::customers::Profile;
+use engine::service::addresses::Destination;
+use engine::service::blocklist::Sender;
+use engine::service::commands::Start;
+use engine::service::update::validate_update;
+use engine::{AppState, query};
+use policy::resources::{AutomationAction as Action, ChannelAccount, fill_template};
+use policy::rules::RoutingOverrides;
+use protocol::access::{Identity, Permission};
+use protocol::attribute::{Attribute, Attributes};
+use protocol::frames::Text;
+use protocol::update::ConversationUpdate;
+use routing::command::{Body, Value};
+use routing::conversation::channels::{ChannelAddress, SUBJECT};
+use routing::ids::{Channel, QueueId, TenantId};
+use routing::platform::automation::{ACTOR, ActionError, Operation, ProactiveStart, Step};
+use runtime::problem::Problem;
+use serde_json::{Value as Json, json};
+use text::template::{self, Template};
+
+use super::rule::Context;
+
+/// Returns the identity that rules act as. It cannot vouch for a contact's addresses.
+pub(super) fn rule_identity(tenant: TenantId) -> Identity {
+    let mut identity = Identity::operator(tenant, ACTOR);
+    identity.permissions = identity.permissions.without(Permission::ContactsMerge);
+    identity
+}
+
+/// Converts a permanent error to the result of an action. Returns a temporary one as it is, so that the run is retried.
+pub(super) fn action_error(problem: Problem) -> Result<ActionError, Problem> {
+    let is_temporary = match problem.code {
+        "stale_version" | "not_due" => true,
+        "quota_exceeded" | "archive_corrupt" | "channel_misconfigured" => false,
+        _ => problem.status >= 500 || problem.status == 429,
+    };
+    match is_temporary {
+        true => Err(problem),
+        false => Ok(ActionError::new(problem.code, problem.detail)),
+    }
+}
+
+pub(super) struct Planner<'a> {
+    state: &'a AppState,
+    identity: &'a Identity,
+    context: &'a Context,
+    contact: Option<Profile>,
+    variables: Json,
+    /// Whether to skip the changes that precede a new conversation, such as saving its address.
+    pub is_dry_run: bool,
+}
+
+impl<'a> Planner<'a> {
+    /// Loads the values that the templates of `actions` use.
+    pub(super) async fn new(
+        state: &'a AppState,
+        identity: &'a Identity,
+        context: &'a Context,
+        event: Option<&Json>,
+        actions: &[Action],
+    ) -> Result<Self, Problem> {
+        let names = variable_names(actions);
+        let needs_contact = names
+            .iter()
+            .any(|name| name == "customer" || name.starts_with("contact_"))
+            || actions
+                .iter()
+                .any(|action| matches!(action, Action::StartConversation { .. }));
+        let contact = match needs_contact && identity.has(Permission::ContactsRead) {
+            true => {
+                state
+                    .query(identity.tenant, query::Contact(context.customer.clone()))
+                    .await?
+            }
+            false => None,
+        };
+        let view = context.view.as_ref();
+        let agent = identity.agent().or(view.and_then(|view| view.assignee));
+        let mut variables = json!({
+            "customer": contact.as_ref().and_then(Profile::name),
+            "agent": agent.and_then(|agent| state.backend.agent_name(identity.tenant, agent)),
+            "number": view.map(|view| view.number),
+            "subject": view.and_then(|view| view.subject()),
+        });
+        for (name, value) in view.into_iter().flat_map(|view| view.fields()) {
+            variables[format!("field_{name}")] = json!(Attribute::from(value));
+        }
+        for (name, value) in contact.iter().flat_map(|contact| &contact.fields) {
+            variables[format!("contact_{name}")] = json!(Attribute::from(value));
+        }
+        for name in &names {
+            if let Some(value) = event.and_then(|event| find(event, name.strip_prefix("event")?)) {
+                variables[name] = value.clone();
+            }
+        }
+        Ok(Self {
+            state,
+            identity,
+            context,
+            contact,
+            variables,
+            is_dry_run: false,
+        })
+    }
+
+    /// Returns a rule's steps. An action that cannot be prepared becomes a step that records why.
+    pub(super) async fn steps(&self, actions: &[Action]) -> Result<Vec<Step>, Problem> {
+        let mut steps = Vec::new();
+        for action in actions {
+            let operation = self
+                .operation(action)
+                .await
+                .or_else(|problem| action_error(problem).map(Operation::Fail))?;
+            steps.push(Step {
+                action: action.name(),
+                operation,
+            });
+        }
+        Ok(steps)
+    }
+
+    pub(super) async fn operation(&self, action: &Action) -> Result<Operation, Problem> {
+        Ok(match action {
+            Action::Reply { text } => Operation::Reply(self.body(text)?),
+            Action::AddNote { text } => Operation::Note(self.body(text)?),
+            Action::CallWebhook { webhook } => Operation::CallWebhook(webhook.clone()),
+            Action::StartConversation {
+                account,
+                queue,
+                subject,
+                text,
+                template,
+                open,
+                consent_field,
+            } => {
+                let consent = |field: &String| self.contact.as_ref()?.fields.get(field).cloned();
+                if consent_field
+                    .as_ref()
+                    .is_some_and(|field| consent(field) != Some(Value::Bool(true)))
+                {
+                    return Err(Problem::new(
+                        StatusCode::CONFLICT,
+                        "no_consent",
+                        "the contact has not opted in, or has opted out",
+                    ));
+                }
+                let body = match template {
+                    Some(source) => {
+                        let filled = fill_template(source, &self.variables)
+                            .map_err(|error| Problem::unprocessable("invalid_value", error.to_string()))?;
+                        template_message(&self.render(text)?, &filled).into()
+                    }
+                    None => self.body(text)?,
+                };
+                let (start, to) = Box::pin(self.new_conversation(account, *queue, subject.as_deref())).await?;
+                let Start {
+                    conversation,
+                    customer,
+                    channel,
+                    attributes,
+                    ..
+                } = start;
+                Operation::Start(Box::new(ProactiveStart {
+                    conversation,
+                    customer,
+                    channel,
+                    to,
+                    queue: *queue,
+                    attributes,
+                    body,
+                    open: *open,
+                }))
+            }
+            _ => Operation::Update(Box::new(
+                validate_update(self.state, self.identity.tenant, self.update(action)?).await?,
+            )),
+        })
+    }
+
+    /// Returns the change of properties that `action` makes, which is empty for the other kinds of actions.
+    pub(super) fn update(&self, action: &Action) -> Result<ConversationUpdate, Problem> {
+        let mut update = ConversationUpdate::default();
+        match action.clone() {
+            Action::AssignAgent { agent } => update.assignee = Some(Some(agent)),
+            Action::AssignToMe => {
+                let agent = self
+                    .identity
+                    .agent()
+                    .ok_or_else(|| Problem::forbidden("an API key cannot be an assignee"))?;
+                update.assignee = Some(Some(agent));
+            }
+            Action::Unassign => update.assignee = Some(None),
+            Action::AssignTeam { team } => update.team = Some(Some(team)),
+            Action::MoveToQueue { queue } => update.queue = Some(queue),
+            Action::AddTags { tags } => update.add_tags = tags,
+            Action::RemoveTags { tags } => update.remove_tags = tags,
+            Action::SetField {
+                field,
+                value: Some(Attribute::Text(text)),
+            } => _ = update.fields.insert(field, Some(Attribute::Text(self.render(&text)?))),
+            Action::SetField { field, value } => _ = update.fields.insert(field, value),
+            Action::SetPriority { priority } => update.priority = Some(priority),
+            Action::Snooze { duration_ms } => update.snoozed_until_ms = Some(runtime::clock::now_ms() + duration_ms),
+            Action::SetStatus { status } => update.status = Some(status),
+            Action::Reply { .. }
+            | Action::AddNote { .. }
+            | Action::StartConversation { .. }
+            | Action::CallWebhook { .. } => {}
+        }
+        Ok(update)
+    }
+
+    pub(super) fn render(&self, source: &str) -> Result<String, Problem> {
+        template::render(source, &self.variables)
+            .map_err(|error| Problem::unprocessable("invalid_value", error.to_string()))
+    }
+
+    fn body(&self, source: &str) -> Result<Body, Problem> {
+        Ok(Text::plain(self.render(source)?).into())
+    }
+
+    async fn new_conversation(
+        &self,
+        account: &str,
+        queue: QueueId,
+        subject: Option<&str>,
+    ) -> Result<(Start, ChannelAddress), Problem> {
+        let (state, by, customer) = (self.state, self.identity, &self.context.customer);
+        let no_account = || {
+            Problem::unprocessable(
+                "no_channel_account",
+                format!("the channel account `{account}` cannot send messages"),
+            )
+        };
+        let settings: ChannelAccount = state.resource(by.tenant, account).await?.ok_or_else(no_account)?;
+        let mut start = Start::new(by, customer.clone(), Channel(settings.channel), Attributes::new(), None)?;
+        if let Some(subject) = subject.filter(|subject| !subject.is_empty()) {
+            start.attributes.insert(
+                SUBJECT.to_owned(),
+                Value::Text(self.render(subject)?.replace(char::is_control, " ")),
+            );
+        }
+        let destination = Destination {
+            account: Some(account.to_owned()),
+            ..Destination::default()
+        };
+        let drivers = state.channel_drivers();
+        let recipient = drivers
+            .resolve_recipient(state, by, &mut start, destination)
+            .await?
+            .ok_or_else(no_account)?;
+        let sender = Sender {
+            customer: Some(customer),
+            channel_address: Some(&*recipient.reach.address),
+            ip: None,
+        };
+        state.check_sender(by.tenant, sender).await?;
+        if self.is_dry_run {
+            return Ok((start, recipient.reach));
+        }
+        // This gives the conversation its retention rule and its company.
+        state
+            .classify(
+                by,
+                &mut start,
+                &RoutingOverrides {
+                    queues: vec![queue],
+                    ..RoutingOverrides::default()
+                },
+            )
+            .await?;
+        let to = drivers.register_recipient(state, by, &start, recipient).await?;
+        Ok((start, to))
+    }
+}
+
+fn variable_names(actions: &[Action]) -> Vec<String> {
+    let templates = actions
+        .iter()
+        .flat_map(Action::templates)
+        .filter_map(|(_, source)| Template::parse(source).ok());
+    templates.flat_map(|template| template.variables().to_vec()).collect()
+}
+
+/// Returns the value at a path such as `_data_items_0_sku`. Keys may contain underscores themselves.
+fn find<'v>(value: &'v Json, path: &str) -> Option<&'v Json> {
+    let descend = |key: &str, child: &'v Json| {
+        let key = key.replace(|letter: char| !letter.is_alphanumeric(), "_");
+        find(child, path.strip_prefix('_')?.strip_prefix(key.as_str())?)
+    };
+    match value {
+        Json::Object(members) => members.iter().find_map(|(key, child)| descend(key, child)),
+        Json::Array(elements) => elements
+            .iter()
+            .enumerate()
+            .find_map(|(index, child)| descend(&index.to_string(), child)),
+        _ => path.is_empty().then_some(value),
+    }
+}

@@ -1,0 +1,375 @@
+//! Turns a transcript entry that is due for delivery into a complete email.
+//!
+//! An email is rendered from its `Email` entry. An ordinary message has none at first, so its recipients and files are
+//! chosen and recorded before the first attempt.
+
+use std::time::{Duration, Instant};
+
+use engine::{AppState, query};
+use messaging::outbound::{ContentSupport, Part, PartContent};
+use routing::command::{Author, Command, Principal, RecordEmail};
+use routing::conversation::channels::SUBJECT;
+use routing::conversation::email::{Attachment, Email, Mailbox};
+use routing::conversation::outbound_email::{ATTACHMENTS_MAX, message_id};
+use routing::event::{Entry, EntryKind};
+use routing::ids::{AgentId, Seq, TenantId};
+use runtime::clock::now_ms;
+use runtime::problem::Problem;
+use text::markdown;
+
+use super::addresses::{SendingAccount, SendingAccounts, agent_name, contains};
+use super::brand;
+use super::draft::Drafter;
+use super::history::{History, author, body};
+use super::render::{self, Rendered};
+use crate::channel::SendResult;
+use crate::message::{OutboundEmail, OutboundMessage};
+
+/// How long a file waits for further files or a message by the same author, in milliseconds.
+const FILE_HOLD_MS: u64 = 3_000;
+/// The longest wait for a series of files.
+const FILE_HOLD_MAX: Duration = Duration::from_secs(30);
+const FILE_POLL_INTERVAL: Duration = Duration::from_millis(100);
+
+/// Returns the email for `message`, or `None` if another email takes it to the recipient.
+///
+/// # Errors
+/// Returns the result to report for this attempt. Nothing has been sent.
+pub(crate) async fn prepare(
+    state: &AppState,
+    tenant: TenantId,
+    message: &OutboundMessage,
+) -> Result<Option<OutboundEmail>, SendResult> {
+    let prepared = async {
+        let accounts = SendingAccounts::load(state, tenant).await?;
+        let outgoing = Outgoing {
+            state,
+            tenant,
+            message,
+            accounts: &accounts,
+            account: accounts
+                .named(&message.to.account)
+                .ok_or_else(|| unsendable("the mailbox no longer exists"))?,
+        };
+        outgoing.prepare().await
+    };
+    Box::pin(prepared).await.map_err(|problem: Problem| {
+        match problem.status >= 500 || problem.retry_after_ms.is_some() {
+            true => SendResult::Retry(format!("the email could not be prepared ({})", problem.code), 0),
+            false => SendResult::Rejected(problem.detail),
+        }
+    })
+}
+
+fn unsendable(reason: impl Into<String>) -> Problem {
+    Problem::unprocessable("invalid_value", reason.into())
+}
+
+/// Consecutive entries by one author that leave as one email.
+#[derive(Default)]
+struct Bundle {
+    /// The entries in order. The email belongs to the last.
+    entries: Vec<Seq>,
+    attachments: Vec<Attachment>,
+    /// The time until which more may follow, in Unix milliseconds.
+    open_until_ms: u64,
+}
+
+impl Bundle {
+    fn starting_at(first: &Entry, history: &History, max_bytes: u64) -> Self {
+        let (mut bundle, mut bytes) = (Self::default(), 0);
+        for entry in history.0.iter().filter(|entry| entry.seq >= first.seq) {
+            let is_end = matches!(entry.kind, EntryKind::Closed { .. } | EntryKind::ChannelChanged { .. });
+            if !is_end && (author(entry).is_none() || !entry.kind.for_customer()) {
+                continue;
+            }
+            let file = attachment(entry);
+            bytes += file.as_ref().map_or(0, |file| file.bytes);
+            let fits = bytes <= max_bytes && (file.is_none() || bundle.attachments.len() < ATTACHMENTS_MAX);
+            let belongs = fits && author(entry) == author(first) && history.email(entry.seq).is_none();
+            bundle.open_until_ms = 0;
+            if entry.seq != first.seq && !belongs {
+                break;
+            }
+            bundle.entries.push(entry.seq);
+            let Some(file) = file else { break };
+            bundle.attachments.push(file);
+            bundle.open_until_ms = entry.at_ms + FILE_HOLD_MS;
+        }
+        bundle
+    }
+}
+
+fn attachment(entry: &Entry) -> Option<Attachment> {
+    let EntryKind::File {
+        file,
+        name,
+        media_type,
+        bytes,
+        ..
+    } = &entry.kind
+    else {
+        return None;
+    };
+    Some(Attachment {
+        file: *file,
+        name: name.clone(),
+        media_type: media_type.clone(),
+        bytes: *bytes,
+        content_id: None,
+        inline: false,
+    })
+}
+
+fn agent(entry: &Entry) -> Option<AgentId> {
+    match author(entry)? {
+        Author::Agent { agent, .. } | Author::Participant { agent } | Author::Supervisor(Principal::Agent(agent)) => {
+            Some(*agent)
+        }
+        _ => None,
+    }
+}
+
+struct Outgoing<'a> {
+    state: &'a AppState,
+    tenant: TenantId,
+    message: &'a OutboundMessage,
+    accounts: &'a SendingAccounts,
+    account: &'a SendingAccount,
+}
+
+impl Outgoing<'_> {
+    async fn prepare(&self) -> Result<Option<OutboundEmail>, Problem> {
+        let (message, started) = (self.message, Instant::now());
+        loop {
+            let history = History::load(self.state, self.tenant, message.conversation, message.seq).await?;
+            let entry = history
+                .entry(message.seq)
+                .ok_or_else(|| unsendable("the message no longer exists"))?;
+            let email = if let Some(name) = &message.external {
+                self.participant_copy(&history, entry, name)
+            } else if let Some(past) = history.email(message.seq) {
+                Some(past.email.clone())
+            } else if is_attached(&history, entry, false) {
+                None
+            } else {
+                let bundle = Bundle::starting_at(entry, &history, self.account.attachments_max_bytes());
+                let last = history.0.last().map_or(entry.seq, |last| last.seq);
+                if self.wait_for_entry(last, bundle.open_until_ms, started).await? {
+                    continue;
+                }
+                self.record(&history, entry, bundle).await?
+            };
+            return match email {
+                Some(email) => self.render(&history, entry, email).await.map(Some),
+                None => Ok(None),
+            };
+        }
+    }
+
+    /// Returns whether an entry follows `after` before the file hold that began at `started` ends.
+    async fn wait_for_entry(&self, after: Seq, until_ms: u64, started: Instant) -> Result<bool, Problem> {
+        while now_ms() < until_ms && started.elapsed() < FILE_HOLD_MAX {
+            tokio::time::sleep(FILE_POLL_INTERVAL).await;
+            let next = query::Entries {
+                conversation: self.message.conversation,
+                after,
+                limit: 1,
+            };
+            if !self.state.query(self.tenant, next).await?.is_empty() {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
+    /// Returns the email for an ordinary message. Only staff reply to all, quote and sign.
+    fn derive(&self, history: &History, entry: &Entry) -> Email {
+        let message = self.message;
+        let drafter = Drafter {
+            history,
+            accounts: self.accounts,
+            account: self.account,
+            topic: message.attributes.get(SUBJECT).map(String::as_str),
+        };
+        let mut draft = match message.external {
+            Some(_) => drafter.side(entry.seq - 1),
+            None => drafter.reply(&message.to.address, entry.seq - 1),
+        };
+        let is_staff =
+            !message.is_automatic && !matches!(author(entry), Some(Author::Customer | Author::External { .. }));
+        let name = agent_name(self.state, self.tenant, agent(entry).filter(|_| is_staff));
+        match is_staff {
+            true => draft.composition.signature = self.account.signature(name.as_deref()),
+            false => draft.composition.quoted.clear(),
+        }
+        if !is_staff || draft.to.is_empty() {
+            (draft.to, draft.cc) = (vec![self.recipient()], Vec::new());
+        }
+        let reason = if message.is_unsolicited {
+            "auto-generated"
+        } else {
+            "auto-reply"
+        };
+        Email {
+            automatic: message.is_automatic.then(|| reason.to_owned()),
+            ..draft.into_email(self.account, name.as_deref())
+        }
+    }
+
+    fn recipient(&self) -> Mailbox {
+        Mailbox {
+            name: None,
+            address: self.message.to.address.to_string(),
+        }
+    }
+
+    /// Records the email of a bundle. Returns it unless it belongs to a later entry, which is then sent in its turn.
+    async fn record(&self, history: &History, entry: &Entry, mut bundle: Bundle) -> Result<Option<Email>, Problem> {
+        let of = bundle.entries.pop().unwrap_or(entry.seq);
+        let email = Email {
+            attachments: bundle.attachments,
+            ..self.derive(history, entry)
+        }
+        .fit();
+        let request = RecordEmail {
+            conversation: entry.conversation,
+            of,
+            email: email.clone(),
+            includes: bundle.entries,
+        };
+        self.state
+            .backend
+            .command(self.tenant, None, Command::RecordEmail(Box::new(request)))
+            .await?;
+        Ok((of == entry.seq).then_some(email))
+    }
+
+    /// Returns the separate copy for an external participant. It belongs to a side conversation that began when they
+    /// were added, so that their answer stays with staff.
+    fn participant_copy(&self, history: &History, entry: &Entry, participant: &str) -> Option<Email> {
+        let original = history.email(entry.seq);
+        let is_listed = |email: &Email| {
+            [&email.to, &email.cc, &email.bcc]
+                .iter()
+                .any(|list| contains(list, &self.recipient()))
+        };
+        if original.is_some_and(|past| is_listed(past.email)) || is_attached(history, entry, true) {
+            return None;
+        }
+        let added = history.0.iter().rfind(
+            |entry| matches!(&entry.kind, EntryKind::ExternalParticipant { name, joined: true } if name == participant),
+        );
+        let side = added.map_or(entry.seq, |added| added.seq);
+        let mut email = self.derive(history, entry);
+        email.side = Some(side);
+        email.references = vec![message_id(entry.conversation, side, email.side, &email.from.address)];
+        email.attachments.extend(attachment(entry));
+        if let Some(past) = original.filter(|past| past.is_composed()) {
+            email.attachments.clone_from(&past.email.attachments);
+            email.composition.clone_from(&past.email.composition);
+        }
+        Some(email)
+    }
+
+    async fn render(&self, history: &History, entry: &Entry, mut email: Email) -> Result<OutboundEmail, Problem> {
+        if email.to.iter().any(|mailbox| self.accounts.is_own(&mailbox.address)) {
+            return Err(unsendable(
+                "the recipient is one of your own mailboxes; reply to the customer's address instead",
+            ));
+        }
+        let max_bytes = self.account.attachments_max_bytes();
+        if email.attachments.iter().map(|file| file.bytes).sum::<u64>() > max_bytes {
+            return Err(unsendable(format!(
+                "the files exceed the mailbox's limit of {} MiB",
+                max_bytes >> 20
+            )));
+        }
+        if email.from.address.is_empty() {
+            email.from = self.account.sender(None);
+        }
+        if email.subject.is_empty() {
+            email.subject.clone_from(&self.account.settings.name);
+        }
+        let composition = email.composition.clone().unwrap_or_default();
+        let forwarded = composition.quoted.first().filter(|_| composition.is_forward);
+        if forwarded.is_some_and(|seq| history.entry(*seq).is_none()) {
+            return Err(unsendable("the forwarded message is too far back in the conversation"));
+        }
+        let original = match forwarded.and_then(|seq| history.email(*seq)?.email.content) {
+            Some(file) => match files::email::read_body(self.state, self.tenant, file).await {
+                // A redaction deletes the content and leaves the text.
+                Err(problem) if problem.status == 404 => None,
+                content => Some(content?),
+            },
+            None => None,
+        };
+        let zone = render::time_zone(self.state, self.tenant).await?;
+        let quotes = render::quotes(history, &composition, &email.attachments, original, &zone);
+        let Rendered { text, html } = match body(entry) {
+            // Transcripts and surveys have their own layout.
+            Some(body) if body.media_type == markdown::MEDIA_TYPE && author(entry) == Some(&Author::System) => {
+                Rendered {
+                    text: markdown::to_text(&body.text),
+                    html: brand::render(&self.account.settings, &body.text),
+                }
+            }
+            _ => self.own_text(entry, &email)?.finish(&composition.signature, &quotes),
+        };
+        let mut contents = Vec::new();
+        for file in &email.attachments {
+            contents.push(
+                match files::routes::read_content(self.state, self.tenant, file.file).await {
+                    Err(problem) if problem.status == 404 => return Err(unsendable("an attachment was deleted")),
+                    content => content?,
+                },
+            );
+        }
+        Ok(OutboundEmail {
+            headers: email,
+            text,
+            html,
+            contents,
+        })
+    }
+
+    /// Renders what the author wrote.
+    fn own_text(&self, entry: &Entry, email: &Email) -> Result<Rendered, Problem> {
+        let message = &self.message.content;
+        let Some(body) = body(entry) else {
+            let names: Vec<_> = email.attachments.iter().map(|file| file.name.as_str()).collect();
+            return Ok(Rendered::plain(&format!("{}{}", message.text, names.join("\n"))));
+        };
+        if message.is_markdown {
+            return Ok(Rendered::markdown(&body.text, &email.attachments));
+        }
+        let is_forward = email
+            .composition
+            .as_ref()
+            .is_some_and(|composition| composition.is_forward);
+        match message.parts(&ContentSupport::TEXT, 0).as_deref() {
+            Ok(
+                [
+                    Part {
+                        content: PartContent::Text { text, .. },
+                        ..
+                    },
+                ],
+            ) => Ok(Rendered::plain(text)),
+            Err(error) if email.attachments.is_empty() && !is_forward => Err(unsendable(error.to_string())),
+            _ => Ok(Rendered::plain(&message.text)),
+        }
+    }
+}
+
+/// Returns whether a file entry is an attachment of an outbound email in the customer's thread. `is_composed` selects
+/// the emails that staff composed, or else those of ordinary messages.
+fn is_attached(history: &History, entry: &Entry, is_composed: bool) -> bool {
+    let Some(file) = attachment(entry) else { return false };
+    history.emails().any(|past| {
+        past.email.side.is_none()
+            && past.email.composition.is_some()
+            && past.is_composed() == is_composed
+            && past.email.attachments.iter().any(|other| other.file == file.file)
+    })
+}

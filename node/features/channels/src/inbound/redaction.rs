@@ -1,0 +1,191 @@
+//! Removes a chat message's content from the entries that repeat it: its details, its edits and quotes of it.
+
+use engine::AppState;
+use engine::query::{self, FileState};
+use engine::service::request_key::RequestKey;
+use protocol::access::Identity;
+use protocol::audio_notes::transcript_of;
+use protocol::frames::Text;
+use protocol::messaging::{ChatAction, ChatDetails};
+use routing::command::{Author, Command, RedactedKind, Redaction};
+use routing::conversation::chat::ChannelEvent;
+pub use routing::event::PLACEHOLDER;
+use routing::event::{Entry, EntryKind};
+use routing::ids::{ConversationId, Seq, TenantId};
+use routing::platform::keys::Slot;
+use runtime::problem::Problem;
+
+use crate::entries_after;
+
+/// What a redaction removes from an entry.
+#[derive(Clone, Copy)]
+pub enum Removal<'a> {
+    /// All of its content.
+    Whole,
+    /// What this function removes from each of its texts.
+    Part(&'a (dyn Fn(&mut String) + Sync)),
+}
+
+impl Removal<'_> {
+    /// Returns the entry that replaces `event`.
+    pub fn apply(self, event: &ChannelEvent) -> RedactedKind {
+        let mut details = ChatDetails::decode(&event.details);
+        self.edit(&mut details);
+        replacement(event, details)
+    }
+
+    fn edit(self, details: &mut ChatDetails) {
+        match self {
+            Self::Whole => details.clear(),
+            Self::Part(remove) => details.edit_text(remove),
+        }
+    }
+}
+
+fn replacement(event: &ChannelEvent, details: ChatDetails) -> RedactedKind {
+    RedactedKind::ChannelEvent {
+        cancels_downloads: details.action.message().is_none_or(|message| message.media.is_empty()),
+        event: Box::new(ChannelEvent {
+            details: details.encode(),
+            ..event.clone()
+        }),
+    }
+}
+
+/// Returns the details of `event` without the content of `target`, or `None` if they have none of it.
+fn without(event: &ChannelEvent, target: &Entry, removal: Removal<'_>) -> Option<ChatDetails> {
+    let before = ChatDetails::decode(&event.details);
+    let mut details = before.clone();
+    let is_edit = matches!(details.action, ChatAction::Edit { .. });
+    let message = details.action.message_mut()?;
+    if event.of == Some(target.seq) {
+        // A removed text can span several fields of an item. The message's own entry keeps the rest of them.
+        message.text.clear();
+        message.items.clear();
+        details.abridged = true;
+        removal.edit(&mut details);
+    } else if event.target == Some(target.seq) && is_edit {
+        removal.edit(&mut details);
+    } else if event.target == Some(target.seq) {
+        message.quote.as_mut()?.text = None;
+    } else if let EntryKind::File { file, .. } = &target.kind {
+        let index = event.files.iter().position(|listed| listed == file)?;
+        let media = message.media.get_mut(index)?;
+        (media.name, media.source) = (None, String::new());
+    }
+    (details != before).then_some(details)
+}
+
+/// Redacts the `channel_event` entries and the audio transcript that repeat content of `target`. The caller replaces
+/// `target` afterward.
+///
+/// # Errors
+/// Returns `legal_hold` if the conversation is under a legal hold. After other errors, it is safe to call again.
+pub async fn redact_copies(
+    state: &AppState,
+    identity: &Identity,
+    target: &Entry,
+    removal: Removal<'_>,
+) -> Result<(), Problem> {
+    let (tenant, conversation) = (identity.tenant, target.conversation);
+    let cleaned = |entry: &Entry| match &entry.kind {
+        EntryKind::ChannelEvent(event) => without(event, target, removal).map(|details| replacement(event, details)),
+        EntryKind::Note { by, .. } if transcript_of(&entry.kind) == Some(target.seq) => {
+            Some(RedactedKind::Note(by.clone()))
+        }
+        _ => None,
+    };
+    for listed in entries_after(state, tenant, conversation, 0).await? {
+        let seq = listed.seq;
+        if cleaned(&listed).is_some()
+            && let Some((entry, slot)) = state.query(tenant, query::EntryVersion { conversation, seq }).await?
+            && let Some(kind) = cleaned(&entry)
+        {
+            replace(state, identity, &entry, slot, kind).await?;
+        }
+    }
+    Ok(())
+}
+
+async fn replace(
+    state: &AppState,
+    identity: &Identity,
+    entry: &Entry,
+    expected: Option<Slot>,
+    kind: RedactedKind,
+) -> Result<(), Problem> {
+    let command = Command::Redact(Box::new(Redaction {
+        conversation: entry.conversation,
+        seq: entry.seq,
+        expected,
+        prev_for_customer: entry.prev_for_customer,
+        at_ms: entry.at_ms,
+        kind,
+        body: Text::plain(PLACEHOLDER).into(),
+        attributes: Default::default(),
+        by: identity.principal(),
+    }));
+    state.submit(identity, RequestKey::own(), command).await.map(drop)
+}
+
+/// Destroys the content and the files of the message `seq`, which its author deleted on the service. A message that
+/// kaiwa sent stays on record, and so does everything under a legal hold.
+pub(super) async fn apply_deletion(
+    state: &AppState,
+    tenant: TenantId,
+    account: &str,
+    conversation: ConversationId,
+    seq: Seq,
+) -> Result<(), Problem> {
+    match delete(state, &Identity::operator(tenant, account), conversation, seq).await {
+        Err(problem) if problem.code == "legal_hold" => Ok(()),
+        result => result,
+    }
+}
+
+async fn delete(state: &AppState, identity: &Identity, conversation: ConversationId, seq: Seq) -> Result<(), Problem> {
+    let tenant = identity.tenant;
+    let Some((target, slot)) = state.query(tenant, query::EntryVersion { conversation, seq }).await? else {
+        return Ok(());
+    };
+    let kind = match &target.kind {
+        EntryKind::Message {
+            author: author @ (Author::Customer | Author::External { .. }),
+            body,
+        } => (body.text != PLACEHOLDER).then(|| RedactedKind::Message(author.clone())),
+        EntryKind::ChannelEvent(event) => Some(Removal::Whole.apply(event))
+            .filter(|kind| !matches!(kind, RedactedKind::ChannelEvent { event: cleared, .. } if cleared == event)),
+        _ => return Ok(()),
+    };
+    redact_copies(state, identity, &target, Removal::Whole).await?;
+    if let Some(kind) = kind {
+        replace(state, identity, &target, slot, kind).await?;
+    }
+    // The downloads are canceled by now, so no more files can follow.
+    let mut files = Vec::new();
+    for entry in entries_after(state, tenant, conversation, seq - 1).await? {
+        match &entry.kind {
+            EntryKind::ChannelEvent(event) => {
+                let is_edit = matches!(ChatDetails::decode(&event.details).action, ChatAction::Edit { .. });
+                if entry.seq == seq || event.of == Some(seq) || (is_edit && event.target == Some(seq)) {
+                    files.extend_from_slice(&event.files);
+                }
+            }
+            EntryKind::File {
+                file, author, private, ..
+            } if files.contains(file) => {
+                if let Some(FileState::Whole(head)) = state.query(tenant, query::File(*file)).await? {
+                    files::routes::delete_file(state, identity, &head).await?;
+                }
+                redact_copies(state, identity, &entry, Removal::Whole).await?;
+                let kind = match private {
+                    true => RedactedKind::Note(identity.principal()),
+                    false => RedactedKind::Message(author.clone()),
+                };
+                replace(state, identity, &entry, None, kind).await?;
+            }
+            _ => {}
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,314 @@
+//! Tests of outbound email, from the request to the MIME message.
+
+mod fixture;
+
+use routing::conversation::email::Mailbox;
+use serde_json::{Value, json};
+use testing::uploads::PNG;
+use testing::{TestNode, agent, customer, supervisor};
+
+use self::fixture::{HANA, MAILBOX, Thread, envelope, parse};
+
+const SUPPLIER: &str = "sales@maker.example";
+const MAX: &str = "max@example.org";
+
+fn email_to(address: &str, text: &str) -> Value {
+    json!({"to": [{"address": address}], "body": {"text": text}})
+}
+
+fn addresses(list: &Value) -> Vec<&str> {
+    list.as_array()
+        .unwrap()
+        .iter()
+        .map(|mailbox| mailbox["address"].as_str().unwrap())
+        .collect()
+}
+
+#[tokio::test]
+async fn a_reply_is_one_email_with_everything() {
+    let thread = Thread::new(json!({"name": "Shop", "signature": "Regards, {{ agent }}"})).await;
+    thread.post("notes", json!({"body": {"text": "internal"}})).await;
+    let image = thread.upload("name=map.png&staged=true", PNG).await;
+    let list = thread.upload("name=list.csv&staged=true", b"a,b\n1,2\n").await;
+    let request = json!({
+        "to": [{"address": HANA, "name": "高橋, Hana"}], "bcc": [{"address": "audit@example.com"}],
+        "cc": [{"address": "taro..yamada.@docomo.ne.jp"}, {"address": "a@bücher.example"}, {"address": HANA}],
+        "body": {"text": format!("**明日** ![](cid:{})", image["file"].as_str().unwrap()), "media_type": "text/markdown"},
+        "attachments": [list["file"]],
+    });
+    let seq = thread.post("emails", request).await;
+    assert_eq!(thread.unsent(), [seq]);
+
+    let mail = thread.send(seq).await.unwrap();
+    assert_eq!(
+        envelope(&mail),
+        [
+            HANA,
+            "\"taro..yamada.\"@docomo.ne.jp",
+            "a@xn--bcher-kva.example",
+            "audit@example.com"
+        ]
+    );
+    assert_eq!(
+        mail.envelope().from().unwrap().user(),
+        format!("support+{}-{seq}", &thread.id[5..])
+    );
+    assert!(!String::from_utf8(mail.formatted()).unwrap().contains("audit@"));
+    let sent = parse(&mail);
+    assert_eq!(sent.subject, "Re: Order 7");
+    assert_eq!(sent.references, ["<0@example.org>", "<1@example.org>"]);
+    assert_eq!(sent.from.as_ref().unwrap().name.as_deref(), Some("aiko (Shop)"));
+    assert_eq!((sent.to[0].name.as_deref(), sent.cc.len()), (Some("高橋, Hana"), 2));
+    assert!(sent.text.contains("Regards, aiko") && sent.text.contains("> Where is <it>?"));
+    assert!(!sent.text.contains("internal") && sent.header("auto-submitted").is_none());
+    let html = sent.html.unwrap();
+    assert!(html.contains("<strong>明日</strong>") && html.contains("&lt;it&gt;"));
+    let files: Vec<_> = sent
+        .attachments
+        .iter()
+        .map(|file| (file.is_inline, &file.content[..]))
+        .collect();
+    assert_eq!(files, [(true, PNG), (false, b"a,b\n1,2\n".as_slice())]);
+}
+
+#[tokio::test]
+async fn a_text_file_is_labeled_with_its_charset() {
+    let thread = Thread::new(json!({})).await;
+    let content = "品名,数量\n".as_bytes();
+    let mut request = email_to(HANA, "Your order");
+    request["attachments"] = json!([thread.upload("name=order.csv&staged=true", content).await["file"]]);
+    let mail = thread.send(thread.post("emails", request).await).await.unwrap();
+    let raw = String::from_utf8(mail.formatted()).unwrap().to_lowercase();
+    assert!(
+        raw.split_once("order.csv").unwrap().1.contains("charset=utf-8"),
+        "{raw}"
+    );
+    assert_eq!(parse(&mail).attachments[0].content[..], content[..]);
+}
+
+#[tokio::test]
+async fn a_retry_sends_nothing_more() {
+    let thread = Thread::new(json!({})).await;
+    let mut body = email_to(HANA, "Attached.");
+    body["attachments"] = json!([thread.upload("staged=true", PNG).await["file"]]);
+    for _ in 0..2 {
+        let mut request = TestNode::request(
+            "POST",
+            &thread.path("emails"),
+            Some(&agent("aiko")),
+            Some(body.to_string()),
+        );
+        request.headers_mut().insert("idempotency-key", "7-1".parse().unwrap());
+        TestNode::send(&thread.rig.public, request).await.ok();
+    }
+    assert_eq!(thread.unsent().len(), 1);
+}
+
+#[tokio::test]
+async fn files_before_an_ordinary_message_join_its_reply_to_all() {
+    let thread = Thread::new(json!({})).await;
+    let first = thread.upload("name=a.png", PNG).await["receipt"]["seq"]
+        .as_u64()
+        .unwrap();
+    thread.upload("name=internal.png&private=true", PNG).await;
+    thread.upload("name=b.png", PNG).await;
+    let seq = thread.post("messages", json!({"body": {"text": "Both."}})).await;
+    assert!(thread.send(first).await.is_none());
+    assert_eq!(thread.unsent(), [seq]);
+
+    let mail = thread.send(seq).await.unwrap();
+    assert_eq!(envelope(&mail), [HANA, MAX]);
+    let names: Vec<_> = parse(&mail).attachments.into_iter().map(|file| file.name).collect();
+    assert_eq!(names, ["a.png", "b.png"]);
+    let recorded = thread.last_email().await;
+    assert_eq!((&recorded["of"], addresses(&recorded["cc"])), (&json!(seq), vec![MAX]));
+}
+
+#[tokio::test]
+async fn an_automatic_message_goes_only_to_the_requester_and_quotes_nothing() {
+    let thread = Thread::new(json!({"signature": "Regards"})).await;
+    let mut message = thread
+        .message(thread.post("messages", json!({"body": {"text": "Received."}})).await)
+        .await;
+    message.is_automatic = true;
+    let mail = thread.compose(&message, &thread.prepare(&message).await.unwrap());
+    assert_eq!(envelope(&mail), [HANA]);
+    assert_eq!(parse(&mail).text.trim(), "Received.");
+    assert_eq!(mail.headers().get_raw("Auto-Submitted"), Some("auto-replied"));
+}
+
+#[tokio::test]
+async fn a_side_conversation_never_reaches_the_customer() {
+    let thread = Thread::new(json!({})).await;
+    let mut forward = email_to(SUPPLIER, "secret question");
+    forward["mode"] = json!("forward");
+    let side = thread.post("emails", forward).await;
+    let sent = parse(&thread.send(side).await.unwrap());
+    assert_eq!(sent.subject, "Fwd: Order 7");
+    assert!(sent.text.contains("Where is <it>?") && sent.references.is_empty());
+
+    let header = format!("In-Reply-To: {}\r\n", sent.message_id.unwrap());
+    for sender in [HANA, MAX, SUPPLIER] {
+        thread.receive(sender, &header, "secret answer").await;
+        assert_eq!(thread.last_email().await["side"], side, "{sender}");
+    }
+    let answer = thread.last_email().await["of"].clone();
+    let draft = thread.draft(&format!("mode=side&in_reply_to={answer}")).await;
+    assert_eq!(
+        (addresses(&draft["to"]), addresses(&draft["cc"])),
+        (vec![SUPPLIER], vec![])
+    );
+    let mut mistake = email_to(HANA, "Thanks");
+    mistake["in_reply_to"] = answer;
+    assert_eq!(
+        thread.try_post("emails", mistake).await.problem(),
+        (422, "invalid_value")
+    );
+
+    let seq = thread.post("messages", json!({"body": {"text": "Tomorrow."}})).await;
+    let mail = thread.send(seq).await.unwrap();
+    assert_eq!(envelope(&mail), [HANA, MAX]);
+    assert!(!parse(&mail).text.contains("secret"));
+    assert_eq!(mail.headers().get_raw("In-Reply-To"), Some("<1@example.org>"));
+}
+
+#[tokio::test]
+async fn a_stranger_is_only_suggested() {
+    for (settings, cc) in [
+        (json!({}), vec![MAX, "new@example.org"]),
+        (json!({"authserv_id": "mx.shop.example"}), vec![MAX]),
+    ] {
+        let thread = Thread::new(settings).await;
+        let sent = thread
+            .send(thread.post("messages", json!({"body": {"text": "Soon."}})).await)
+            .await
+            .unwrap();
+        let reply = format!("In-Reply-To: {}\r\n", parse(&sent).message_id.unwrap());
+        thread.receive("eve@example.com", &reply, "Add me.").await;
+        let draft = thread.draft("mode=reply_all").await;
+        assert_eq!(
+            (addresses(&draft["cc"]), addresses(&draft["suggested"])),
+            (vec![MAX], vec!["eve@example.com"])
+        );
+        assert!(!draft["quoted"].as_str().unwrap().contains("Add me."));
+
+        thread
+            .receive(
+                HANA,
+                &format!("{reply}Cc: {MAX}, eve@example.com, new@example.org\r\n"),
+                "Hello",
+            )
+            .await;
+        let draft = thread.draft("mode=reply_all").await;
+        assert_eq!(addresses(&draft["cc"]), cc);
+        assert_eq!(draft["unverified"], json!(cc[1..]));
+
+        thread.post("emails", email_to(HANA, "Only for you.")).await;
+        assert_eq!(thread.draft("mode=reply_all").await["cc"], json!([]));
+    }
+}
+
+#[tokio::test]
+async fn a_new_email_is_not_a_reply() {
+    let mut thread = Thread::new(json!({})).await;
+    let start = json!({"channel": "email", "to": {"address": MAX}, "attributes": {"subject": "Your repair"}});
+    let started = thread.rig.post("/v1/conversations", &agent("aiko"), start).await.ok();
+    thread.id = started["receipt"]["conversation"].as_str().unwrap().to_owned();
+    let first = parse(
+        &thread
+            .send(thread.post("emails", email_to(MAX, "Ready.")).await)
+            .await
+            .unwrap(),
+    );
+    let second = parse(
+        &thread
+            .send(thread.post("emails", email_to(MAX, "Still ready.")).await)
+            .await
+            .unwrap(),
+    );
+    assert_eq!([first.subject, second.subject], ["Your repair", "Re: Your repair"]);
+    assert_eq!(second.references, [first.message_id.unwrap()]);
+}
+
+#[tokio::test]
+async fn invalid_emails_are_refused() {
+    let thread = Thread::new(json!({"attachments_max_mb": 1})).await;
+    let large = thread.upload("staged=true", &vec![1; (1 << 20) + 1]).await;
+    let note = thread.post("notes", json!({"body": {"text": "internal"}})).await;
+    let other = thread.rig.waiting_conversation().await;
+    let foreign = thread.upload_to(&other, &supervisor(), "name=a.png", PNG).await;
+    for (field, value, code) in [
+        ("to", json!([]), "missing_field"),
+        (
+            "cc",
+            json!([{"address": "a@example.org, b@example.org"}]),
+            "invalid_address",
+        ),
+        ("cc", json!([{"address": "a\r\nb@example.org"}]), "invalid_address"),
+        ("bcc", json!([{"address": "Support+x@shop.example"}]), "own_address"),
+        ("cc", json!(vec![json!({"address": MAX}); 50]), "too_many_recipients"),
+        ("subject", json!("one\ntwo"), "invalid_value"),
+        ("attachments", json!([large["file"]]), "email_too_large"),
+        ("attachments", json!([foreign["file"]]), "unknown_file"),
+        ("in_reply_to", json!(note), "unknown_entry"),
+        ("account", json!("other"), "no_channel_account"),
+        ("epoch", json!(99), "stale_epoch"),
+    ] {
+        let mut request = email_to(HANA, "Hello");
+        request[field] = value;
+        assert_eq!(thread.try_post("emails", request).await.problem().1, code, "{field}");
+    }
+    let by_customer = thread
+        .rig
+        .post(&thread.path("emails"), &customer("hana"), email_to(MAX, "Hello"))
+        .await;
+    assert_eq!(by_customer.status, 403);
+    assert!(thread.unsent().is_empty());
+}
+
+#[tokio::test]
+async fn headers_stay_well_formed() {
+    let thread = Thread::new(json!({})).await;
+    let message = thread
+        .message(thread.post("emails", email_to(HANA, "Hello")).await)
+        .await;
+    let mut email = thread.prepare(&message).await.unwrap();
+    let broken = "one\r\nX-Two: 2".to_owned();
+    email.headers.cc = vec![
+        Mailbox {
+            name: None,
+            address: "a.long.address@example.org".to_owned()
+        };
+        49
+    ];
+    email.headers.to[0].name = Some(broken.clone());
+    email.headers.references = (0..300).map(|number| format!("<{number}@example.org>")).collect();
+    email.headers.references.push(broken.clone());
+    email.headers.subject = broken;
+    let mail = thread.compose(&message, &email);
+    assert!(
+        mail.formatted()
+            .split(|byte| *byte == b'\n')
+            .all(|line| line.len() < 998)
+    );
+    let sent = parse(&mail);
+    assert!(sent.header("x-two").is_none());
+    assert_eq!(sent.references[0], "<0@example.org>");
+    assert_eq!(sent.references.last().unwrap(), "<299@example.org>");
+}
+
+#[tokio::test]
+async fn plus_addresses_follow_the_provider() {
+    for (settings, has_reply_to) in [
+        (json!({"smtp": "smtp://smtp.office365.com"}), true),
+        (json!({"plus_addressing": "off"}), false),
+    ] {
+        let thread = Thread::new(settings).await;
+        let mail = thread
+            .send(thread.post("emails", email_to(HANA, "Hello")).await)
+            .await
+            .unwrap();
+        assert_eq!(mail.envelope().from().unwrap().to_string(), MAILBOX);
+        assert_eq!(mail.headers().get_raw("Reply-To").is_some(), has_reply_to);
+    }
+}

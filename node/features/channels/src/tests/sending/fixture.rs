@@ -1,0 +1,157 @@
+//! An email conversation on the in-memory backend, which runs no delivery loop.
+
+use lettre::Message;
+use policy::resources::EmailService;
+use routing::conversation::channels::DeliveryState;
+use serde_json::{Value, json};
+use testing::{AIKO, OWN_TENANT, TestNode, TestResponse, agent, supervisor};
+use text::markdown;
+
+use crate::email::compose::Composer;
+use crate::email::inbound::{IngestResult, ingest};
+use crate::email::mailboxes::TenantMailbox;
+use crate::email::outgoing;
+use crate::message::{OutboundEmail, OutboundMessage};
+
+pub(super) const MAILBOX: &str = "support@shop.example";
+pub(super) const HANA: &str = "hana@example.org";
+
+/// A conversation that Hana started with a copy to Max, and that is assigned to Aiko.
+pub(super) struct Thread {
+    pub rig: TestNode,
+    pub id: String,
+    settings: EmailService,
+}
+
+impl Thread {
+    pub(super) async fn new(mut settings: Value) -> Self {
+        let rig = crate::tests::rig().await;
+        settings["address"] = json!(MAILBOX);
+        if settings["smtp"].is_null() {
+            settings["smtp"] = json!("smtp://127.0.0.1:9");
+        }
+        rig.resource("channel", "account", json!({"channel": "email", "email": settings}))
+            .await
+            .ok();
+        let mut thread = Self {
+            rig,
+            id: String::new(),
+            settings: serde_json::from_value(settings).unwrap(),
+        };
+        let headers = "Cc: max@example.org\r\nMessage-ID: <1@example.org>\r\nReferences: <0@example.org>\r\n";
+        thread.receive(HANA, headers, "Where is <it>?").await;
+        let page = thread.rig.get("/v1/conversations", &supervisor()).await.ok();
+        thread.id = page["conversations"][0]["conversation"].as_str().unwrap().to_owned();
+        let path = format!("/v1/conversations/{}", thread.id);
+        thread
+            .rig
+            .call("PATCH", &path, &supervisor(), json!({"assignee": AIKO}))
+            .await
+            .ok();
+        thread
+    }
+
+    pub(super) async fn receive(&self, from: &str, headers: &str, text: &str) {
+        let mailboxes = TenantMailbox::list(&self.rig.state, OWN_TENANT).await.unwrap();
+        let raw = format!("{headers}From: {from}\r\nTo: {MAILBOX}\r\nSubject: Order 7\r\n\r\n{text}");
+        let result = ingest(&self.rig.state, &mailboxes[0], (MAILBOX, from), raw.as_bytes()).await;
+        assert!(matches!(result, IngestResult::Accepted));
+    }
+
+    pub(super) fn path(&self, route: &str) -> String {
+        format!("/v1/conversations/{}/{route}", self.id)
+    }
+
+    pub(super) async fn try_post(&self, route: &str, body: Value) -> TestResponse {
+        self.rig.post(&self.path(route), &agent("aiko"), body).await
+    }
+
+    /// Returns the new entry's sequence number.
+    pub(super) async fn post(&self, route: &str, body: Value) -> u64 {
+        self.try_post(route, body).await.ok()["seq"].as_u64().unwrap()
+    }
+
+    pub(super) async fn upload(&self, query: &str, content: &[u8]) -> Value {
+        self.upload_to(&self.id, &agent("aiko"), query, content).await
+    }
+
+    pub(super) async fn upload_to(&self, id: &str, token: &str, query: &str, content: &[u8]) -> Value {
+        let path = format!("/v1/conversations/{id}/files?{query}");
+        let response = testing::uploads::send(&self.rig, "POST", &path, token, &[], content).await;
+        assert_eq!(response.status(), 201);
+        serde_json::from_slice(&axum::body::to_bytes(response.into_body(), usize::MAX).await.unwrap()).unwrap()
+    }
+
+    pub(super) async fn draft(&self, query: &str) -> Value {
+        self.rig
+            .get(&self.path(&format!("emails/draft?{query}")), &agent("aiko"))
+            .await
+            .ok()
+    }
+
+    async fn contents(&self) -> Vec<Value> {
+        let page = self.rig.get(&self.path("entries"), &supervisor()).await.ok();
+        page["entries"]
+            .as_array()
+            .unwrap()
+            .iter()
+            .map(|entry| entry["content"].clone())
+            .collect()
+    }
+
+    pub(super) async fn last_email(&self) -> Value {
+        self.contents()
+            .await
+            .into_iter()
+            .rfind(|content| content["kind"] == "email")
+            .unwrap()
+    }
+
+    /// Returns the entries in the outbox.
+    pub(super) fn unsent(&self) -> Vec<u64> {
+        let state = self.rig.node.state.read();
+        let (tenant, id) = (state.tenant(OWN_TENANT).unwrap(), self.id.parse().unwrap());
+        (1..100)
+            .filter(|seq| matches!(tenant.route(id, *seq), DeliveryState::Unsent(_)))
+            .collect()
+    }
+
+    /// Returns an entry as the delivery loop would pass it on.
+    pub(super) async fn message(&self, seq: u64) -> OutboundMessage {
+        let contents = self.contents().await;
+        let body = &contents[seq as usize - 1]["body"];
+        let text = body["text"].as_str().unwrap_or_default();
+        let mut message = OutboundMessage {
+            conversation: self.id.parse().unwrap(),
+            seq,
+            ..OutboundMessage::example(HANA, text)
+        };
+        message.content.is_markdown = body["media_type"] == markdown::MEDIA_TYPE;
+        message
+    }
+
+    pub(super) async fn prepare(&self, message: &OutboundMessage) -> Option<OutboundEmail> {
+        outgoing::prepare(&self.rig.state, OWN_TENANT, message).await.unwrap()
+    }
+
+    pub(super) fn compose(&self, message: &OutboundMessage, email: &OutboundEmail) -> Message {
+        Composer::new(&self.settings, "")
+            .unwrap()
+            .compose(message, email)
+            .unwrap()
+    }
+
+    /// Returns the email that leaves for an entry, if any.
+    pub(super) async fn send(&self, seq: u64) -> Option<Message> {
+        let message = self.message(seq).await;
+        Some(self.compose(&message, &self.prepare(&message).await?))
+    }
+}
+
+pub(super) fn parse(mail: &Message) -> mail::Message {
+    mail::parse(&mail.formatted()).unwrap()
+}
+
+pub(super) fn envelope(mail: &Message) -> Vec<String> {
+    mail.envelope().to().iter().map(ToString::to_string).collect()
+}

@@ -1,0 +1,295 @@
+//! Redaction of one message, note or file, and of the copies that the cluster made of it.
+
+mod emails;
+mod quotes;
+mod subject;
+
+use std::collections::BTreeMap;
+
+use axum::extract::State;
+use channels::inbound::redaction::{PLACEHOLDER, Removal, redact_copies};
+use engine::http::caller::Caller;
+use engine::http::input::{JsonBody, PathParams};
+use engine::message_text::full_text;
+use engine::query::{self, FileState};
+use engine::service::privacy;
+use engine::service::receipt::ReceiptBody;
+use engine::service::request_key::RequestKey;
+use engine::{AppState, Reply, routes};
+use protocol::access::{Action, Identity};
+use protocol::audio_notes::transcript_of;
+use protocol::frames::Text;
+use protocol::messaging::ChatDetails;
+use routing::command::{Body, Command, RedactedKind, Redaction, Value};
+use routing::conversation::channels::TRANSCRIPT_OF;
+use routing::conversation::files::ORIGINAL_EMAIL;
+use routing::event::{ConversationView, Entry, EntryKind};
+use routing::ids::{ConversationId, FileId, Seq};
+use routing::limits::{ATTRIBUTE_VALUE_MAX_BYTES, BODY_MAX_BYTES};
+use routing::platform::holds::HoldTarget;
+use routing::platform::keys::Slot;
+use runtime::problem::Problem;
+use serde::Deserialize;
+use utoipa::ToSchema;
+use utoipa_axum::router::OpenApiRouter;
+
+/// The maximum number of substrings in one request.
+const SUBSTRINGS_MAX: usize = 32;
+/// The minimum length in bytes of removed text that is also removed from attributes. Shorter text matches by chance.
+const COPY_MIN_BYTES: usize = 6;
+
+/// Returns the public route that redacts a transcript entry.
+pub fn routes() -> OpenApiRouter<AppState> {
+    OpenApiRouter::new().routes(routes!(redact_entry))
+}
+
+/// A request to redact a transcript entry.
+#[derive(Debug, Default, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields, default)]
+pub struct RedactEntryRequest {
+    /// The exact texts to remove, wherever they occur in the entry. Omit this field to redact the whole entry.
+    #[schema(min_items = 1, max_items = 32)]
+    pub substrings: Option<Vec<String>>,
+}
+
+/// Permanently redacts a message, note or file.
+///
+/// The whole entry, or each occurrence of the given substrings, is replaced with `[redacted]`. A file is deleted. The
+/// stored originals of emails that can contain the text are deleted, and emailed copies of the transcript are redacted.
+/// An email also loses its HTML, and its subject is redacted like its text. Redact an `email` entry to remove text from
+/// the subject alone. A message from a messaging service also loses its details and edits, and a `channel_event` entry
+/// such as an echo can be redacted itself. The conversation may be open, closed or archived.
+///
+/// # Errors
+///
+/// - 404 `unknown_conversation` if the conversation does not exist or is not visible to the caller.
+/// - 404 `unknown_entry` if the conversation has no such entry.
+/// - 409 `legal_hold` if the conversation is under a legal hold.
+/// - 422 `invalid_value` if the entry is not a message, note, file, email or channel event, or does not contain one of the substrings.
+#[utoipa::path(
+    post, path = "/v1/conversations/{conversation}/entries/{seq}/redact", tag = "messages", request_body = RedactEntryRequest,
+    params(("conversation" = String, Path, description = "`conv_…`"), ("seq" = u64, Path, description = "The sequence number of the entry.")),
+    responses((status = 200, body = ReceiptBody)),
+    extensions(("x-permission" = json!("data:erase")))
+)]
+pub async fn redact_entry(
+    State(state): State<AppState>,
+    Caller(identity): Caller,
+    PathParams((conversation, seq)): PathParams<(ConversationId, Seq)>,
+    JsonBody(RedactEntryRequest { substrings }): JsonBody<RedactEntryRequest>,
+) -> Reply<ReceiptBody> {
+    let tenant = identity.tenant;
+    let view = state.authorize(&identity, Action::Read, conversation).await?;
+    let found = state.query(tenant, query::EntryVersion { conversation, seq }).await?;
+    let unknown = || Problem::not_found("unknown_entry", format!("the conversation has no entry {seq}"));
+    let (entry, slot) = found.ok_or_else(unknown)?;
+    let (mut command, removed) = redaction(&identity, &view, (&entry, slot), substrings.as_deref())?;
+    // An emailed transcript contains only the entries that the customer can see.
+    let is_public = entry.kind.for_customer();
+    let mut copies = Vec::new();
+    for id in privacy::derived_from(&state, tenant, vec![conversation]).await? {
+        copies.extend(state.query(tenant, query::Conversation(id)).await?);
+    }
+    let source = Value::Text(conversation.to_string());
+    copies.retain(|copy| {
+        is_public && copy.started_at_ms >= entry.at_ms && copy.attributes.get(TRANSCRIPT_OF) == Some(&source)
+    });
+    let affected = copies.iter().chain([&view]);
+    let affected: Vec<_> = affected
+        .map(|view| HoldTarget::Conversation(view.conversation))
+        .collect();
+    privacy::must_not_be_held(&state, tenant, &affected).await?;
+
+    let subject = match substrings {
+        None => subject::Subject::introduced_by(&crate::export::all_emails(&state, tenant, conversation).await?, seq),
+        Some(_) => None,
+    };
+    let attributes = BTreeMap::from_iter(subject.as_ref().and_then(|subject| subject.attribute(&view)));
+    if let Command::Redact(redaction) = &mut command {
+        redaction.attributes.retain(|name, _| !attributes.contains_key(name));
+    }
+
+    // The entry itself comes last, so that an interrupted request can be retried.
+    if let EntryKind::File { file, .. } = entry.kind {
+        delete_file(&state, &identity, file).await?;
+    }
+    let emails = emails::EmailRedaction {
+        state: &state,
+        identity: &identity,
+        target: &entry,
+        substrings: substrings.as_deref(),
+        removed: &removed,
+        subject: subject.as_ref(),
+        attributes: &attributes,
+    };
+    emails.apply(conversation).await?;
+    let remove_parts = |text: &mut String| *text = remove(text, substrings.as_deref().unwrap_or_default(), usize::MAX);
+    let removal = match substrings {
+        Some(_) => Removal::Part(&remove_parts),
+        None => Removal::Whole,
+    };
+    redact_copies(&state, &identity, &entry, removal).await?;
+    for copy in &copies {
+        let conversation = copy.conversation;
+        emails.apply(conversation).await?;
+        if let Some((entry, slot)) = state
+            .query(tenant, query::EntryVersion { conversation, seq: 1 })
+            .await?
+        {
+            let (command, _) = redaction(&identity, copy, (&entry, slot), None)?;
+            let _ = state.submit(&identity, RequestKey::own(), command).await?;
+        }
+    }
+    state.submit(&identity, RequestKey::own(), command).await
+}
+
+/// Builds the command that redacts `substrings` in an entry, or the whole entry if there are none. Also returns
+/// the removed texts that are long enough to look for elsewhere.
+fn redaction(
+    identity: &Identity,
+    view: &ConversationView,
+    (entry, expected): (&Entry, Option<Slot>),
+    substrings: Option<&[String]>,
+) -> Result<(Command, Vec<String>), Problem> {
+    let invalid = |detail: &str| Problem::invalid("invalid_value", "/substrings", detail);
+    let (mut kind, body) = match &entry.kind {
+        EntryKind::Message { author, body } => (RedactedKind::Message(author.clone()), Text::from(body)),
+        EntryKind::Note { by, body } => (RedactedKind::Note(by.clone()), Text::from(body)),
+        EntryKind::Whisper { agent, body } => (RedactedKind::Whisper(*agent), Text::from(body)),
+        EntryKind::File { .. } if substrings.is_some() => {
+            return Err(invalid("a file can only be redacted as a whole"));
+        }
+        // Its replacement would be visible to the customer, although the entry is not.
+        EntryKind::File { name, .. } if name == ORIGINAL_EMAIL => {
+            let detail = "redact the email's message instead, or delete this file";
+            return Err(Problem::unprocessable("invalid_value", detail));
+        }
+        EntryKind::File {
+            name, private: true, ..
+        } => (RedactedKind::Note(identity.principal()), Text::plain(name.as_str())),
+        EntryKind::File { author, name, .. } => (RedactedKind::Message(author.clone()), Text::plain(name.as_str())),
+        EntryKind::Email { of, email } => {
+            let subject = Text::plain(email.subject.as_str());
+            (
+                RedactedKind::Email {
+                    of: *of,
+                    email: email.clone(),
+                },
+                subject,
+            )
+        }
+        EntryKind::ChannelEvent(event) => {
+            let kind = match substrings {
+                Some(parts) => Removal::Part(&|text: &mut String| *text = remove(text, parts, usize::MAX)).apply(event),
+                None => Removal::Whole.apply(event),
+            };
+            (kind, Text::plain(ChatDetails::decode(&event.details).all_text()))
+        }
+        _ => {
+            let detail = "only messages, notes, email subjects, channel events and attachments can be redacted";
+            return Err(Problem::unprocessable("invalid_value", detail));
+        }
+    };
+    // A rich message becomes plain text, because its JSON may spell a substring differently.
+    let original = full_text(&body);
+    let text = match substrings {
+        None => PLACEHOLDER.to_owned(),
+        Some(parts) if parts.is_empty() || parts.len() > SUBSTRINGS_MAX => {
+            return Err(invalid("list between 1 and 32 substrings"));
+        }
+        Some(parts)
+            if parts
+                .iter()
+                .any(|part| part.is_empty() || !original.contains(part.as_str())) =>
+        {
+            return Err(invalid("each substring must occur in the entry"));
+        }
+        Some(parts) => remove(&original, parts, BODY_MAX_BYTES),
+    };
+    let mut removed = substrings.map_or_else(|| vec![original.trim().to_owned()], <[String]>::to_vec);
+    removed.retain(|part| part.len() >= COPY_MIN_BYTES);
+    let attributes = attributes_without(view, &removed);
+    if let RedactedKind::Email { email, .. } = &mut kind {
+        (email.subject, email.original) = (text.clone(), None);
+        **email = std::mem::take(&mut **email).fit();
+    }
+    let mut replacement = Body::from(Text::plain(text.as_str()));
+    // A transcript keeps the link to its audio, so that redacting the audio removes the rest of it.
+    if let (EntryKind::Note { body, .. }, Some(_)) = (&entry.kind, transcript_of(&entry.kind)) {
+        replacement.media_type.clone_from(&body.media_type);
+    }
+    let command = Command::Redact(Box::new(Redaction {
+        conversation: entry.conversation,
+        seq: entry.seq,
+        expected,
+        prev_for_customer: entry.prev_for_customer,
+        at_ms: entry.at_ms,
+        kind,
+        body: replacement,
+        attributes,
+        by: identity.principal(),
+    }));
+    Ok((command, removed))
+}
+
+/// Replaces every occurrence of `parts` in `text`, and truncates the result to `max_bytes`. Occurrences that overlap or
+/// touch get one placeholder.
+fn remove(text: &str, parts: &[String], max_bytes: usize) -> String {
+    remove_with(text, parts, vec![false; text.len()], max_bytes)
+}
+
+/// Like [`remove`], but also replaces the bytes of `text` that are marked in `hidden`.
+fn remove_with(text: &str, parts: &[String], mut hidden: Vec<bool>, max_bytes: usize) -> String {
+    for (at, part) in parts.iter().flat_map(|part| text.match_indices(part.as_str())) {
+        hidden[at..at + part.len()].fill(true);
+    }
+    let mut result = String::new();
+    for (at, character) in text.char_indices() {
+        if !hidden[at] {
+            result.push(character);
+        } else if at == 0 || !hidden[at - 1] {
+            result.push_str(PLACEHOLDER);
+        }
+    }
+    result.truncate(result.floor_char_boundary(max_bytes));
+    result
+}
+
+/// Returns the new values of the text attributes that repeat any of `removed`, such as an email's subject or a question
+/// that a bot could not answer.
+fn attributes_without(view: &ConversationView, removed: &[String]) -> BTreeMap<String, String> {
+    let changed = view.attributes.iter().filter_map(|(name, value)| {
+        let Value::Text(old) = value else { return None };
+        // An attribute that holds a long message is truncated.
+        let is_truncated_copy =
+            old.len() > ATTRIBUTE_VALUE_MAX_BYTES / 8 && removed.iter().any(|part| part.starts_with(old.as_str()));
+        let new = match is_truncated_copy {
+            true => PLACEHOLDER.to_owned(),
+            false => remove(old, removed, ATTRIBUTE_VALUE_MAX_BYTES),
+        };
+        (new != *old && name != TRANSCRIPT_OF).then(|| (name.clone(), new))
+    });
+    changed.collect()
+}
+
+async fn delete_file(state: &AppState, identity: &Identity, file: FileId) -> Result<(), Problem> {
+    match state.query(identity.tenant, query::File(file)).await? {
+        Some(FileState::Whole(head)) => files::routes::delete_file(state, identity, &head).await,
+        _ => Ok(()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn overlapping_substrings_are_removed_together() {
+        let parts = ["暗証 12", "1234"].map(str::to_owned);
+        assert_eq!(
+            remove("暗証 1234, again 1234.", &parts, 100),
+            "[redacted], again [redacted]."
+        );
+        assert_eq!(remove("nothing", &parts, 4), "noth");
+    }
+}

@@ -1,0 +1,84 @@
+//! The settings with which a new workspace can take its first chat.
+
+use engine::service::request_key::RequestKey;
+use engine::{AppState, query};
+use policy::calendars::day_starts;
+use policy::resources::{Widget, id_of};
+use protocol::access::Identity;
+use routing::command::Command;
+use routing::ids::{AgentId, QueueId, TenantId};
+use routing::settings::resources::{ResourceChange, ResourceContent};
+use routing::settings::{AgentSettings, Classification, QueueSettings};
+use runtime::clock::now_ms;
+use runtime::problem::Problem;
+use serde_json::json;
+
+use super::service::{settings_of, workspace_name};
+
+const QUEUE_NAME: &str = "Support";
+const WIDGET_NAME: &str = "website";
+
+/// Gives a workspace a time zone, a default queue that its owner serves, and a chat widget for the node's own test page.
+///
+/// A workspace that already has another queue was configured by the operator, and stays unchanged.
+pub(super) async fn create(
+    state: &AppState,
+    tenant: TenantId,
+    owner: AgentId,
+    time_zone: Option<&str>,
+) -> Result<(), Problem> {
+    // The ID is the same each time, so that a repeated setup completes an interrupted one.
+    let queue = QueueId(owner.0);
+    let policy = state.query(tenant, query::Settings).await?.policy;
+    if policy.queues.keys().any(|other| *other != queue) {
+        return Ok(());
+    }
+    let by = Identity::operator(tenant, "setup");
+    let mut settings = AgentSettings::clone(&*settings_of(state, (tenant, owner)).await?);
+    settings.queues.entry(queue).or_default();
+    settings.can_self_assign = true;
+    let mut commands = vec![
+        Command::PutQueue {
+            queue,
+            settings: QueueSettings::named(QUEUE_NAME),
+        },
+        // Without an explicit fallback, adding a second queue would leave new conversations without one.
+        Command::PutRules {
+            rules: policy.rules.clone(),
+            fallback: Some(Classification {
+                queues: vec![queue],
+                ..Classification::default()
+            }),
+        },
+        Command::PutAgent { agent: owner, settings },
+    ];
+    // A browser can report a zone that this server does not know, which must not prevent the setup.
+    if let Some(zone) = time_zone.filter(|_| policy.routing.time_zone.is_empty())
+        && let Ok(day_starts_ms) = day_starts(zone, now_ms())
+    {
+        let mut settings = policy.routing.clone();
+        (settings.time_zone, settings.day_starts_ms) = (zone.to_owned(), day_starts_ms);
+        commands.push(Command::PutRouting { settings });
+    }
+    if state.resource::<Widget>(tenant, WIDGET_NAME).await?.is_none() {
+        let widget = json!({"origins": [&*state.public_url], "title": {"en": workspace_name(state, tenant)}});
+        // Resources are stored with their defaults filled in.
+        let body = serde_json::from_value::<Widget>(widget).and_then(|widget| serde_json::to_string(&widget));
+        commands.push(Command::ChangeResources {
+            changes: vec![ResourceChange {
+                resource: id_of::<Widget>(WIDGET_NAME),
+                expected: None,
+                content: Some(ResourceContent {
+                    body: body.map_err(|_| Problem::internal())?.into(),
+                    needs: Vec::new(),
+                }),
+            }],
+            by: by.principal(),
+            note: String::new(),
+        });
+    }
+    for command in commands {
+        let _receipt = state.submit(&by, RequestKey::own(), command).await?;
+    }
+    Ok(())
+}

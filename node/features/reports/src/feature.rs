@@ -1,0 +1,32 @@
+//! Registers the reports on conversations and their scheduler with a node.
+
+use std::sync::Arc;
+
+use axum::http::Extensions;
+use engine::actors::sink::Sink;
+use engine::{AppState, Feature};
+use utoipa_axum::router::OpenApiRouter;
+
+use crate::schedule::Scheduler;
+use crate::{insights, routes};
+
+/// The node feature that provides reports on conversations and sends scheduled ones.
+pub struct ReportsFeature;
+
+impl Feature for ReportsFeature {
+    fn install(&self, extensions: &mut Extensions) {
+        extensions.insert(insights::EmbeddingCache::default());
+    }
+
+    fn public_routes(&self) -> OpenApiRouter<AppState> {
+        routes::public().merge(insights::public())
+    }
+
+    fn admin_routes(&self) -> OpenApiRouter<AppState> {
+        routes::admin().merge(insights::admin())
+    }
+
+    fn sinks(&self, state: &AppState) -> Vec<Arc<dyn Sink>> {
+        vec![Arc::new(Scheduler { state: state.clone() })]
+    }
+}

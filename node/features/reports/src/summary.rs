@@ -1,0 +1,283 @@
+//! Builds a report, and the list behind each of its numbers.
+
+use std::cmp::Reverse;
+
+use engine::http::input::page_limit;
+use engine::measures::{CostRates, Measure, MeasureConversations, Measurement, Measurements, ReportMetric, Selection};
+use engine::service::scope::search_scope;
+use engine::{AppState, query};
+use policy::resources::{Costs, ReportDimension, ReportKind, ReportLanguage};
+use protocol::access::Identity;
+use runtime::problem::Problem;
+
+use crate::calendar::CalendarInterval;
+use crate::labels::{api_name, label};
+use crate::model::{
+    AgentIntervalPage, ReportConversationPage, ReportGroup, ReportPeriod, ReportPoint, ReportSummary, ReportValue,
+};
+use crate::params::{IntervalParams, ListParams, NumberPosition, ReportRequest};
+use crate::period::Period;
+use crate::{layout, workload};
+
+/// The most revenue columns. Visitors can report orders in any currency.
+const CURRENCIES_MAX: usize = 30;
+const LIST_PAGE_MAX: usize = 100;
+
+/// A validated request with its defaults filled in.
+pub(crate) struct Report<'a> {
+    state: &'a AppState,
+    identity: &'a Identity,
+    kind: ReportKind,
+    period: Period,
+    previous: Option<Period>,
+    interval: CalendarInterval,
+    by: ReportDimension,
+    filters: Vec<(ReportDimension, String)>,
+    costs: Option<Costs>,
+}
+
+fn invalid(detail: &str) -> Problem {
+    Problem::bad_request("bad_parameter", detail)
+}
+
+fn values(measurements: &[Measurement]) -> Vec<ReportValue> {
+    measurements.iter().copied().map(ReportValue::from).collect()
+}
+
+impl<'a> Report<'a> {
+    pub(crate) async fn new(
+        state: &'a AppState,
+        identity: &'a Identity,
+        request: ReportRequest,
+    ) -> Result<Self, Problem> {
+        let period = Period::load(state, identity.tenant, &request.from, &request.to, request.time_zone).await?;
+        let costs = match request.report {
+            ReportKind::Business => state.resource(identity.tenant, Costs::NAME).await?,
+            _ => None,
+        };
+        Ok(Self {
+            state,
+            identity,
+            kind: request.report,
+            previous: period.comparison(request.compare),
+            interval: request.interval.unwrap_or(period.default_interval()),
+            period,
+            by: request.by.unwrap_or(layout::default_dimension(request.report)),
+            filters: request.filters,
+            costs,
+        })
+    }
+
+    fn selection(&self, period: &Period) -> Selection {
+        Selection {
+            from_ms: period.from_ms,
+            until_ms: period.until_ms,
+            filters: self.filters.clone(),
+            queues: self.identity.queues.clone(),
+            costs: CostRates::default(),
+        }
+    }
+
+    async fn count(&self, selection: Selection) -> Result<Measurements, Problem> {
+        let request = MeasureConversations {
+            selection,
+            measures: vec![ReportMetric::Created.into()],
+            ..MeasureConversations::default()
+        };
+        self.state.query(self.identity.tenant, request).await
+    }
+
+    async fn selection_with_costs(&self, period: &Period) -> Result<Selection, Problem> {
+        let mut selection = self.selection(period);
+        let Some(costs) = &self.costs else { return Ok(selection) };
+        selection.costs = CostRates {
+            per_handle_hour: costs.per_handle_hour,
+            per_bot_conversation: costs.per_bot_conversation,
+            per_conversation: costs.per_conversation.clone(),
+            ..CostRates::default()
+        };
+        if costs.per_month > 0.0 {
+            // Conversations outside the filters and the caller's queues bear their share too.
+            let everything = Selection {
+                from_ms: period.from_ms,
+                until_ms: period.until_ms,
+                ..Selection::default()
+            };
+            let fixed = costs.per_month * period.months();
+            let conversations = self.count(everything).await?.total[0].conversations;
+            if conversations > 0 {
+                selection.costs.overhead = fixed / conversations as f64;
+            } else if selection.filters.is_empty() && selection.queues.is_all() {
+                selection.costs.unallocated = fixed;
+            }
+        }
+        Ok(selection)
+    }
+
+    /// Returns the currency of the costs, and then those of the period's orders, most frequent first.
+    async fn currencies(&self) -> Result<Vec<String>, Problem> {
+        if self.kind != ReportKind::Business {
+            return Ok(Vec::new());
+        }
+        let mut orders = self.count(self.selection(&self.period)).await?.currencies;
+        orders.extend(self.costs.as_ref().map(|costs| (costs.currency.clone(), u64::MAX)));
+        let mut currencies: Vec<String> = orders.keys().cloned().collect();
+        currencies.sort_by_key(|currency| Reverse(orders[currency]));
+        currencies.truncate(CURRENCIES_MAX);
+        Ok(currencies)
+    }
+
+    fn measures(&self, currencies: &[String]) -> Vec<Measure> {
+        let mut measures = Vec::new();
+        for metric in layout::metrics(self.kind).concat() {
+            let in_currency = |currency: String| Measure { metric, currency };
+            match metric {
+                ReportMetric::Revenue => measures.extend(currencies.iter().cloned().map(in_currency)),
+                ReportMetric::Cost | ReportMetric::CostPerContact | ReportMetric::ReturnOnInvestment => {
+                    measures.extend(self.costs.as_ref().map(|costs| in_currency(costs.currency.clone())));
+                }
+                _ => measures.push(metric.into()),
+            }
+        }
+        measures
+    }
+
+    async fn measure(
+        &self,
+        period: &Period,
+        measures: &[Measure],
+        by: Option<ReportDimension>,
+    ) -> Result<(ReportPeriod, Measurements), Problem> {
+        let starts_ms = period.starts(self.interval)?;
+        let request = MeasureConversations {
+            selection: self.selection_with_costs(period).await?,
+            measures: measures.to_vec(),
+            by,
+            starts_ms: starts_ms.clone(),
+        };
+        let measured = match self.kind {
+            ReportKind::Workload => workload::measure(self.state, self.identity.tenant, request).await?,
+            _ => self.state.query(self.identity.tenant, request).await?,
+        };
+        let points = starts_ms.into_iter().zip(&measured.series);
+        let result = ReportPeriod {
+            from: period.first.to_string(),
+            to: period.last.to_string(),
+            totals: values(&measured.total),
+            series: points
+                .map(|(start_ms, point)| ReportPoint {
+                    start_ms,
+                    values: values(point),
+                })
+                .collect(),
+        };
+        Ok((result, measured))
+    }
+
+    fn rows(&self, measured: &Measurements, language: ReportLanguage) -> Vec<ReportGroup> {
+        let by = api_name(self.by);
+        let rows = measured.rows.iter().map(|(key, row)| ReportGroup {
+            label: match (measured.names.get(key), self.by) {
+                _ if key.is_empty() => label(language, &format!("none.{by}")),
+                (Some(name), _) => name.clone(),
+                (None, ReportDimension::Agent | ReportDimension::Queue) => label(language, &format!("deleted.{by}")),
+                (None, ReportDimension::Channel | ReportDimension::HandoffReason) => {
+                    label(language, &format!("{by}.{key}"))
+                }
+                (None, _) => key.clone(),
+            },
+            key: key.clone(),
+            values: values(row),
+        });
+        let mut rows: Vec<ReportGroup> = rows.collect();
+        rows.sort_by_cached_key(|row| (row.key.is_empty(), row.label.to_lowercase()));
+        rows
+    }
+
+    pub(crate) async fn summary(&self, language: ReportLanguage) -> Result<ReportSummary, Problem> {
+        let measures = self.measures(&self.currencies().await?);
+        let (current, measured) = self.measure(&self.period, &measures, Some(self.by)).await?;
+        let previous = match &self.previous {
+            Some(period) => Some(self.measure(period, &measures, None).await?),
+            None => None,
+        };
+        Ok(ReportSummary {
+            title: label(language, &format!("report.{}", api_name(self.kind))),
+            time_zone: self.period.zone.iana_name().unwrap_or("UTC").to_owned(),
+            interval: self.interval,
+            by: self.by,
+            by_label: match (self.kind, self.by) {
+                (ReportKind::Bots, ReportDimension::Agent) => label(language, "by.bot"),
+                (_, by) => label(language, &format!("by.{}", api_name(by))),
+            },
+            metrics: match self.kind {
+                ReportKind::Workload => workload::columns(language),
+                kind => measures
+                    .iter()
+                    .map(|measure| layout::column(kind, measure, language))
+                    .collect(),
+            },
+            rows: self.rows(&measured, language),
+            current,
+            incomplete: measured.incomplete || previous.as_ref().is_some_and(|(_, earlier)| earlier.incomplete),
+            previous: previous.map(|(period, _)| period),
+        })
+    }
+
+    /// Returns the selection that one number was computed from.
+    async fn selection_at(&self, position: NumberPosition) -> Result<Selection, Problem> {
+        let period = match position.previous {
+            true => self
+                .previous
+                .as_ref()
+                .ok_or_else(|| invalid("previous: the report has no comparison period"))?,
+            false => &self.period,
+        };
+        let mut selection = self.selection_with_costs(period).await?;
+        selection.filters.extend(position.row.map(|key| (self.by, key)));
+        if let Some(point) = position.point {
+            let starts_ms = period.starts(self.interval)?;
+            selection.from_ms = *starts_ms
+                .get(point)
+                .ok_or_else(|| invalid("point: the series has no such interval"))?;
+            selection.until_ms = starts_ms.get(point + 1).copied().unwrap_or(period.until_ms);
+        }
+        Ok(selection)
+    }
+
+    pub(crate) async fn agent_intervals(&self, params: IntervalParams) -> Result<AgentIntervalPage, Problem> {
+        if self.kind != ReportKind::Workload {
+            return Err(invalid("report: only `workload` has lists of agents' intervals"));
+        }
+        let (tenant, limit) = (self.identity.tenant, page_limit(params.limit, LIST_PAGE_MAX)?);
+        let selection = self.selection_at(params.position()).await?;
+        let list = workload::IntervalList::new(self.state, tenant, &self.period.zone, selection, &params.metric)?;
+        list.page(params.cursor.as_deref(), limit).await
+    }
+
+    pub(crate) async fn list(&self, params: ListParams) -> Result<ReportConversationPage, Problem> {
+        let currency = params.metric.split_once('.').map(|(_, currency)| currency.to_owned());
+        let measure = self
+            .measures(currency.as_slice())
+            .into_iter()
+            .find(|measure| layout::key(measure) == params.metric);
+        let measure =
+            measure.ok_or_else(|| invalid("metric: this report has no such metric with a list of conversations"))?;
+        let request = query::ListMeasured {
+            selection: self.selection_at(params.position()).await?,
+            measure,
+            scope: search_scope(&*self.state.backend, self.identity).await?,
+            reader: self.identity.into(),
+            order: params.order.unwrap_or_default(),
+            cursor: params.cursor,
+            limit: page_limit(params.limit, LIST_PAGE_MAX)?,
+        };
+        let query::MeasuredPage { found, page } = self.state.query(self.identity.tenant, request).await?;
+        Ok(ReportConversationPage {
+            conversations: found,
+            total: page.total,
+            next_cursor: page.next,
+            incomplete: page.incomplete,
+        })
+    }
+}

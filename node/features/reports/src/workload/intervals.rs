@@ -1,0 +1,229 @@
+//! The lists behind the numbers of the workload report.
+//!
+//! Online time is listed as status intervals, from the presence history. The other metrics depend on an agent's load,
+//! which is stored only as sums, so they are listed by agent and hour.
+
+use std::collections::BTreeMap;
+
+use engine::measures::Selection;
+use engine::reports::{Grouping, Intervals, ReportLine, ReportQuery};
+use engine::{AppState, query};
+use jiff::tz::TimeZone;
+use routing::ids::{AgentId, Millis, TenantId};
+use routing::report::Ratio;
+use routing::view::Presence;
+use runtime::problem::Problem;
+
+use super::{Formula, METRICS, ONLINE_TIME, kpi_query};
+use crate::calendar::CalendarInterval;
+use crate::model::{AgentInterval, AgentIntervalPage, ReportUnit};
+
+/// A start and an exclusive end.
+type Span = (Millis, Millis);
+
+/// The list behind one number.
+pub(crate) struct IntervalList<'a> {
+    state: &'a AppState,
+    tenant: TenantId,
+    zone: &'a TimeZone,
+    kpis: ReportQuery,
+    metric: (&'static str, ReportUnit, Formula),
+}
+
+/// Parses a cursor into the start of a day and the number of that day's intervals on earlier pages.
+fn parse_cursor(cursor: &str) -> Result<(Millis, usize), Problem> {
+    let parts = cursor.split_once('.');
+    parts
+        .and_then(|(day_ms, listed)| day_ms.parse().ok().zip(listed.parse().ok()))
+        .ok_or_else(|| Problem::bad_request("bad_parameter", "cursor: expected the `next_cursor` of a page"))
+}
+
+impl<'a> IntervalList<'a> {
+    pub(crate) fn new(
+        state: &'a AppState,
+        tenant: TenantId,
+        zone: &'a TimeZone,
+        selection: Selection,
+        key: &str,
+    ) -> Result<Self, Problem> {
+        let metric = METRICS.into_iter().find(|metric| metric.0 == key);
+        let unknown = || Problem::bad_request("bad_parameter", "metric: the workload report has no such metric");
+        Ok(Self {
+            state,
+            tenant,
+            zone,
+            kpis: kpi_query(selection)?,
+            metric: metric.ok_or_else(unknown)?,
+        })
+    }
+
+    /// Returns up to `limit` intervals, oldest first. It reads one day at a time, which bounds the size of each query.
+    pub(crate) async fn page(&self, cursor: Option<&str>, limit: usize) -> Result<AgentIntervalPage, Problem> {
+        let (first_day_ms, listed) = cursor.map(parse_cursor).transpose()?.unwrap_or_default();
+        let mut intervals = Vec::new();
+        for day in self.days_with_data().await? {
+            if day.0 < first_day_ms {
+                continue;
+            }
+            let of_day = match self.metric.0 {
+                ONLINE_TIME => self.statuses(day).await?,
+                _ => self.hours(day).await?,
+            };
+            let skipped = if day.0 == first_day_ms { listed } else { 0 };
+            for (index, interval) in of_day.into_iter().enumerate().skip(skipped) {
+                if intervals.len() == limit {
+                    let next_cursor = Some(format!("{}.{index}", day.0));
+                    return Ok(AgentIntervalPage { intervals, next_cursor });
+                }
+                intervals.push(interval);
+            }
+        }
+        Ok(AgentIntervalPage {
+            intervals,
+            next_cursor: None,
+        })
+    }
+
+    /// Returns whether a line adds anything to the number.
+    fn contributes(&self, line: &ReportLine) -> bool {
+        let (_, unit, formula) = self.metric;
+        let Ratio { of, all } = formula(&line.metrics);
+        if unit == ReportUnit::Duration { of > 0 } else { all > 0 }
+    }
+
+    /// Divides a period into intervals, and returns the lines that contribute to the number, oldest first.
+    async fn lines(
+        &self,
+        (from_ms, until_ms): Span,
+        interval: CalendarInterval,
+        by_agent: bool,
+    ) -> Result<Vec<(Span, ReportLine)>, Problem> {
+        let mut starts_ms = interval.starts(self.zone, from_ms, until_ms)?;
+        if let Some(first_ms) = starts_ms.first_mut() {
+            *first_ms = from_ms;
+        }
+        let kpis = ReportQuery {
+            from_ms,
+            until_ms,
+            by: Grouping {
+                interval: true,
+                agent: by_agent,
+                ..Grouping::default()
+            },
+            intervals: Intervals::StartingAt(starts_ms.clone()),
+            ..self.kpis.clone()
+        };
+        let lines = self.state.query(self.tenant, query::Report(kpis)).await?;
+        let lines = lines.into_iter().filter(|line| self.contributes(line)).map(|line| {
+            let start_ms = line.key.interval_ms.unwrap_or(from_ms);
+            let end_ms = starts_ms.get(starts_ms.partition_point(|other_ms| *other_ms <= start_ms));
+            ((start_ms, end_ms.copied().unwrap_or(until_ms)), line)
+        });
+        Ok(lines.collect())
+    }
+
+    async fn days_with_data(&self) -> Result<Vec<Span>, Problem> {
+        let period = (self.kpis.from_ms, self.kpis.until_ms);
+        let lines = self.lines(period, CalendarInterval::Day, self.kpis.by.agent).await?;
+        let mut days: Vec<Span> = lines.into_iter().map(|(day, _)| day).collect();
+        days.dedup();
+        Ok(days)
+    }
+
+    async fn hours(&self, day: Span) -> Result<Vec<AgentInterval>, Problem> {
+        let (_, unit, formula) = self.metric;
+        let lines = self.lines(day, CalendarInterval::Hour, true).await?;
+        let intervals = lines.into_iter().filter_map(|((start_ms, end_ms), line)| {
+            let Ratio { of, all } = formula(&line.metrics);
+            Some(AgentInterval {
+                agent: line.key.agent?,
+                agent_name: line.name,
+                status: None,
+                start_ms,
+                end_ms,
+                value: of as f64 / all as f64,
+                weight: (unit != ReportUnit::Duration).then_some(all as u64),
+            })
+        });
+        Ok(intervals.collect())
+    }
+
+    async fn statuses(&self, day: Span) -> Result<Vec<AgentInterval>, Problem> {
+        let (from_ms, until_ms) = day;
+        let lines = self.lines(day, CalendarInterval::Day, true).await?;
+        let mut changes = self.state.query(self.tenant, query::PresencesAt(from_ms)).await?;
+        let during_day = query::PresenceFacts { from_ms, until_ms };
+        changes.extend(self.state.query(self.tenant, during_day).await?);
+        let mut histories = BTreeMap::<AgentId, Vec<(Millis, Presence)>>::new();
+        for (agent, at_ms, presence) in changes {
+            let history = histories.entry(agent).or_default();
+            if history.last().is_none_or(|(_, last)| *last != presence) {
+                history.push((at_ms.max(from_ms), presence));
+            }
+        }
+        let mut intervals = Vec::new();
+        for (_, line) in lines {
+            let Some(agent) = line.key.agent else { continue };
+            let history = histories.remove(&agent).unwrap_or_default();
+            for (status, (start_ms, end_ms)) in online_spans(history, day, line.metrics.time.signed_in_ms) {
+                intervals.push(AgentInterval {
+                    agent,
+                    agent_name: line.name.clone(),
+                    status,
+                    start_ms,
+                    end_ms,
+                    value: (end_ms - start_ms) as f64,
+                    weight: None,
+                });
+            }
+        }
+        intervals.sort_by_key(|interval| (interval.start_ms, interval.agent));
+        Ok(intervals)
+    }
+}
+
+/// Divides the `online_ms` that the KPIs count for an agent on one day among the statuses in `history`. A status is `None`
+/// if it is unknown.
+fn online_spans(history: Vec<(Millis, Presence)>, day: Span, mut online_ms: u64) -> Vec<(Option<Presence>, Span)> {
+    let first_change_ms = history.first().map_or(day.1, |(at_ms, _)| *at_ms);
+    let ends_ms = Vec::from_iter(history.iter().skip(1).map(|(at_ms, _)| *at_ms).chain([day.1]));
+    let mut spans: Vec<_> = history
+        .into_iter()
+        .zip(ends_ms)
+        .filter(|((_, status), _)| *status != Presence::Offline)
+        .map(|((start_ms, status), end_ms)| (Some(status), (start_ms, end_ms)))
+        .collect();
+    // The history omits a status that began over a month ago, as a bot's may have.
+    if spans
+        .iter()
+        .map(|(_, (start_ms, end_ms))| end_ms - start_ms)
+        .sum::<u64>()
+        < online_ms
+    {
+        spans.insert(0, (None, (day.0, first_change_ms)));
+    }
+    // The KPIs count the current status only up to their last update.
+    spans.retain_mut(|(_, (start_ms, end_ms))| {
+        *end_ms = (*end_ms).min(*start_ms + online_ms);
+        online_ms -= *end_ms - *start_ms;
+        end_ms > start_ms
+    });
+    spans
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn online_time_before_the_history_has_no_status() {
+        assert_eq!(online_spans(Vec::new(), (100, 200), 100), [(None, (100, 200))]);
+        let history = vec![(130, Presence::Offline), (180, Presence::Available)];
+        let known = (Some(Presence::Available), (180, 200));
+        assert_eq!(
+            online_spans(history.clone(), (100, 200), 50),
+            [(None, (100, 130)), known.clone()]
+        );
+        assert_eq!(online_spans(history, (100, 200), 20), [known]);
+    }
+}

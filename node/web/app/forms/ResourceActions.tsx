@@ -1,0 +1,145 @@
+import { useQuery } from "@tanstack/react-query";
+import { useNavigate } from "@tanstack/react-router";
+import { Copy, Ellipsis, Trash2 } from "lucide-react";
+import { useState } from "react";
+import { errorMessage, keys } from "@/data";
+import { t } from "@/i18n";
+import { usePageLocation } from "@/navigation/location";
+import { NotFoundPage } from "@/navigation/StatusPages";
+import { Button, EmptyState, formatDateTime, IconButton, Menu, MenuItem, MenuTrigger, toast } from "@/ui";
+import { DeleteDialog } from "./DeleteDialog";
+import { Diff } from "./Diff";
+import { History, useAuthorName } from "./History";
+import { Hint, Loaded } from "./layout";
+import { useCanWrite } from "./permissions";
+import type { ResourceEditorProps } from "./ResourceEditor";
+import { changeResources, fetchVersions, type Item, type Kind, type Resource } from "./resources";
+import { type Confirmation, useConfirm } from "./useConfirm";
+
+type Options<K extends Kind> = Pick<ResourceEditorProps<K>, "kind" | "confirm" | "describe" | "deleteEffect">;
+
+/** The API never returns a secret's value, so an earlier version of one cannot be saved again. */
+const isRestorable = (kind: Kind) => kind !== "secret";
+const versionsKey = (kind: Kind, name: string) => [...keys.settings, "resource-versions", kind, name];
+const showError = (error: unknown) => toast.error(errorMessage(error));
+
+function useRestore<K extends Kind>({ kind, confirm }: Options<K>, name: string, saved?: Item<K>) {
+  const [dialog, ask] = useConfirm();
+  async function restore(resource: Resource<K>): Promise<boolean> {
+    const question = await confirm?.(resource, saved, name);
+    if (question && !(await ask(question))) return false;
+    await changeResources([{ kind, name, resource, expected_version: saved?.version ?? 0 }], t("settings.restored"));
+    toast.success(t("settings.restored"));
+    return true;
+  }
+  return { dialog, restore, canRestore: useCanWrite(kind) && isRestorable(kind) };
+}
+
+export function ResourceHistory<K extends Kind>(props: Options<K> & { saved: Item<K>; onReverted?: () => void }) {
+  const { kind, saved, describe, onReverted } = props;
+  const { dialog, restore, canRestore } = useRestore(props, saved.name, saved);
+  return (
+    <>
+      <History
+        queryKey={versionsKey(kind, saved.name)}
+        load={() => fetchVersions(kind, saved.name)}
+        renderChanges={({ resource }, previous) =>
+          resource ? (
+            <Diff before={previous?.resource} after={resource} describe={describe} />
+          ) : (
+            <Hint>{t("settings.history.deleted")}</Hint>
+          )
+        }
+        canRevert={({ resource }) => canRestore && resource !== null}
+        onRevert={async ({ resource }) => {
+          if (resource && (await restore(resource))) onReverted?.();
+        }}
+      />
+      {dialog}
+    </>
+  );
+}
+
+export function ResourceMenu<K extends Kind>(props: Options<K> & { saved: Item<K>; title: string }) {
+  const { kind, saved, title, confirm, deleteEffect } = props;
+  const { name, resource, version } = saved;
+  const { base } = usePageLocation();
+  const navigate = useNavigate();
+  const [question, setQuestion] = useState<Confirmation>();
+
+  async function askToDelete() {
+    const standard = {
+      title: t("settings.delete", { name: title }),
+      body: deleteEffect?.(saved),
+      confirmLabel: t("common.delete"),
+    };
+    setQuestion((await confirm?.(null, saved, name)) ?? standard);
+  }
+
+  async function remove() {
+    await changeResources([{ kind, name, expected_version: version }]);
+    const undo = () => changeResources([{ kind, name, resource, expected_version: 0 }]).catch(showError);
+    toast(t("settings.deleted", { name: title }), isRestorable(kind) ? { undo } : {});
+    await navigate({ href: base, ignoreBlocker: true });
+  }
+
+  return (
+    <>
+      <MenuTrigger>
+        <IconButton icon={Ellipsis} label={t("settings.moreActions")} />
+        <Menu placement="bottom end">
+          <MenuItem icon={Copy} href={`${base}/new?${new URLSearchParams({ copy: name })}`}>
+            {t("settings.duplicate")}
+          </MenuItem>
+          <MenuItem icon={Trash2} isDanger onAction={() => askToDelete().catch(showError)}>
+            {t("common.delete")}
+          </MenuItem>
+        </Menu>
+      </MenuTrigger>
+      {question && (
+        <DeleteDialog
+          title={question.title}
+          confirmLabel={question.confirmLabel}
+          target={{ kind, name }}
+          onDelete={remove}
+          onClose={() => setQuestion(undefined)}
+        >
+          {question.body}
+        </DeleteDialog>
+      )}
+    </>
+  );
+}
+
+/** Stands in for the editor of a resource that does not exist, and offers to restore its last version. */
+export function DeletedResource<K extends Kind>(props: Options<K> & { name: string }) {
+  const { kind, name } = props;
+  const query = useQuery({ queryKey: versionsKey(kind, name), queryFn: () => fetchVersions(kind, name), gcTime: 0 });
+  const { dialog, restore, canRestore } = useRestore(props, name);
+  const authorName = useAuthorName();
+  return (
+    <Loaded query={query}>
+      {([deletion, previous]) => {
+        const resource = previous?.resource;
+        // The list is about to catch up with a resource that was just created.
+        if (deletion?.resource) return null;
+        if (!deletion || !resource) return <NotFoundPage />;
+        return (
+          <>
+            <EmptyState
+              icon={Trash2}
+              title={t("settings.deleted", { name })}
+              description={`${authorName(deletion.by)} · ${formatDateTime(deletion.at_ms)}`}
+              action={
+                canRestore && (
+                  <Button onPress={() => restore(resource).catch(showError)}>{t("settings.restore")}</Button>
+                )
+              }
+            />
+            {dialog}
+          </>
+        );
+      }}
+    </Loaded>
+  );
+}

@@ -1,0 +1,156 @@
+import { useNavigate } from "@tanstack/react-router";
+import { type ReactNode, useRef, useState } from "react";
+import { t } from "@/i18n";
+import { editPath, usePageLocation } from "@/navigation/location";
+import { Badge, TextField } from "@/ui";
+import type { Describe } from "./Diff";
+import { Loaded, SettingsPage } from "./layout";
+import { useCanWrite } from "./permissions";
+import { DeletedResource, ResourceHistory, ResourceMenu } from "./ResourceActions";
+import { type Item, type Kind, type Resource, useResourceList } from "./resources";
+import { SecretsContext, type StagedSecrets } from "./SecretField";
+import { SettingsForm } from "./SettingsForm";
+import { saveResource } from "./saveResource";
+import type { Scope } from "./scope";
+import { type Confirmation, useConfirm } from "./useConfirm";
+import { type FormOptions, type FormState, useForm } from "./useForm";
+import { uniqueName } from "./values";
+
+const NAME_MAX_BYTES = 64;
+
+export interface EditorProps<K extends Kind> {
+  form: FormState<Resource<K>>;
+  name: string;
+  /** The field for a new resource's name. */
+  nameField: ReactNode;
+  /** `undefined` for a new resource. */
+  saved: Item<K> | undefined;
+}
+
+export interface ResourceEditorProps<K extends Kind> {
+  kind: K;
+  /** Omitted to create a resource. */
+  name?: string;
+  /** Such as "New tag". */
+  newLabel: string;
+  nameLabel?: string;
+  nameHint?: string;
+  initial: Partial<Resource<K>> | ((search: URLSearchParams) => Partial<Resource<K>>);
+  /** Returns the title to show instead of the name. A new resource without a name is named after it. */
+  titleOf?: (resource: Resource<K>) => string | undefined;
+  /** Names a new resource whose title is unsuitable for that. */
+  generateName?: () => string;
+  /** Says what deleting the resource does. `impact.ts` adds the numbers. */
+  deleteEffect?: (item: Item<K>) => ReactNode;
+  validateName?: (name: string) => string | false;
+  validate?: FormOptions<Resource<K>>["validate"];
+  /** Returns a question to ask before a save, revert or restore, or before a deletion, where `next` is `null`. */
+  confirm?: (next: Resource<K> | null, saved: Item<K> | undefined, name: string) => Promise<Confirmation | undefined>;
+  afterSave?: (name: string, value: Resource<K>) => Promise<unknown>;
+  describe?: Describe<Resource<K>>;
+  /** Opens a created resource instead of the list. */
+  stayOnCreate?: boolean;
+  /** Returns another page to open after a resource is created, such as the next step of a wizard. */
+  createdPath?: (name: string, value: Resource<K>) => string;
+  /** Content beside the form. */
+  aside?: (props: EditorProps<K>) => ReactNode;
+  /** Content below the form. */
+  footer?: (props: EditorProps<K>) => ReactNode;
+  children: (props: EditorProps<K>) => ReactNode;
+}
+
+/** The page that creates or edits one resource. */
+export function ResourceEditor<K extends Kind>(props: ResourceEditorProps<K>) {
+  const { kind, name, newLabel } = props;
+  const { base } = usePageLocation();
+  const query = useResourceList(kind);
+  const saved = query.data?.find((item) => item.name === name);
+  if (query.data && (saved || !name)) return <Editor<K> {...props} items={query.data} saved={saved} />;
+  return (
+    <SettingsPage title={name ?? newLabel} back={base}>
+      <Loaded query={query}>{() => name && <DeletedResource<K> {...props} name={name} />}</Loaded>
+    </SettingsPage>
+  );
+}
+
+function Editor<K extends Kind>(props: ResourceEditorProps<K> & { items: Item<K>[]; saved: Item<K> | undefined }) {
+  const { kind, items, saved, initial, titleOf } = props;
+  const { base, search } = usePageLocation();
+  const navigate = useNavigate();
+  const canEdit = useCanWrite(kind);
+  const [dialog, ask] = useConfirm();
+  const [secrets] = useState<StagedSecrets>(() => new Map());
+  const createdName = useRef("");
+  const [defaults] = useState(() => {
+    const original = items.find(({ name }) => name === search.get("copy"));
+    return (original?.resource ?? (typeof initial === "function" ? initial(search) : initial)) as Resource<K>;
+  });
+
+  const draft = useForm({
+    saved: { name: saved?.name ?? search.get("name") ?? "", resource: saved?.resource ?? defaults },
+    canEdit,
+    isNew: !saved,
+    validate: ({ name, resource }) => ({
+      "/name": new Blob([name]).size > NAME_MAX_BYTES ? t("settings.nameTooLong") : props.validateName?.(name),
+      ...Object.fromEntries(
+        Object.entries(props.validate?.(resource) ?? {}).map(([pointer, message]) => [`/resource${pointer}`, message]),
+      ),
+    }),
+    async save({ name: typedName, resource }) {
+      const taken = items.map(({ name }) => name);
+      const name =
+        saved?.name ?? (typedName.trim() || uniqueName(props.generateName?.() ?? titleOf?.(resource) ?? kind, taken));
+      const question = await props.confirm?.(resource, saved, name);
+      if (question && !(await ask(question))) return false;
+      // If `afterSave` failed for a new resource, the next attempt finds that it exists.
+      const current = saved ?? items.find((item) => item.name === name && name === createdName.current);
+      await saveResource({ kind, name, resource, expected_version: current?.version ?? 0 }, secrets);
+      createdName.current = name;
+      await props.afterSave?.(name, resource);
+      return true;
+    },
+    onSaved({ resource }) {
+      if (saved) return;
+      const name = createdName.current;
+      const href = props.createdPath?.(name, resource) ?? (props.stayOnCreate ? editPath(base, name) : base);
+      void navigate({ href, replace: true });
+    },
+  });
+
+  const nameField = (
+    <TextField
+      label={props.nameLabel ?? t("common.name")}
+      description={props.nameHint}
+      autoComplete="off"
+      autoFocus={!saved}
+      isRequired
+      {...draft.text("name")}
+      onChange={draft.at("name").set}
+      isReadOnly={Boolean(saved) || !canEdit}
+    />
+  );
+  const form = { ...draft, ...(draft.at("resource") as unknown as Scope<Resource<K>>) };
+  const editor: EditorProps<K> = { form, name: draft.value.name, nameField, saved };
+  const title = saved ? titleOf?.(saved.resource) || saved.name : props.newLabel;
+  const actions = saved && (
+    <>
+      {!canEdit && <Badge>{t("settings.readOnly")}</Badge>}
+      <ResourceHistory<K> {...props} saved={saved} onReverted={draft.discard} />
+      {canEdit && <ResourceMenu<K> {...props} saved={saved} title={title} />}
+    </>
+  );
+  return (
+    <SecretsContext value={secrets}>
+      <SettingsPage title={title} back={base} actions={actions} aside={props.aside?.(editor)}>
+        <SettingsForm
+          form={form.errors.length ? form : draft}
+          onCancel={() => navigate({ href: base, ignoreBlocker: true })}
+        >
+          {props.children(editor)}
+        </SettingsForm>
+        {props.footer?.(editor)}
+        {dialog}
+      </SettingsPage>
+    </SecretsContext>
+  );
+}

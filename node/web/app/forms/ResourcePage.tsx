@@ -1,0 +1,86 @@
+import { Plus } from "lucide-react";
+import type { ReactNode } from "react";
+import { t } from "@/i18n";
+import { editPath, usePageLocation } from "@/navigation/location";
+import { EmptyState, LinkButton, RelativeTime } from "@/ui";
+import { type Column, Excerpt, ItemTable } from "./ItemTable";
+import { Loaded, SettingsPage } from "./layout";
+import { useCanWrite } from "./permissions";
+import { ResourceEditor, type ResourceEditorProps } from "./ResourceEditor";
+import { type Item, type Kind, useResourceList } from "./resources";
+
+export interface ResourceListProps<K extends Kind>
+  extends Pick<ResourceEditorProps<K>, "kind" | "newLabel" | "nameLabel" | "titleOf"> {
+  /** The columns between the name and the time of the last change. */
+  columns?: Column<Item<K>>[];
+  filter?: (item: Item<K>) => boolean;
+  sort?: (a: Item<K>, b: Item<K>) => number;
+  /** What applies while there are no items. */
+  emptyHint?: string;
+  actions?: ReactNode;
+  above?: ReactNode;
+  below?: ReactNode;
+}
+
+export function ResourceList<K extends Kind>(props: ResourceListProps<K>) {
+  const { kind, newLabel, titleOf, columns = [], filter = () => true, sort = () => 0 } = props;
+  const { base, title, icon } = usePageLocation();
+  const canWrite = useCanWrite(kind);
+  const query = useResourceList(kind);
+  const emptyHint = props.emptyHint ?? (canWrite ? t("settings.empty.hint", { action: newLabel }) : undefined);
+  const actions = (
+    <>
+      {props.actions}
+      {canWrite && (
+        <LinkButton href={`${base}/new`} variant="primary" icon={Plus}>
+          {newLabel}
+        </LinkButton>
+      )}
+    </>
+  );
+  return (
+    <SettingsPage actions={actions}>
+      {props.above}
+      <Loaded query={query}>
+        {(items) => (
+          <ItemTable
+            label={title}
+            items={items.filter(filter).sort(sort)}
+            rowKey={({ name }) => name}
+            href={({ name }) => editPath(base, name)}
+            searchText={({ name, resource }) => `${name} ${JSON.stringify(Object.values(resource))}`}
+            empty={<EmptyState icon={icon} title={t("settings.empty")} description={emptyHint} />}
+            columns={[
+              { label: props.nameLabel ?? t("common.name"), cell: (item) => titleOf?.(item.resource) || item.name },
+              ...columns,
+              {
+                label: t("settings.updated"),
+                cell: ({ at_ms }) => (
+                  <Excerpt>
+                    <RelativeTime at={at_ms} />
+                  </Excerpt>
+                ),
+                isSecondary: true,
+                isCompact: true,
+              },
+            ]}
+          />
+        )}
+      </Loaded>
+      {props.below}
+    </SettingsPage>
+  );
+}
+
+export interface ResourcePageProps<K extends Kind> extends ResourceListProps<K>, ResourceEditorProps<K> {
+  /** Replaces the list page. */
+  list?: ReactNode;
+}
+
+/** The pages of one kind of resource: its list, `new`, and `edit?name=NAME`. */
+export function ResourcePage<K extends Kind>(props: ResourcePageProps<K>): ReactNode {
+  const { segments, search } = usePageLocation();
+  if (!segments.length) return props.list ?? <ResourceList<K> {...props} />;
+  const name = (segments[0] === "edit" && search.get("name")) || undefined;
+  return <ResourceEditor<K> key={`${segments[0]}?${search}`} {...props} name={name} />;
+}

@@ -1,0 +1,31 @@
+/** The building blocks of the settings and automation pages. `../README.md` shows how they fit together. */
+
+export * from "@/navigation/location";
+export * from "./ChoiceField";
+export * from "./DeleteDialog";
+export * from "./Diff";
+export type { Target } from "./dependents";
+export * from "./fields";
+export * from "./History";
+export * from "./ImageField";
+export * from "./ItemTable";
+export { type Impact, usedBy } from "./impact";
+export * from "./LocalAddressNotice";
+export * from "./LocalizedField";
+export * from "./layout";
+export * from "./OAuthClientFields";
+export * from "./permissions";
+export * from "./ResourceEditor";
+export * from "./ResourcePage";
+export * from "./references";
+export * from "./resources";
+export * from "./SaveBar";
+export * from "./SecretField";
+export * from "./SettingsForm";
+export * from "./schema/SchemaForm";
+export * from "./scope";
+export * from "./Tiles";
+export * from "./useAction";
+export * from "./useConfirm";
+export * from "./useForm";
+export * from "./values";

@@ -1,0 +1,174 @@
+import type { Conversation } from "@kaiwa/sdk";
+import { useMutation } from "@tanstack/react-query";
+import { AlarmClock, Ellipsis, Forward } from "lucide-react";
+import { Fragment, lazy, type ReactNode, useState } from "react";
+import { CallControls } from "@/calls";
+import { CobrowseButton } from "@/calls/cobrowse/CobrowseButton";
+import { accessTo } from "@/conversation/access";
+import { attempt, updateWithUndo } from "@/conversation/operations";
+import { SnoozeMenu } from "@/conversation/pickers";
+import { mostUrgentTarget, SlaCountdown } from "@/conversation/SlaCountdown";
+import { setAside } from "@/conversation/unseen";
+import { command, customerName, serverNow, useSession } from "@/data";
+import { t } from "@/i18n";
+import { useCommands } from "@/navigation/commands";
+import { Isolated } from "@/navigation/Isolated";
+import {
+  Avatar,
+  Badge,
+  Button,
+  channelLabel,
+  formatDateTime,
+  IconButton,
+  Identifier,
+  Menu,
+  MenuItem,
+  MenuSeparator,
+  MenuTrigger,
+  StatusBadge,
+} from "@/ui";
+import styles from "./Conversation.module.css";
+import { Viewers } from "./Participants";
+import { type Overlay, useActions } from "./useActions";
+import { usePropertyCommands } from "./usePropertyCommands";
+
+const ConversationDialog = lazy(async () => ({
+  default: (await import("@/conversation/dialogs/ConversationDialog")).ConversationDialog,
+}));
+const DAY_MS = 86_400_000;
+
+interface HeaderProps {
+  conversation: Conversation;
+  isActive: boolean;
+  start?: ReactNode;
+  end?: ReactNode;
+}
+
+/** The customer, subject and status of a conversation, and all actions on it. */
+export function Header({ conversation, isActive, start, end }: HeaderProps) {
+  const session = useSession();
+  const [overlay, setOverlay] = useState<Overlay>();
+  const { sections, primary, snooze, transfer, end: ending } = useActions(conversation, setOverlay);
+  useCommands(sections.flat(), isActive);
+  usePropertyCommands(conversation, isActive);
+  const runPrimary = useMutation({ mutationFn: async () => primary?.run() });
+  const { canUpdate, isHost } = accessTo(conversation, session);
+  const { number, subject, channel, epoch, live } = conversation;
+  const name = customerName(conversation);
+  const slaTarget = mostUrgentTarget(conversation);
+  const menu = sections
+    .map((section) => section.filter((item) => item !== primary && item !== snooze))
+    .filter((section) => section.length);
+
+  function snoozeUntil(until: number) {
+    const message = t("conversation.done.snoozed", { number, time: formatDateTime(until) });
+    void attempt(() => updateWithUndo(conversation, { status: "snoozed", snoozed_until_ms: until }, message));
+  }
+  function snoozeUntilBack() {
+    const schedule = { at_ms: Math.round(serverNow()) + DAY_MS, agent: session.agent, keep_age: true };
+    void attempt(() =>
+      setAside(conversation, () =>
+        command({ type: "snooze", conversation: conversation.conversation, epoch, schedule }),
+      ),
+    );
+  }
+
+  return (
+    <header>
+      <div className={styles.bar}>
+        {start}
+        <Avatar name={name} channel={channel} className={styles.avatar} />
+        <h2 className="truncate" title={name}>
+          <Identifier>{name}</Identifier>
+        </h2>
+        <CobrowseButton conversation={conversation} />
+        <CallControls conversation={conversation} />
+        {live && transfer && (
+          <IconButton
+            icon={Forward}
+            label={transfer.label}
+            shortcut={transfer.shortcut}
+            className={styles.wideOnly}
+            onPress={transfer.run}
+          />
+        )}
+        {snooze && (
+          <SnoozeMenu
+            isOpen={overlay === "snooze"}
+            onOpenChange={(isOpen) => setOverlay(isOpen ? "snooze" : undefined)}
+            onSnooze={snoozeUntil}
+            extraItems={
+              live &&
+              isHost && (
+                <MenuItem description={t("conversation.snooze.untilBackHint")} onAction={snoozeUntilBack}>
+                  {t("conversation.snooze.untilBack")}
+                </MenuItem>
+              )
+            }
+          >
+            <IconButton icon={AlarmClock} label={snooze.label} shortcut={snooze.shortcut} />
+          </SnoozeMenu>
+        )}
+        <MenuTrigger>
+          <IconButton icon={Ellipsis} label={t("conversation.moreActions")} />
+          <Menu placement="bottom end">
+            {menu.map((section, index) => (
+              <Fragment key={section[0]?.id}>
+                {index > 0 && <MenuSeparator />}
+                {section.map(({ id, icon, shortcut, label, run }) => (
+                  <MenuItem key={id} id={id} icon={icon} shortcut={shortcut} onAction={run}>
+                    {label}
+                  </MenuItem>
+                ))}
+              </Fragment>
+            ))}
+          </Menu>
+        </MenuTrigger>
+        {primary && (
+          // The button changes its meaning after a press, so the second click of a double click is dropped.
+          <span onClickCapture={(event) => event.detail > 1 && event.stopPropagation()}>
+            <Button
+              variant={primary === ending ? "secondary" : "primary"}
+              icon={primary.icon}
+              className={styles.primary}
+              isPending={runPrimary.isPending}
+              onPress={() => runPrimary.mutate()}
+            >
+              {primary.label}
+            </Button>
+          </span>
+        )}
+        {end}
+      </div>
+      <div className={styles.summary}>
+        <span>#{number}</span>
+        <button
+          type="button"
+          className={styles.subject}
+          disabled={!canUpdate}
+          title={subject ?? t("conversation.action.subject")}
+          onClick={() => setOverlay("subject")}
+        >
+          {subject ?? channelLabel(channel)}
+        </button>
+        <Viewers conversationId={conversation.conversation} />
+        {live && conversation.status === "open" && !conversation.customer_present && (
+          <Badge>{t("conversation.customerAway")}</Badge>
+        )}
+        {slaTarget && <SlaCountdown target={slaTarget} />}
+        {conversation.spam ? (
+          <Badge tone="danger">{t("conversation.spam.badge")}</Badge>
+        ) : conversation.quarantine ? (
+          <Badge tone="warning">{t("conversation.quarantine.badge")}</Badge>
+        ) : (
+          <StatusBadge status={conversation.status ?? "open"} />
+        )}
+      </div>
+      {overlay && overlay !== "snooze" && (
+        <Isolated>
+          <ConversationDialog name={overlay} conversation={conversation} onClose={() => setOverlay(undefined)} />
+        </Isolated>
+      )}
+    </header>
+  );
+}

@@ -1,0 +1,157 @@
+import type { Conversation } from "@kaiwa/sdk";
+import { useNavigate } from "@tanstack/react-router";
+import {
+  Activity,
+  AlarmClock,
+  ArrowLeftRight,
+  Check,
+  ClipboardCheck,
+  Download,
+  Ear,
+  Eye,
+  Forward,
+  Hourglass,
+  Link,
+  LogOut,
+  type LucideIcon,
+  Mail,
+  Megaphone,
+  Merge,
+  MessageCircleQuestion,
+  NotebookPen,
+  Pencil,
+  RotateCcw,
+  ShieldAlert,
+  ShieldCheck,
+  UserRoundCheck,
+  UserRoundPlus,
+  UsersRound,
+} from "lucide-react";
+import { accessTo } from "@/conversation/access";
+import type { DialogName } from "@/conversation/dialogs/ConversationDialog";
+import { waitForSends } from "@/conversation/drafts/pending";
+import { attempt, claim, downloadTranscript, resolve, supervise, updateWithUndo } from "@/conversation/operations";
+import { useChannelAccounts, useQueueResources } from "@/conversation/queries";
+import { command, updateConversation, useCan, useSession } from "@/data";
+import { isMessageKey, t } from "@/i18n";
+import type { Command } from "@/navigation/commands";
+import { copyText, toast } from "@/ui";
+
+export type Overlay = DialogName | "snooze";
+type ActionName = keyof typeof import("@/i18n/en/conversation.json") extends infer Key
+  ? Key extends `action.${infer Name}`
+    ? Name
+    : never
+  : never;
+
+/** The candidates for the header's primary button, most important first. */
+const PRIMARY: ActionName[] = [
+  "finishWrapUp",
+  "accept",
+  "leave",
+  "release",
+  "notSpam",
+  "reopen",
+  "claim",
+  "endChat",
+  "endCall",
+  "resolve",
+];
+
+function keywordsOf(name: ActionName): string | undefined {
+  const key = `conversation.keywords.${name}`;
+  return isMessageKey(key) ? t(key) : undefined;
+}
+
+/** Returns the actions that the user can take now, as menu sections, and the most important one. */
+export function useActions(current: Conversation, open: (overlay: Overlay) => void) {
+  const access = accessTo(current, useSession());
+  const handles = useCan("conversations:handle");
+  const reviews = useCan("quality:review", "quality:manage");
+  const navigate = useNavigate();
+  const accounts = useChannelAccounts().data ?? [];
+  const hasDispositions = useQueueResources("disposition", current).length > 0;
+  const { conversation, number, status, live, spam, quarantine, epoch, assignee } = current;
+  const { canUpdate, canSupervise, isHost, role } = access;
+  const isResolved = status === "resolved";
+  const canWork = canUpdate && !isResolved;
+  const isCall = current.channel === "voice";
+
+  const action = (name: ActionName, icon: LucideIcon, run: Overlay | (() => unknown), shortcut?: string): Command => ({
+    id: `conversation.${name}`,
+    label: t(`conversation.action.${name}`),
+    group: t("conversation.title"),
+    keywords: keywordsOf(name),
+    icon,
+    shortcut,
+    run: () => (typeof run === "string" ? open(run) : attempt(run)),
+  });
+  const reopen = () => updateConversation(conversation, { status: "open" });
+  const release = () => reopen().then(() => toast.success(t("conversation.done.released", { number })));
+  const markPending = () => updateWithUndo(current, { status: "pending" }, t("conversation.done.pending", { number }));
+  const markSpam = () => updateWithUndo(current, { spam: true }, t("conversation.done.spam", { number }));
+  const finishWrapUp = () => command({ type: "finish_wrap_up", conversation, epoch: epoch ?? 0 });
+  const leave = () => waitForSends(current).then(() => command({ type: "leave", conversation }));
+  const review = () => navigate({ href: `/quality/conversations/${conversation}` });
+  const copyLink = () => copyText(`${location.origin}/conversations/${number}`);
+
+  const sections = [
+    [
+      access.isOffered && action("accept", Check, () => claim(current), "i"),
+      access.canClaim && !access.isOffered && !isResolved && action("claim", UserRoundCheck, () => claim(current), "i"),
+      canWork && handles && assignee && !access.isMine && action("takeOver", UserRoundCheck, () => claim(current)),
+      canWork && live && action(isCall ? "endCall" : "endChat", Check, "resolve", "e"),
+      canWork && !live && action("resolve", Check, hasDispositions ? "resolve" : () => resolve(current), "e"),
+      access.isWrappingUp &&
+        action("finishWrapUp", Check, hasDispositions && !current.disposition ? "resolve" : finishWrapUp, "e"),
+      canUpdate &&
+        isResolved &&
+        !spam &&
+        !quarantine &&
+        !isCall &&
+        action(current.merged_into ? "unmerge" : "reopen", RotateCcw, reopen),
+      canWork && status !== "open" && action(status === "snoozed" ? "unsnooze" : "markOpen", RotateCcw, reopen),
+      canWork && status !== "pending" && action("pending", Hourglass, markPending, "w"),
+      canWork && !isCall && action("snooze", AlarmClock, "snooze", "s"),
+    ],
+    [
+      canWork && action("transfer", Forward, "transfer", "a"),
+      isHost && action("consult", MessageCircleQuestion, "consult"),
+      isHost && action("conference", UsersRound, "conference"),
+      (isHost || canSupervise) && accounts.length > 0 && action("external", UserRoundPlus, "external"),
+      canSupervise && role !== "monitor" && action("monitor", Eye, () => supervise(current, "monitor")),
+      canSupervise && role !== "whisper" && action("whisper", Ear, () => supervise(current, "whisper")),
+      canSupervise && role !== "barge" && action("barge", Megaphone, () => supervise(current, "barge")),
+      role && action("leave", LogOut, leave),
+    ],
+    [
+      canUpdate && action("subject", Pencil, "subject"),
+      canUpdate && action("summary", NotebookPen, "summary"),
+      canWork && !isCall && accounts.length > 0 && action("channel", ArrowLeftRight, "channel"),
+      canUpdate && !current.merged_into && action("merge", Merge, "merge"),
+    ],
+    [
+      reviews && isResolved && assignee && action("review", ClipboardCheck, review),
+      action("copyLink", Link, copyLink),
+      canUpdate && accounts.some(({ email }) => email) && action("emailTranscript", Mail, "emailTranscript"),
+      action("download", Download, () => downloadTranscript(current)),
+      !live && accounts.length > 0 && action("health", Activity, "health"),
+    ],
+    [
+      canUpdate && quarantine && action("release", ShieldCheck, release),
+      canUpdate && !spam && action("spam", ShieldAlert, live && !isResolved ? "spam" : markSpam),
+      canUpdate && spam && action("notSpam", ShieldCheck, reopen),
+    ],
+  ].map((section) => section.flatMap((item) => item || []));
+
+  const find = (name: ActionName) => sections.flat().find(({ id }) => id === `conversation.${name}`);
+  // A supervisor who opens a colleague's chat wants to watch it rather than end it.
+  const primary = (live && !role && find("monitor")) || PRIMARY.map(find).find(Boolean);
+  return {
+    sections,
+    primary,
+    snooze: find("snooze"),
+    transfer: find("transfer"),
+    end: find(isCall ? "endCall" : "endChat"),
+  };
+}

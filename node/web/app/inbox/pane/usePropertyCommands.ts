@@ -1,0 +1,52 @@
+import type { Conversation, ConversationUpdate } from "@kaiwa/sdk";
+import { Flag, TagIcon, UserRound, UsersRound } from "lucide-react";
+import { accessTo } from "@/conversation/access";
+import { applyUpdate, attempt } from "@/conversation/operations";
+import { useDirectory, useResources, useSession } from "@/data";
+import { t } from "@/i18n";
+import { type Command, useCommands } from "@/navigation/commands";
+import { PRIORITIES, priorityLabel, toast } from "@/ui";
+
+const ICONS = {
+  assign: UserRound,
+  unassign: UserRound,
+  priority: Flag,
+  team: UsersRound,
+  tag: TagIcon,
+  untag: TagIcon,
+};
+
+/** Adds a command for each assignee, priority, team and tag. They also work while the side panel is closed. */
+export function usePropertyCommands(current: Conversation, isActive: boolean): void {
+  const { agents = [], teams = [] } = useDirectory().data ?? {};
+  const allTags = useResources("tag").data ?? [];
+  const { canUpdate } = accessTo(current, useSession());
+  const { assignee, live, number, tags = [] } = current;
+  const command = (kind: keyof typeof ICONS, name: string, update: ConversationUpdate): Command => ({
+    id: `conversation.${kind}.${update.assignee ?? name}`,
+    label: t(`conversation.command.${kind}`, { name }),
+    group: t("conversation.title"),
+    icon: ICONS[kind],
+    searchOnly: true,
+    run: () =>
+      attempt(async () => {
+        await applyUpdate(current, update);
+        toast(t("conversation.done.updated", { number }));
+      }),
+  });
+  useCommands(
+    [
+      ...agents
+        .filter(({ agent, disabled, presence }) => !disabled && agent !== assignee && !(live && presence === "offline"))
+        .map(({ agent, name }) => command("assign", name, { assignee: agent, if_unassigned: !assignee })),
+      ...(assignee ? [command("unassign", "", { assignee: null })] : []),
+      ...PRIORITIES.map((priority) => command("priority", priorityLabel(priority), { priority })),
+      ...teams.map(({ name }) => command("team", name, { team: name })),
+      ...allTags
+        .filter(({ name, resource }) => !resource.archived && !tags.includes(name))
+        .map(({ name }) => command("tag", name, { add_tags: [name] })),
+      ...tags.map((name) => command("untag", name, { remove_tags: [name] })),
+    ],
+    isActive && canUpdate,
+  );
+}

@@ -1,0 +1,122 @@
+import { useNavigate } from "@tanstack/react-router";
+import { Ban, Download, Ellipsis, Merge, Pencil, SquarePen, Trash2 } from "lucide-react";
+import { lazy, useState } from "react";
+import { exportContact, showError, withUndo } from "@/contacts/actions";
+import { ContactDialog } from "@/contacts/ContactDialog";
+import { contactName } from "@/contacts/display";
+import { MergeDialog } from "@/contacts/MergeDialog";
+import { type Contact, ofContact, resetContacts, setBlocked, useBlockStatus } from "@/contacts/queries";
+import { api, unwrap, useCan } from "@/data";
+import { t } from "@/i18n";
+import { useCommands } from "@/navigation/commands";
+import { Isolated } from "@/navigation/Isolated";
+import { Button, ConfirmDialog, IconButton, Menu, MenuItem, MenuTrigger, toast, useIsPhone } from "@/ui";
+
+const NewConversationDialog = lazy(async () => ({
+  default: (await import("@/composer/NewConversationDialog")).NewConversationDialog,
+}));
+
+/** The buttons and the menu in the header of a contact's page, with their dialogs. */
+export function ContactActions({ contact }: { contact: Contact }) {
+  const { customer } = contact;
+  const name = contactName(contact);
+  const navigate = useNavigate();
+  const [dialog, setDialog] = useState<"edit" | "message" | "merge" | "erase">();
+  const close = () => setDialog(undefined);
+  const isBlocked = useBlockStatus(customer).data?.blocked ?? false;
+  const isPhone = useIsPhone();
+  const canEdit = useCan("contacts:write");
+  const canMessage = useCan("conversations:handle");
+  useCommands(
+    [
+      {
+        id: "contact.edit",
+        group: t("contacts.contact"),
+        label: t("contacts.edit"),
+        icon: Pencil,
+        shortcut: "e",
+        run: () => setDialog("edit"),
+      },
+    ],
+    canEdit,
+  );
+
+  function toggleBlock() {
+    const message = t(isBlocked ? "contacts.unblock.done" : "contacts.block.done", { name });
+    withUndo(message, (isDone) => setBlocked(customer, isDone !== isBlocked)).catch(showError);
+  }
+  async function erase() {
+    const { conversations: count } = await unwrap(api.DELETE("/v1/contacts/{customer}", ofContact(customer)));
+    await navigate({ to: "/contacts", replace: true });
+    resetContacts();
+    toast.success(t("contacts.erase.done", { count }));
+  }
+
+  const items = [
+    { isShown: canMessage && isPhone, label: t("contacts.message"), icon: SquarePen, run: () => setDialog("message") },
+    { isShown: useCan("contacts:merge"), label: t("contacts.merge"), icon: Merge, run: () => setDialog("merge") },
+    {
+      isShown: useCan("data:export"),
+      label: t("contacts.export.one"),
+      icon: Download,
+      run: () => exportContact(customer, name).catch(showError),
+    },
+    {
+      isShown: useCan("blocklist:write"),
+      label: t(isBlocked ? "contacts.unblock" : "contacts.block"),
+      icon: Ban,
+      run: toggleBlock,
+    },
+    {
+      isShown: useCan("data:erase"),
+      label: t("contacts.erase"),
+      icon: Trash2,
+      isDanger: true,
+      run: () => setDialog("erase"),
+    },
+  ].filter(({ isShown }) => isShown);
+
+  return (
+    <>
+      {canEdit && (
+        <Button icon={Pencil} onPress={() => setDialog("edit")}>
+          {t("common.edit")}
+        </Button>
+      )}
+      {canMessage && !isPhone && (
+        <Button variant="primary" icon={SquarePen} onPress={() => setDialog("message")}>
+          {t("contacts.message")}
+        </Button>
+      )}
+      {items.length > 0 && (
+        <MenuTrigger>
+          <IconButton icon={Ellipsis} label={t("contacts.moreActions")} />
+          <Menu placement="bottom end">
+            {items.map(({ label, icon, isDanger, run }) => (
+              <MenuItem key={label} id={label} icon={icon} isDanger={isDanger} onAction={run}>
+                {label}
+              </MenuItem>
+            ))}
+          </Menu>
+        </MenuTrigger>
+      )}
+      {dialog === "edit" && <ContactDialog contact={contact} onClose={close} />}
+      {dialog === "merge" && <MergeDialog contact={contact} onClose={close} />}
+      {dialog === "message" && (
+        <Isolated>
+          <NewConversationDialog isOpen onOpenChange={close} customer={customer} />
+        </Isolated>
+      )}
+      <ConfirmDialog
+        title={t("contacts.erase.title", { name })}
+        confirmLabel={t("contacts.erase.confirm")}
+        isDanger
+        isOpen={dialog === "erase"}
+        onOpenChange={close}
+        onConfirm={erase}
+      >
+        {t("contacts.erase.description")} {isBlocked && t("contacts.erase.blocked")}
+      </ConfirmDialog>
+    </>
+  );
+}

@@ -1,0 +1,73 @@
+import { Link } from "@tanstack/react-router";
+import { Building2, MapPin } from "lucide-react";
+import { allAddresses, fieldLabel, fieldText } from "@/contacts/display";
+import { BUILT_IN_FIELDS } from "@/contacts/fields";
+import styles from "@/contacts/Profile.module.css";
+import type { Contact } from "@/contacts/queries";
+import { VerificationMark } from "@/contacts/VerificationMark";
+import { t } from "@/i18n";
+import { CallButton } from "@/outbound/lazy";
+import { ChannelIcon, CopyButton, channelLabel, Identifier, Properties, Property } from "@/ui";
+
+/** A contact's addresses, company, fields and notes. Empty values are left out. */
+export function ContactDetails({ contact }: { contact: Contact }) {
+  const { company, fields } = contact;
+  const addresses = allAddresses(contact);
+  // An import of conversations also stores the email address as a field.
+  const custom = Object.entries(fields).filter(
+    ([name, value]) => !BUILT_IN_FIELDS.includes(name) && !addresses.some(({ address }) => address === value),
+  );
+  return (
+    <>
+      <ul className={styles.facts}>
+        {addresses.map(({ channel, address, verification }) => (
+          <li key={`${channel} ${address}`}>
+            <span role="img" aria-label={channelLabel(channel)} title={channelLabel(channel)} className={styles.icon}>
+              <ChannelIcon channel={channel} size={14} />
+            </span>
+            <span className={styles.value}>
+              <bdi>
+                <Identifier>{address}</Identifier>
+              </bdi>
+              <VerificationMark verification={verification} />
+            </span>
+            <span className={styles.copy}>
+              <CopyButton text={address} label={t("contacts.copy", { address })} />
+            </span>
+            {/^\+\d+$/.test(address) && <CallButton number={address} customer={contact.customer} />}
+          </li>
+        ))}
+        {company && (
+          <li>
+            <Building2 size={14} className={styles.icon} />
+            <span className={styles.value}>
+              <Link to="/companies/$id" params={{ id: company.company }}>
+                {company.name}
+              </Link>
+              <VerificationMark verification={company.verification} warningOnly />
+            </span>
+          </li>
+        )}
+        {fields.location && (
+          <li>
+            <MapPin size={14} className={styles.icon} />
+            <span className={styles.value}>{fieldText(fields.location)}</span>
+          </li>
+        )}
+      </ul>
+      {custom.length > 0 && (
+        <Properties>
+          {custom.map(([name, value]) => (
+            <Property key={name} label={fieldLabel(name)}>
+              <span className={styles.value}>
+                {fieldText(value)}
+                <VerificationMark verification={contact.field_verification[name]} warningOnly />
+              </span>
+            </Property>
+          ))}
+        </Properties>
+      )}
+      {fields.notes && <p className={styles.notes}>{fieldText(fields.notes)}</p>}
+    </>
+  );
+}

@@ -1,0 +1,39 @@
+import { createRoute } from "@tanstack/react-router";
+import { withCatalogs } from "@/i18n";
+import { lazyPage } from "@/navigation/lazyPage";
+import { loadDialer } from "@/outbound/lazy";
+import { appRoute } from "./root";
+
+const getParentRoute = () => appRoute;
+// The router parses `?q=4711` as a number.
+const listSearch = ({ q }: Record<string, unknown>): { q?: string } => ({ q: q ? String(q) : undefined });
+
+export const contactRoutes = [
+  createRoute({
+    getParentRoute,
+    path: "/contacts",
+    validateSearch: listSearch,
+    component: lazyPage(() => withCatalogs(import("@/contacts/ContactsPage"), "contactImport"), "ContactsPage"),
+  }),
+  createRoute({
+    getParentRoute,
+    path: "/contacts/$id",
+    remountDeps: ({ params }) => params,
+    component: lazyPage(() => withCatalogs(import("@/profile/ContactPage"), "insights"), "ContactPage"),
+  }),
+  createRoute({
+    getParentRoute,
+    path: "/companies",
+    validateSearch: listSearch,
+    component: lazyPage(() => import("@/contacts/CompaniesPage"), "CompaniesPage"),
+  }),
+  createRoute({
+    getParentRoute,
+    path: "/companies/$id",
+    validateSearch: ({ tab }: Record<string, unknown>): { tab?: "conversations" } => ({
+      tab: tab === "conversations" ? tab : undefined,
+    }),
+    component: lazyPage(() => import("@/contacts/CompanyPage"), "CompanyPage"),
+  }),
+  createRoute({ getParentRoute, path: "/dialer", component: lazyPage(loadDialer, "DialerPage") }),
+] as const;

@@ -1,0 +1,12 @@
+import { createRoute } from "@tanstack/react-router";
+import { withCatalogs } from "@/i18n";
+import { lazyPage } from "@/navigation/lazyPage";
+import { appRoute } from "./root";
+
+const load = () => withCatalogs(import("@/knowledge/KnowledgeLayout"), "knowledge", "settings", "schema");
+
+export const knowledgeRoute = createRoute({
+  getParentRoute: () => appRoute,
+  path: "/knowledge/$",
+  component: lazyPage(load, "KnowledgeLayout"),
+});

@@ -1,0 +1,12 @@
+import { createRoute } from "@tanstack/react-router";
+import { withCatalogs } from "@/i18n";
+import { lazyPage } from "@/navigation/lazyPage";
+import { appRoute } from "./root";
+
+const load = () => withCatalogs(import("@/quality/QualityLayout"), "quality", "settings", "schema");
+
+export const qualityRoute = createRoute({
+  getParentRoute: () => appRoute,
+  path: "/quality/$",
+  component: lazyPage(load, "QualityLayout"),
+});

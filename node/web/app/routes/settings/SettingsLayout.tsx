@@ -1,0 +1,59 @@
+import { useMatch, useNavigate } from "@tanstack/react-router";
+import { Lock } from "lucide-react";
+import { type ReactElement, Suspense, useEffect } from "react";
+import { useSession } from "@/data";
+import { t } from "@/i18n";
+import styles from "@/navigation/AreaLayout.module.css";
+import { PageContext } from "@/navigation/location";
+import { LoadingPage, NotFoundPage } from "@/navigation/StatusPages";
+import { EmptyState, ErrorBoundary, useIsPhone } from "@/ui";
+import { Navigation } from "./Navigation";
+import { PAGES } from "./pages";
+
+/** The navigation and the current page of Settings or Automation. A phone shows one of the two at a time. */
+export function SettingsLayout(): ReactElement {
+  // Unlike the location, the match does not change while another route is still loading.
+  const match = useMatch({ strict: false });
+  const area = match.pathname.startsWith("/automation") ? "automation" : "settings";
+  const [id, ...segments] = ((match.params as { _splat?: string })._splat ?? "").split("/").filter(Boolean);
+  const { permissions } = useSession();
+  const navigate = useNavigate();
+  const isPhone = useIsPhone();
+  const allowed = PAGES[area].filter(({ needs }) => needs.some((permission) => permissions.includes(permission)));
+  const page = PAGES[area].find((page) => page.id === id);
+  const first = !id && !isPhone && allowed[0]?.id;
+  useEffect(() => {
+    if (first) void navigate({ href: `/${area}/${first}`, replace: true });
+  }, [area, first, navigate]);
+
+  function content() {
+    if (page ? !allowed.includes(page) : !allowed.length) {
+      return <EmptyState icon={Lock} title={t("settings.forbidden")} description={t("settings.forbidden.hint")} />;
+    }
+    if (!page) return id && <NotFoundPage />;
+    const location = {
+      base: `/${area}/${page.id}`,
+      segments,
+      search: new URLSearchParams(match.search as Record<string, string>),
+      title: t(`settings.page.${page.id}`),
+      description: t(`settings.about.${page.id}`),
+      icon: page.icon,
+    };
+    return (
+      <PageContext key={page.id} value={location}>
+        <ErrorBoundary resetKey={match.pathname}>
+          <Suspense fallback={<LoadingPage />}>
+            <page.component />
+          </Suspense>
+        </ErrorBoundary>
+      </PageContext>
+    );
+  }
+
+  return (
+    <div data-toasts="end" className={styles.layout}>
+      {allowed.length > 0 && !(isPhone && id) && <Navigation key={area} area={area} pages={allowed} current={page} />}
+      <div className={styles.content}>{content()}</div>
+    </div>
+  );
+}

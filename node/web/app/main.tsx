@@ -6,12 +6,14 @@ import * as Aria from "react-aria-components";
 import { createRoot } from "react-dom/client";
 import { queryClient } from "@/data";
 import { language, locale } from "@/i18n";
+import { followLink, setRouter } from "@/navigation/links";
 import { watchPreferences } from "@/navigation/preferences";
 import { Toaster } from "@/ui";
-import { followLink, router } from "./router";
+import { router } from "./router";
 
 document.documentElement.lang = language;
 watchPreferences();
+setRouter(router);
 
 createRoot(document.getElementById("root") as HTMLElement).render(
   <StrictMode>

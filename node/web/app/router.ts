@@ -1,7 +1,7 @@
 import { createRoute, createRouter, parseSearchWith, redirect, stringifySearchWith } from "@tanstack/react-router";
 import { getSession } from "@/data";
 import { withCatalogs } from "@/i18n";
-import { homePath, isAppPath } from "@/navigation/destinations";
+import { homePath } from "@/navigation/destinations";
 import { lazyPage } from "@/navigation/lazyPage";
 import { ErrorPage, LoadingPage, NotFoundPage } from "@/navigation/StatusPages";
 import { contactRoutes } from "@/routes/contacts";
@@ -76,12 +76,6 @@ export const router = createRouter({
   defaultPendingMs: 300,
   defaultPendingMinMs: 0,
 });
-
-/** Follows a same-origin link, without loading the page again if it leads into the application. */
-export function followLink(href: string): void {
-  if (isAppPath(href)) void router.navigate({ href });
-  else location.assign(href);
-}
 
 declare module "@tanstack/react-router" {
   interface Register {

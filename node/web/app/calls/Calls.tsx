@@ -2,7 +2,8 @@ import { lazy, Suspense } from "react";
 import { useShallow } from "zustand/react/shallow";
 import { isPhoneCall } from "@/conversation/access";
 import { useAgentState } from "@/data";
-import { CobrowseCard, useCobrowsing } from "./cobrowse/state";
+import { CobrowseCard } from "./cobrowse/lazy";
+import { useCobrowsing } from "./cobrowse/state";
 import { PhonePanel } from "./lazy";
 import { useChatCalls } from "./state";
 

@@ -1,4 +1,4 @@
-import { command, useAgentState } from "@/data";
+import { useAgentState } from "@/data";
 import { useCobrowsing } from "./cobrowse/state";
 import { isHandling, setFlag, useChatCalls } from "./state";
 
@@ -9,9 +9,4 @@ export function updateInCallFlag(conversation: string): void {
   const ongoing = [...useChatCalls.getState(), ...useCobrowsing.getState()];
   const isInCall = ongoing.some((one) => one.conversation === conversation);
   setFlag(view, "in_call", isInCall).catch((error) => console.warn("failed to update the in-call flag", error));
-}
-
-/** Records a call or co-browsing in the transcript. The note can be refused once the conversation is reassigned. */
-export function addNote(conversation: string, text: string): void {
-  command({ type: "note", conversation, body: { text } }).catch((error) => console.warn("failed to add a note", error));
 }

@@ -4,9 +4,9 @@ import { t } from "@/i18n";
 import { formatClock, toast } from "@/ui";
 import { type CallFailure, type CallRequest, SignaledCall } from "../../sdk/call/signaled";
 import type { UntrustedSignal } from "../../sdk/signals";
-import { addNote, updateInCallFlag } from "./activity";
+import { updateInCallFlag } from "./activity";
 import { openMicrophone } from "./devices";
-import { isHandling, useChatCalls } from "./state";
+import { addNote, isHandling, useChatCalls } from "./state";
 
 /** The assignee's end of a call in a chat. */
 export class ChatCall extends SignaledCall {

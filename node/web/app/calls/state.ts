@@ -1,6 +1,6 @@
 import type { Conversation } from "@kaiwa/sdk";
 import { create } from "zustand";
-import { api, getSession, unwrap } from "@/data";
+import { api, command, getSession, unwrap } from "@/data";
 import type { CallRequest } from "../../sdk/call/signaled";
 
 /** The tab's calls in chats. They belong to the shell, so they continue while the agent navigates. */
@@ -22,4 +22,9 @@ export async function setFlag(
 ): Promise<void> {
   const body = { attributes: { [flag]: isSet ? (epoch ?? null) : null } };
   await unwrap(api.PATCH("/v1/conversations/{conversation}/attributes", { params: { path: { conversation } }, body }));
+}
+
+/** Records a call or co-browsing in the transcript. The note can be refused once the conversation is reassigned. */
+export function addNote(conversation: string, text: string): void {
+  command({ type: "note", conversation, body: { text } }).catch((error) => console.warn("failed to add a note", error));
 }

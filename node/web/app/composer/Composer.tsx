@@ -1,8 +1,7 @@
 import type { Conversation } from "@kaiwa/sdk";
 import { Ear, Forward, LayoutTemplate, Lock, Reply, Split } from "lucide-react";
-import { type Ref, useImperativeHandle, useRef, useState } from "react";
+import { type ReactNode, type Ref, useImperativeHandle, useRef, useState } from "react";
 import { Tab, TabList, TabPanel, Tabs } from "react-aria-components";
-import { Macros } from "@/automation/macros/Macros";
 import { accessTo, isPhoneCall } from "@/conversation/access";
 import { composeEmail } from "@/conversation/drafts/compose";
 import { MODES, type Mode, setMode, useDraftStates } from "@/conversation/drafts/drafts";
@@ -80,10 +79,13 @@ export interface ComposerHandle {
 export function Composer({
   conversation,
   isActive,
+  actions,
   ref,
 }: {
   conversation: Conversation;
   isActive: boolean;
+  /** Shown beside the tabs if the user may change or take the conversation. */
+  actions: ReactNode;
   ref: Ref<ComposerHandle>;
 }) {
   // The reply window closes without an event.
@@ -181,7 +183,7 @@ export function Composer({
           })}
         </TabList>
         {!obstacle && <span className="truncate">{hintFor(mode, conversation, access, isEmail)}</span>}
-        {(access.canUpdate || access.canClaim) && <Macros conversation={conversation} isActive={isActive} />}
+        {(access.canUpdate || access.canClaim) && actions}
       </div>
       <TabPanel key={mode} id={mode}>
         {(obstacle || replyWindow) && (

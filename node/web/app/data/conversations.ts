@@ -154,6 +154,9 @@ export function markRead(conversation: string, seq: number): void {
     );
 }
 
+/** Returns what identifies a conversation in a URL. */
+export const referenceOf = ({ number, conversation }: Conversation): string => String(number || conversation);
+
 /** Returns the name to show for a conversation's customer. */
 export function customerName({
   customer,

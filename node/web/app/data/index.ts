@@ -11,6 +11,7 @@ export {
   getConversation,
   markRead,
   readCursor,
+  referenceOf,
   updateConversation,
   useConversation,
   useConversationByNumber,

@@ -1,29 +1,36 @@
 import { useQuery } from "@tanstack/react-query";
 import { useNavigate } from "@tanstack/react-router";
 import { Copy, Ellipsis, Trash2 } from "lucide-react";
-import { useState } from "react";
+import { type ReactNode, useState } from "react";
 import { errorMessage, keys } from "@/data";
 import { t } from "@/i18n";
 import { usePageLocation } from "@/navigation/location";
 import { NotFoundPage } from "@/navigation/StatusPages";
 import { Button, EmptyState, formatDateTime, IconButton, Menu, MenuItem, MenuTrigger, toast } from "@/ui";
 import { DeleteDialog } from "./DeleteDialog";
-import { Diff } from "./Diff";
+import { type Describe, Diff } from "./Diff";
 import { History, useAuthorName } from "./History";
 import { Hint, Loaded } from "./layout";
 import { useCanWrite } from "./permissions";
-import type { ResourceEditorProps } from "./ResourceEditor";
 import { changeResources, fetchVersions, type Item, type Kind, type Resource } from "./resources";
 import { type Confirmation, useConfirm } from "./useConfirm";
 
-type Options<K extends Kind> = Pick<ResourceEditorProps<K>, "kind" | "confirm" | "describe" | "deleteEffect">;
+/** What the history, the menu and the editor of a resource share. */
+export interface ResourceOptions<K extends Kind> {
+  kind: K;
+  /** Says what deleting the resource does. `impact.ts` adds the numbers. */
+  deleteEffect?: (item: Item<K>) => ReactNode;
+  /** Returns a question to ask before a save, revert or restore, or before a deletion, where `next` is `null`. */
+  confirm?: (next: Resource<K> | null, saved: Item<K> | undefined, name: string) => Promise<Confirmation | undefined>;
+  describe?: Describe<Resource<K>>;
+}
 
 /** The API never returns a secret's value, so an earlier version of one cannot be saved again. */
 const isRestorable = (kind: Kind) => kind !== "secret";
 const versionsKey = (kind: Kind, name: string) => [...keys.settings, "resource-versions", kind, name];
 const showError = (error: unknown) => toast.error(errorMessage(error));
 
-function useRestore<K extends Kind>({ kind, confirm }: Options<K>, name: string, saved?: Item<K>) {
+function useRestore<K extends Kind>({ kind, confirm }: ResourceOptions<K>, name: string, saved?: Item<K>) {
   const [dialog, ask] = useConfirm();
   async function restore(resource: Resource<K>): Promise<boolean> {
     const question = await confirm?.(resource, saved, name);
@@ -35,7 +42,9 @@ function useRestore<K extends Kind>({ kind, confirm }: Options<K>, name: string,
   return { dialog, restore, canRestore: useCanWrite(kind) && isRestorable(kind) };
 }
 
-export function ResourceHistory<K extends Kind>(props: Options<K> & { saved: Item<K>; onReverted?: () => void }) {
+export function ResourceHistory<K extends Kind>(
+  props: ResourceOptions<K> & { saved: Item<K>; onReverted?: () => void },
+) {
   const { kind, saved, describe, onReverted } = props;
   const { dialog, restore, canRestore } = useRestore(props, saved.name, saved);
   return (
@@ -60,7 +69,7 @@ export function ResourceHistory<K extends Kind>(props: Options<K> & { saved: Ite
   );
 }
 
-export function ResourceMenu<K extends Kind>(props: Options<K> & { saved: Item<K>; title: string }) {
+export function ResourceMenu<K extends Kind>(props: ResourceOptions<K> & { saved: Item<K>; title: string }) {
   const { kind, saved, title, confirm, deleteEffect } = props;
   const { name, resource, version } = saved;
   const { base } = usePageLocation();
@@ -112,7 +121,7 @@ export function ResourceMenu<K extends Kind>(props: Options<K> & { saved: Item<K
 }
 
 /** Stands in for the editor of a resource that does not exist, and offers to restore its last version. */
-export function DeletedResource<K extends Kind>(props: Options<K> & { name: string }) {
+export function DeletedResource<K extends Kind>(props: ResourceOptions<K> & { name: string }) {
   const { kind, name } = props;
   const query = useQuery({ queryKey: versionsKey(kind, name), queryFn: () => fetchVersions(kind, name), gcTime: 0 });
   const { dialog, restore, canRestore } = useRestore(props, name);

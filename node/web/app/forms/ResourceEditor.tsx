@@ -3,16 +3,15 @@ import { type ReactNode, useRef, useState } from "react";
 import { t } from "@/i18n";
 import { editPath, usePageLocation } from "@/navigation/location";
 import { Badge, TextField } from "@/ui";
-import type { Describe } from "./Diff";
 import { Loaded, SettingsPage } from "./layout";
 import { useCanWrite } from "./permissions";
-import { DeletedResource, ResourceHistory, ResourceMenu } from "./ResourceActions";
+import { DeletedResource, ResourceHistory, ResourceMenu, type ResourceOptions } from "./ResourceActions";
 import { type Item, type Kind, type Resource, useResourceList } from "./resources";
 import { SecretsContext, type StagedSecrets } from "./SecretField";
 import { SettingsForm } from "./SettingsForm";
 import { saveResource } from "./saveResource";
 import type { Scope } from "./scope";
-import { type Confirmation, useConfirm } from "./useConfirm";
+import { useConfirm } from "./useConfirm";
 import { type FormOptions, type FormState, useForm } from "./useForm";
 import { uniqueName } from "./values";
 
@@ -27,8 +26,7 @@ export interface EditorProps<K extends Kind> {
   saved: Item<K> | undefined;
 }
 
-export interface ResourceEditorProps<K extends Kind> {
-  kind: K;
+export interface ResourceEditorProps<K extends Kind> extends ResourceOptions<K> {
   /** Omitted to create a resource. */
   name?: string;
   /** Such as "New tag". */
@@ -40,14 +38,9 @@ export interface ResourceEditorProps<K extends Kind> {
   titleOf?: (resource: Resource<K>) => string | undefined;
   /** Names a new resource whose title is unsuitable for that. */
   generateName?: () => string;
-  /** Says what deleting the resource does. `impact.ts` adds the numbers. */
-  deleteEffect?: (item: Item<K>) => ReactNode;
   validateName?: (name: string) => string | false;
   validate?: FormOptions<Resource<K>>["validate"];
-  /** Returns a question to ask before a save, revert or restore, or before a deletion, where `next` is `null`. */
-  confirm?: (next: Resource<K> | null, saved: Item<K> | undefined, name: string) => Promise<Confirmation | undefined>;
   afterSave?: (name: string, value: Resource<K>) => Promise<unknown>;
-  describe?: Describe<Resource<K>>;
   /** Opens a created resource instead of the list. */
   stayOnCreate?: boolean;
   /** Returns another page to open after a resource is created, such as the next step of a wizard. */

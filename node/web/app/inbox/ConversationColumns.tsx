@@ -1,6 +1,7 @@
 import { ArrowLeft, MessagesSquare, PanelRight, Pin, PinOff, SearchX } from "lucide-react";
 import { memo, type ReactNode, Suspense, useCallback, useDeferredValue, useEffect, useRef, useState } from "react";
-import { CobrowseViewer, useCobrowsing } from "@/calls/cobrowse/state";
+import { CobrowseViewer } from "@/calls/cobrowse/lazy";
+import { useCobrowsing } from "@/calls/cobrowse/state";
 import { ApiError, customerName, useConversation, useConversationByNumber } from "@/data";
 import { t, withCatalogs } from "@/i18n";
 import { useCommands } from "@/navigation/commands";

@@ -11,9 +11,6 @@ export type InboxSearch = Overrides & {
 /** Drops filters from the search parameters. Pinned conversations stay open from one view to the next. */
 export const keepPins = ({ pin }: { pin?: string }): InboxSearch => ({ pin });
 
-/** Returns what identifies a conversation in a URL. */
-export const referenceOf = ({ number, conversation }: Conversation): string => String(number || conversation);
-
 /** Returns a function that opens a view by its ID. */
 export function useOpenView() {
   const navigate = useNavigate();

@@ -3,8 +3,8 @@ import { type ErrorComponentProps, useRouter } from "@tanstack/react-router";
 import { Compass } from "lucide-react";
 import { type ReactElement, useEffect } from "react";
 import { t } from "@/i18n";
-import styles from "@/shell/AppShell.module.css";
 import { EmptyState, ErrorState, LinkButton, Spinner, usePageTitle } from "@/ui";
+import styles from "./StatusPages.module.css";
 
 const RETRY_MS = 5000;
 

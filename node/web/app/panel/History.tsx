@@ -3,10 +3,9 @@ import { useQuery } from "@tanstack/react-query";
 import { Link } from "@tanstack/react-router";
 import { Suspense } from "react";
 import { CallerHistory } from "@/calls/lazy";
-import { ApiError, api, unwrap } from "@/data";
+import { ApiError, api, referenceOf, unwrap } from "@/data";
 import { describePreview } from "@/data/callMarker";
 import { t } from "@/i18n";
-import { referenceOf } from "@/inbox/location";
 import {
   ChannelIcon,
   channelLabel,

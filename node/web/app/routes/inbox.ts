@@ -1,9 +1,9 @@
 import { createRoute, redirect } from "@tanstack/react-router";
-import { findConversation, getSession } from "@/data";
+import { findConversation, getSession, referenceOf } from "@/data";
 import { readOverrides, readParams } from "@/inbox/filters/filter";
 import { InboxPage } from "@/inbox/InboxPage";
 import { useLayout } from "@/inbox/layout";
-import { homeView, type InboxSearch, referenceOf } from "@/inbox/location";
+import { homeView, type InboxSearch } from "@/inbox/location";
 import { appRoute } from "./root";
 
 const indexRoute = createRoute({

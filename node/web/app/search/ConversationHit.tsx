@@ -1,10 +1,9 @@
 import type { Schemas } from "@kaiwa/sdk";
 import { Link } from "@tanstack/react-router";
 import { Fragment } from "react";
-import { customerName } from "@/data";
+import { customerName, referenceOf } from "@/data";
 import { describePreview } from "@/data/callMarker";
 import { t } from "@/i18n";
-import { referenceOf } from "@/inbox/location";
 import { attributeLabel, isTechnical } from "@/panel/attributes";
 import { Avatar, channelLabel, formatDate, formatDateTime, Identifier, StatusBadge, Tag } from "@/ui";
 import styles from "./SearchPage.module.css";

@@ -1,7 +1,7 @@
 import { Outlet, useLocation } from "@tanstack/react-router";
 import { type ReactElement, useEffect } from "react";
 import { ConnectionBanner } from "@/agent";
-import { watchOutbox } from "@/composer/email/outbox";
+import { watchOutbox } from "@/composer/email/watchOutbox";
 import { t } from "@/i18n";
 import { listenForShortcuts } from "@/navigation/commands";
 import { Isolated } from "@/navigation/Isolated";

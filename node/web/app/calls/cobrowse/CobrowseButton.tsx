@@ -4,7 +4,8 @@ import { errorMessage, useResources } from "@/data";
 import { t } from "@/i18n";
 import { IconButton, toast } from "@/ui";
 import { isHandling } from "../state";
-import { loadCobrowsing, useCobrowsing } from "./state";
+import { loadCobrowsing } from "./lazy";
+import { useCobrowsing } from "./state";
 
 /** Asks the customer to co-browse, or shows the ongoing session. Only the assignee of a chat has this button. */
 export function CobrowseButton({ conversation }: { conversation: Conversation }) {
@@ -19,10 +20,10 @@ function StartButton({ conversation: { conversation, customer_present } }: { con
   if (origins.length === 0) return null;
 
   async function start() {
-    const { CobrowseSession } = await loadCobrowsing();
+    const { startCobrowsing } = await loadCobrowsing();
     const ongoing = useCobrowsing.getState().find((session) => session.conversation === conversation);
     if (ongoing) ongoing.store.setState({ isMinimized: false });
-    else if (customer_present) new CobrowseSession(conversation, origins).start();
+    else if (customer_present) startCobrowsing(conversation, origins);
     else toast(t("calls.customerAway"));
   }
   return (

@@ -1,3 +1,3 @@
 export { SessionCard } from "./SessionCard";
-export { CobrowseSession } from "./session";
+export { startCobrowsing } from "./start";
 export { Viewer } from "./Viewer";

@@ -14,9 +14,7 @@ import {
 } from "../../../sdk/cobrowse/protocol";
 import { decode, StreamReceiver } from "../../../sdk/cobrowse/stream";
 import { parseSignal, type UntrustedSignal } from "../../../sdk/signals";
-import { addNote, updateInCallFlag } from "../activity";
-import { isHandling } from "../state";
-import { useCobrowsing } from "./state";
+import { addNote, isHandling } from "../state";
 
 /** The shortest time between two signals. */
 const SEND_INTERVAL_MS = 100;
@@ -42,6 +40,7 @@ export class CobrowseSession {
   /** The URL of a frame whose policy allows images, fonts and style sheets only from the tenant's sites. */
   readonly frameUrl: string;
   readonly store = createStore<SessionState>(() => ({ status: "requesting", isMinimized: false, isOnScreen: false }));
+  readonly #onEnd: () => void;
   readonly #lifetime = new AbortController();
   readonly #key = [...crypto.getRandomValues(new Uint8Array(16))];
   #tab: string | undefined;
@@ -56,7 +55,8 @@ export class CobrowseSession {
   #heardAt = performance.now();
   #sendAt = 0;
 
-  constructor(conversation: string, assetOrigins: string[]) {
+  constructor(conversation: string, assetOrigins: string[], onEnd: () => void) {
+    this.#onEnd = onEnd;
     this.conversation = conversation;
     this.frameUrl = `/cobrowse-frame?${[...new Set(assetOrigins)].join()}`;
   }
@@ -71,8 +71,6 @@ export class CobrowseSession {
     addEventListener("beforeunload", (event) => event.preventDefault(), { signal });
     // Capturing runs this before the connection closes its socket.
     addEventListener("pagehide", () => this.end(), { signal, capture: true });
-    useCobrowsing.setState((all) => [...all, this], true);
-    updateInCallFlag(this.conversation);
   }
 
   /** Passes a new snapshot and all later batches to `display`, as untrusted JSON. Without it, the stream pauses. */
@@ -110,8 +108,7 @@ export class CobrowseSession {
       if (cobrowse === this.id && type === "sharing") sendEnd();
     });
     setTimeout(stopAnswering, EXPIRY_MS);
-    useCobrowsing.setState((all) => all.filter((session) => session !== this), true);
-    updateInCallFlag(this.conversation);
+    this.#onEnd();
     if (reason) (reason === "failed" ? toast.error : toast)(t(`cobrowse.ended.${reason}`));
     const { startedAt } = this.store.getState();
     if (startedAt)

@@ -24,7 +24,7 @@ import {
   uploadFile,
 } from "@/data";
 import { t } from "@/i18n";
-import { followLink } from "@/router";
+import { followLink } from "@/navigation/links";
 import { toast } from "@/ui";
 import { deleteOutgoing, type OutgoingEmail, outboxKey, readOutgoing, useOutbox, writeOutgoing } from "./outbox";
 

@@ -41,7 +41,8 @@ function read(key: string): OutgoingEmail | undefined {
   }
 }
 
-function publish(): void {
+/** Updates `useOutbox` from the storage. */
+export function publish(): void {
   const keys = [...Object.keys(localStorage).filter((key) => key.startsWith(outboxKey(""))), ...inMemory.keys()];
   useOutbox.setState(
     keys.flatMap((key) => read(key) ?? []).sort((a, b) => a.dueAt - b.dueAt),
@@ -68,18 +69,4 @@ export function deleteOutgoing(id: number): void {
   localStorage.removeItem(outboxKey(id));
   inMemory.delete(outboxKey(id));
   publish();
-}
-
-/** Continues the emails of tabs that were closed or reloaded. Returns a function that stops watching for them. */
-export function watchOutbox(): () => void {
-  async function resume() {
-    publish();
-    if (useOutbox.getState().length) (await import("./delivery")).resumeEmails();
-  }
-  // Without Web Locks, a tab cannot tell whether the sending tab is still open.
-  const onStorage = ({ key }: StorageEvent) =>
-    key?.startsWith(outboxKey("")) && (navigator.locks ? resume() : publish());
-  void resume();
-  addEventListener("storage", onStorage);
-  return () => removeEventListener("storage", onStorage);
 }

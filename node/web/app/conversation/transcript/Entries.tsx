@@ -7,8 +7,9 @@ import { useChannelAccounts, useForeignLanguage } from "../queries";
 import { ChatEvent } from "./chat";
 import { describeEvent, hasFailed } from "./events";
 import { AudioNote, Message, Time } from "./Message";
-import { audioNote, authorOf, buildRows, foldEvents, type Row, receiptOf, toneOf } from "./rows";
+import { audioNote, authorOf, buildRows, foldEvents, receiptOf, toneOf } from "./rows";
 import styles from "./Transcript.module.css";
+import type { Row } from "./types";
 
 /** Only the latest rows are translated, because each one costs a request to the model. */
 const TRANSLATED_ROWS = 20;

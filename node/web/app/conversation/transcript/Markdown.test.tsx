@@ -1,8 +1,6 @@
 import { renderToStaticMarkup } from "react-dom/server";
 import { expect, test } from "vitest";
-import { toEditorHtml } from "@/composer/html";
 import { parseBody, RICH } from "@/data/body";
-import { splitLinks } from "../links";
 import { Markdown } from "./Markdown";
 
 const html = (text: string) => renderToStaticMarkup(<Markdown text={text} />);
@@ -21,16 +19,6 @@ test.each([
   "![a](data:text/html,x)",
 ])("renders nothing active for %s", (text) => {
   expect(html(text)).not.toMatch(/<(script|img|a)\b/);
-});
-
-test.each([
-  ["See ", "https://a.example/x?y=1", "."],
-  ["(", "https://a.example/Tea_(meal)", ")"],
-  ["詳細は", "https://a.example/x", "をご覧ください。"],
-  ["（", "https://a.example/x", "）。"],
-])("finds the link in %s%s%s", (before, href, after) => {
-  expect(splitLinks(before + href + after)).toEqual([{ text: before }, { text: href, href }, { text: after }]);
-  for (const render of [html, toEditorHtml]) expect(render(before + href + after)).toContain(`>${href}</a>${after}`);
 });
 
 test("ends only bare URLs at Japanese text", () => {

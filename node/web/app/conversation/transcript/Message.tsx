@@ -42,7 +42,8 @@ import { excerptOf, isDelayed, isEcho, sentAt } from "./chat/model";
 import { authorName, describeFailure } from "./events";
 import styles from "./Message.module.css";
 import { MessageBody } from "./MessageBody";
-import { anchorOf, type Receipt, type Row, type Tone } from "./rows";
+import { anchorOf, type Receipt, type Tone } from "./rows";
+import type { Row } from "./types";
 
 const EmailCard = lazyPage(
   async () => (await Promise.all([import("./email/EmailCard"), loadCatalog("email")]))[0],

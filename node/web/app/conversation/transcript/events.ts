@@ -3,7 +3,8 @@ import type { useNames } from "@/data";
 import { isMessageKey, t } from "@/i18n";
 import { channelLabel, formatDateTime, humanize, priorityLabel } from "@/ui";
 import { isEcho } from "./chat/model";
-import { authorOf, type Row } from "./rows";
+import { authorOf } from "./rows";
+import type { Row } from "./types";
 
 type Names = ReturnType<typeof useNames>;
 

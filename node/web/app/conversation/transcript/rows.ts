@@ -1,39 +1,9 @@
 import { isMalformed, type Schemas, type TranscriptEntry } from "@kaiwa/sdk";
-import { type ChannelEvent, isDelayed, isEcho } from "./chat/model";
+import { isDelayed, isEcho } from "./chat/model";
+import type { ChannelEvent, Row } from "./types";
 
 /** Consecutive messages of one author form a group if they are at most this far apart. */
 const GROUP_GAP_MS = 5 * 60_000;
-
-/** A transcript entry, with the information that other entries add to it. */
-export interface Row {
-  entry: TranscriptEntry;
-  startsDay: boolean;
-  startsGroup: boolean;
-  /** The headers of a message that is an email. */
-  email?: Extract<Schemas["EntryContent"], { kind: "email" }>;
-  /** The subject of the email before this one in the customer's thread. */
-  previousSubject?: string;
-  /** The entries of an email's attachments and original, or of a chat message's media. */
-  files?: TranscriptEntry[];
-  /** The notes that transcribe the audio of this message. */
-  transcripts?: TranscriptEntry[];
-  /** The latest redaction of an email's headers and files: its own sequence number, and that of the email entry. */
-  redaction?: { seq: number; of: number };
-  /** The reasons why delivery failed. An email can have one for each recipient. */
-  failures?: Schemas["EntryContentUndelivered"][];
-  /** What a messaging service says about the message. For an echo, this is the entry's own content. */
-  details?: ChannelEvent;
-  /** The message that this one replies to. */
-  quoted?: Row;
-  edits?: ChannelEvent[];
-  /** Every change of a reaction, oldest first. */
-  reactions?: ChannelEvent[];
-  /** Whether the author deleted the message on the messaging service. */
-  isDeleted?: boolean;
-  failedDownloads?: Extract<Schemas["EntryContent"], { kind: "download_failed" }>[];
-}
-
-export type EmailRow = Row & Required<Pick<Row, "email">>;
 
 /** Identifies a message in a transcript, which can include merged conversations. */
 export const anchorOf = ({ entry }: Row) => `${entry.conversation}-${entry.seq}`;

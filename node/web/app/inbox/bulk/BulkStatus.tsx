@@ -1,8 +1,7 @@
 import { CircleAlert, CircleCheck } from "lucide-react";
-import { customerName, errorMessage } from "@/data";
+import { customerName, errorMessage, referenceOf } from "@/data";
 import { t } from "@/i18n";
 import { Button, Dialog, Progress } from "@/ui";
-import { referenceOf } from "../location";
 import styles from "./Bulk.module.css";
 import { type BulkAction, type Outcome, runBulk, undoFor, useBulk } from "./run";
 

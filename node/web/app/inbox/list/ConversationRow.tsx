@@ -4,7 +4,7 @@ import { AlarmClock, Lock, Reply } from "lucide-react";
 import { type MouseEvent, memo } from "react";
 import { useHasDraft } from "@/conversation/drafts/drafts";
 import { mostUrgentTarget, SlaCountdown } from "@/conversation/SlaCountdown";
-import { customerName, useSession } from "@/data";
+import { customerName, referenceOf, useSession } from "@/data";
 import { describePreview } from "@/data/callMarker";
 import { t } from "@/i18n";
 import {
@@ -19,7 +19,6 @@ import {
   StatusBadge,
   Tag,
 } from "@/ui";
-import { referenceOf } from "../location";
 import styles from "./Row.module.css";
 
 /** The server's mark for content that is not text, such as `[image]` or `[location] Soho Studio`. */

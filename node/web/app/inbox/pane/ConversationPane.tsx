@@ -1,5 +1,6 @@
 import { Paperclip } from "lucide-react";
 import { type DragEvent, type ReactNode, Suspense, useRef, useState } from "react";
+import { Macros } from "@/automation/macros/Macros";
 import type { ComposerHandle } from "@/composer/Composer";
 import { Transcript } from "@/conversation/transcript/Transcript";
 import { ApiError, customerName, useCan, useConversation } from "@/data";
@@ -77,7 +78,12 @@ export function ConversationPane({ conversationId, isActive, headerStart, header
       {canWrite && !isLost && !conversation.merged_into && (
         <ErrorBoundary>
           <Suspense fallback={<div className={styles.composerPlaceholder} />}>
-            <Composer ref={composer} conversation={conversation} isActive={isActive} />
+            <Composer
+              ref={composer}
+              conversation={conversation}
+              isActive={isActive}
+              actions={<Macros conversation={conversation} isActive={isActive} />}
+            />
           </Suspense>
         </ErrorBoundary>
       )}

@@ -8,21 +8,11 @@ import { authorName } from "../events";
 import { sequence } from "../Markdown";
 import { Fold, MessageBody } from "../MessageBody";
 import { RevealMessage } from "../reveal";
-import type { Row } from "../rows";
 import transcript from "../Transcript.module.css";
+import type { ChannelEvent, Row } from "../types";
 import styles from "./Chat.module.css";
 import { Item, ReferralCard } from "./Items";
-import {
-  type ChannelEvent,
-  excerptOf,
-  isDelayed,
-  isErased,
-  type Media,
-  messageOf,
-  reactionsOf,
-  type Version,
-  versionsOf,
-} from "./model";
+import { excerptOf, isDelayed, isErased, type Media, messageOf, reactionsOf, type Version, versionsOf } from "./model";
 
 /** What a message needs to know about its conversation. */
 interface Names {

@@ -1,7 +1,8 @@
 import type { Schemas } from "@kaiwa/sdk";
 import { expect, test } from "vitest";
-import { buildRows, type Row, receiptOf, toneOf } from "../rows";
-import { type ChannelEvent, isErased, mapUrl, reactionsOf, versionsOf } from "./model";
+import { buildRows, receiptOf, toneOf } from "../rows";
+import type { ChannelEvent, Row } from "../types";
+import { isErased, mapUrl, reactionsOf, versionsOf } from "./model";
 
 type Content = Schemas["EntryContent"];
 const message = (text: string): Content => ({ kind: "message", author: { role: "customer" }, body: { text } });

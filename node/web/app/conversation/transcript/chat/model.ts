@@ -1,8 +1,7 @@
 import type { EntryContent, Schemas, TranscriptEntry } from "@kaiwa/sdk";
 import { parseBody } from "@/data/body";
-import type { Row } from "../rows";
+import type { ChannelEvent, Row } from "../types";
 
-export type ChannelEvent = Extract<EntryContent, { kind: "channel_event" }>;
 type ChatMessage = Schemas["ChatMessage"];
 
 /** The server's replacement for the text of a redacted or deleted message. */

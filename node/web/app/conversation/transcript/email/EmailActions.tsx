@@ -11,7 +11,8 @@ import { composeEmail } from "../../drafts/compose";
 import type { EmailAction } from "../../drafts/drafts";
 import { prepareReply } from "../../drafts/send";
 import { downloadFile } from "../Attachment";
-import { type EmailRow, fileEntryOf, toneOf } from "../rows";
+import { fileEntryOf, toneOf } from "../rows";
+import type { EmailRow } from "../types";
 import styles from "./Email.module.css";
 
 const ICONS = { reply: Reply, reply_all: ReplyAll, side: Reply, forward: Forward };

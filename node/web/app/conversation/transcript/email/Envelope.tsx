@@ -3,7 +3,7 @@ import { ChevronDown } from "lucide-react";
 import { Fragment, type ReactNode, useState } from "react";
 import { t } from "@/i18n";
 import { formatDateTime } from "@/ui";
-import type { EmailRow } from "../rows";
+import type { EmailRow } from "../types";
 import styles from "./Email.module.css";
 
 type Mailbox = Schemas["EmailAddress"];

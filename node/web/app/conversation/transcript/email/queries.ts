@@ -3,7 +3,7 @@ import { useQueries, useQuery } from "@tanstack/react-query";
 import { useEffect, useState } from "react";
 import { ApiError, api, apiFetch, unwrap } from "@/data";
 import { IMAGE_TYPES, LINK_REFRESH_MS } from "../Attachment";
-import type { EmailRow } from "../rows";
+import type { EmailRow } from "../types";
 
 /** An attachment of an email, or of an attached email. */
 export type EmailFile = Schemas["EmailAttachment"] & {

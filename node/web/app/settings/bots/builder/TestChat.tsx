@@ -9,7 +9,7 @@ import { t } from "@/i18n";
 import { Banner, Button, Checkbox, EmptyState, Form, IconButton, TextField } from "@/ui";
 import { Bubble, type Sender } from "../Bubble";
 import { type Flow, findStep, toResource } from "../flow/model";
-import type { Problem } from "./problems";
+import type { Problem } from "../flow/problem";
 import { useEditor } from "./store";
 import styles from "./TestChat.module.css";
 import { Blocked, Variables } from "./testParts";

@@ -19,8 +19,8 @@ import { keepLanguages, mapSteps } from "../flow/edits";
 import { stepTitle } from "../flow/labels";
 import { hasPositions } from "../flow/layout";
 import { findStep, languagesOf } from "../flow/model";
+import type { Problem } from "../flow/problem";
 import styles from "./Canvas.module.css";
-import type { Problem } from "./problems";
 import { useEditor } from "./store";
 
 function LanguageMenu() {

@@ -18,15 +18,10 @@ import {
   toResource,
   variablesOf,
 } from "../flow/model";
+import type { Problem } from "../flow/problem";
 import { callProblems, unfinishedCallStep } from "../ivr/problems";
 import type { BotEntry } from "../queries";
 import { useEditor } from "./store";
-
-/** An error or a warning. Its pointer is relative to the step, or to the bot's settings for `START`. */
-export interface Problem extends FieldProblem {
-  step: string;
-  isWarning?: boolean;
-}
 
 /** Assigns a problem whose pointer is relative to `{bot, flow}` to its step. */
 export function locate(flow: Flow, { pointer, detail }: FieldProblem): Problem {

@@ -1,7 +1,7 @@
 import type { FieldProblem } from "@/forms";
 import { t } from "@/i18n";
-import type { Problem } from "../builder/problems";
 import { type Flow, START, type Step } from "../flow/model";
+import type { Problem } from "../flow/problem";
 import { type Line, type Route, routeLabel } from "./routes";
 
 /** Finds the empty required fields of a step that only an IVR can have. */

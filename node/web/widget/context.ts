@@ -1,9 +1,29 @@
 import type { Ack, Connection, Emitter, FrameOf, NodePool, RestClient, Schemas } from "@kaiwa/sdk";
-import type { MessengerOptions } from "./messenger";
 
 /** A widget's public settings. */
 export type Settings = Schemas["WidgetResponse"];
 export type Theme = "auto" | "light" | "dark";
+
+export type Attributes = Record<string, string | number | boolean>;
+
+/** How a page configures its `Messenger`. */
+export interface MessengerOptions {
+  nodes: NodePool;
+  storageKey: string;
+  /** The widget's ID, `TENANT/NAME`. */
+  widget?: string;
+  /** Returns the attributes of a new conversation, apart from the pre-chat answers. */
+  attributes?(): Attributes;
+  /** Obtains a token and calls `connect`, unless there is a usable connection. Shows any failure itself. */
+  ensureConnected?(): Promise<void>;
+  open?(): void;
+  /** Handles the close button. Without it, the header has none. */
+  close?(): void;
+  /** Whether replies count as read. The default is whether the page has the focus, which a WebView often lacks. */
+  isViewed?: boolean;
+  /** Replaces the download of a transcript. */
+  saveTranscript?(text: string): void;
+}
 
 /** What the lazily loaded parts may use. One context lives as long as one customer's connection. */
 export interface ChatContext {
@@ -63,6 +83,6 @@ export interface PageControls {
   signOut(): void;
   setLanguage(tag: string): void;
   setTheme(theme: Theme): void;
-  setAttributes(attributes: Record<string, string | number | boolean>): void;
+  setAttributes(attributes: Attributes): void;
   setOptions(options: Pick<MessengerOptions, "close" | "ensureConnected" | "isViewed" | "saveTranscript">): void;
 }

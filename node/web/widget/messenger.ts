@@ -1,36 +1,21 @@
-import { Emitter, type NodePool, type TokenSource } from "@kaiwa/sdk";
+import { Emitter, type TokenSource } from "@kaiwa/sdk";
 import { Chat } from "./chat/chat";
 import { Draft } from "./chat/draft";
-import type { Settings, Theme } from "./context";
+import type { MessengerOptions, Settings, Theme } from "./context";
 import { addStyles, h } from "./dom";
 import { direction, language, languageChanged, localized, t } from "./i18n";
 import base from "./styles/base.css?inline";
 import conversation from "./styles/conversation.css?inline";
 import shell from "./styles/shell.css?inline";
 import { applyColors, applyTheme, prefersDark } from "./theme";
-import { panelView } from "./views/panel";
 
 /** How often the screen is updated without an event, which renews availability and download links. */
 const REFRESH_MS = 30_000;
 
-export type Attributes = Record<string, string | number | boolean>;
-
-export interface MessengerOptions {
-  nodes: NodePool;
-  storageKey: string;
-  /** The widget's ID, `TENANT/NAME`. */
-  widget?: string;
-  /** Returns the attributes of a new conversation, apart from the pre-chat answers. */
-  attributes?(): Attributes;
-  /** Obtains a token and calls `connect`, unless there is a usable connection. Shows any failure itself. */
-  ensureConnected?(): Promise<void>;
-  open?(): void;
-  /** Handles the close button. Without it, the header has none. */
-  close?(): void;
-  /** Whether replies count as read. The default is whether the page has the focus, which a WebView often lacks. */
-  isViewed?: boolean;
-  /** Replaces the download of a transcript. */
-  saveTranscript?(text: string): void;
+/** The content of the panel. */
+interface View {
+  update(): void;
+  focus(): void;
 }
 
 /** Removes the commands and form answers that earlier pages or connections of this tab have left. */
@@ -65,11 +50,13 @@ export class Messenger {
   notice: string | undefined;
   isOpen = false;
   unread = 0;
-  readonly #view = panelView(this);
+  readonly #view: View;
   #isScheduled = false;
 
-  constructor(options: MessengerOptions) {
+  /** `createView` fills the panel. It runs before `options` and `draft` are set. */
+  constructor(options: MessengerOptions, createView: (messenger: Messenger) => View) {
     const { signal, update } = this;
+    this.#view = createView(this);
     this.options = options;
     this.draft = new Draft(`${options.storageKey}:draft`, update, (text) => this.notify(text));
     addStyles(this.root, base + shell + conversation);

@@ -1,9 +1,9 @@
-/** The optional parts. Each is downloaded on first use, and does not count toward the widget's size budget. */
+/**
+ * The optional parts of a conversation. Each is downloaded on first use, and does not count toward the widget's size
+ * budget. A part that builds on `chat/` or `views/` cannot be listed here, so its user imports it on demand.
+ */
 export const parts = {
-  articles: () => import("./views/articles"),
-  bridge: () => import("./bridge"),
   call: () => import("./call"),
-  challenge: () => import("./embed/challenge"),
   cobrowse: () => import("./cobrowse"),
   interactive: () => import("./interactive"),
   markdown: () => import("./markdown"),

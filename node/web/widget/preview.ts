@@ -7,6 +7,7 @@ import { h } from "./dom";
 import { direction, setLanguage, t } from "./i18n";
 import { Messenger } from "./messenger";
 import { launcherView } from "./views/launcher";
+import { panelView } from "./views/panel";
 
 export { LANGUAGES } from "./i18n";
 export { previewSurvey } from "./survey/preview";
@@ -39,7 +40,10 @@ function sampleChat(messenger: Messenger): Chat {
 
 /** Shows an inert widget that fills `container`, which must be positioned. It makes no API requests. */
 export function createPreview(container: HTMLElement) {
-  const messenger = new Messenger({ nodes: new NodePool(location.origin), storageKey: "kaiwa:preview", close() {} });
+  const messenger = new Messenger(
+    { nodes: new NodePool(location.origin), storageKey: "kaiwa:preview", close() {} },
+    panelView,
+  );
   const launcher = launcherView(messenger);
   messenger.rendered.subscribe(() => launcher.update(direction()));
   // Containment makes the stage the viewport of the widget's fixed elements.

@@ -16,12 +16,12 @@ import {
   type TranscriptEntry,
   writeStored,
 } from "@kaiwa/sdk";
-import type { ChatContext } from "../context";
+import type { ChatContext, MessengerOptions, Settings } from "../context";
 import { h } from "../dom";
 import { errorText, t } from "../i18n";
-import type { Messenger } from "../messenger";
 import { parts, report } from "../parts";
 import { Authors } from "./authors";
+import type { Draft } from "./draft";
 import { History } from "./history";
 import { subjectOf } from "./token";
 
@@ -30,6 +30,16 @@ const TYPING_MS = 6000;
 
 const roleOf = ({ content }: TranscriptEntry) => ("author" in content ? content.author.role : undefined);
 const isReply = (entry: TranscriptEntry) => ["agent", "supervisor", "external"].includes(roleOf(entry) ?? "");
+
+/** What a chat uses of the `Messenger` that shows it. */
+interface ChatOwner {
+  readonly options: MessengerOptions;
+  readonly root: ShadowRoot;
+  readonly settings: Settings | undefined;
+  readonly draft: Draft;
+  connect(tokens: TokenSource): void;
+  notify(text?: string): void;
+}
 
 /** One customer's connection and the state of their conversations. */
 export class Chat implements ChatContext {
@@ -63,7 +73,7 @@ export class Chat implements ChatContext {
   #unfollow: (() => void) | undefined;
   #typingTimer: number | undefined;
 
-  constructor(messenger: Messenger, tokens: TokenSource) {
+  constructor(messenger: ChatOwner, tokens: TokenSource) {
     const { nodes, storageKey } = messenger.options;
     const emit = () => this.changed.emit();
     this.#messenger = messenger;

@@ -1,5 +1,4 @@
-import type { Theme } from "../context";
-import type { Attributes } from "../messenger";
+import type { Attributes, Theme } from "../context";
 import { report } from "../parts";
 import type { Widget } from "./widget";
 

@@ -1,6 +1,6 @@
 import { ApiError, type NodePool, RestClient, type TokenSource } from "@kaiwa/sdk";
 import { signedTokens, subjectOf, tokenSource } from "../chat/token";
-import { parts, report } from "../parts";
+import { report } from "../parts";
 import type { VisitorStore } from "./store";
 
 /** The customer's credentials: a token that the site has signed, or else an anonymous visitor's token. */
@@ -79,7 +79,7 @@ export class Identity {
       return (await this.anonymous.json<{ token: string }>("POST", this.#path, { token, challenge })).token;
     } catch (error) {
       if (challenge || !(error instanceof ApiError) || error.code !== "challenge_required") throw error;
-      const { solve } = await parts.challenge();
+      const { solve } = await import("./challenge");
       return this.#requestToken(token, await solve(await this.anonymous.json("GET", `${this.#path}/challenge`)));
     }
   }

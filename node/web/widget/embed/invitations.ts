@@ -1,12 +1,24 @@
-import type { Schemas } from "@kaiwa/sdk";
+import type { Emitter, Schemas } from "@kaiwa/sdk";
 import { X } from "lucide";
 import { h, iconButton, memo, setChildren } from "../dom";
 import { language, localized, t } from "../i18n";
+import type { Messenger } from "../messenger";
 import { report } from "../parts";
 import { authorView } from "../views/avatar";
-import type { Widget } from "./widget";
+import type { Identity } from "./identity";
+import type { VisitorStore } from "./store";
 
 type Rule = Schemas["ProactiveMessage"];
+
+/** What invitations use of the `Widget` that shows them. */
+interface Owner {
+  readonly id: string;
+  readonly messenger: Messenger;
+  readonly store: VisitorStore;
+  readonly identity: Identity;
+  readonly events: Emitter<[name: string, detail?: unknown]>;
+  setOpen(isOpen: boolean): void;
+}
 
 /** A visit ends after this long without a page view. */
 const VISIT_MS = 30 * 60_000;
@@ -20,7 +32,7 @@ function matchesPath(pattern: string, path: string): boolean {
 export class Invitations {
   /** The cart value that the site has reported. */
   cart = 0;
-  readonly #widget: Widget;
+  readonly #widget: Owner;
   readonly #element = h("div", { id: "invitation", role: "status" });
   /** The rules for the known customer, which include those of their segments. */
   #personal: Rule[] | undefined;
@@ -29,7 +41,7 @@ export class Invitations {
   #isAccepted = false;
   #page = { path: "", since: 0 };
 
-  constructor(widget: Widget) {
+  constructor(widget: Owner) {
     this.#widget = widget;
     const { messenger } = widget;
     const draw = memo((text: string | undefined, _language: string) => this.#draw(text));

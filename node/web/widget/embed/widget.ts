@@ -1,13 +1,13 @@
 import { Emitter, NodePool, readStored, writeStored } from "@kaiwa/sdk";
 import type { Chat } from "../chat/chat";
 import { subjectOf } from "../chat/token";
-import type { Settings } from "../context";
+import type { Attributes, Settings } from "../context";
 import { memo } from "../dom";
 import { errorText, setLanguage } from "../i18n";
-import { type Attributes, Messenger } from "../messenger";
+import { Messenger } from "../messenger";
 import { parts, report } from "../parts";
 import { launcherView } from "../views/launcher";
-import { isTokenRefusal } from "../views/panel";
+import { isTokenRefusal, panelView } from "../views/panel";
 import { actAsDialog, attachToPage } from "./host";
 import { Identity } from "./identity";
 import { Invitations } from "./invitations";
@@ -50,15 +50,18 @@ export class Widget {
     this.#language = language;
     this.store = new VisitorStore(this.#key);
     this.identity = new Identity(nodes, id, this.store);
-    const messenger = new Messenger({
-      nodes,
-      storageKey: this.#key,
-      widget: id,
-      attributes: () => this.#allAttributes(),
-      ensureConnected: () => this.#connect(),
-      open: () => this.setOpen(true),
-      close: () => this.setOpen(false),
-    });
+    const messenger = new Messenger(
+      {
+        nodes,
+        storageKey: this.#key,
+        widget: id,
+        attributes: () => this.#allAttributes(),
+        ensureConnected: () => this.#connect(),
+        open: () => this.setOpen(true),
+        close: () => this.setOpen(false),
+      },
+      panelView,
+    );
     this.messenger = messenger;
     this.#launcher = launcherView(messenger, () => this.setOpen(!messenger.isOpen));
     this.invitations = new Invitations(this);

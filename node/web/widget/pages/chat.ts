@@ -3,12 +3,12 @@
 import { Emitter, NodePool, RestClient, readStored, writeStored } from "@kaiwa/sdk";
 import relayUrl from "../../sdk/relay.worker.ts?worker&url";
 import { signedTokens, subjectOf } from "../chat/token";
-import type { ChatContext, PageControls, Settings } from "../context";
+import type { Attributes, ChatContext, PageControls, Settings } from "../context";
 import { form, h, setChildren } from "../dom";
 import { setLanguage, t } from "../i18n";
-import { type Attributes, Messenger } from "../messenger";
-import { parts, report } from "../parts";
-import { refusalText } from "../views/panel";
+import { Messenger } from "../messenger";
+import { report } from "../parts";
+import { panelView, refusalText } from "../views/panel";
 import { setUpPage } from "./setup";
 
 const STORAGE_KEY = "kaiwa:/chat";
@@ -104,7 +104,7 @@ async function main(): Promise<void> {
     widget ? anonymous.json<Settings>("GET", `/v1/widgets/${widget}`).catch(report) : undefined,
     setUpPage(),
   ]);
-  const messenger = new Messenger({ nodes, storageKey: STORAGE_KEY, widget });
+  const messenger = new Messenger({ nodes, storageKey: STORAGE_KEY, widget }, panelView);
   messenger.host.className = "full page";
   messenger.panel.setAttribute("role", "main");
   messenger.isOpen = true;
@@ -123,7 +123,7 @@ async function main(): Promise<void> {
   const page = controlsOf(messenger);
   if (!query.has("bridge")) return signInWithoutBridge(page);
   document.body.append(messenger.host);
-  (await parts.bridge()).connectBridge(page, takeTokenFromUrl());
+  (await import("../bridge")).connectBridge(page, takeTokenFromUrl());
 }
 
 void main();

@@ -1,7 +1,8 @@
 import type { Schemas } from "@kaiwa/sdk";
+import type { Attributes } from "../context";
 import { addStyles, h, memo, setChildren } from "../dom";
 import { errorText, language, t } from "../i18n";
-import type { Attributes, Messenger } from "../messenger";
+import type { Messenger } from "../messenger";
 import { report } from "../parts";
 import css from "../styles/articles.css?inline";
 

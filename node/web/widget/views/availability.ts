@@ -1,8 +1,9 @@
 import type { Schemas } from "@kaiwa/sdk";
+import type { Attributes } from "../context";
 import { h, memo, setChildren } from "../dom";
 import { formatMoment, formatWait } from "../format";
 import { t, translated } from "../i18n";
-import type { Attributes, Messenger } from "../messenger";
+import type { Messenger } from "../messenger";
 import { report } from "../parts";
 
 type Availability = Schemas["Availability"];

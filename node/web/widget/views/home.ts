@@ -1,9 +1,10 @@
 import type { Schemas } from "@kaiwa/sdk";
 import { SendHorizontal, X } from "lucide";
+import type { Attributes } from "../context";
 import { form, h, icon, iconButton, memo, setChildren, setText } from "../dom";
 import { language, localized, t, translated } from "../i18n";
-import type { Attributes, Messenger } from "../messenger";
-import { parts, report } from "../parts";
+import type { Messenger } from "../messenger";
+import { report } from "../parts";
 import { attachmentsView } from "./attachments";
 import { availabilityView } from "./availability";
 import { draftInput } from "./composer";
@@ -76,7 +77,7 @@ export function homeScreen(messenger: Messenger, signal: AbortSignal): Screen {
   );
   startForm.onchange = ({ target }) => target instanceof HTMLSelectElement && void availability.refresh();
   if (settings?.widget.articles) {
-    parts.articles().then(({ articlesView }) => {
+    import("./articles").then(({ articlesView }) => {
       articles = articlesView(messenger, signal);
       messenger.update();
     }, report);

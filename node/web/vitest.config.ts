@@ -3,5 +3,5 @@ import { defineConfig } from "vitest/config";
 export default defineConfig({
   resolve: { tsconfigPaths: true },
   // Some tests compute for over a second, and for many times as long on a busy machine.
-  test: { include: ["{app,sdk,widget}/**/*.test.{ts,tsx}"], testTimeout: 60_000 },
+  test: { include: ["*.test.ts", "{app,sdk,widget}/**/*.test.{ts,tsx}"], testTimeout: 60_000 },
 });

@@ -10,18 +10,14 @@ use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 use engine::AppState;
 use engine::http::caller::{Administrator, Caller, authenticate_operator};
+use engine::http::routes::{PERMISSION_EXTENSION, WORKSPACE_PREFIX, operations};
 use policy::resources::Kind;
 use protocol::access::Requirement;
 use routing::ids::TenantId;
 use runtime::metrics;
 use runtime::problem::Problem;
 use utoipa::openapi::OpenApi;
-use utoipa::openapi::path::{Operation, PathItem};
-
-/// The OpenAPI extension in which a route declares its [`Requirement`].
-pub(crate) const PERMISSION_EXTENSION: &str = "x-permission";
-/// The prefix of the routes that administer one workspace.
-pub(crate) const WORKSPACE_PREFIX: &str = "/v1/admin/tenants/{tenant}";
+use utoipa::openapi::path::Operation;
 
 /// One of a node's two HTTP listeners.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -30,18 +26,6 @@ pub(crate) enum Port {
     Public,
     /// The port for the operator.
     Admin,
-}
-
-/// Returns the operations of a path, each with its HTTP method.
-pub(crate) fn operations(item: &mut PathItem) -> [(&'static str, &mut Option<Operation>); 6] {
-    [
-        ("GET", &mut item.get),
-        ("PUT", &mut item.put),
-        ("POST", &mut item.post),
-        ("DELETE", &mut item.delete),
-        ("PATCH", &mut item.patch),
-        ("HEAD", &mut item.head),
-    ]
 }
 
 /// Returns the requirement that an operation declares, or `None` if it is missing or invalid.

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use axum::extract::State;
 use axum::http::header;
 use axum::response::{IntoResponse, Response};
-use engine::http::caller::{Administrator, Caller};
-use engine::http::input::PathParams;
+use engine::http::caller::Caller;
+use engine::http::tenant_routes::PathId;
 use engine::service::privacy::ExportedRecord;
 use engine::service::reads::visible_entries;
 use engine::service::{commands, privacy};
@@ -27,14 +27,9 @@ use crate::customers::{Contact, profile};
 /// The maximum size of the transcripts and events in one export, in bytes. An export is built in memory.
 const TRANSCRIPTS_MAX_BYTES: usize = 4 * EXPORT_MAX_BYTES;
 
-/// Returns the public route that exports a contact.
+/// Returns the route that exports a contact.
 pub fn routes() -> OpenApiRouter<AppState> {
     OpenApiRouter::new().routes(routes!(export_contact))
-}
-
-/// Returns the admin route that exports a contact.
-pub fn admin_routes() -> OpenApiRouter<AppState> {
-    OpenApiRouter::new().routes(routes!(export_tenant_contact))
 }
 
 /// Everything that is stored about one contact.
@@ -158,29 +153,9 @@ impl ExportedFeedback {
 pub async fn export_contact(
     State(state): State<AppState>,
     Caller(identity): Caller,
-    PathParams(customer): PathParams<String>,
+    PathId(customer): PathId<String>,
 ) -> Result<Response, Problem> {
     export(&state, &identity, customer).await
-}
-
-/// Exports everything that is stored about a tenant's contact.
-///
-/// This is the admin equivalent of `GET /v1/contacts/{customer}/export`.
-///
-/// # Errors
-/// Returns `unknown_customer` if the contact does not exist, and `too_large` if the transcripts and events exceed 64 MiB.
-#[utoipa::path(
-    get, path = "/v1/admin/tenants/{tenant}/contacts/{customer}/export", tag = "contacts",
-    params(("tenant" = String, Path, description = "The ID of the tenant."), ("customer" = String, Path, description = "The customer ID of the contact.")),
-    responses((status = 200, body = ContactExport)),
-    extensions(("x-permission" = json!("data:export")))
-)]
-pub async fn export_tenant_contact(
-    State(state): State<AppState>,
-    admin: Administrator,
-    PathParams((tenant, customer)): PathParams<(TenantId, String)>,
-) -> Result<Response, Problem> {
-    export(&state, &admin.within(tenant), customer).await
 }
 
 async fn export(state: &AppState, identity: &Identity, customer: String) -> Result<Response, Problem> {

@@ -4,7 +4,8 @@ use axum::extract::State;
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use engine::http::caller::Caller;
-use engine::http::input::{JsonBody, PathParams, QueryParams, page_limit};
+use engine::http::input::{JsonBody, QueryParams, page_limit};
+use engine::http::tenant_routes::PathId;
 use engine::query::{self, ConversationFilter};
 use engine::service::abuse;
 use engine::service::addresses::Destination;
@@ -407,20 +408,12 @@ pub async fn list(
 pub async fn get(
     State(state): State<AppState>,
     Caller(identity): Caller,
-    PathParams(conversation): PathParams<ConversationId>,
+    PathId(conversation): PathId<ConversationId>,
 ) -> Reply<Conversation> {
-    detailed_view(&state, &identity, conversation).await
-}
-
-/// Returns a conversation, with its queue position and estimated wait if it is waiting.
-///
-/// # Errors
-/// Returns `unknown_conversation` if the conversation does not exist or is not visible to `identity`.
-pub async fn detailed_view(state: &AppState, identity: &Identity, conversation: ConversationId) -> Reply<Conversation> {
-    let view = readable(&*state.backend, identity, conversation).await?;
-    let mut shown = state.render_conversation(identity, &view);
+    let view = readable(&*state.backend, &identity, conversation).await?;
+    let mut shown = state.render_conversation(&identity, &view);
     if identity.customer().is_none() {
-        let summary = query::Summarize(conversation, identity.into());
+        let summary = query::Summarize(conversation, (&identity).into());
         shown = with_summary(shown, state.query(identity.tenant, summary).await?);
     }
     if view.phase == Phase::Waiting {
@@ -458,26 +451,11 @@ pub struct ExplanationParams {
 pub async fn why(
     State(state): State<AppState>,
     Caller(identity): Caller,
-    PathParams(conversation): PathParams<ConversationId>,
+    PathId(conversation): PathId<ConversationId>,
     QueryParams(ExplanationParams { agent }): QueryParams<ExplanationParams>,
 ) -> Reply<ExplanationResponse> {
-    explain_routing(&state, &identity, conversation, agent).await
-}
-
-/// Explains how a conversation was routed. If an agent is specified, explains why the conversation was not routed to
-/// that agent.
-///
-/// # Errors
-/// Returns `forbidden` if `identity` is a customer, and `unknown_conversation` if the conversation does not exist or is
-/// not visible to `identity`.
-pub async fn explain_routing(
-    state: &AppState,
-    identity: &Identity,
-    conversation: ConversationId,
-    agent: Option<AgentId>,
-) -> Reply<ExplanationResponse> {
-    permit(identity, Action::Why)?;
-    readable(&*state.backend, identity, conversation).await?;
+    permit(&identity, Action::Why)?;
+    readable(&*state.backend, &identity, conversation).await?;
     let why = state
         .query(identity.tenant, query::Explain { conversation, agent })
         .await?;

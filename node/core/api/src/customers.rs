@@ -7,6 +7,7 @@ use axum::extract::State;
 use engine::executor::list_resources;
 use engine::http::caller::{Caller, Staff, verify};
 use engine::http::input::{JsonBody, PathParams, QueryParams, page_limit};
+use engine::http::tenant_routes::PathId;
 use engine::query::customers::Profile;
 use engine::query::{self, ContactSelection, FoundContacts, PageInfo};
 use engine::service::addresses::{ChannelDrivers, normalize_email};
@@ -284,7 +285,7 @@ pub(super) async fn selection(
 }
 
 /// Returns a page of contacts, or the contacts that have the requested address.
-pub(super) async fn page(state: &AppState, identity: &Identity, params: ContactListParams) -> Reply<ContactPage> {
+async fn page(state: &AppState, identity: &Identity, params: ContactListParams) -> Reply<ContactPage> {
     let tenant = identity.tenant;
     let scope = scope::contact_scope(&*state.backend, identity).await?;
     let limit = page_limit(params.limit, PAGE_MAX)?;
@@ -520,7 +521,7 @@ pub async fn create(
 pub async fn get(
     State(state): State<AppState>,
     Staff(identity): Staff,
-    PathParams(customer): PathParams<String>,
+    PathId(customer): PathId<String>,
 ) -> Reply<Contact> {
     let profile = profile(&state, &identity, customer).await?;
     Ok(axum::Json(profile.into()))

@@ -6,6 +6,7 @@ use axum::extract::State;
 use axum::http::StatusCode;
 use engine::http::caller::Caller;
 use engine::http::input::PathParams;
+use engine::http::tenant_routes::PathId;
 use engine::query::customers::Profile;
 use engine::service::privacy;
 use engine::service::request_key::RequestKey;
@@ -66,22 +67,13 @@ pub struct ErasureResponse {
 pub async fn erase_customer(
     State(state): State<AppState>,
     Caller(identity): Caller,
-    PathParams(customer): PathParams<String>,
+    PathId(customer): PathId<String>,
 ) -> Reply<ErasureResponse> {
     identity.require(Permission::DataErase)?;
-    erase_customer_data(&state, &identity, customer).await
-}
-
-/// Erases a contact, including all of its merged IDs and their conversations.
-pub(super) async fn erase_customer_data(
-    state: &AppState,
-    identity: &Identity,
-    customer: String,
-) -> Reply<ErasureResponse> {
-    let known = profile(state, identity, customer).await?;
-    let customers = privacy::covered_ids(state, identity.tenant, &known).await?;
-    let own = privacy::conversation_ids_of(state, identity.tenant, &customers).await?;
-    erase_all(state, identity, own, &customers, Some(&known)).await
+    let known = profile(&state, &identity, customer).await?;
+    let customers = privacy::covered_ids(&state, identity.tenant, &known).await?;
+    let own = privacy::conversation_ids_of(&state, identity.tenant, &customers).await?;
+    erase_all(&state, &identity, own, &customers, Some(&known)).await
 }
 
 /// Permanently erases a closed conversation's transcript and files.

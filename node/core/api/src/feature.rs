@@ -76,8 +76,6 @@ impl Feature for ApiFeature {
     }
 
     fn admin_routes(&self) -> OpenApiRouter<AppState> {
-        admin::routes()
-            .merge(contact_export::admin_routes())
-            .routes(routes!(health::metrics))
+        admin::routes().routes(routes!(health::metrics))
     }
 }

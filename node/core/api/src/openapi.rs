@@ -19,6 +19,7 @@ use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use engine::Feature;
 use engine::http::input::QueryParams;
+use engine::http::routes::operations;
 use protocol::access::{Permission, Requirement};
 use runtime::problem::{FieldProblem, MEDIA_TYPE, Problem};
 use serde::Deserialize;
@@ -32,7 +33,7 @@ use utoipa::openapi::security::{
 use utoipa::openapi::{ComponentsBuilder, ContentBuilder, Info, OpenApi, OpenApiBuilder, Ref, RefOr, ResponseBuilder};
 
 pub use self::names::operation_id;
-use crate::access::{Port, administers_workspace, operations, requirement_of};
+use crate::access::{Port, administers_workspace, requirement_of};
 use crate::admin;
 
 /// The routes outside `/v1/admin/` that the admin port shares with the public port.

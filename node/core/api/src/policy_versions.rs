@@ -101,12 +101,6 @@ pub(crate) async fn current_policy(state: &AppState, tenant: TenantId) -> Reply<
     }))
 }
 
-pub(crate) async fn last_versions(state: &AppState, tenant: TenantId) -> Reply<PolicyVersionList> {
-    let records = records(state, tenant).await?;
-    let versions = records.into_iter().rev().map(PolicyVersionSummary::from).collect();
-    Ok(axum::Json(PolicyVersionList { versions }))
-}
-
 /// Retrieves the active routing policy.
 ///
 /// Supervisors can use it as a starting point for `POST /v1/reports/replay`.
@@ -130,5 +124,7 @@ pub async fn own_policy(State(state): State<AppState>, Caller(identity): Caller)
     extensions(("x-permission" = json!("settings:read")))
 )]
 pub async fn own_versions(State(state): State<AppState>, Caller(identity): Caller) -> Reply<PolicyVersionList> {
-    last_versions(&state, identity.tenant).await
+    let records = records(&state, identity.tenant).await?;
+    let versions = records.into_iter().rev().map(PolicyVersionSummary::from).collect();
+    Ok(axum::Json(PolicyVersionList { versions }))
 }

@@ -9,3 +9,4 @@ pub mod input;
 pub mod routes;
 pub mod session_cookie;
 pub mod stream_access;
+pub mod tenant_routes;

@@ -1,6 +1,5 @@
 //! The KPIs of queues and agents: historical and real-time reports, the wallboard and simulations of past traffic.
 
-mod admin;
 mod history;
 pub mod history_export;
 mod intraday;
@@ -17,6 +16,7 @@ use axum::http::{Extensions, HeaderMap, header};
 use axum::response::{IntoResponse, Response};
 use engine::http::caller::Caller;
 use engine::http::input::{JsonBody, QueryParams, moment};
+use engine::http::tenant_routes::for_tenant;
 use engine::reports::spreadsheet::escape_formula;
 use engine::reports::{Grouping, Intervals, ReportLine, ReportQuery};
 use engine::{AppState, Feature, Reply, query, routes};
@@ -55,7 +55,13 @@ impl Feature for KpiFeature {
     }
 
     fn admin_routes(&self) -> OpenApiRouter<AppState> {
-        admin::routes().merge(history_export::routes())
+        OpenApiRouter::new()
+            .routes(for_tenant(routes!(report), "reports", "reports:read"))
+            .routes(for_tenant(routes!(live), "reports", "reports:read"))
+            .routes(for_tenant(routes!(own_wallboard), "reports", "reports:read"))
+            .routes(for_tenant(routes!(own_intraday), "reports", "reports:read"))
+            .routes(for_tenant(routes!(own_replay), "reports", "reports:read"))
+            .merge(history_export::routes())
     }
 }
 
@@ -192,50 +198,6 @@ fn may_read(identity: &Identity, params: &ReportParams) -> Result<(), Problem> {
     }
 }
 
-/// Builds a tenant's report as a JSON or CSV response.
-async fn build_report(
-    state: &AppState,
-    identity: &Identity,
-    params: &ReportParams,
-    headers: &HeaderMap,
-) -> Result<Response, Problem> {
-    let zone = calendar::time_zone(params.time_zone.as_deref())?;
-    let (mut question, csv) = (params.question(&zone)?, params.wants_csv(headers)?);
-    // People can read their own metrics even if they belong to no queue.
-    if params.agent.is_none() || params.agent != identity.agent() {
-        question.scope = identity.queues.clone();
-    }
-    let (from_ms, until_ms) = (quarter_hour_of(question.from_ms), question.until_ms);
-    let is_of_tags = question.is_of_tags();
-    let lines = state.query(identity.tenant, query::Report(question)).await?;
-    let row = |line: &ReportLine| ReportRow {
-        interval_start: line
-            .key
-            .interval_ms
-            .and_then(|at_ms| calendar::local_time(&zone, at_ms)),
-        ..ReportRow::from(line)
-    };
-    let mut rows: Vec<ReportRow> = lines.iter().map(row).collect();
-    if is_of_tags {
-        // Repeat contacts are not counted by tag. Their absence must not read as a perfect rate.
-        for row in &mut rows {
-            (row.first_contact_resolution, row.repeated) = (None, None);
-        }
-    }
-    if !csv {
-        let report = Report {
-            from_ms,
-            until_ms: (until_ms.div_ceil(QUARTER_HOUR_MS) * QUARTER_HOUR_MS).min(JSON_WHOLE_MAX),
-            rows,
-        };
-        return Ok(axum::Json(report).into_response());
-    }
-    let period = format!("{from_ms}..{until_ms}");
-    state.audit_change(identity, "export_report", period).await?;
-    let text = to_csv(&rows).map_err(|_| Problem::internal())?;
-    Ok(([(header::CONTENT_TYPE, "text/csv; charset=utf-8")], text).into_response())
-}
-
 /// Returns whether a report may show customer IDs, which can contain email addresses and phone numbers.
 fn may_see_customers(identity: &Identity) -> bool {
     identity.has(Permission::ConversationsRead) || identity.has(Permission::ContactsRead)
@@ -272,14 +234,6 @@ pub fn to_csv(rows: &[ReportRow]) -> Result<Vec<u8>, csv::Error> {
     Ok(writer.into_inner().map_err(|error| error.into_error())?)
 }
 
-/// Returns a tenant's real-time metrics.
-async fn live_report(state: &AppState, identity: &Identity) -> Reply<LiveBody> {
-    let live = state
-        .query(identity.tenant, query::LiveMetrics(identity.queues.clone()))
-        .await?;
-    Ok(axum::Json(LiveBody::from(*live)))
-}
-
 /// Retrieves KPIs for a time range, as JSON or CSV.
 ///
 /// Metrics are computed from exact sums per 15-minute interval. The current interval contains the data so far. Agents
@@ -302,7 +256,41 @@ async fn report(
     QueryParams(params): QueryParams<ReportParams>,
 ) -> Result<Response, Problem> {
     may_read(&identity, &params)?;
-    build_report(&state, &identity, &params, &headers).await
+    let zone = calendar::time_zone(params.time_zone.as_deref())?;
+    let (mut question, csv) = (params.question(&zone)?, params.wants_csv(&headers)?);
+    // People can read their own metrics even if they belong to no queue.
+    if params.agent.is_none() || params.agent != identity.agent() {
+        question.scope = identity.queues.clone();
+    }
+    let (from_ms, until_ms) = (quarter_hour_of(question.from_ms), question.until_ms);
+    let is_of_tags = question.is_of_tags();
+    let lines = state.query(identity.tenant, query::Report(question)).await?;
+    let row = |line: &ReportLine| ReportRow {
+        interval_start: line
+            .key
+            .interval_ms
+            .and_then(|at_ms| calendar::local_time(&zone, at_ms)),
+        ..ReportRow::from(line)
+    };
+    let mut rows: Vec<ReportRow> = lines.iter().map(row).collect();
+    if is_of_tags {
+        // Repeat contacts are not counted by tag. Their absence must not read as a perfect rate.
+        for row in &mut rows {
+            (row.first_contact_resolution, row.repeated) = (None, None);
+        }
+    }
+    if !csv {
+        let report = Report {
+            from_ms,
+            until_ms: (until_ms.div_ceil(QUARTER_HOUR_MS) * QUARTER_HOUR_MS).min(JSON_WHOLE_MAX),
+            rows,
+        };
+        return Ok(axum::Json(report).into_response());
+    }
+    let period = format!("{from_ms}..{until_ms}");
+    state.audit_change(&identity, "export_report", period).await?;
+    let text = to_csv(&rows).map_err(|_| Problem::internal())?;
+    Ok(([(header::CONTENT_TYPE, "text/csv; charset=utf-8")], text).into_response())
 }
 
 /// Retrieves real-time KPIs.
@@ -317,7 +305,10 @@ async fn report(
     extensions(("x-permission" = json!("reports:read")))
 )]
 async fn live(State(state): State<AppState>, Caller(identity): Caller) -> Reply<LiveBody> {
-    live_report(&state, &identity).await
+    let live = state
+        .query(identity.tenant, query::LiveMetrics(identity.queues.clone()))
+        .await?;
+    Ok(axum::Json(LiveBody::from(*live)))
 }
 
 /// Retrieves the wallboard, a live overview of queues, agents, offers and the longest waits.

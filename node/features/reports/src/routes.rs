@@ -6,6 +6,7 @@ use axum::http::header;
 use axum::response::{IntoResponse, Response};
 use engine::http::caller::{Administrator, Caller};
 use engine::http::input::{JsonBody, PathParams, QueryParams};
+use engine::http::tenant_routes::for_tenant;
 use engine::{AppState, Reply, routes};
 use routing::ids::TenantId;
 use runtime::clock::now_ms;
@@ -29,9 +30,9 @@ pub(crate) fn public() -> OpenApiRouter<AppState> {
 
 pub(crate) fn admin() -> OpenApiRouter<AppState> {
     OpenApiRouter::new()
-        .routes(routes!(tenant_report_summary))
-        .routes(routes!(tenant_report_conversations))
-        .routes(routes!(tenant_report_agent_intervals))
+        .routes(for_tenant(routes!(report_summary), "reports", "reports:read"))
+        .routes(for_tenant(routes!(report_conversations), "reports", "reports:read"))
+        .routes(for_tenant(routes!(report_agent_intervals), "reports", "reports:read"))
         .routes(routes!(report_schedule_status))
         .routes(routes!(send_scheduled_report))
 }
@@ -112,64 +113,6 @@ async fn report_agent_intervals(
 ) -> Reply<AgentIntervalPage> {
     let report = Report::new(&state, &identity, params.request()).await?;
     Ok(Json(report.agent_intervals(params).await?))
-}
-
-/// Retrieves a tenant's report on conversations.
-///
-/// # Errors
-/// Returns the errors of `GET /v1/reports/summary`, of which this is the admin equivalent.
-#[utoipa::path(
-    get, path = "/v1/admin/tenants/{tenant}/reports/summary", tag = "reports",
-    params(("tenant" = String, Path, description = "The ID of the tenant."), SummaryParams),
-    responses((status = 200, description = "The report as JSON or CSV.",
-        content((ReportSummary = "application/json"), (String = "text/csv")))),
-    extensions(("x-permission" = json!("reports:read")))
-)]
-async fn tenant_report_summary(
-    state: State<AppState>,
-    admin: Administrator,
-    PathParams(tenant): PathParams<TenantId>,
-    params: QueryParams<SummaryParams>,
-) -> Result<Response, Problem> {
-    report_summary(state, Caller(admin.within(tenant)), params).await
-}
-
-/// Lists the conversations behind a number of a tenant's report.
-///
-/// # Errors
-/// Returns the errors of `GET /v1/reports/conversations`, of which this is the admin equivalent.
-#[utoipa::path(
-    get, path = "/v1/admin/tenants/{tenant}/reports/conversations", tag = "reports",
-    params(("tenant" = String, Path, description = "The ID of the tenant."), ListParams),
-    responses((status = 200, body = ReportConversationPage)),
-    extensions(("x-permission" = json!("reports:read")))
-)]
-async fn tenant_report_conversations(
-    state: State<AppState>,
-    admin: Administrator,
-    PathParams(tenant): PathParams<TenantId>,
-    params: QueryParams<ListParams>,
-) -> Reply<ReportConversationPage> {
-    report_conversations(state, Caller(admin.within(tenant)), params).await
-}
-
-/// Lists the intervals behind a number of a tenant's workload report.
-///
-/// # Errors
-/// Returns the errors of `GET /v1/reports/agent-intervals`, of which this is the admin equivalent.
-#[utoipa::path(
-    get, path = "/v1/admin/tenants/{tenant}/reports/agent-intervals", tag = "reports",
-    params(("tenant" = String, Path, description = "The ID of the tenant."), IntervalParams),
-    responses((status = 200, body = AgentIntervalPage)),
-    extensions(("x-permission" = json!("reports:read")))
-)]
-async fn tenant_report_agent_intervals(
-    state: State<AppState>,
-    admin: Administrator,
-    PathParams(tenant): PathParams<TenantId>,
-    params: QueryParams<IntervalParams>,
-) -> Reply<AgentIntervalPage> {
-    report_agent_intervals(state, Caller(admin.within(tenant)), params).await
 }
 
 /// The progress of a report schedule.

@@ -2,7 +2,8 @@
 
 use axum::extract::State;
 use engine::http::caller::Administrator;
-use engine::http::input::{JsonBody, PathParams, QueryParams};
+use engine::http::input::{JsonBody, PathParams};
+use engine::http::tenant_routes::for_tenant;
 use engine::service::receipt::ReceiptBody;
 use engine::service::request_key::RequestKey;
 use engine::{AppState, Reply, routes};
@@ -11,16 +12,18 @@ use serde::Deserialize;
 use utoipa::ToSchema;
 use utoipa_axum::router::OpenApiRouter;
 
-use crate::customers::{
-    Contact, ContactListParams, ContactPage, ContactUpdateRequest, ContactValidator, commit_updates, page, profile,
-};
-use crate::erasure::{ErasureResponse, erase_customer_data};
+use crate::customers::{self, ContactUpdateRequest, ContactValidator, commit_updates};
+use crate::{contact_export, erasure};
 
 /// Returns the admin routes that manage contacts.
 pub fn routes() -> OpenApiRouter<AppState> {
+    let shared = |routes, permission| for_tenant(routes, "contacts", permission);
     OpenApiRouter::new()
-        .routes(routes!(list, update_batch))
-        .routes(routes!(get, erase))
+        .routes(shared(routes!(customers::list), "contacts:read"))
+        .routes(routes!(update_batch))
+        .routes(shared(routes!(customers::get), "contacts:read"))
+        .routes(shared(routes!(erasure::erase_customer), "data:erase"))
+        .routes(shared(routes!(contact_export::export_contact), "data:export"))
 }
 
 /// An update to one contact in a batch.
@@ -41,68 +44,6 @@ pub struct ContactBatchRequest {
     /// The updates to apply. Either all of them are applied or none is.
     #[schema(min_items = 1, max_items = 500)]
     pub customers: Vec<ContactBatchItem>,
-}
-
-/// Lists or searches a tenant's contacts, or finds contacts by an address such as an email address.
-///
-/// A contact is created when a customer starts a conversation or when details about the customer are first stored.
-///
-/// # Errors
-/// Returns `unknown_tenant` if the tenant does not exist. Returns `bad_parameter` if `limit` is out of range.
-#[utoipa::path(
-    get, path = "/v1/admin/tenants/{tenant}/contacts", tag = "contacts",
-    params(("tenant" = String, Path, description = "The ID of the tenant."), ContactListParams),
-    responses((status = 200, body = ContactPage)),
-    extensions(("x-permission" = json!("contacts:read")))
-)]
-pub async fn list(
-    State(state): State<AppState>,
-    admin: Administrator,
-    PathParams(tenant): PathParams<TenantId>,
-    QueryParams(params): QueryParams<ContactListParams>,
-) -> Reply<ContactPage> {
-    page(&state, &admin.within(tenant), params).await
-}
-
-/// Retrieves a contact by its own ID or by the ID of any contact that was merged into it.
-///
-/// # Errors
-/// Returns `unknown_customer` if the contact does not exist.
-#[utoipa::path(
-    get, path = "/v1/admin/tenants/{tenant}/contacts/{customer}", tag = "contacts",
-    params(("tenant" = String, Path, description = "The ID of the tenant."), ("customer" = String, Path, description = "The customer ID of the contact.")),
-    responses((status = 200, body = Contact)),
-    extensions(("x-permission" = json!("contacts:read")))
-)]
-pub async fn get(
-    State(state): State<AppState>,
-    admin: Administrator,
-    PathParams((tenant, customer)): PathParams<(TenantId, String)>,
-) -> Reply<Contact> {
-    Ok(axum::Json(
-        profile(&state, &admin.within(tenant), customer).await?.into(),
-    ))
-}
-
-/// Permanently erases a contact and their conversations.
-///
-/// This is the admin equivalent of `DELETE /v1/contacts/{customer}`.
-///
-/// # Errors
-/// Returns `unknown_customer` if the contact does not exist. Returns `conversation_open` if one of their conversations
-/// is not closed.
-#[utoipa::path(
-    delete, path = "/v1/admin/tenants/{tenant}/contacts/{customer}", tag = "contacts",
-    params(("tenant" = String, Path, description = "The ID of the tenant."), ("customer" = String, Path, description = "The customer ID of the contact.")),
-    responses((status = 200, body = ErasureResponse)),
-    extensions(("x-permission" = json!("data:erase")))
-)]
-pub async fn erase(
-    State(state): State<AppState>,
-    admin: Administrator,
-    PathParams((tenant, customer)): PathParams<(TenantId, String)>,
-) -> Reply<ErasureResponse> {
-    erase_customer_data(&state, &admin.within(tenant), customer).await
 }
 
 /// Creates or updates several contacts atomically.

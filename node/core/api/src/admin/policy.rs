@@ -7,6 +7,7 @@ use axum::extract::State;
 use axum::http::{HeaderMap, StatusCode};
 use engine::http::caller::Administrator;
 use engine::http::input::{JsonBody, PathParams, QueryParams, if_match};
+use engine::http::tenant_routes::for_tenant;
 use engine::service::cpu_slots::lint;
 use engine::service::reads::{channel_findings, routing_config};
 use engine::service::request_key::RequestKey;
@@ -31,16 +32,16 @@ use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::router::OpenApiRouter;
 
 use super::unroutable;
-use crate::policy_versions::{
-    PolicyVersionList, PolicyVersionSummary, PolicyView, current_policy, last_versions, policy, records,
-};
+use crate::policy_versions::{self, PolicyVersionSummary, policy, records};
 
 /// Returns the admin routes that manage the routing policy.
 pub fn routes() -> OpenApiRouter<AppState> {
+    let shared = |routes| for_tenant(routes, "policy", "settings:read");
     OpenApiRouter::new()
-        .routes(routes!(get, put))
+        .routes(shared(routes!(policy_versions::own_policy)))
+        .routes(routes!(put))
         .routes(routes!(lint_current, lint_submitted))
-        .routes(routes!(versions))
+        .routes(shared(routes!(policy_versions::own_versions)))
         .routes(routes!(version))
 }
 
@@ -176,24 +177,6 @@ fn lint_problem(findings: &[Finding]) -> Option<Problem> {
     Some(problem)
 }
 
-/// Retrieves a tenant's active routing policy.
-///
-/// # Errors
-/// Returns `unknown_tenant` if the tenant does not exist.
-#[utoipa::path(
-    get, path = "/v1/admin/tenants/{tenant}/policy", tag = "policy",
-    params(("tenant" = String, Path, description = "The ID of the tenant.")),
-    responses((status = 200, body = PolicyView)),
-    extensions(("x-permission" = json!("settings:read")))
-)]
-pub async fn get(
-    State(state): State<AppState>,
-    _: Administrator,
-    PathParams(tenant): PathParams<TenantId>,
-) -> Reply<PolicyView> {
-    current_policy(&state, tenant).await
-}
-
 /// Replaces a tenant's entire routing policy atomically.
 ///
 /// Conversations that are already offered to an agent keep using the previous policy version until the offer ends.
@@ -327,24 +310,6 @@ pub async fn lint_submitted(
     let (_, agents) = routing_config(&state, tenant).await?;
     let findings = all_findings(&state, tenant, &body.into(), &agents).await?;
     Ok(axum::Json(count_findings(&findings)))
-}
-
-/// Lists the retained versions of a tenant's routing policy, newest first.
-///
-/// # Errors
-/// Returns `unknown_tenant` if the tenant does not exist.
-#[utoipa::path(
-    get, path = "/v1/admin/tenants/{tenant}/policy/versions", tag = "policy",
-    params(("tenant" = String, Path, description = "The ID of the tenant.")),
-    responses((status = 200, body = PolicyVersionList)),
-    extensions(("x-permission" = json!("settings:read")))
-)]
-pub async fn versions(
-    State(state): State<AppState>,
-    _: Administrator,
-    PathParams(tenant): PathParams<TenantId>,
-) -> Reply<PolicyVersionList> {
-    last_versions(&state, tenant).await
 }
 
 /// Retrieves a version of the routing policy and its changes.

@@ -7,6 +7,7 @@ use axum::extract::State;
 use axum::http::{HeaderMap, HeaderName, header};
 use engine::http::caller::Administrator;
 use engine::http::input::{JsonBody, PathParams, QueryParams, RawJsonBody, if_match, page_limit};
+use engine::http::routes::PERMISSION_EXTENSION;
 use engine::query::{self, is_full};
 use engine::service::receipt::ReceiptBody;
 use engine::service::request_key::RequestKey;
@@ -27,7 +28,7 @@ use utoipa::openapi::{RefOr, Schema};
 use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::router::OpenApiRouter;
 
-use crate::access::{PERMISSION_EXTENSION, resource_requirement};
+use crate::access::resource_requirement;
 use crate::policy_versions::author_name;
 
 /// Returns the admin routes that manage configuration resources.

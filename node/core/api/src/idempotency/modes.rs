@@ -4,11 +4,12 @@ use std::collections::HashMap;
 
 use axum::extract::{MatchedPath, Request};
 use engine::http::caller::IDEMPOTENCY_KEY_MAX_BYTES;
+use engine::http::routes::{WORKSPACE_PREFIX, operations};
 use protocol::access::Requirement;
 use utoipa::openapi::path::{Operation, ParameterBuilder, ParameterIn};
 use utoipa::openapi::{HeaderBuilder, ObjectBuilder, OpenApi, RefOr, Required, Type};
 
-use crate::access::{WORKSPACE_PREFIX, operations, requirement_of};
+use crate::access::requirement_of;
 
 /// How a route returns its first result to a retry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -11,7 +11,8 @@ use serde::de::DeserializeOwned;
 use utoipa::ToSchema;
 
 use super::caller::Caller;
-use super::input::{JsonBody, PathParams};
+use super::input::JsonBody;
+use super::tenant_routes::PathId;
 use crate::service::receipt::ReceiptBody;
 use crate::service::request_key::RequestKey;
 use crate::service::{AppState, Reply};
@@ -35,7 +36,7 @@ impl<T: ToSchema + DeserializeOwned + 'static> FromRequest<AppState> for ActionR
     async fn from_request(request: Request, state: &AppState) -> Result<Self, Problem> {
         let (mut parts, body) = request.into_parts();
         let Caller(identity) = Caller::from_request_parts(&mut parts, state).await?;
-        let PathParams(conversation) = PathParams::from_request_parts(&mut parts, state).await?;
+        let PathId(conversation) = PathId::from_request_parts(&mut parts, state).await?;
         let key = RequestKey::from_request_parts(&mut parts, state).await?;
         let JsonBody(body) = JsonBody::<T>::from_request(Request::from_parts(parts, body), state).await?;
         let acting = ActionContext {

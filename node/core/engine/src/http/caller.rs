@@ -34,6 +34,7 @@ use crate::service::credentials::{
 use crate::service::request_key::RequestKey;
 
 /// An extractor for the authenticated caller on the public port: a customer, a member of the workspace or an API key.
+/// In a route made by [`for_tenant`](super::tenant_routes::for_tenant), it can also be the operator.
 #[derive(Clone)]
 pub struct Caller(pub Identity);
 
@@ -328,10 +329,10 @@ impl FromRequestParts<AppState> for Staff {
     }
 }
 
-impl FromRequestParts<AppState> for Administrator {
+impl<S: Send + Sync> FromRequestParts<S> for Administrator {
     type Rejection = Problem;
 
-    async fn from_request_parts(parts: &mut Parts, _: &AppState) -> Result<Self, Problem> {
+    async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<Self, Problem> {
         // Only the access layer knows the port and the route's requirement, so there is no fallback here.
         let admin = parts.extensions.get::<Self>().cloned();
         admin.ok_or_else(|| AuthError::Missing.into())

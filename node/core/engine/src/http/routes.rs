@@ -1,4 +1,5 @@
 //! The [`routes!`](crate::routes) macro, which registers handlers without compiling axum's service stack for each.
+//! Also the conventions that the descriptions of routes follow.
 
 use axum::extract::Request;
 use axum::handler::Handler;
@@ -6,8 +7,26 @@ use axum::response::Response;
 use futures::future::BoxFuture;
 #[doc(hidden)]
 pub use pastey::paste;
+use utoipa::openapi::path::{Operation, PathItem};
 
 use crate::service::AppState;
+
+/// The OpenAPI extension in which a route declares its [`Requirement`](protocol::access::Requirement).
+pub const PERMISSION_EXTENSION: &str = "x-permission";
+/// The prefix of the routes that administer one workspace.
+pub const WORKSPACE_PREFIX: &str = "/v1/admin/tenants/{tenant}";
+
+/// Returns the operations of a path, each with its HTTP method.
+pub fn operations(item: &mut PathItem) -> [(&'static str, &mut Option<Operation>); 6] {
+    [
+        ("GET", &mut item.get),
+        ("PUT", &mut item.put),
+        ("POST", &mut item.post),
+        ("DELETE", &mut item.delete),
+        ("PATCH", &mut item.patch),
+        ("HEAD", &mut item.head),
+    ]
+}
 
 /// A handler together with its extractors, as a type that all handlers share.
 #[derive(Clone, Copy)]

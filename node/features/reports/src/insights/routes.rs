@@ -2,15 +2,16 @@
 
 use axum::Json;
 use axum::extract::State;
-use engine::http::caller::{Administrator, Caller, Staff};
+use engine::http::caller::{Caller, Staff};
 use engine::http::input::{PathParams, QueryParams, page_limit};
+use engine::http::tenant_routes::for_tenant;
 use engine::measures::{ChurnRisk, Selection};
 use engine::query::{self, ContactAtRisk, ReportConversation};
 use engine::service::scope::{contact_scope, history_queues, search_scope, visible_contact};
 use engine::{AppState, Reply, routes};
 use policy::resources::ReportDimension;
 use protocol::access::{Identity, Permission};
-use routing::ids::{ConversationId, CustomerId, TenantId};
+use routing::ids::{ConversationId, CustomerId};
 use runtime::problem::Problem;
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
@@ -34,8 +35,8 @@ pub(crate) fn public() -> OpenApiRouter<AppState> {
 
 pub(crate) fn admin() -> OpenApiRouter<AppState> {
     OpenApiRouter::new()
-        .routes(routes!(tenant_report_topics))
-        .routes(routes!(tenant_report_content_gaps))
+        .routes(for_tenant(routes!(report_topics), "reports", "reports:read"))
+        .routes(for_tenant(routes!(report_content_gaps), "reports", "reports:read"))
 }
 
 /// Declares parameters that select conversations. `#[serde(flatten)]` would accept unknown ones.
@@ -133,44 +134,6 @@ async fn report_content_gaps(
     Ok(Json(
         gaps::report(&state, &identity, selection, params.source.unwrap_or_default()).await?,
     ))
-}
-
-/// Retrieves the topics of a tenant's conversations.
-///
-/// # Errors
-/// Returns the errors of `GET /v1/reports/topics`, of which this is the admin equivalent.
-#[utoipa::path(
-    get, path = "/v1/admin/tenants/{tenant}/reports/topics", tag = "reports",
-    params(("tenant" = String, Path, description = "The ID of the tenant."), TopicParams),
-    responses((status = 200, body = TopicReport)),
-    extensions(("x-permission" = json!("reports:read")))
-)]
-async fn tenant_report_topics(
-    state: State<AppState>,
-    admin: Administrator,
-    PathParams(tenant): PathParams<TenantId>,
-    params: QueryParams<TopicParams>,
-) -> Reply<TopicReport> {
-    report_topics(state, Caller(admin.within(tenant)), params).await
-}
-
-/// Lists groups of questions that none of a tenant's articles answers.
-///
-/// # Errors
-/// Returns the errors of `GET /v1/reports/content-gaps`, of which this is the admin equivalent.
-#[utoipa::path(
-    get, path = "/v1/admin/tenants/{tenant}/reports/content-gaps", tag = "reports",
-    params(("tenant" = String, Path, description = "The ID of the tenant."), GapParams),
-    responses((status = 200, body = ContentGapReport)),
-    extensions(("x-permission" = json!("reports:read")))
-)]
-async fn tenant_report_content_gaps(
-    state: State<AppState>,
-    admin: Administrator,
-    PathParams(tenant): PathParams<TenantId>,
-    params: QueryParams<GapParams>,
-) -> Reply<ContentGapReport> {
-    report_content_gaps(state, Caller(admin.within(tenant)), params).await
 }
 
 #[derive(Debug, Deserialize, IntoParams)]

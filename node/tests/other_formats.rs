@@ -45,11 +45,6 @@ fn write_config(root: &Path) {
 /// Runs `kaiwa` in `root`, and asserts that it reports the incompatible data format `found` and modifies no files.
 fn assert_refused(root: &Path, arguments: &str, found: u16) {
     let expected = format!("has data format {found}, but this build uses format {FORMAT}");
-    assert_fails_with(root, arguments, &expected);
-}
-
-/// Runs the binary in `root`, and asserts that it fails with `expected` without modifying anything there.
-fn assert_fails_with(root: &Path, arguments: &str, expected: &str) {
     let before = contents(root);
     let output = Command::new(env!("CARGO_BIN_EXE_kaiwa"))
         .args(arguments.split(' '))
@@ -59,7 +54,7 @@ fn assert_fails_with(root: &Path, arguments: &str, expected: &str) {
         .unwrap();
     let printed = String::from_utf8_lossy(&output.stderr);
     assert!(
-        !output.status.success() && printed.contains(expected),
+        !output.status.success() && printed.contains(&expected),
         "{arguments}: {printed}"
     );
     assert_eq!(contents(root), before, "{arguments}");
@@ -91,22 +86,10 @@ fn a_backup_of_another_format_is_refused_and_left_untouched() {
     for arguments in [
         "backup verify old",
         "backup create old --key 0123456789abcdef",
+        // `--full` overrides damage and a lost key, but not another format.
+        "backup create old --key 0123456789abcdef --full",
         "restore old --config node.toml --node 1=127.0.0.1:7000",
     ] {
         assert_refused(root.path(), arguments, 1);
-    }
-}
-
-#[test]
-fn a_location_with_the_pre_release_encryption_is_refused_and_left_untouched() {
-    let root = tempfile::tempdir().unwrap();
-    write(
-        &root.path().join("old/shard-0/00000000000000000009.backup"),
-        "kaiwa-en and more",
-    );
-    let create = "backup create old --key 0123456789abcdef --backup-key 0123456789abcdef0123456789abcdef";
-    // `--full` overrides damage and a lost key, but not another format.
-    for arguments in [create.to_owned(), format!("{create} --full")] {
-        assert_fails_with(root.path(), &arguments, "encrypted by a pre-release build");
     }
 }

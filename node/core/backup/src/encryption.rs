@@ -10,9 +10,6 @@ use anyhow::{Context, Result, anyhow};
 
 /// The first bytes of an age file.
 const AGE_MAGIC: &[u8; 8] = b"age-encr";
-/// The magic bytes of the obsolete encryption format that pre-release builds used. Such files are recognized only to
-/// report a clear error.
-const PRE_RELEASE_MAGIC: &[u8; 8] = b"kaiwa-en";
 
 /// The scrypt work factor (base 2 logarithm of the cost) for encrypting backup files.
 ///
@@ -59,16 +56,11 @@ pub fn is_encrypted(header: &[u8]) -> bool {
 /// Returns a reader of the content of `input`, which is decrypted if it is an age file. Reads fail if the file is damaged.
 ///
 /// # Errors
-/// Fails if the file is encrypted and `key` is missing or wrong, or with [`io::ErrorKind::Unsupported`] if it has the pre-release
-/// encryption format.
+/// Fails if the file is encrypted and `key` is missing or wrong.
 pub fn decrypt(mut input: impl Read + Send + 'static, key: Option<&str>) -> Result<Box<dyn Read + Send>> {
     let mut magic = [0; 8];
     input.read_exact(&mut magic)?;
     let input = io::Cursor::new(magic).chain(input);
-    if magic == *PRE_RELEASE_MAGIC {
-        let why = "the file was encrypted by a pre-release build, and only that build can read it: take a new backup in an empty location";
-        return Err(io::Error::new(io::ErrorKind::Unsupported, why).into());
-    }
     if magic != *AGE_MAGIC {
         return Ok(Box::new(input));
     }
@@ -130,7 +122,6 @@ mod tests {
             (&file[..], None, "set KAIWA_BACKUP_KEY"),
             (&file[..], Some("another secret of thirty-two bytes!!"), "another key"),
             (&file[..30], Some(KEY), "header is damaged"),
-            (&b"kaiwa-en and more"[..], Some(KEY), "pre-release"),
         ] {
             let error = decrypted(file, key).unwrap_err().to_string();
             assert!(error.contains(expected), "{error}");

@@ -39,7 +39,6 @@ pub mod language;
 pub mod limits;
 pub mod lint;
 pub mod mapping;
-pub mod renames;
 pub mod resources;
 pub mod rules;
 pub mod schema_reader;

@@ -18,7 +18,6 @@ use serde::de::DeserializeOwned;
 use serde_json::{Map, Value, json};
 use utoipa::ToSchema;
 
-use crate::renames;
 use crate::toml_input::{Item, RawValue, duration_ms, suggestion};
 
 mod tree;
@@ -375,7 +374,7 @@ impl<'a> Reader<'a> {
 
     fn unknown_word<'b>(&mut self, item: &Item, given: &str, words: impl Iterator<Item = &'b str>) -> Value {
         let words: Vec<&str> = words.collect();
-        let right = correction(given, &words);
+        let right = suggestion(given, words.iter().copied());
         let wrong = format!(
             "unknown value {}",
             item.value.describe().trim_start_matches("the string ")
@@ -447,8 +446,7 @@ impl<'a> Reader<'a> {
                 (None, None) if properties.is_none() => (key.clone(), plain(&given.value)),
                 (None, None) => {
                     let known = properties.into_iter().flatten().map(|(name, _)| name.as_str());
-                    let known: Vec<&str> = known.collect();
-                    let right = correction(key, &known);
+                    let right = suggestion(key, known);
                     self.fault(given, "unknown_field", format!("unknown field `{key}`"), right);
                     continue;
                 }
@@ -542,11 +540,12 @@ impl<'a> Reader<'a> {
                         let value = self.read(of, inner, name.ends_with("_ms"));
                         Map::from_iter([(name.clone(), value)]).into()
                     }
-                    None => {
-                        let renamed = renames::hint(key, forms.iter().filter_map(|form| variant(form)));
-                        let right = renamed.unwrap_or_else(|| names_of(&forms));
-                        self.fault(inner, "unknown_value", format!("unknown value {key:?}"), right)
-                    }
+                    None => self.fault(
+                        inner,
+                        "unknown_value",
+                        format!("unknown value {key:?}"),
+                        names_of(&forms),
+                    ),
                 }
             }
             (_, RawValue::Text(text)) => {
@@ -612,12 +611,6 @@ impl<'a> Reader<'a> {
             },
         }
     }
-}
-
-/// Returns an error hint for an unknown name. The hint gives the new name if it was renamed, and otherwise suggests the
-/// most similar known name.
-pub(crate) fn correction(given: &str, known: &[&str]) -> String {
-    renames::hint(given, known.iter().copied()).unwrap_or_else(|| suggestion(given, known.iter().copied()))
 }
 
 fn words(form: &Value) -> impl Iterator<Item = &str> {

@@ -517,10 +517,6 @@ impl<'a> Draft<'a> {
     fn read_key(&mut self, section: &str, key: &str, line: usize, item: &Item, errors: &mut InputErrors) {
         let path = format!("{section}.{key}");
         let place = InputLocation::Line(line);
-        if let Some(new) = settings::renamed(section, key) {
-            errors.add(place, &path, "this key was renamed", format!("use `{}`", new.path()));
-            return;
-        }
         match settings::find(section, key) {
             Some(setting) => self.set(setting, &item.value, place, errors),
             None => errors.add(place, &path, "unknown key", settings::suggest(section, key)),
@@ -534,11 +530,6 @@ impl<'a> Draft<'a> {
             };
             let (section, key) = (section.to_lowercase(), key.to_lowercase());
             let place = InputLocation::Env(name.clone());
-            if let Some(new) = settings::renamed(&section, &key) {
-                let (path, right) = (format!("{section}.{key}"), format!("use {}", new.variable()));
-                errors.add(place, &path, "this variable was renamed", right);
-                continue;
-            }
             match settings::find(&section, &key) {
                 Some(setting) => {
                     let value = setting.kind.from_variable(value);

@@ -190,8 +190,7 @@ pub(crate) fn known_of(kind: &str, is_theirs: fn(&Kind) -> bool) -> Result<Kind,
             .filter(|kind| is_theirs(kind))
             .map(|kind| kind.word)
             .collect();
-        let advice = policy::renames::hint(kind, words.iter().copied());
-        let advice = advice.unwrap_or_else(|| format!("the available kinds are {}", words.join(", ")));
+        let advice = format!("the available kinds are {}", words.join(", "));
         Problem::not_found("unknown_kind", format!("unknown resource kind `{kind}`; {advice}"))
     })
 }

@@ -27,7 +27,7 @@ pub struct VoiceLine {
     pub trunk: Option<SipTrunk>,
     /// The prefixes of the phone numbers that the line may dial, for any purpose: outbound calls, callbacks, external
     /// transfers, test calls and agents' phones. Empty allows none. Leave out expensive destinations.
-    #[serde(default, alias = "callback_prefixes", skip_serializing_if = "Vec::is_empty")]
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schema(max_items = 256, example = json!(["+8190", "+813"]))]
     pub allowed_destinations: Vec<String>,
     /// The prefixes that are excluded from `allowed_destinations`, such as premium-rate ranges.

@@ -228,7 +228,7 @@ impl<'a> FileReader<'a> {
             match (known, &item.value) {
                 (None, _) => {
                     let names: Vec<&str> = parts().map(|(part, _)| part).collect();
-                    let right = schema_reader::correction(key, &names);
+                    let right = suggestion(key, names);
                     self.faults
                         .push(item.fault("unknown_field", format!("unknown field `{key}`"), right));
                 }

@@ -1255,34 +1255,6 @@ pub fn blank() -> NodeConfig {
     }
 }
 
-/// Settings that were renamed: the section, the old key and the new key.
-pub const RENAMED: &[(&str, &str, &str)] = &[
-    ("cluster", "keep_entries", "retained_log_entries"),
-    ("cluster", "upgrade_after_s", "auto_upgrade_after_s"),
-    ("cluster", "checkpoint_s", "consistency_check_interval_s"),
-    ("cluster", "forgotten_within_s", "erasure_deadline_s"),
-    ("node", "api_certificate", "api_tls_cert_file"),
-    ("node", "api_key", "api_tls_key_file"),
-    ("node", "drain_s", "drain_timeout_s"),
-    ("tls", "authority", "ca_file"),
-    ("tls", "certificate", "cert_file"),
-    ("tls", "key", "key_file"),
-    ("limits", "handshake_ms", "handshake_timeout_ms"),
-    ("limits", "idle_ms", "idle_timeout_ms"),
-    ("limits", "write_ms", "write_timeout_ms"),
-    ("limits", "outbound_bytes", "max_buffered_socket_bytes"),
-    ("limits", "unread_bytes", "max_buffered_response_bytes"),
-    ("files", "store_url", "endpoint_url"),
-    ("files", "take_unscanned", "clamd_fail_open"),
-    ("tracing", "one_in", "sample_one_in"),
-];
-
-/// Returns the setting that replaced `section.key`, if that key was renamed.
-pub fn renamed(section: &str, key: &str) -> Option<&'static Setting> {
-    let (_, _, new) = RENAMED.iter().find(|row| (row.0, row.1) == (section, key))?;
-    find(section, new)
-}
-
 /// Returns the declaration of the setting `section.key`, if it exists.
 pub fn find(section: &str, key: &str) -> Option<&'static Setting> {
     SETTINGS
@@ -1311,10 +1283,5 @@ impl Setting {
     /// Returns the setting's full name, as `section.key`.
     pub fn path(&self) -> String {
         format!("{}.{}", self.section, self.key)
-    }
-
-    /// Returns the name of the environment variable that overrides the setting, such as `KAIWA_NODE__ID`.
-    pub fn variable(&self) -> String {
-        format!("KAIWA_{}__{}", self.section.to_uppercase(), self.key.to_uppercase())
     }
 }

@@ -99,25 +99,6 @@ x = 1
 }
 
 #[test]
-fn a_renamed_key_is_rejected_with_its_new_name() {
-    for (section, old, new) in settings::RENAMED {
-        assert!(settings::find(section, old).is_none(), "{section}.{old} still exists");
-
-        let errors = errors_of(&format!("[{section}]\n{old} = 1\n"), &[]);
-        let expected = format!("line 2: `{section}.{old}`: this key was renamed; use `{section}.{new}`");
-        assert!(errors.contains(&expected), "{expected} is not in {errors:?}");
-
-        let [old_variable, new_variable] = [old, new].map(|key| format!("KAIWA_{section}__{key}").to_uppercase());
-        assert_eq!(
-            errors_of(SMALLEST, &[(old_variable.as_str(), "1")]),
-            [format!(
-                "environment {old_variable}: `{section}.{old}`: this variable was renamed; use {new_variable}"
-            )]
-        );
-    }
-}
-
-#[test]
 fn environment_overrides_the_file() {
     let variables = environment(&[
         ("KAIWA_NODE__ID", "7"),

@@ -106,10 +106,6 @@ async fn several_resources_change_together_or_not_at_all() {
         "{}",
         unknown.text
     );
-    let renamed = rig.admin("GET", &path("/mask"), None).await;
-    assert_eq!(renamed.problem(), (404, "unknown_kind"));
-    let hint = "`mask` was renamed to `redaction_rule`";
-    assert!(renamed.text.contains(hint), "{}", renamed.text);
 }
 
 #[tokio::test]

@@ -1,5 +1,8 @@
 //! Sends messages in all conversations from one thread, and tracks each message's outcome. Messages are sent on
 //! schedule regardless of the cluster's responses.
+//!
+//! Unlike [`crate::messages`], which is built for throughput, it uses the real client. The traffic therefore continues
+//! through reconnects and reassignments, and every message's timeline is kept.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -11,14 +14,12 @@ use anyhow::{Result, bail, ensure};
 use client::Client;
 use hdrhistogram::Histogram;
 use local_cluster::ledger::{DeliveryLedger, Faults, Side, Stream};
-use rand::{Rng, SeedableRng};
-use rand_chacha::ChaCha8Rng;
-use rand_distr::{Distribution as _, Exp};
 use routing::event::Phase;
 use routing::ids::{ConversationId, Epoch};
 use tokio::task::JoinHandle;
 
 use super::{Clients, Population};
+use crate::messages::schedule::{Arrivals, Schedule};
 use crate::modes::series::Span;
 use crate::run::events::{ClientEventKind, ClientId, Purpose, WorldEvent, text_of};
 use crate::run::record::{Summary, histogram, took};
@@ -195,8 +196,6 @@ struct TrafficGenerator {
     over: Arc<AtomicBool>,
     open: Arc<AtomicU64>,
     crowd: Population,
-    rng: ChaCha8Rng,
-    next_us: u64,
     /// The sent messages of each conversation, as indexes into `TrafficResult::said`. The customer and the agent have
     /// separate lists.
     numbers: Vec<[Vec<u32>; 2]>,
@@ -209,7 +208,6 @@ impl TrafficGenerator {
     fn new(crowd: Population, script: Script, started: Instant, over: Arc<AtomicBool>, open: Arc<AtomicU64>) -> Self {
         let pairs = crowd.clients.pairs.len();
         Self {
-            rng: ChaCha8Rng::seed_from_u64(script.seed),
             talked: TrafficResult {
                 said: Vec::new(),
                 accounts: vec![DeliveryLedger::default(); pairs],
@@ -225,7 +223,6 @@ impl TrafficGenerator {
             },
             clients: Arc::clone(&crowd.clients),
             numbers: vec![Default::default(); pairs],
-            next_us: 0,
             unanswered: 0,
             unsettled: 0,
             script,
@@ -247,16 +244,25 @@ impl TrafficGenerator {
                 self.talked.accounts[pair].assigned(epoch.0, *agent, 0);
             }
         }
-        let gaps = Exp::new(self.script.rate)?;
-        while !self.over.load(Ordering::Relaxed) {
-            let now_us = self.at_us(Instant::now());
-            if now_us >= self.next_us {
-                self.say(self.next_us, now_us);
-                self.next_us += (gaps.sample(&mut self.rng) * 1e6) as u64;
+        let Script { rate, seed, sides, .. } = self.script;
+        let senders = self.clients.pairs.len() * sides.len();
+        let mut schedule = Schedule::new(Arrivals::Poisson, rate, senders, Duration::MAX, seed).peekable();
+        while !self.over.load(Ordering::Relaxed)
+            && let Some(&next) = schedule.peek()
+        {
+            let (due_us, now_us) = (next.at.as_micros() as u64, self.at_us(Instant::now()));
+            if now_us >= due_us {
+                schedule.next();
+                self.say(
+                    next.sender / sides.len(),
+                    sides[next.sender % sides.len()],
+                    due_us,
+                    now_us,
+                );
                 self.hear_some();
             } else {
                 // Wait at most 50 ms, so that a stop request is noticed promptly.
-                self.hear_for(Duration::from_micros((self.next_us - now_us).min(50_000)))?;
+                self.hear_for(Duration::from_micros((due_us - now_us).min(50_000)))?;
             }
         }
         let until = Instant::now() + SETTLING;
@@ -280,9 +286,7 @@ impl TrafficGenerator {
             .any(|listener| listener.heard < first as u64)
     }
 
-    fn say(&mut self, due_us: u64, now_us: u64) {
-        let pair = self.rng.random_range(0..self.clients.pairs.len());
-        let side = self.script.sides[self.rng.random_range(0..self.script.sides.len())];
+    fn say(&mut self, pair: usize, side: Side, due_us: u64, now_us: u64) {
         let (conversation, owner) = (self.clients.pairs[pair].conversation, self.crowd.owners[pair]);
         let speaker = |owner: Option<(usize, Epoch)>| -> Option<(&Client, Option<Epoch>)> {
             match (side, owner) {

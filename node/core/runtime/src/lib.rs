@@ -32,6 +32,7 @@ pub mod http_client;
 pub mod keyed_mutex;
 pub mod limits;
 pub mod logging;
+pub mod low_priority;
 pub mod metrics;
 pub mod next_format;
 pub mod object_store;

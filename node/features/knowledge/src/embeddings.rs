@@ -9,12 +9,14 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+use axum::http::StatusCode;
 use engine::AppState;
 use futures::{StreamExt, TryStreamExt, stream};
 use nlu::model::Model;
 use nlu::ranking::{Embedding, UNRELATED_TEXTS};
 use routing::ids::TenantId;
 use runtime::config::embeddings::EmbeddingSettings;
+use runtime::low_priority::{self, JobError, Lane, NICENESS, Pool};
 use runtime::metrics::retrieval as metrics;
 use runtime::problem::Problem;
 use tokio::sync::{Notify, watch};
@@ -22,13 +24,36 @@ use tokio::time::{sleep, timeout};
 use xxhash_rust::xxh3::xxh3_64;
 
 use self::remote::Endpoint;
-use crate::pool::{self, Lane, Pool, unavailable};
 
 /// The length to which a text is truncated before it is embedded.
 const TEXT_MAX_BYTES: usize = 1_500;
 /// The first and the longest delay between attempts to load or reach the model.
 const RETRY_MIN: Duration = Duration::from_millis(500);
 const RETRY_MAX: Duration = Duration::from_secs(30);
+const THREAD_NAME: &str = "retrieval";
+
+fn unavailable(why: impl std::fmt::Display) -> Problem {
+    Problem::new(
+        StatusCode::SERVICE_UNAVAILABLE,
+        "embeddings_unavailable",
+        why.to_string(),
+    )
+}
+
+fn job_failed(error: JobError) -> Problem {
+    match error {
+        JobError::QueueFull => unavailable("too many searches are waiting; increase `embeddings.threads`"),
+        JobError::Spawn(error) => unavailable(error),
+        JobError::Panicked => Problem::internal(),
+    }
+}
+
+/// Runs a job that may take seconds outside the pool, where it does not hold up searches.
+pub(crate) async fn run_long<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Result<T, Problem> {
+    low_priority::run_long(THREAD_NAME, NICENESS, work)
+        .await
+        .map_err(job_failed)
+}
 
 /// How urgently embeddings are needed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -68,7 +93,7 @@ pub(crate) enum Status {
 /// The model of a node and the threads that run it.
 pub(crate) struct Embedder {
     pub settings: EmbeddingSettings,
-    pub pool: Arc<Pool>,
+    pool: Arc<Pool>,
     pub status: watch::Sender<Status>,
     download_dir: PathBuf,
     /// Requests a health check. One failure does not disable the model, because its input may have caused it.
@@ -84,7 +109,7 @@ impl Embedder {
         };
         Self {
             settings: settings.clone(),
-            pool: Pool::new(settings.threads as usize),
+            pool: Pool::new(THREAD_NAME, settings.threads as usize),
             status: watch::Sender::new(status),
             download_dir: settings.download_dir.clone().unwrap_or_else(|| data_dir.join("models")),
             suspected: Notify::new(),
@@ -122,7 +147,7 @@ impl Embedder {
         if matches!(*self.status.borrow(), Status::Downloading(_)) {
             self.status.send_replace(Status::Loading);
         }
-        let model = pool::run_long(move || Model::load(&directory)).await?;
+        let model = run_long(move || Model::load(&directory)).await?;
         Ok(Backend::Local(Arc::new(model.map_err(unavailable)?)))
     }
 
@@ -134,7 +159,7 @@ impl Embedder {
         };
         *opened = Some(backend.clone());
         let texts = UNRELATED_TEXTS.map(str::to_owned).to_vec();
-        let vectors = self.run(&backend, texts, Lane::Questions).await?;
+        let vectors = self.run(&backend, texts, Lane::Interactive).await?;
         let dimensions = vectors[0].len();
         // A directory's contents can change under the same name. An API's results are not exactly repeatable.
         let identity = match &self.settings.url {
@@ -149,6 +174,14 @@ impl Embedder {
         })
     }
 
+    /// Runs a short ranking job ahead of all inference, so that keyword search still responds while the model is overloaded.
+    pub(crate) async fn rank<T: Send + 'static>(
+        &self,
+        work: impl FnOnce() -> T + Send + 'static,
+    ) -> Result<T, Problem> {
+        self.pool.run(Lane::Urgent, work).await.map_err(job_failed)
+    }
+
     async fn run(&self, backend: &Backend, mut texts: Vec<String>, lane: Lane) -> Result<Vec<Vec<f32>>, Problem> {
         let count = texts.len();
         for text in &mut texts {
@@ -161,7 +194,12 @@ impl Embedder {
                 let mut jobs = Vec::with_capacity(count);
                 for text in texts {
                     let (pool, model) = (Arc::clone(&self.pool), Arc::clone(model));
-                    jobs.push(async move { pool.run(lane, move || model.embed(&text)).await?.map_err(unavailable) });
+                    jobs.push(async move {
+                        pool.run(lane, move || model.embed(&text))
+                            .await
+                            .map_err(job_failed)?
+                            .map_err(unavailable)
+                    });
                 }
                 stream::iter(jobs)
                     .buffered(self.settings.threads as usize + 1)
@@ -207,7 +245,7 @@ impl Ready {
         if matches!(&self.backend, Backend::Local(model) if !model.reads(text)) {
             return None;
         }
-        let embedding = Box::pin(self.embed(state, tenant, vec![text.to_owned()], Lane::Questions));
+        let embedding = Box::pin(self.embed(state, tenant, vec![text.to_owned()], Lane::Interactive));
         let Ok(vectors) = timeout(limit, embedding).await else {
             metrics::embedded("failed", 1);
             if matches!(self.backend, Backend::Remote(_)) {
@@ -285,7 +323,7 @@ pub async fn embed(
         return Ok(None);
     };
     let lane = match priority {
-        Priority::Interactive => Lane::Questions,
+        Priority::Interactive => Lane::Interactive,
         Priority::Background => Lane::Background,
     };
     model.embed(state, tenant, texts, lane).await.map(Some)

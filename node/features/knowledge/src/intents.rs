@@ -9,6 +9,7 @@ use nlu::ranking::{Content, Document, Entry, Index, Query};
 use nlu::vector::Quantized;
 use routing::ids::TenantId;
 use runtime::cache::Cache;
+use runtime::low_priority::Lane;
 use runtime::problem::Problem;
 use serde::Serialize;
 use tokio::sync::Mutex;
@@ -17,7 +18,6 @@ use utoipa::ToSchema;
 use xxhash_rust::xxh3::xxh3_128;
 
 use crate::embeddings::{Embedder, Ready};
-use crate::pool::Lane;
 use crate::search_settings;
 
 /// The number of examples that a node keeps classifiers for. Each takes about 1 kB.
@@ -102,7 +102,7 @@ pub async fn classify_within(
             ..Query::new(&text, "en")
         })
     };
-    let best = embedder.pool.run(Lane::Ranking, rank).await?.pop();
+    let best = embedder.rank(rank).await?.pop();
     Ok(best.and_then(|best| {
         Some(IntentMatch {
             label: examples.keys().nth(best.entry)?.clone(),
@@ -126,7 +126,7 @@ pub(crate) async fn prepare(
         Some(cached) => cached,
         None => {
             let examples = examples.clone();
-            let index = embedder.pool.run(Lane::Ranking, move || build(&examples)).await?;
+            let index = embedder.rank(move || build(&examples)).await?;
             cache.get_with((tenant, digest), || {
                 Arc::new(Classifier {
                     index,

@@ -18,7 +18,6 @@ mod images;
 pub mod intents;
 mod listing;
 pub mod markdown;
-mod pool;
 mod reading;
 pub mod retrieval;
 mod search_settings;

@@ -21,7 +21,6 @@ use utoipa::ToSchema;
 use self::snapshot::Snapshot;
 use crate::catalog::translate;
 use crate::embeddings::Embedder;
-use crate::pool::Lane;
 use crate::{markdown, search_settings};
 
 const TEXT_MAX_BYTES: usize = 4_000;
@@ -123,7 +122,7 @@ pub async fn search(state: &AppState, tenant: TenantId, search: Search<'_>) -> R
         });
         Vec::from_iter(matches.iter().map(|found| hit(&snapshot, found, threshold)))
     };
-    let hits = Embedder::of(state).pool.run(Lane::Ranking, rank).await?;
+    let hits = Embedder::of(state).rank(rank).await?;
     let is_confident = hits.first().is_some_and(|best| best.confident);
     metrics::searched(
         mode,

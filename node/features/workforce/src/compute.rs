@@ -1,20 +1,19 @@
 //! Keeps computations away from the threads that route conversations.
 
 use std::sync::Arc;
-use std::thread;
 
 use engine::service::cpu_slots::CpuSlots;
 use planning::Control;
 use planning::schedule::ScheduleConflict;
+use runtime::low_priority::{self, JobError};
 use runtime::problem::Problem;
-use tokio::sync::{OwnedSemaphorePermit, oneshot};
+use tokio::sync::OwnedSemaphorePermit;
 
 /// The slots for the short computations of requests, such as checking a schedule.
 pub(crate) static REQUEST_SLOTS: CpuSlots = CpuSlots::new(2);
 
-/// It leaves a job about a tenth of a core that another thread wants, so a job on a busy node still ends. Unit tests
-/// run beside builds, which would slow them tenfold.
-const NICENESS: i32 = if cfg!(test) { 0 } else { 10 };
+/// Unit tests run beside builds, which would slow a low-priority job tenfold.
+const NICENESS: i32 = if cfg!(test) { 0 } else { low_priority::NICENESS };
 
 /// The reason why a job has no result.
 #[derive(Debug)]
@@ -55,27 +54,24 @@ impl Computation {
         self.control.percent()
     }
 
-    /// Runs `work` on a new thread with a low priority. A pooled thread could never raise its priority again.
+    /// Runs `work` on a new thread with a low priority.
     pub(crate) async fn run<T: Send + 'static>(
         &self,
         work: impl FnOnce(&Control) -> Result<T, Failure> + Send + 'static,
     ) -> Result<T, Failure> {
         let (control, permit) = (Arc::clone(&self.control), Arc::clone(&self.permit));
-        let (sender, receiver) = oneshot::channel();
-        let spawned = thread::Builder::new().name("planning".to_owned()).spawn(move || {
+        let job = low_priority::run_long("planning", NICENESS, move || {
             // The next job must wait until a canceled one has really stopped.
             let _permit = permit;
-            // Other systems have only one priority for the whole process.
-            if cfg!(target_os = "linux") {
-                let _ = rustix::process::nice(NICENESS);
-            }
             runtime::fail_point!("workforce::job");
-            let _ = sender.send(work(&control));
+            work(&control)
         });
-        if let Err(error) = spawned {
-            tracing::error!(%error, "failed to start a planning thread");
-        }
-        receiver.await.map_err(|_| Problem::internal())?
+        job.await.map_err(|error| {
+            if let JobError::Spawn(error) = error {
+                tracing::error!(%error, "failed to start a planning thread");
+            }
+            Problem::internal()
+        })?
     }
 }
 
@@ -87,7 +83,7 @@ impl Drop for Computation {
 
 #[cfg(test)]
 mod tests {
-    use tokio::sync::Semaphore;
+    use tokio::sync::{Semaphore, oneshot};
 
     use super::*;
 

@@ -11,7 +11,7 @@ use runtime::problem::Problem;
 use serde::Deserialize;
 use serde_json::json;
 
-use crate::pool::unavailable;
+use super::unavailable;
 use crate::search_settings;
 
 /// The number of texts per request. This is the default limit of Text Embeddings Inference.

@@ -9,6 +9,7 @@ use engine::AppState;
 use nlu::ranking::{Document, Entry};
 use nlu::vector::Quantized;
 use routing::ids::TenantId;
+use runtime::low_priority::Lane;
 use runtime::metrics::retrieval as metrics;
 use runtime::problem::Problem;
 use runtime::task::spawn_blocking;
@@ -18,7 +19,6 @@ use tokio::time::{sleep, timeout};
 use super::snapshot::{self, Snapshot, Snapshots};
 use super::vector_cache;
 use crate::embeddings::{Embedder, Ready};
-use crate::pool::Lane;
 use crate::{intents, search_settings};
 
 /// How often each tenant is checked for changes that no search has noticed.

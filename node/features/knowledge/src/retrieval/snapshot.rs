@@ -14,7 +14,7 @@ use tokio::sync::{Notify, watch};
 
 use crate::catalog::{self, Catalog, Published, translate};
 use crate::embeddings::Embedder;
-use crate::{markdown, pool};
+use crate::{embeddings, markdown};
 
 /// The index of one version of a catalog. It has an entry for each language of each article.
 pub(crate) struct Snapshot {
@@ -79,7 +79,8 @@ async fn rebuild(state: AppState, tenant: TenantId) -> Result<Arc<Snapshot>, Pro
     let known = previous.as_ref().and_then(|previous| previous.fingerprint);
     let fingerprint = Embedder::of(&state).ready().map(|model| model.fingerprint).or(known);
     let reusable = previous.filter(|_| known.is_none() || known == fingerprint);
-    let snapshot = Arc::new(pool::run_long(move || Snapshot::new(catalog, fingerprint, reusable.as_deref())).await?);
+    let snapshot =
+        Arc::new(embeddings::run_long(move || Snapshot::new(catalog, fingerprint, reusable.as_deref())).await?);
     snapshots.by_tenant.lock().insert(tenant, Arc::clone(&snapshot));
     snapshots.changed.notify_one();
     Ok(snapshot)

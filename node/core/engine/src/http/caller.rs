@@ -19,7 +19,6 @@ use runtime::clock;
 use runtime::error::EngineError;
 use runtime::metrics;
 use runtime::problem::Problem;
-use tokio::time::Instant;
 
 use super::api_key::{api_key_identity, record_use};
 use super::session_cookie;
@@ -300,18 +299,14 @@ impl FromRequestParts<AppState> for Caller {
 /// Returns `rate_limited` (429), with a retry delay, if the limit is exceeded, and `quota_exceeded` (429) if the
 /// tenant as a whole sends too many requests.
 pub fn check_rate_limit(state: &AppState, identity: &Identity) -> Result<(), Problem> {
-    state
-        .rates
-        .of(identity)
-        .take(Instant::now())
-        .map_err(|retry_after_ms| {
-            metrics::rate_limited("requests");
-            let detail = "too many requests; the rate limit is shared by all of your connections";
-            Problem {
-                retry_after_ms: Some(retry_after_ms),
-                ..Problem::new(StatusCode::TOO_MANY_REQUESTS, "rate_limited", detail)
-            }
-        })?;
+    state.rates.of(identity).take().map_err(|retry_after_ms| {
+        metrics::rate_limited("requests");
+        let detail = "too many requests; the rate limit is shared by all of your connections";
+        Problem {
+            retry_after_ms: Some(retry_after_ms),
+            ..Problem::new(StatusCode::TOO_MANY_REQUESTS, "rate_limited", detail)
+        }
+    })?;
     Ok(state.check_request_quota(identity.tenant)?)
 }
 

@@ -374,7 +374,7 @@ impl Socket {
                             Err(ending) => return ending,
                             Ok(text) => text,
                         } {
-                            match allowance.take(self.heard_at) {
+                            match allowance.take() {
                                 Ok(()) => {
                                     offences = 0;
                                     self.frame(connection, &text);

@@ -187,6 +187,7 @@ pub struct AttributeChanges {
 /// # Errors
 /// Returns `wrong_state` if a customer changes a closed conversation. Returns `forbidden` if the caller may not change the
 /// conversation, if a name starts with `token.`, or if a customer uses the `staff.` prefix.
+/// Returns `reserved_attribute` if the request changes a reserved attribute that the caller may not write.
 #[utoipa::path(
     patch, path = "/v1/conversations/{conversation}/attributes", tag = "messages", request_body = AttributeChanges,
     params(("conversation" = String, Path, description = "The ID of the conversation.")),
@@ -196,11 +197,11 @@ pub struct AttributeChanges {
 pub async fn set_attributes(
     ActionRequest(on, AttributeChanges { attributes }): ActionRequest<AttributeChanges>,
 ) -> Reply<ReceiptBody> {
-    on.authorize(Action::SetAttributes).await?;
+    let view = on.authorize(Action::SetAttributes).await?;
     let changes = attributes.into_iter().map(|(key, value)| (key, value.map(Into::into)));
     let command = Command::SetAttributes {
         conversation: on.conversation,
-        attributes: on.identity.attribute_changes(changes.collect())?,
+        attributes: on.identity.attribute_changes(changes.collect(), &view.attributes)?,
     };
     on.submit(command).await
 }

@@ -15,7 +15,7 @@ pub(crate) use self::cancellation::mentions_cancellation;
 pub(crate) use self::context::Context;
 pub use self::context::{CostRates, Selection};
 pub(crate) use self::facts::{BotFacts, Facts, Wait};
-pub use self::handoff::{HANDOFF_REASON, HandoffReason, UNANSWERED, UNHELPFUL_ARTICLE};
+pub use self::handoff::HandoffReason;
 pub use self::metric::{Measure, ReportMetric};
 pub use self::risk::{ChurnRisk, RiskEvidence, RiskLevel, RiskReason, RiskSignal};
 pub(crate) use self::risk::{RISK_WINDOW_MS, is_angry};

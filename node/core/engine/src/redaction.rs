@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use policy::resources::{RedactionRule, Redactor, Resource};
+use protocol::attribute::reserved::SURVEY_INVITATION;
 use protocol::messaging::{ChatAction, ChatDetails, ChatItem};
 use routing::command::{Body, Command, ImportedConversation, ImportedEntry, PresenceChange, TOKEN_ATTRIBUTES, Value};
 use routing::conversation::channels::DeliveryStatus;
@@ -18,7 +19,6 @@ use routing::settings::resources::ResourceVersion;
 use runtime::error::EngineError;
 
 use crate::executor::{CommandExecutor, list_resources};
-use crate::query::feedback::SURVEY_INVITATION;
 
 /// The fields of a rich message that a pattern's replacement would make invalid.
 const RICH_STRUCTURE: [&str; 9] = [
@@ -216,6 +216,7 @@ pub(crate) fn user_text(command: &mut Command) -> Vec<UserText<'_>> {
         | Command::PostNote { body, .. }
         | Command::PostWhisper { body, .. }
         | Command::Mention { body, .. } => vec![UserText::Body(body)],
+        // A rule could mistake the link in a survey invitation for a secret.
         Command::BeginOutbound { attributes, .. } if attributes.contains_key(SURVEY_INVITATION) => Vec::new(),
         Command::ReceiveMessage {
             attributes,

@@ -243,6 +243,9 @@ pub enum Denied {
     /// The caller lacks permission for the action. Contains a human-readable reason.
     #[error("not permitted: {0}")]
     Forbidden(&'static str),
+    /// The caller may not write a reserved attribute. Contains a human-readable reason.
+    #[error("{0}")]
+    ReservedAttribute(String),
     /// An agent's request lacks the required epoch, the number that identifies their current offer or assignment.
     #[error("`epoch` is missing: agents must send the `epoch` value that they received with the offer or assignment")]
     EpochMissing,

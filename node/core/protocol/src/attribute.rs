@@ -5,6 +5,7 @@
 //! is stored as a string instead of being rejected.
 
 pub mod origin;
+pub mod reserved;
 
 use std::collections::BTreeMap;
 use std::fmt;

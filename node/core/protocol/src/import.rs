@@ -24,8 +24,6 @@ pub const EXTERNAL_ID_MAX_BYTES: usize = 256;
 pub const FILE_MAX_BYTES: usize = 64 << 20;
 /// The earliest time that can be imported: the start of 1990. An earlier one is almost certainly in seconds.
 pub const EARLIEST_MS: Millis = 631_152_000_000;
-/// The attribute that holds an imported conversation's external ID.
-pub const EXTERNAL_ID: &str = "staff.external_id";
 
 /// Returns the path of the import route of `tenant`, which is the tenant's ID.
 pub fn path(tenant: impl std::fmt::Display) -> String {

@@ -171,6 +171,7 @@ impl From<Denied> for Problem {
         match denied {
             Denied::Hidden => Self::no_such_conversation(),
             Denied::Forbidden(why) => Self::forbidden(why),
+            Denied::ReservedAttribute(why) => Self::new(StatusCode::FORBIDDEN, "reserved_attribute", why),
             Denied::EpochMissing => Self::invalid("epoch_missing", "/epoch", denied.to_string()),
         }
     }

@@ -34,6 +34,7 @@ mod permissions;
 mod policy;
 mod policy_edit;
 mod privacy;
+mod reserved_attributes;
 mod resources;
 mod retention;
 mod roles;

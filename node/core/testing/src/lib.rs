@@ -126,6 +126,15 @@ pub fn customer(name: &str) -> String {
     token(OWN_TENANT, Role::Customer, name)
 }
 
+/// Returns a token for the customer `name` in [`OWN_TENANT`], with the JSON object `attributes` as its claim of that name.
+pub fn customer_with_attributes(name: &str, attributes: Value) -> String {
+    let grant = Grant {
+        attributes: serde_json::from_value(attributes).unwrap(),
+        ..Grant::new(OWN_TENANT, Role::Customer, name, unix_now_s() + 600)
+    };
+    issue_token(&kid(OWN_TENANT), &SigningKey::Hs256(secret(OWN_TENANT)), &grant).unwrap()
+}
+
 /// Returns a token for the agent `name` in [`OWN_TENANT`].
 pub fn agent(name: &str) -> String {
     token(OWN_TENANT, Role::Agent, name)

@@ -21,6 +21,7 @@ use engine::service::request_key::RequestKey;
 use engine::{AppState, Reply, routes};
 use policy::resources::{Campaign, ChannelAccount};
 use protocol::access::Identity;
+use protocol::attribute::reserved::SURVEY_INVITATION;
 use protocol::attribute::{Attribute, Attributes};
 use protocol::frames::Text;
 use routing::command::{Command, Value};
@@ -101,20 +102,21 @@ pub async fn send(
     JsonBody(to): JsonBody<CampaignRecipient>,
 ) -> Reply<ReceiptBody> {
     let campaign: Campaign = state.resource(tenant, &name).await?.ok_or_else(|| unknown(&name))?;
-    send_to_recipient(&state, &admin.within(tenant), (name, campaign), key, to, |text| {
+    send_to_recipient(&state, &admin.within(tenant), (name, campaign), key, to, None, |text| {
         Text::plain(text)
     })
     .await
 }
 
 /// Sends one campaign message after checking consent, sending hours and agent capacity. `format` turns the
-/// campaign's rendered text into the message.
+/// campaign's rendered text into the message. `survey` names the survey to which the message invites, if any.
 pub(crate) async fn send_to_recipient(
     state: &AppState,
     identity: &Identity,
     (name, campaign): (String, Campaign),
     key: RequestKey,
     to: CampaignRecipient,
+    survey: Option<&str>,
     format: impl FnOnce(&str) -> Text,
 ) -> Reply<ReceiptBody> {
     let tenant = identity.tenant;
@@ -164,13 +166,20 @@ pub(crate) async fn send_to_recipient(
     let pace_ms = pace_ms(&campaign, &room)?;
     files::routes::ensure_link_key(state, tenant).await?;
     let customer = customer_for_address(known.map(|known| known.customer), &channel.0, &address);
+    // A template's variable may have any name, such as `recipient`.
     let attributes: Attributes = to
         .values
         .into_iter()
+        .filter(|(name, _)| !identity.is_reserved_attribute(name))
         .map(|(name, value)| (name, Attribute::Text(value)))
         .collect();
     let mut start = Start::new(identity, customer, channel, attributes, None)?;
     start.attributes.insert(CAMPAIGN.to_owned(), Value::Text(name));
+    if let Some(survey) = survey {
+        start
+            .attributes
+            .insert(SURVEY_INVITATION.to_owned(), Value::Text(survey.to_owned()));
+    }
     if let Some(subject) = message.subject {
         start.attributes.insert(SUBJECT.to_owned(), Value::Text(subject));
     }

@@ -21,7 +21,7 @@ use utoipa::ToSchema;
 
 /// The conversation attribute that holds the instance ID of the call's bridge. If the call did not arrive on that
 /// bridge, a space and the reason for the assignment follow.
-pub(crate) const OWNER: &str = "token.voice_bridge";
+pub(crate) const OWNER: &str = protocol::attribute::reserved::VOICE_BRIDGE;
 /// The time without a heartbeat after which a bridge counts as down, in milliseconds.
 pub(crate) const LEASE_MS: u64 = 10_000;
 pub(crate) const BRIDGES: Collection<BridgeRecord> = Collection::new("voice.bridges");

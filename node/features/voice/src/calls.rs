@@ -39,10 +39,10 @@ pub(crate) const CHANNEL: &str = "voice";
 /// or extension of their phone.
 pub(crate) const PHONE: &str = "phone";
 /// The conversation attribute that holds the dialed number.
-pub(crate) const DIALED: &str = "dialed";
+pub(crate) const DIALED: &str = protocol::attribute::reserved::DIALED;
 /// The conversation attribute that puts a call on hold. The hold applies only while the value equals the current
 /// assignment epoch, so transferring the call ends the hold.
-pub(crate) const ON_HOLD: &str = "staff.on_hold";
+pub(crate) const ON_HOLD: &str = protocol::attribute::reserved::ON_HOLD;
 /// How long a call waits for the target agent after a transfer made from a phone, in milliseconds.
 const TRANSFER_WAIT_MS: u64 = 15_000;
 /// The delay before retrying a callback that the phone network could not connect, in milliseconds.

@@ -367,8 +367,10 @@ fn urgent_imported_email_overtakes_the_backlog_of_an_inferred_shift() {
     for (n, one) in (0..).zip(&mut trace.conversations) {
         one.channel = Channel("email".to_owned());
         one.outcome = Some(CloseOutcome::Answered);
-        one.attributes
-            .insert(protocol::import::EXTERNAL_ID.to_owned(), Value::Text(n.to_string()));
+        one.attributes.insert(
+            protocol::attribute::reserved::EXTERNAL_ID.to_owned(),
+            Value::Text(n.to_string()),
+        );
         one.priority = if n == 2 { 9 } else { 5 };
         let (at_ms, by) = ((35 + 5 * n) * MINUTE_MS, "Kim".to_owned());
         one.imported_replies

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use protocol::import::EXTERNAL_ID;
+use protocol::attribute::reserved::EXTERNAL_ID;
 use routing::command::{Author, Principal, Schedule, Value};
 use routing::event::{CloseOutcome, ConversationView, Entry, EntryKind};
 use routing::ids::{AgentId, Channel, ConversationId, Millis, QueueId};

@@ -19,3 +19,16 @@ test("an out-of-office reply does not label the conversation", () => {
   expect(visibleAttributes({ attributes: { automatic: "auto-reply" } })).toEqual([]);
   expect(visibleAttributes({ attributes: { automatic: "no-reply" } })).toHaveLength(1);
 });
+
+test("reserved attributes are hidden, and the workspace's own with a similar name are not", () => {
+  const attributes = {
+    "token.recording": "on",
+    "staff.subject": "Repair",
+    "staff.field.order": 1,
+    "staff.handoff_reason": "requested",
+    "staff.recording": "agreed",
+    summary: "typed into a form",
+  };
+  const keys = visibleAttributes({ attributes }).map(({ key }) => key);
+  expect(keys).toEqual(["staff.handoff_reason", "staff.recording", "summary"]);
+});

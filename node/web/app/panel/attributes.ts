@@ -1,37 +1,17 @@
 import type { Conversation, Schemas } from "@kaiwa/sdk";
 import { isMessageKey, t } from "@/i18n";
 import { humanize } from "@/ui/format";
+import table from "./shownAttributes.generated.json";
 
-/** Attributes that kaiwa keeps for itself, or that have their own place on the screen. */
-const TECHNICAL = new Set([
-  "ai_agent",
-  "answer_until_ms",
-  "callee",
-  "cc",
-  "churn_risk",
-  "contact_company",
-  "external_id",
-  "external_status",
-  "external_turn",
-  "import_version",
-  "in_call",
-  "ivr_outcome",
-  "labelled",
-  "mailbox",
-  "model_summary",
-  "on_hold",
-  "recipient",
-  "recording",
-  "recording_pause_requested",
-  "sender_address",
-  "sent_to_voicemail",
-  "spam",
-  "subject",
-  "summary",
-  "voice_bridge",
-]);
+const RESERVED = Object.entries(table);
 
-export const isTechnical = (name: string): boolean => TECHNICAL.has(name) || name.startsWith("field.");
+const withoutSource = (key: string) => key.replace(/^(staff|token)\./, "");
+
+const isShown = (key: string) =>
+  RESERVED.find(([name]) => (name.endsWith("*") ? key.startsWith(name.slice(0, -1)) : key === name))?.[1];
+
+/** Returns whether kaiwa keeps the attribute with this stored name for itself, or shows it in a place of its own. */
+export const isTechnical = (key: string): boolean => !(isShown(key) ?? isShown(withoutSource(key)) ?? true);
 
 export function attributeLabel(name: string): string {
   const key = `panel.attribute.${name}`;
@@ -53,8 +33,8 @@ export function visibleAttributes({
 }: Pick<Conversation, "attributes" | "attribute_verification">): VisibleAttribute[] {
   const distinct = new Map<string, VisibleAttribute>();
   for (const [key, value] of Object.entries(attributes)) {
-    const name = key.replace(/^(staff|token)\./, "");
-    if (isTechnical(name) || value === "") continue;
+    const name = withoutSource(key);
+    if (isTechnical(key) || value === "") continue;
     // The other values describe a single email, whose card shows them.
     if (name === "automatic" && value !== "no-reply") continue;
     // On an outbound call, this is the caller ID.

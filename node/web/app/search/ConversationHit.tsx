@@ -27,6 +27,10 @@ function Highlighted({ text, highlights }: Excerpt) {
 
 const fieldName = (field: string) => field.slice(field.lastIndexOf(".") + 1);
 
+/** Returns whether a match is in a technical attribute. Custom fields are stored as such, but are worth showing. */
+const isHidden = (field: string) =>
+  field.startsWith("attributes.") && !field.includes(".field.") && isTechnical(field.slice("attributes.".length));
+
 /** A search result with the passages that matched. */
 export function ConversationHit({ conversation, excerpts }: Schemas["ConversationMatch"]) {
   const { number, subject, channel, status, started_at_ms, assignee_name, preview, tags } = conversation;
@@ -36,8 +40,7 @@ export function ConversationHit({ conversation, excerpts }: Schemas["Conversatio
     <Highlighted {...(excerpts.find((excerpt) => excerpt.text === text) ?? { text, highlights: [] })} />
   );
   const passages = excerpts.filter(
-    ({ field, text }) =>
-      !field || (text !== name && text !== subject && field !== "customer" && !isTechnical(fieldName(field))),
+    ({ field, text }) => !field || (text !== name && text !== subject && field !== "customer" && !isHidden(field)),
   );
   return (
     <Link to="/conversations/$number" params={{ number: referenceOf(conversation) }} className={styles.hit}>

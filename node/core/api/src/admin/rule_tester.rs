@@ -13,7 +13,7 @@ use policy::rules::{RoutingOverrides, RuleContext, fallback_of};
 use policy::settings::{ClassificationBody, PolicyBody};
 use protocol::access::Identity;
 use protocol::attribute::{Attribute, Attributes, attributes_in};
-use routing::command::Value;
+use routing::command::{TOKEN_ATTRIBUTES, Value};
 use routing::conditions::COMPANY;
 use routing::conversation::channels::SUBJECT;
 use routing::ids::{Channel, CustomerId, QueueId, TenantId};
@@ -112,11 +112,11 @@ pub async fn test_rules(
         return Err(Problem::unprocessable("bad_rule", wrong.to_string()));
     }
     let customer = CustomerId(request.customer);
-    let identity = Identity {
-        signed: attributes_in(request.trusted).into(),
-        ..Identity::for_customer(tenant, customer.clone())
-    };
+    let identity = Identity::for_customer(tenant, customer.clone());
     let mut attributes = identity.attributes(attributes_in(request.attributes))?;
+    // Nothing is stored, so a sample may have reserved attributes, such as the line of a call.
+    let trusted = attributes_in(request.trusted).into_iter();
+    attributes.extend(trusted.map(|(name, value)| (format!("{TOKEN_ATTRIBUTES}{name}"), value)));
     for (name, text) in [(SUBJECT, request.subject), (COMPANY, request.company)] {
         attributes.extend(text.map(|text| (name.to_owned(), Value::Text(text))));
     }

@@ -1,6 +1,7 @@
 //! Derives a conversation's facts for reports. Waits and durations are those that the state measured for the KPIs.
 
 use protocol::attribute::origin::for_rules;
+use protocol::attribute::reserved::{HANDOFF_REASON, HUMAN_REQUESTED, UNANSWERED, UNHELPFUL_ARTICLE};
 use routing::command::{Author, Value};
 use routing::event::{CloseOutcome, ConversationView, Entry, EntryKind, Phase, UnassignReason};
 use routing::ids::{AgentId, Millis};
@@ -9,16 +10,11 @@ use routing::sla::SlaMetric;
 use runtime::error::EngineError;
 use runtime::limits::ORDER_TOTAL_MAX;
 
-use crate::measures::{
-    BotFacts, Facts, HANDOFF_REASON, HandoffReason, UNANSWERED, UNHELPFUL_ARTICLE, Wait, is_angry,
-    mentions_cancellation,
-};
+use crate::measures::{BotFacts, Facts, HandoffReason, Wait, is_angry, mentions_cancellation};
 use crate::query::{Replica, conversation_summary};
 
 /// The attribute in which the widget reports the value of the visitor's cart.
 const CART_TOTAL: &str = "cart_total";
-/// The attribute that the state sets when a customer requests a handoff.
-const HUMAN_REQUESTED: &str = "wants_person";
 const TOPIC: &str = "topic";
 const TOPIC_CHARS: usize = 100;
 /// How soon after a reopening a customer's message counts as its cause.

@@ -1,15 +1,7 @@
-//! The conversation attributes in which bots record why they could not help.
+//! The reasons for which bots hand conversations off.
 
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
-
-/// The attribute that holds a [`HandoffReason`].
-pub const HANDOFF_REASON: &str = "staff.handoff_reason";
-/// The attribute that holds the last question that the articles did not answer. As an attribute, it is encrypted and
-/// erased with the conversation.
-pub const UNANSWERED: &str = "unanswered";
-/// The attribute that holds the name of an article that, according to the customer, did not help.
-pub const UNHELPFUL_ARTICLE: &str = "staff.unhelpful_article";
 
 /// Why a conversation passed from a bot to a person.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
@@ -48,7 +40,7 @@ impl HandoffReason {
         Self::TakenOver,
     ];
 
-    /// Returns the reason's name in the API and in [`HANDOFF_REASON`].
+    /// Returns the reason's name in the API and in [`protocol::attribute::reserved::HANDOFF_REASON`].
     pub fn as_str(self) -> &'static str {
         match self {
             Self::Requested => "requested",

@@ -74,7 +74,3 @@ fn keys_with_feedback(footer: &Footer, from: u128) -> Vec<u128> {
         None => keys_from(footer, from),
     }
 }
-
-/// The attribute that marks an outbound message as a survey invitation and names the survey. Such messages are exempt
-/// from redaction, because a rule could mistake the link for a secret.
-pub const SURVEY_INVITATION: &str = "staff.asks.survey";

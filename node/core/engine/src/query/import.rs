@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use protocol::attribute::reserved::IMPORT_VERSION;
 use routing::command::Value;
 use routing::conversation::verification::VerificationSource;
 use routing::ids::{AgentId, Channel, ConversationId, CustomerId, QueueId, Seq};
@@ -15,9 +16,6 @@ use serde::{Deserialize, Serialize};
 use super::customers::Profile;
 use super::replica::{Replica, internal};
 use crate::store::tables::{CLOSED, ENTRIES, STORED_FILES, child_key, entry_key};
-
-/// The attribute from which a repeated import can tell whether a conversation has changed at its source.
-pub const IMPORT_VERSION: &str = "staff.import_version";
 
 /// Returns the number of import batches that the tenant has applied.
 #[derive(Clone, Debug, Serialize, Deserialize)]

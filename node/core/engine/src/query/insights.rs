@@ -3,6 +3,7 @@
 use std::time::{Duration, Instant};
 
 use protocol::access::QueueScope;
+use protocol::attribute::reserved::{UNANSWERED, UNHELPFUL_ARTICLE};
 use routing::command::{Author, Value};
 use routing::event::{ConversationView, EntryKind};
 use routing::ids::{ConversationId, CustomerId, Millis};
@@ -16,7 +17,7 @@ use super::measures::ReportConversation;
 use super::replica::Replica;
 use super::search::SearchScope;
 use super::summary::ListReader;
-use crate::measures::{ChurnRisk, Measure, Selection, UNANSWERED, UNHELPFUL_ARTICLE};
+use crate::measures::{ChurnRisk, Measure, Selection};
 use crate::message_text::text_and_choices;
 
 /// The number of transcript entries that are searched for the customer's first messages.

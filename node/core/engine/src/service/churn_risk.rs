@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use protocol::access::QueueScope;
+use protocol::attribute::reserved::{CHURN_RISK, SIGNED_CHURN_RISK};
 use routing::command::Value;
 use routing::conditions::Field;
-use routing::conversation::turn::CHURN_RISK;
 use routing::ids::TenantId;
 use routing::limits::ALL_ATTRIBUTES_MAX;
 use routing::settings::Rule;
@@ -29,7 +29,7 @@ fn tests_score(rule: &Rule) -> bool {
 pub(super) fn is_needed(rules: &[Rule], start: &Start) -> bool {
     rules.iter().any(tests_score)
         && !start.attributes.contains_key(CHURN_RISK)
-        && !start.attributes.contains_key("token.churn_risk")
+        && !start.attributes.contains_key(SIGNED_CHURN_RISK)
         && start.attributes.len() < ALL_ATTRIBUTES_MAX
 }
 

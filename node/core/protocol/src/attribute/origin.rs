@@ -8,6 +8,8 @@
 //!
 //! Routing rules see all attributes, without prefixes, in the variable `attributes`. Staff values take precedence over
 //! token values, and token values over customer values. The variable `trusted` contains only staff and token values.
+//!
+//! The [`reserved`] names are further restricted.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -18,6 +20,7 @@ use routing::conversation::verification::VerificationSource;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
+use super::reserved::{self, ReservedError, Writer};
 use crate::access::{Denied, Identity, STAFF};
 
 /// The prefix that routing rules use to refer to a conversation's tags. For example, `'tag.press' in trusted` tests for
@@ -92,40 +95,76 @@ pub fn for_rules(all: &BTreeMap<String, Value>) -> (BTreeMap<&str, &Value>, BTre
     (said, trusted)
 }
 
+impl From<ReservedError> for Denied {
+    fn from(error: ReservedError) -> Self {
+        Self::ReservedAttribute(error.to_string())
+    }
+}
+
 impl Identity {
     /// Combines the attributes that the caller supplied in `said` with those in their token, for a new conversation.
     /// Names get a prefix such as `token.` or `staff.` that records who set them.
     ///
     /// # Errors
-    /// Returns [`Denied::Forbidden`] if a name in `said` has a prefix that the caller may not use.
+    /// Returns [`Denied::Forbidden`] if a name in `said` has a prefix that the caller may not use, and
+    /// [`Denied::ReservedAttribute`] if the caller or their token may not write a name.
     pub fn attributes(&self, said: BTreeMap<String, Value>) -> Result<BTreeMap<String, Value>, Denied> {
-        let said = said.into_iter().map(|(name, value)| Ok((self.name_of(name)?, value)));
-        let signed = self
-            .signed
-            .iter()
-            .map(|(name, value)| Ok((format!("{TOKEN}{name}"), value.clone())));
-        said.chain(signed).collect()
+        let mut all = BTreeMap::new();
+        for (name, value) in said {
+            let name = self.name_of(name)?;
+            reserved::check(self.writer(), &name)?;
+            all.insert(name, value);
+        }
+        for (name, value) in self.signed.iter() {
+            let name = format!("{TOKEN}{name}");
+            reserved::check(Writer::Token, &name)?;
+            all.insert(name, value.clone());
+        }
+        Ok(all)
     }
 
     /// Prepares the caller's attribute changes by adding the name prefix, such as `staff.`, that records who set them.
-    /// A value of `None` removes the attribute.
+    /// A value of `None` removes the attribute. A reserved attribute that would keep its `current` value is left out, so
+    /// that a client can write back what it has read.
     ///
     /// # Errors
-    /// Returns [`Denied::Forbidden`] if a name in `said` has a prefix that the caller may not use.
+    /// Returns [`Denied::Forbidden`] if a name in `said` has a prefix that the caller may not use, and
+    /// [`Denied::ReservedAttribute`] if the caller may not change an attribute.
     pub fn attribute_changes(
         &self,
         said: BTreeMap<String, Option<Value>>,
+        current: &BTreeMap<String, Value>,
     ) -> Result<BTreeMap<String, Option<Value>>, Denied> {
         let mut changes = BTreeMap::new();
         for (name, value) in said {
             let own = self.name_of(name.clone())?;
+            let is_unchanged = current.get(&own) == value.as_ref();
+            // Staff read the customer's `recipient`, for example, under the name that stands for `staff.recipient`.
+            let is_echo = value.is_some() && current.get(&name) == value.as_ref();
             if own != name && value.is_none() {
                 // A removal by staff also removes the customer's attribute of the same name.
                 changes.insert(name, None);
             }
-            changes.insert(own, value);
+            match reserved::check(self.writer(), &own) {
+                Ok(()) => _ = changes.insert(own, value),
+                Err(_) if is_unchanged || is_echo => {}
+                Err(error) => return Err(error.into()),
+            }
         }
         Ok(changes)
+    }
+
+    /// Returns whether `name`, as the caller would write it in a request, is reserved for other writers.
+    pub fn is_reserved_attribute(&self, name: &str) -> bool {
+        (self.name_of(name.to_owned())).is_ok_and(|name| reserved::check(self.writer(), &name).is_err())
+    }
+
+    fn writer(&self) -> Writer {
+        match (self.customer(), self.agent()) {
+            (Some(_), _) => Writer::Customer,
+            (None, Some(_)) => Writer::Staff,
+            (None, None) => Writer::ApiKey,
+        }
     }
 
     fn name_of(&self, name: String) -> Result<String, Denied> {
@@ -183,7 +222,11 @@ mod tests {
 
         for stolen in ["token.vip", "staff.fraud"] {
             assert!(customer.attributes(attributes([(stolen, 1)])).is_err());
-            assert!(customer.attribute_changes([(stolen.to_owned(), None)].into()).is_err());
+            assert!(
+                customer
+                    .attribute_changes([(stolen.to_owned(), None)].into(), &begun)
+                    .is_err()
+            );
         }
         assert_eq!(
             staff.attributes(attributes([("fraud", 1)])).unwrap(),
@@ -194,7 +237,9 @@ mod tests {
             staff.attributes(attributes([("tag.press", 1)])).is_err(),
             "an attribute must not imitate a tag"
         );
-        let taken = staff.attribute_changes([("topic".to_owned(), None)].into()).unwrap();
+        let taken = staff
+            .attribute_changes([("topic".to_owned(), None)].into(), &begun)
+            .unwrap();
         assert_eq!(
             taken,
             BTreeMap::from([("topic".to_owned(), None), ("staff.topic".to_owned(), None)])

@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use engine::measures::{HandoffReason, UNANSWERED, UNHELPFUL_ARTICLE};
+use engine::measures::HandoffReason;
 use engine::service::reads::{load_oauth, load_secrets};
 use engine::{AppState, query};
 use knowledge::article_url;
@@ -20,6 +20,7 @@ use knowledge::retrieval::{self, ArticleHit, Scope, Search};
 use nlu::reply::{has_topic, is_greeting, is_thanks};
 use policy::language::pick;
 use policy::resources::{Flow, FlowAnswerType, FlowAsk, FlowHttpRequest, FlowStep, Secret};
+use protocol::attribute::reserved::{UNANSWERED, UNHELPFUL_ARTICLE};
 use routing::command::Body;
 use routing::conversation::features::FlowState;
 use routing::conversation::turn::{BotOutcome, MESSAGES_MAX};
@@ -276,7 +277,7 @@ impl<'a> FlowRun<'a> {
     fn set(&mut self, all: &BTreeMap<String, String>, answer: &Value) -> Result<(), String> {
         for (name, text) in all {
             let value = self.value(text, answer)?;
-            self.turn.set(format!("staff.{name}"), value)?;
+            self.turn.set_trusted(name, value)?;
         }
         Ok(())
     }

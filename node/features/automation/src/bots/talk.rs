@@ -2,12 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use engine::measures::{HANDOFF_REASON, HandoffReason};
+use engine::measures::HandoffReason;
 use engine::message_text::{RICH, text_and_choices};
 use protocol::attribute::Attribute;
 use protocol::attribute::origin::for_rules;
+use protocol::attribute::reserved::{self, HANDOFF_REASON, Writer};
 use protocol::frames::Text;
-use routing::command::{Author, Body, Value as AttributeValue};
+use routing::command::{Author, Body, STAFF_ATTRIBUTES, Value as AttributeValue};
 use routing::conversation::turn::{BotActions, BotOutcome, MESSAGES_MAX};
 use routing::event::{Entry, EntryKind};
 use routing::ids::{QueueId, TenantId};
@@ -56,6 +57,27 @@ impl BotTurn {
             Some(other) => self.attributes.insert(name, other),
             None => self.attributes.remove(&name),
         };
+        Ok(())
+    }
+
+    /// Like [`Self::set`], for a trusted attribute whose `name`, without the prefix, the bot's author chose.
+    ///
+    /// A change to a reserved attribute is skipped and reported in a note. The turn continues, because a bot from before
+    /// the name was reserved must still serve its customers.
+    pub(crate) fn set_trusted(&mut self, name: &str, value: Value) -> Result<(), String> {
+        let name = format!("{STAFF_ATTRIBUTES}{name}");
+        let Err(error) = reserved::check(Writer::Bot, &name) else {
+            return self.set(name, value);
+        };
+        if json!(self.attributes.get(&name).map(Attribute::from)) != value {
+            tracing::warn!(tenant = %self.tenant, %error, "a bot tried to set a reserved attribute");
+            let line = format!("Skipped by the bot: {error}.");
+            match &mut self.moves.note {
+                Some(note) if note.text.contains(&line) => {}
+                Some(note) => note.text += &format!("\n{line}"),
+                None => self.moves.note = Some(Text::plain(line).into()),
+            }
+        }
         Ok(())
     }
 
@@ -138,4 +160,37 @@ pub(crate) fn message_text(entry: &Entry) -> Option<(bool, String)> {
         Author::System | Author::External { .. } | Author::ThirdParty { .. }
     ))
     .then_some((*author == Author::Customer, text))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_bot_skips_reserved_attributes_and_leaves_a_note() {
+        let labeled = (reserved::LABELED.to_owned(), attribute("by a model"));
+        let mut turn = BotTurn {
+            tenant: TenantId(1),
+            channel: "web_chat".to_owned(),
+            language: "en".to_owned(),
+            people: QueueId(1),
+            messages: Vec::new(),
+            attributes: [labeled.clone()].into(),
+            moves: BotActions::default(),
+            vote: None,
+        };
+        turn.set_trusted("language", json!("ja")).unwrap();
+        turn.set_trusted("labelled", json!("by a model")).unwrap();
+        assert!(turn.moves.note.is_none(), "an unchanged value is not reported");
+
+        turn.set_trusted("transcript_of", json!("conv_1")).unwrap();
+        turn.set_trusted("labelled", Value::Null).unwrap();
+        let language = (reserved::LANGUAGE.to_owned(), attribute("ja"));
+        assert_eq!(turn.attributes, BTreeMap::from([labeled, language]));
+        let note = turn.moves.note.unwrap().text;
+        assert!(
+            note.contains("`staff.transcript_of`") && note.contains("`staff.labelled`"),
+            "{note}"
+        );
+    }
 }

@@ -7,11 +7,11 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use engine::executor::CommandExecutor;
-use engine::measures::HANDOFF_REASON;
 use engine::{AppState, query};
 use policy::language::is_code;
 use policy::resources::{Bot, Flow, id_of};
 use protocol::attribute::origin::for_rules;
+use protocol::attribute::reserved::HANDOFF_REASON;
 use routing::command::{Author, Command, Value as AttributeValue};
 use routing::conversation::features::{BotState, RunningFlow};
 use routing::conversation::turn::{BotActions, BotOutcome, MESSAGES_MAX, Turn};

@@ -158,9 +158,13 @@ pub(super) async fn request_turn(
         talk.moves.messages.clear();
         return Ok(Err(why));
     }
-    for (origin, all) in [("staff.", reply.set), ("", reply.heard)] {
+    for (is_trusted, all) in [(true, reply.set), (false, reply.heard)] {
         for (name, value) in all {
-            if let Err(why) = Flow::may_set(&name).and_then(|()| talk.set(format!("{origin}{name}"), value)) {
+            let stored = Flow::may_set(&name).and_then(|()| match is_trusted {
+                true => talk.set_trusted(&name, value),
+                false => talk.set(name, value),
+            });
+            if let Err(why) = stored {
                 return Ok(Err(why));
             }
         }

@@ -12,6 +12,7 @@ use engine::{AppState, counters, query};
 use futures::future::BoxFuture;
 use futures::{StreamExt, stream};
 use policy::resources::{Assistant, Resource, Tag};
+use protocol::attribute::reserved::{MODEL_SUMMARY, MODEL_TAGS};
 use routing::command::{Author, Command, Value};
 use routing::conversation::turn::{RAISED, SENTIMENT, Turn};
 use routing::event::{ConversationView, Entry, EntryKind, Phase, UnassignReason};
@@ -25,11 +26,6 @@ use super::{DailyUsage, LlmClient, Prompt, TEXT_MAX_BYTES, transcript};
 use crate::bots::talk::{attribute, message_text};
 use crate::bots::turn::recent;
 
-/// The conversation attribute that holds the summary written by the language model. Agents write their own in
-/// `staff.summary`.
-const SUMMARY: &str = "staff.model_summary";
-/// The attribute that records which tags a model added, and the name of that model.
-const TAGGED: &str = "staff.model_tags";
 /// The instruction appended to the transcript in a summary prompt. Without it, a small model would continue the
 /// conversation instead of summarizing it.
 const REQUEST: &str = "\n\nSummarize the conversation above.";
@@ -286,7 +282,7 @@ impl LlmClient<'_> {
         let said = self.ask(prompt).await?;
         self.record(
             view,
-            vec![(SUMMARY.to_owned(), attribute(&said.text))],
+            vec![(MODEL_SUMMARY.to_owned(), attribute(&said.text))],
             BTreeSet::new(),
             None,
         )
@@ -319,7 +315,7 @@ impl LlmClient<'_> {
         let names: Vec<_> = labels.into_keys().collect();
         if !names.is_empty() {
             let source = (
-                TAGGED.to_owned(),
+                MODEL_TAGS.to_owned(),
                 attribute(&format!("{}: tagged by {by}", names.join(", "))),
             );
             // Use two commands, so that the tags are added even if the attribute limit has been reached.

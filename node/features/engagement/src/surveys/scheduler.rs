@@ -15,12 +15,12 @@ use engine::AppState;
 use engine::actors::effect::EffectError;
 use engine::actors::sink::{Sink, Subscription};
 use engine::feedback;
-use engine::query::feedback::SURVEY_INVITATION;
 use engine::query::{self, is_full};
 use engine::service::request_key::RequestKey;
 use futures::future::BoxFuture;
 use policy::resources::{Campaign, ChannelAccount, Resource, Survey, SurveyDelay, id_of};
 use protocol::access::Identity;
+use protocol::attribute::reserved::SURVEY_INVITATION;
 use protocol::frames::Text;
 use routing::command::Command;
 use routing::event::{Entry, EntryKind, Phase};
@@ -344,8 +344,7 @@ impl InvitationSender {
         };
         let site = self.later.base_url.as_deref().unwrap_or(&state.public_url);
         let link = format!("{site}/survey#{}", ticket.signed(state).await?);
-        let mut values = template_values(&self.campaign, &customer, link);
-        values.insert(SURVEY_INVITATION.to_owned(), self.name.clone());
+        let values = template_values(&self.campaign, &customer, link);
         let to = CampaignRecipient {
             address: address.to_owned(),
             values,
@@ -371,7 +370,7 @@ impl InvitationSender {
             Some(language) => emails::survey_invitation(text, &link, &self.survey.questions, language),
             None => Text::plain(text),
         };
-        let sent = send_to_recipient(&self.state, &identity, campaign, key, to, format).await;
+        let sent = send_to_recipient(&self.state, &identity, campaign, key, to, Some(&self.name), format).await;
         let Err(problem) = sent else { return Ok(None) };
         let is_of_the_campaign = matches!(
             problem.code,

@@ -177,7 +177,7 @@ async fn campaign_requires_consent_and_honors_opt_out() {
         let body = json!({"address": "090-1111-2222", "values": values});
         rig.admin("POST", &path, Some(body)).await
     };
-    let hana = json!({"name": "Hana"});
+    let hana = json!({"name": "Hana", "recipient": "eve@example.org", "asks.survey": "forged"});
     assert_eq!(send(hana.clone()).await.problem(), (409, "no_consent"));
     assert_eq!(send(json!({})).await.problem(), (422, "invalid_value"));
     let known =
@@ -190,6 +190,11 @@ async fn campaign_requires_consent_and_honors_opt_out() {
     assert_eq!(
         (&shown["phase"], &shown["customer"]),
         (&json!("closed"), &json!("hana"))
+    );
+    assert_eq!(
+        shown["attributes"],
+        json!({"staff.campaign": "october", "staff.name": "Hana"}),
+        "a variable must not become a reserved attribute"
     );
     rig.writes(1, "09011112222", "%E5%81%9C%E6%AD%A2").await;
     let shown = rig.get(&conversation, &supervisor()).await.ok();

@@ -14,11 +14,11 @@ use super::{AuthenticatedLine, close, stage, string_attribute};
 use crate::destinations::is_do_not_call;
 
 /// The attribute that holds the number that an outbound call dials. Unlike `phone`, it cannot be edited or redacted.
-pub(crate) const CALLEE: &str = "token.callee";
+pub(crate) const CALLEE: &str = protocol::attribute::reserved::CALLEE;
 /// The attribute that holds the [`DialStatus`] of the external party.
-pub(crate) const EXTERNAL_STATUS: &str = "token.external_status";
+pub(crate) const EXTERNAL_STATUS: &str = protocol::attribute::reserved::EXTERNAL_STATUS;
 /// The attribute that distinguishes successive external parties of a call.
-pub(crate) const EXTERNAL_TURN: &str = "token.external_turn";
+pub(crate) const EXTERNAL_TURN: &str = protocol::attribute::reserved::EXTERNAL_TURN;
 
 /// The progress of a call that an agent placed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]

@@ -36,9 +36,9 @@ use super::AuthenticatedLine;
 use crate::speech::Speech;
 
 /// The attribute that lists the named steps that the caller went through.
-const PATH: &str = "staff.ivr_path";
+const PATH: &str = protocol::attribute::reserved::IVR_PATH;
 /// The attribute that says why the IVR failed.
-const ERROR: &str = "staff.ivr_error";
+const ERROR: &str = protocol::attribute::reserved::IVR_ERROR;
 const RECOGNITION_TIMEOUT: Duration = Duration::from_secs(15);
 /// The size limit for a request, which can contain ten seconds of speech.
 const REQUEST_MAX_BYTES: usize = 1 << 20;

@@ -22,9 +22,9 @@ use crate::audio_retention;
 use crate::transcription::Job;
 
 /// The attribute with the [`RecordingState`] that the bridge last reported.
-pub(crate) const STATE: &str = "token.recording";
+pub(crate) const STATE: &str = protocol::attribute::reserved::RECORDING;
 /// The attribute that exists while staff want the recording paused.
-pub(crate) const PAUSE_REQUESTED: &str = "token.recording_pause_requested";
+pub(crate) const PAUSE_REQUESTED: &str = protocol::attribute::reserved::RECORDING_PAUSE_REQUESTED;
 
 pub(super) fn is_pause_requested(view: &ConversationView) -> bool {
     view.attributes.contains_key(PAUSE_REQUESTED)

@@ -17,9 +17,9 @@ use runtime::problem::Problem;
 use super::{AuthenticatedLine, close};
 
 /// The attribute of a voicemail that holds the name of its voice line.
-pub(super) const VOICEMAIL_LINE: &str = "token.voicemail_line";
+pub(super) const VOICEMAIL_LINE: &str = protocol::attribute::reserved::VOICEMAIL_LINE;
 /// The attribute that marks a call as sent to voicemail. With it, a repeated report gets the same plan.
-const DIVERTED: &str = "token.sent_to_voicemail";
+const DIVERTED: &str = protocol::attribute::reserved::SENT_TO_VOICEMAIL;
 
 impl AuthenticatedLine {
     /// Returns the plan for a flow's `voicemail` step, which has played its own greeting.

@@ -30,7 +30,7 @@ use crate::calls::{AuthenticatedLine, CHANNEL, DIALED, PHONE};
 use crate::{bridges, destinations};
 
 /// The attribute that holds the name of a call's campaign.
-const CAMPAIGN: &str = "token.call_campaign";
+const CAMPAIGN: &str = protocol::attribute::reserved::CALL_CAMPAIGN;
 
 pub(super) fn routes() -> OpenApiRouter<AppState> {
     OpenApiRouter::new()

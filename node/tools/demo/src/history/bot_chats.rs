@@ -1,6 +1,7 @@
 //! The bot's part of the history.
 
 use protocol::attribute::Attribute;
+use protocol::attribute::reserved::{HANDOFF_REASON, UNANSWERED};
 use protocol::import::{ImportAuthor, ImportContact, ImportConversation, ImportMessage};
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
@@ -76,10 +77,10 @@ fn conversation(personas: &Personas, chat: &BotChat, day: u64, number: u64) -> O
         &chat.answer,
     ));
     line.attributes
-        .insert("staff.handoff_reason".to_owned(), Attribute::Text(reason.clone()));
+        .insert(HANDOFF_REASON.to_owned(), Attribute::Text(reason.clone()));
     if reason == "no_answer" {
         line.attributes
-            .insert("unanswered".to_owned(), Attribute::Text(question.clone()));
+            .insert(UNANSWERED.to_owned(), Attribute::Text(question.clone()));
     }
     Some(line)
 }

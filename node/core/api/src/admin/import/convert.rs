@@ -2,13 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use engine::query::{IMPORT_VERSION, ResolvedName};
+use engine::query::ResolvedName;
 use policy::resources::{ChannelAccount, RetentionRule};
 use protocol::attribute::attributes_in;
+use protocol::attribute::reserved::{self, EXTERNAL_AGENT, EXTERNAL_ID, IMPORT_VERSION, Writer};
 use protocol::frames::web_chat;
 use protocol::import::{
-    EARLIEST_MS, EXTERNAL_ID, EXTERNAL_ID_MAX_BYTES, ImportAuthor, ImportConversation, ImportConversationStatus,
-    ImportMessage,
+    EARLIEST_MS, EXTERNAL_ID_MAX_BYTES, ImportAuthor, ImportConversation, ImportConversationStatus, ImportMessage,
 };
 use routing::command::{
     Author, Body, ImportSummary, ImportedConversation, ImportedEntry, OpenImport, Principal, Value,
@@ -24,8 +24,6 @@ use sha2::{Digest, Sha256};
 
 use super::matching::{Matched, SMS};
 
-/// The attribute that holds the name of an assignee whom the tenant does not have.
-const EXTERNAL_AGENT: &str = "staff.external_agent";
 /// The maximum encoded size of a conversation without its transcript, in bytes.
 const SUMMARY_MAX_BYTES: usize = 60 << 10;
 const DAY_MS: Millis = 86_400_000;
@@ -172,6 +170,9 @@ impl Converter {
         }
         if line.rating.is_none() && line.rating_comment.is_some() {
             return Err("`rating_comment` needs a `rating`".to_owned());
+        }
+        for name in line.attributes.keys() {
+            reserved::check(Writer::Import, name).map_err(|error| error.to_string())?;
         }
         Ok(())
     }

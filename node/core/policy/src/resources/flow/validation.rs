@@ -2,7 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use protocol::attribute::reserved::{self, Writer};
 use protocol::json_pointer;
+use routing::command::STAFF_ATTRIBUTES;
 use text::template::Template;
 
 use super::{Flow, FlowChoose, FlowHttpRequest, FlowInput, FlowStep};
@@ -387,6 +389,9 @@ impl Checker<'_> {
     fn assignments(&mut self, field: &str, assignments: &BTreeMap<String, String>, variables: &[&str]) {
         for (name, source) in assignments {
             self.attribute(&child(field, name), name);
+            if let Err(error) = reserved::check(Writer::Bot, &format!("{STAFF_ATTRIBUTES}{name}")) {
+                self.report(&child(field, name), "reserved_attribute", error.to_string());
+            }
             self.expression(&child(field, name), Some(source), variables);
         }
     }
@@ -465,6 +470,11 @@ mod tests {
                 "also has the key 1",
             ),
             (json!({"set": {"tag.vip": "true"}}), "/set/tag.vip", "cannot be set"),
+            (
+                json!({"set": {"transcript_of": "1"}}),
+                "/set/transcript_of",
+                "is reserved",
+            ),
             (
                 json!({"set": {"key": "secrets.token"}}),
                 "/set/key",

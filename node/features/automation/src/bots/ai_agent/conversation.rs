@@ -1,10 +1,11 @@
 //! Runs an AI agent in a real conversation: settles its last action, responds, stores the trace and fills in the turn.
 
-use engine::measures::{HandoffReason, UNANSWERED};
+use engine::measures::HandoffReason;
 use engine::{AppState, interactive, query};
 use knowledge::article_url;
 use policy::language::folded;
 use policy::resources::{AiAgent, AiOutcome, AiToolApproval};
+use protocol::attribute::reserved::{AI_AGENT, UNANSWERED};
 use protocol::frames::Text;
 use routing::command::{Body, Principal};
 use routing::conversation::turn::BotOutcome;
@@ -25,8 +26,6 @@ use super::tools::versioned;
 use super::trace::{AiAction, AiCallStatus, AiHandoff, AiTrace, AiTurn, TraceStore, redactions};
 use crate::bots::talk::{BotTurn, attribute, message_text};
 
-/// The attribute that names the AI agent of a conversation. It tells clients that there is a trace.
-const AI_AGENT: &str = "staff.ai_agent";
 /// How long a customer can confirm an action.
 const CONFIRMATION_TTL_MS: u64 = 86_400_000;
 

@@ -7,10 +7,10 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use engine::AppState;
-use engine::measures::HANDOFF_REASON;
 use futures::future::BoxFuture;
 use policy::language::{is_code, pick};
 use policy::resources::{Flow, FlowAnswerType, FlowAsk, FlowInput, FlowSendMessage, FlowStep};
+use protocol::attribute::reserved::{HANDOFF_REASON, LANGUAGE};
 use routing::command::Value as AttributeValue;
 use routing::conversation::features::FlowState;
 use routing::conversation::turn::{BotActions, BotOutcome};
@@ -219,10 +219,7 @@ impl CallRun<'_> {
 
 /// Returns the language that a flow has selected with the attribute `language`, if any.
 pub fn selected_language(attributes: &CallAttributes) -> Option<&str> {
-    match attributes
-        .get("staff.language")
-        .or_else(|| attributes.get("language"))?
-    {
+    match attributes.get(LANGUAGE).or_else(|| attributes.get("language"))? {
         AttributeValue::Text(code) if is_code(code) => Some(code),
         _ => None,
     }

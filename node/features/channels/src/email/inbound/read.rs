@@ -11,6 +11,7 @@ use mail::report::{self, Report, ReportKind};
 use mail::requester::{self, Requester, Source};
 use mail::{Message, ParseError};
 use policy::resources::Redactor;
+use protocol::attribute::reserved::{ADDRESSEE, CC, MAILBOX, SPAM};
 use protocol::attribute::{Attribute, Attributes};
 use routing::conversation::channels::{AUTOMATIC, SUBJECT};
 use routing::conversation::email::{Authentication, Email, Mailbox, OnBehalfOf, RequesterReason, SenderClaim};
@@ -253,10 +254,10 @@ impl Delivery {
         let attributes = [
             (SUBJECT, text(mail::subject::strip_prefixes(&message.subject))),
             (AUTOMATIC, automatic.map_or(Attribute::Bool(false), text)),
-            ("mailbox", text(&self.mailbox.account)),
-            ("recipient", text(&self.addressee(message))),
-            ("cc", text(&cc.join(", "))),
-            ("spam", Attribute::Bool(is_spam)),
+            (MAILBOX, text(&self.mailbox.account)),
+            (ADDRESSEE, text(&self.addressee(message))),
+            (CC, text(&cc.join(", "))),
+            (SPAM, Attribute::Bool(is_spam)),
         ];
         attributes
             .into_iter()

@@ -41,8 +41,8 @@ const LAB: &[Prerequisite] = &[
     Debian("mkfs.xfs", "xfsprogs e2fsprogs mount util-linux"),
     FAKETIME,
 ];
-/// The tools that [`build_site`] needs. Node.js runs the preprocessor in `xtask/docs`.
-pub(crate) const SITE_TOOLS: &[Prerequisite] = &[NODE, MDBOOK];
+/// The tools that [`build_site`] needs. Node.js runs the preprocessors in `xtask/docs`.
+pub(crate) const SITE_TOOLS: &[Prerequisite] = &[NODE, MDBOOK, Npm("beautiful-mermaid@1.1.3")];
 /// The tools that `node/sdk/package.py` needs.
 pub(crate) const SDK_TOOLS: &[Prerequisite] = &[
     NODE,

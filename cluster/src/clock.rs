@@ -5,7 +5,8 @@
 //!
 //! A new leader continues from the time that it kept as a follower, because its wall clock may have just jumped.
 //! Followers do not timestamp entries, so they can safely jump to the wall time that the cluster agrees on.
-//! `shards/gauges.rs` compares the nodes' clocks.
+//! `shards/gauges.rs` compares the nodes' clocks. A node whose wall clock deviates from the cluster's median corrects
+//! for it and transfers leadership.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};

@@ -35,6 +35,22 @@
 //! }
 //! ```
 //!
+//! # Design notes
+//!
+//! Each topic is described at the top of its file.
+//!
+//! | Topic | Files |
+//! |---|---|
+//! | Batching and forwarding of commands | `proposer.rs`, `shards/bundles.rs` |
+//! | Reads and time | `shards/read_index.rs`, `clock.rs` |
+//! | Failover | `shards/failover.rs`, `shards/maintenance/failure_detector.rs`, `raft.rs` |
+//! | Snapshots and catch-up | `storage/snapshot.rs`, `raft/network/transfer.rs`, `raft/followers.rs`, `log_retention.rs` |
+//! | Failed writes and missing files | `storage.rs` |
+//! | Diverged replicas | `shards/maintenance/consistency_check.rs`, `shards/maintenance/resync.rs` |
+//! | Placement of replicas | `shards/maintenance/placement.rs` |
+//! | Standby sites | `sites.rs` |
+//! | Formats and rolling upgrades | `format.rs`, `version.rs` |
+//!
 //! # Non-goals
 //!
 //! - The crate knows nothing about conversations, tenants or routing.

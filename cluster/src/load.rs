@@ -1,4 +1,6 @@
 //! The measured load of shards, and the reports from which an application balances their leaders.
+//!
+//! Each replica averages its shard's commands per second over log time.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -7,6 +7,10 @@
 //!   before it flushes them locally, so a resumed term could assign one log ID to two entries.
 //! * Reads use only the ReadIndex implementation in `shards/read_index.rs`. Lease reads would be unsafe, because followers
 //!   drop a dead leader's lease early. openraft's own ReadIndex can count responses that were sent before the read began.
+//!
+//! openraft is pinned to one prerelease. With its default for `enable_leader_restore`, a quickly restarted leader loses
+//! acknowledged writes. `cluster/tests/known_bugs.rs` injects this and other bugs to prove that the simulation finds
+//! them.
 
 pub(crate) mod commits;
 pub(crate) mod digests;

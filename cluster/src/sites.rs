@@ -9,8 +9,50 @@
 //! | Promotion | [`Shards::promote_site`](crate::shards::Shards::promote_site) | The entries that the standby lacks |
 //! | Rejoin | [`Shards::rejoin_site`](crate::shards::Shards::rejoin_site) | No. Diverged data is set aside. |
 //!
-//! A promotion starts a new **epoch**. Nodes in different epochs exchange nothing but site messages, and a node that
-//! learns of a promotion in which it had no part is **fenced**. `ARCHITECTURE.md` has the safety argument.
+//! The memberships are the only record of which site is active, and placement runs per site. Voters retain the log for
+//! a silent standby for 15 minutes, unless disk space or erasure forbids it. All nodes exchange **site heartbeats**
+//! four times per second. The protocol's state and decisions are in `sites/`, and its tasks are in `shards/sites/`.
+//!
+//! # Switchover
+//!
+//! A switchover replaces each shard's voters by joint consensus and then transfers its leadership, so Raft guarantees
+//! that nothing is lost. A leader finishes a shard that was left halfway. Repeating the command moves the remaining
+//! shards.
+//!
+//! # Promotion
+//!
+//! A promotion has no quorum to ask, so it starts a new **epoch** outside Raft. Each attempt uses a higher one, like a
+//! ballot in Paxos. A node that learns of a promotion in which it had no part is **fenced**.
+//!
+//! 1. A majority of the site durably promises the epoch, closes its replicas and reports their logs. The witness
+//!    promises it too.
+//! 2. With a witness, the coordinator waits for the longest lease plus 10%.
+//! 3. It decides the **plan**: for each shard, the most up-to-date log and the new voters. The witness stores the plan,
+//!    and heartbeats spread it.
+//! 4. Each participant saves the plan, the chosen replicas append the new membership, and all reopen. A replica with
+//!    rows beyond the chosen log is rebuilt first.
+//!
+//! # Why it is safe
+//!
+//! | Property | Why it holds |
+//! |---|---|
+//! | The old site cannot disturb the new one, whatever its Raft terms. | Every frame carries its sender's epoch and is dropped in any other (`sites/gate.rs`). Only site messages pass. |
+//! | The old site is fenced on first contact. | A node that learns of a plan without it saves that before it responds, and never reopens that data. |
+//! | With a witness, two epochs never serve at once. | A node checks its lease after each commit or read and before it responds. A renewal needs the witness, or a majority of every site. Step 1 ends both, and step 2 outlasts the last renewal. |
+//! | Losing only the witness, or only the standby, stops nothing. | The other kind of renewal remains. A promoted site needs only its own majority until it learns that another site has rejoined. Until then, that site cannot be promoted without a confirmation. |
+//! | Every committed entry that a participant has is kept. | The most up-to-date log contains them all (Raft, section 5.4.1). A replica that lacks the new membership starts no election and gets no vote. |
+//! | An interrupted or concurrent promotion is safe. | Any two majorities of a site share a node, which promises each epoch once. An attempt builds on the newest plan that it finds, and excludes the nodes that this plan excluded. |
+//! | An undecided promotion can be aborted. | A promise is never taken back. The old site is promoted in a higher epoch instead, from its own logs, which fences the standby. |
+//! | A rejoining node can keep its ID without its votes. | It has never voted in the new epoch. It moves its data to `diverged-<epoch>` and catches up as a learner (`recovery.rs`). |
+//!
+//! The lease assumes that monotonic clocks keep running, at rates within 10% of each other, which a suspended machine
+//! can violate. It also assumes that the witness keeps its disk, that removed nodes are not promoted, and that the
+//! witness settings of an isolated site are not changed. Without a witness, an isolated old site keeps acknowledging
+//! until first contact, and those writes end up only in its diverged data.
+//!
+//! Shards are cut independently. Code that orders steps across shards calls `Shards::wait_for_standby` between them,
+//! and so do background deletions from a bucket. `cluster/tests/simulation/sites.rs` runs all three operations under
+//! kills and partitions.
 
 pub(crate) mod gate;
 pub(crate) mod messages;

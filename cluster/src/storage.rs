@@ -9,6 +9,41 @@
 //! A failed fsync is never retried. The store returns the first error from every later call (fail-stop), and can only
 //! be reopened as after a crash. A page that failed to write may remain in the page cache, marked as clean. Files are
 //! therefore evicted from the cache before they are opened.
+//!
+//! # Failed writes
+//!
+//! A failed write stops the replica. The storage adapters record the first error (`raft/failure.rs`), and
+//! `shards/maintenance/replica_recovery.rs` acts on it.
+//!
+//! | Cause | Result |
+//! |---|---|
+//! | Disk full | The replica closes, and reopens from disk when there is space. If sled failed, all replicas do, to rebuild unwritten rows from their logs. |
+//! | Any other storage error | The node stops, and `kaiwa` exits with code 4. |
+//! | An internal error | The replica stays closed until the node restarts. Clients are served through other nodes. |
+//! | A corrupt log | The node must rejoin under a new ID. |
+//! | A corrupt sled database | It is set aside with the local snapshots and rebuilt from the node's logs. If they are incomplete, the node must be replaced. |
+//!
+//! A node with a nearly full disk leads only if no other can, and a leader with a slow disk transfers leadership to a
+//! much faster voter. `docs/operators/storage.md` describes the same for operators.
+//!
+//! # Missing files
+//!
+//! A replica that has forgotten a vote or an entry must not vote, so the node refuses to start unless it can rebuild
+//! the part. The evidence for each part is outside it, and is written after the part is durable and before anything
+//! depends on it. A crash in between is therefore never mistaken for a loss.
+//!
+//! | Part | Evidence that it existed |
+//! |---|---|
+//! | A shard's log and vote | The identity file lists the shard. Saving it first creates the logs of new shards (`identity.rs`). Opening a log never creates one, and a released replica keeps its log. |
+//! | The end of a log, and whose log it is | `shards/N.watermark` in the data directory (`storage/log/watermark.rs`) |
+//! | Older segments | Offsets are consecutive, and the first entry follows the purge position. |
+//! | A snapshot | The log's purge position (`SnapshotFiles::check_covers`) |
+//! | Rows | The newest snapshot's index. A complete log rebuilds them. |
+//! | The identity file | A log that has been used, or rows |
+//!
+//! Version 1.0.0 writes the same identity file and ignores the watermark, so a rollback leaves no stale record. A
+//! rejoining node creates empty logs before it saves its new epoch. The application's archive and search index need no
+//! evidence, because they are fetched or rebuilt.
 
 pub(crate) mod durable_file;
 pub(crate) mod flush_times;

@@ -2,6 +2,10 @@
 //!
 //! Evaluation is deterministic, cannot fail and does not allocate, so the state machine can run it.
 //!
+//! The state holds no contacts, so the node that starts a conversation adds the company as an attribute. Contact
+//! segments use the same evaluator on a contact's fields and token. Their membership is computed on request and never
+//! stored (`node/features/channels/src/widget/segments.rs`).
+//!
 //! ```
 //! use routing::conditions::{Condition, Conditions, Facts, Field, Operator, Usage};
 //!

@@ -3,6 +3,14 @@
 //!
 //! Clocks count *business time*: the milliseconds during which the policy's calendar is open, or all time if the policy
 //! has no calendar. `docs/administrators/sla.md` defines when each clock runs.
+//!
+//! SLA policies are part of the routing policy. Each conversation's row holds three clocks and a copy of its policy's
+//! terms, and `state/conversation/sla.rs` updates them after each command. New business hours never change the past
+//! (`sla/business_time.rs`). A changed policy or calendar reaches open conversations in batches
+//! (`state/conversation/sla/review.rs`).
+//!
+//! A conversation has one SLA timer, which is never postponed: firing early is cheaper than moving it with every
+//! message.
 
 pub(crate) mod business_time;
 pub(crate) mod clock;

@@ -2,6 +2,8 @@
 //!
 //! A replica that receives the snapshot at index S needs the log after S. openraft would purge it during a long
 //! transfer and then start another, so the log is held until the replica has caught up or stops making progress.
+//!
+//! A learner is promoted once the application's `CatchUp` hook reports nothing left to fetch.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

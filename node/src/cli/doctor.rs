@@ -2,6 +2,9 @@
 //!
 //! [`host`] examines this machine's files, and needs no running node. [`survey`] queries the nodes, and [`nodes`] and
 //! [`thresholds`] judge their responses.
+//!
+//! A finding has a summary of fixed text and numbers, and a detail that can quote anything. The support bundle takes
+//! only the summary.
 
 mod bundle;
 mod host;

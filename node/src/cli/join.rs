@@ -3,6 +3,10 @@
 //! The node makes the same admin requests as `kaiwa cluster init`, `remove-node` and `add-node`, so their safety checks
 //! apply. Only the first seed initializes a cluster, and only while every seed responds. A node that lost its disk
 //! therefore never starts a second cluster while the other seeds are down.
+//!
+//! This client runs beside the node, so Raft has no second path for membership changes. A new node first removes an
+//! unreachable member that has its address. The Helm chart keeps each node's ID on its volume, so a new volume is a new
+//! member.
 
 use std::time::Duration;
 

@@ -1,4 +1,11 @@
 //! The help desk's view of a conversation: its status, and the changes that staff make to it.
+//!
+//! The **status** is derived from the routing stage, and is not stored (`state/rows/conversation/triage.rs`). Staff
+//! change any of a conversation's properties with one atomic command (`state/conversation/update.rs`). A bulk action is
+//! one such command per conversation. A merge links two transcripts and copies nothing.
+//!
+//! The queue manager treats live and **asynchronous** work alike. The state turns an offer of asynchronous work into an
+//! assignment, which outlasts the agent's connection (`state/conversation/asynchronous.rs`).
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -7,6 +7,9 @@
 //! generations, so it does not matter which version of a changed key the scan sees. Only the switch delays the writer
 //! thread, for one sync of sled and one of the directory. Until then, a failure or a crash merely leaves a directory to
 //! delete.
+//!
+//! Base files are immutable. Renaming one file switches between the generations, and the next start deletes the
+//! generation that the file does not name.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;

@@ -2,6 +2,8 @@
 //!
 //! Nothing is stored for them. A log says which objects changed, and each is then read in its current state, under the
 //! caller's current permissions.
+//!
+//! A cursor notes the end of the feed, scans all keys, and then follows the feed from there.
 
 mod cursor;
 mod model;

@@ -2,6 +2,15 @@
 //! (<https://datatracker.ietf.org/doc/draft-ietf-httpapi-idempotency-key-header/>).
 //!
 //! The replicated state binds each key to one request. `Mode` describes how a route gets its first result back.
+//!
+//! WebSocket commands are numbered, and the state keeps a small window of results per client. A REST client's **opaque
+//! key** is hashed, together with a fingerprint of its request, into the same two numbers. The state keeps those
+//! results for a day (`routing/src/state/request_results.rs`), atomically with the command, so a keyed message costs no
+//! further read or write.
+//!
+//! A route that is not one command runs under a lease, and its sealed response is a record (`idempotency/stored.rs`). A
+//! new `POST` route gets this by default. List it in `idempotency/modes.rs` if it changes nothing, cannot safely run
+//! twice, or returns personal data.
 
 mod cleanup;
 mod fingerprint;

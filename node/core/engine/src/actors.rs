@@ -9,9 +9,33 @@
 //! ```
 //!
 //! A shard's supervisor runs for the lifetime of the node. It starts its children when the node becomes the shard's
-//! leader and stops them when the term ends. A failed queue manager is restarted from the state, and repeated failures
-//! transfer leadership to another node. Agent actors, conversation actors, the consumer and its subscriptions each
-//! restart with backoff and never cause a leadership transfer.
+//! leader and stops them when the term ends. Once the first entry of a new term is applied, the new leader starts its
+//! actors from the state, nodes subscribe again, and presence leases restart.
+//!
+//! # Failures
+//!
+//! | Failure of | Result |
+//! |---|---|
+//! | A worker, such as the consumer | It restarts with backoff from 100 ms to 10 s. After three consecutive failures, `/readyz` fails until it has run for 10 s. |
+//! | An agent actor, conversation actor or subscription | It restarts alone with the same backoff. Leadership does not move. |
+//! | A queue manager | It restarts from the state. After more than ten failures in a minute, the node transfers leadership. If it still leads 5 s later, it restarts the term's actors. |
+//! | A shard supervisor | Its children stop, and its own loop restarts it with the same limit (`actors/supervisor/restarts.rs`). |
+//!
+//! # Sinks
+//!
+//! A `Sink` (`actors/sink.rs`) is a feature that reacts to events, such as webhooks, streams, outbound channels, media
+//! downloads, mailboxes, bots, assistants and delayed surveys. The consumer runs one subscription for each of the
+//! sink's resources, and wakes it when the tenant's events are applied. A sink passes work on a conversation to that
+//! conversation's actor with `Effects::perform`, which runs one effect at a time per destination. Effects exist only in
+//! memory, so a new leader derives them again from the sink's checkpoint or from the state.
+//!
+//! There are three exceptions to this model:
+//!
+//! - Webhooks and streams bypass conversation actors. The subscription sends their events itself.
+//! - The feed API uses no sink. It waits for events on the local replica or, on a node without one, in a call to the
+//!   shard's leader.
+//! - Placement, the agent cache, calendars, retention and the archive's workers run on timers. The indexer follows the
+//!   local feed on its own, also on followers.
 
 pub mod agent;
 pub mod backlog;

@@ -9,6 +9,11 @@
 //! One invariant makes this safe: a block in a segment with log index `i` reflects every row of its conversation that
 //! was written at or before `i`. The workers store no progress. Each compares sled, the catalog and the store, so any
 //! step can be interrupted, and a former leader can overlap with its successor.
+//!
+//! A segment has one encrypted block per conversation (`docs/developers/archive-format.md`). It has one tenant,
+//! retention rule and start day, so retention deletes whole objects. A replica removes its rows only once it has the
+//! object, so it always has one or the other. The key tree tells which ranges of IDs have lost keys, so the search for
+//! erased data reads only those segments (`Keys::erased_between`).
 
 mod cleaner;
 mod fetcher;

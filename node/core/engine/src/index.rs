@@ -4,7 +4,18 @@
 //! contacts that changed. It works in batches and defers busy conversations. A query waits until the index covers the
 //! feed position at its read barrier. An index that is missing, or does not fit the feed, is rebuilt in the background.
 //!
-//! Lists and counts of unresolved conversations usually bypass the index, and are matched in memory.
+//! The indexer keeps its durable position behind the conversations that it defers. Permissions are part of a query's
+//! filter, and each hit is checked again against the replica. A small row per closed conversation stays out of the
+//! archive and records who may see its contact (`ContactVisibility`), so contacts never need a segment.
+//!
+//! # Lists and views
+//!
+//! Lists and counts of unresolved conversations bypass the index and scan the state if it holds at most 5,000, and
+//! always for an agent's own. Saved views are filters in the replicated state. A view's conditions become a search
+//! filter (`index/conditions.rs`), which both the index and the scan of memory apply.
+//!
+//! Lists are not pushed. Each node sends `inbox_changed` (`subscriptions/watchers.rs`), and clients fetch again under
+//! their own permissions.
 
 mod answer;
 mod batch;

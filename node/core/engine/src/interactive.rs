@@ -1,5 +1,9 @@
 //! Interactive messages: their plain-text form, and the checks that the state machine cannot make because they need
 //! the transcript or the time zone database. [`routing::conversation::rich`] defines their structure.
+//!
+//! An interactive message and its answer are ordinary messages whose text is JSON. The state machine checks their
+//! structure and their author. The receiving node checks an answer against its question before proposing it. Nothing
+//! else is stored: clients derive from the transcript whether a question is answered.
 
 mod answer;
 mod plain;

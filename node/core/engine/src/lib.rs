@@ -19,6 +19,36 @@
 //!     Ok(queues.iter().map(|queue| queue.waiting).sum())
 //! }
 //! ```
+//!
+//! # History
+//!
+//! Memory and Raft hold open work. Closed work moves to immutable objects, and the search index is derived from both.
+//! `apply` never waits for the archive, the index or a sink, and no read holds the state's lock while it walks history.
+//! `docs/concepts/history.md` describes the same for operators.
+//!
+//! 1. **Eviction.** A closed conversation leaves the state, by default a minute after its last change
+//!    (`routing/src/state/conversation/eviction.rs`). Its rows stay in sled.
+//! 2. **Sealing.** The leader writes those rows to a segment in the archive (`archiver.rs`).
+//! 3. **Restoring.** A command that needs an evicted conversation brings it back (`restore.rs`). It then accepts every
+//!    command and writes ordinary rows, the **overlay**, which take precedence over its block until it is sealed again.
+//!
+//! Read conversations only through `query/stored.rs`, which merges the block and the overlay and applies redactions.
+//!
+//! # Design notes
+//!
+//! Each topic is described at the top of its file.
+//!
+//! | Topic | Files |
+//! |---|---|
+//! | Actors, sinks and their failures | `actors.rs` |
+//! | Authentication and authorization | `service.rs` |
+//! | Records | `service/records.rs` |
+//! | Erasure and encryption | `store.rs` |
+//! | Search, lists and views | `index.rs` |
+//! | The numbers of reports | `measures.rs`, `reports.rs` |
+//! | Placement, new shards and tenant load | `placement.rs`, `engine/growth.rs`, `traffic.rs` |
+//! | Moving a tenant | `moves.rs` |
+//! | Timelines after the promotion of a site | `sites.rs` |
 
 pub mod access_log;
 pub mod actors;

@@ -2,6 +2,9 @@
 //!
 //! The search index holds one row of facts per conversation. A [`Measure`] gives each row a value or leaves it out. A
 //! number aggregates these values and its list shows them, so the two cannot disagree.
+//!
+//! A report scans the one column that has these rows, which `index/facts.rs` derives. `measures/metric.rs` has the one
+//! function that gives a conversation its value for a metric.
 
 mod cancellation;
 mod context;

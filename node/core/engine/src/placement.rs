@@ -1,5 +1,9 @@
 //! Moves shard replicas until they match the replica count in the cluster metadata and are spread over zones. The
 //! leader of the metadata shard does this work.
+//!
+//! The metadata shard is on every node, and operators can limit the number of replicas of the others. One replica moves
+//! at a time (`cluster/src/shards/maintenance/placement.rs`). A node without a replica forwards commands and queries to
+//! the leader, receives pushes as usual, and caches the agents' permissions (`engine/agent_cache.rs`).
 
 use std::time::{Duration, Instant};
 

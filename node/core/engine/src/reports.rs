@@ -2,6 +2,10 @@
 //!
 //! A row is in exactly one of three places: in memory while it is recent, then in [`crate::store::tables::REPORTS`],
 //! and finally in a rollup, an archived object that also holds sums over longer spans.
+//!
+//! These rows serve the interval KPIs, and are only ever added. A change of tags retracts the conversation's earlier
+//! share with another row (`routing/src/state/report/tally.rs`). A report reads memory at one log index, and waits
+//! until that entry's rows are in the row store (`query/kpis.rs`).
 
 mod builder;
 pub mod intraday;

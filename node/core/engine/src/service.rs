@@ -1,4 +1,21 @@
 //! The service layer: authentication, authorization and commands, shared by REST, WebSocket and background workers.
+//!
+//! A session, a JWT, an API key or the operator's admin key resolves to an `Identity`: a tenant, a set of permissions
+//! and a queue scope (`http/caller.rs`). Access is then decided in three steps. The state machine knows no permissions,
+//! so nothing may bypass them.
+//!
+//! 1. **The route or frame.** A route declares `x-permission` in its OpenAPI description. `node/core/api/src/access.rs`
+//!    enforces it before the handler, checks the tenant in the path, and refuses a route that declares none. Frames do
+//!    the same in `node/core/protocol/src/frames/from_client/requirements.rs`.
+//! 2. **The object.** `node/core/protocol/src/access.rs` decides what an identity may see or do in a conversation.
+//!    `service/scope.rs` limits lists and contacts to its queues.
+//! 3. **Delegation.** `service/members.rs` keeps anyone from granting or managing more access than they have.
+//!
+//! Accounts, sessions and API keys are cluster metadata (`metadata/accounts.rs`), so any node authenticates locally and
+//! refreshes its copy only for an unknown credential. A revocation increases `RightsVersion`, which makes sockets check
+//! their credential. A session's bearer tokens are signed with that session's own key (`service/credentials.rs`).
+//!
+//! `docs/operators/threat-model.md` lists each control and its tests.
 
 pub mod abuse;
 mod accounts;

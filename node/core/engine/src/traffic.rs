@@ -2,6 +2,11 @@
 //!
 //! Commands are counted where they enter the cluster, so a tenant's load stays known when it moves or its shard fails
 //! over. Routing decisions and timers do not pass through here, and are never limited.
+//!
+//! The leader of the metadata shard plans tenant moves from these counts (`node/core/api/src/tenant_balancer.rs`).
+//! Every second, it also collects rates and latencies, and returns limits for flooding tenants
+//! (`node/core/server/src/flood_control/controller.rs`). This node paces their commands before it encodes them. Limits
+//! expire after ten seconds.
 
 use std::collections::BTreeMap;
 use std::ops::Range;

@@ -7,6 +7,8 @@
 //! one for tests. Use [`text`] to parse what people type and to highlight the results.
 //!
 //! Documents and queries are reduced to the same records and conditions for both engines, which only translate them.
+//!
+//! The embedded engine commits without fsync and writes periodic checkpoints (`embedded/directory.rs`).
 
 #[cfg(test)]
 mod conformance;

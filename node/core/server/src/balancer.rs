@@ -1,6 +1,10 @@
 //! The worker that carries out the plan of [`api::balancer`].
 //!
 //! Every node plans, and acts only if the first transfer is its own. There is no coordinator to fail over.
+//!
+//! Each node collects the replicas' load reports (`cluster/src/load.rs`) and runs the same pure planner. It transfers
+//! only after a read barrier on the settings in the metadata shard. The command that creates a tenant names the busy
+//! shards, so applying it stays deterministic.
 
 use std::collections::BTreeSet;
 use std::time::Duration;

@@ -2,6 +2,10 @@
 //!
 //! A gradual drain lasts until it is canceled or the process ends, because a drained node can still win an election.
 //! Its progress is measured for each request, so a node stops being reported as safe to stop when a peer fails.
+//!
+//! The `drain` worker waits for load balancers, transfers one leadership at a time, and then paces the clients' `drain`
+//! frames. Each progress request probes the other voters, and a draining voter counts as absent, so concurrent drains
+//! cannot together take a quorum. SIGTERM skips the pacing and the probe.
 
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;

@@ -17,6 +17,73 @@
 //! assert_eq!(tag.map(|tag| tag.conversation), Some(ConversationId(42)));
 //! ```
 //!
+//! # An inbound email
+//!
+//! 1. Any node accepts the email over LMTP, or the shard's leader fetches it over IMAP. `ingest` (`email/inbound.rs`)
+//!    processes it for the mailbox's channel account.
+//! 2. `commit` (`email/inbound/commit.rs`) finds the contact, applies the routing rules and submits
+//!    `Command::ReceiveMessage`. Only a verified address leads to an existing contact
+//!    (`routing/src/conversation/verification.rs`).
+//! 3. The state recognizes redeliveries, finds threads by `Message-ID` and limits automatic replies, with bounded
+//!    tables of hashes that outlive eviction (`routing/src/state/rows/email_tables.rs`). It also decides whether the
+//!    sender of a reply is the customer or a third party. Email that must not be queued starts a resolved conversation
+//!    in quarantine (`routing/src/conversation/quarantine.rs`).
+//! 4. Only after the commit does LMTP answer 250, or IMAP mark the email as read.
+//!
+//! An email is stored as a message with its text, and a staff-only `Email` entry with its headers
+//! (`routing/src/conversation/email.rs`). The HTML, the attachments and the original are files that this entry names,
+//! so a redelivery stores exactly the missing ones (`node/features/files/src/inbound.rs`).
+//!
+//! A mailbox's IMAP cursor, health and sealed OAuth tokens are in a second checkpoint of its channel account
+//! (`email/state.rs`), which any node updates by compare-and-set. A second sink for the account holds the IMAP
+//! connection (`email/monitor.rs`). A lease in the checkpoint lets one node at a time use the refresh token.
+//!
+//! # An event from a messaging service
+//!
+//! 1. Any node receives the webhook (`routes.rs`). The account's adapter authenticates it and returns typed events. An
+//!    event for another business number or page goes to the account that has that ID and authenticates the same
+//!    request.
+//! 2. `store_event` (`inbound.rs`) finds the contact by the chat's address and aliases, and saves the new ones
+//!    (`inbound/contact.rs`).
+//! 3. A customer's message is one `Command::ReceiveMessage`. It appends a plain-text message, and a staff-only
+//!    `ChannelEvent` entry with the typed content as JSON (`node/core/protocol/src/messaging/details.rs`). Plain text
+//!    that arrives promptly needs no second entry. A conversation continues only on the account that it is answered
+//!    from.
+//! 4. Any other event is a `Command::RecordChatEvent`, which appends only that entry and never queues or reopens
+//!    anything (`routing/src/state/platform/chat.rs`). The node finds its conversation, which may be archived
+//!    (`node/core/engine/src/query/chats.rs`). A deletion is followed by ordinary redactions (`inbound/redaction.rs`).
+//! 5. The webhook is answered once every event is committed. A missing display name is fetched afterward.
+//! 6. The command of step 3 or 4 also queues the event's media in the conversation's row
+//!    (`routing/src/state/platform/downloads.rs`). A sink on the leader downloads them (`media.rs`).
+//!
+//! Each conversation remembers the hashes of its latest provider IDs, by which the state drops redeliveries and our own
+//! echoes, and resolves targets. The ID of each part of a reply is recorded as soon as the service accepts it
+//! (`DeliveryStatus::PartAccepted`). Receipts for such a part take effect once the last part is accepted.
+//!
+//! # A reply
+//!
+//! 1. The agent's reply is an ordinary message, or a `Command::SendEmail` with its recipients and files. In a side
+//!    conversation, its text is a note. Applying it also appends an item to the tenant's feed, and the event consumer
+//!    wakes the channel account's subscription.
+//! 2. The subscription (`delivery.rs`) reads the feed from its checkpoint. For a channel that is not idempotent, it
+//!    first commits a `Command::Checkpoint` that lists the message as in flight.
+//! 3. The conversation's actor runs the attempt as an effect. `outbound.rs` finds the recipient and calls
+//!    `Channel::send`.
+//! 4. `Command::UpdateDelivery` records the result, and the checkpoint advances. Temporary failures are retried with
+//!    backoff. If the outcome is unknown, for example after a failover, the message is sent again only on an idempotent
+//!    channel. Otherwise it is marked as failed and the assignee is notified. A planned transfer of leadership first
+//!    waits for the attempts in flight (`cluster/src/handover.rs`).
+//!
+//! An email is rendered from its `Email` entry and sent over SMTP. For an ordinary message, `email/outgoing.rs` first
+//! derives that entry from the transcript and commits it.
+//!
+//! One `Channel` wraps the adapter of every messaging service (`service_driver.rs`). A reply is first split into parts
+//! (`node/libs/messaging/src/outbound/split.rs`). If an attempt ends with a retry after some parts were accepted, their
+//! number and a hash of the split are stored before the message stops being in flight (`outbound/parts.rs`), so any
+//! leader resumes there. This progress, the account's health and the revision of its cached templates are in the
+//! account's second checkpoint (`messaging/state.rs`). The same subscription holds the connection of a service that has
+//! no webhooks (`connection.rs`).
+//!
 //! # Out of scope
 //!
 //! This crate is not a mail server or an SMS gateway, and relies on external ones. Live chat connections are in the

@@ -1,6 +1,10 @@
 //! Downloads the media of inbound messages.
 //!
 //! The queue is in the replicated state, so a new leader continues it. Only the retry schedule is in memory.
+//!
+//! A file leaves the queue in the command that appends its `File` or `DownloadFailed` entry, so it is stored once
+//! across failovers. A conversation is not evicted while it has downloads. Each download holds its file in memory, so a
+//! node runs at most 10 at a time, 5 for one tenant and 4 for one account.
 
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;

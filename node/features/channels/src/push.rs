@@ -2,6 +2,11 @@
 //!
 //! One account serves browsers (Web Push), Android apps (FCM) and iOS apps (APNs). A notification replaces the previous
 //! one of its conversation, so sending it twice is harmless.
+//!
+//! A conversation holds its customer's push subscriptions, so they are replicated and erased with it. The account's
+//! sender reads the event feed like any other. `outbound/devices.rs` sends an unread reply to each device, retries only
+//! those that failed, and removes dead ones. A new leader may repeat a notification. APNs gets an HTTP/2 connection per
+//! account, because Apple binds a connection to one team.
 
 mod apns;
 mod fcm;

@@ -30,9 +30,21 @@
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
 //!
+//! # Extending the algorithms
+//!
+//! - **Forecasts** multiply a daily total by an intraday profile (`forecast/model.rs`). To add a method for totals,
+//!   extend `ForecastMethod` and `forecast/daily.rs`. The backtest then weighs it against the others.
+//! - **Staffing** searches on a queueing approximation, which `routing::simulation` corrects
+//!   (`staffing/calibration.rs`). A new routing feature needs a change only if it decides which agents are eligible
+//!   (`staffing/classes.rs`).
+//! - **Schedules** encode a week in a model without clocks (`schedule/encode.rs`), and the public benchmark instances
+//!   use the same optimizer (`schedule/roster.rs`). Every hard rule must concern a single agent. Add a new rule to the
+//!   encoding, the conflict search and the independent checker (`schedule/check.rs`).
+//!
 //! # Scope
 //!
-//! This crate reads no clock and stores nothing. `kaiwa-workforce` runs it on a tenant's data, and `kaiwa plan` on files.
+//! This crate reads no clock and stores nothing. `kaiwa-workforce` runs it on a tenant's data. `kaiwa plan` runs it on
+//! files, or submits jobs through the API.
 
 mod control;
 mod csv_input;

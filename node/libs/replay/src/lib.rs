@@ -9,6 +9,8 @@
 //! Every run has the same customers. Values that the trace cannot contain, such as the patience of a customer who was
 //! answered, are sampled with a generator seeded by the conversation ID.
 //!
+//! For imported conversations, the agents' shifts are inferred from their replies (`imported.rs`).
+//!
 //! # Example
 //!
 //! Compare an exported history with a simulation of the policy that it was exported with:

@@ -6,6 +6,9 @@
 //!
 //! A record that is read after such a rejection can only become stale if the conversation is restored and evicted
 //! again. That takes at least `evict_after_ms`, so the state accepts a record for no longer than that.
+//!
+//! The customer's idempotency windows leave with the conversation. For the reopening window, tombstones of hashes serve
+//! lookups by customer or provider ID.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

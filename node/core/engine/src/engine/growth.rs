@@ -5,6 +5,9 @@
 //! ```
 //!
 //! Each node compares the metadata with its own replicas, so a node that was down or joins later catches up by itself.
+//!
+//! `AddShards` records the new shards and their initial voters. Any of those voters may write the same first entry, so
+//! no node is essential. `ActivateShards` opens the shards to tenants once each has a leader.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

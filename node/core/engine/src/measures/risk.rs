@@ -1,6 +1,8 @@
 //! The churn risk score: a sum of points for signals in a contact's recent conversations.
 //!
 //! The points are fixed rules of thumb, not a trained model, so the score ranks contacts and is not a probability.
+//!
+//! If a routing rule tests the score, the node looks it up with a deadline before it proposes the conversation.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;

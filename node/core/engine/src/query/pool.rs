@@ -1,4 +1,6 @@
 //! Decides on which thread a read runs, and limits the reads that block.
+//!
+//! Queries are synchronous. One that misses the archive's caches on a Tokio worker runs again on a blocking thread.
 
 use std::collections::HashMap;
 use std::sync::{Arc, OnceLock, Weak};

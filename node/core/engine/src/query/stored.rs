@@ -4,6 +4,8 @@
 //! The row store may hold any part of the rows that a block covers: they are removed gradually, and a replica that was
 //! restored or received a snapshot keeps those that it had before. So nothing here assumes that rows are complete or
 //! newer than the block. It checks, and reads the archive only if the rows do not suffice.
+//!
+//! The row store is read before the catalog, because rows are removed after their object enters the catalog.
 
 use std::collections::{BTreeMap, BTreeSet};
 

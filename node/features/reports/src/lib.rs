@@ -17,6 +17,12 @@
 //! | [`policy::resources`] | Report schedules, with the kinds and dimensions of reports | They are stored as resources. |
 //! | `replay` | The simulator | The command line and the load generator run it without a node. |
 //! | `analytics` | The export of raw facts to a data warehouse | It is a separate feature, which presents no report. |
+//!
+//! # Insights
+//!
+//! Insights store nothing, so they need no backup or erasure of their own. Topics and content gaps sample the facts by
+//! a hash of the ID, read each conversation's first messages, and cluster them on one thread (`insights/questions.rs`).
+//! Churn risk is a sum of points over a contact's facts (`node/core/engine/src/measures/risk.rs`).
 
 mod calendar;
 #[cfg(feature = "full")]

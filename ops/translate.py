@@ -22,7 +22,7 @@ from itertools import count
 from secrets import randbits
 
 
-def ask(url, bearer, said=None, key=None):
+def ask(url, bearer, body=None, key=None):
     """Sends a request with the idempotency key `key`, and returns its JSON response.
 
     Retries network errors, 429 and 5xx indefinitely.
@@ -30,7 +30,7 @@ def ask(url, bearer, said=None, key=None):
     headers = {"Authorization": f"Bearer {bearer}", "Content-Type": "application/json"}
     if key:
         headers["Idempotency-Key"] = key
-    request = urllib.request.Request(url, said and json.dumps(said).encode(), headers)
+    request = urllib.request.Request(url, body and json.dumps(body).encode(), headers)
     while True:
         try:
             return json.load(urllib.request.urlopen(request, timeout=60))
@@ -57,13 +57,13 @@ def messages():
 def main(language, *command):
     instance, numbers, token = randbits(40), count(1), os.environ["TOKEN"]
     for entry in messages():
-        said, conversation = entry["content"], f"{os.environ['URL']}/v1/conversations/{entry['conversation']}"
+        content, conversation = entry["content"], f"{os.environ['URL']}/v1/conversations/{entry['conversation']}"
         try:
             if (
-                said["author"]["role"] == "customer"
+                content["author"]["role"] == "customer"
                 and ask(conversation, token).get("attributes", {}).get("language") == language
             ):
-                text = subprocess.check_output(command, input=said["body"]["text"], encoding="utf-8", timeout=30)
+                text = subprocess.check_output(command, input=content["body"]["text"], encoding="utf-8", timeout=30)
                 ask(f"{conversation}/notes", token, {"body": {"text": text.strip()}}, f"{instance}-{next(numbers)}")
         except (urllib.error.HTTPError, subprocess.SubprocessError) as error:
             print(f"{entry['conversation']}: translation failed: {error}", file=sys.stderr)

@@ -391,7 +391,7 @@ impl RunContext {
             control: Arc::clone(&self.control),
             company: None,
         });
-        sign_in(world.agents_come()?).await?;
+        sign_in(world.connect_agents()?).await?;
         Ok(LoadSource::Alone(Box::new(world), heard))
     }
 

@@ -107,7 +107,7 @@ pub(crate) struct CustomerPlan {
     pub tenant: usize,
     pub queue: usize,
     pub skills: Vec<(String, u64)>,
-    pub comes: ArrivalPattern,
+    pub arrival: ArrivalPattern,
     pub patience: Option<Distribution>,
     pub messages: Distribution,
     pub think: Distribution,

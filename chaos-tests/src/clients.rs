@@ -277,7 +277,7 @@ impl Clients {
                 let subject = subjects.lock().get(name).cloned();
                 match (dice.random_range(0..3), subject) {
                     // Do not wait for the result, which a concurrent fault may delay.
-                    (1.., Some(agent)) => come_and_go(&recorder, client, &agent),
+                    (1.., Some(agent)) => sign_out_and_in(&recorder, client, &agent),
                     _ => client.break_connection(),
                 }
                 flaps += 1;
@@ -302,7 +302,7 @@ impl Drop for Clients {
 
 /// Signs an agent out and back in without waiting for the responses. Both operations are recorded for the
 /// linearizability check.
-fn come_and_go(recorder: &Recorder, client: &Client, agent: &str) {
+fn sign_out_and_in(recorder: &Recorder, client: &Client, agent: &str) {
     let name = Name::from(agent);
     tokio::spawn(record(sign_out(recorder, name.clone()), client.sign_out()));
     tokio::spawn(record(sign_in(recorder, name), client.sign_in()));

@@ -318,12 +318,12 @@ impl Fixture {
     /// Returns an error if the cluster does not accept one of the conversations.
     pub async fn silent_visitors(&self, kind: &'static str, many: usize) -> Result<Vec<Visitor>> {
         let visitor = |number| {
-            let coming = ArrivalOptions {
+            let options = ArrivalOptions {
                 kind,
                 silent: true,
                 ..ArrivalOptions::default()
             };
-            self.visitor_who(format!("silent-{kind}-{}-{number}", self.round), coming)
+            self.visitor_who(format!("silent-{kind}-{}-{number}", self.round), options)
         };
         futures::future::try_join_all((0..many).map(visitor)).await
     }
@@ -334,11 +334,11 @@ impl Fixture {
     /// # Errors
     /// Returns an error if the cluster does not accept the conversation.
     pub async fn visitor(&self, kind: &'static str, number: usize) -> Result<Visitor> {
-        let coming = ArrivalOptions {
+        let options = ArrivalOptions {
             kind,
             ..ArrivalOptions::default()
         };
-        self.visitor_who(format!("{kind}-{}-{number}", self.round), coming)
+        self.visitor_who(format!("{kind}-{}-{number}", self.round), options)
             .await
     }
 
@@ -346,8 +346,8 @@ impl Fixture {
     ///
     /// # Errors
     /// Returns an error if the cluster does not accept the conversation.
-    pub async fn visitor_who(&self, name: String, coming: ArrivalOptions) -> Result<Visitor> {
-        Visitor::come(&self.world, &self.client_log, name, coming).await
+    pub async fn visitor_who(&self, name: String, options: ArrivalOptions) -> Result<Visitor> {
+        Visitor::arrive(&self.world, &self.client_log, name, options).await
     }
 
     /// Fetches a conversation as JSON, with the supervisor's token.

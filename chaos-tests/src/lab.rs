@@ -114,8 +114,11 @@ pub fn is_possible() -> Result<(), String> {
         .output()
         .map_err(|error| format!("The chaos lab cannot be started: {error}."))?;
     if !trial.status.success() {
-        let said = String::from_utf8_lossy(&trial.stderr);
-        return Err(format!("The chaos lab's namespaces cannot be set up: {}.", said.trim()));
+        let stderr = String::from_utf8_lossy(&trial.stderr);
+        return Err(format!(
+            "The chaos lab's namespaces cannot be set up: {}.",
+            stderr.trim()
+        ));
     }
     Ok(())
 }

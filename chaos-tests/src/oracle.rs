@@ -200,8 +200,8 @@ async fn feed(world: &World, node: u64) -> Result<Vec<FeedLine>> {
         }
         if events.is_empty() {
             // Clients have stopped writing, but agent presence events may still be appended. Ignore them.
-            let said = feed.iter().rposition(|line| line.entry.is_some());
-            feed.truncate(said.map_or(0, |last| last + 1));
+            let last_entry = feed.iter().rposition(|line| line.entry.is_some());
+            feed.truncate(last_entry.map_or(0, |last| last + 1));
             return Ok(feed);
         }
         after = format!(

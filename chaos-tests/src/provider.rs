@@ -116,9 +116,9 @@ async fn take(
     State((taken, began)): State<(Arc<Mutex<AcceptedReplies>>, Instant)>,
     Path(account): Path<String>,
     headers: HeaderMap,
-    Json(said): Json<Value>,
+    Json(message): Json<Value>,
 ) -> StatusCode {
-    let text = |name: &str| said[name].as_str().unwrap_or_default().to_owned();
+    let text = |name: &str| message[name].as_str().unwrap_or_default().to_owned();
     let key = headers
         .get("x-repeat")
         .and_then(|key| key.to_str().ok())
@@ -155,7 +155,7 @@ async fn take(
 #[derive(Clone, Debug, Default)]
 struct MessageLog {
     conversation: String,
-    said: usize,
+    sent: usize,
     /// The supervisor's replies, as (sequence number, text).
     answers: Vec<(Seq, String)>,
 }
@@ -254,14 +254,14 @@ impl Provider {
     ///
     /// # Errors
     /// Returns an error if no node is running or a transcript cannot be fetched.
-    pub async fn found(&self, world: &mut World) -> Result<Found> {
+    pub async fn verify(&self, world: &mut World) -> Result<Found> {
         let until = Instant::now() + ALL_WITHIN;
         loop {
             let mut found = Found::default();
             for (customer, talk) in self.talks.iter().enumerate() {
                 let talk = talk.lock().clone();
                 if !talk.conversation.is_empty() {
-                    found.read += (talk.said + talk.answers.len()) as u64;
+                    found.read += (talk.sent + talk.answers.len()) as u64;
                     let node = *world.cluster.running().first().context("no node is running")?;
                     let url = world.cluster.api_url(node)?;
                     let path = format!("{url}/v1/conversations/{}/entries?limit=500", talk.conversation);
@@ -302,10 +302,10 @@ impl Provider {
         let heard: Vec<_> = theirs.filter_map(|content| content["body"]["text"].as_str()).collect();
         // A message that was in flight when the clients stopped may also be stored.
         let right: Vec<_> = (0..heard.len()).map(|number| message(customer, number)).collect();
-        if heard.len() < talk.said || heard != right {
+        if heard.len() < talk.sent || heard != right {
             return Some(format!(
                 "customer {customer} had {} messages acknowledged, but the transcript has {heard:?}",
-                talk.said
+                talk.sent
             ));
         }
         let failures: BTreeMap<Seq, &Value> = contents
@@ -384,17 +384,17 @@ pub(crate) struct Api {
 impl Api {
     /// Forwards a customer's message to the cluster, and retries until a node accepts it, as real providers do.
     pub(crate) async fn pass_on(&self, account: &str, from: &str, number: usize, text: &str) {
-        let said = json!({ "id": format!("{from}-{number}"), "from": from, "text": text });
+        let message = json!({ "id": format!("{from}-{number}"), "from": from, "text": text });
         for url in self.urls.iter().cycle().skip(number % self.urls.len()) {
             let hook = format!("{url}/v1/channels/{TENANT}/{account}");
-            let told = self
+            let response = self
                 .http
                 .post(hook)
                 .header("x-key", "the-gateway-secret")
-                .json(&said)
+                .json(&message)
                 .send()
                 .await;
-            if told.is_ok_and(|answer| answer.status().is_success()) {
+            if response.is_ok_and(|answer| answer.status().is_success()) {
                 return;
             }
             tokio::time::sleep(Duration::from_millis(50)).await;
@@ -447,7 +447,7 @@ impl CustomerSession {
             if number % 3 == 0 {
                 self.api.pass_on(account, &from, number, &text).await;
             }
-            talk.lock().said = number + 1;
+            talk.lock().sent = number + 1;
             if number == 0 {
                 talk.lock().conversation = self.conversation().await;
             }

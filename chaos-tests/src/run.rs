@@ -371,7 +371,7 @@ impl RunState {
         evidence.deliveries = Some(deliveries.lock().clone());
         let feed = evidence.feeds.values().next().context("no node is running")?;
         evidence.received = Some(testbed.platform.received(&mut testbed.world, feed).await);
-        evidence.channels = Some(testbed.provider.found(&mut testbed.world).await?);
+        evidence.channels = Some(testbed.provider.verify(&mut testbed.world).await?);
         if let Some(archive) = &mut testbed.archive {
             self.note("reading and searching the archive")?;
             archive.seal(&mut testbed.world).await?;

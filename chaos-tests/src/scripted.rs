@@ -292,15 +292,15 @@ pub struct ArrivalOptions {
 }
 
 impl Visitor {
-    /// Connects a customer and starts a conversation, with a first message unless `coming.silent` is set.
+    /// Connects a customer and starts a conversation, with a first message unless `options.silent` is set.
     ///
     /// # Errors
     /// Returns an error if the cluster rejects the conversation or its acknowledgment is incomplete.
-    pub async fn come(
+    pub async fn arrive(
         world: &World,
         client_log: &SharedClientLog,
         name: String,
-        coming: ArrivalOptions,
+        options: ArrivalOptions,
     ) -> Result<Self> {
         let number = name.bytes().map(usize::from).sum();
         let urls = turned(&world.cluster.api_urls(), number);
@@ -315,14 +315,14 @@ impl Visitor {
         });
         let text = format!("{name} says hello");
         client_log.lock().await.ledger.sent(text.clone());
-        let kind = Attribute::Text(coming.kind.to_owned());
+        let kind = Attribute::Text(options.kind.to_owned());
         let ack = client.command(ClientFrame::Start {
             number: 0,
             customer: None,
             channel: web_chat(),
             attributes: BTreeMap::from([("kind".to_owned(), kind)]),
-            message: (!coming.silent).then(|| Text::plain(text.clone())),
-            schedule: coming.schedule,
+            message: (!options.silent).then(|| Text::plain(text.clone())),
+            schedule: options.schedule,
             callback: None,
         });
         let ack = ack
@@ -331,7 +331,7 @@ impl Visitor {
         let conversation = ack.conversation.context("the acknowledgment has no conversation ID")?;
         let mut noted = client_log.lock().await;
         noted.conversations.insert(conversation, number);
-        if !coming.silent {
+        if !options.silent {
             // Other entries, such as a move out of a closed queue, can precede the first message.
             let seq = ack.seq.context("the acknowledgment has no sequence number")?;
             noted.ledger.acknowledged(text, Some((conversation, seq)));

@@ -246,13 +246,13 @@ impl Watch {
             Arc::<Mutex<Vec<Target>>>::default(),
         );
         let http = reqwest::Client::builder().timeout(REQUEST_TIMEOUT);
-        let eyes = Observer {
+        let observer = Observer {
             http: http.build().expect("failed to build the HTTP client"),
             key: key.to_owned(),
             watched: watched.clone(),
             targets: targets.clone(),
         };
-        let task = tokio::spawn(eyes.look());
+        let task = tokio::spawn(observer.look());
         Self { watched, targets, task }
     }
 

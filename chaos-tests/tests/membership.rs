@@ -63,11 +63,11 @@ fn cluster_command(world: &World, node: u64, arguments: &[&str]) -> Result<Strin
             world.cluster.admin_key(),
         ])
         .output()?;
-    let said = String::from_utf8_lossy(&output.stdout).into_owned();
+    let stdout = String::from_utf8_lossy(&output.stdout).into_owned();
     ensure!(
         output.status.success(),
-        "{arguments:?}: {said}{}",
+        "{arguments:?}: {stdout}{}",
         String::from_utf8_lossy(&output.stderr)
     );
-    Ok(said)
+    Ok(stdout)
 }

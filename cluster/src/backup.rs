@@ -139,7 +139,7 @@ impl Shards {
             at_ms: self.now_ms(shard),
         };
         let (pieces, stream) = mpsc::channel(4);
-        let (rows, format, told) = (self.rows(), self.format(), about.clone());
+        let (rows, format, header) = (self.rows(), self.format(), about.clone());
         let export = move || {
             yield_to_foreground(BACKUP_NICE);
             let mut give = |piece: Bytes| {
@@ -147,7 +147,7 @@ impl Shards {
                     .blocking_send(Ok(piece))
                     .map_err(|_| io::ErrorKind::BrokenPipe.into())
             };
-            if let Err(error) = write_all(&*rows, pin, format, &told, content, &mut give) {
+            if let Err(error) = write_all(&*rows, pin, format, &header, content, &mut give) {
                 // The receiver may have been dropped.
                 let _ = pieces.blocking_send(Err(error));
             }

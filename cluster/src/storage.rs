@@ -90,8 +90,8 @@ fn lacks_descriptors(error: &io::Error) -> bool {
         .iter()
         .any(|errno| {
             let number = errno.raw_os_error();
-            let said = io::Error::from_raw_os_error(number).to_string();
-            let words = said.split(" (os error").next().unwrap_or(&said);
+            let message = io::Error::from_raw_os_error(number).to_string();
+            let words = message.split(" (os error").next().unwrap_or(&message);
             error.raw_os_error() == Some(number) || error.to_string().contains(words)
         })
 }

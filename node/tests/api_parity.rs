@@ -119,8 +119,8 @@ impl Chat {
             .await;
         let api = self.nodes.cluster.api_url(1).unwrap();
         let path = format!("/v1/channels/{}/pigeon", super::real_nodes::TENANT);
-        let told = reqwest::get(format!("{api}{path}?key=the-gateway-secret&id=1&from=P1&text=hello")).await;
-        assert_eq!(told.unwrap().status(), 200);
+        let response = reqwest::get(format!("{api}{path}?key=the-gateway-secret&id=1&from=P1&text=hello")).await;
+        assert_eq!(response.unwrap().status(), 200);
         let until = Instant::now() + TIMEOUT;
         let other = loop {
             let (_, me) = self.nodes.call(Method::GET, "me", &of("aiko"), None).await;
@@ -133,11 +133,11 @@ impl Chat {
         let this = std::mem::replace(&mut self.conversation, other);
         self.does("aiko", "messages", json!({"body": {"text": "good day"}}))
             .await;
-        let is_told = |(_, entries): &(Value, BTreeMap<u64, Value>)| {
+        let is_undelivered = |(_, entries): &(Value, BTreeMap<u64, Value>)| {
             let mut kinds = entries.values().map(|entry| &entry["content"]["kind"]);
             kinds.any(|kind| kind == "undelivered")
         };
-        while !self.over_rest("aiko").await.as_ref().is_ok_and(is_told) {
+        while !self.over_rest("aiko").await.as_ref().is_ok_and(is_undelivered) {
             assert!(Instant::now() < until, "no `undelivered` entry appeared");
             tokio::time::sleep(Duration::from_millis(50)).await;
         }

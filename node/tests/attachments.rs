@@ -260,9 +260,9 @@ async fn files_are_stored_once_despite_node_and_store_failures() {
     let entries = ann.request(Method::GET, url).send().await.unwrap();
     let entries: Value = entries.json().await.unwrap();
     let entries = entries["entries"].as_array().unwrap().iter();
-    let said: Vec<&str> = entries.filter_map(|entry| entry["content"]["file"].as_str()).collect();
+    let attached: Vec<&str> = entries.filter_map(|entry| entry["content"]["file"].as_str()).collect();
     assert_eq!(
-        (BTreeSet::from_iter(said.iter().copied()), said.len()),
+        (BTreeSet::from_iter(attached.iter().copied()), attached.len()),
         (wanted, files.len())
     );
     for (path, content) in &files {
@@ -275,10 +275,10 @@ async fn files_are_stored_once_despite_node_and_store_failures() {
     // Now stop the object store.
     store.running = None;
     let (path, content) = &files[0];
-    let (status, told) = ann.gets(&urls[1], path).await;
-    let told: Value = serde_json::from_slice(&told).unwrap();
+    let (status, reply) = ann.gets(&urls[1], path).await;
+    let reply: Value = serde_json::from_slice(&reply).unwrap();
     assert_eq!(
-        (status.as_u16(), &told["code"]),
+        (status.as_u16(), &reply["code"]),
         (503, &json!("file_store_unavailable"))
     );
     let (status, sent) = ann.sends(&urls[2], b"meanwhile".to_vec()).await;
@@ -332,13 +332,13 @@ async fn infected_file_is_rejected() {
     let worm = b"a worm in an apple";
     let end = large.len() - worm.len();
     large[end..].copy_from_slice(worm);
-    let (status, told) = ann.sends(&node, large).await;
-    assert_eq!((status.as_u16(), &told["code"]), (422, &json!("file_infected")));
-    assert!(told["detail"].as_str().unwrap().contains("Test.Worm"), "{told}");
+    let (status, reply) = ann.sends(&node, large).await;
+    assert_eq!((status.as_u16(), &reply["code"]), (422, &json!("file_infected")));
+    assert!(reply["detail"].as_str().unwrap().contains("Test.Worm"), "{reply}");
 
     drop(scanner);
-    let (status, told) = ann.sends(&node, b"good".to_vec()).await;
-    assert_eq!((status.as_u16(), &told["code"]), (503, &json!("scanner_unavailable")));
+    let (status, reply) = ann.sends(&node, b"good".to_vec()).await;
+    assert_eq!((status.as_u16(), &reply["code"]), (503, &json!("scanner_unavailable")));
     let _again = {
         fs::remove_dir_all(dir.path().join("signatures")).unwrap();
         clamd(dir.path()).await

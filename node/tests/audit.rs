@@ -48,25 +48,25 @@ async fn verify_detects_a_tampered_export() {
         let path = nodes.dir().join("audit.jsonl");
         fs::write(&path, text).unwrap();
         let done = audit(&["verify", path.to_str().unwrap()]);
-        let said = [done.stdout, done.stderr].concat();
-        (done.status.code(), String::from_utf8(said).unwrap())
+        let output = [done.stdout, done.stderr].concat();
+        (done.status.code(), String::from_utf8(output).unwrap())
     };
-    let (code, said) = verified(&text);
-    assert!(code == Some(0) && said.starts_with("records 1 to "), "{said}");
+    let (code, output) = verified(&text);
+    assert!(code == Some(0) && output.starts_with("records 1 to "), "{output}");
     let rest = text.split_once('\n').unwrap().1;
-    let (code, said) = verified(rest);
-    assert!(code == Some(0) && said.contains("begins with record 2"), "{said}");
+    let (code, output) = verified(rest);
+    assert!(code == Some(0) && output.contains("begins with record 2"), "{output}");
 
     let number = 1 + text.lines().position(|line| line.contains(&looked)).unwrap();
-    let (code, said) = verified(&text.replace(&looked, &looked.replace("view", "like")));
+    let (code, output) = verified(&text.replace(&looked, &looked.replace("view", "like")));
     let fault = format!("record {number} was modified");
-    assert!(code == Some(1) && said.contains(&fault), "{said}");
+    assert!(code == Some(1) && output.contains(&fault), "{output}");
     let without: String = text
         .split_inclusive('\n')
         .filter(|line| !line.starts_with("{\"number\":2,"))
         .collect();
-    let (code, said) = verified(&without);
-    assert!(code == Some(1) && said.contains("record 2 is missing"), "{said}");
+    let (code, output) = verified(&without);
+    assert!(code == Some(1) && output.contains("record 2 is missing"), "{output}");
     let after = number.to_string();
     let more = audit(&[&["export", &TENANT.to_string(), "--after", &after], &to[..]].concat());
     assert!(more.status.success() && more.stdout.is_empty(), "{more:?}");

@@ -36,8 +36,8 @@ fn kaiwa(nodes: &Nodes, secret: &str, arguments: &[&str]) -> (bool, String) {
         .env("KAIWA_BACKUP_KEY", secret)
         .output()
         .unwrap();
-    let said = [done.stdout, done.stderr].concat();
-    (done.status.success(), String::from_utf8_lossy(&said).into_owned())
+    let output = [done.stdout, done.stderr].concat();
+    (done.status.success(), String::from_utf8_lossy(&output).into_owned())
 }
 
 async fn recorded_runs(nodes: &Nodes) -> Vec<serde_json::Value> {
@@ -66,23 +66,23 @@ async fn cluster_is_restored_from_backup_after_losing_all_data() {
     let path = format!("conversations/{}", begun["receipt"]["conversation"].as_str().unwrap());
     let other = dir.join("other.toml").display().to_string();
     std::fs::write(&other, "[tenant]\nname = \"another\"\n").unwrap();
-    let (done, said) = kaiwa(&nodes, SECRET, &["tenant", "load", &other]);
-    assert!(done, "{said}");
+    let (done, output) = kaiwa(&nodes, SECRET, &["tenant", "load", &other]);
+    assert!(done, "{output}");
     let rotated = dir.join("rotated").display().to_string();
-    let (done, said) = kaiwa(&nodes, "", &["backup", "create", &rotated]);
-    assert!(done, "{said}");
+    let (done, output) = kaiwa(&nodes, "", &["backup", "create", &rotated]);
+    assert!(done, "{output}");
     assert_create_refused(&nodes, SECRET, &[&rotated], "is not encrypted");
-    let (done, said) = kaiwa(&nodes, OTHER_SECRET, &["backup", "create", &rotated, "--full"]);
-    assert!(done, "{said}");
+    let (done, output) = kaiwa(&nodes, OTHER_SECRET, &["backup", "create", &rotated, "--full"]);
+    assert!(done, "{output}");
     for (text, expected) in [("after it", "entries 0 to"), ("after the second", "entries")] {
-        let (done, said) = kaiwa(&nodes, SECRET, &["backup", "create", &backup]);
-        assert!(done && said.contains(expected), "{said}");
+        let (done, output) = kaiwa(&nodes, SECRET, &["backup", "create", &backup]);
+        assert!(done && output.contains(expected), "{output}");
         say(&nodes, &format!("{path}/messages"), text).await;
     }
-    let (done, said) = kaiwa(&nodes, SECRET, &["backup", "verify", &backup]);
-    assert!(done && said.contains("shard 1: verified up to entry"), "{said}");
-    let (done, said) = kaiwa(&nodes, OTHER_SECRET, &["backup", "verify", &backup]);
-    assert!(!done && said.contains("another key"), "{said}");
+    let (done, output) = kaiwa(&nodes, SECRET, &["backup", "verify", &backup]);
+    assert!(done && output.contains("shard 1: verified up to entry"), "{output}");
+    let (done, output) = kaiwa(&nodes, OTHER_SECRET, &["backup", "verify", &backup]);
+    assert!(!done && output.contains("another key"), "{output}");
     assert_create_refused(&nodes, OTHER_SECRET, &[&backup], "another key");
     assert_create_refused(&nodes, "", &[&backup], "set KAIWA_BACKUP_KEY");
     let runs = recorded_runs(&nodes).await;
@@ -101,10 +101,10 @@ async fn cluster_is_restored_from_backup_after_losing_all_data() {
     }
 
     // A full backup changes the key. It is restored at the end.
-    let (done, said) = kaiwa(&nodes, SECRET, &["backup", "create", &rotated, "--full"]);
-    assert!(done, "{said}");
-    let (done, said) = kaiwa(&nodes, SECRET, &["backup", "verify", &rotated]);
-    assert!(done && said.contains("did not check"), "{said}");
+    let (done, output) = kaiwa(&nodes, SECRET, &["backup", "create", &rotated, "--full"]);
+    assert!(done, "{output}");
+    let (done, output) = kaiwa(&nodes, SECRET, &["backup", "verify", &rotated]);
+    assert!(done && output.contains("did not check"), "{output}");
 
     let unrelated = Nodes::with_tenant(1, POLICY).await;
     let before = files_in(&backup);
@@ -122,11 +122,11 @@ async fn cluster_is_restored_from_backup_after_losing_all_data() {
     assert_create_refused(&nodes, SECRET, &[&backup], "of another cluster");
     assert_create_refused(&nodes, SECRET, &[&backup, "--full"], "of another cluster");
 
-    let (done, said) = kaiwa(&nodes, SECRET, &["tenant", "disk-usage"]);
-    let largest = said.lines().next().unwrap_or_default();
+    let (done, output) = kaiwa(&nodes, SECRET, &["tenant", "disk-usage"]);
+    let largest = output.lines().next().unwrap_or_default();
     assert!(
         done && largest.ends_with(" kept") && !largest.contains(" 0 entries"),
-        "{said}"
+        "{output}"
     );
     // Restore a single tenant.
     let nobody = [
@@ -140,12 +140,12 @@ async fn cluster_is_restored_from_backup_after_losing_all_data() {
         "nobody",
     ];
     let config = dir.join("node-1.toml").display().to_string();
-    let (done, said) = kaiwa(
+    let (done, output) = kaiwa(
         &nodes,
         SECRET,
         &nobody.map(|word| if word == "node.toml" { &config } else { word }),
     );
-    assert!(!done && said.contains("its tenants are `"), "{said}");
+    assert!(!done && output.contains("its tenants are `"), "{output}");
     let alone = restored(&mut nodes, &rotated, &[1], &["--tenant", "kept"]).await;
     assert!(alone.contains("kept") && !alone.contains("another"), "{alone}");
     assert_eq!(
@@ -203,8 +203,8 @@ fn assert_create_refused(nodes: &Nodes, secret: &str, arguments: &[&str], expect
     let before = files_in(arguments[0]);
     let mut command = vec!["backup", "create"];
     command.extend_from_slice(arguments);
-    let (done, said) = kaiwa(nodes, secret, &command);
-    assert!(!done && said.contains(expected), "{said}");
+    let (done, output) = kaiwa(nodes, secret, &command);
+    assert!(!done && output.contains(expected), "{output}");
     assert_eq!(files_in(arguments[0]), before);
 }
 
@@ -221,8 +221,8 @@ async fn restored(nodes: &mut Nodes, backup: &str, ids: &[u64], more: &[&str]) -
         let config = nodes.cluster.config_file(*id).display().to_string();
         let mut arguments = vec!["restore", backup, "--config", &config];
         arguments.extend(members.iter().map(String::as_str).chain(more.iter().copied()));
-        let (done, said) = kaiwa(nodes, SECRET, &arguments);
-        assert!(done && said.contains("of cluster"), "{said}");
+        let (done, output) = kaiwa(nodes, SECRET, &arguments);
+        assert!(done && output.contains("of cluster"), "{output}");
     }
     for id in ids {
         nodes.cluster.start_node(*id).unwrap();

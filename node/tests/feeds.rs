@@ -95,7 +95,7 @@ async fn feed_resumes_on_another_node_after_failover() {
     let other = nodes.cluster.ids().into_iter().find(|id| *id != leader).unwrap();
     nodes.cluster.kill(leader).unwrap();
     let goes_on = format!("after={last}");
-    let (told, heard, ()) = tokio::join!(
+    let (from_stream, from_socket, ()) = tokio::join!(
         streamed(&nodes, other, &last, 5),
         spoken(&nodes, other, &goes_on, 5),
         async {
@@ -105,10 +105,10 @@ async fn feed_resumes_on_another_node_after_failover() {
         }
     );
     assert_eq!(
-        heard, told,
+        from_socket, from_stream,
         "WebSocket and server-sent events must return the same events"
     );
-    let texts: Vec<_> = told
+    let texts: Vec<_> = from_stream
         .iter()
         .map(|event| event["data"]["content"]["body"]["text"].as_str().unwrap())
         .collect();
@@ -116,7 +116,7 @@ async fn feed_resumes_on_another_node_after_failover() {
 
     nodes.cluster.start_node(leader).unwrap();
     nodes.cluster.wait_ready(Duration::from_secs(60)).await.unwrap();
-    let whole = [before, told].concat();
+    let whole = [before, from_stream].concat();
     for node in nodes.cluster.ids() {
         assert_eq!(feed(&nodes, node).await, whole, "node {node}");
     }

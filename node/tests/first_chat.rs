@@ -58,11 +58,11 @@ fn the_first_chat_commands_work() {
         .stdin(Stdio::null())
         .output()
         .unwrap();
-    let (said, wrong) = (
+    let (stdout, wrong) = (
         String::from_utf8_lossy(&done.stdout),
         String::from_utf8_lossy(&done.stderr),
     );
-    assert!(done.status.success(), "{said}\n{wrong}");
+    assert!(done.status.success(), "{stdout}\n{wrong}");
     for promised in [
         "now matches shop.toml",
         "Agent workspace: http://127.0.0.1:",
@@ -71,6 +71,6 @@ fn the_first_chat_commands_work() {
         r#""customer":"ann""#,
         r#""customer":"carl""#,
     ] {
-        assert!(said.contains(promised), "no `{promised}` in\n{said}\n{wrong}");
+        assert!(stdout.contains(promised), "no `{promised}` in\n{stdout}\n{wrong}");
     }
 }

@@ -92,14 +92,14 @@ async fn idle_connection_flood_does_not_block_writes_or_other_clients() {
             assert!(page.expect("an active client is served").status().is_success());
         }
     }
-    let told = cluster
+    let metrics = cluster
         .metrics(1)
         .await
         .expect("the admin listener has its own connection slots");
-    assert_eq!(told.sum("process_max_fds", ""), 400.0, "the soft limit was raised");
+    assert_eq!(metrics.sum("process_max_fds", ""), 400.0, "the soft limit was raised");
     // Connections are rejected immediately when no descriptor is free. On a slow machine, some time out first instead.
-    let cut = told.sum("kaiwa_connections_dropped_total", "");
-    let refused = told.sum("kaiwa_rate_limited_total", "limit=\"descriptors\"");
+    let cut = metrics.sum("kaiwa_connections_dropped_total", "");
+    let refused = metrics.sum("kaiwa_rate_limited_total", "limit=\"descriptors\"");
     assert!(cut + refused >= 600.0, "{cut} dropped, {refused} rejected");
     assert_eq!(cluster.running(), [1]);
     drop(silent);

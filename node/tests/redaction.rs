@@ -53,8 +53,8 @@ async fn redacted_text_is_never_written_to_disk() {
     };
     // Make each node cache the tenant's redaction rules while there are none.
     for node in nodes.cluster.ids() {
-        let said = json!({ "message": { "text": "KD-777" } });
-        post(node, "", &format!("early-{node}"), said).await;
+        let request = json!({ "message": { "text": "KD-777" } });
+        post(node, "", &format!("early-{node}"), request).await;
     }
 
     let masks = json!({ "changes": [
@@ -63,23 +63,22 @@ async fn redacted_text_is_never_written_to_disk() {
     ]});
     nodes.admin(Method::POST, "resources", Some(masks)).await;
 
-    let said = json!({ "text": format!("I am KD-555111, with {CARD}") });
+    let request = json!({ "text": format!("I am KD-555111, with {CARD}") });
     let mut conversations = Vec::new();
     for node in nodes.cluster.ids() {
         let (rest, socket) = (format!("rest-{node}"), format!("socket-{node}"));
-        let start = json!({ "message": said, "attributes": { "card": CARD, "wide": WIDE_CARD } });
+        let start = json!({ "message": request, "attributes": { "card": CARD, "wide": WIDE_CARD } });
         let begun = post(node, "", &rest, start).await;
         let id = begun["receipt"]["conversation"].as_str().unwrap().to_owned();
-        post(node, &format!("/{id}/messages"), &rest, json!({ "body": said })).await;
-        post(node, &format!("/{id}/notes"), "sue", json!({ "body": said })).await;
+        post(node, &format!("/{id}/messages"), &rest, json!({ "body": request })).await;
+        post(node, &format!("/{id}/notes"), "sue", json!({ "body": request })).await;
         conversations.push((id, 3));
 
         let mut socket = Socket::greeted(&nodes.cluster, node, &token("ours", Role::Customer, &socket)).await;
-        let start =
-            json!({ "v": 1, "type": "start", "id": 1, "number": 1, "message": said, "attributes": { "card": CARD } });
+        let start = json!({ "v": 1, "type": "start", "id": 1, "number": 1, "message": request, "attributes": { "card": CARD } });
         let begun = acknowledged(&mut socket, start).await;
         let id = begun["conversation"].as_str().unwrap().to_owned();
-        let more = json!({ "v": 1, "type": "message", "id": 2, "number": 2, "conversation": id, "body": said });
+        let more = json!({ "v": 1, "type": "message", "id": 2, "number": 2, "conversation": id, "body": request });
         acknowledged(&mut socket, more).await;
         conversations.push((id, 2));
     }

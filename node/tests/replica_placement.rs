@@ -88,8 +88,8 @@ async fn inbox_is_live(nodes: &Nodes, conversation: &str) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn node_without_a_replica_serves_the_tenant() {
     let nodes = Nodes::with_tenant(4, TENANT).await;
-    let said = nodes.cluster.kaiwa(1, &["cluster", "replicas", "3"]).await.unwrap();
-    assert!(said.contains("3 nodes"), "{said}");
+    let output = nodes.cluster.kaiwa(1, &["cluster", "replicas", "3"]).await.unwrap();
+    assert!(output.contains("3 nodes"), "{output}");
     held_by(&nodes, &[2, 3, 4]).await;
     let mut nodes = whole_conversation(nodes).await;
 
@@ -120,8 +120,11 @@ async fn node_without_a_replica_serves_the_tenant() {
         "conversations/{}/entries",
         begun["receipt"]["conversation"].as_str().unwrap()
     );
-    let (_, told) = nodes.call(Method::GET, &path, &eve, None).await;
-    assert_eq!(told["entries"][0]["content"]["body"]["text"], "a ***", "{told}");
+    let (_, transcript) = nodes.call(Method::GET, &path, &eve, None).await;
+    assert_eq!(
+        transcript["entries"][0]["content"]["body"]["text"], "a ***",
+        "{transcript}"
+    );
 
     let inbox = inbox_is_live(&nodes, begun["receipt"]["conversation"].as_str().unwrap());
     tokio::time::timeout(2 * TIMEOUT, inbox)
@@ -151,20 +154,20 @@ async fn node_without_a_replica_serves_the_tenant() {
         "{alone:#}"
     );
     let all: Vec<String> = (1..=4).map(|id| nodes.cluster.admin_url(id).unwrap()).collect();
-    let said = nodes
+    let output = nodes
         .cluster
         .kaiwa(1, &["backup", "create", &backup, "--admin", &all.join(",")])
         .await
         .unwrap();
-    assert!(said.contains("shard 1: entries 0 to"), "{said}");
+    assert!(output.contains("shard 1: entries 0 to"), "{output}");
 
     let unknown = nodes.cluster.kaiwa(1, &["cluster", "remove-node", "9"]).await;
-    let said = format!("{:#}", unknown.unwrap_err());
-    assert!(said.contains("members: 1, 2, 3, 4"), "{said}");
+    let output = format!("{:#}", unknown.unwrap_err());
+    assert!(output.contains("members: 1, 2, 3, 4"), "{output}");
 
     // The replicas of a removed node are first moved to other nodes.
-    let said = nodes.cluster.kaiwa(1, &["cluster", "remove-node", "3"]).await.unwrap();
-    assert!(said.contains("was removed from the cluster"), "{said}");
+    let output = nodes.cluster.kaiwa(1, &["cluster", "remove-node", "3"]).await.unwrap();
+    assert!(output.contains("was removed from the cluster"), "{output}");
     // Repeating a removal succeeds.
     nodes.cluster.kaiwa(1, &["cluster", "remove-node", "3"]).await.unwrap();
     nodes.cluster.kill(3).unwrap();

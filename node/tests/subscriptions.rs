@@ -33,11 +33,11 @@ async fn new_followers_do_not_resend_the_conversation_to_others() {
         views_before(&mut socket, "conversation").await;
         sockets.push(socket);
     }
-    let (path, said) = (
+    let (path, body) = (
         format!("conversations/{id}/messages"),
         json!({"body": {"text": "hello"}}),
     );
-    let (status, answer) = nodes.call(Method::POST, &path, &customer, Some(&said)).await;
+    let (status, answer) = nodes.call(Method::POST, &path, &customer, Some(&body)).await;
     assert!(status < 300, "{answer}");
     for socket in &mut sockets {
         assert_eq!(views_before(socket, "entry").await, 0);

@@ -89,9 +89,9 @@ async fn export_round_trips_a_loaded_file() {
         + "[[canned_response]]\nname = \"good day\"\ntext = \"Good day,\\n{{ customer }}.\"\nqueues = [\"support\"]\n\
            [[disposition]]\nname = \"返金\"\n";
     let loaded = load(&nodes.cluster, &written);
-    let said = String::from_utf8_lossy(&loaded.stdout).into_owned();
+    let stdout = String::from_utf8_lossy(&loaded.stdout).into_owned();
     assert!(
-        loaded.status.success() && said.contains("canned_response `good day`"),
+        loaded.status.success() && stdout.contains("canned_response `good day`"),
         "{loaded:?}"
     );
     let export = |cluster: &LocalCluster, node| {
@@ -110,11 +110,11 @@ async fn export_round_trips_a_loaded_file() {
     }
 
     let again = load(&nodes.cluster, &first);
-    let said = String::from_utf8_lossy(&again.stdout).into_owned();
+    let stdout = String::from_utf8_lossy(&again.stdout).into_owned();
     assert!(again.status.success(), "{again:?}");
     assert!(
-        !said.contains("canned_response") && said.contains("policy version"),
-        "reloading the export must change no resource: {said}"
+        !stdout.contains("canned_response") && stdout.contains("policy version"),
+        "reloading the export must change no resource: {stdout}"
     );
 
     nodes.cluster.kill_all().unwrap();

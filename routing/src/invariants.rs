@@ -145,12 +145,12 @@ impl History {
             }
             Event::Demand(demand) => {
                 let now = (demand.since_ms, self.openings);
-                let told = self.ages.entry(demand.conversation).or_insert(now);
+                let previous = self.ages.entry(demand.conversation).or_insert(now);
                 // Time during which the queue was closed does not count as waiting, so an opening may move the wait
                 // start.
-                let opened = told.0 < now.0 && told.1 < now.1;
-                let (since_ms, _) = if opened { now } else { *told };
-                *told = now;
+                let opened = previous.0 < now.0 && previous.1 < now.1;
+                let (since_ms, _) = if opened { now } else { *previous };
+                *previous = now;
                 holds('J', since_ms == demand.since_ms, || {
                     format!(
                         "the wait start of {} changed to {} from {since_ms}",
@@ -332,35 +332,39 @@ impl History {
     /// Returns a violation if they differ in outstanding offers (invariant C), in transcript positions (E), or in the
     /// data that the queue manager routes with (I).
     pub fn check(&self, tenant: &Tenant) -> Result<(), Violation> {
-        let (told, is) = (self.views(), tenant.views());
-        holds('I', told.queues == is.queues, || {
+        let (from_events, is) = (self.views(), tenant.views());
+        holds('I', from_events.queues == is.queues, || {
             format!(
                 "queues differ: events give {:?}, the state has {:?}",
-                told.queues, is.queues
+                from_events.queues, is.queues
             )
         })?;
-        holds('I', told.supplies == is.supplies, || {
+        holds('I', from_events.supplies == is.supplies, || {
             format!(
                 "supplies differ: events give {:?}, the state has {:?}",
-                told.supplies, is.supplies
+                from_events.supplies, is.supplies
             )
         })?;
-        holds('I', told.demands == is.demands, || {
+        holds('I', from_events.demands == is.demands, || {
             format!(
                 "demands differ: events give {:?}, the state has {:?}",
-                told.demands, is.demands
+                from_events.demands, is.demands
             )
         })?;
-        holds('I', told.routing == is.routing && told.rates == is.rates, || {
-            format!(
-                "routing settings or rates differ: events give {:?} and {:?}, the state has {:?} and {:?}",
-                told.routing, told.rates, is.routing, is.rates
-            )
-        })?;
-        holds('I', told.timers == is.timers, || {
+        holds(
+            'I',
+            from_events.routing == is.routing && from_events.rates == is.rates,
+            || {
+                format!(
+                    "routing settings or rates differ: events give {:?} and {:?}, the state has {:?} and {:?}",
+                    from_events.routing, from_events.rates, is.routing, is.rates
+                )
+            },
+        )?;
+        holds('I', from_events.timers == is.timers, || {
             format!(
                 "timers differ: events give {:?}, the state has {:?}",
-                told.timers, is.timers
+                from_events.timers, is.timers
             )
         })?;
         let mut offers = BTreeSet::new();
@@ -369,13 +373,13 @@ impl History {
                 let agents = view.agent.iter().chain(&view.also_offered);
                 offers.extend(agents.map(|agent| (view.conversation, *agent, view.epoch)));
             }
-            let told = self.entries.get(&view.conversation).copied().unwrap_or_default();
+            let from_events = self.entries.get(&view.conversation).copied().unwrap_or_default();
             holds(
                 'E',
-                (told.last, told.last_for_customer) == (view.last_seq, view.last_seq_for_customer),
+                (from_events.last, from_events.last_for_customer) == (view.last_seq, view.last_seq_for_customer),
                 || {
                     format!(
-                        "the last entries of {} differ: events give {told:?}, the state has {}",
+                        "the last entries of {} differ: events give {from_events:?}, the state has {}",
                         view.conversation, view.last_seq
                     )
                 },

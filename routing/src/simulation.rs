@@ -94,7 +94,7 @@ pub struct World {
     /// The evicted conversations that their customers will reopen.
     evicted: BTreeMap<ConversationId, ClosedConversation>,
     counts: Counts,
-    told: Vec<TenantEvent>,
+    events: Vec<TenantEvent>,
 }
 
 impl World {
@@ -114,7 +114,7 @@ impl World {
             visits: BTreeMap::new(),
             evicted: BTreeMap::new(),
             counts: Counts::default(),
-            told: Vec::new(),
+            events: Vec::new(),
         };
         world.set_up(Command::PutTenant {
             name: "simulation".to_owned(),
@@ -127,10 +127,10 @@ impl World {
     /// # Errors
     /// Returns [`SimulationError::SetUp`] if the state rejects the command.
     pub fn set_up(&mut self, command: Command) -> Result<Receipt, SimulationError> {
-        let said = format!("{command:?}");
+        let description = format!("{command:?}");
         let result = self.apply(command, &mut NullSink);
         result.map_err(|rejection| SimulationError::SetUp {
-            command: said,
+            command: description,
             rejection,
         })
     }
@@ -148,21 +148,21 @@ impl World {
         workload: W,
         sink: &mut S,
     ) -> Result<Counts, SimulationError> {
-        let mut coming = workload.into_iter().peekable();
+        let mut arrivals = workload.into_iter().peekable();
         let mut last_input_ms = self.now_ms;
         loop {
             if sink.gives_up() {
                 return Err(SimulationError::GivenUp);
             }
             self.run_until_idle(sink)?;
-            let input_ms = coming.peek().map(|input| input.at_ms);
+            let input_ms = arrivals.peek().map(|input| input.at_ms);
             last_input_ms = input_ms.unwrap_or(last_input_ms);
-            let deed_ms = self.planned.peek().map(|Reverse((at_ms, ..))| *at_ms);
-            if input_ms.is_none() && self.visits.is_empty() && deed_ms.is_none() {
+            let action_ms = self.planned.peek().map(|Reverse((at_ms, ..))| *at_ms);
+            if input_ms.is_none() && self.visits.is_empty() && action_ms.is_none() {
                 break;
             }
             let wakeup_ms = self.manager.next_wakeup();
-            let Some(next_ms) = [input_ms, deed_ms, wakeup_ms].into_iter().flatten().min() else {
+            let Some(next_ms) = [input_ms, action_ms, wakeup_ms].into_iter().flatten().min() else {
                 break;
             };
             if next_ms > last_input_ms.saturating_add(limits::DURATION_MAX_MS) {
@@ -170,9 +170,9 @@ impl World {
             }
             self.pass_time(next_ms, sink);
             self.happened += 1;
-            if deed_ms.is_some_and(|at_ms| at_ms <= self.now_ms) {
+            if action_ms.is_some_and(|at_ms| at_ms <= self.now_ms) {
                 self.do_next(sink);
-            } else if let Some(input) = coming.next_if(|input| input.at_ms <= next_ms) {
+            } else if let Some(input) = arrivals.next_if(|input| input.at_ms <= next_ms) {
                 if input.at_ms < self.now_ms {
                     let (at_ms, now_ms) = (input.at_ms, self.now_ms);
                     return Err(SimulationError::Backwards { at_ms, now_ms });
@@ -182,7 +182,7 @@ impl World {
         }
         for visit in std::mem::take(&mut self.visits)
             .into_values()
-            .filter(|visit| !visit.told)
+            .filter(|visit| !visit.is_reported)
         {
             sink.ended(&visit.outcome(self.now_ms, End::LeftOver));
         }
@@ -249,14 +249,14 @@ impl World {
             key: None,
             command,
         };
-        let mut told = std::mem::take(&mut self.told);
-        let result = self.state.apply(self.index, self.now_ms, &envelope, &mut told);
-        for TenantEvent { event, .. } in told.drain(..) {
+        let mut events = std::mem::take(&mut self.events);
+        let result = self.state.apply(self.index, self.now_ms, &envelope, &mut events);
+        for TenantEvent { event, .. } in events.drain(..) {
             self.manager.observe(self.index, &event);
             sink.event(self.now_ms, &event);
             self.apply_event(&event, sink);
         }
-        self.told = told;
+        self.events = events;
         result
     }
 

@@ -115,9 +115,9 @@ impl World {
                 "rejected ({why}), but changed rows: {envelope:?}"
             );
         }
-        let told: Vec<Event> = events.iter().map(|told| told.event.clone()).collect();
+        let emitted: Vec<Event> = events.iter().map(|emitted| emitted.event.clone()).collect();
         if !self.triages {
-            self.report.hear(self.now_ms, &told);
+            self.report.hear(self.now_ms, &emitted);
         }
         for TenantEvent { event, .. } in events {
             if let Event::ReportClosed { key, metrics } = &event {
@@ -335,11 +335,11 @@ impl World {
         }
         let views = self.tenant().views();
         // Advance both to the same time, because agents' rate limits depend on it.
-        let mut anew = QueueManager::new(views.clone());
-        for manager in [&mut self.manager, &mut anew] {
+        let mut rebuilt = QueueManager::new(views.clone());
+        for manager in [&mut self.manager, &mut rebuilt] {
             manager.decide(self.now_ms, 0);
         }
-        assert_eq!(self.manager.canonical_state(), anew.canonical_state());
+        assert_eq!(self.manager.canonical_state(), rebuilt.canonical_state());
         // Repeat the check on the state's own views, regardless of what the queue manager has observed.
         let mut naive = Naive {
             reserved: Vec::new(),

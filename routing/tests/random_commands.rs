@@ -425,9 +425,9 @@ impl World {
             .applied
             .entry(result.as_ref().map_or_else(|rejection| rejection.code(), |_| "applied"))
             .or_default() += 1;
-        for told in &events {
+        for emitted in &events {
             self.history
-                .observe(&told.event)
+                .observe(&emitted.event)
                 .unwrap_or_else(|violation| panic!("{violation} after {envelope:?}"));
         }
         self.stored.extend(events.into_iter().filter_map(|event| {

@@ -186,8 +186,8 @@ impl Day {
         };
         let mut events = Vec::new();
         let result = self.state.apply(self.index, self.now_ms, &envelope, &mut events);
-        for told in events {
-            match told.event {
+        for emitted in events {
+            match emitted.event {
                 Event::Started {
                     conversation,
                     channel,

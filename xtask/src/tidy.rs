@@ -394,8 +394,12 @@ fn every_capability_has_its_script() {
             row[0]
         );
         let scripts: Vec<&str> = row[2].split('`').skip(1).step_by(2).collect();
-        let said_elsewhere = ["R40", "R43"].contains(&row[0]);
-        assert!(said_elsewhere || !scripts.is_empty(), "{} has no script", row[0]);
+        let is_documented_elsewhere = ["R40", "R43"].contains(&row[0]);
+        assert!(
+            is_documented_elsewhere || !scripts.is_empty(),
+            "{} has no script",
+            row[0]
+        );
         for script in scripts {
             let file = root().join("routing/tests/scripts").join(format!("{script}.txt"));
             assert!(

@@ -230,11 +230,11 @@ mod tests {
 
     /// Counts the false positives at the 1% level among 400 pairs of series from the same distribution.
     fn false_alarms(rho: f64, mean_of: fn(&[f64]) -> Mean) -> usize {
-        let told = |seed: &u64| {
+        let is_significant = |seed: &u64| {
             let (a, b) = (series(10.0, rho, 120, 2 * seed), series(10.0, rho, 120, 2 * seed + 1));
             by_chance(mean_of(&a), mean_of(&b)) < 0.01
         };
-        (1_000..1_400_u64).filter(told).count()
+        (1_000..1_400_u64).filter(is_significant).count()
     }
 
     #[test]

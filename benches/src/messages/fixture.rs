@@ -236,9 +236,9 @@ impl MessageFixture {
                 agent.command(sign_in).await.context("an agent could not sign in")?;
                 agents.push(agent);
             }
-            let mut coming = places.iter().sum::<usize>();
-            while coming > 0 {
-                let now = coming.min(per_customer);
+            let mut remaining = places.iter().sum::<usize>();
+            while remaining > 0 {
+                let now = remaining.min(per_customer);
                 let number = self.customers;
                 let token = token(Role::Customer, &format!("customer-{number}"))?;
                 let customer = LoadConnection::connect(
@@ -263,7 +263,7 @@ impl MessageFixture {
                         texts: Vec::new(),
                     });
                 }
-                coming -= now;
+                remaining -= now;
             }
         }
         Ok(pairs)

@@ -89,8 +89,8 @@ pub(crate) fn run(args: &InstructionsArgs) -> Result<bool> {
         .context("failed to run valgrind; install it (Debian package `valgrind`)")?;
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let each = runtime.block_on(count(args))?;
-    let told: Vec<_> = each.iter().map(|(part, count)| format!("{part} {count}")).collect();
-    writeln!(io::stdout(), "instructions per message: {}", told.join(", "))?;
+    let counts: Vec<_> = each.iter().map(|(part, count)| format!("{part} {count}")).collect();
+    writeln!(io::stdout(), "instructions per message: {}", counts.join(", "))?;
     let mut holds = true;
     for (part, most) in &args.at_most {
         let count = each
@@ -192,14 +192,14 @@ async fn waves(stage: &MessageFixture, run: u64, waves: usize) -> Result<u64> {
 
 /// Sends a monitor command to Callgrind through `vgdb` and waits for it to finish.
 fn send_monitor_command(pid: u32, command: &str) -> Result<()> {
-    let told = Command::new("vgdb")
+    let vgdb = Command::new("vgdb")
         .arg(format!("--pid={pid}"))
         .args(["--max-invoke-ms=0", command])
         .output()?;
     ensure!(
-        told.status.success(),
+        vgdb.status.success(),
         "callgrind command `{command}` failed: {}",
-        String::from_utf8_lossy(&told.stderr)
+        String::from_utf8_lossy(&vgdb.stderr)
     );
     Ok(())
 }

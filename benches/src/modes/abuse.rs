@@ -121,7 +121,7 @@ async fn measure(args: &AbuseArgs, visitors: &Handle) -> Result<Finding> {
         args.visitors as usize,
         args.source_addresses as usize,
     )?;
-    let population = Population::come(&stage, &scenario, nonce).await?;
+    let population = Population::connect(&stage, &scenario, nonce).await?;
     let clients = Arc::clone(&population.clients);
     let traffic = Traffic::begin(population, script);
     let (length, rate, pids) = (Duration::from_millis(args.length), args.abuse_rate, stage.pids());

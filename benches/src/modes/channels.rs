@@ -109,10 +109,10 @@ impl Service {
             );
             return lmtp::deliver(server, &address(customer), MAILBOX, &id, &number.to_string()).await;
         }
-        let said =
+        let message =
             json!({ "id": format!("{customer}-{number}"), "from": format!("P{customer}"), "text": number.to_string() });
         let request = self.http.post(&self.hooks[attempt % self.hooks.len()]);
-        let answer = request.header("x-key", SECRET).json(&said).send().await?;
+        let answer = request.header("x-key", SECRET).json(&message).send().await?;
         match answer.status().is_success() {
             true => Ok(()),
             false => anyhow::bail!(answer.text().await.unwrap_or_default()),
@@ -182,7 +182,7 @@ async fn stored_messages(
         let listed = page["conversations"].as_array();
         conversations.extend_from_slice(listed.context("the response has no conversation list")?);
     }
-    let mut said = Vec::new();
+    let mut texts = Vec::new();
     for conversation in conversations {
         let id = conversation["conversation"]
             .as_str()
@@ -191,7 +191,7 @@ async fn stored_messages(
         loop {
             let page = get(format!("/v1/conversations/{id}/entries?after={after}&limit=500")).await?;
             let page: EntryPage = serde_json::from_value(page)?;
-            said.extend(page.entries.into_iter().filter_map(|entry| match entry.content {
+            texts.extend(page.entries.into_iter().filter_map(|entry| match entry.content {
                 EntryContent::Message {
                     author: Party::Customer,
                     body,
@@ -204,7 +204,7 @@ async fn stored_messages(
             }
         }
     }
-    Ok(said)
+    Ok(texts)
 }
 
 async fn make(args: &ChannelsArgs) -> Result<Finding> {
@@ -286,9 +286,9 @@ async fn make(args: &ChannelsArgs) -> Result<Finding> {
                     true => address(customer),
                     false => format!("P{customer}"),
                 };
-                let said = stored_messages(http, stage_read, token, &name).await?;
+                let texts = stored_messages(http, stage_read, token, &name).await?;
                 let right = (0..late.len()).map(|number| number.to_string());
-                anyhow::Ok(u64::from(!said.into_iter().eq(right)))
+                anyhow::Ok(u64::from(!texts.into_iter().eq(right)))
             }
         })
         .buffer_unordered(READ_AT_ONCE)

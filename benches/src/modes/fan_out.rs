@@ -65,7 +65,7 @@ async fn make(args: &FanOutArgs) -> Result<Finding> {
     })?;
     let mut stage = RunFixture::set(&place, &scenario, nonce).await?;
     args.output.introduce(&stage)?;
-    let mut crowd = Population::come(&stage, &scenario, nonce).await?;
+    let mut crowd = Population::connect(&stage, &scenario, nonce).await?;
     crowd.listen(&stage, &scenario).await?;
     let clients = Arc::clone(&crowd.clients);
     args.output
@@ -74,40 +74,40 @@ async fn make(args: &FanOutArgs) -> Result<Finding> {
     let talk = Traffic::begin(crowd, script);
     tokio::time::sleep(Duration::from_millis(args.length)).await;
     let sample = watch.end()?;
-    let talked = talk.end().await?;
-    let missing = pairs::compare(&stage, &clients, &talked.accounts).await?;
+    let result = talk.end().await?;
+    let missing = pairs::compare(&stage, &clients, &result.accounts).await?;
     clients.leave();
     let mut against = Failures::default();
     against.fault("not in the transcript", missing);
     let setting = ModeEnvironment::of(&stage, &place, load_before);
-    let finding = build_finding(args, &talked, &sample, against, setting);
+    let finding = build_finding(args, &result, &sample, against, setting);
     stage.end().await?;
     Ok(finding)
 }
 
 fn build_finding(
     args: &FanOutArgs,
-    talked: &TrafficResult,
+    result: &TrafficResult,
     sample: &Sample,
     mut against: Failures,
     setting: ModeEnvironment,
 ) -> Finding {
-    talked.weigh(&mut against);
+    result.weigh(&mut against);
     against.machine(&[sample]);
     let (mut lost, mut heard) = (0, 0);
-    for listener in &talked.listeners {
+    for listener in &result.listeners {
         heard += listener.heard;
         // All listeners follow the first conversation.
-        lost += listener.ledger.missed(&talked.accounts[0]);
+        lost += listener.ledger.missed(&result.accounts[0]);
         let faults = listener.ledger.close();
         against.fault("duplicated at a listener", faults.duplicated);
         against.fault("misordered at a listener", faults.misordered);
     }
     against.fault("lost at a listener", lost);
     let (acked, delivered, listened) = (
-        talked.acknowledged(|_| true),
-        talked.delivered(|_| true),
-        Summary::from(&talked.listened),
+        result.acknowledged(|_| true),
+        result.delivered(|_| true),
+        Summary::from(&result.listened),
     );
     let length_s = args.length as f64 / 1e3;
     let mut out = format!(
@@ -117,20 +117,20 @@ fn build_finding(
     row(&mut out, "message acknowledgment", &acked);
     row(&mut out, "message delivery", &delivered);
     row(&mut out, "message delivery to listeners", &listened);
-    row(&mut out, "generator schedule lag", &(&talked.lag).into());
+    row(&mut out, "generator schedule lag", &(&result.lag).into());
     let _ = writeln!(
         out,
         "  messages {}, deliveries to listeners {heard} ({:.0} per second); rejected {:?}, connections lost {}",
-        talked.said.len(),
+        result.messages.len(),
         heard as f64 / length_s,
-        talked.refused,
-        talked.connections_lost
+        result.refused,
+        result.connections_lost
     );
     let _ = writeln!(out, "  {}", cpu(sample));
     let metrics = json!({
         "listeners": args.listeners, "rate": args.rate, "length_s": length_s, "bytes": args.bytes,
-        "messages": talked.said.len(), "heard": heard, "ack": acked, "delivery": delivered, "listener": listened,
-        "schedule_lag": Summary::from(&talked.lag), "refused": talked.refused, "cpu": sample,
+        "messages": result.messages.len(), "heard": heard, "ack": acked, "delivery": delivered, "listener": listened,
+        "schedule_lag": Summary::from(&result.lag), "refused": result.refused, "cpu": sample,
     });
     Finding::new("fan-out", setting, against, metrics, out)
 }

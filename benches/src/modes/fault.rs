@@ -150,7 +150,7 @@ async fn make(args: &FaultArgs) -> Result<Finding> {
     for tenant in &stage.tenants {
         shards.push(shard_of(local, &tenant.id.to_string()).await?);
     }
-    let crowd = Population::come(&stage, &scenario, nonce).await?;
+    let crowd = Population::connect(&stage, &scenario, nonce).await?;
     let clients = std::sync::Arc::clone(&crowd.clients);
     args.output.say(&format!(
         "{} conversations, {} agents, {} messages/s\n",
@@ -177,16 +177,16 @@ async fn make(args: &FaultArgs) -> Result<Finding> {
         ))?;
         strikes.push(strike);
     }
-    let talked = talk.end().await?;
+    let result = talk.end().await?;
     let mut against = Failures::default();
-    talked.weigh(&mut against);
-    let missing = pairs::compare(&stage, &clients, &talked.accounts).await?;
+    result.weigh(&mut against);
+    let missing = pairs::compare(&stage, &clients, &result.accounts).await?;
     against.fault("not in the transcript", missing);
     clients.leave();
     let shard_of_pair: Vec<u32> = clients.pairs.iter().map(|pair| shards[pair.tenant]).collect();
     let dips: Vec<Dip> = strikes
         .iter()
-        .map(|strike| dip::of(strike, &talked.said, &shard_of_pair))
+        .map(|strike| dip::of(strike, &result.messages, &shard_of_pair))
         .collect();
     let medians = dip::medians(&dips);
     for (name, limit) in [
@@ -203,22 +203,25 @@ async fn make(args: &FaultArgs) -> Result<Finding> {
     }
     let calm: Vec<&Sample> = strikes.iter().map(|strike| &strike.sample).collect();
     against.machine(&calm);
-    let text = text(args, &dips, &medians, &talked);
+    let text = text(args, &dips, &medians, &result);
     let metrics = json!({
         "kind": args.kind,
         "rate": args.rate,
         "conversations": clients.pairs.len(),
-        "messages": talked.said.len(),
-        "refused": talked.refused,
-        "connections_lost": talked.connections_lost,
-        "owners_lost": talked.owners_lost,
-        "schedule_lag": Summary::from(&talked.lag),
+        "messages": result.messages.len(),
+        "refused": result.refused,
+        "connections_lost": result.connections_lost,
+        "owners_lost": result.owners_lost,
+        "schedule_lag": Summary::from(&result.lag),
         "faults": dips,
         "medians": medians,
     });
     let setting = ModeEnvironment::of(&stage, &place, load_before);
     let mut finding = Finding::new("fault", setting, against, metrics, text);
-    let (rates, p99s): (Vec<_>, Vec<_>) = strikes.iter().map(|strike| dip::curves(strike, &talked.said)).unzip();
+    let (rates, p99s): (Vec<_>, Vec<_>) = strikes
+        .iter()
+        .map(|strike| dip::curves(strike, &result.messages))
+        .unzip();
     finding.pictures = vec![
         lines(
             "Acknowledgments per second, aligned at the time of each fault",
@@ -399,7 +402,7 @@ fn text(
     args: &FaultArgs,
     dips: &[Dip],
     medians: &BTreeMap<&'static str, Option<f64>>,
-    talked: &pairs::TrafficResult,
+    result: &pairs::TrafficResult,
 ) -> String {
     let ms = |value: Option<f64>| value.map_or_else(|| "-".to_owned(), |ms| format!("{ms:.0}"));
     let what = match args.kind {
@@ -463,17 +466,17 @@ fn text(
     row(
         &mut out,
         "message acknowledgment (whole run)",
-        &talked.acknowledged(|_| true),
+        &result.acknowledged(|_| true),
     );
-    row(&mut out, "message delivery (whole run)", &talked.delivered(|_| true));
-    row(&mut out, "generator schedule lag", &(&talked.lag).into());
+    row(&mut out, "message delivery (whole run)", &result.delivered(|_| true));
+    row(&mut out, "generator schedule lag", &(&result.lag).into());
     let _ = writeln!(
         out,
         "  messages {}, rejected {:?}, connections lost {}, assignments lost {}",
-        talked.said.len(),
-        talked.refused,
-        talked.connections_lost,
-        talked.owners_lost
+        result.messages.len(),
+        result.refused,
+        result.connections_lost,
+        result.owners_lost
     );
     out
 }

@@ -34,7 +34,7 @@ pub(super) use traffic::{MessageTiming, Script, Traffic, TrafficResult};
 /// The number of concurrent conversations per agent.
 pub(super) const PLACES: usize = 8;
 const AT_ONCE: usize = 32;
-const COMING: Duration = Duration::from_secs(120);
+const SETUP_TIMEOUT: Duration = Duration::from_secs(120);
 /// The maximum number of transcripts that are read concurrently.
 const READ_AT_ONCE: usize = 4;
 /// The largest fraction of messages that may be rejected without failing the run.
@@ -212,7 +212,7 @@ impl Clients {
 
 impl Population {
     /// Signs in the agents, starts the conversations and waits until all of them are assigned.
-    pub(super) async fn come(stage: &RunFixture, scenario: &Scenario, nonce: u32) -> Result<Self> {
+    pub(super) async fn connect(stage: &RunFixture, scenario: &Scenario, nonce: u32) -> Result<Self> {
         let (wire, news) = EventSender::new(nonce, false);
         let agents = sign_in(stage, scenario, &wire).await?;
         let pairs = start(stage, scenario, &wire).await?;
@@ -229,7 +229,7 @@ impl Population {
             news,
         };
         crowd.wait_for_owners().await?;
-        crowd.clients.go_home(COMING).await?;
+        crowd.clients.go_home(SETUP_TIMEOUT).await?;
         Ok(crowd)
     }
 
@@ -249,11 +249,11 @@ impl Population {
             let home = number % stage.urls.len();
             clients.listeners.push(Member { client, home });
         }
-        clients.go_home(COMING).await
+        clients.go_home(SETUP_TIMEOUT).await
     }
 
     async fn wait_for_owners(&mut self) -> Result<()> {
-        let until = Instant::now() + COMING;
+        let until = Instant::now() + SETUP_TIMEOUT;
         while self.owners.iter().any(Option::is_none) {
             ensure!(
                 Instant::now() < until,
@@ -289,7 +289,7 @@ async fn sign_in(stage: &RunFixture, scenario: &Scenario, wire: &EventSender) ->
         .map(|agent| async { agent.client.sign_in().await.context("an agent could not sign in") })
         .buffer_unordered(AT_ONCE)
         .try_for_each(|_| async { Ok(()) });
-    tokio::time::timeout(COMING, signing_in)
+    tokio::time::timeout(SETUP_TIMEOUT, signing_in)
         .await
         .context("timed out while signing in the agents")??;
     Ok(agents)
@@ -305,17 +305,17 @@ pub(super) fn supervisors(stage: &RunFixture, scenario: &Scenario) -> Result<Vec
 }
 
 async fn start(stage: &RunFixture, scenario: &Scenario, wire: &EventSender) -> Result<Vec<Pair>> {
-    let mut coming = Vec::new();
+    let mut customers = Vec::new();
     for tenant in 0..stage.tenants.len() {
         for (group, plan) in scenario.customers.iter().enumerate() {
-            let crate::scenario::ArrivalPattern::Standing { count, .. } = plan.comes else {
+            let crate::scenario::ArrivalPattern::Standing { count, .. } = plan.arrival else {
                 continue;
             };
-            coming.extend((0..count).map(|_| (tenant, group % stage.urls.len(), plan.name.clone())));
+            customers.extend((0..count).map(|_| (tenant, group % stage.urls.len(), plan.name.clone())));
         }
     }
     let starting =
-        futures::stream::iter(coming.into_iter().enumerate()).map(|(number, (tenant, home, kind))| async move {
+        futures::stream::iter(customers.into_iter().enumerate()).map(|(number, (tenant, home, kind))| async move {
             let number = number as u32;
             let token = stage.tenants[tenant].token(Role::Customer, &customer_name(wire.nonce, number))?;
             let client = wire.connect(&stage.urls, token, ClientId::Customer(number));
@@ -331,7 +331,7 @@ async fn start(stage: &RunFixture, scenario: &Scenario, wire: &EventSender) -> R
                 customer: Member { client, home },
             })
         });
-    tokio::time::timeout(COMING, starting.buffered(AT_ONCE).try_collect())
+    tokio::time::timeout(SETUP_TIMEOUT, starting.buffered(AT_ONCE).try_collect())
         .await
         .context("timed out while starting the conversations")?
 }
@@ -344,10 +344,10 @@ impl TrafficResult {
             against.fault(name, count);
         }
         let refused: u64 = self.refused.values().sum();
-        if refused as f64 > REFUSED_SHARE_MAX * self.said.len() as f64 {
+        if refused as f64 > REFUSED_SHARE_MAX * self.messages.len() as f64 {
             against.fails(format!(
                 "{refused} of {} messages rejected: {:?}",
-                self.said.len(),
+                self.messages.len(),
                 self.refused
             ));
         }
@@ -377,7 +377,7 @@ mod tests {
         assert_eq!((scenario.agents.len(), scenario.agents[3].count), (4, 5));
         assert_eq!((scenario.tenant_count(), scenario.queues.len()), (4, 3));
         for (agents, customers) in scenario.agents.iter().zip(&scenario.customers) {
-            let crate::scenario::ArrivalPattern::Standing { count, .. } = customers.comes else {
+            let crate::scenario::ArrivalPattern::Standing { count, .. } = customers.arrival else {
                 panic!("{customers:?}")
             };
             assert_eq!((count, agents.queues[0]), (9, customers.queue));

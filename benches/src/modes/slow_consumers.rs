@@ -203,7 +203,7 @@ async fn make(args: &SlowConsumersArgs) -> Result<Finding> {
     })?;
     let mut stage = RunFixture::set(&place, &scenario, nonce).await?;
     args.output.introduce(&stage)?;
-    let crowd = Population::come(&stage, &scenario, nonce).await?;
+    let crowd = Population::connect(&stage, &scenario, nonce).await?;
     let clients = Arc::clone(&crowd.clients);
     let tokens = pairs::supervisors(&stage, &scenario)?;
     let (devices, mood) = devices(args, &stage, tokens, &clients).await?;
@@ -231,29 +231,29 @@ async fn make(args: &SlowConsumersArgs) -> Result<Finding> {
     }
     let (until_us, sleeping) = (talk.now_us(), look.end()?);
     let cut_off = cut(&stage).await? - cut_before;
-    let talked = talk.end().await?;
+    let result = talk.end().await?;
     mood.send_replace(SlowBehavior::ReadsWhatIsLeft);
     let mut ends = Reasons::new();
     for end in devices.join_all().await {
         *ends.entry(end).or_default() += 1;
     }
     let mut against = Failures::default();
-    talked.weigh(&mut against);
+    result.weigh(&mut against);
     against.fault(
         "not in the transcript",
-        pairs::compare(&stage, &clients, &talked.accounts).await?,
+        pairs::compare(&stage, &clients, &result.accounts).await?,
     );
     clients.leave();
-    let within = |from: u64, until: u64| move |said: &pairs::MessageTiming| (from..until).contains(&said.due_us);
+    let within = |from: u64, until: u64| move |message: &pairs::MessageTiming| (from..until).contains(&message.due_us);
     let slowed = SlowConsumersResult {
-        before: talked.acknowledged(within(from_us, slow_us)),
-        during: talked.acknowledged(within(slow_us, until_us)),
+        before: result.acknowledged(within(from_us, slow_us)),
+        during: result.acknowledged(within(slow_us, until_us)),
         delivered: [
-            talked.delivered(within(from_us, slow_us)),
-            talked.delivered(within(slow_us, until_us)),
+            result.delivered(within(from_us, slow_us)),
+            result.delivered(within(slow_us, until_us)),
         ],
         cut: cut_off,
-        healthy_lost: talked.connections_lost,
+        healthy_lost: result.connections_lost,
         ends,
         memory_first,
         memory_before,

@@ -89,7 +89,7 @@ pub(super) fn run(args: &WebhooksArgs) -> Result<ExitCode> {
 struct Receivers {
     are_two_bad: AtomicBool,
     /// The deliveries so far, as `(receiver, message number, arrival time)`.
-    came: Mutex<Vec<(usize, usize, Instant)>>,
+    deliveries: Mutex<Vec<(usize, usize, Instant)>>,
 }
 
 impl Receivers {
@@ -113,7 +113,7 @@ impl Receivers {
             let number = event["data"]["content"]["body"]["text"]
                 .as_str()
                 .context("the webhook event has no message text")?;
-            self.came
+            self.deliveries
                 .lock()
                 .expect("the lock is not poisoned")
                 .push((receiver, number.parse()?, at));
@@ -124,8 +124,8 @@ impl Receivers {
 
     /// Returns how many healthy receivers have received message `number`.
     fn have(&self, number: usize) -> usize {
-        let came = self.came.lock().expect("the lock is not poisoned");
-        let healthy = came
+        let deliveries = self.deliveries.lock().expect("the lock is not poisoned");
+        let healthy = deliveries
             .iter()
             .filter(|(who, what, _)| *what == number && ![SLOW, DEAD].contains(who));
         healthy.map(|(who, ..)| who).collect::<HashSet<_>>().len()
@@ -270,10 +270,10 @@ async fn make(args: &WebhooksArgs) -> Result<Finding> {
 
     let mut against = Failures::default();
     against.machine(&[&phases[0].1, &phases[1].1]);
-    let came = std::mem::take(&mut *receivers.came.lock().expect("the lock is not poisoned"));
+    let deliveries = std::mem::take(&mut *receivers.deliveries.lock().expect("the lock is not poisoned"));
     let mut seen = HashSet::new();
     let mut took_us = [histogram(), histogram()];
-    let healthy = came.iter().filter(|(who, ..)| ![SLOW, DEAD].contains(who));
+    let healthy = deliveries.iter().filter(|(who, ..)| ![SLOW, DEAD].contains(who));
     for (_, number, at) in healthy.filter(|(who, number, _)| seen.insert((*who, *number))) {
         if let Some(phase) = phases.iter().position(|(numbers, _)| numbers.contains(number)) {
             took(&mut took_us[phase], (*at - writer.due[*number]).as_micros() as u64);

@@ -239,7 +239,7 @@ fn scenario(speed: u64, random: &mut ChaCha8Rng) -> Result<Scenario> {
         let times = arrivals(MONDAY_MS, peak, random)
             .into_iter()
             .map(|at_ms| compress(at_ms, speed) as f64 / 1e3);
-        customers.comes = ArrivalPattern::Arriving(Arrivals {
+        customers.arrival = ArrivalPattern::Arriving(Arrivals {
             rate: Rate::Trace(times.collect()),
             even: false,
         });

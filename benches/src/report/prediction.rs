@@ -87,7 +87,7 @@ impl ModelDistributions<'_> {
     }
 
     fn rate(&self, at_s: f64) -> f64 {
-        let rate = |customers: &crate::scenario::CustomerPlan| match &customers.comes {
+        let rate = |customers: &crate::scenario::CustomerPlan| match &customers.arrival {
             ArrivalPattern::Arriving(arrivals) => arrivals.rate.at(at_s) * self.scale,
             ArrivalPattern::Standing { .. } => 0.0,
         };
@@ -97,7 +97,7 @@ impl ModelDistributions<'_> {
     /// Returns the number of conversations that stay open for the whole run. The agent capacity that they use is
     /// unavailable to arriving customers.
     fn held(&self) -> f64 {
-        let held = |customers: &crate::scenario::CustomerPlan| match customers.comes {
+        let held = |customers: &crate::scenario::CustomerPlan| match customers.arrival {
             ArrivalPattern::Standing { count, .. } => count,
             ArrivalPattern::Arriving(_) => 0,
         };
@@ -126,7 +126,7 @@ impl ModelDistributions<'_> {
     fn patience_s(&self) -> f64 {
         let mut rates = (0.0, 0.0);
         for customers in self.customers() {
-            let ArrivalPattern::Arriving(arrivals) = &customers.comes else {
+            let ArrivalPattern::Arriving(arrivals) = &customers.arrival else {
                 continue;
             };
             let weight = arrivals.rate.at(0.0).max(f64::MIN_POSITIVE);
@@ -169,7 +169,7 @@ impl ModelDistributions<'_> {
             self.customers().any(|customers| !customers.skills.is_empty()),
             "skills are not modeled",
         );
-        let steady = |customers: &crate::scenario::CustomerPlan| match &customers.comes {
+        let steady = |customers: &crate::scenario::CustomerPlan| match &customers.arrival {
             ArrivalPattern::Arriving(arrivals) => arrivals.steady_poisson(),
             ArrivalPattern::Standing { .. } => true,
         };

@@ -49,7 +49,7 @@ const LOOK_EVERY: Duration = Duration::from_millis(100);
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Task {
     /// Fetches the customer arrivals that are due and schedules their conversations.
-    Comes,
+    Arrivals,
     Start(u32),
     LosesPatience(u32),
     CustomerSays(u32),
@@ -73,7 +73,7 @@ pub(super) enum Task {
 /// The lifecycle state of a conversation, as seen by the generator.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Phase {
-    Coming,
+    Arriving,
     Waiting,
     Served,
     Closing,
@@ -110,7 +110,7 @@ pub(super) struct Conversation {
     /// conversation failed to start.
     saw_end: bool,
     account: DeliveryLedger,
-    said: [u32; 2],
+    sent: [u32; 2],
     to_say: [u32; 2],
     broke_us: Option<u64>,
     retire_tries: u32,
@@ -146,7 +146,7 @@ pub(super) struct Class {
     /// start of the run.
     talk: Times,
     /// The number of scheduled messages processed so far. It seeds the random choice of the next sender.
-    talked: u64,
+    messages_scheduled: u64,
 }
 
 /// An acknowledged message that a participant had not received by the end of the run or conversation.
@@ -320,10 +320,10 @@ impl World {
         let times = schedule::schedules(&scenario, &layout, parts.seed, parts.scale, until_us);
         for (plan, times) in layout.classes.iter().zip(times) {
             let customers = &scenario.customers[plan.plan];
-            let arrives = matches!(customers.comes, ArrivalPattern::Arriving(_));
+            let arrives = matches!(customers.arrival, ArrivalPattern::Arriving(_));
             let nobody: Times = Box::new(std::iter::empty());
-            let (coming, talk) = if arrives { (Some(times), nobody) } else { (None, times) };
-            arriving.push(coming.map(|times| (times, customers.connect_ahead_ms * 1_000)));
+            let (arrivals, talk) = if arrives { (Some(times), nobody) } else { (None, times) };
+            arriving.push(arrivals.map(|times| (times, customers.connect_ahead_ms * 1_000)));
             classes.push(Class {
                 plan: plan.plan,
                 tenant: plan.tenant,
@@ -331,7 +331,7 @@ impl World {
                 queue: plan.queue,
                 standing: Vec::new(),
                 talk,
-                talked: 0,
+                messages_scheduled: 0,
             });
         }
         let alone = parts.company.is_none();
@@ -560,7 +560,7 @@ impl World {
 
     fn act(&mut self, at_us: u64, task: Task) {
         match task {
-            Task::Comes => self.comes(at_us),
+            Task::Arrivals => self.schedule_arrivals(at_us),
             Task::Start(number) => self.start(number, at_us),
             Task::LosesPatience(number) => self.loses_patience(number, at_us),
             Task::CustomerSays(number) => self.customer_says(number, at_us),
@@ -571,7 +571,7 @@ impl World {
             Task::Talk(class) => self.talk(class, at_us),
             Task::Break(agent) => self.take_break(agent, at_us),
             Task::OffDuty(agent) => self.go_away(agent, at_us),
-            Task::Back(agent) => self.come_back(agent, at_us),
+            Task::Back(agent) => self.become_available(agent, at_us),
             Task::ReconnectAgent(agent) => self.reconnect_agent(agent, at_us),
             Task::ReconnectCustomer(number) => self.reconnect_customer(number, at_us),
             Task::Disconnects(number) => self.disconnects(number, at_us),

@@ -352,7 +352,7 @@ fn read_customers(mut reader: Reader<'_>, scenario: &Scenario, dir: &Path, error
     let standing = reader.integer("standing", 1..=PEOPLE_MAX, errors);
     let arriving = arrivals::read(&mut reader, "arrivals", dir, errors);
     let talk = arrivals::read(&mut reader, "talk", dir, errors);
-    let comes = match (standing, arriving) {
+    let arrival = match (standing, arriving) {
         (Some(count), None) => ArrivalPattern::Standing {
             count: count as usize,
             talk,
@@ -390,7 +390,7 @@ fn read_customers(mut reader: Reader<'_>, scenario: &Scenario, dir: &Path, error
         tenant,
         queue: queue.unwrap_or(0),
         skills: skills(&mut reader, tenant, scenario, errors),
-        comes,
+        arrival,
         patience: distribution::read(&mut reader, "patience", Unit::Time, errors),
         messages: drawn(&mut reader, "messages", Unit::Number, 0.0, errors),
         think: drawn(&mut reader, "think", Unit::Time, 10_000.0, errors),

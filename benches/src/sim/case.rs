@@ -394,12 +394,12 @@ struct Samples {
     busy: u32,
     /// The number of customers still to arrive. Sampling stops after the last one, because the load then falls below
     /// what the model predicts.
-    to_come: u64,
+    remaining: u64,
     waited: u64,
 }
 
 impl Samples {
-    fn new(period: f64, at: &[(f64, f64)], to_come: u64) -> Self {
+    fn new(period: f64, at: &[(f64, f64)], remaining: u64) -> Self {
         Self {
             period_ms: (period * TICKS).round() as u64,
             moments_ms: at
@@ -409,7 +409,7 @@ impl Samples {
             taken: vec![Batches::default(); at.len()],
             begin_ms: (START * TICKS).round() as u64,
             busy: 0,
-            to_come,
+            remaining,
             waited: 0,
         }
     }
@@ -425,7 +425,7 @@ impl Sink for Samples {
     }
 
     fn stood(&mut self, from_ms: Millis, until_ms: Millis, _: &Tenant) {
-        if self.to_come == 0 {
+        if self.remaining == 0 {
             return;
         }
         // Take one sample for each occurrence of the sampling point in (from_ms, until_ms].
@@ -440,7 +440,7 @@ impl Sink for Samples {
 
     fn event(&mut self, _: Millis, event: &Event) {
         match event {
-            Event::Started { .. } => self.to_come -= 1,
+            Event::Started { .. } => self.remaining -= 1,
             Event::Assigned { .. } => self.busy += 1,
             Event::Unassigned { .. } => self.busy -= 1,
             _ => {}

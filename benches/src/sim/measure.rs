@@ -152,7 +152,7 @@ impl Measure {
     /// class's arrival count and the total service time deviate from their expected values. Each has a mean of 0 under
     /// any routing policy.
     fn controls(&self, batch: &Batch) -> Vec<f64> {
-        let came = batch
+        let excess_arrivals = batch
             .classes
             .iter()
             .zip(&self.lambdas)
@@ -162,7 +162,7 @@ impl Measure {
             .iter()
             .zip(&self.mus)
             .map(|(sums, mu)| mu * sums.service - sums.served);
-        came.chain([work.sum()]).collect()
+        excess_arrivals.chain([work.sum()]).collect()
     }
 
     fn of_batch(&self, batch: &Batch, quantity: Quantity) -> (f64, f64) {

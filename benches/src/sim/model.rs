@@ -149,11 +149,11 @@ impl Model {
             let stream = |purpose| Stream::new(seed, 3 * number as u64 + purpose);
             let mut streams = Streams {
                 next: START,
-                coming: stream(0),
+                arrival_gaps: stream(0),
                 service: stream(1),
                 patience: stream(2),
             };
-            streams.next = class.rate.after(START, &mut streams.coming);
+            streams.next = class.rate.after(START, &mut streams.arrival_gaps);
             streams
         });
         Customers {
@@ -246,7 +246,7 @@ impl Stream {
 /// customers arrive regardless of the agent configuration.
 struct Streams {
     next: f64,
-    coming: Stream,
+    arrival_gaps: Stream,
     service: Stream,
     patience: Stream,
 }
@@ -274,7 +274,7 @@ impl Iterator for Customers<'_> {
         let number = first.map(|(number, _)| number)?;
         let (class, streams) = (&self.model.classes[number], &mut self.streams[number]);
         let at_ms = ticks(streams.next);
-        streams.next = class.rate.after(streams.next, &mut streams.coming);
+        streams.next = class.rate.after(streams.next, &mut streams.arrival_gaps);
         let classification = Classification {
             queues: vec![queue_id(class.queue)],
             priority: class.priority,

@@ -171,8 +171,8 @@ impl Reader {
     }
 }
 
-fn phase(said: &Value) -> Option<Phase> {
-    serde_json::from_value(said.clone()).ok()
+fn phase(value: &Value) -> Option<Phase> {
+    serde_json::from_value(value.clone()).ok()
 }
 
 fn read_record(me: &Value) -> Option<Output> {

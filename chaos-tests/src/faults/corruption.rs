@@ -117,10 +117,10 @@ impl Fault for Corruption {
                 "file corrupted; the node quarantined it or was not affected",
             ));
         }
-        let said = testbed.world.cluster.log_tail(node);
+        let log_tail = testbed.world.cluster.log_tail(node);
         ensure!(
-            said.contains("damaged") || said.contains("remove this node"),
-            "node {node} exited without reporting corrupt files; its log ends with:\n{said}"
+            log_tail.contains("damaged") || log_tail.contains("remove this node"),
+            "node {node} exited without reporting corrupt files; its log ends with:\n{log_tail}"
         );
         // Replace the node with one that has a new ID and an empty disk.
         let added = testbed.add_node().await?;

@@ -48,9 +48,9 @@ struct Backup {
 #[async_trait(?Send)]
 impl Fault for Backup {
     async fn strike(&mut self, testbed: &mut Testbed, _: &mut FaultRng) -> Result<Option<String>> {
-        let said = testbed.back_up().await?;
+        let output = testbed.back_up().await?;
         self.taken += 1;
-        Ok(Some(said.lines().collect::<Vec<_>>().join("; ")))
+        Ok(Some(output.lines().collect::<Vec<_>>().join("; ")))
     }
 
     async fn heal(&mut self, _: &mut Testbed, _: &mut FaultRng) -> Result<FaultEffect> {

@@ -44,7 +44,7 @@ fn one_taker(evidence: &Evidence) -> Result<()> {
 /// claim the same one.
 fn owners_know(evidence: &Evidence) -> Result<()> {
     let client_log = &evidence.client_log;
-    let told: BTreeSet<ConversationId> = client_log
+    let notified: BTreeSet<ConversationId> = client_log
         .owned
         .values()
         .flat_map(|owned| owned.keys().copied())
@@ -54,7 +54,7 @@ fn owners_know(evidence: &Evidence) -> Result<()> {
         .keys()
         .filter(|id| client_log.conversations.contains_key(id))
     {
-        ensure!(told.contains(id), "{id} is assigned, but no agent was notified");
+        ensure!(notified.contains(id), "{id} is assigned, but no agent was notified");
     }
     for (agent, owned) in &client_log.owned {
         for id in owned.keys() {
@@ -66,7 +66,7 @@ fn owners_know(evidence: &Evidence) -> Result<()> {
     }
     let owners: usize = client_log.owned.values().map(BTreeMap::len).sum();
     ensure!(
-        owners == told.len(),
+        owners == notified.len(),
         "two agents' clients list the same conversation as assigned"
     );
     Ok(())

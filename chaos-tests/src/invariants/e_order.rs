@@ -67,15 +67,15 @@ fn feeds(evidence: &Evidence) -> Result<()> {
     for (id, transcript) in evidence.first() {
         let since = transcript.iter().filter(|entry| entry.at_ms > began_ms);
         let since: Vec<Seq> = since.map(|entry| entry.seq).collect();
-        let told = known.get(id).map_or(&[][..], Vec::as_slice);
+        let in_feed = known.get(id).map_or(&[][..], Vec::as_slice);
         ensure!(
-            told.ends_with(&since),
-            "{id}: the event feed has entries {told:?}, but the transcript has {since:?}"
+            in_feed.ends_with(&since),
+            "{id}: the event feed has entries {in_feed:?}, but the transcript has {since:?}"
         );
-        let ascending = told.windows(2).all(|pair| pair[0] + 1 == pair[1]);
+        let ascending = in_feed.windows(2).all(|pair| pair[0] + 1 == pair[1]);
         ensure!(
             ascending,
-            "{id}: the entries in the event feed are not consecutive: {told:?}"
+            "{id}: the entries in the event feed are not consecutive: {in_feed:?}"
         );
     }
     Ok(())

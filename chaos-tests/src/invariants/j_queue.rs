@@ -52,25 +52,25 @@ pub(super) fn check(evidence: &Evidence) -> Result<Coverage> {
             *at_ms = offer.at_ms.min(*at_ms);
         }
     }
-    let came = |id: &ConversationId| evidence.first().get(id)?.first().map(|line| line.at_ms);
+    let arrival_of = |id: &ConversationId| evidence.first().get(id)?.first().map(|line| line.at_ms);
     let mut in_order: Vec<(Millis, Millis, ConversationId)> = first_offers
         .iter()
-        .filter_map(|(id, offered_ms)| Some((came(id)?, *offered_ms, *id)))
+        .filter_map(|(id, offered_ms)| Some((arrival_of(id)?, *offered_ms, *id)))
         .collect();
     in_order.sort_unstable();
     let stamps: BTreeSet<Millis> = evidence.first().values().flatten().map(|line| line.at_ms).collect();
     let mut latest: Option<(Millis, Millis, ConversationId)> = None;
-    for (came_ms, offered_ms, id) in &in_order {
+    for (arrived_ms, offered_ms, id) in &in_order {
         if let Some((before_ms, before_offered_ms, before)) = latest {
             ensure!(
-                *came_ms == before_ms
+                *arrived_ms == before_ms
                     || *offered_ms + tolerance_ms(&stamps, *offered_ms, before_offered_ms) >= before_offered_ms,
-                "{id} arrived at {came_ms} and was offered at {offered_ms}, but {before} arrived at {before_ms} and \
+                "{id} arrived at {arrived_ms} and was offered at {offered_ms}, but {before} arrived at {before_ms} and \
                  was not offered until {before_offered_ms}"
             );
         }
         if latest.is_none_or(|(_, highest, _)| *offered_ms >= highest) {
-            latest = Some((*came_ms, *offered_ms, *id));
+            latest = Some((*arrived_ms, *offered_ms, *id));
         }
     }
     Ok(Coverage::At(in_order.len() as u64))

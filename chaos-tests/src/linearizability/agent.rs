@@ -121,7 +121,7 @@ impl State {
 
     /// Records that a conversation has reached `stage` in the assignment epoch `epoch`. Fails if a later epoch, or a
     /// later stage of the same epoch, was already observed.
-    fn come(&mut self, conversation: &Name, epoch: u64, stage: Stage) -> Result<(), String> {
+    fn advance(&mut self, conversation: &Name, epoch: u64, stage: Stage) -> Result<(), String> {
         match self.at(conversation) {
             Some((known, _)) if epoch < known => Err(format!(
                 "{conversation}: epoch {epoch} is stale because epoch {known} was already seen"
@@ -212,7 +212,7 @@ impl Agent {
                 _ => state.signed_in(),
             };
             offended.map_err(|why| format!("{} is {}, but {why}", held.conversation, describe::phase(held.phase)))?;
-            state.come(&held.conversation, held.epoch, stage)?;
+            state.advance(&held.conversation, held.epoch, stage)?;
         }
         let absent: Vec<(Name, u64, Stage)> = state
             .conversations
@@ -234,7 +234,7 @@ impl Agent {
 
     /// Records that the agent now owns the conversation.
     fn owns(&self, state: &mut State, conversation: &Name, epoch: u64) -> Result<(), String> {
-        state.come(conversation, epoch, Stage::Owned)?;
+        state.advance(conversation, epoch, Stage::Owned)?;
         if self.rules.ends_by_others {
             return Ok(());
         }
@@ -261,9 +261,9 @@ impl Agent {
             (Some(epoch), known) if known.is_some_and(|(at, stage)| at == *epoch && stage > Stage::Owned) => {
                 Err(format!("{conversation} in epoch {epoch} was already finished"))
             }
-            (Some(epoch), _) => state.come(conversation, *epoch, stage),
+            (Some(epoch), _) => state.advance(conversation, *epoch, stage),
             // The request specified no epoch. If the known epoch has already ended, the request applied to a later one.
-            (None, Some((epoch, before))) if before <= Stage::Owned => state.come(conversation, epoch, stage),
+            (None, Some((epoch, before))) if before <= Stage::Owned => state.advance(conversation, epoch, stage),
             (None, _) => Ok(()),
         }
     }
@@ -296,7 +296,7 @@ impl Agent {
                 "{conversation} in epoch {epoch} was already {}",
                 stage_word(stage)
             )),
-            _ => state.come(conversation, epoch, Stage::Over),
+            _ => state.advance(conversation, epoch, Stage::Over),
         }
     }
 

@@ -35,13 +35,13 @@ impl BackgroundTraffic {
         let write = |visitor: &Arc<Visitor>| {
             let (visitor, writing) = (Arc::clone(visitor), Arc::clone(&writing));
             tokio::spawn(async move {
-                let mut said = 0;
+                let mut sent = 0;
                 while writing.load(Ordering::Relaxed) {
-                    visitor.say(format!("{} says {said}", visitor.name)).await?;
-                    said += 1;
+                    visitor.say(format!("{} says {sent}", visitor.name)).await?;
+                    sent += 1;
                     tokio::time::sleep(Duration::from_millis(400)).await;
                 }
-                Ok(said)
+                Ok(sent)
             })
         };
         let tasks = visitors.iter().map(write).collect();
@@ -55,11 +55,11 @@ impl BackgroundTraffic {
     /// Stops the customers, waits for their last acknowledgments, and returns the number of messages that they sent.
     async fn end(&mut self) -> Result<u32> {
         self.writing.store(false, Ordering::Relaxed);
-        let mut said = 0;
+        let mut sent = 0;
         for task in self.tasks.drain(..) {
-            said += task.await.context("a customer's background task failed")??;
+            sent += task.await.context("a customer's background task failed")??;
         }
-        Ok(said)
+        Ok(sent)
     }
 }
 
@@ -191,13 +191,13 @@ impl Warm {
             }
             if number % STAGES != 3 {
                 roles(&stage.view(id).await?, &[(consultant, "consult")])?;
-                let said = consultant.client.message(id, "not to be heard").await;
-                refused("a message from the consulted agent", said, &NOT_WITH_THIS_ROLE)?;
+                let sent = consultant.client.message(id, "not to be heard").await;
+                refused("a message from the consulted agent", sent, &NOT_WITH_THIS_ROLE)?;
                 whispered(consultant, id, format!("Of {name}: I take it")).await?;
                 owner.client.complete_transfer(id, consultant.id()).await?;
             }
         }
-        let said = self.chatter.end().await?;
+        let sent = self.chatter.end().await?;
         for (visitor, before) in self.chatter.visitors.iter().zip(&self.epochs) {
             Self::handed_over(stage, visitor, *before).await?;
         }
@@ -207,7 +207,7 @@ impl Warm {
             "expected 16 warm transfers in the reports, but found {warm}"
         );
         tally.add("warm transfers", self.chatter.visitors.len());
-        tally.add("messages meanwhile", said as usize);
+        tally.add("messages meanwhile", sent as usize);
         Ok(())
     }
 
@@ -296,9 +296,9 @@ impl Conference {
         for visitor in &self.chatter.visitors {
             rights(stage, visitor, "after").await?;
         }
-        let said = self.chatter.end().await?;
+        let sent = self.chatter.end().await?;
         tally.add("conferences", self.chatter.visitors.len());
-        tally.add("messages meanwhile", said as usize);
+        tally.add("messages meanwhile", sent as usize);
         Ok(())
     }
 }
@@ -313,11 +313,11 @@ async fn rights(stage: &Fixture, visitor: &Visitor, when: &str) -> Result<()> {
     let unseen = [(monitor, "monitor"), (whisperer, "whisper")];
     roles(&stage.view(id).await?, &[seen, unseen].concat())?;
     for (desk, _) in unseen {
-        let said = desk.client.message(id, "not to be heard").await;
-        refused(&format!("a message from {}", desk.name), said, &NOT_WITH_THIS_ROLE)?;
+        let sent = desk.client.message(id, "not to be heard").await;
+        refused(&format!("a message from {}", desk.name), sent, &NOT_WITH_THIS_ROLE)?;
     }
-    let said = monitor.client.whisper(id, "not to be heard").await;
-    refused("a whisper from the monitoring supervisor", said, &NOT_WITH_THIS_ROLE)?;
+    let sent = monitor.client.whisper(id, "not to be heard").await;
+    refused("a whisper from the monitoring supervisor", sent, &NOT_WITH_THIS_ROLE)?;
     whispered(whisperer, id, format!("Of {name}, {when}: only for us")).await?;
     for (desk, _) in seen {
         desk.say(id, format!("{} to {name}, {when}", desk.name)).await;

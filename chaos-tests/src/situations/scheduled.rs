@@ -27,7 +27,7 @@ impl Scheduled {
         let mut visitors = Vec::new();
         for number in 0..8 {
             let due_ms = now_ms() + STEP_MS;
-            let coming = ArrivalOptions {
+            let options = ArrivalOptions {
                 kind: "later",
                 schedule: Some(ScheduledFor {
                     at_ms: due_ms,
@@ -37,7 +37,7 @@ impl Scheduled {
                 ..ArrivalOptions::default()
             };
             let visitor = stage
-                .visitor_who(format!("later-{}-{number}", stage.round), coming)
+                .visitor_who(format!("later-{}-{number}", stage.round), options)
                 .await?;
             let view = stage.view(visitor.conversation).await?;
             ensure!(

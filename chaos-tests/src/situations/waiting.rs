@@ -28,11 +28,11 @@ fn only_offer<'a>(
     match offers[..] {
         [(desk, offer)] => Ok((desk, offer)),
         _ => {
-            let told: Vec<_> = offers
+            let offer_ends: Vec<_> = offers
                 .iter()
                 .map(|(desk, offer)| (&desk.name, offer, desk.offer_ends(of, offer.epoch)))
                 .collect();
-            anyhow::bail!("expected exactly one offer of {of}: {told:?}");
+            anyhow::bail!("expected exactly one offer of {of}: {offer_ends:?}");
         }
     }
 }
@@ -189,10 +189,10 @@ impl Placed {
         let served: Vec<_> = served
             .filter(|id| self.visitors.iter().any(|v| v.conversation == *id))
             .collect();
-        let came: Vec<_> = self.visitors.iter().map(|visitor| visitor.conversation).collect();
+        let arrival_order: Vec<_> = self.visitors.iter().map(|visitor| visitor.conversation).collect();
         ensure!(
-            served == came,
-            "conversations were offered in the order {served:?}, but arrived in the order {came:?}"
+            served == arrival_order,
+            "conversations were offered in the order {served:?}, but arrived in the order {arrival_order:?}"
         );
         tally.add("kept their place", self.visitors.len());
         Ok(())
@@ -334,11 +334,11 @@ impl Night {
                 )
                 .await?;
             let transcript = stage.transcript(id).await?;
-            let said = transcript
+            let notices = transcript
                 .iter()
                 .filter(|line| line.text.as_deref() == Some("Good night."));
             ensure!(
-                said.map(|line| line.at_ms).eq([closed_ms]),
+                notices.map(|line| line.at_ms).eq([closed_ms]),
                 "{id}: expected exactly one closing message: {transcript:?}"
             );
         }

@@ -59,8 +59,8 @@ fn uptime() -> f64 {
     now.tv_sec as f64 + now.tv_nsec as f64 / 1e9
 }
 
-fn near(told: f64, expected: f64) -> bool {
-    (told - expected).abs() < 0.1
+fn near(actual: f64, expected: f64) -> bool {
+    (actual - expected).abs() < 0.1
 }
 
 pub(crate) fn wall_clock_faults_do_not_affect_monotonic_clock() -> Result<()> {

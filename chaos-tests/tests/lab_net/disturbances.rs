@@ -34,11 +34,11 @@ pub(crate) fn a_stream_survives_loss_and_delay() -> Result<()> {
         let (took, bytes) = (stream(&mut talk, 1 << 20)?, 1 << 20);
         let (there, back) = (router.counters(from, N2), router.counters(N2, from));
         println!("  {from}: {bytes} bytes in {took:?}; {there:?}; {back:?}");
-        ensure!(share(there.lost, there.came) > 0.06 && share(there.lost, there.came) < 0.15);
-        ensure!(back.lost > 0 && there.delayed == there.came - there.lost && there.reordered == 0);
+        ensure!(share(there.lost, there.received) > 0.06 && share(there.lost, there.received) < 0.15);
+        ensure!(back.lost > 0 && there.delayed == there.received - there.lost && there.reordered == 0);
         router.heal_all()?;
         ensure!(router.disturbed().is_empty());
-        let detours = || router.counters(from, N2).came + router.counters(N2, from).came;
+        let detours = || router.counters(from, N2).received + router.counters(N2, from).received;
         let before = detours();
         stream(&mut talk, 1 << 20)?;
         let late = detours() - before; // the last ACKs of the first stream may still have been in flight

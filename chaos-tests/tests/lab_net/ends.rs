@@ -86,9 +86,9 @@ fn all_ends_when(end: impl FnOnce(&Child) -> Result<()>) -> Result<()> {
     lab.arg("--default-signal=INT").arg(env::current_exe()?).arg("hold");
     let lab = lab.process_group(0).stdout(Stdio::piped()).spawn()?;
     let mut lab = Held(lab);
-    let mut said = BufReader::new(lab.0.stdout.take().context("the child has no stdout pipe")?);
+    let mut stdout = BufReader::new(lab.0.stdout.take().context("the child has no stdout pipe")?);
     let mut line = String::new();
-    said.read_line(&mut line)?;
+    stdout.read_line(&mut line)?;
     ensure!(line == "ready\n", "expected `ready`, but the lab printed {line:?}");
     // Poll, because a process has no visible arguments during an exec.
     until(|| Ok(sleepers()? == 1), "the sleeping process to start")?;
@@ -106,7 +106,7 @@ fn all_ends_when(end: impl FnOnce(&Child) -> Result<()>) -> Result<()> {
         status.signal().is_some(),
         "expected the lab to be killed by a signal, but it ended with {status}"
     );
-    said.read_to_string(&mut line)?; // returns once every process that holds the pipe has exited
+    stdout.read_to_string(&mut line)?; // returns once every process that holds the pipe has exited
     until_nothing_is_left(&before)
 }
 

@@ -41,7 +41,7 @@ struct CommitCoalescer<S> {
     follower: NodeId,
     awaited: watch::Receiver<BTreeMap<NodeId, u64>>,
     /// The commit index that was last sent to the follower.
-    told: u64,
+    sent_commit: u64,
     entries_at: Instant,
     consecutive: u32,
 }
@@ -60,7 +60,7 @@ pub(super) fn coalesced<S: Stream<Item = Append> + Unpin>(
         appends: appends.fuse(),
         follower,
         awaited: awaited.0.subscribe(),
-        told: 0,
+        sent_commit: 0,
         entries_at: Instant::now(),
         consecutive: 0,
     };
@@ -75,7 +75,7 @@ impl<S: Stream<Item = Append> + Unpin> CommitCoalescer<S> {
         let mut held = std::pin::pin!(sleep(COMMIT_NOTIFY_DELAY));
         while append.entries.is_empty() && self.consecutive >= FLOWING_FROM {
             let is_awaited =
-                |all: &BTreeMap<NodeId, u64>| all.get(&self.follower).is_some_and(|index| *index > self.told);
+                |all: &BTreeMap<NodeId, u64>| all.get(&self.follower).is_some_and(|index| *index > self.sent_commit);
             tokio::select! {
                 biased;
                 later = self.appends.next() => match later {
@@ -95,7 +95,7 @@ impl<S: Stream<Item = Append> + Unpin> CommitCoalescer<S> {
                 0
             };
         }
-        self.told = append.leader_commit.map_or(0, |id| id.index);
+        self.sent_commit = append.leader_commit.map_or(0, |id| id.index);
         Some(append)
     }
 }
@@ -124,25 +124,29 @@ mod tests {
     async fn commit_is_delayed_only_under_load_without_waiting_reads() {
         let (awaited, (to, appends)) = (Awaited::default(), unbounded());
         let mut sent = std::pin::pin!(coalesced(appends, NodeId(2), &awaited));
-        let mut told = |append: Option<Append>| {
+        let mut sent_commit = |append: Option<Append>| {
             append.into_iter().for_each(|append| to.unbounded_send(append).unwrap());
             Some(sent.next().now_or_never()??.leader_commit?.index)
         };
-        assert_eq!(told(Some(append(0, 1))), Some(1), "an idle stream is not delayed");
-        (0..FLOWING_FROM).for_each(|_| assert_eq!(told(Some(append(1, 1))), Some(1)));
-        assert_eq!(told(Some(append(0, 2))), None);
         assert_eq!(
-            told(Some(append(1, 3))),
+            sent_commit(Some(append(0, 1))),
+            Some(1),
+            "an idle stream is not delayed"
+        );
+        (0..FLOWING_FROM).for_each(|_| assert_eq!(sent_commit(Some(append(1, 1))), Some(1)));
+        assert_eq!(sent_commit(Some(append(0, 2))), None);
+        assert_eq!(
+            sent_commit(Some(append(1, 3))),
             Some(3),
             "the commit is sent with the next entries"
         );
-        assert_eq!(told(Some(append(0, 4))), None);
+        assert_eq!(sent_commit(Some(append(0, 4))), None);
         awaited.note(NodeId(3), 4);
-        assert_eq!(told(None), None, "the read is on another follower");
+        assert_eq!(sent_commit(None), None, "the read is on another follower");
         awaited.note(NodeId(2), 4);
-        assert_eq!(told(None), Some(4));
-        assert_eq!(told(Some(append(0, 5))), None);
+        assert_eq!(sent_commit(None), Some(4));
+        assert_eq!(sent_commit(Some(append(0, 5))), None);
         sleep(2 * COMMIT_NOTIFY_DELAY).await;
-        assert_eq!(told(None), Some(5), "the delay expired without new entries");
+        assert_eq!(sent_commit(None), Some(5), "the delay expired without new entries");
     }
 }

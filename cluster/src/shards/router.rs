@@ -254,7 +254,7 @@ impl Inner {
         joining.retain(|node, _| !peers.contains_key(node));
         peers.extend(joining.clone());
         drop(joining);
-        self.addresses.put_into(&mut peers);
+        self.addresses.apply_to(&mut peers);
         self.transport.set_peers(peers);
     }
 }

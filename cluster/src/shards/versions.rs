@@ -42,7 +42,7 @@ pub(super) struct KnownVersions {
     auto_upgrade_after: Option<Duration>,
     /// The log format versions that each node last reported, and when that report last changed. Unresponsive nodes are
     /// omitted.
-    told: Mutex<BTreeMap<NodeId, (Versions, Instant)>>,
+    reported: Mutex<BTreeMap<NodeId, (Versions, Instant)>>,
 }
 
 impl KnownVersions {
@@ -50,12 +50,12 @@ impl KnownVersions {
         Self {
             reads,
             auto_upgrade_after,
-            told: Mutex::default(),
+            reported: Mutex::default(),
         }
     }
 
     fn record(&self, node: NodeId, versions: Option<Versions>) {
-        let mut all = self.told.lock();
+        let mut all = self.reported.lock();
         match versions {
             Some(versions) if all.get(&node).is_some_and(|(known, _)| *known == versions) => {}
             Some(versions) => _ = all.insert(node, (versions, Instant::now())),
@@ -67,8 +67,11 @@ impl KnownVersions {
     /// Returns the log format versions that each node supports. Nodes that did not respond to the latest poll are
     /// omitted.
     pub(super) fn reported_versions(&self) -> BTreeMap<NodeId, Versions> {
-        let told = self.told.lock();
-        told.iter().map(|(node, (versions, _))| (*node, *versions)).collect()
+        let reported = self.reported.lock();
+        reported
+            .iter()
+            .map(|(node, (versions, _))| (*node, *versions))
+            .collect()
     }
 }
 
@@ -115,7 +118,7 @@ impl Inner {
 
     async fn poll_versions(&self) {
         let nodes = self.identity.get().map(|known| known.nodes).unwrap_or_default();
-        self.versions.told.lock().retain(|node, _| nodes.contains_key(node));
+        self.versions.reported.lock().retain(|node, _| nodes.contains_key(node));
         let asked = nodes
             .into_keys()
             .map(|node| async move { (node, self.versions_of(node).await) });
@@ -126,7 +129,7 @@ impl Inner {
 
     fn all_reported(&self) -> bool {
         let nodes = self.identity.get().map_or(0, |known| known.nodes.len());
-        nodes > 0 && self.versions.told.lock().len() >= nodes
+        nodes > 0 && self.versions.reported.lock().len() >= nodes
     }
 
     /// Asks `node` for the versions of the log format that it supports. Returns `None` if it does not respond.
@@ -144,13 +147,13 @@ impl Inner {
         if !self.all_reported() {
             return None;
         }
-        let told = self.versions.told.lock();
-        let to = common(told.values().map(|(versions, _)| *versions))?;
+        let reported = self.versions.reported.lock();
+        let to = common(reported.values().map(|(versions, _)| *versions))?;
         let on = self.replicas().iter().map(|replica| replica.version()).min()?;
         if to <= on {
             return None;
         }
-        let since = told.values().map(|(_, since)| *since).max()?;
+        let since = reported.values().map(|(_, since)| *since).max()?;
         let left = |after: Duration| after.saturating_sub(since.elapsed()).as_millis() as u64;
         Some(Upgrade {
             to,
@@ -236,20 +239,21 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn upgrade_timer_restarts_after_a_node_was_unresponsive() {
-        let told = KnownVersions::new(Versions::up_to(2), None);
+        let known = KnownVersions::new(Versions::up_to(2), None);
         let since = |node| {
-            told.told
+            known
+                .reported
                 .lock()
                 .get(&NodeId(node))
                 .map(|(_, since)| since.elapsed().as_secs())
         };
-        told.record(NodeId(1), Some(Versions::up_to(2)));
+        known.record(NodeId(1), Some(Versions::up_to(2)));
         tokio::time::advance(Duration::from_secs(10)).await;
-        told.record(NodeId(1), Some(Versions::up_to(2)));
+        known.record(NodeId(1), Some(Versions::up_to(2)));
         assert_eq!(since(1), Some(10));
-        told.record(NodeId(1), None);
+        known.record(NodeId(1), None);
         assert_eq!(since(1), None);
-        told.record(NodeId(1), Some(Versions::up_to(2)));
+        known.record(NodeId(1), Some(Versions::up_to(2)));
         assert_eq!(since(1), Some(0));
     }
 }

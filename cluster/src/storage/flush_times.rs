@@ -101,11 +101,11 @@ impl Times {
     }
 
     fn median(&self, now: Instant) -> Option<Duration> {
-        let lately = self
+        let recent = self
             .seconds
             .iter()
             .filter(|second| now.saturating_duration_since(second.began) < FLUSH_WINDOW);
-        let mut means: Vec<Duration> = lately.map(|second| second.took / second.flushes).collect();
+        let mut means: Vec<Duration> = recent.map(|second| second.took / second.flushes).collect();
         means.sort_unstable();
         (means.len() >= FLUSH_SECONDS_MIN).then(|| means[means.len() / 2])
     }

@@ -29,7 +29,7 @@ pub(super) struct Handshakes {
 struct KnownPeers {
     nodes: BTreeSet<NodeId>,
     /// The IP addresses that members advertise.
-    told: BTreeSet<IpAddr>,
+    advertised: BTreeSet<IpAddr>,
     /// Additional IP addresses that members have connected from, for example through NAT. An address is added after a
     /// successful handshake.
     seen: BTreeMap<IpAddr, NodeId>,
@@ -61,7 +61,7 @@ impl Handshakes {
             PeerAddress::At(address) => Some(address.ip().to_canonical()),
             PeerAddress::Named(..) => None,
         });
-        known.told = addresses.collect();
+        known.advertised = addresses.collect();
         known.seen.retain(|_, node| peers.contains_key(node));
     }
 
@@ -79,7 +79,7 @@ impl Handshakes {
 
     fn is_known(&self, from: IpAddr) -> bool {
         let known = self.known.read();
-        known.told.contains(&from) || known.seen.contains_key(&from)
+        known.advertised.contains(&from) || known.seen.contains_key(&from)
     }
 
     /// Registers a handshake from the address `from`. Returns its guard, and whether an older handshake was canceled to

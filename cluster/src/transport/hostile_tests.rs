@@ -90,11 +90,11 @@ async fn invalid_handshakes_are_rejected_without_disrupting_service() {
         tcp.write_all(bytes).await.unwrap();
         let answer = rest(&mut tcp).await;
         if !answer.is_empty() {
-            let told = FrameReader::new(&answer[..]).read_frame().await.unwrap().unwrap();
-            assert_eq!(told.frame_type, FrameType::Refused);
+            let reply = FrameReader::new(&answer[..]).read_frame().await.unwrap().unwrap();
+            assert_eq!(reply.frame_type, FrameType::Refused);
         }
     }
-    assert!(handler.came.lock().is_empty());
+    assert!(handler.received.lock().is_empty());
     connected(&one, &two).await;
     assert_eq!(
         one.call(TWO, Purpose::Commands, ECHO, Bytes::from("x"), TIMEOUT)
@@ -153,9 +153,9 @@ async fn protocol_violation_closes_the_connection_with_a_reason() {
     for (count, (bytes, why)) in (1..).zip(broken) {
         let mut peer = raw(two.local_addr()).await;
         peer.get_mut().write_all(bytes).await.unwrap();
-        let told = next(&mut peer).await;
-        assert_eq!(told.frame_type, FrameType::Refused);
-        assert!(reason(&told).contains(why), "{}", reason(&told));
+        let reply = next(&mut peer).await;
+        assert_eq!(reply.frame_type, FrameType::Refused);
+        assert!(reason(&reply).contains(why), "{}", reason(&reply));
         rest(peer.get_mut()).await;
         until("the handler sees the disconnect", || handler.gone.lock().len() == count).await;
     }
@@ -165,7 +165,7 @@ async fn protocol_violation_closes_the_connection_with_a_reason() {
     peer.get_mut().write_all(&whole[..whole.len() - 1]).await.unwrap();
     peer.get_mut().shutdown().await.unwrap();
     until("the handler sees the disconnect", || handler.gone.lock().len() == 5).await;
-    assert!(handler.came.lock().is_empty());
+    assert!(handler.received.lock().is_empty());
 }
 
 #[tokio::test]
@@ -282,8 +282,8 @@ async fn unresponsive_peer_is_disconnected_in_both_directions() {
     mute.abort();
 
     let mut silent = raw(one.local_addr()).await;
-    let told = next(&mut silent).await;
-    assert!(reason(&told).contains("stopped responding"), "{told:?}");
+    let reply = next(&mut silent).await;
+    assert!(reason(&reply).contains("stopped responding"), "{reply:?}");
     until("the handler sees the disconnect", || handler.gone.lock().len() == 1).await;
 }
 
@@ -301,7 +301,7 @@ async fn calls_over_the_byte_limit_are_rejected_as_busy() {
     }
     let busy = next(&mut peer).await;
     assert_eq!((busy.frame_type, busy.call), (FrameType::Busy, fit + 1));
-    assert_eq!(handler.came.lock().len() as u64, fit);
+    assert_eq!(handler.received.lock().len() as u64, fit);
     let held: Vec<_> = handler.held.lock().drain(..).collect();
     for (_, reply) in held {
         reply.send(Bytes::from("done"));
@@ -338,10 +338,13 @@ async fn a_newer_connection_of_the_same_node_replaces_the_older() {
     let (two, handler) = start(TWO, None);
     let mut older = raw(two.local_addr()).await;
     let mut newer = raw(two.local_addr()).await;
-    let told = next(&mut older).await;
-    assert!(reason(&told).contains("newer"), "{told:?}");
+    let reply = next(&mut older).await;
+    assert!(reason(&reply).contains("newer"), "{reply:?}");
     newer.get_mut().write_all(&call(ECHO, 1, "x").to_bytes()).await.unwrap();
     assert_eq!(next(&mut newer).await.body, "x");
     until("the older connection closes", || handler.gone.lock().len() == 1).await;
-    assert_ne!(handler.gone.lock()[0].connection, handler.came.lock()[0].0.connection);
+    assert_ne!(
+        handler.gone.lock()[0].connection,
+        handler.received.lock()[0].0.connection
+    );
 }

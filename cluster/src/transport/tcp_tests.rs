@@ -32,14 +32,14 @@ pub(super) const TWO: NodeId = NodeId(2);
 /// unanswered or drops it.
 #[derive(Default)]
 pub(super) struct Recorder {
-    pub came: Mutex<Vec<(Caller, u16, Bytes)>>,
+    pub received: Mutex<Vec<(Caller, u16, Bytes)>>,
     pub held: Mutex<Vec<(Bytes, Reply)>>,
     pub gone: Mutex<Vec<Caller>>,
 }
 
 impl Handler for Recorder {
     fn on_call(&self, from: Caller, _purpose: Purpose, kind: u16, body: Bytes, reply: Reply) {
-        self.came.lock().push((from, kind, body.clone()));
+        self.received.lock().push((from, kind, body.clone()));
         match kind {
             ECHO => reply.send(body),
             HOLD => self.held.lock().push((body, reply)),
@@ -48,7 +48,7 @@ impl Handler for Recorder {
     }
 
     fn on_send(&self, from: Caller, _purpose: Purpose, kind: u16, body: Bytes) {
-        self.came.lock().push((from, kind, body));
+        self.received.lock().push((from, kind, body));
     }
 
     fn on_disconnect(&self, from: Caller) {
@@ -163,9 +163,9 @@ async fn frames_arrive_in_queue_order_and_calls_are_answered() {
     for (number, call) in calls.into_iter().rev() {
         assert_eq!(call.await.unwrap(), body(number));
     }
-    until("all frames arrive", || handler.came.lock().len() == 2000).await;
-    let came = handler.came.lock();
-    assert!(came.iter().enumerate().all(|(at, (from, kind, bytes))| {
+    until("all frames arrive", || handler.received.lock().len() == 2000).await;
+    let received = handler.received.lock();
+    assert!(received.iter().enumerate().all(|(at, (from, kind, bytes))| {
         from.node == ONE && *bytes == body(at as u32) && (*kind == 7) == (at % 3 == 0)
     }));
 }
@@ -393,7 +393,7 @@ async fn wrong_node_at_the_peer_address_is_rejected() {
         one.send(NodeId(3), Purpose::Raft, 7, body(1)),
         Err(CallError::Unreachable(..))
     ));
-    assert!(handler.came.lock().is_empty());
+    assert!(handler.received.lock().is_empty());
 }
 
 #[tokio::test]
@@ -442,7 +442,7 @@ async fn full_link_returns_busy_and_recovers() {
     for (number, call) in (0..).zip(calls.drain(..)) {
         assert_eq!(call.await.unwrap(), body(number));
     }
-    until("all queued frames arrive", || handler.came.lock().len() == queued).await;
+    until("all queued frames arrive", || handler.received.lock().len() == queued).await;
     assert_eq!(
         one.call(TWO, Purpose::Commands, ECHO, body(1), TIMEOUT).await.unwrap(),
         body(1)

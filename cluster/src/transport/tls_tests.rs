@@ -61,7 +61,7 @@ async fn nodes_with_the_same_ca_connect() {
         body
     );
     assert_eq!(one.probe(TWO).await, Ok(200));
-    assert_eq!(handler.came.lock()[0].0.node, ONE);
+    assert_eq!(handler.received.lock()[0].0.node, ONE);
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_secs() as i64;
     let days = (one.not_after_unix().unwrap() - now) / 86_400;
     assert!((728..=730).contains(&days), "{days}");
@@ -87,7 +87,7 @@ async fn different_ca_is_rejected_in_both_directions() {
     three.set_peers(peer(ONE, one.local_addr()));
     let why = unreachable(three.probe(ONE).await);
     assert!(why.contains("alert") || why.contains("during the handshake"), "{why}");
-    assert!(handler_of_one.came.lock().is_empty() && handler_of_two.came.lock().is_empty());
+    assert!(handler_of_one.received.lock().is_empty() && handler_of_two.received.lock().is_empty());
 }
 
 #[tokio::test]
@@ -153,7 +153,7 @@ async fn plaintext_and_tls_nodes_cannot_connect() {
         .await
         .expect("the connection is closed");
     assert!(!answer.windows(8).any(|bytes| bytes == b"kaiwalnk"));
-    assert!(handler_of_plain.came.lock().is_empty() && handler_of_secure.came.lock().is_empty());
+    assert!(handler_of_plain.received.lock().is_empty() && handler_of_secure.received.lock().is_empty());
 }
 
 /// Connects as node 2 with the given TLS versions, and returns whether the handshake succeeded. The client presents its

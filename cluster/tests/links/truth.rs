@@ -50,7 +50,7 @@ struct State {
     lives: BTreeMap<u64, Life>,
     /// The number of the last frame received on each connection.
     last: BTreeMap<(u64, Caller, u8), u64>,
-    came: BTreeSet<(u64, u64)>,
+    received: BTreeSet<(u64, u64)>,
     /// The time of the last successful call, by caller and callee.
     answered: BTreeMap<(u64, u64), Duration>,
     stops: bool,
@@ -148,7 +148,7 @@ impl Truth {
         state.demand(number > before, || {
             format!("node {at}: frame {number} of {from:?} arrived after frame {before}")
         });
-        let is_new = state.came.insert((from.node.0, number));
+        let is_new = state.received.insert((from.node.0, number));
         state.demand(is_new, || {
             format!("node {at}: frame {number} of {from:?} arrived twice")
         });
@@ -233,13 +233,13 @@ impl Truth {
         self.0.lock().note("busy", &[]);
     }
 
-    /// Checks that every node received a reply from every other node within the duration `lately` before `now`.
-    pub(super) fn demand_service(&self, lately: Duration, now: Duration) {
+    /// Checks that every node received a reply from every other node within `window` before `now`.
+    pub(super) fn demand_service(&self, window: Duration, now: Duration) {
         let state = &mut *self.0.lock();
         for from in super::NODES {
             for to in super::NODES.into_iter().filter(|&to| to != from) {
                 let last = state.answered.get(&(from, to)).copied();
-                state.demand(last.is_some_and(|last| last + lately >= now), || {
+                state.demand(last.is_some_and(|last| last + window >= now), || {
                     format!("node {from} has had no reply from node {to} since {last:?}")
                 });
             }

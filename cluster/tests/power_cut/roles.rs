@@ -43,8 +43,8 @@ fn say(kind: &str, number: u64) {
 
 pub(super) fn parse(line: &str) -> Option<(String, u64)> {
     // The test harness may have printed a prefix on the same line.
-    let (_, said) = line.split_once(MARK)?;
-    let (kind, number) = said.trim().split_once(' ')?;
+    let (_, report) = line.split_once(MARK)?;
+    let (kind, number) = report.trim().split_once(' ')?;
     Some((kind.to_owned(), number.parse().ok()?))
 }
 

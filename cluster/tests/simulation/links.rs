@@ -208,7 +208,7 @@ impl Net {
     /// Breaks the connections between two nodes, which can reconnect immediately. If `lingers` is true, the receiving
     /// handlers are not notified of the disconnect.
     pub(super) fn reset(&self, one: NodeId, other: NodeId, lingers: bool) {
-        let mut told = Vec::new();
+        let mut to_notify = Vec::new();
         {
             let mut state = self.state.lock();
             for (here, peer) in [(one, other), (other, one)] {
@@ -219,7 +219,7 @@ impl Net {
             let broken = state.forget_connections(|from, to| (from, to) == (one, other) || (from, to) == (other, one));
             for (from, to, connection) in broken {
                 let caller = Caller { node: from, connection };
-                told.extend(
+                to_notify.extend(
                     state
                         .endpoints
                         .get(&to)
@@ -228,7 +228,8 @@ impl Net {
             }
         }
         if !lingers {
-            told.into_iter()
+            to_notify
+                .into_iter()
                 .for_each(|(handler, caller)| handler.on_disconnect(caller));
         }
     }

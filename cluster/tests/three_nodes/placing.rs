@@ -43,12 +43,12 @@ async fn settled(
     }
 }
 
-/// Asserts that each shard's voters have all the expected commands (`said`), and that no other node stores rows for the
+/// Asserts that each shard's voters have all the expected `commands`, and that no other node stores rows for the
 /// shard.
-async fn all_is_where_it_belongs(cluster: &Cluster, voters: &BTreeMap<ShardId, BTreeSet<NodeId>>, said: &[String]) {
+async fn all_is_where_it_belongs(cluster: &Cluster, voters: &BTreeMap<ShardId, BTreeSet<NodeId>>, commands: &[String]) {
     for (shard, voters) in voters {
         let holders: Vec<u64> = voters.iter().map(|node| node.0).collect();
-        cluster.assert_equal(*shard, &holders, said).await;
+        cluster.assert_equal(*shard, &holders, commands).await;
         for node in cluster.running().into_iter().filter(|node| !holders.contains(node)) {
             cluster
                 .wait("the old replica to be deleted", || {
@@ -68,7 +68,7 @@ async fn replicas_follow_the_placement_policy_and_every_node_serves_them() {
         config.snapshot_entries = 20;
     })
     .await;
-    let mut said = Vec::new();
+    let mut commands = Vec::new();
     let mut numbers = (0..).step_by(30);
     let mut say = async |cluster: &Cluster| {
         // Propose through every node, whether or not it hosts the shard.
@@ -76,12 +76,12 @@ async fn replicas_follow_the_placement_policy_and_every_node_serves_them() {
         for shard in SHARDS.map(ShardId) {
             for node in cluster.running() {
                 let by: Vec<String> = propose_each(&cluster.shards(node), shard, from..from + 6).await;
-                said.extend(by);
+                commands.extend(by);
             }
         }
-        said.sort();
-        said.dedup();
-        said.clone()
+        commands.sort();
+        commands.dedup();
+        commands.clone()
     };
     say(&cluster).await;
     for node in [4, 5] {

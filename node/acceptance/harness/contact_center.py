@@ -128,8 +128,8 @@ class ContactCenter(Cluster):
     def visitor(self, text, **attributes):
         """Starts a web chat and keeps the customer connected until the context exits."""
         token = self.token("customer", "visitor")
-        said = {"channel": "web_chat", "attributes": attributes, "message": {"text": text}}
-        conversation = self.ask("POST", "/v1/conversations", said, token)["receipt"]["conversation"]
+        body = {"channel": "web_chat", "attributes": attributes, "message": {"text": text}}
+        conversation = self.ask("POST", "/v1/conversations", body, token)["receipt"]["conversation"]
         # A visitor who leaves before the node has subscribed them to the conversation is never seen leaving.
         with self.connection(token, expected=conversation):
             yield
@@ -174,10 +174,10 @@ class ContactCenter(Cluster):
 
     def files(self, conversation):
         """Returns the contents of the files that the customer has sent."""
-        said = [entry["content"] for entry in self.entries(conversation)]
+        contents = [entry["content"] for entry in self.entries(conversation)]
         links = [
             self.ask("GET", f"/v1/files/{one['file']}/link")
-            for one in said
+            for one in contents
             if one["kind"] == "file" and one["author"] == {"role": "customer"}
         ]
         return [request("GET", self.url + link["url"]).require().content for link in links]
@@ -188,9 +188,11 @@ class ContactCenter(Cluster):
 
     def heard(self, conversation):
         """Returns the texts of the customer's messages, in order."""
-        said = [entry["content"] for entry in self.entries(conversation)]
+        contents = [entry["content"] for entry in self.entries(conversation)]
         return [
-            one["body"]["text"] for one in said if one["kind"] == "message" and one["author"] == {"role": "customer"}
+            one["body"]["text"]
+            for one in contents
+            if one["kind"] == "message" and one["author"] == {"role": "customer"}
         ]
 
     def delivered(self, conversation, to="device"):
@@ -200,5 +202,5 @@ class ContactCenter(Cluster):
 
     def undelivered(self):
         """Returns the reason for the first delivery failure in the last accepted conversation, or `None`."""
-        said = [entry["content"] for entry in self.entries(self.last)]
-        return next((one["why"] for one in said if one["kind"] == "undelivered"), None)
+        contents = [entry["content"] for entry in self.entries(self.last)]
+        return next((one["why"] for one in contents if one["kind"] == "undelivered"), None)

@@ -177,19 +177,19 @@ class Chat:
 
     def __init__(self, cluster, queue, text):
         self.cluster, self.token = cluster, cluster.token("customer", secrets.token_hex(4))
-        said = {"channel": "web_chat", "attributes": {"to": queue}, "message": {"text": text}}
-        self.id = cluster.ask("POST", "/v1/conversations", said, self.token)["conversation"]["conversation"]
+        body = {"channel": "web_chat", "attributes": {"to": queue}, "message": {"text": text}}
+        self.id = cluster.ask("POST", "/v1/conversations", body, self.token)["conversation"]["conversation"]
         self.path = f"/v1/conversations/{self.id}"
 
     def view(self):
         return self.cluster.ask("GET", self.path, token=self.cluster.sue)
 
     def texts(self, kind="message"):
-        said = [
+        contents = [
             entry["content"]
             for entry in self.cluster.ask("GET", f"{self.path}/entries?limit=500", token=self.cluster.sue)["entries"]
         ]
-        bodies = [one["body"] for one in said if one["kind"] == kind and one.get("author") != {"role": "customer"}]
+        bodies = [one["body"] for one in contents if one["kind"] == kind and one.get("author") != {"role": "customer"}]
         return [json.loads(body["text"])["text"] if body.get("media_type") == RICH else body["text"] for body in bodies]
 
     def hears(self, words):
@@ -394,9 +394,9 @@ def by_messenger(cluster, bots):
             "chat": {"id": 7, "type": "private"},
             "from": {"id": 7, "first_name": "Hana"},
         }
-        said = {"update_id": number, "message": message | {"text": text}}
+        update = {"update_id": number, "message": message | {"text": text}}
         headers = {"x-telegram-bot-api-secret-token": "the-gateway-secret"}
-        request("POST", f"{cluster.url}/v1/channels/{cluster.tenant}/telegram", None, said, headers).require()
+        request("POST", f"{cluster.url}/v1/channels/{cluster.tenant}/telegram", None, update, headers).require()
         until("the replies reach Telegram", lambda: len(bots.shop.sent) == answers)
     article, question, _ = bots.shop.sent
     assert "30日以内" in article["text"] and question["reply_markup"]["keyboard"][0] == [{"text": "はい"}]

@@ -93,8 +93,8 @@ class Carrier:
         # A receipt can overtake the response that carries its ID, and Kannel drops receipts for unknown IDs.
         while self.holds_receipts or f"[FID:{number}]".encode() not in self.access_log.read_bytes():
             await asyncio.sleep(0.05)
-        said = f"id:{number} sub:001 dlvrd:001 submit date:2612240000 done date:2612240000 stat:DELIVRD err:000 text:"
-        await self.gateway.deliver_sm("110", said.encode(), source_addr=customer, esm_class=4)
+        dlr = f"id:{number} sub:001 dlvrd:001 submit date:2612240000 done date:2612240000 stat:DELIVRD err:000 text:"
+        await self.gateway.deliver_sm("110", dlr.encode(), source_addr=customer, esm_class=4)
 
     def write(self, text, number=CUSTOMER, part=None):
         """Delivers a customer's message. For a multipart message, `part` is `(segment number, segment count)`."""
@@ -160,9 +160,9 @@ class Gateway:
     def read(self):
         """Returns the messages on the customer's phone, with multipart messages reassembled."""
         whole, parts = [], {}
-        for said, coding, _ in list(self.carrier.sent):
-            header = said[: said[0] + 1] if said[:2] == b"\x05\x00" else b""
-            text = said[len(header) :].decode("utf-16-be" if coding == 8 else "latin-1")
+        for data, coding, _ in list(self.carrier.sent):
+            header = data[: data[0] + 1] if data[:2] == b"\x05\x00" else b""
+            text = data[len(header) :].decode("utf-16-be" if coding == 8 else "latin-1")
             if not header:
                 whole.append(text)
                 continue
@@ -202,17 +202,17 @@ def test_conversation_continues_through_a_failover(cluster, gateway):
     note("the agent sees that the reply was delivered")
     dead = cluster.kill_leader()
     note(f"killed the leader (node {dead})")
-    said = [f"message {number}" for number in range(5)]
-    for number, text in enumerate(said):
+    texts = [f"message {number}" for number in range(5)]
+    for number, text in enumerate(texts):
         gateway.carrier.write(text, ["819000000001", "09000000001", "+819000000001"][number % 3])
         cluster.say(conversation, f"to {text}")
     heard = until(
         "all inbound messages are received",
         lambda: len(cluster.heard(conversation)) > 5 and cluster.heard(conversation),
     )
-    assert sorted(heard[1:]) == said, heard
+    assert sorted(heard[1:]) == texts, heard
     until("all replies reach the phone", lambda: len(gateway.read()) > 5)
-    replies = [f"to {text}" for text in said]
+    replies = [f"to {text}" for text in texts]
     # Kannel can reorder what it has accepted (findings/kannel_sends_its_backlog_newest_first.sh),
     # so order is checked at its input.
     assert gateway.accepted()[parts:] == replies, gateway.accepted()
@@ -282,8 +282,8 @@ def test_campaign(cluster, gateway):
     sending = cluster.sandbox.spawn("campaign", *command, env=node.environment, stdout=subprocess.PIPE, text=True)
     # The campaign sends only while agents are available to handle the replies.
     until("the campaign has finished", lambda: cluster.ask("POST", "/v1/me/sign-in", {}) and sending.poll() is not None)
-    told = sending.communicate()[0].strip().splitlines()[-1]
-    assert told == "1 no_consent, 2 sent"
+    summary = sending.communicate()[0].strip().splitlines()[-1]
+    assert summary == "1 no_consent, 2 sent"
     until("both consenting recipients receive the message", lambda: len(gateway.read()) == before + 2)
     assert sorted(gateway.read()[before:]) == [f"Good day, Hana {at}. Your parcel comes tomorrow." for at in range(2)]
     gateway.carrier.write("STOP", numbers[1].lstrip("+"))

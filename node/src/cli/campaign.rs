@@ -149,7 +149,7 @@ async fn send(args: &CampaignArgs) -> Result<(), CliError> {
         ));
     }
     let mut outcomes: BTreeMap<String, usize> = BTreeMap::new();
-    let mut told = Instant::now();
+    let mut reported_at = Instant::now();
     while !left.is_empty() {
         let mut later = BTreeMap::new();
         for (line, (person, recipient)) in left {
@@ -168,8 +168,8 @@ async fn send(args: &CampaignArgs) -> Result<(), CliError> {
                 }
                 Outcome::Asleep => _ = later.insert(line, (person, recipient)),
             }
-            if told.elapsed() > Duration::from_secs(10) {
-                told = Instant::now();
+            if reported_at.elapsed() > Duration::from_secs(10) {
+                reported_at = Instant::now();
                 print_line(&summary(&outcomes, later.len()));
             }
         }

@@ -261,7 +261,7 @@ async fn export(tenant: &str, args: &AdminArgs) -> Result<(), CliError> {
     let row = named(&admin, tenant).await?;
     let mut answer = get_with_retry(&admin, &format!("/v1/admin/tenants/{}/policy", row.id)).await?;
     let policy: PolicyBody = read(answer["policy"].take())?;
-    let mut said = Vec::new();
+    let mut contents = Vec::new();
     let mut secrets = Vec::new();
     for kind in KINDS {
         let resources = resources(&admin, row.id, kind.word).await?.into_iter();
@@ -270,7 +270,7 @@ async fn export(tenant: &str, args: &AdminArgs) -> Result<(), CliError> {
             continue;
         }
         let kind = kind.word.to_owned();
-        said.extend(resources.map(|(name, resource)| {
+        contents.extend(resources.map(|(name, resource)| {
             (
                 ResourceId {
                     kind: kind.clone(),
@@ -286,7 +286,7 @@ async fn export(tenant: &str, args: &AdminArgs) -> Result<(), CliError> {
         policy: &policy.into(),
         agents: &agents.map(|row| (row.id, row.settings.into())).collect(),
         with_agents: true,
-        resources: &said,
+        resources: &contents,
     };
     print_line(text.write().trim_end());
     if !secrets.is_empty() {
@@ -354,7 +354,7 @@ async fn apply(
     file: &TenantFile,
     wanted: Option<TenantId>,
     LoadOptions { dry_run, force }: LoadOptions,
-    tell: impl Fn(&str),
+    report: impl Fn(&str),
 ) -> Result<(TenantId, Existing), CliError> {
     let rows = match (tenants(admin).await, wanted) {
         // Only the operator can list tenants.
@@ -388,7 +388,7 @@ async fn apply(
     };
     if let Some(before) = &before {
         let plan = file.plan(before).map_err(|error| CliError::Failed(error.into()))?;
-        check_routable(admin, tenant, file, (before, &plan), (dry_run, force), &tell).await?;
+        check_routable(admin, tenant, file, (before, &plan), (dry_run, force), &report).await?;
     }
     references_resolved(admin, known.map(|row| row.id), file, before.as_ref()).await?;
     if known.is_none_or(|row| row.name != file.name) {
@@ -398,7 +398,7 @@ async fn apply(
                 .call_until_done(Method::PUT, &path, Some(&json!({ "name": file.name })))
                 .await?;
         }
-        tell(&format!("tenant {}", file.name));
+        report(&format!("tenant {}", file.name));
     }
     let there = known.is_some() || !dry_run;
     let existing = match before {
@@ -407,14 +407,14 @@ async fn apply(
         None => Existing::default(),
     };
     for (kind, old, new) in file.renames(&existing) {
-        tell(&format!("{kind} {old} renamed to {new}"));
+        report(&format!("{kind} {old} renamed to {new}"));
     }
     let plan = file.plan(&existing).map_err(|error| CliError::Failed(error.into()))?;
-    load_policy(admin, (tenant, there), file, &plan, dry_run, &tell).await?;
+    load_policy(admin, (tenant, there), file, &plan, dry_run, &report).await?;
     // Agents refer to roles and teams, and other resources may refer to agents.
     let (membership, others): (Vec<_>, Vec<_>) =
         (plan.resources.iter()).partition(|(resource, _)| [ROLE_KIND, TEAM_KIND].contains(&resource.kind.as_str()));
-    load_resources(admin, (tenant, there), &membership, dry_run, &tell).await?;
+    load_resources(admin, (tenant, there), &membership, dry_run, &report).await?;
     for (path, body, what) in calls(tenant, &plan) {
         if !dry_run {
             admin
@@ -422,9 +422,9 @@ async fn apply(
                 .await
                 .map_err(|error| within(&what, error))?;
         }
-        tell(&what);
+        report(&what);
     }
-    load_resources(admin, (tenant, there), &others, dry_run, &tell).await?;
+    load_resources(admin, (tenant, there), &others, dry_run, &report).await?;
     Ok((tenant, existing))
 }
 
@@ -434,19 +434,19 @@ async fn load_resources(
     (tenant, there): (TenantId, bool),
     wanted: &[&(ResourceId, Value)],
     dry_run: bool,
-    tell: &impl Fn(&str),
+    report: &impl Fn(&str),
 ) -> Result<(), CliError> {
     let kinds: BTreeSet<&str> = wanted.iter().map(|(resource, _)| resource.kind.as_str()).collect();
     let mut known = BTreeMap::new();
     for kind in kinds.into_iter().filter(|_| there) {
-        for (name, said) in resources(admin, tenant, kind).await? {
+        for (name, content) in resources(admin, tenant, kind).await? {
             let kind = kind.to_owned();
-            known.insert(ResourceId { kind, name }, said);
+            known.insert(ResourceId { kind, name }, content);
         }
     }
     let changed = wanted.iter().copied();
     let changed: Vec<_> = changed
-        .filter(|(resource, said)| known.get(resource) != Some(said))
+        .filter(|(resource, content)| known.get(resource) != Some(content))
         .collect();
     let mut rest = changed.as_slice();
     while !dry_run && !rest.is_empty() {
@@ -457,14 +457,14 @@ async fn load_resources(
         });
         let (some, later) = rest.split_at(fitting.count().max(1));
         rest = later;
-        let change = |(resource, said): &&(ResourceId, Value)| json!({ "kind": resource.kind, "name": resource.name, "resource": said });
+        let change = |(resource, content): &&(ResourceId, Value)| json!({ "kind": resource.kind, "name": resource.name, "resource": content });
         let changes: Vec<Value> = some.iter().map(change).collect();
         let body = json!({ "changes": changes, "note": "kaiwa tenant load" });
         let path = format!("/v1/admin/tenants/{tenant}/resources");
         let saved = admin.call_until_done(Method::POST, &path, Some(&body)).await;
         saved.map_err(|error| within("resources", error))?;
     }
-    changed.iter().for_each(|(resource, _)| tell(&resource.to_string()));
+    changed.iter().for_each(|(resource, _)| report(&resource.to_string()));
     Ok(())
 }
 
@@ -481,8 +481,8 @@ async fn references_resolved(
         None => file.plan(&Existing::default()),
     };
     let plan = plan.map_err(|error| CliError::Failed(error.into()))?;
-    for (resource, said) in &plan.resources {
-        let needs = Kind::named(&resource.kind).map(|kind| (kind.needs)(said));
+    for (resource, content) in &plan.resources {
+        let needs = Kind::named(&resource.kind).map(|kind| (kind.needs)(content));
         for needed in needs.into_iter().flatten() {
             let Needed::Resource(needed) = needed else { continue };
             let is_there = plan.resources.iter().any(|(other, _)| *other == needed)
@@ -521,7 +521,7 @@ async fn check_routable(
     file: &TenantFile,
     (existing, plan): (&Existing, &Plan),
     (dry_run, force): (bool, bool),
-    tell: &impl Fn(&str),
+    report: &impl Fn(&str),
 ) -> Result<(), CliError> {
     let base = format!("/v1/admin/tenants/{tenant}/policy");
     let mut policy = json!(PolicyBody::from(&plan.policy));
@@ -537,7 +537,7 @@ async fn check_routable(
     }
     stranded.extend(maybe_renamed(file, existing));
     if dry_run || force {
-        stranded.iter().for_each(|one| tell(&format!("warning: {one}")));
+        stranded.iter().for_each(|one| report(&format!("warning: {one}")));
         return Ok(());
     }
     let what = format!(
@@ -610,10 +610,10 @@ async fn load_policy(
     file: &TenantFile,
     plan: &Plan,
     dry_run: bool,
-    tell: &impl Fn(&str),
+    report: &impl Fn(&str),
 ) -> Result<(), CliError> {
     if !there {
-        tell("policy would be created");
+        report("policy would be created");
         return Ok(());
     }
     let mut body = json!(PolicyBody::from(&plan.policy));
@@ -626,9 +626,9 @@ async fn load_policy(
         .map_err(|error| within("policy", error))?;
     let changes = counted(saved["changes"].as_array().map_or(0, Vec::len), "change");
     let version = saved["version"].as_u64().map(|version| format!(" version {version}"));
-    tell(&format!("policy{}: {changes}", version.unwrap_or_default()));
+    report(&format!("policy{}: {changes}", version.unwrap_or_default()));
     if dry_run {
-        print_changes(&saved["changes"], tell);
+        print_changes(&saved["changes"], report);
     }
     Ok(())
 }
@@ -872,9 +872,9 @@ async fn show(tenant: Option<&str>, args: &AdminArgs) -> Result<(), CliError> {
     print_json(&whole)
 }
 
-/// Lints a tenant file's policy and agents without contacting a cluster. Passes each finding to `tell`, and returns the
+/// Lints a tenant file's policy and agents without contacting a cluster. Passes each finding to `report`, and returns the
 /// number of errors.
-pub(super) fn lint_file(file: &TenantFile, mut tell: impl FnMut(FindingBody)) -> usize {
+pub(super) fn lint_file(file: &TenantFile, mut report: impl FnMut(FindingBody)) -> usize {
     let plan = file.standalone_plan();
     let accounts = plan.channel_accounts();
     let agents: BTreeMap<AgentId, AgentSettings> = plan.agents.into_iter().collect();
@@ -884,18 +884,18 @@ pub(super) fn lint_file(file: &TenantFile, mut tell: impl FnMut(FindingBody)) ->
     }
     findings
         .iter()
-        .for_each(|finding| tell(finding.to_body_with_line(&file.places)));
+        .for_each(|finding| report(finding.to_body_with_line(&file.places)));
     findings.iter().filter(|one| one.severity == Severity::Error).count()
 }
 
-pub(super) fn print_changes(changes: &Value, tell: &impl Fn(&str)) {
+pub(super) fn print_changes(changes: &Value, report: &impl Fn(&str)) {
     for change in changes.as_array().into_iter().flatten() {
         let change = Change {
             path: change["path"].as_str().unwrap_or_default().to_owned(),
             before: change.get("before").cloned(),
             after: change.get("after").cloned(),
         };
-        tell(&change.to_string());
+        report(&change.to_string());
     }
 }
 

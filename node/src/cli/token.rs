@@ -60,8 +60,8 @@ pub(super) struct IssueArgs {
 }
 
 /// Parses a `NAME=VALUE` argument. The value becomes a number or boolean if it parses as one, and a string otherwise.
-fn attribute(said: &str) -> Result<(String, Attribute), String> {
-    let (name, value) = said.split_once('=').ok_or("expected NAME=VALUE")?;
+fn attribute(argument: &str) -> Result<(String, Attribute), String> {
+    let (name, value) = argument.split_once('=').ok_or("expected NAME=VALUE")?;
     let value = serde_json::from_str(value).unwrap_or_else(|_| Attribute::Text(value.to_owned()));
     Ok((name.to_owned(), value))
 }

@@ -96,7 +96,7 @@ fn offered() -> (State, History) {
             .expect("applied");
         events
             .iter()
-            .for_each(|told| history.observe(&told.event).expect("in order"));
+            .for_each(|emitted| history.observe(&emitted.event).expect("in order"));
     }
     check(&state).expect("invariants hold");
     history

@@ -38,44 +38,44 @@ pub fn explain_assignment(offer: &Offer, why: &Explanation, names: &impl Names) 
     if is_manual(why) {
         return vec![format!("The conversation was assigned to {agent}: {}.", why.tie_break)];
     }
-    let mut said = vec![format!(
+    let mut sentences = vec![format!(
         "{agent} was chosen from {} of queue {queue}, using policy version {}.",
         counted(why.considered, "member"),
         why.policy_version
     )];
     if !why.removed.is_empty() {
-        said.push(format!("Ruled out: {}.", removed(&why.removed)));
+        sentences.push(format!("Ruled out: {}.", removed(&why.removed)));
     }
     if !why.tie_break.is_empty() {
-        said.push(format!("Deciding factor: {}.", why.tie_break));
+        sentences.push(format!("Deciding factor: {}.", why.tie_break));
     }
     let best: Vec<String> = (why.best.iter())
         .map(|(agent, score)| format!("{} ({score})", names.agent(*agent)))
         .collect();
     if best.len() > 1 {
-        said.push(format!("Top candidates and their scores: {}.", best.join(", ")));
+        sentences.push(format!("Top candidates and their scores: {}.", best.join(", ")));
     }
     if offer.tier > 0 {
-        said.push(format!(
+        sentences.push(format!(
             "{agent} is in overflow ring {}, which was open or shared.",
             offer.tier
         ));
     }
     if offer.relaxed != 0 {
         let steps = counted(offer.relaxed.count_ones(), "step");
-        said.push(format!("The skill requirements had been relaxed by {steps}."));
+        sentences.push(format!("The skill requirements had been relaxed by {steps}."));
     }
     if why.batch > 1 {
-        said.push(format!(
+        sentences.push(format!(
             "{} were matched in one batch. This match contributed {} to the score gained by batching.",
             counted(why.batch.into(), "conversation"),
             why.batch_gain
         ));
     }
     if let Some(estimate) = why.estimate {
-        said.push(format!("Estimated wait on joining the queue: {}.", wait(estimate)));
+        sentences.push(format!("Estimated wait on joining the queue: {}.", wait(estimate)));
     }
-    said
+    sentences
 }
 
 /// Returns whether the conversation was assigned without comparing agents, for example manually or by resuming it.
@@ -123,13 +123,13 @@ pub fn explain_not_chosen(
 /// also say whether that agent is eligible.
 pub fn explain_waiting(why: &WaitDiagnosis, now_ms: Millis, names: &impl Names) -> Vec<String> {
     let queue = names.queue(why.queue);
-    let mut said = vec![match why.ahead {
+    let mut sentences = vec![match why.ahead {
         0 => format!("The conversation is next in queue {queue}."),
         1 => format!("1 conversation is ahead in queue {queue}."),
         ahead => format!("{ahead} conversations are ahead in queue {queue}."),
     }];
     for reason in &why.withheld {
-        said.push(
+        sentences.push(
             match *reason {
                 "pick_only" => "The queue does not assign email and messaging automatically. An agent must pick it.",
                 "held" => "The customer has disconnected but keeps their position in the queue.",
@@ -142,25 +142,25 @@ pub fn explain_waiting(why: &WaitDiagnosis, now_ms: Millis, names: &impl Names) 
         );
     }
     if why.closed {
-        said.push(format!("Queue {queue} is closed."));
+        sentences.push(format!("Queue {queue} is closed."));
     }
     if let Some(agent) = why.awaited {
         let until = why
             .awaited_until_ms
             .map(|until_ms| format!(" until {}", clock(until_ms)));
-        said.push(format!(
+        sentences.push(format!(
             "The conversation is reserved for {}{}.",
             names.agent(agent),
             until.unwrap_or_default()
         ));
     }
-    said.push(match (why.eligible, why.considered) {
+    sentences.push(match (why.eligible, why.considered) {
         (0, 0) => format!("Queue {queue} has no agents."),
         (0, _) => format!("No agent can take the conversation now: {}.", removed(&why.removed)),
         (some, _) => format!("{} can take the conversation now.", counted(some, "agent")),
     });
     if let Some(step) = &why.next_step {
-        said.push(next_step(step, now_ms));
+        sentences.push(next_step(step, now_ms));
     }
     // The estimate assumes that any eligible agent can take the conversation, so omit it if the conversation is
     // withheld or reserved.
@@ -168,20 +168,20 @@ pub fn explain_waiting(why: &WaitDiagnosis, now_ms: Millis, names: &impl Names) 
         .estimate
         .filter(|_| why.withheld.is_empty() && why.awaited.is_none())
     {
-        said.push(format!("Estimated remaining wait: {}.", wait(estimate)));
+        sentences.push(format!("Estimated remaining wait: {}.", wait(estimate)));
     }
     if let Some(one) = &why.agent {
         let who = names.agent(one.agent);
         if one.reasons.is_empty() {
-            said.push(format!("{who} can take the conversation now."));
+            sentences.push(format!("{who} can take the conversation now."));
         }
-        said.extend(
+        sentences.extend(
             one.reasons
                 .iter()
                 .map(|failed| format!("{who} {}.", reason(failed, names))),
         );
     }
-    said
+    sentences
 }
 
 fn next_step(step: &NextStep, now_ms: Millis) -> String {

@@ -63,10 +63,10 @@ impl RecentArrivals {
         let count: u64 = (0..=PRIORITY_MAX)
             .map(|priority| {
                 let at = usize::from(priority);
-                let came = u64::from(self.now[at]) + u64::from(self.before[at]);
-                match came {
+                let arrivals = u64::from(self.now[at]) + u64::from(self.before[at]);
+                match arrivals {
                     0 => 0,
-                    _ => came * (0..PARTS).map(|part| before(priority, part)).sum::<u64>(),
+                    _ => arrivals * (0..PARTS).map(|part| before(priority, part)).sum::<u64>(),
                 }
             })
             .sum();

@@ -174,7 +174,7 @@ impl Index {
     fn holds(&self, handle: u32, rule: ShareRule, now_ms: Millis) -> (bool, String, Option<Millis>) {
         let queue = &self.queues[handle as usize];
         let length = queue.lanes.len();
-        let said = |holds: bool, is: String, rule: String| {
+        let describe = |holds: bool, is: String, rule: String| {
             let now = if holds { "" } else { "no longer " };
             format!("{is}, {now}{rule}")
         };
@@ -183,7 +183,7 @@ impl Index {
                 let holds = length > u64::from(most);
                 (
                     holds,
-                    said(
+                    describe(
                         holds,
                         format!("the queue length is {length}"),
                         format!("more than {most}"),
@@ -199,7 +199,7 @@ impl Index {
                 let is = format!("the longest wait is {wait_ms} ms");
                 (
                     holds,
-                    said(holds, is, format!("above {most_ms} ms")),
+                    describe(holds, is, format!("above {most_ms} ms")),
                     later_ms.filter(|_| !holds),
                 )
             }
@@ -208,7 +208,7 @@ impl Index {
                 let enough = offered >= SERVICE_LEVEL_SAMPLE_MIN;
                 let holds = enough && u64::from(within) * 100 < u64::from(percent) * u64::from(offered);
                 let is = format!("{within} of {offered} answered within the SLA threshold");
-                (holds, said(holds, is, format!("below {percent}%")), None)
+                (holds, describe(holds, is, format!("below {percent}%")), None)
             }
             ShareRule::EstimatedWaitAboveMs(most_ms) => {
                 let facts = self.facts_for_newcomer(handle, queue.rings_unshared);
@@ -220,7 +220,7 @@ impl Index {
                     Some(estimate) => format!("the estimated wait is {} ms", estimate.p50_ms),
                     None => "the wait cannot be estimated".to_owned(),
                 };
-                (holds, said(holds, is, format!("above {most_ms} ms")), None)
+                (holds, describe(holds, is, format!("above {most_ms} ms")), None)
             }
         }
     }

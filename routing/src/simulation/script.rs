@@ -89,7 +89,7 @@ impl World {
     pub(super) fn closed<S: Sink>(&mut self, mut visit: Visit, outcome: CloseOutcome, sink: &mut S) {
         let (id, now_ms) = (visit.id(), self.now_ms);
         visit.unassigned(now_ms);
-        if !std::mem::replace(&mut visit.told, true) {
+        if !std::mem::replace(&mut visit.is_reported, true) {
             sink.ended(&visit.clone().outcome(now_ms, End::Closed(outcome)));
         }
         let reopens = visit.arrival.story.get(visit.step);

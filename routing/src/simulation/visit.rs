@@ -31,7 +31,7 @@ pub(super) struct Visit {
     pub arrived_at_ms: Millis,
     /// The value of the simulator's step counter when the conversation arrived. It is used to detect offers made
     /// immediately on arrival.
-    pub came: u64,
+    pub arrival_step: u64,
     pub waits: bool,
     pub queue: Option<QueueId>,
     pub offered_at_ms: Option<Millis>,
@@ -54,15 +54,15 @@ pub(super) struct Visit {
     pub begun: u32,
     /// Whether the conversation's outcome has been reported. This prevents a second report when a reopened conversation
     /// closes again.
-    pub told: bool,
+    pub is_reported: bool,
 }
 
 impl Visit {
-    pub(super) fn new(arrival: Arrival, arrived_at_ms: Millis, came: u64) -> Self {
+    pub(super) fn new(arrival: Arrival, arrived_at_ms: Millis, arrival_step: u64) -> Self {
         Self {
             arrival,
             arrived_at_ms,
-            came,
+            arrival_step,
             waits: false,
             queue: None,
             offered_at_ms: None,
@@ -76,7 +76,7 @@ impl Visit {
             step: 0,
             step_over_ms: 0,
             begun: 0,
-            told: false,
+            is_reported: false,
         }
     }
 
@@ -98,7 +98,7 @@ impl Visit {
     pub(super) fn offered(&mut self, at_ms: Millis, happened: u64) -> u32 {
         if self.offers == 0 {
             self.offered_at_ms = Some(at_ms);
-            self.offered_at_once = self.came == happened;
+            self.offered_at_once = self.arrival_step == happened;
         }
         self.offers += 1;
         self.offers - 1

@@ -349,13 +349,13 @@ fn emit_update(before: Option<&Conversation>, after: &Conversation, events: &mut
 }
 
 /// Emits `TimerCleared` for each removed timer, and `TimerSet` for each new or rescheduled timer.
-pub(super) fn emit_timer_changes(before: &[Due], after: &[Due], told: &mut Vec<Event>) {
+pub(super) fn emit_timer_changes(before: &[Due], after: &[Due], events: &mut Vec<Event>) {
     let stays = |timer: Timer| after.iter().any(|due| due.timer == timer);
     for due in before.iter().filter(|due| !stays(due.timer)) {
-        told.push(Event::TimerCleared { timer: due.timer });
+        events.push(Event::TimerCleared { timer: due.timer });
     }
     for due in after.iter().filter(|due| !before.contains(due)) {
-        told.push(Event::TimerSet(*due));
+        events.push(Event::TimerSet(*due));
     }
 }
 

@@ -40,7 +40,7 @@ pub(crate) struct Draft<'a> {
     /// The principal from the command's idempotency key, if it has one.
     by: Option<&'a Principal>,
     /// The author and the note to record with a new routing policy version, if the command supplies them.
-    pub(super) said: Option<(Principal, String)>,
+    pub(super) policy_note: Option<(Principal, String)>,
     /// Whether the command delivers a message from an asynchronous channel (email, SMS, messaging). Such a message is
     /// accepted even if its queue is closed or full.
     pub(super) asynchronous: bool,
@@ -120,7 +120,7 @@ impl<'a> Draft<'a> {
             index,
             at_ms,
             by,
-            said: None,
+            policy_note: None,
             asynchronous: false,
             changes,
         }
@@ -320,7 +320,7 @@ impl<'a> Draft<'a> {
 
     /// Sets the author and the note for the policy version that this command creates.
     pub(super) fn note(&mut self, by: &Principal, note: &str) {
-        self.said = Some((by.clone(), note.to_owned()));
+        self.policy_note = Some((by.clone(), note.to_owned()));
     }
 
     pub(super) fn expire_windows(&mut self, keys: Vec<super::idempotency::WindowKey>) {

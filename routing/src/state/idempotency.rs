@@ -88,11 +88,11 @@ impl CommandFingerprint {
                 parts.iter().fold(begin, |before, part| xxh3_64_with_seed(part, before))
             }
             _ => {
-                let said = without_node_fields(command.clone());
-                match said.is_settings() {
+                let canonical = without_node_fields(command.clone());
+                match canonical.is_settings() {
                     // Settings omit fields at their default, which only JSON does unambiguously.
-                    true => xxh3_64_with_seed(&json_encoding::write(&said).unwrap_or_default(), 0),
-                    false => digest::chain(0, &said),
+                    true => xxh3_64_with_seed(&json_encoding::write(&canonical).unwrap_or_default(), 0),
+                    false => digest::chain(0, &canonical),
                 }
             }
         };
@@ -105,13 +105,13 @@ impl CommandFingerprint {
 ///
 /// These include generated IDs, the output of routing rules and LLMs, token attributes, times derived from settings,
 /// and the author's role and epoch.
-fn without_node_fields(mut said: Command) -> Command {
+fn without_node_fields(mut canonical: Command) -> Command {
     let is_from_caller = |name: &str| {
         !name.starts_with(TOKEN_ATTRIBUTES)
             && !crate::conversation::turn::LABELS.contains(&name)
             && name != crate::conditions::COMPANY
     };
-    match &mut said {
+    match &mut canonical {
         Command::StartConversation {
             conversation,
             attributes,
@@ -179,7 +179,7 @@ fn without_node_fields(mut said: Command) -> Command {
         }
         _ => {}
     }
-    said
+    canonical
 }
 
 fn as_written(calendar: &mut Calendar) {

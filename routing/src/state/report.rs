@@ -101,7 +101,7 @@ struct ReportFold<'a> {
     met: BTreeSet<AgentId>,
     /// The events generated while updating the metrics. This excludes the `ReportClosed` events for metrics that are
     /// evicted from memory.
-    told: Vec<Event>,
+    emitted: Vec<Event>,
 }
 
 /// Updates the tenant's KPI metrics to reflect a command's changes.
@@ -125,8 +125,8 @@ pub(crate) fn fold(stored: &mut TenantRows, changes: &mut Changes, events: &mut 
         .filter(|(id, after)| moves(conversations.get(id).map(|row| &**row), after.as_deref()))
         .map(|(id, _)| *id)
         .collect();
-    let told = events.iter().any(counters::counts);
-    if moved.is_empty() && changes.agents.is_empty() && !told && !changes.interval_ended {
+    let has_counted_events = events.iter().any(counters::counts);
+    if moved.is_empty() && changes.agents.is_empty() && !has_counted_events && !changes.interval_ended {
         return;
     }
     let mut after = std::mem::take(&mut changes.conversations);
@@ -142,7 +142,7 @@ pub(crate) fn fold(stored: &mut TenantRows, changes: &mut Changes, events: &mut 
         events,
         outcomes: events.iter().filter_map(closed).collect(),
         met: BTreeSet::new(),
-        told: Vec::new(),
+        emitted: Vec::new(),
     };
     fold.meet_changed_agents();
     for id in &moved {
@@ -181,13 +181,13 @@ pub(crate) fn fold(stored: &mut TenantRows, changes: &mut Changes, events: &mut 
             fold.report.waited_ms.remove(queue);
         }
     }
-    let (told, leaving) = (std::mem::take(&mut fold.told), fold.leaving());
+    let (emitted, leaving) = (std::mem::take(&mut fold.emitted), fold.leaving());
     let (at_ms, over) = (fold.at_ms, fold.changes.interval_ended);
     if over || report.due_ms.is_none() {
         report.due_ms = (!report.is_empty()).then(|| quarter_hour_of(at_ms).saturating_add(QUARTER_HOUR_MS));
     }
     changes.conversations = after;
-    events.extend(told);
+    events.extend(emitted);
     events.extend(leaving);
 }
 

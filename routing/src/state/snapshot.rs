@@ -321,7 +321,7 @@ impl HasSettings for Agent {
             self.over_capacity,
             self.disabled,
         );
-        let lately = (
+        let history = (
             self.signed_in_at_ms,
             self.recent.clone(),
             self.handled_today,
@@ -329,12 +329,12 @@ impl HasSettings for Agent {
             self.speeds.clone(),
             self.presence_since_ms,
         );
-        (&self.settings, (now, lately))
+        (&self.settings, (now, history))
     }
 
-    fn of(settings: AgentSettings, (now, lately): Self::Rest) -> Self {
+    fn of(settings: AgentSettings, (now, history): Self::Rest) -> Self {
         let (presence, load, idle_since_ms, agent_seq, timeouts_in_a_row, over_capacity, disabled) = now;
-        let (signed_in_at_ms, recent, handled_today, today_since_ms, speeds, presence_since_ms) = lately;
+        let (signed_in_at_ms, recent, handled_today, today_since_ms, speeds, presence_since_ms) = history;
         Self {
             settings: Arc::new(settings),
             presence,

@@ -386,24 +386,28 @@ pub(super) fn compare(naive: &NaiveReport, counted: &BTreeMap<RowKey, Metrics>) 
     let nothing = Metrics::default();
     let keys: BTreeSet<&RowKey> = naive.rows.keys().chain(counted.keys()).collect();
     for key in keys {
-        let (told, is) = (
+        let (from_events, is) = (
             naive.rows.get(key).unwrap_or(&nothing),
             counted.get(key).unwrap_or(&nothing),
         );
-        assert_eq!(told.time, is.time, "time of {key:?}");
+        assert_eq!(from_events.time, is.time, "time of {key:?}");
         if !matches!(key.subject, Subject::Agent { .. }) {
             assert_eq!(
-                told.visits.list().filter(|v| !estimates(v.0)).collect::<Vec<_>>(),
+                from_events
+                    .visits
+                    .list()
+                    .filter(|v| !estimates(v.0))
+                    .collect::<Vec<_>>(),
                 is.visits.list().filter(|v| !estimates(v.0)).collect::<Vec<_>>(),
                 "visits of {key:?}"
             );
             assert_eq!(
-                (told.wait_max_ms, &told.waits),
+                (from_events.wait_max_ms, &from_events.waits),
                 (is.wait_max_ms, &is.waits),
                 "waits of {key:?}"
             );
         }
-        let (a, b) = (&told.work, &is.work);
+        let (a, b) = (&from_events.work, &is.work);
         if matches!(key.subject, Subject::Visits { .. } | Subject::Customers { .. }) {
             assert_eq!(
                 (a.replied, a.first_reply_ms),

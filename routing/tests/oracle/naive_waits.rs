@@ -64,14 +64,14 @@ fn count_one(steps: &[Step], by_queue: bool, targets: &BTreeMap<QueueId, u64>, r
         add(rows.entry(RowKey { quarter_ms, subject }).or_default());
     };
     // Whether the previous stay went unanswered, and the step and queue in which the first-reply time started.
-    let (mut open_before, mut came) = (false, None);
+    let (mut open_before, mut arrival) = (false, None);
     let mut answered_in_life = false;
     let mut first = 0;
     while first < steps.len() {
         let begun = &steps[first];
         if !begun.is_active_in_queue() {
             if begun.phase != Phase::Scheduled {
-                (open_before, came, answered_in_life) = (false, None, false);
+                (open_before, arrival, answered_in_life) = (false, None, false);
             }
             first += 1;
             continue;
@@ -85,12 +85,12 @@ fn count_one(steps: &[Step], by_queue: bool, targets: &BTreeMap<QueueId, u64>, r
         let counts = by_queue || !answered_in_life;
         answered_in_life |= answer.is_some();
         let moved = by_queue && first > 0 && steps[first - 1].is_active_in_queue();
-        if moved || came.is_some_and(|(_, queue)| by_queue && queue != begun.queue) {
-            came = None;
+        if moved || arrival.is_some_and(|(_, queue)| by_queue && queue != begun.queue) {
+            arrival = None;
         }
-        let since = came.map_or(first, |(since, _)| since);
+        let since = arrival.map_or(first, |(since, _)| since);
         let (stay, was_open) = (first, std::mem::replace(&mut open_before, answer.is_none()));
-        came = answer.is_none().then_some((since, begun.queue));
+        arrival = answer.is_none().then_some((since, begun.queue));
         first = last + 1;
         if !counts {
             continue;

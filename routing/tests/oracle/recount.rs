@@ -51,7 +51,7 @@ pub(super) struct Counted {
 /// A customer's wait for a first reply.
 #[derive(Clone, Copy)]
 struct Wait {
-    came_ms: Millis,
+    arrived_ms: Millis,
     since_ms: Millis,
     /// The milliseconds spent snoozed or outside business hours, to be deducted from the wait. The first value counts
     /// from `came_ms` and the second from `since_ms`.
@@ -92,14 +92,14 @@ pub(super) fn recount<'a>(
 }
 
 fn read(one: &Transcript, rules: &BTreeMap<QueueId, Rules>, end_ms: Millis, counted: &mut Counted) {
-    let came = wait(one.started_at_ms);
+    let arrival = wait(one.started_at_ms);
     let mut r = Reader {
         rules,
         counted,
         telephone: one.channel == "voice",
         queue: one.entered,
-        of_queue: Some(came),
-        of_customer: Some(came),
+        of_queue: Some(arrival),
+        of_customer: Some(arrival),
         answered: false,
         owner: None,
         met_ms: 0,
@@ -200,7 +200,7 @@ fn read(one: &Transcript, rules: &BTreeMap<QueueId, Rules>, end_ms: Millis, coun
 
 fn wait(at_ms: Millis) -> Wait {
     Wait {
-        came_ms: at_ms,
+        arrived_ms: at_ms,
         since_ms: at_ms,
         rest_ms: (0, 0),
     }
@@ -248,7 +248,7 @@ impl Reader<'_> {
         for (wait, customer) in [(self.of_queue.take(), false), (self.of_customer.take(), true)] {
             let Some(wait) = wait else { continue };
             let waited_ms = self.met_ms - wait.since_ms - wait.rest_ms.1;
-            let reply_ms = at_ms - wait.came_ms - wait.rest_ms.0;
+            let reply_ms = at_ms - wait.arrived_ms - wait.rest_ms.0;
             let totals = match customer {
                 true => &mut self.counted.all,
                 false => self.counted.queues.entry(self.queue).or_default(),

@@ -215,21 +215,21 @@ impl Runner {
     }
 
     fn refusal(&self, rejection: &Rejection) -> String {
-        let mut said = rejection.to_string();
-        for id in said
+        let mut text = rejection.to_string();
+        for id in text
             .clone()
             .split(' ')
             .filter(|word| word.contains('_') && word.len() > 32)
         {
             if let Ok(agent) = id.parse() {
-                said = said.replace(id, self.names.a(agent));
+                text = text.replace(id, self.names.a(agent));
             } else if let Ok(queue) = id.parse() {
-                said = said.replace(id, self.names.q(queue));
+                text = text.replace(id, self.names.q(queue));
             } else if let Ok(conversation) = id.parse() {
-                said = said.replace(id, self.names.c(conversation));
+                text = text.replace(id, self.names.c(conversation));
             }
         }
-        format!("refused {}: {said}", rejection.code())
+        format!("refused {}: {text}", rejection.code())
     }
 
     fn command(&mut self, line: &Line, out: &mut String) -> Fallible<()> {
@@ -544,7 +544,7 @@ impl Runner {
             return Ok(());
         }
         let names = ScriptNames(&self.names);
-        let said = match queue_manager.explain(conversation, agent) {
+        let text = match queue_manager.explain(conversation, agent) {
             Some(why) => explanation::explain_waiting(&why, self.now_ms, &names),
             None => {
                 let tenant = self.state.tenant(TENANT).ok_or("no tenant yet")?;
@@ -564,7 +564,7 @@ impl Runner {
                 }
             }
         };
-        for sentence in said {
+        for sentence in text {
             writeln!(out, "{sentence}")?;
         }
         Ok(())

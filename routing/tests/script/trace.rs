@@ -564,13 +564,17 @@ impl Names {
                 let (c, q, a) = (self.c(*conversation), self.q(*queue), self.a(*agent));
                 format!("answered {c} of {q} by {a} waited={}", time(*waited_ms))
             }
-            Event::Resource(said) => {
-                let did = if said.body.is_some() { "is saved" } else { "is removed" };
+            Event::Resource(stored) => {
+                let did = if stored.body.is_some() {
+                    "is saved"
+                } else {
+                    "is removed"
+                };
                 format!(
                     "{} {did} version={} by {}",
-                    said.resource,
-                    said.version,
-                    self.principal(&said.by)
+                    stored.resource,
+                    stored.version,
+                    self.principal(&stored.by)
                 )
             }
             Event::Customer(fact) => {

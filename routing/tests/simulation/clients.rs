@@ -50,7 +50,7 @@ pub(super) struct Request {
 pub(super) struct Clients {
     pub requests: Vec<Request>,
     numbers: BTreeMap<usize, u64>,
-    said: u64,
+    sent: u64,
     acts: BoxedStrategy<Act>,
     runner: TestRunner,
     /// The kinds of action that are disabled in this run. Disabling some at random lets different runs test different
@@ -70,7 +70,7 @@ impl Clients {
         let mut clients = Self {
             requests: Vec::new(),
             numbers: BTreeMap::new(),
-            said: 0,
+            sent: 0,
             acts: generators::act().boxed(),
             runner,
             never: Vec::new(),
@@ -131,8 +131,8 @@ impl Clients {
                 message: Some(body),
                 ..
             } => {
-                self.said += 1;
-                body.text = format!("words {}", self.said);
+                self.sent += 1;
+                body.text = format!("words {}", self.sent);
                 oracle.sends(&body.text, *conversation);
             }
             _ => {}

@@ -43,7 +43,7 @@ impl World {
             .map(|at| self.clients.requests[at].clone())
             .collect();
         must('I', open.is_empty(), || format!("requests got no reply: {open:?}"))?;
-        self.come_to_rest()?;
+        self.quiesce()?;
         self.all_agree()
     }
 
@@ -86,7 +86,7 @@ impl World {
     }
 
     /// Runs the simulation until it is idle: no proposal is in flight, no timer is due and no offer is possible.
-    fn come_to_rest(&mut self) -> Result<(), Violation> {
+    fn quiesce(&mut self) -> Result<(), Violation> {
         let Some(term) = self.leading() else {
             return must('I', false, || "there is no leader".to_owned());
         };

@@ -52,7 +52,7 @@ pub(super) struct Leader {
     barrier: Option<usize>,
     flights: BTreeMap<DecisionId, Flight>,
     /// The reference model, which receives the same events as the queue manager.
-    told: Naive,
+    model: Naive,
     /// The time of each conversation's last rejected offer.
     refused: BTreeMap<ConversationId, Millis>,
     refused_agents: BTreeMap<AgentId, Millis>,
@@ -62,8 +62,8 @@ impl Leader {
     /// Creates a leader whose queue manager starts from `tenant` as of log index `index`.
     pub(super) fn new(term: u64, replica: usize, clock_ms: i64, index: u64, tenant: &Tenant) -> Self {
         let views = tenant.views();
-        let mut told = Naive::default();
-        started_from(&mut told, &views);
+        let mut model = Naive::default();
+        started_from(&mut model, &views);
         Self {
             term,
             replica,
@@ -76,7 +76,7 @@ impl Leader {
             heard: index as usize,
             barrier: None,
             flights: BTreeMap::new(),
-            told,
+            model,
             refused: BTreeMap::new(),
             refused_agents: BTreeMap::new(),
         }
@@ -99,7 +99,7 @@ impl Leader {
             {
                 self.manager.observe(index, event);
                 counts.heard += 1;
-                learn(&mut self.told, event);
+                learn(&mut self.model, event);
                 self.land(event);
             }
             self.heard += 1;
@@ -155,11 +155,11 @@ impl Leader {
     ) -> Result<Vec<Decision>, Violation> {
         let now_ms = self.time_ms(now_ms);
         let decisions = self.manager.decide(now_ms, limit);
-        self.told.now_ms = self.told.now_ms.max(now_ms);
-        let now_ms = self.told.now_ms;
+        self.model.now_ms = self.model.now_ms.max(now_ms);
+        let now_ms = self.model.now_ms;
         self.refused.retain(|_, at_ms| *at_ms + RESTS_MAX_MS > now_ms);
         self.refused_agents.retain(|_, at_ms| *at_ms + RESTS_MAX_MS > now_ms);
-        self.told.reserved = (self.flights.values())
+        self.model.reserved = (self.flights.values())
             .flat_map(|flight| {
                 let one = |agent: &AgentId| (flight.conversation, *agent, flight.channel.clone());
                 flight.agents.iter().map(one).collect::<Vec<_>>()
@@ -179,11 +179,11 @@ impl Leader {
         }
         let rested = self.refused.is_empty() && self.refused_agents.is_empty();
         if decisions.len() < limit && rested && counts.happenings.is_multiple_of(3) {
-            let next = self.told.clone().next();
+            let next = self.model.clone().next();
             must('I', next.is_none(), || {
                 let demand = next
                     .as_ref()
-                    .and_then(|(conversation, _)| self.told.demands.get(conversation));
+                    .and_then(|(conversation, _)| self.model.demands.get(conversation));
                 format!("{next:?} could be offered at {now_ms}, but was not: {demand:?}")
             })?;
         }
@@ -191,52 +191,52 @@ impl Leader {
     }
 
     fn audit(&mut self, id: DecisionId, conversation: ConversationId, agents: Vec<AgentId>) -> Result<(), Violation> {
-        let told = &self.told;
-        let under_way = told.reserved.iter().any(|(other, ..)| *other == conversation);
+        let model = &self.model;
+        let under_way = model.reserved.iter().any(|(other, ..)| *other == conversation);
         must('C', !under_way, || {
             format!("{conversation} is offered while another offer is in flight")
         })?;
-        let Some(demand) = told.demands.get(&conversation).cloned() else {
+        let Some(demand) = model.demands.get(&conversation).cloned() else {
             return must('F', false, || format!("{conversation} is offered but is not waiting"));
         };
         for agent in &agents {
-            let may = (told.supplies.get(agent)).is_some_and(|supply| told.eligible(&demand, supply));
+            let may = (model.supplies.get(agent)).is_some_and(|supply| model.eligible(&demand, supply));
             must(
                 'D',
                 may && !demand.held && !demand.awaits_pick && !demand.awaits_opening,
                 || {
                     format!(
                         "{conversation} is offered to {agent}, who is not eligible: {demand:?}, {:?}",
-                        told.supplies.get(agent)
+                        model.supplies.get(agent)
                     )
                 },
             )?;
         }
-        if let Some(queue) = told.queues.get(&demand.queue) {
-            let taken = agents.first().and_then(|agent| told.supplies.get(agent));
-            let overtaken = told.demands.values().find(|other| {
+        if let Some(queue) = model.queues.get(&demand.queue) {
+            let taken = agents.first().and_then(|agent| model.supplies.get(agent));
+            let overtaken = model.demands.values().find(|other| {
                 other.queue == demand.queue
                     && !other.held
                     && !other.awaits_pick
                     && !other.awaits_opening
-                    && naive::before(queue, told.now_ms, other, &demand).is_lt()
+                    && naive::before(queue, model.now_ms, other, &demand).is_lt()
                     && !self.refused.contains_key(&other.conversation)
-                    && told
+                    && model
                         .reserved
                         .iter()
                         .all(|(under_way, ..)| *under_way != other.conversation)
-                    && taken.is_some_and(|supply| told.eligible(other, supply))
+                    && taken.is_some_and(|supply| model.eligible(other, supply))
             });
             must('J', overtaken.is_none(), || {
                 format!("{demand:?} is offered to {agents:?} before {overtaken:?} in {queue:?}")
             })?;
         }
         match demand.only {
-            Some(_) => _ = self.told.named.insert(conversation),
-            None => _ = self.told.named.remove(&conversation),
+            Some(_) => _ = self.model.named.insert(conversation),
+            None => _ = self.model.named.remove(&conversation),
         }
         let one = |agent: &AgentId| (conversation, *agent, demand.channel.clone());
-        self.told.reserved.extend(agents.iter().map(one));
+        self.model.reserved.extend(agents.iter().map(one));
         let flight = Flight {
             conversation,
             agents,
@@ -249,7 +249,7 @@ impl Leader {
 
     /// Reports a decision's outcome to the queue manager.
     pub(super) fn settle(&mut self, id: DecisionId, result: &DecisionOutcome, counts: &mut Counts) {
-        let at_ms = self.told.now_ms;
+        let at_ms = self.model.now_ms;
         match result {
             DecisionOutcome::Applied => {}
             DecisionOutcome::Unknown => counts.unknown += 1,
@@ -308,11 +308,11 @@ impl Leader {
 
     /// Checks that the queue manager's state equals that of a new one built from `tenant`.
     pub(super) fn is_as_new(&mut self, tenant: &Tenant) -> Result<(), Violation> {
-        let mut anew = QueueManager::new(tenant.views());
-        for manager in [&mut self.manager, &mut anew] {
-            manager.decide(self.told.now_ms, 0);
+        let mut rebuilt = QueueManager::new(tenant.views());
+        for manager in [&mut self.manager, &mut rebuilt] {
+            manager.decide(self.model.now_ms, 0);
         }
-        let (kept, made) = (self.manager.canonical_state(), anew.canonical_state());
+        let (kept, made) = (self.manager.canonical_state(), rebuilt.canonical_state());
         must('I', kept == made, || {
             format!("the queue manager differs from a newly built one:\n{kept}\n{made}")
         })
@@ -320,7 +320,7 @@ impl Leader {
 }
 
 /// Loads a snapshot of the tenant's routing data into the reference model.
-pub(super) fn started_from(told: &mut Naive, views: &Views) {
+pub(super) fn started_from(model: &mut Naive, views: &Views) {
     let Views {
         queues,
         supplies,
@@ -329,25 +329,25 @@ pub(super) fn started_from(told: &mut Naive, views: &Views) {
         rates,
         ..
     } = views;
-    told.queues = queues.iter().map(|view| (view.queue, view.clone())).collect();
-    told.supplies = supplies.iter().map(|supply| (supply.agent, supply.clone())).collect();
-    told.demands = (demands.iter())
+    model.queues = queues.iter().map(|view| (view.queue, view.clone())).collect();
+    model.supplies = supplies.iter().map(|supply| (supply.agent, supply.clone())).collect();
+    model.demands = (demands.iter())
         .map(|demand| (demand.conversation, demand.clone()))
         .collect();
-    told.routing = RoutingSettings::clone(routing);
-    told.rates = rates.iter().map(|rates| (rates.queue, *rates)).collect();
+    model.routing = RoutingSettings::clone(routing);
+    model.rates = rates.iter().map(|rates| (rates.queue, *rates)).collect();
 }
 
-fn learn(told: &mut Naive, event: &Event) {
+fn learn(model: &mut Naive, event: &Event) {
     match event {
-        Event::Demand(demand) => _ = told.demands.insert(demand.conversation, demand.clone()),
-        Event::DemandEnded { conversation } => _ = told.demands.remove(conversation),
-        Event::Supply(supply) => _ = told.supplies.insert(supply.agent, supply.clone()),
-        Event::SupplyEnded { agent } => _ = told.supplies.remove(agent),
-        Event::Queue(view) => _ = told.queues.insert(view.queue, view.clone()),
-        Event::QueueEnded { queue } => _ = told.queues.remove(queue),
-        Event::Routing(settings) => told.routing = RoutingSettings::clone(settings),
-        Event::Rates(rates) => _ = told.rates.insert(rates.queue, *rates),
+        Event::Demand(demand) => _ = model.demands.insert(demand.conversation, demand.clone()),
+        Event::DemandEnded { conversation } => _ = model.demands.remove(conversation),
+        Event::Supply(supply) => _ = model.supplies.insert(supply.agent, supply.clone()),
+        Event::SupplyEnded { agent } => _ = model.supplies.remove(agent),
+        Event::Queue(view) => _ = model.queues.insert(view.queue, view.clone()),
+        Event::QueueEnded { queue } => _ = model.queues.remove(queue),
+        Event::Routing(settings) => model.routing = RoutingSettings::clone(settings),
+        Event::Rates(rates) => _ = model.rates.insert(rates.queue, *rates),
         _ => {}
     }
 }

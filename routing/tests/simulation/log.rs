@@ -117,10 +117,10 @@ impl Replica {
         let mut outcomes = Vec::with_capacity(entry.proposals.len());
         for (n, proposal) in entry.proposals.iter().enumerate() {
             let before = (first && oracle.samples()).then(|| self.state.rows_hash());
-            let mut told = Vec::new();
-            let result = self.state.apply(index, entry.at_ms, &proposal.envelope, &mut told);
+            let mut emitted = Vec::new();
+            let result = self.state.apply(index, entry.at_ms, &proposal.envelope, &mut emitted);
             counts.applied += 1;
-            let events = told.into_iter().map(|TenantEvent { event, .. }| event).collect();
+            let events = emitted.into_iter().map(|TenantEvent { event, .. }| event).collect();
             let outcome = Outcome { result, events };
             if first {
                 hash_into(

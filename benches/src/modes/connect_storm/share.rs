@@ -135,7 +135,7 @@ struct PlannedConnection {
 async fn play() -> Result<()> {
     let mut input = BufReader::new(tokio::io::stdin()).lines();
     let share: Share = serde_json::from_str(&line(&mut input).await?)?;
-    let mut coming = Vec::new();
+    let mut planned = Vec::new();
     for number in (share.first..share.until).step_by(share.step as usize) {
         let token = match share.role {
             ClientRole::Customer => share
@@ -143,16 +143,16 @@ async fn play() -> Result<()> {
                 .token(Role::Customer, &customer_name(share.nonce, number as u32))?,
             ClientRole::Agent => share.tenant.token(Role::Agent, &format!("agents-{number:05}"))?,
         };
-        coming.push(PlannedConnection { number, token });
+        planned.push(PlannedConnection { number, token });
     }
     answer(&Ready {
-        connections: coming.len(),
+        connections: planned.len(),
     })?;
     let at_us: u64 = serde_json::from_str(&line(&mut input).await?)?;
     let now_us = SystemTime::now().duration_since(UNIX_EPOCH)?.as_micros() as u64;
     let at = Instant::now() + Duration::from_micros(at_us.saturating_sub(now_us));
     let memory_before = Memory::of(std::process::id())?;
-    let (mut reached, mut ends) = storm(share, coming, at).await;
+    let (mut reached, mut ends) = storm(share, planned, at).await;
     reached.memory_before = memory_before;
     answer(&reached)?;
     line(&mut input).await?;
@@ -170,19 +170,19 @@ async fn play() -> Result<()> {
 /// established connection closes.
 async fn storm(
     share: Share,
-    coming: Vec<PlannedConnection>,
+    planned: Vec<PlannedConnection>,
     at: Instant,
 ) -> (ConnectResult, mpsc::UnboundedReceiver<String>) {
     let (ended, ends) = mpsc::unbounded_channel();
     let share = Arc::new(share);
     let (mut reached, mut greeted_us, mut lag_us) = (ConnectResult::default(), histogram(), histogram());
     let mut trying = JoinSet::new();
-    for coming in coming {
-        let after_s = share.rate.map_or(0.0, |rate| coming.number as f64 / rate);
+    for planned in planned {
+        let after_s = share.rate.map_or(0.0, |rate| planned.number as f64 / rate);
         let intended = at + Duration::from_secs_f64(after_s);
         tokio::time::sleep_until(intended.into()).await;
         let (share, ended) = (Arc::clone(&share), ended.clone());
-        trying.spawn(async move { connect(&share, coming, intended, ended).await });
+        trying.spawn(async move { connect(&share, planned, intended, ended).await });
     }
     while let Some(tried) = trying.join_next().await {
         let (lag, result) = tried.unwrap_or_else(|error| (Duration::ZERO, Err(error.to_string())));
@@ -201,17 +201,18 @@ async fn storm(
 
 async fn connect(
     share: &Share,
-    coming: PlannedConnection,
+    planned: PlannedConnection,
     intended: Instant,
     ended: mpsc::UnboundedSender<String>,
 ) -> (Duration, Result<Duration, String>) {
     let lag = intended.elapsed();
     let nodes = share.urls.len() as u64;
     let greeting = ConnectOptions {
-        url: &share.urls[(coming.number % nodes) as usize],
-        token: coming.token,
-        instance: 1 + coming.number,
-        source: (share.source_addresses > 0).then(|| source((coming.number / nodes % share.source_addresses) as usize)),
+        url: &share.urls[(planned.number % nodes) as usize],
+        token: planned.token,
+        instance: 1 + planned.number,
+        source: (share.source_addresses > 0)
+            .then(|| source((planned.number / nodes % share.source_addresses) as usize)),
         receive_buffer: None,
     };
     let until = intended + Duration::from_millis(share.deadline_ms);

@@ -71,12 +71,12 @@ fn worst(values: impl Iterator<Item = Option<f64>>) -> Option<f64> {
 
 /// Computes the impact of the fault `strike` from the message timings. `shards` maps each conversation's index to its
 /// shard.
-pub(super) fn of(strike: &InjectedFault, said: &[MessageTiming], shards: &[u32]) -> Dip {
-    let led: Vec<&MessageTiming> = said
+pub(super) fn of(strike: &InjectedFault, messages: &[MessageTiming], shards: &[u32]) -> Dip {
+    let led: Vec<&MessageTiming> = messages
         .iter()
-        .filter(|said| strike.led.contains(&shards[said.pair as usize]))
+        .filter(|message| strike.led.contains(&shards[message.pair as usize]))
         .collect();
-    let spans: Vec<Span> = led.iter().map(|said| said.span()).collect();
+    let spans: Vec<Span> = led.iter().map(|message| message.span()).collect();
     let (calm_us, at_us) = (strike.calm_from_us, strike.at_us);
     let mut calm: Vec<u64> = spans
         .iter()
@@ -87,8 +87,8 @@ pub(super) fn of(strike: &InjectedFault, said: &[MessageTiming], shards: &[u32])
     let normal_us = normal_after_us(&spans, at_us, strike.until_us, INTERVAL_US, NORMAL * p99_us);
     let others: Vec<Span> = led
         .iter()
-        .filter(|said| !hit(strike, said))
-        .map(|said| said.span())
+        .filter(|message| !hit(strike, message))
+        .map(|message| message.span())
         .collect();
     let others_us = normal_after_us(&others, at_us, strike.until_us, INTERVAL_US, NORMAL * p99_us);
     let over_us = normal_us.map_or(strike.until_us, |normal_us| at_us + normal_us.max(DIP_LEAST_US));
@@ -98,7 +98,10 @@ pub(super) fn of(strike: &InjectedFault, said: &[MessageTiming], shards: &[u32])
         .led
         .iter()
         .map(|shard| {
-            let of_shard = led.iter().copied().filter(|said| shards[said.pair as usize] == *shard);
+            let of_shard = led
+                .iter()
+                .copied()
+                .filter(|message| shards[message.pair as usize] == *shard);
             (*shard, on_shard(strike, of_shard))
         })
         .collect();
@@ -119,10 +122,10 @@ pub(super) fn of(strike: &InjectedFault, said: &[MessageTiming], shards: &[u32])
 }
 
 /// Returns whether the message's sender was connected to the failed node.
-fn hit(strike: &InjectedFault, said: &MessageTiming) -> bool {
-    match (said.side, said.agent) {
+fn hit(strike: &InjectedFault, message: &MessageTiming) -> bool {
+    match (message.side, message.agent) {
         (Side::Agent, Some(agent)) => strike.agents_hit[agent as usize],
-        _ => strike.customers_hit[said.pair as usize],
+        _ => strike.customers_hit[message.pair as usize],
     }
 }
 
@@ -131,13 +134,13 @@ pub(super) type Curve = Vec<(f64, f64)>;
 
 /// Returns two chart series for the period around a fault, with one point per 100 ms. The first is acknowledgments per
 /// second. The second is p99 latency in milliseconds, grouped by scheduled send time.
-pub(super) fn curves(strike: &InjectedFault, said: &[MessageTiming]) -> (Curve, Curve) {
+pub(super) fn curves(strike: &InjectedFault, messages: &[MessageTiming]) -> (Curve, Curve) {
     let from_us = strike.at_us.saturating_sub(BEFORE_US);
     let until_us = strike.until_us.min(strike.at_us + AFTER_US);
     let intervals = ((until_us - from_us) / INTERVAL_US) as usize;
     let (mut acknowledged, mut took_us) = (vec![0.0; intervals], vec![Vec::new(); intervals]);
     let at = |us: u64| Some((us.checked_sub(from_us)? / INTERVAL_US) as usize);
-    for span in said.iter().map(MessageTiming::span) {
+    for span in messages.iter().map(MessageTiming::span) {
         if let Some(count) = at(span.done_us).and_then(|at| acknowledged.get_mut(at)) {
             *count += 1e6 / INTERVAL_US as f64;
         }
@@ -154,20 +157,28 @@ pub(super) fn curves(strike: &InjectedFault, said: &[MessageTiming]) -> (Curve, 
     (rates.collect(), p99s.collect())
 }
 
-fn on_shard<'a>(strike: &InjectedFault, said: impl Iterator<Item = &'a MessageTiming> + Clone) -> ShardDip {
+fn on_shard<'a>(strike: &InjectedFault, messages: impl Iterator<Item = &'a MessageTiming> + Clone) -> ShardDip {
     let until_us = strike.until_us;
-    let after = said
+    let after = messages
         .clone()
-        .filter(|said| said.sent_us >= strike.done_us && said.done_us < until_us);
+        .filter(|message| message.sent_us >= strike.done_us && message.done_us < until_us);
     let next = |which: &dyn Fn(&MessageTiming) -> bool| {
-        let first = after.clone().filter(|said| which(said)).map(|said| said.done_us).min();
+        let first = after
+            .clone()
+            .filter(|message| which(message))
+            .map(|message| message.done_us)
+            .min();
         first.map(|done_us| ms(done_us - strike.at_us))
     };
     ShardDip {
         next_ack_ms: next(&|_| true),
-        others_next_ack_ms: next(&|said| !hit(strike, said)),
-        own_next_ack_ms: next(&|said| hit(strike, said)),
-        gap_ms: ms(longest_gap_us(said.map(|said| said.done_us), strike.at_us, until_us)),
+        others_next_ack_ms: next(&|message| !hit(strike, message)),
+        own_next_ack_ms: next(&|message| hit(strike, message)),
+        gap_ms: ms(longest_gap_us(
+            messages.map(|message| message.done_us),
+            strike.at_us,
+            until_us,
+        )),
     }
 }
 
@@ -212,7 +223,7 @@ mod tests {
             agents_hit: Vec::new(),
             sample: Sample::default(),
         };
-        let said: Vec<MessageTiming> = (0..600)
+        let messages: Vec<MessageTiming> = (0..600)
             .flat_map(|n| [(n, 0), (n, 1)])
             .map(|(n, pair)| {
                 let due_us = n * 10_000;
@@ -233,7 +244,7 @@ mod tests {
                 }
             })
             .collect();
-        let dip = of(&strike, &said, &[1, 2]);
+        let dip = of(&strike, &messages, &[1, 2]);
         let next: Vec<_> = dip.shards.values().map(|shard| shard.next_ack_ms).collect();
         assert_eq!(next, [Some(200.0), Some(300.0)]);
         assert_eq!(
@@ -245,7 +256,7 @@ mod tests {
         assert_eq!((dip.p99_before_ms, dip.normal_ms, dip.back_s), (2.0, Some(300.0), 2.0));
         // 20 messages wait 0.1 s on average, and 30 wait 0.15 s.
         assert!((dip.dip_message_s - 6.5).abs() < 0.3, "{}", dip.dip_message_s);
-        let (rates, p99s) = curves(&strike, &said);
+        let (rates, p99s) = curves(&strike, &messages);
         let at = |curve: &Curve, second: f64| curve.iter().find(|(x, _)| (x - second).abs() < 1e-6).unwrap().1;
         assert_eq!((at(&rates, -1.0).round(), at(&rates, 0.1).round()), (200.0, 0.0));
         assert_eq!((at(&p99s, -1.0), at(&p99s, 0.0)), (2.0, 300.0));

@@ -97,7 +97,7 @@ pub(crate) struct Listener {
 
 /// The message timings, delivery faults and error counts of a finished traffic run.
 pub(crate) struct TrafficResult {
-    pub said: Vec<MessageTiming>,
+    pub messages: Vec<MessageTiming>,
     pub accounts: Vec<DeliveryLedger>,
     pub faults: Faults,
     /// The number of rejected messages, by error code.
@@ -120,19 +120,22 @@ pub(crate) struct TrafficResult {
 impl TrafficResult {
     /// Summarizes the latency from the intended send time to the acknowledgment, for the messages that match `which`.
     pub(crate) fn acknowledged(&self, which: impl Fn(&MessageTiming) -> bool) -> Summary {
-        self.summary(which, |said| said.done_us)
+        self.summary(which, |message| message.done_us)
     }
 
     /// Summarizes the latency from the intended send time to receipt by the other participant, for the messages that
     /// match `which`.
     pub(crate) fn delivered(&self, which: impl Fn(&MessageTiming) -> bool) -> Summary {
-        self.summary(which, |said| said.seen_us)
+        self.summary(which, |message| message.seen_us)
     }
 
     fn summary(&self, which: impl Fn(&MessageTiming) -> bool, end: fn(&MessageTiming) -> u64) -> Summary {
         let mut all = histogram();
-        let ended = self.said.iter().filter(|said| which(said) && end(said) != u64::MAX);
-        ended.for_each(|said| took(&mut all, end(said).saturating_sub(said.due_us)));
+        let ended = self
+            .messages
+            .iter()
+            .filter(|message| which(message) && end(message) != u64::MAX);
+        ended.for_each(|message| took(&mut all, end(message).saturating_sub(message.due_us)));
         (&all).into()
     }
 }
@@ -196,10 +199,10 @@ struct TrafficGenerator {
     over: Arc<AtomicBool>,
     open: Arc<AtomicU64>,
     crowd: Population,
-    /// The sent messages of each conversation, as indexes into `TrafficResult::said`. The customer and the agent have
-    /// separate lists.
+    /// The sent messages of each conversation, as indexes into `TrafficResult::messages`. The customer and the agent
+    /// have separate lists.
     numbers: Vec<[Vec<u32>; 2]>,
-    talked: TrafficResult,
+    result: TrafficResult,
     unanswered: u64,
     unsettled: u64,
 }
@@ -208,8 +211,8 @@ impl TrafficGenerator {
     fn new(crowd: Population, script: Script, started: Instant, over: Arc<AtomicBool>, open: Arc<AtomicU64>) -> Self {
         let pairs = crowd.clients.pairs.len();
         Self {
-            talked: TrafficResult {
-                said: Vec::new(),
+            result: TrafficResult {
+                messages: Vec::new(),
                 accounts: vec![DeliveryLedger::default(); pairs],
                 faults: Faults::default(),
                 refused: BTreeMap::new(),
@@ -241,7 +244,7 @@ impl TrafficGenerator {
         self.crowd.wire.canary();
         for (pair, owner) in self.crowd.owners.iter().enumerate() {
             if let Some((agent, epoch)) = owner {
-                self.talked.accounts[pair].assigned(epoch.0, *agent, 0);
+                self.result.accounts[pair].assigned(epoch.0, *agent, 0);
             }
         }
         let Script { rate, seed, sides, .. } = self.script;
@@ -271,16 +274,16 @@ impl TrafficGenerator {
         }
         // Listen a little longer to catch late duplicates.
         self.hear_for(Duration::from_millis(200))?;
-        for account in &self.talked.accounts {
-            self.talked.faults.add(&account.close());
+        for account in &self.result.accounts {
+            self.result.faults.add(&account.close());
         }
-        Ok(self.talked)
+        Ok(self.result)
     }
 
     /// Returns whether any listening supervisor is still missing a message of the conversation that they follow.
     fn unheard(&self) -> bool {
         let first = self.numbers.first().map_or(0, |sides| sides.iter().map(Vec::len).sum());
-        self.talked
+        self.result
             .listeners
             .iter()
             .any(|listener| listener.heard < first as u64)
@@ -301,7 +304,7 @@ impl TrafficGenerator {
             None => (Side::Customer, (&self.clients.pairs[pair].customer.client, None)),
         };
         let stream = Stream::of(side, 0);
-        let number = self.talked.accounts[pair].sent(stream, due_us);
+        let number = self.result.accounts[pair].sent(stream, due_us);
         let text = text_of(
             self.clients.nonce,
             (pair as u32, stream, number),
@@ -316,8 +319,8 @@ impl TrafficGenerator {
         self.crowd
             .wire
             .expect(pending, ClientId::Customer(pair as u32), purpose);
-        self.numbers[pair][side as usize].push(self.talked.said.len() as u32);
-        self.talked.said.push(MessageTiming {
+        self.numbers[pair][side as usize].push(self.result.messages.len() as u32);
+        self.result.messages.push(MessageTiming {
             pair: pair as u32,
             side,
             agent: owner.filter(|_| side == Side::Agent).map(|(agent, _)| agent as u32),
@@ -326,7 +329,7 @@ impl TrafficGenerator {
             done_us: u64::MAX,
             seen_us: u64::MAX,
         });
-        took(&mut self.talked.lag, now_us - due_us);
+        took(&mut self.result.lag, now_us - due_us);
         self.unanswered += 1;
         self.unsettled += 1;
         self.open.store(self.unanswered, Ordering::Relaxed);
@@ -360,7 +363,7 @@ impl TrafficGenerator {
         match (news.who, news.what) {
             (_, ClientEventKind::Canary { intended }) => {
                 let late = news.at.saturating_duration_since(intended);
-                took(&mut self.talked.late, late.as_micros() as u64);
+                took(&mut self.result.late, late.as_micros() as u64);
             }
             (_, ClientEventKind::Answered { purpose, result }) => self.answered(purpose, result, at_us),
             (
@@ -373,10 +376,10 @@ impl TrafficGenerator {
                     ..
                 },
             ) => self.seen(who, (of as usize, stream.side(), number, seq), at_us),
-            (_, ClientEventKind::Gap) => self.talked.faults.gaps += 1,
+            (_, ClientEventKind::Gap) => self.result.faults.gaps += 1,
             // Ignore the deliberate disconnects that moved clients to their home nodes before the start.
-            (_, ClientEventKind::Disconnected) => self.talked.connections_lost += u64::from(news.at >= self.started),
-            (_, ClientEventKind::Ended(why)) => *self.talked.ended.entry(why).or_default() += 1,
+            (_, ClientEventKind::Disconnected) => self.result.connections_lost += u64::from(news.at >= self.started),
+            (_, ClientEventKind::Ended(why)) => *self.result.ended.entry(why).or_default() += 1,
             (ClientId::Agent(agent), what) => self.agent_hears(agent, what),
             (ClientId::Customer(_), _) => {}
         }
@@ -386,17 +389,17 @@ impl TrafficGenerator {
         let Purpose::Message(pair, side, number) = purpose else {
             return;
         };
-        let (account, stream) = (&mut self.talked.accounts[pair as usize], Stream::of(side, 0));
+        let (account, stream) = (&mut self.result.accounts[pair as usize], Stream::of(side, 0));
         let open = account.open();
         match result {
             Ok((_, seq)) => {
                 account.acknowledged(stream, number, seq);
                 let at = self.numbers[pair as usize][side as usize][number as usize];
-                self.talked.said[at as usize].done_us = at_us;
+                self.result.messages[at as usize].done_us = at_us;
             }
             Err(code) => {
                 account.refused(stream, number);
-                *self.talked.refused.entry(code).or_default() += 1;
+                *self.result.refused.entry(code).or_default() += 1;
             }
         }
         self.unsettled -= u64::from(open - account.open());
@@ -416,20 +419,20 @@ impl TrafficGenerator {
         else {
             return;
         };
-        let said = &mut self.talked.said[*position as usize];
+        let message = &mut self.result.messages[*position as usize];
         if let Some(listener) = agent.and_then(|agent| agent.checked_sub(self.clients.agents.len())) {
-            let Some(listener) = self.talked.listeners.get_mut(listener) else {
+            let Some(listener) = self.result.listeners.get_mut(listener) else {
                 return;
             };
             listener.heard += 1;
             listener.ledger.seen(Stream::of(side, 0), number, agent, seq);
-            took(&mut self.talked.listened, at_us.saturating_sub(said.due_us));
+            took(&mut self.result.listened, at_us.saturating_sub(message.due_us));
             return;
         }
-        let account = &mut self.talked.accounts[pair];
+        let account = &mut self.result.accounts[pair];
         let open = account.open();
         if account.seen(Stream::of(side, 0), number, agent, seq).is_some() {
-            said.seen_us = at_us;
+            message.seen_us = at_us;
         }
         self.unsettled -= u64::from(open - account.open());
     }
@@ -452,8 +455,8 @@ impl TrafficGenerator {
                 wanted,
             } => {
                 let Some(pair) = self.pair_of(conversation) else { return };
-                self.talked.accounts[pair].unassigned(agent, at_ms);
-                self.talked.owners_lost += u64::from(!wanted);
+                self.result.accounts[pair].unassigned(agent, at_ms);
+                self.result.owners_lost += u64::from(!wanted);
                 let owner = &mut self.crowd.owners[pair];
                 *owner = owner.filter(|(owner, _)| *owner != agent);
             }
@@ -465,8 +468,8 @@ impl TrafficGenerator {
                 for (pair, owner) in self.crowd.owners.iter_mut().enumerate() {
                     if owner.is_some_and(|(owner, _)| owner == agent) && !held.contains_key(&(pair as u32)) {
                         *owner = None;
-                        self.talked.owners_lost += 1;
-                        self.talked.accounts[pair].unassigned(agent, at_ms);
+                        self.result.owners_lost += 1;
+                        self.result.accounts[pair].unassigned(agent, at_ms);
                     }
                 }
                 for (customer, epoch) in held {
@@ -484,6 +487,6 @@ impl TrafficGenerator {
         if owner.is_none_or(|(_, known)| known <= epoch) {
             *owner = Some((agent, epoch));
         }
-        self.talked.accounts[pair].assigned(epoch.0, agent, at_ms);
+        self.result.accounts[pair].assigned(epoch.0, agent, at_ms);
     }
 }

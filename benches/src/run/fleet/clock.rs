@@ -53,7 +53,7 @@ pub(super) struct Exchange {
 }
 
 /// Estimates the clock offset from the ping with the shortest round trip. Returns `None` if `exchanges` is empty.
-pub(super) fn found(exchanges: &[Exchange]) -> Option<ClockOffset> {
+pub(super) fn estimate_offset(exchanges: &[Exchange]) -> Option<ClockOffset> {
     let of = |e: &Exchange| {
         let (there, back) = (
             e.there_us as i64 - e.sent_us as i64,
@@ -104,5 +104,5 @@ pub(super) async fn compare(
         });
         tokio::time::sleep(PAUSE).await;
     }
-    found(&exchanges).context("clock synchronization produced no samples")
+    estimate_offset(&exchanges).context("clock synchronization produced no samples")
 }

@@ -29,7 +29,7 @@ use crate::run::{SIGN_IN_WITHIN, say};
 use crate::scenario::Scenario;
 
 /// How long the coordinator waits for all generators to connect once the cluster is ready.
-const COME_WITHIN: Duration = Duration::from_secs(300);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(300);
 /// The delay between the last generator becoming ready and the start of the run.
 const AHEAD: Duration = Duration::from_secs(1);
 /// How far in the future an early stop is scheduled, in microseconds. The delay lets every load generator receive the
@@ -87,7 +87,7 @@ pub(crate) struct Coordinator {
     members: Vec<Member>,
     tasks: Vec<AbortHandle>,
     heard: channel::UnboundedReceiver<(usize, GeneratorEvent)>,
-    tell: channel::UnboundedSender<(usize, GeneratorEvent)>,
+    event_sender: channel::UnboundedSender<(usize, GeneratorEvent)>,
 }
 
 /// The merged results of all generators in a distributed run.
@@ -114,7 +114,7 @@ impl Coordinator {
         let listener = TcpListener::bind(address)
             .await
             .with_context(|| format!("the coordinator failed to listen on {address}"))?;
-        let (tell, heard) = channel::unbounded_channel();
+        let (event_sender, heard) = channel::unbounded_channel();
         let mut coordinator = Self {
             address: listener.local_addr()?,
             listener: Some(listener),
@@ -124,7 +124,7 @@ impl Coordinator {
             clock: Clock::new(),
             members: Vec::new(),
             heard,
-            tell,
+            event_sender,
             fleet,
         };
         if coordinator.fleet.listen.is_none() {
@@ -173,7 +173,7 @@ impl Coordinator {
                 "waiting for {wanted} generators: kaiwa-bench generate --coordinator {address}\n"
             ))?;
         }
-        let until = tokio::time::Instant::now() + COME_WITHIN;
+        let until = tokio::time::Instant::now() + CONNECT_TIMEOUT;
         while self.members.len() < wanted {
             let waiting = tokio::time::timeout_at(until, self.next_comer()).await;
             let (hello, stream) = waiting.with_context(|| {
@@ -211,7 +211,7 @@ impl Coordinator {
                     .as_ref()
                     .context("the coordinator no longer accepts load generators")?;
                 tokio::select! {
-                    came = listener.accept() => break came?,
+                    accepted = listener.accept() => break accepted?,
                     () = tokio::time::sleep(Duration::from_millis(250)) => self.look_after_children()?,
                 }
                 // Generators that are already connected can fail during this wait.
@@ -279,7 +279,7 @@ impl Coordinator {
                 }
             }
         });
-        let tell = self.tell.clone();
+        let event_sender = self.event_sender.clone();
         let reading = tokio::spawn(async move {
             loop {
                 let heard = match from.next().await {
@@ -296,7 +296,7 @@ impl Coordinator {
                     Err(error) => GeneratorEvent::Gone(format!("{error:#}")),
                 };
                 let gone = matches!(heard, GeneratorEvent::Gone(_));
-                if tell.send((number, heard)).is_err() || gone {
+                if event_sender.send((number, heard)).is_err() || gone {
                     return;
                 }
             }

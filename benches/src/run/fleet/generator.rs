@@ -165,7 +165,7 @@ where
 {
     let (wire, heard) = EventSender::new(welcome.nonce, true);
     let (orders, given) = mpsc::channel();
-    let (answers, mut told) = channel::unbounded_channel();
+    let (answers, mut replies) = channel::unbounded_channel();
     let live = Arc::new(Mutex::new(Live::default()));
     let control = Arc::new(Control::default());
     let mut world = World::new(Parts {
@@ -187,7 +187,7 @@ where
         }),
     });
     let _ends_with_this = WorldGuard(control.clone());
-    let agents = world.agents_come()?;
+    let agents = world.connect_agents()?;
     let count = agents.len();
     let mut lookout = ResourceMonitor::default();
     let mut playing = None;
@@ -206,7 +206,7 @@ where
             played = async { playing.as_mut().expect("this branch is enabled only while `playing` is set").await }, if playing.is_some() => {
                 break played??;
             }
-            Some(answer) = told.recv() => {
+            Some(answer) = replies.recv() => {
                 for frame in of_answer(answer) {
                     wire::write(to, &frame).await?;
                 }
@@ -300,7 +300,7 @@ struct ResourceMonitor {
     last: Option<(Instant, CpuTimes)>,
     /// The CPU usage of this process and of the whole machine, in cores.
     cpu: (f64, f64),
-    told: Option<(Instant, u64)>,
+    last_report: Option<(Instant, u64)>,
 }
 
 impl ResourceMonitor {
@@ -323,13 +323,13 @@ impl ResourceMonitor {
     fn tick(&mut self, live: &Mutex<Live>) -> Option<Tick> {
         self.look();
         let live = live.lock().expect("the live statistics lock is not poisoned");
-        if let Some((at, ticks)) = self.told
+        if let Some((at, ticks)) = self.last_report
             && ticks == live.ticks
             && at.elapsed() < REPORT_INTERVAL
         {
             return None;
         }
-        self.told = Some((Instant::now(), live.ticks));
+        self.last_report = Some((Instant::now(), live.ticks));
         Some(Tick {
             ticks: live.ticks,
             at_s: live.at_s,

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use local_cluster::ledger::{DeliveryLedger, Faults, Stream};
 use tokio::net::TcpStream;
 
-use super::clock::{Clock, Exchange, compare, found};
+use super::clock::{Clock, Exchange, compare, estimate_offset};
 use super::coordinator::Coordinator;
 use super::generator::greeted;
 use super::merge::{Part, merge};
@@ -116,17 +116,17 @@ async fn frames_round_trip() {
         }
     });
     let mut frames = Frames::new(other);
-    let mut came = Vec::new();
+    let mut received = Vec::new();
     loop {
         // The short timeout cancels reads repeatedly, to check that they are cancel safe.
         match tokio::time::timeout(Duration::from_micros(50), frames.next::<FromGenerator>()).await {
             Err(_) => {}
-            Ok(Ok(Some(frame))) => came.push(as_text(&frame)),
+            Ok(Ok(Some(frame))) => received.push(as_text(&frame)),
             Ok(end) => break assert!(matches!(end, Ok(None))),
         }
     }
     writing.await.unwrap();
-    assert_eq!(came, wanted);
+    assert_eq!(received, wanted);
 }
 
 #[tokio::test]
@@ -159,7 +159,7 @@ fn clock_offset_uses_shortest_round_trip() {
         offset_us: 1_000,
         round_trip_us: 20,
     };
-    assert_eq!(found(&exchanges), Some(wanted));
+    assert_eq!(estimate_offset(&exchanges), Some(wanted));
     let clock = Clock::new();
     let now_us = clock.now_us();
     let moment = clock.moment(now_us + 1_000_000 + 1_000, wanted);
@@ -198,7 +198,7 @@ async fn coordinator(count: usize) -> (Coordinator, SocketAddr) {
 #[tokio::test]
 async fn coordinator_admits_next_generator_after_a_rejection() {
     let (mut coordinator, address) = coordinator(1).await;
-    let coming = tokio::spawn(async move {
+    let connecting = tokio::spawn(async move {
         let connect = || async { TcpStream::connect(address).await.unwrap().into_split() };
         let (from, mut to) = connect().await;
         let old = Hello {
@@ -228,7 +228,7 @@ async fn coordinator_admits_next_generator_after_a_rejection() {
         (from, to)
     });
     coordinator.gather(&welcome()).await.unwrap();
-    coming.await.unwrap();
+    connecting.await.unwrap();
 }
 
 #[tokio::test]

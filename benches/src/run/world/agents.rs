@@ -19,7 +19,7 @@ impl World {
     /// # Errors
     ///
     /// Returns an error if an agent's token cannot be issued.
-    pub(crate) fn agents_come(&mut self) -> anyhow::Result<Vec<client::Client>> {
+    pub(crate) fn connect_agents(&mut self) -> anyhow::Result<Vec<client::Client>> {
         let scenario = std::sync::Arc::clone(&self.scenario);
         let (mut id, mut group) = (0, 0);
         for tenant in 0..self.tenants.len() {
@@ -230,7 +230,7 @@ impl World {
         }
         self.say(number, Side::Agent, at_us);
         let conversation = &self.conversations[number as usize];
-        if conversation.said[1] < conversation.to_say[1] {
+        if conversation.sent[1] < conversation.to_say[1] {
             let next_us = at_us + self.thinks(number, Side::Agent);
             self.plan(next_us, Task::AgentSays(number, epoch));
         }
@@ -418,7 +418,7 @@ impl World {
         self.plan(at_us + after_us, Task::Back(agent));
     }
 
-    pub(super) fn come_back(&mut self, agent: usize, at_us: u64) {
+    pub(super) fn become_available(&mut self, agent: usize, at_us: u64) {
         self.frees(self.agents[agent].group, self.free_places(agent));
         self.agents[agent].available = true;
         self.presence(agent, RequestedPresence::Available, at_us);

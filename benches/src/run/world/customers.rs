@@ -52,7 +52,7 @@ impl World {
                 }
             }
         }
-        self.comes(0);
+        self.schedule_arrivals(0);
         for (number, disconnects) in scenario.disconnects.iter().enumerate() {
             self.plan(disconnects.at_ms * 1_000, Task::Disconnects(number));
         }
@@ -70,7 +70,7 @@ impl World {
         let scenario = std::sync::Arc::clone(&self.scenario);
         let (mut count, mut mine) = (0, 0);
         for class in 0..self.classes.len() {
-            let ArrivalPattern::Standing { count: wanted, .. } = scenario.customers[self.classes[class].plan].comes
+            let ArrivalPattern::Standing { count: wanted, .. } = scenario.customers[self.classes[class].plan].arrival
             else {
                 continue;
             };
@@ -90,10 +90,10 @@ impl World {
     }
 
     /// Schedules the customer arrivals that are due by `at_us`, and sets a timer for the next one.
-    pub(super) fn comes(&mut self, at_us: u64) {
+    pub(super) fn schedule_arrivals(&mut self, at_us: u64) {
         while self.schedule.due_us().is_some_and(|due_us| due_us <= at_us) && self.next_of_roll() {}
         if let Some(due_us) = self.schedule.due_us() {
-            self.plan(due_us, Task::Comes);
+            self.plan(due_us, Task::Arrivals);
         }
     }
 
@@ -132,9 +132,9 @@ impl World {
         let shared = self.shared();
         self.conversations.push(Conversation {
             class,
-            phase: Phase::Coming,
+            phase: Phase::Arriving,
             // This generator cannot see when another generator's customer starts.
-            at_desk: if shared { Phase::Waiting } else { Phase::Coming },
+            at_desk: if shared { Phase::Waiting } else { Phase::Arriving },
             intended_us,
             id: None,
             client: None,
@@ -152,7 +152,7 @@ impl World {
             } else {
                 DeliveryLedger::default()
             },
-            said: [0; 2],
+            sent: [0; 2],
             to_say: [to_say, 0],
             broke_us: None,
             retire_tries: 0,
@@ -174,7 +174,7 @@ impl World {
     pub(super) fn standing(&self, number: u32) -> bool {
         let class = &self.classes[self.conversations[number as usize].class];
         matches!(
-            self.scenario.customers[class.plan].comes,
+            self.scenario.customers[class.plan].arrival,
             ArrivalPattern::Standing { .. }
         )
     }
@@ -285,7 +285,7 @@ impl World {
     /// Schedules the customer's first message, if any, after a random delay from `at_us` (the scenario's `think` time).
     pub(super) fn schedule_first_message(&mut self, number: u32, at_us: u64) {
         let conversation = &self.conversations[number as usize];
-        if conversation.said[0] < conversation.to_say[0] {
+        if conversation.sent[0] < conversation.to_say[0] {
             let next_us = at_us + self.thinks(number, Side::Customer);
             self.plan(next_us, Task::CustomerSays(number));
         }
@@ -294,7 +294,7 @@ impl World {
     /// Returns a random delay before the customer or agent (`side`) sends their next message, in microseconds.
     pub(super) fn thinks(&self, number: u32, side: Side) -> u64 {
         let conversation = &self.conversations[number as usize];
-        let turn = u64::from(conversation.said[side as usize]) + 1;
+        let turn = u64::from(conversation.sent[side as usize]) + 1;
         let (law, kind) = match side {
             Side::Customer => (
                 self.scenario.customers[self.classes[conversation.class].plan].think,
@@ -314,7 +314,7 @@ impl World {
         }
         self.say(number, Side::Customer, at_us);
         let conversation = &self.conversations[number as usize];
-        if conversation.said[0] < conversation.to_say[0] {
+        if conversation.sent[0] < conversation.to_say[0] {
             let next_us = at_us + self.thinks(number, Side::Customer);
             self.plan(next_us, Task::CustomerSays(number));
         }
@@ -323,8 +323,8 @@ impl World {
     /// Sends one message in a randomly chosen long-lived conversation of the customer group `class`, and schedules the
     /// next. The sender is either the customer or the agent, chosen at random.
     pub(super) fn talk(&mut self, class: usize, at_us: u64) {
-        let turn = self.classes[class].talked;
-        self.classes[class].talked += 1;
+        let turn = self.classes[class].messages_scheduled;
+        self.classes[class].messages_scheduled += 1;
         let mut rng = lot(self.seed, kind::TALK, class as u64, turn);
         let standing = &self.classes[class].standing;
         if !standing.is_empty() {
@@ -373,9 +373,9 @@ impl World {
             },
         };
         let Some(client) = client else { return };
-        let said = u64::from(conversation.said[side as usize]);
-        conversation.said[side as usize] += 1;
-        let mut rng = lot(self.seed, kind::TALK + 100 + side as u64, u64::from(number), said);
+        let sent = u64::from(conversation.sent[side as usize]);
+        conversation.sent[side as usize] += 1;
+        let mut rng = lot(self.seed, kind::TALK + 100 + side as u64, u64::from(number), sent);
         let bytes = (law.draw(&mut rng) as usize).min(routing::limits::BODY_MAX_BYTES);
         let message = conversation.account.sent(stream, at_us);
         let text = text_of(nonce, (number, stream, message), intended_us, bytes);
@@ -504,7 +504,7 @@ impl World {
 
     /// Opens a customer's first connection, or drops the current one to force a reconnect.
     pub(super) fn reconnect_customer(&mut self, number: u32, at_us: u64) {
-        if self.conversations[number as usize].phase == Phase::Coming {
+        if self.conversations[number as usize].phase == Phase::Arriving {
             return self.connect_customer(number);
         }
         let conversation = &mut self.conversations[number as usize];
@@ -545,7 +545,7 @@ impl World {
             let conversations = self.conversations.iter_mut().enumerate();
             for (number, conversation) in conversations {
                 let there =
-                    !matches!(conversation.phase, Phase::Coming | Phase::Gone) && conversation.broke_us.is_none();
+                    !matches!(conversation.phase, Phase::Arriving | Phase::Gone) && conversation.broke_us.is_none();
                 if let Some(client) = conversation.client.as_ref().filter(|_| there)
                     && hit(number as u64)
                 {

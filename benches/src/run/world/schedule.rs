@@ -94,7 +94,7 @@ pub(crate) type Times = Box<dyn Iterator<Item = f64> + Send>;
 /// conversations stay open for the whole run, they are the times to send messages.
 pub(crate) fn schedules(scenario: &Scenario, layout: &Layout, seed: u64, scale: f64, until_us: u64) -> Vec<Times> {
     let times = |(class, plan): (usize, &ClassPlan)| -> Times {
-        match &scenario.customers[plan.plan].comes {
+        match &scenario.customers[plan.plan].arrival {
             ArrivalPattern::Arriving(arrivals)
             | ArrivalPattern::Standing {
                 talk: Some(arrivals), ..

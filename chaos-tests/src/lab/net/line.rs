@@ -51,7 +51,7 @@ impl Default for Disturbance {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct LineCounters {
     /// The number of packets that the router received from the sender.
-    pub came: u64,
+    pub received: u64,
     /// The number of packets delivered, including duplicates.
     pub passed: u64,
     /// The total size of the delivered packets in bytes.
@@ -123,8 +123,8 @@ impl LineState {
     /// depend only on the seed, its sequence number and the link's current fault settings.
     pub(super) fn decide(&mut self, now: Instant, bytes: usize) -> PacketOutcome {
         let [loss, duplicate, reorder, jitter] = std::array::from_fn(|_| self.random.next_u32());
-        self.tally.came += 1;
-        let number = self.tally.came;
+        self.tally.received += 1;
+        let number = self.tally.received;
         let how = &self.disturbance;
         let lost = happens(loss, how.loss_permille);
         let twice = happens(duplicate, how.duplicate_permille);

@@ -84,8 +84,8 @@ fn between(these: &[Host], those: &[Host]) -> BTreeSet<Line> {
 fn non_neighbors_in_ring(nodes: &[Host]) -> BTreeSet<Line> {
     let count = nodes.len();
     let pairs = (0..count).flat_map(|a| (0..a).map(move |b| (a, b)));
-    let strangers = pairs.filter(|(a, b)| !matches!(a - b, 1) && a - b != count - 1);
-    both_ways(strangers.map(|(a, b)| (nodes[a], nodes[b])))
+    let non_neighbors = pairs.filter(|(a, b)| !matches!(a - b, 1) && a - b != count - 1);
+    both_ways(non_neighbors.map(|(a, b)| (nodes[a], nodes[b])))
 }
 
 impl fmt::Display for Partition {

@@ -47,7 +47,7 @@ impl Addresses {
     }
 
     /// Replaces the addresses in `peers` with the new addresses of nodes that have moved.
-    pub(crate) fn put_into(&self, peers: &mut BTreeMap<NodeId, PeerAddress>) {
+    pub(crate) fn apply_to(&self, peers: &mut BTreeMap<NodeId, PeerAddress>) {
         for (node, address) in &*self.moved.lock() {
             if let Some(known) = peers.get_mut(node) {
                 known.clone_from(address);
@@ -59,7 +59,7 @@ impl Addresses {
 /// Runs the background task that handles node address changes. It announces this node's address if it has changed,
 /// probes the configured `peer_addresses`, and records new addresses in each shard's membership.
 pub(crate) async fn watch(inner: Arc<Inner>, mut peer_addresses: BTreeMap<NodeId, PeerAddress>) {
-    let mut told_of = None;
+    let mut announced = None;
     let mut pause = CHECK_INTERVAL;
     // A host name that is known to resolve to this node, and the time at which that was verified.
     let mut right: Option<(PeerAddress, Instant)> = None;
@@ -76,7 +76,7 @@ pub(crate) async fn watch(inner: Arc<Inner>, mut peer_addresses: BTreeMap<NodeId
         {
             right = known_as.take().map(|name| (name, Instant::now()));
         }
-        if told_of != known_as {
+        if announced != known_as {
             let advertised = &inner.addresses.own;
             match &known_as {
                 Some(known_as) => {
@@ -84,7 +84,7 @@ pub(crate) async fn watch(inner: Arc<Inner>, mut peer_addresses: BTreeMap<NodeId
                 }
                 None => tracing::info!(%advertised, "the cluster has this node's current address"),
             }
-            told_of.clone_from(&known_as);
+            announced.clone_from(&known_as);
             pause = CHECK_INTERVAL;
         }
         let mut found = Vec::new();
@@ -119,11 +119,11 @@ impl Inner {
         let own = &self.addresses.own;
         let peers = self.identity.get().map(|known| known.nodes).unwrap_or_default();
         let others = peers.into_keys().filter(|peer| *peer != self.node);
-        let told = others.map(|peer| async move {
-            let told = self.ask_peer(peer, ShardId(0), kind::ADDRESS_CHANGED, own, RPC_TIMEOUT);
-            told.await as Option<Option<BTreeMap<NodeId, PeerAddress>>>
+        let announcements = others.map(|peer| async move {
+            let reply = self.ask_peer(peer, ShardId(0), kind::ADDRESS_CHANGED, own, RPC_TIMEOUT);
+            reply.await as Option<Option<BTreeMap<NodeId, PeerAddress>>>
         });
-        for moved in join_all(told).await.into_iter().flatten().flatten() {
+        for moved in join_all(announcements).await.into_iter().flatten().flatten() {
             // A peer has verified the address, so this node may write it to the shards that it leads.
             self.addresses.moved.lock().insert(self.node, own.clone());
             for (node, address) in moved.into_iter().filter(|(node, _)| *node != self.node) {

@@ -127,9 +127,9 @@ impl Inner {
             return;
         }
         // Skip members that did not respond to the latest version poll.
-        let told = self.versions.reported_versions();
-        let can_tell = |node: &NodeId| told.contains_key(node);
-        let members: BTreeSet<NodeId> = replica.members().into_keys().filter(can_tell).collect();
+        let reported = self.versions.reported_versions();
+        let has_reported = |node: &NodeId| reported.contains_key(node);
+        let members: BTreeSet<NodeId> = replica.members().into_keys().filter(has_reported).collect();
         if members.len() < 2 {
             return;
         }

@@ -204,8 +204,8 @@ impl Inner {
     /// Asks every node, including this one, which shards it hosts and which it leads. Nodes that do not respond are
     /// omitted.
     pub(crate) async fn all_hosted(&self) -> BTreeMap<NodeId, HostedShardsResponse> {
-        let told = self.versions.reported_versions().into_keys();
-        let asked = told.map(|node| async move {
+        let reported = self.versions.reported_versions().into_keys();
+        let asked = reported.map(|node| async move {
             if node == self.node {
                 return Some((node, self.held()));
             }

@@ -98,12 +98,12 @@ impl Inner {
 /// Returns `None` if no voter is much faster, or if any voter recently stepped down as leader because its own disk was
 /// slow.
 fn successor(own: Duration, answers: &[(NodeId, FlushesResponse)]) -> Option<NodeId> {
-    let lately = |answer: &FlushesResponse| {
+    let stepped_down_recently = |answer: &FlushesResponse| {
         answer
             .stepped_down_ms_ago
             .is_some_and(|ago| u128::from(ago) < SLOW_DISK_COOLDOWN.as_millis())
     };
-    if own <= SLOW_FLUSH || answers.iter().any(|(_, answer)| lately(answer)) {
+    if own <= SLOW_FLUSH || answers.iter().any(|(_, answer)| stepped_down_recently(answer)) {
         return None;
     }
     let much_faster = |took_ms: u64| own >= Duration::from_millis(took_ms).saturating_mul(SLOW_DISK_RATIO);

@@ -119,15 +119,15 @@ impl<'a> Attempt<'a> {
         }
 
         let frozen = self.freeze(&participants).await?;
-        self.tell_witness(None).await?;
+        self.notify_witness(None).await?;
         if let Ok(lease) = lease {
             // The margin allows for clocks that run at different rates.
             tokio::time::sleep(lease + lease / 10).await;
             // The witness now knows how far the old site got.
-            self.tell_witness(None).await?;
+            self.notify_witness(None).await?;
         }
         let plan = self.plan(frozen, witnessed).map_err(interrupted)?;
-        self.tell_witness(Some(&plan)).await?;
+        self.notify_witness(Some(&plan)).await?;
         tracing::warn!(report = ?plan.report, "promoting this site");
         inner.learn_plan(&plan).await;
 
@@ -276,7 +276,7 @@ impl<'a> Attempt<'a> {
     }
 
     /// Has the witness promise this attempt's epoch, and accept `plan` if there is one.
-    async fn tell_witness(&self, plan: Option<&Plan>) -> Result<(), SiteError> {
+    async fn notify_witness(&self, plan: Option<&Plan>) -> Result<(), SiteError> {
         if !self.is_witness_reachable {
             return Ok(());
         }

@@ -353,16 +353,16 @@ impl ContactValidator {
         let fields = list_resources(&*state.backend, tenant, CustomerField::KIND)
             .await?
             .into_iter();
-        let said = fields.filter_map(|field| {
-            let said = serde_json::from_str(field.body.as_deref()?).ok()?;
-            Some((field.resource.name, said))
+        let definitions = fields.filter_map(|field| {
+            let definition = serde_json::from_str(field.body.as_deref()?).ok()?;
+            Some((field.resource.name, definition))
         });
         let accounts = list_resources(&*state.backend, tenant, ChannelAccount::KIND).await?;
         let accounts = accounts
             .iter()
             .filter_map(|account| serde_json::from_str(account.body.as_deref()?).ok());
         Ok(Self {
-            fields: said.collect(),
+            fields: definitions.collect(),
             accounts: accounts.collect(),
             drivers: Arc::clone(state.channel_drivers()),
         })

@@ -319,7 +319,7 @@ impl Subscriptions {
         for key in left {
             // The previous shard may not have recorded the departure yet.
             if let Some(listening) = self.record_change(key, &mut followers) {
-                listening.came.insert(key);
+                listening.added.insert(key);
             }
         }
         let keys = followers.by_key.iter().filter(|(key, _)| key.0 == tenant);
@@ -414,10 +414,10 @@ impl Followers {
     ///
     /// A customer may have connected and disconnected since the last report. In that case, an extra entry first reports
     /// them as present, so that the leader notices the disconnection.
-    fn changes(&self, key: &Key, came: &BTreeSet<Key>) -> impl Iterator<Item = (TenantId, Followed, Listeners)> {
+    fn changes(&self, key: &Key, added: &BTreeSet<Key>) -> impl Iterator<Item = (TenantId, Followed, Listeners)> {
         let (tenant, followed) = *key;
         let now = self.listeners(key);
-        let was_here = (now.customers == 0 && came.contains(key)).then_some(Listeners { customers: 1, ..now });
+        let was_here = (now.customers == 0 && added.contains(key)).then_some(Listeners { customers: 1, ..now });
         was_here
             .into_iter()
             .chain([now])
@@ -475,8 +475,8 @@ mod tests {
     /// `(customers, staff)`.
     fn reported_counts(subscriptions: &Subscriptions, key: Key) -> Vec<(u32, u32)> {
         let followers = subscriptions.inner.followers.lock();
-        let came = followers.shards[&ShardId(1)].came.clone();
-        let changes = followers.changes(&key, &came);
+        let added = followers.shards[&ShardId(1)].added.clone();
+        let changes = followers.changes(&key, &added);
         changes
             .map(|(_, _, listeners)| (listeners.customers, listeners.staff))
             .collect()
@@ -511,7 +511,7 @@ mod tests {
         assert_eq!(reported_counts(&subscriptions, key), [(1, 0), (0, 0)]);
         let mut followers = subscriptions.inner.followers.lock();
         let listening = followers.shards.get_mut(&ShardId(1)).unwrap();
-        listening.came.clear();
+        listening.added.clear();
         let left: Vec<Key> = listening.recently_left().collect();
         assert_eq!(left, [key], "only departed customers are reported to a new leader");
     }

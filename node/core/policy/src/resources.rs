@@ -239,17 +239,17 @@ impl Kind {
             for_staff: T::STAFF_READABLE,
             write_permission: T::WRITE_PERMISSION,
             hidden: T::HIDDEN,
-            needs: |said| {
-                schema_reader::deserialize::<T>(said.clone())
-                    .map(|said| said.needs())
+            needs: |content| {
+                schema_reader::deserialize::<T>(content.clone())
+                    .map(|content| content.needs())
                     .unwrap_or_default()
             },
             read: |item, names, faults| {
-                let said: T = schema_reader::read(item, names, faults)?;
-                let error = said
+                let content: T = schema_reader::read(item, names, faults)?;
+                let error = content
                     .validation_error()
                     .map(|(path, message)| (path.to_owned(), message));
-                if let Some((path, message)) = error.or_else(|| said.nested_error()) {
+                if let Some((path, message)) = error.or_else(|| content.nested_error()) {
                     let mut fault = item.at(path.split('/')).fault("invalid_value", message, "");
                     if item.line == 0 {
                         // In JSON, the pointer names the field even if it was omitted, so that a form can mark it.
@@ -259,8 +259,8 @@ impl Kind {
                     return None;
                 }
                 Some(ResourceContent {
-                    body: serde_json::to_string(&said).ok()?.into(),
-                    needs: said.needs(),
+                    body: serde_json::to_string(&content).ok()?.into(),
+                    needs: content.needs(),
                 })
             },
         }
@@ -301,9 +301,9 @@ mod tests {
     #[test]
     fn resource_reports_its_references() {
         let queue = QueueId(5);
-        let said = json!({"text": "Good day, {{ customer }}.", "queues": [queue]});
+        let content = json!({"text": "Good day, {{ customer }}.", "queues": [queue]});
         let mut faults = Vec::new();
-        let tree = json_tree(said.to_string().as_bytes()).expect("JSON");
+        let tree = json_tree(content.to_string().as_bytes()).expect("JSON");
         let read = Kind::named("canned_response")
             .expect("a kind")
             .read(&tree, &NoNames, &mut faults);

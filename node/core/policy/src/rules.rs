@@ -118,11 +118,11 @@ pub fn split_draw(conversation: ConversationId) -> u64 {
 
 /// Returns the routing for conversations that match no rule.
 ///
-/// `said` is the tenant's configured fallback, which is returned if present. Otherwise, a tenant with no rules and
+/// `explicit` is the tenant's configured fallback, which is returned if present. Otherwise, a tenant with no rules and
 /// exactly one queue falls back to that queue. In all other cases the result is `None`.
 pub fn fallback(
     rules: &[Rule],
-    said: Option<&Classification>,
+    explicit: Option<&Classification>,
     queues: impl IntoIterator<Item = QueueId>,
 ) -> Option<Classification> {
     let mut queues = queues.into_iter();
@@ -134,7 +134,7 @@ pub fn fallback(
         }),
         _ => None,
     };
-    said.cloned().or_else(only)
+    explicit.cloned().or_else(only)
 }
 
 /// Returns a policy's classification for conversations that match no rule. See [`fallback`].
@@ -205,13 +205,13 @@ impl Classifier {
     fn context<'v>(&self, situation: RuleContext<'_>) -> Context<'static, 'v> {
         let mut context = Context::with_env(Arc::clone(&self.env));
         let (attributes, trusted) = for_rules(situation.attributes);
-        for (name, said) in [("attributes", attributes), ("trusted", trusted)] {
-            let said = said
+        for (name, values) in [("attributes", attributes), ("trusted", trusted)] {
+            let values = values
                 .into_iter()
                 .map(|(key, value)| (Key::from(key.to_owned()), cel_value(value)));
             let tags = situation.tags.iter();
             let tags = tags.map(|tag| (Key::from(format!("{TAG}{tag}")), cel::Value::Bool(true)));
-            let map = Arc::new(said.chain(tags).collect::<HashMap<Key, cel::Value>>());
+            let map = Arc::new(values.chain(tags).collect::<HashMap<Key, cel::Value>>());
             context.add_variable_from_value(name, cel::Value::Map(Map { map }));
         }
         context.add_variable_from_value("channel", situation.channel.0.clone());

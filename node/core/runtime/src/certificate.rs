@@ -58,7 +58,7 @@ impl Certificate {
 /// A monitor that exports a certificate's expiry time as a metric and logs warnings as it approaches.
 pub struct CertificateMonitor {
     certificate: Certificate,
-    said: Option<i64>,
+    warned_days: Option<i64>,
 }
 
 impl CertificateMonitor {
@@ -66,7 +66,7 @@ impl CertificateMonitor {
     pub fn new(certificate: Certificate) -> Self {
         Self {
             certificate,
-            said: None,
+            warned_days: None,
         }
     }
 
@@ -77,12 +77,12 @@ impl CertificateMonitor {
         let soon = self.certificate.expiry_warning(ends_unix_s, unix_now_s());
         let days = soon.as_ref().map(|(days, _)| *days);
         // Warn only when the number of days changes: once a day, or after the certificate was replaced.
-        if self.said != days
+        if self.warned_days != days
             && let Some((_, words)) = soon
         {
             tracing::warn!("{words}");
         }
-        self.said = days;
+        self.warned_days = days;
     }
 }
 

@@ -167,9 +167,9 @@ mod tests {
     #[test]
     fn rejection_messages_contain_readable_dates() {
         let queue = QueueId(1);
-        let said = |opens_ms| EngineError::Rejected(Rejection::QueueClosed { queue, opens_ms }).to_string();
+        let message = |opens_ms| EngineError::Rejected(Rejection::QueueClosed { queue, opens_ms }).to_string();
         let opens = "the queue is closed: it opens at 2026-12-20T09:00:00Z";
-        assert_eq!(said(Some(1_797_757_200_000)), opens);
-        assert_eq!(said(None), "the queue is closed");
+        assert_eq!(message(Some(1_797_757_200_000)), opens);
+        assert_eq!(message(None), "the queue is closed");
     }
 }

@@ -46,7 +46,7 @@ pub struct HttpResponse {
     /// number of seconds.
     pub retry_after_ms: u64,
     /// The response body, parsed as JSON if possible and otherwise as a string.
-    pub said: Value,
+    pub body: Value,
 }
 
 /// Compiles the expression `text`, which may use the variables named in `over`.
@@ -173,7 +173,7 @@ impl Request {
             None => request.send().await?,
         };
         let mut response = HttpResponse::read(answer).await;
-        response.said = disclosure.scrub(response.said);
+        response.body = disclosure.scrub(response.body);
         Ok(response)
     }
 
@@ -209,18 +209,18 @@ impl HttpResponse {
         Self {
             status,
             retry_after_ms: retry_s.unwrap_or(0).min(RETRY_AFTER_MAX_S) * 1_000,
-            said: serde_json::from_str(&text).unwrap_or_else(|_| json!(text)),
+            body: serde_json::from_str(&text).unwrap_or_else(|_| json!(text)),
         }
     }
 
     /// Returns the status code and the first 200 characters of the body, for use in error messages.
     pub fn brief(&self) -> String {
-        let said = match &self.said {
+        let body = match &self.body {
             Value::String(text) => text.clone(),
             other => other.to_string(),
         };
-        let said: String = said.chars().filter(|c| !c.is_control()).take(200).collect();
-        format!("{} {said}", self.status)
+        let body: String = body.chars().filter(|c| !c.is_control()).take(200).collect();
+        format!("{} {body}", self.status)
     }
 }
 

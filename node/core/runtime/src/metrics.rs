@@ -58,11 +58,11 @@ pub fn install() -> io::Result<()> {
         return Ok(());
     }
     let recorder = recorder().map_err(io::Error::other)?;
-    let (handle, told) = (recorder.others.handle(), recorder.told.clone());
+    let (handle, expiring) = (recorder.others.handle(), recorder.expiring.clone());
     // Tests that share a process may already have installed a recorder, which is left in place.
     if metrics::set_global_recorder(recorder).is_ok() {
         upkeep_loop(handle.clone())?;
-        let _ = HANDLE.set((handle, told));
+        let _ = HANDLE.set((handle, expiring));
     }
     describe();
     begin();
@@ -99,9 +99,9 @@ fn upkeep_loop(handle: PrometheusHandle) -> io::Result<()> {
 pub fn render() -> String {
     time_zones();
     let mut text = String::new();
-    if let Some((handle, told)) = HANDLE.get() {
+    if let Some((handle, expiring)) = HANDLE.get() {
         text = handle.render();
-        told.render_into(&mut text, SERIES_TTL);
+        expiring.render_into(&mut text, SERIES_TTL);
     }
     render_custom_into(&mut text);
     text
@@ -129,7 +129,7 @@ fn recorder() -> Result<Recorders, BuildError> {
     }
     Ok(Recorders {
         others: builder.build_recorder(),
-        told: ExpiringGauges::default(),
+        expiring: ExpiringGauges::default(),
     })
 }
 
@@ -155,11 +155,11 @@ fn describe() {
 /// Removes the gauges of a queue, or all of a tenant's gauges if `queue` is `None`. Call it when the queue or tenant is
 /// deleted, or when another node takes over reporting.
 pub fn gone(tenant: &str, queue: Option<&str>) {
-    if let Some((_, told)) = HANDLE.get() {
+    if let Some((_, expiring)) = HANDLE.get() {
         let tenant = ("tenant", tenant);
         match queue {
-            Some(queue) => told.end(&[tenant, ("queue", queue)]),
-            None => told.end(&[tenant]),
+            Some(queue) => expiring.end(&[tenant, ("queue", queue)]),
+            None => expiring.end(&[tenant]),
         }
     }
 }
@@ -765,8 +765,10 @@ fn commit() -> String {
         binary.take(1 << 20).read_to_end(&mut start)?;
         Ok(format!("binary-{:016x}", xxh3_64_with_seed(&start, length)))
     };
-    let told = option_env!("KAIWA_COMMIT").map(str::to_owned);
-    told.or_else(|| sum().ok()).unwrap_or_else(|| "unknown".to_owned())
+    let from_build = option_env!("KAIWA_COMMIT").map(str::to_owned);
+    from_build
+        .or_else(|| sum().ok())
+        .unwrap_or_else(|| "unknown".to_owned())
 }
 
 /// Reports the release and source of the time zone database in use.

@@ -152,11 +152,11 @@ pub fn command(tenant: TenantId, name: &'static str, began: SystemTime, receipt:
 /// Records the `commit` span for a transcript entry after the shard's leader has applied it. Does nothing unless the
 /// entry is a message, note or whisper and its trace is sampled.
 pub fn committed(tenant: TenantId, entry: &Entry) {
-    let is_said = matches!(
+    let has_text = matches!(
         entry.kind,
         EntryKind::Message { .. } | EntryKind::Note { .. } | EntryKind::Whisper { .. }
     );
-    if is_said && let Some(trace) = trace(tenant, entry.conversation, entry.seq) {
+    if has_text && let Some(trace) = trace(tenant, entry.conversation, entry.seq) {
         let about = about(tenant, entry.conversation, entry.seq);
         trace.record("commit", SpanKind::Internal, time_of(entry.at_ms), about);
     }

@@ -142,14 +142,14 @@ pub(crate) fn language_name(code: &str) -> String {
 }
 
 impl<'a> LlmClient<'a> {
-    pub(crate) fn of(state: &'a AppState, tenant: TenantId, said: &ResourceVersion) -> Option<Self> {
+    pub(crate) fn of(state: &'a AppState, tenant: TenantId, stored: &ResourceVersion) -> Option<Self> {
         Some(Self {
             core: &*state.backend,
             egress: &state.egress,
             tenant,
-            id: said.resource.clone(),
-            version: said.version,
-            settings: serde_json::from_str(said.body.as_deref()?).ok()?,
+            id: stored.resource.clone(),
+            version: stored.version,
+            settings: serde_json::from_str(stored.body.as_deref()?).ok()?,
         })
     }
 
@@ -279,7 +279,7 @@ impl<'a> LlmClient<'a> {
             language_name(into)
         );
         let tokens_max = 64 + text.len().min(4_000) as u32;
-        let said = self
+        let completion = self
             .ask(Prompt {
                 task,
                 text: vec![text],
@@ -287,12 +287,12 @@ impl<'a> LlmClient<'a> {
                 schema: None,
             })
             .await?;
-        if said.is_truncated {
+        if completion.is_truncated {
             Err(llm_unavailable(
                 "the translation exceeded the model's output token limit",
             ))
         } else {
-            Ok(said)
+            Ok(completion)
         }
     }
 }

@@ -121,7 +121,7 @@ pub async fn suggest(
             schema: None,
         };
         match helper.ask(prompt).await {
-            Ok(said) => (text, model) = (Some(said.text), Some(said.model)),
+            Ok(completion) => (text, model) = (Some(completion.text), Some(completion.model)),
             Err(problem) => trouble = Some(problem.detail),
         }
     }
@@ -166,10 +166,10 @@ impl TranslationRequest {
         if detect_language(&text).await == Some(target_language.as_str()) || !text.contains(char::is_alphabetic) {
             return Ok(axum::Json(Translation { text, model: None }));
         }
-        let said = helper.translate(text, &target_language).await?;
+        let completion = helper.translate(text, &target_language).await?;
         Ok(axum::Json(Translation {
-            text: said.text,
-            model: Some(said.model),
+            text: completion.text,
+            model: Some(completion.model),
         }))
     }
 }

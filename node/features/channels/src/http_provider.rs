@@ -477,7 +477,7 @@ impl Channel for HttpChannel {
                 Err(EgressError::NoResponse(why)) => return SendResult::Unknown(why),
             };
             let key = json!(message.idempotency_key(part.number));
-            let over = [("answer", &answer.said), ("key", &key)];
+            let over = [("answer", &answer.body), ("key", &key)];
             let taken = self
                 .taken
                 .as_ref()

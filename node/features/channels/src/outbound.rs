@@ -105,9 +105,9 @@ impl ChannelSender {
         pages: Arc<FeedCache>,
         tenant: TenantId,
         name: &str,
-        said: ChannelAccount,
+        settings: ChannelAccount,
     ) -> anyhow::Result<Self> {
-        let account = Account::read(&state.egress, name, said, |secret| pages.resource::<Secret>(secret))?
+        let account = Account::read(&state.egress, name, settings, |secret| pages.resource::<Secret>(secret))?
             .on_node(&state, tenant);
         let active = ActiveChannel::build(&account).map_err(|why| {
             tracing::warn!(%tenant, channel = name, why, "the channel account is misconfigured, so its messages fail");
@@ -218,14 +218,14 @@ impl ChannelSender {
             return Vec::new();
         };
         // Do not forward automatic replies, which could trigger more of them in a loop.
-        let is_said = !is_note && !tenant.is_automatic_reply(entry.conversation, entry.seq);
+        let is_forwardable = !is_note && !tenant.is_automatic_reply(entry.conversation, entry.seq);
         let is_automatic = match &author {
             Party::Agent { agent } => tenant.agent(*agent).is_some_and(|view| view.settings.is_bot()),
             author => *author == Party::System && !is_note,
         };
         let began_so = (view.attributes.get(AUTOMATIC)).is_some_and(|why| *why != Value::Bool(false));
         // Answering an automatic message automatically could loop forever.
-        let is_for_customer = author != Party::Customer && is_said && !(is_automatic && began_so);
+        let is_for_customer = author != Party::Customer && is_forwardable && !(is_automatic && began_so);
         let customer = match tenant.route(entry.conversation, entry.seq) {
             DeliveryState::Unsent(to) => Some(to.clone()),
             DeliveryState::Untracked if is_for_customer => {
@@ -234,7 +234,7 @@ impl ChannelSender {
             DeliveryState::Untracked | DeliveryState::Settled => None,
         };
         let beside = (view.features.external_participants.iter())
-            .filter(|external| is_said && !is_automatic && external.since < entry.seq)
+            .filter(|external| is_forwardable && !is_automatic && external.since < entry.seq)
             .filter(|external| !matches!(&author, Party::External { name } if *name == external.name))
             .map(|external| (Some(external.name.clone()), external.reach.clone()));
         let all = customer.map(|reach| (None, reach)).into_iter().chain(beside);

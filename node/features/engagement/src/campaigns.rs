@@ -241,11 +241,11 @@ mod tests {
     use super::*;
 
     fn campaign() -> Campaign {
-        let said = serde_json::json!({
+        let body = serde_json::json!({
             "account": "sms", "text": "x", "time_zone": "Asia/Tokyo", "queue": "que_00000000000000000000000000000001",
             "expected_reply_percent": 20,
         });
-        serde_json::from_value(said).unwrap()
+        serde_json::from_value(body).unwrap()
     }
 
     #[test]

@@ -92,18 +92,18 @@ pub(crate) async fn find(state: &AppState, tenant: TenantId, name: &str) -> Resu
 }
 
 async fn load(state: &AppState, tenant: TenantId, name: &str) -> Result<Arc<IntegrationClient>, Problem> {
-    let said: Option<policy::resources::Integration> = state.resource(tenant, name).await?;
-    let said = said.ok_or_else(|| {
+    let settings: Option<policy::resources::Integration> = state.resource(tenant, name).await?;
+    let settings = settings.ok_or_else(|| {
         let kind = policy::resources::Integration::KIND;
         Problem::not_found(
             "unknown_integration",
             format!("resource `{name}` of kind `{kind}` was not found"),
         )
     })?;
-    let secrets = load_secrets(state, tenant, said.secrets.values().map(String::as_str)).await?;
-    let secrets = TemplateSecrets::new(&said.secrets, |name| secrets.get(name).cloned());
-    let oauth = load_oauth(state, tenant, said.oauth.as_ref()).await?;
-    let system = IntegrationClient::new(&state.egress, name, &said, secrets, oauth);
+    let secrets = load_secrets(state, tenant, settings.secrets.values().map(String::as_str)).await?;
+    let secrets = TemplateSecrets::new(&settings.secrets, |name| secrets.get(name).cloned());
+    let oauth = load_oauth(state, tenant, settings.oauth.as_ref()).await?;
+    let system = IntegrationClient::new(&state.egress, name, &settings, secrets, oauth);
     let mut system = system.map_err(|why| Problem::unprocessable("integration_misconfigured", why))?;
     let key = (tenant, name.to_owned());
     if let Some(permits) = state.extension::<Integrations>().permits.get(&key).await {
@@ -134,7 +134,7 @@ pub(crate) async fn customer(
         AttributeValue::Bool(truth) => json!(truth),
         AttributeValue::Decimal(decimal) => json!(decimal.to_string()),
     };
-    let (said, trusted) = for_rules(&view.attributes);
+    let (attributes, trusted) = for_rules(&view.attributes);
     let fields: BTreeMap<_, _> = found.iter().flat_map(|known| &known.fields).collect();
     let addresses_where = |is_verified: bool| {
         let all = found.iter().flat_map(|known| known.reply_addresses());
@@ -154,7 +154,7 @@ pub(crate) async fn customer(
         let sure = trusted.get(name).copied().or(known).map(plain);
         sure.or(address.map(|address| json!(address)))
     };
-    let word = |name: &str| said.get(name).map(|value| plain(value));
+    let word = |name: &str| attributes.get(name).map(|value| plain(value));
     let sure = [
         of("email", &["email", "mail"]),
         of("phone", &["sms", "whatsapp", "voice"]),
@@ -184,12 +184,12 @@ impl IntegrationClient {
     fn new(
         egress: &Egress,
         name: &str,
-        said: &policy::resources::Integration,
+        settings: &policy::resources::Integration,
         secrets: TemplateSecrets,
         oauth: Option<Arc<TokenSource>>,
     ) -> Result<Self, String> {
-        let lookup = &said.lookup;
-        let notes = said.notes.as_ref().map(|notes| {
+        let lookup = &settings.lookup;
+        let notes = settings.notes.as_ref().map(|notes| {
             let request = Request::new(
                 (&notes.url, Some(&notes.body)),
                 &notes.headers,
@@ -245,7 +245,7 @@ impl IntegrationClient {
         let over = [("customer", customer), ("secrets", self.secrets.placeholders())];
         match self.lookup.address(&over) {
             Ok(None) => Ok(None),
-            _ => Ok(Some(self.call(&self.lookup, &over).await?.said)),
+            _ => Ok(Some(self.call(&self.lookup, &over).await?.body)),
         }
     }
 
@@ -302,7 +302,7 @@ impl IntegrationClient {
             ("conversation", &conversation),
         ];
         let answer = self.call(notes, &over).await?;
-        let over = [("customer", customer), ("answer", &answer.said)];
+        let over = [("customer", customer), ("answer", &answer.body)];
         let is_taken = taken
             .as_ref()
             .is_none_or(|taken| taken.of(&over) == Ok(Value::Bool(true)));

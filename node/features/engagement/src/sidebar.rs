@@ -74,13 +74,13 @@ pub async fn accounts(State(state): State<AppState>, Staff(identity): Staff) -> 
     let go = statuses(&state, identity.tenant, ChannelAccount::KIND).await?;
     let channels = all.into_iter().filter_map(|resource| {
         let goes = go.iter().find(|one| one.name == resource.resource.name)?;
-        let said: ChannelAccount = serde_json::from_str(resource.body.as_deref()?).ok()?;
-        let capabilities = registry::capabilities(&said);
+        let settings: ChannelAccount = serde_json::from_str(resource.body.as_deref()?).ok()?;
+        let capabilities = registry::capabilities(&settings);
         (!capabilities.is_notification_only()).then(|| ChannelAccountSummary {
             name: resource.resource.name,
             email: capabilities.address_kind == AddressKind::Email,
             sms: capabilities.sms,
-            channel: said.channel,
+            channel: settings.channel,
             state: goes.state,
             answer: goes.answer.clone(),
         })
@@ -138,14 +138,14 @@ pub async fn set_external_participant(
         None => None,
         Some(ExternalAddress { account, address }) => {
             files::routes::ensure_link_key(&state, tenant).await?;
-            let said: Option<ChannelAccount> = state.resource(tenant, &account).await?;
-            let said = said.filter(|said| !registry::capabilities(said).is_notification_only());
-            let said = said.ok_or_else(|| {
+            let settings: Option<ChannelAccount> = state.resource(tenant, &account).await?;
+            let settings = settings.filter(|settings| !registry::capabilities(settings).is_notification_only());
+            let settings = settings.ok_or_else(|| {
                 let detail = format!("channel account `{account}` was not found, or can only send notifications");
                 Problem::not_found("unknown_channel", detail).at("/at/account")
             })?;
-            let address = registry::config(&said)?.normalize_address(address);
-            let channel = Channel(said.channel);
+            let address = registry::config(&settings)?.normalize_address(address);
+            let channel = Channel(settings.channel);
             let question = query::ContactsByAddress {
                 channel: channel.clone(),
                 address: address.clone(),

@@ -89,13 +89,16 @@ pub async fn post_chat_survey(
     let view = state.authorize(&identity, Action::Rate, conversation).await?;
     let all = list_resources(&*state.backend, tenant, Survey::KIND).await?;
     let found = all.into_iter().find_map(|version| {
-        let said: Survey = serde_json::from_str(version.body.as_deref()?).ok()?;
+        let definition: Survey = serde_json::from_str(version.body.as_deref()?).ok()?;
         let is_discarded = view.spam || view.merged_into.is_some();
-        let fits = view.answered_at_ms.is_some() && !is_discarded && said.delayed.is_none() && said.is_for(view.queue);
-        fits.then_some((version.resource.name, said))
+        let fits = view.answered_at_ms.is_some()
+            && !is_discarded
+            && definition.delayed.is_none()
+            && definition.is_for(view.queue);
+        fits.then_some((version.resource.name, definition))
     });
     let survey = match found {
-        Some((survey, said)) => Some(
+        Some((survey, definition)) => Some(
             survey_prompt(
                 &state,
                 &SurveyToken {
@@ -103,7 +106,7 @@ pub async fn post_chat_survey(
                     conversation,
                     survey,
                 },
-                said,
+                definition,
             )
             .await?,
         ),

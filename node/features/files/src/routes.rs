@@ -700,8 +700,8 @@ pub async fn download(
             };
             let (tenant, signed) = tenant_of(&link).ok_or_else(wrong)?;
             let key = state.token_key(tenant, &link_key(tenant))?;
-            let said = key.and_then(|key| LinkClaims::read(signed, &key));
-            let claims = said.filter(|said| said.file == file).ok_or_else(wrong)?;
+            let decoded = key.and_then(|key| LinkClaims::read(signed, &key));
+            let claims = decoded.filter(|decoded| decoded.file == file).ok_or_else(wrong)?;
             if let Some(part) = claims.part {
                 return download_part(&state, tenant, file, part).await;
             }

@@ -93,10 +93,10 @@ async fn send(clamd: &mut (impl AsyncWrite + Unpin), parts: &[Blob]) -> io::Resu
 /// Parses a clamd response: `stream: OK`, `stream: Eicar-Test-Signature FOUND`, or an error message.
 fn parse_response(answer: &str) -> ScanResult {
     let answer = answer.trim_end_matches(['\0', '\n']);
-    let said = answer.strip_prefix("stream: ").unwrap_or(answer);
-    match said.strip_suffix(" FOUND") {
+    let outcome = answer.strip_prefix("stream: ").unwrap_or(answer);
+    match outcome.strip_suffix(" FOUND") {
         Some(found) => ScanResult::Infected(found.to_owned()),
-        None if said == "OK" => ScanResult::Clean,
+        None if outcome == "OK" => ScanResult::Clean,
         None => ScanResult::Unavailable(answer.to_owned()),
     }
 }

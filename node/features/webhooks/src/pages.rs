@@ -112,18 +112,18 @@ impl FeedCache {
             id: resource,
             version: None,
         })?;
-        let said = found.and_then(|version| version.body);
+        let stored = found.and_then(|version| version.body);
         // While an entry is being applied, the state is ahead of the stored rows. A secret must not appear to be
         // missing then.
         let exists = |state: &State| state.tenant(self.feed.tenant)?.resource(&id_of::<T>(name));
-        if said.is_none() && exists(&self.state.read()).is_some() {
+        if stored.is_none() && exists(&self.state.read()).is_some() {
             return Err(io::Error::other(format!("resource `{name}` is being updated")));
         }
         let unsealer = Unsealer {
             metadata: self.metadata.read().clone(),
             keyring: self.keyring.clone(),
         };
-        let resource = said.map(|body| unsealer.resource(self.feed.tenant, &body));
+        let resource = stored.map(|body| unsealer.resource(self.feed.tenant, &body));
         resource.transpose().map_err(io::Error::other)
     }
 

@@ -315,18 +315,19 @@ fn same(what: &str, of: &[Treatment]) {
         let (all, level) = (&metrics.all, metrics.all.service_level().unwrap_or(1.0));
         (level, all.asa_ms as f64 / 1_000.0, all.abandonment().unwrap_or(0.0))
     };
-    let (was, told, is) = (of_all(&really), of_all(&recorded), of_all(&again));
-    let said = format!("{what}: (service level, ASA, abandonment) actual {was:?}, recorded {told:?}, replayed {is:?}");
-    eprintln!("{said}; occupancy {:?} and {:?}", really.occupancy, again.occupancy);
-    for other in [told, is] {
-        assert!((was.0 - other.0).abs() <= 0.02, "{said}");
-        assert!((was.1 - other.1).abs() <= 0.5 + was.1 / 50.0, "{said}");
-        assert!((was.2 - other.2).abs() <= 0.01, "{said}");
+    let (was, reported, is) = (of_all(&really), of_all(&recorded), of_all(&again));
+    let summary =
+        format!("{what}: (service level, ASA, abandonment) actual {was:?}, recorded {reported:?}, replayed {is:?}");
+    eprintln!("{summary}; occupancy {:?} and {:?}", really.occupancy, again.occupancy);
+    for other in [reported, is] {
+        assert!((was.0 - other.0).abs() <= 0.02, "{summary}");
+        assert!((was.1 - other.1).abs() <= 0.5 + was.1 / 50.0, "{summary}");
+        assert!((was.2 - other.2).abs() <= 0.01, "{summary}");
     }
     let busy = really.occupancy.zip(again.occupancy).map(|(was, is)| (was - is).abs());
     assert!(
         busy.is_some_and(|off| off <= 0.02),
-        "{said}; occupancy {:?} and {:?}",
+        "{summary}; occupancy {:?} and {:?}",
         really.occupancy,
         again.occupancy
     );

@@ -303,7 +303,7 @@ impl Call {
         let heard = voices
             .iter()
             .filter(|(agent, role, _)| *agent != external::VOICE && !is_private(*role));
-        leg.stream.send(&mix(heard.map(|(.., said)| said).chain(of_caller)));
+        leg.stream.send(&mix(heard.map(|(.., audio)| audio).chain(of_caller)));
     }
 
     fn connect(&mut self, desk: Arrival) {
@@ -327,7 +327,7 @@ impl Call {
             .agents
             .values()
             .filter(|(seat, leg)| is_in(seat.role) && leg.is_there());
-        let mut voices: Vec<_> = there.map(|(seat, leg)| (seat.agent, seat.role, leg.said)).collect();
+        let mut voices: Vec<_> = there.map(|(seat, leg)| (seat.agent, seat.role, leg.audio)).collect();
         voices.extend(self.external.as_mut().and_then(External::listen));
         let may_talk = self.plan.stage == CallStage::Talk && self.has(SeatRole::Owner) && !self.has(SeatRole::Consult);
         let mut of_caller = None;
@@ -343,7 +343,7 @@ impl Call {
                 let heard = voices
                     .iter()
                     .filter(|(_, role, _)| matches!(role, SeatRole::Owner | SeatRole::Conference));
-                let (heard, said) = (mix(heard.map(|(.., said)| said)), caller.leg.said);
+                let (heard, audio) = (mix(heard.map(|(.., audio)| audio)), caller.leg.audio);
                 for (seat, leg) in self.agents.values() {
                     if let (SeatRole::Owner | SeatRole::Conference, Some(key)) = (seat.role, leg.key) {
                         caller.leg.stream.send_key(key);
@@ -351,9 +351,9 @@ impl Call {
                 }
                 caller.leg.stream.send(&heard);
                 caller.has_talked = true;
-                of_caller = Some(said);
+                of_caller = Some(audio);
                 self.recorder
-                    .record(&self.bridge, &self.plan, || mix([&heard, &said].into_iter()));
+                    .record(&self.bridge, &self.plan, || mix([&heard, &audio].into_iter()));
             } else if caller.leg.state == LegState::Ringing {
                 of_caller = Some(caller.leg.progress());
             } else if caller.leg.is_there() {
@@ -370,7 +370,7 @@ impl Call {
             let others = voices
                 .iter()
                 .filter(|(agent, role, _)| *agent != seat.agent && *role != SeatRole::Monitor);
-            leg.stream.send(&mix(others.map(|(.., said)| said).chain(&of_caller)));
+            leg.stream.send(&mix(others.map(|(.., audio)| audio).chain(&of_caller)));
         }
     }
 

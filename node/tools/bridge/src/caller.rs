@@ -105,7 +105,7 @@ impl Caller {
     /// announcement or hold music.
     pub(super) fn next_frame(&mut self, music: &[i16]) -> Frame {
         if let Some(player) = &mut self.player
-            && let Some(frame) = player.tick(self.leg.key, &self.leg.said)
+            && let Some(frame) = player.tick(self.leg.key, &self.leg.audio)
         {
             return frame;
         }

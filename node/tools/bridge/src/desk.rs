@@ -106,9 +106,9 @@ async fn softphone(
 }
 
 async fn connect(bridge: &Arc<Bridge>, offer: &str) -> Result<(Leg, String)> {
-    let (leg, tell) = Leg::new(true)?;
+    let (leg, signals) = Leg::new(true)?;
     let id = format!("desk-{:032x}", rand::random::<u128>());
-    let (shared, dropped) = (bridge.clone(), tell.clone());
+    let (shared, dropped) = (bridge.clone(), signals.clone());
     let delete = json!({ "command": "delete", "call-id": id, "from-tag": "desk", "delete-delay": 0 });
     bridge.tasks.spawn(async move {
         dropped.closed().await;
@@ -127,7 +127,7 @@ async fn connect(bridge: &Arc<Bridge>, offer: &str) -> Result<(Leg, String)> {
         "flags": ["generate-mid"], "replace": ["origin", "session-connection"],
     });
     let answer = rtpengine(bridge, answer).await?;
-    tell.send_replace(Signalled::Up(peer.at(bridge.media_address)));
+    signals.send_replace(Signalled::Up(peer.at(bridge.media_address)));
     Ok((leg, answer))
 }
 

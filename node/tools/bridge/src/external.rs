@@ -57,7 +57,7 @@ impl External {
         self.leg.listen();
         match self.leg.state {
             LegState::Ringing => Some((VOICE, SeatRole::Whisper, self.leg.progress())),
-            LegState::Up => Some((VOICE, SeatRole::Conference, self.leg.said)),
+            LegState::Up => Some((VOICE, SeatRole::Conference, self.leg.audio)),
             _ => None,
         }
     }
@@ -69,7 +69,7 @@ impl External {
             if let Some(key) = from.key {
                 to.stream.send_key(key);
             }
-            to.stream.send(&from.said);
+            to.stream.send(&from.audio);
         };
         let mut frames = interval(FRAME_TIME);
         let talk = async {

@@ -42,7 +42,7 @@ pub(super) struct Leg {
     pub status: Option<u16>,
     pub refer_to: Option<String>,
     /// The audio that was received in the last frame.
-    pub said: Frame,
+    pub audio: Frame,
     /// The key (`0`-`9`, `*`, `#` or `A`-`D`) that was pressed. Each press appears for exactly one frame.
     pub key: Option<char>,
     /// The keys that arrive by SIP INFO.
@@ -57,13 +57,13 @@ pub(super) struct Leg {
 impl Leg {
     /// Creates a ringing leg and the sender for its signaling task. The channel closes when the leg is dropped.
     pub(super) fn new(is_desk: bool) -> std::io::Result<(Self, watch::Sender<Signalled>)> {
-        let (tell, signalled) = watch::channel(Signalled::Ringing);
+        let (signals, signalled) = watch::channel(Signalled::Ringing);
         let leg = Self {
             stream: Stream::open()?,
             state: LegState::Ringing,
             status: None,
             refer_to: None,
-            said: [0; FRAME],
+            audio: [0; FRAME],
             key: None,
             info_keys: None,
             ringback_at: 0,
@@ -71,15 +71,15 @@ impl Leg {
             signalled,
             changed: Instant::now(),
         };
-        Ok((leg, tell))
+        Ok((leg, signals))
     }
 
     /// Creates a leg that dials nothing, and fails with a SIP status after `delay`.
     pub(super) fn rejected(status: u16, delay: Duration) -> std::io::Result<Self> {
-        let (leg, tell) = Self::new(false)?;
+        let (leg, signals) = Self::new(false)?;
         runtime::task::spawn(async move {
             tokio::time::sleep(delay).await;
-            tell.send_replace(Signalled::Failed(Some(status)));
+            signals.send_replace(Signalled::Failed(Some(status)));
         });
         Ok(leg)
     }
@@ -117,7 +117,7 @@ impl Leg {
                 Signalled::Referred(to) => (self.state, self.refer_to) = (LegState::Failed, Some(to)),
             }
         }
-        self.said = self.stream.receive();
+        self.audio = self.stream.receive();
         if let Some(key) = self.info_keys.as_mut().and_then(|keys| keys.try_recv().ok()) {
             self.stream.keypad.press(key, Source::Info);
         }
@@ -147,7 +147,7 @@ impl Leg {
             .heard
             .is_some_and(|heard| heard.elapsed() < EARLY_MEDIA_PAUSE)
         {
-            return self.said;
+            return self.audio;
         }
         self.ringback_at += FRAME as u32;
         dtmf::ringback(self.ringback_at)

@@ -121,19 +121,19 @@ async fn answer(bridge: &Arc<Bridge>, on_call: OnCall, mut invite: Transaction) 
     if !bridge.membership.takes_calls() {
         return reply(&mut invite, 503, Vec::new()).await;
     }
-    let (Ok(slot), Ok((mut leg, tell))) = (bridge.caller_slots.clone().try_acquire_owned(), Leg::new(false)) else {
+    let (Ok(slot), Ok((mut leg, signals))) = (bridge.caller_slots.clone().try_acquire_owned(), Leg::new(false)) else {
         bridge.metrics.busy.increment(1);
         tracing::warn!("rejected a call as busy; check --calls-max and the open file limit");
         return reply(&mut invite, 486, Vec::new()).await;
     };
-    let mut session = Session::new(bridge, dialog, &mut leg, tell.clone(), false);
+    let mut session = Session::new(bridge, dialog, &mut leg, signals.clone(), false);
     let shared = bridge.clone();
     bridge.tasks.spawn(async move {
         let report = identity::report(&invite.original);
         if !session.negotiate(invite).await {
             return;
         }
-        let mut states = tell.subscribe();
+        let mut states = signals.subscribe();
         let begin = async move {
             // If the INVITE had no SDP, the call begins once the ACK has brought a usable answer.
             let state = states.wait_for(|state| !matches!(state, Signalled::Ringing)).await;
@@ -147,7 +147,7 @@ async fn answer(bridge: &Arc<Bridge>, on_call: OnCall, mut invite: Transaction) 
         };
         tokio::join!(biased; begin, session.run());
         // Hold the slot until the cluster knows that the call has ended, so that calls cannot pile up during an outage.
-        tell.closed().await;
+        signals.closed().await;
         drop(slot);
     });
 }

@@ -104,7 +104,7 @@ mod tests {
             ("callback-offer", -1),
         ];
         let sounds = Sounds(files.map(|(name, sample)| (name.to_owned(), vec![sample])).into());
-        let said = |position, wait_ms, callback| {
+        let announcement = |position, wait_ms, callback| {
             sounds.announcement(&CallPlan {
                 position,
                 wait_ms,
@@ -112,8 +112,8 @@ mod tests {
                 ..CallPlan::default()
             })
         };
-        assert_eq!(said(Some(2), Some(300_000), Some("+81".to_owned())), [2, 5, -1]);
-        assert_eq!(said(Some(3), Some(300_001), None), [10]);
-        assert_eq!(said(Some(2), Some(600_001), None), [2]);
+        assert_eq!(announcement(Some(2), Some(300_000), Some("+81".to_owned())), [2, 5, -1]);
+        assert_eq!(announcement(Some(3), Some(300_001), None), [10]);
+        assert_eq!(announcement(Some(2), Some(600_001), None), [2]);
     }
 }

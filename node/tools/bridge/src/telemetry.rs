@@ -60,17 +60,17 @@ impl Metrics {
 }
 
 pub(super) async fn render(State(bridge): State<Arc<Bridge>>) -> String {
-    let tell = |name: &'static str, help: &'static str, value: usize| {
+    let write_gauge = |name: &'static str, help: &'static str, value: usize| {
         describe_gauge!(name, help);
         gauge!(name).set(value as f64);
     };
-    tell("kaiwa_bridge_callers", "Connected inbound callers", bridge.callers());
-    tell(
+    write_gauge("kaiwa_bridge_callers", "Connected inbound callers", bridge.callers());
+    write_gauge(
         "kaiwa_bridge_callbacks",
         "Callbacks pending or in progress",
         bridge.callbacks(),
     );
-    tell(
+    write_gauge(
         "kaiwa_bridge_nodes_unavailable",
         "1 if the bridge's last request to a node failed, otherwise 0",
         bridge.nodes.are_away().into(),

@@ -62,7 +62,7 @@ async fn run(bridge: Arc<Bridge>, mut leg: Leg, mut call: TestCall) {
         call.audio_received = leg.stream.heard > Some(*answered.get_or_insert_with(Instant::now));
         call.keys.extend(leg.key);
         call.keys.truncate(KEYS_MAX);
-        echo.push_back(leg.said);
+        echo.push_back(leg.audio);
         let frame = echo.pop_front().filter(|_| played >= MUSIC_FRAMES);
         leg.stream
             .send(&frame.unwrap_or_else(|| std::array::from_fn(|_| music.next().unwrap_or(0))));

@@ -49,7 +49,7 @@ pub(super) async fn record(bridge: Arc<Bridge>, leg: Leg, call: CallReport, plan
 
     let (mut message, at_ms) = (Message::default(), now_ms());
     while !message.is_complete(plan.length_max_ms) && session.tick(&[]).await && session.leg.key != Some(FINISH_KEY) {
-        message.push(&session.leg.said);
+        message.push(&session.leg.audio);
     }
     let Some(samples) = message.finish() else { return };
     let destination = Destination::Voicemail(NewVoicemail {

@@ -79,7 +79,7 @@ impl Auditor {
         let mut failure = None;
         for (node, url) in running {
             match self.transcript(&url, conversation).await {
-                Ok(said) => answers.push((node, said)),
+                Ok(messages) => answers.push((node, messages)),
                 Err(error) => failure = Some(error.context(format!("node {node}"))),
             }
         }
@@ -92,7 +92,7 @@ impl Auditor {
     }
 
     async fn transcript(&self, url: &str, conversation: ConversationId) -> Result<Vec<StoredMessage>> {
-        let mut said = Vec::new();
+        let mut messages = Vec::new();
         let mut after = 0;
         loop {
             let url = format!("{url}/v1/conversations/{conversation}/entries?limit=500&after={after}");
@@ -102,10 +102,10 @@ impl Auditor {
                 continue;
             }
             let page: EntryPage = answer.error_for_status()?.json().await?;
-            said.extend(page.entries.into_iter().filter_map(message));
+            messages.extend(page.entries.into_iter().filter_map(message));
             match page.next_after {
                 Some(next) => after = next,
-                None => return Ok(said),
+                None => return Ok(messages),
             }
         }
     }

@@ -60,13 +60,13 @@ pub(super) async fn run(fixture: Arc<Fixture>, per_minute: u32) {
             recent.push_front(customer.clone());
             recent.truncate(2 * there.len() + 1);
             let dialog = dialog.personalize(&customer, &mut rng);
-            there.spawn(come(Arc::clone(&fixture), customer, dialog));
+            there.spawn(simulate(Arc::clone(&fixture), customer, dialog));
         }
     }
     while there.join_next().await.is_some() {}
 }
 
-async fn come(fixture: Arc<Fixture>, customer: Customer, dialog: Dialog) {
+async fn simulate(fixture: Arc<Fixture>, customer: Customer, dialog: Dialog) {
     let text = |(name, value): (&str, &str)| (name.to_owned(), Attribute::Text(value.to_owned()));
     let signed = [("name", &*customer.name), ("email", &*customer.email)].map(text);
     let attributes = [

@@ -138,13 +138,13 @@ pub async fn run(options: DemoOptions, load_tenant: TenantLoader) -> Result<()> 
     let mut interrupt = signal(SignalKind::interrupt())?;
     let mut terminate = signal(SignalKind::terminate())?;
     let interrupted = CancellationToken::new();
-    let told = interrupted.clone();
+    let on_signal = interrupted.clone();
     let signals = runtime::task::spawn(async move {
         tokio::select! {
             _ = interrupt.recv() => {}
             _ = terminate.recv() => {}
         }
-        told.cancel();
+        on_signal.cancel();
     });
     // Dropping the future at any point stops the nodes.
     let result = tokio::select! {

@@ -203,16 +203,16 @@ impl Practice {
         Ok(format!("{}/inbox#token={token}", url.trim_end_matches('/')))
     }
 
-    /// Waits until the agent is available, then runs all scripted customers and returns their outcomes. `tell` is
+    /// Waits until the agent is available, then runs all scripted customers and returns their outcomes. `report` is
     /// called with each outcome as it occurs.
     ///
     /// # Errors
     ///
     /// Fails if a token cannot be signed or a customer's task panics.
-    pub async fn run(self, tell: impl Fn(&Outcome)) -> Result<Vec<Outcome>> {
+    pub async fn run(self, report: impl Fn(&Outcome)) -> Result<Vec<Outcome>> {
         let coach = self.issuer.token(Role::Supervisor, COACH)?;
-        let told = Arc::new(Coach::new(self.urls.clone(), coach));
-        told.until_somebody_is_there().await;
+        let coach = Arc::new(Coach::new(self.urls.clone(), coach));
+        coach.until_somebody_is_there().await;
         let (mut waiting, mut there, mut all) = (VecDeque::from(self.wanted.customers), JoinSet::new(), Vec::new());
         loop {
             while there.len() < usize::from(self.wanted.at_once)
@@ -223,7 +223,7 @@ impl Practice {
                     .issuer
                     .token(Role::Customer, &format!("{} {number}", customer.name))?;
                 let (client, events) = Client::connect(self.urls.clone(), token, rand::rng().random_range(1..1 << 53));
-                let told = Arc::clone(&told);
+                let coach = Arc::clone(&coach);
                 // The first customer arrives almost immediately.
                 let pause = Duration::from_secs(if there.is_empty() && all.is_empty() {
                     1
@@ -232,14 +232,14 @@ impl Practice {
                 });
                 there.spawn(async move {
                     sleep(pause).await;
-                    customer::come(customer, client, events, &told).await
+                    customer::simulate(customer, client, events, &coach).await
                 });
             }
             let Some(outcome) = there.join_next().await else {
                 return Ok(all);
             };
             if let Some(outcome) = outcome? {
-                tell(&outcome);
+                report(&outcome);
                 all.push(outcome);
             }
         }

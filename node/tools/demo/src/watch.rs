@@ -159,8 +159,8 @@ impl Watch {
             match self.was_alive.insert(node.id, node.alive) {
                 Some(true) if !node.alive => {
                     // A kill from the cluster panel has already been logged, with its exact time.
-                    let told = self.fixture.tracker.outage();
-                    if told.is_none_or(|outage| outage.node != node.id || now_ms() > outage.at_ms + 5_000) {
+                    let known_outage = self.fixture.tracker.outage();
+                    if known_outage.is_none_or(|outage| outage.node != node.id || now_ms() > outage.at_ms + 5_000) {
                         self.fixture.tracker.outage_begins(node.id, now_ms());
                         self.fixture.nudge.send_modify(|count| *count += 1);
                         let text = format!("Node {} has exited", node.id);

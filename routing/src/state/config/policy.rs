@@ -221,7 +221,7 @@ pub(crate) fn note_version(d: &mut Draft<'_>) {
     let versions = &d.stored().policies;
     let version = versions.last().map_or(1, |last| last.version + 1);
     let oldest = (versions.len() + 1).saturating_sub(limits::RETAINED_POLICY_VERSIONS);
-    let (by, note) = match d.said.take() {
+    let (by, note) = match d.policy_note.take() {
         Some((by, note)) => (Some(by), note),
         None => (d.by().cloned(), String::new()),
     };

@@ -56,7 +56,7 @@ pub(crate) fn close(
     })
 }
 
-/// Returns a closing conversation's outcome and whether it counts as resolved. `said` is the `resolved` flag of the
+/// Returns a closing conversation's outcome and whether it counts as resolved. `stated` is the `resolved` flag of the
 /// close command, if it had one.
 ///
 /// If no agent has replied, the conversation cannot count as answered, and an agent cannot mark it as resolved. It
@@ -65,7 +65,7 @@ fn classify_outcome(
     d: &Draft<'_>,
     id: ConversationId,
     by: &Author,
-    said: Option<bool>,
+    stated: Option<bool>,
 ) -> Result<(CloseOutcome, bool), Rejection> {
     let row = d.conversation(id)?;
     let gave_up = *by == Author::Customer || row.held();
@@ -75,8 +75,8 @@ fn classify_outcome(
         false => CloseOutcome::Canceled,
     };
     let by_agent = matches!(by, Author::Agent { .. });
-    let resolved = match said {
-        Some(said) => said && (row.has_agent_reply() || !by_agent),
+    let resolved = match stated {
+        Some(stated) => stated && (row.has_agent_reply() || !by_agent),
         // A customer who leaves after being requeued is not considered helped by the earlier reply.
         None => outcome == CloseOutcome::Answered && !(gave_up && row.in_queue()),
     };

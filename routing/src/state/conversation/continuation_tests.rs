@@ -13,7 +13,7 @@ use crate::state::State;
 struct World {
     state: State,
     number: u64,
-    said: Vec<(ConversationId, String)>,
+    messages: Vec<(ConversationId, String)>,
 }
 
 impl World {
@@ -21,7 +21,7 @@ impl World {
         let mut world = Self {
             state: State::new(),
             number: 0,
-            said: Vec::new(),
+            messages: Vec::new(),
         };
         world.apply(None, Command::PutTenant { name: "t".to_owned() });
         let settings = QueueSettings::named("q");
@@ -57,7 +57,7 @@ impl World {
             if let Event::Entry(entry) = event
                 && let EntryKind::Message { body, .. } = entry.kind
             {
-                self.said.push((entry.conversation, body.text));
+                self.messages.push((entry.conversation, body.text));
             }
         }
         receipt
@@ -92,7 +92,7 @@ impl World {
         let receipt = self.apply(Some(by), command);
         let conversation = receipt.conversation.expect("the receipt has a conversation ID");
         assert_eq!(
-            self.said.last(),
+            self.messages.last(),
             Some(&(conversation, text.to_owned())),
             "the message is added to the returned conversation"
         );

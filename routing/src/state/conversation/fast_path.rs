@@ -22,7 +22,7 @@ impl Tenant {
         &mut self,
         command: &Command,
         at_ms: Millis,
-        told: &mut Vec<Event>,
+        events: &mut Vec<Event>,
     ) -> Option<Receipt> {
         let Command::PostMessage {
             conversation,
@@ -63,7 +63,7 @@ impl Tenant {
             idle_ms => row.set_alarm(Alarm::IdlePause, at_ms.saturating_add(idle_ms)),
         }
         let (author, body) = (author.clone(), body.clone());
-        told.push(Event::Entry(row.append(EntryKind::Message { author, body }, at_ms)));
+        events.push(Event::Entry(row.append(EntryKind::Message { author, body }, at_ms)));
         if row.awaiting_reply {
             row.owe_response();
         } else if !is_bot {
@@ -72,9 +72,9 @@ impl Tenant {
         if let Some(current) = row.sla().filter(|_| row.tracking.owed != owed) {
             let calendar = current.calendar.and_then(|id| self.stored.calendars.get(&id));
             let context = sla::clock_context(&self.stored.slas, current, calendar, at_ms);
-            sla::follow_message(row, context, told);
+            sla::follow_message(row, context, events);
         }
-        emit_timer_changes(&timers, &row.timers().collect::<Vec<_>>(), told);
+        emit_timer_changes(&timers, &row.timers().collect::<Vec<_>>(), events);
         Some(Receipt {
             at_ms,
             conversation: Some(*conversation),

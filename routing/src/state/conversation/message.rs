@@ -81,8 +81,8 @@ pub(crate) fn check_deliverable(d: &Draft<'_>, id: ConversationId) -> Result<(),
 }
 
 /// Appends a message or a file to the transcript, and updates the reply and idle timers.
-pub(crate) fn post(d: &mut Draft<'_>, id: ConversationId, said: EntryKind) -> Result<Receipt, Rejection> {
-    let author = match &said {
+pub(crate) fn post(d: &mut Draft<'_>, id: ConversationId, content: EntryKind) -> Result<Receipt, Rejection> {
+    let author = match &content {
         EntryKind::Message { author, .. } | EntryKind::File { author, .. } => author.clone(),
         _ => Author::System,
     };
@@ -91,7 +91,7 @@ pub(crate) fn post(d: &mut Draft<'_>, id: ConversationId, said: EntryKind) -> Re
         author,
         Author::Agent { .. } | Author::Participant { .. } | Author::Supervisor(_)
     );
-    let marks_answer = matches!(&said, EntryKind::Message { body, .. } if body.text == CALL_ANSWERED);
+    let marks_answer = matches!(&content, EntryKind::Message { body, .. } if body.text == CALL_ANSWERED);
     if is_staff && !marks_answer {
         check_deliverable(d, id)?;
     }
@@ -104,7 +104,7 @@ pub(crate) fn post(d: &mut Draft<'_>, id: ConversationId, said: EntryKind) -> Re
         if row.triage().spam && reopening::may_continue(d, row) {
             // The message is kept in case staff were wrong.
             d.conversation_mut(id)?.service.ended_unanswered = true;
-            let seq = Some(d.entry(id, said)?);
+            let seq = Some(d.entry(id, content)?);
             return Ok(Receipt {
                 seq,
                 ..d.receipt_for(id)
@@ -123,8 +123,8 @@ pub(crate) fn post(d: &mut Draft<'_>, id: ConversationId, said: EntryKind) -> Re
         | Author::ThirdParty { .. } => false,
     };
     let seq = match &author {
-        Author::Customer => post_from_customer(d, id, said)?,
-        _ => d.entry(id, said)?,
+        Author::Customer => post_from_customer(d, id, content)?,
+        _ => d.entry(id, content)?,
     };
     if answers {
         agent_has_replied(d, id)?;
@@ -145,8 +145,8 @@ pub(crate) fn post(d: &mut Draft<'_>, id: ConversationId, said: EntryKind) -> Re
 }
 
 /// Records a customer's message, and resumes the conversation if it is paused or snoozed.
-fn post_from_customer(d: &mut Draft<'_>, id: ConversationId, said: EntryKind) -> Result<Seq, Rejection> {
-    let seq = record_customer_message(d, id, said)?;
+fn post_from_customer(d: &mut Draft<'_>, id: ConversationId, content: EntryKind) -> Result<Seq, Rejection> {
+    let seq = record_customer_message(d, id, content)?;
     if d.conversation(id)?.triage().is_follow_up {
         d.conversation_mut(id)?
             .update_triage(|triage| triage.is_follow_up = false);
@@ -175,10 +175,10 @@ fn requeue_on_reply(d: &mut Draft<'_>, id: ConversationId) -> Result<(), Rejecti
 pub(crate) fn record_customer_message(
     d: &mut Draft<'_>,
     id: ConversationId,
-    said: EntryKind,
+    content: EntryKind,
 ) -> Result<Seq, Rejection> {
     start::is_present(d, id)?;
-    let seq = d.entry(id, said)?;
+    let seq = d.entry(id, content)?;
     idle::answered(d, id)?;
     let at_ms = d.at_ms;
     let row = d.conversation_mut(id)?;

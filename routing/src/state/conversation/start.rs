@@ -178,7 +178,7 @@ pub(crate) fn begin(d: &mut Draft<'_>, who: NewConversation<'_>, message: Option
         },
     };
     let (customer, channel) = (who.customer.clone(), who.channel.clone());
-    let (called, said);
+    let (called, message_seq);
     match place {
         Admission::Queue(queue) => {
             d.emit(Event::Started {
@@ -190,7 +190,7 @@ pub(crate) fn begin(d: &mut Draft<'_>, who: NewConversation<'_>, message: Option
             called = (who.callback)
                 .map(|contact| snooze::note_callback(d, id, contact))
                 .transpose()?;
-            said = take_message(d, id, message)?;
+            message_seq = take_message(d, id, message)?;
             let greeting = d.queue(queue)?.settings.greeting.clone();
             if !greeting.is_empty() && who.recipient.is_none() && !is_voicemail {
                 message::post_system_text(d, id, greeting)?;
@@ -229,7 +229,7 @@ pub(crate) fn begin(d: &mut Draft<'_>, who: NewConversation<'_>, message: Option
         }
     }
     Ok(Receipt {
-        seq: said.or(called),
+        seq: message_seq.or(called),
         ..d.receipt_for(id)
     })
 }

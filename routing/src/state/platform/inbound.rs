@@ -610,7 +610,12 @@ impl crate::state::Tenant {
     /// replies are not forwarded to other participants.
     pub fn is_automatic_reply(&self, conversation: ConversationId, seq: Seq) -> bool {
         let row = self.stored.conversations.get(&conversation);
-        row.is_some_and(|row| row.delivery().automatic_replies.iter().any(|(said, _)| *said == seq))
+        row.is_some_and(|row| {
+            row.delivery()
+                .automatic_replies
+                .iter()
+                .any(|(reply_seq, _)| *reply_seq == seq)
+        })
     }
 
     /// Returns whether the customer's channel provider is known to have accepted the message at transcript position

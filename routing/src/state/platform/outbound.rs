@@ -32,22 +32,26 @@ pub(crate) struct Outbound<'a> {
 /// A queue, and the earliest time at which its next campaign message may be sent.
 pub(crate) type Pace = (QueueId, Millis);
 
-pub(crate) fn begin(d: &mut Draft<'_>, who: NewConversation<'_>, said: &Outbound<'_>) -> Result<Receipt, Rejection> {
+pub(crate) fn begin(
+    d: &mut Draft<'_>,
+    who: NewConversation<'_>,
+    outbound: &Outbound<'_>,
+) -> Result<Receipt, Rejection> {
     start::validate_new_conversation(d, &who)?;
-    validate::name("account", &said.to.account)?;
-    validate::length("address", said.to.address.len(), limits::ADDRESS_MAX_BYTES)?;
-    validate::body(said.body)?;
-    validate::duration("reply_window_ms", said.reply_window_ms)?;
-    validate::duration("pace_ms", said.pace_ms)?;
-    d.queue(said.queue)?;
+    validate::name("account", &outbound.to.account)?;
+    validate::length("address", outbound.to.address.len(), limits::ADDRESS_MAX_BYTES)?;
+    validate::body(outbound.body)?;
+    validate::duration("reply_window_ms", outbound.reply_window_ms)?;
+    validate::duration("pace_ms", outbound.pace_ms)?;
+    d.queue(outbound.queue)?;
     let at_ms = d.at_ms;
     let paces = &d.stored().next_outbound_ms;
-    let is_one_of_many = said.pace_ms > 0;
-    if let Some(due_ms) = (paces.get(&said.queue).copied()).filter(|due_ms| is_one_of_many && *due_ms > at_ms) {
+    let is_one_of_many = outbound.pace_ms > 0;
+    if let Some(due_ms) = (paces.get(&outbound.queue).copied()).filter(|due_ms| is_one_of_many && *due_ms > at_ms) {
         return Err(Rejection::NotDue { due_ms, at_ms });
     }
     let id = who.id;
-    create_resolved(d, &who, said.to, said.queue, said.reply_window_ms);
+    create_resolved(d, &who, outbound.to, outbound.queue, outbound.reply_window_ms);
     if let Some(Value::Text(source)) = who.attributes.get(TRANSCRIPT_OF)
         && let Ok(source) = source.parse()
     {
@@ -56,8 +60,8 @@ pub(crate) fn begin(d: &mut Draft<'_>, who: NewConversation<'_>, said: &Outbound
             conversation: id,
         });
     }
-    message::post_system_message(d, id, said.body.clone())?;
-    d.changes.outbound = is_one_of_many.then(|| (said.queue, at_ms.saturating_add(said.pace_ms)));
+    message::post_system_message(d, id, outbound.body.clone())?;
+    d.changes.outbound = is_one_of_many.then(|| (outbound.queue, at_ms.saturating_add(outbound.pace_ms)));
     Ok(Receipt {
         seq: Some(d.conversation(id)?.last_seq),
         ..d.receipt_for(id)

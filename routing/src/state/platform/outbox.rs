@@ -91,7 +91,10 @@ fn enqueue(d: &mut Draft<'_>, id: ConversationId, seq: Seq, author: &Author) -> 
     let is_automatic = *author == Author::System || agent.is_some_and(|agent| is_bot(d, agent));
     let row = d.conversation(id)?;
     let delivery = row.delivery();
-    let is_auto_reply = delivery.automatic_replies.iter().any(|(said, _)| *said == seq);
+    let is_auto_reply = delivery
+        .automatic_replies
+        .iter()
+        .any(|(reply_seq, _)| *reply_seq == seq);
     let answers_program = (row.attributes.get(AUTOMATIC)).is_some_and(|why| *why != Value::Bool(false));
     let reach = delivery.reach.clone();
     let limited_sender = delivery.email_sender.filter(|_| is_automatic);

@@ -29,7 +29,7 @@ pub(crate) fn measure_past(stored: &TenantRows, rows: &mut [(Conversation, Optio
         events: &[],
         outcomes: BTreeMap::new(),
         met: BTreeSet::new(),
-        told: Vec::new(),
+        emitted: Vec::new(),
     };
     for (row, first_reply_at_ms) in rows {
         fold.at_ms = row.started_at_ms;
@@ -45,7 +45,7 @@ pub(crate) fn measure_past(stored: &TenantRows, rows: &mut [(Conversation, Optio
             fold.tally(None, Some(row));
         }
     }
-    let mut events = fold.told;
+    let mut events = fold.emitted;
     events.extend(report.rows.iter().map(|(key, metrics)| Event::ReportClosed {
         key: key.clone(),
         metrics: metrics.clone(),

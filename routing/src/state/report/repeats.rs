@@ -31,7 +31,7 @@ impl Tenant {
 
 impl ReportFold<'_> {
     pub(super) fn mark(&mut self, row: &Conversation, mark: Mark) {
-        self.told.push(Event::Marked {
+        self.emitted.push(Event::Marked {
             conversation: row.id,
             customer: self.keys.customer(&row.customer),
             at_ms: self.at_ms,

@@ -30,11 +30,11 @@ impl ReportFold<'_> {
         let (Some(why), chosen) = (&after.notes.explanation, !matches!(after.stage, Stage::Waiting)) else {
             return;
         };
-        let told = before.and_then(|row| row.notes.explanation.as_ref());
+        let previous = before.and_then(|row| row.notes.explanation.as_ref());
         // Accepting an offer may extend its explanation, but it is still the same choice.
         let chosen = chosen && !before.is_some_and(|row| matches!(row.stage, Stage::Offered { .. }));
-        let anew = told.is_none_or(|told| !Arc::ptr_eq(told, why));
-        if anew && chosen && why.batch > 1 {
+        let is_new = previous.is_none_or(|previous| !Arc::ptr_eq(previous, why));
+        if is_new && chosen && why.batch > 1 {
             let gain = u64::from(why.batch_gain);
             self.book_work(after, None, |metrics| {
                 metrics.work.batched += 1;

@@ -345,7 +345,7 @@ impl ReportFold<'_> {
             };
             if let Some(agent) = macro_user.or(row.owner()) {
                 if let Some(queue) = queue {
-                    self.told.push(Event::Answered {
+                    self.emitted.push(Event::Answered {
                         conversation: row.id,
                         queue,
                         agent,

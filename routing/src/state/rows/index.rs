@@ -172,12 +172,12 @@ impl Index {
                 c.arrival,
             )
         };
-        let (mut moved, mut changed_hands, mut asks_anew, mut is_another) = (true, true, true, true);
+        let (mut moved, mut changed_hands, mut needs_changed, mut is_another) = (true, true, true, true);
         if let (Some(a), Some(b)) = (before, after) {
             moved = place(a) != place(b);
             changed_hands =
                 whose(a) != whose(b) || a.offers.also_offered != b.offers.also_offered || a.extras != b.extras;
-            asks_anew = !Arc::ptr_eq(&a.needs, &b.needs);
+            needs_changed = !Arc::ptr_eq(&a.needs, &b.needs);
             is_another =
                 !Arc::ptr_eq(&a.customer, &b.customer) || !Arc::ptr_eq(&a.channel, &b.channel) || a.rule != b.rule;
         }
@@ -216,7 +216,7 @@ impl Index {
             if changed_hands {
                 self.disown(row);
             }
-            if asks_anew {
+            if needs_changed {
                 self.needs.drop_one(&row.needs);
             }
             if is_another {
@@ -237,7 +237,7 @@ impl Index {
                 self.deferred.entry(queue).or_default().insert(place);
             }
         }
-        if asks_anew {
+        if needs_changed {
             self.needs.hold(&row.needs);
         }
         if is_another {

@@ -351,10 +351,10 @@ impl Tenant {
             class.waiting += 1;
             class.oldest_since_ms = class.oldest_since_ms.min(row.since_ms);
         }
-        let told: Vec<_> = self.waiting_classes().collect();
+        let indexed: Vec<_> = self.waiting_classes().collect();
         let scanned: Vec<_> = scanned.into_iter().collect();
-        holds('H', told == scanned, || {
-            format!("a scan finds {scanned:?} waiting, but the index has {told:?}")
+        holds('H', indexed == scanned, || {
+            format!("a scan finds {scanned:?} waiting, but the index has {indexed:?}")
         })
     }
 

@@ -326,7 +326,7 @@ async fn send_events(socket: &mut WebSocket, mut reader: FeedReader) -> Option<(
         let until = Instant::now() + Duration::from_secs(WAIT_MAX_S) / 4;
         let events = tokio::select! {
             events = reader.next(until) => events,
-            said = socket.recv() => match said {
+            incoming = socket.recv() => match incoming {
                 Some(Ok(Message::Close(_))) | None => return None,
                 Some(Err(error)) => return close_for(error),
                 Some(Ok(_)) => continue,

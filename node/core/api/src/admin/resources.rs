@@ -159,12 +159,12 @@ pub struct ResourceChanges {
 impl From<ResourceVersion> for AnyResourceVersion {
     fn from(from: ResourceVersion) -> Self {
         let hidden = Kind::named(&from.resource.kind).map_or(&[][..], |kind| kind.hidden);
-        let said = |body: std::sync::Arc<str>| {
-            let mut said: Value = serde_json::from_str(&body).unwrap_or_default();
-            if let Value::Object(fields) = &mut said {
+        let parse = |body: std::sync::Arc<str>| {
+            let mut value: Value = serde_json::from_str(&body).unwrap_or_default();
+            if let Value::Object(fields) = &mut value {
                 fields.retain(|name, _| !hidden.contains(&name.as_str()));
             }
-            said
+            value
         };
         Self {
             name: from.resource.name,
@@ -172,7 +172,7 @@ impl From<ResourceVersion> for AnyResourceVersion {
             at_ms: from.at_ms,
             by: author_name(from.by),
             note: from.note,
-            resource: from.body.map(said).map(AnyResource),
+            resource: from.body.map(parse).map(AnyResource),
         }
     }
 }
@@ -310,12 +310,12 @@ pub async fn versions(
 /// the request body, and is prepended to error locations.
 fn read(state: &AppState, kind: Kind, tree: &Item, at: &str) -> Result<ResourceContent, Problem> {
     let mut faults = Vec::new();
-    let said = kind.read(tree, &NoNames, &mut faults);
+    let parsed = kind.read(tree, &NoNames, &mut faults);
     let placed = |fault: ValidationError| ValidationError {
         path: format!("{at}{}", fault.path),
         ..fault
     };
-    let content = said.ok_or_else(|| faults.into_iter().map(placed).collect::<Problem>())?;
+    let content = parsed.ok_or_else(|| faults.into_iter().map(placed).collect::<Problem>())?;
     if kind.word == ChannelAccount::KIND {
         // The schema cannot check a driver's options: only the server knows its drivers.
         let account: ChannelAccount = serde_json::from_str(&content.body).map_err(|_| Problem::internal())?;
@@ -453,8 +453,8 @@ pub async fn change(
         let kind = find_kind(&change.kind).map_err(|problem| problem.at(format!("/changes/{at}/kind")))?;
         let permitted = identity.require(kind.write_permission);
         permitted.map_err(|denied| Problem::from(denied).at(format!("/changes/{at}/kind")))?;
-        let content = change.resource.map(|AnyResource(said)| {
-            let tree = json_tree(said.to_string().as_bytes()).map_err(|_| Problem::internal())?;
+        let content = change.resource.map(|AnyResource(value)| {
+            let tree = json_tree(value.to_string().as_bytes()).map_err(|_| Problem::internal())?;
             read(&state, kind, &tree, &format!("/changes/{at}/resource"))
         });
         Ok::<_, Problem>(ResourceChange {

@@ -292,8 +292,8 @@ impl Actor for Conversation {
                     let _ = mailbox.post(later);
                 });
             }
-            ConversationMessage::CustomerConnected(coming) => {
-                if coming == state.absences && state.customers() > 0 {
+            ConversationMessage::CustomerConnected(absences) => {
+                if absences == state.absences && state.customers() > 0 {
                     self.customer_reconnected();
                 }
             }

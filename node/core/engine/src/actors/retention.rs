@@ -71,10 +71,10 @@ fn expired(leader: &LeaderContext) -> Result<Vec<(TenantId, Command)>, EngineErr
     for (tenant, keys) in tenants {
         let rules = Replica::new(&leader.state, &*leader.shards.rows(), leader.shard, tenant)?.retention_rules()?;
         for resource in rules {
-            let said = resource.body.as_deref().map(serde_json::from_str::<RetentionRule>);
-            let Some(Ok(said)) = said else { continue };
-            let rule = said.number(&resource.resource.name);
-            let before_ms = said.cutoff_ms(now_ms);
+            let parsed = resource.body.as_deref().map(serde_json::from_str::<RetentionRule>);
+            let Some(Ok(parsed)) = parsed else { continue };
+            let rule = parsed.number(&resource.resource.name);
+            let before_ms = parsed.cutoff_ms(now_ms);
             // Check the newest possible conversation ID before the cutoff.
             let Some(newest_ms) = before_ms.checked_sub(1) else {
                 continue;

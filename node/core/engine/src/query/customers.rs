@@ -251,17 +251,17 @@ fn prefix_end(mut prefix: Vec<u8>) -> Vec<u8> {
 }
 
 impl CustomerRows<'_> {
-    /// Calls `told` for each contact update in a key range of `table`.
+    /// Calls `visit` for each contact update in a key range of `table`.
     fn each(
         &self,
         table: u8,
         (mut from, until): (Vec<u8>, Vec<u8>),
-        mut told: impl FnMut(ContactUpdateRecord),
+        mut visit: impl FnMut(ContactUpdateRecord),
     ) -> io::Result<()> {
         loop {
             let page = self.rows.scan(table, &from, &until, PAGE_MAX)?;
             for (_, row) in &page {
-                self.decryptor.open(row)?.into_iter().for_each(&mut told);
+                self.decryptor.open(row)?.into_iter().for_each(&mut visit);
             }
             match page.last().filter(|_| page.len() == PAGE_MAX) {
                 Some((last, _)) => from = [last.as_slice(), &[0]].concat(),
@@ -301,9 +301,9 @@ impl CustomerRows<'_> {
 
     fn facts(&self, customer: &CustomerId) -> io::Result<ContactFacts> {
         let key = |index| fact_key(self.tenant, self.number(customer), index, 0);
-        let mut told = ContactFacts::default();
-        self.each(CUSTOMERS, (key(0), key(u64::MAX)), |fact| told.add(customer, fact))?;
-        Ok(told)
+        let mut facts = ContactFacts::default();
+        self.each(CUSTOMERS, (key(0), key(u64::MAX)), |fact| facts.add(customer, fact))?;
+        Ok(facts)
     }
 
     /// Returns the details that were provided under one customer ID.
@@ -376,61 +376,61 @@ impl CustomerRows<'_> {
     /// Returns the contact that a customer ID belongs to, with the data of all merged IDs. The primary ID's fields take
     /// precedence.
     pub(crate) fn profile(&self, customer: &CustomerId) -> io::Result<Option<Profile>> {
-        let (mut main, mut told) = (customer.clone(), self.facts(customer)?);
+        let (mut main, mut facts) = (customer.clone(), self.facts(customer)?);
         let mut seen = BTreeSet::from([main.clone()]);
-        while let Some(next) = told.part_of.take().filter(|next| seen.insert(next.clone())) {
-            told = self.facts(&next)?;
+        while let Some(next) = facts.part_of.take().filter(|next| seen.insert(next.clone())) {
+            facts = self.facts(&next)?;
             main = next;
         }
         let (provided, mut latest) = (self.provided(&main)?, self.started_by(&main)?);
-        if told.changed_at_ms == 0 && latest.is_none() && provided.is_empty() {
+        if facts.changed_at_ms == 0 && latest.is_none() && provided.is_empty() {
             return Ok(None);
         }
         let mut profile = Profile {
             customer: main.clone(),
             others: Vec::new(),
-            fields: told.fields,
-            field_sources: told.field_sources,
-            addresses: told.addresses,
-            changed_at_ms: told.changed_at_ms,
+            fields: facts.fields,
+            field_sources: facts.field_sources,
+            addresses: facts.addresses,
+            changed_at_ms: facts.changed_at_ms,
             provided,
             company: None,
             last_conversation_at_ms: None,
-            created_by: told.created_by.filter(|_| told.others.is_empty()),
+            created_by: facts.created_by.filter(|_| facts.others.is_empty()),
             merges: Vec::new(),
         };
-        let direct = told.others;
+        let direct = facts.others;
         let mut rest: VecDeque<_> = direct.iter().cloned().collect();
         seen = BTreeSet::from([main]);
         while let Some(other) = rest.pop_front().filter(|_| seen.len() < MERGED_MAX) {
             if !seen.insert(other.clone()) {
                 continue;
             }
-            let (told, provided) = (self.facts(&other)?, self.provided(&other)?);
+            let (facts, provided) = (self.facts(&other)?, self.provided(&other)?);
             latest = latest.max(self.started_by(&other)?);
             if direct.contains(&other) {
                 let detail = |name: &str| provided.get(name).map(|detail| detail.value.clone());
-                let address = told.addresses.keys().next().map(|(_, address)| address.clone());
+                let address = facts.addresses.keys().next().map(|(_, address)| address.clone());
                 profile.merges.push(MergedRecord {
                     customer: other.clone(),
-                    name: text(&told.fields, NAME).map(str::to_owned).or_else(|| detail(NAME)),
+                    name: text(&facts.fields, NAME).map(str::to_owned).or_else(|| detail(NAME)),
                     address: address.or_else(|| detail("email")),
                 });
             }
             for (name, detail) in provided {
                 profile.provided.entry(name).or_insert(detail);
             }
-            for (name, value) in told.fields {
+            for (name, value) in facts.fields {
                 profile.fields.entry(name).or_insert(value);
             }
-            for (name, source) in told.field_sources {
+            for (name, source) in facts.field_sources {
                 profile.field_sources.entry(name).or_insert(source);
             }
-            for (address, source) in told.addresses {
+            for (address, source) in facts.addresses {
                 add_address(&mut profile.addresses, address, source);
             }
-            profile.changed_at_ms = profile.changed_at_ms.max(told.changed_at_ms);
-            rest.extend(told.others);
+            profile.changed_at_ms = profile.changed_at_ms.max(facts.changed_at_ms);
+            rest.extend(facts.others);
             profile.others.push(other);
         }
         let is_address = |value: &str| {

@@ -102,9 +102,9 @@ pub async fn classify(
     // The conversation's ID permanently records its retention rule.
     let queue = classification.queues.first();
     let kept_by = retention.iter().find_map(|rule| {
-        let said: RetentionRule = serde_json::from_str(rule.body.as_deref()?).ok()?;
-        let number = said.number(&rule.resource.name);
-        (number != RuleNumber::default() && said.fits(queue, &start.channel)).then_some(number)
+        let parsed: RetentionRule = serde_json::from_str(rule.body.as_deref()?).ok()?;
+        let number = parsed.number(&rule.resource.name);
+        (number != RuleNumber::default() && parsed.fits(queue, &start.channel)).then_some(number)
     });
     start.conversation = kept_by.unwrap_or_default().tag_id(start.conversation);
     Ok(classification)

@@ -24,8 +24,8 @@ pub trait SignedToken: Serialize + DeserializeOwned {
     fn read(signed: &str, key: &TenantKey) -> Option<Self> {
         let mut validation = Validation::new(Algorithm::HS256);
         validation.validate_aud = false;
-        let said = decode(signed, &DecodingKey::from_secret(key.material.as_bytes()), &validation);
-        said.ok().map(|said| said.claims)
+        let decoded = decode(signed, &DecodingKey::from_secret(key.material.as_bytes()), &validation);
+        decoded.ok().map(|decoded| decoded.claims)
     }
 }
 

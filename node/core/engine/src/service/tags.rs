@@ -27,7 +27,7 @@ pub async fn validate_tags(
     }
     let mut offered = Vec::new();
     for resource in list_resources(&*state.backend, tenant, Tag::KIND).await? {
-        let tag: Option<Tag> = resource.body.and_then(|said| serde_json::from_str(&said).ok());
+        let tag: Option<Tag> = resource.body.and_then(|body| serde_json::from_str(&body).ok());
         offered.extend(tag.filter(|tag| !tag.archived).map(|_| resource.resource.name));
     }
     let set = |(at, tag): (usize, String)| match offered.contains(&tag) {

@@ -62,7 +62,7 @@ mod tests {
             (0..pushes).for_each(|_| inbox.put(Push::Drain(None)));
             std::future::poll_fn(|context| inbox.poll_take(context))
                 .now_or_never()
-                .map(|came| (came.pushes.len(), came.lost))
+                .map(|batch| (batch.pushes.len(), batch.lost))
         };
         assert_eq!(after(PUSHES_PENDING_MAX + 1), Some((PUSHES_PENDING_MAX, true)));
         assert_eq!(after(PUSHES_PENDING_MAX), Some((PUSHES_PENDING_MAX, false)));

@@ -35,7 +35,7 @@ pub(super) struct ShardRegistration {
     pub(super) new: BTreeSet<(Key, u64)>,
     /// The conversations whose customer has connected since this node last reported its subscribers to the shard's
     /// leader.
-    pub(super) came: BTreeSet<Key>,
+    pub(super) added: BTreeSet<Key>,
     /// The conversations whose customer recently disconnected. These disconnections are reported again after a failover
     /// or actor restart, in case the shard's leader lost them.
     left: VecDeque<(Instant, Key)>,
@@ -47,7 +47,7 @@ pub(super) struct ShardRegistration {
 impl Subscriptions {
     /// Keeps this node's subscriptions registered with the shard's leader for the lifetime of the node.
     pub(super) async fn run_registration(self, shards: Shards, shard: ShardId, wake: Arc<Notify>) {
-        let mut told: Option<(NodeId, u64)> = None;
+        let mut registered_with: Option<(NodeId, u64)> = None;
         let mut sent_before: Option<(u64, u64)> = None;
         // A joining node opens its replicas one at a time.
         let mut leadership = loop {
@@ -60,28 +60,28 @@ impl Subscriptions {
             let now = *leadership.borrow_and_update();
             let answered = match now.leader {
                 Some(leader) => {
-                    let reset = told != Some((leader, now.term)) || self.take_gap(shard, sent_before);
+                    let reset = registered_with != Some((leader, now.term)) || self.take_gap(shard, sent_before);
                     self.send_changes(&shards, shard, leader, reset).await
                 }
                 None => None,
             };
             match (answered, now.leader) {
                 (Some((term, sent)), Some(leader)) => {
-                    told = Some((leader, now.term));
+                    registered_with = Some((leader, now.term));
                     sent_before = Some((term, sent));
                 }
                 _ => {
-                    told = None;
+                    registered_with = None;
                     sent_before = None;
                 }
             }
-            let pause = if told.is_some() {
+            let pause = if registered_with.is_some() {
                 LISTENER_HEARTBEAT
             } else {
                 LISTEN_RETRY
             };
             let woken = async {
-                if told.is_some() {
+                if registered_with.is_some() {
                     wake.notified().await;
                 } else {
                     std::future::pending::<()>().await;
@@ -110,20 +110,20 @@ impl Subscriptions {
     ///
     /// Returns the leader's term and the number of the last batch of updates that it sent, or `None` if the call fails.
     async fn send_changes(&self, shards: &Shards, shard: ShardId, leader: NodeId, reset: bool) -> Option<(u64, u64)> {
-        let (keys, came, new) = {
+        let (keys, added, new) = {
             let mut followers = self.inner.followers.lock();
             let listening = followers.shards.get_mut(&shard)?;
             let changed = std::mem::take(&mut listening.changed);
-            let mut came = std::mem::take(&mut listening.came);
+            let mut added = std::mem::take(&mut listening.added);
             if reset {
-                came.extend(listening.recently_left());
+                added.extend(listening.recently_left());
             }
             let keys: Vec<Key> = if reset {
-                listening.all.union(&came).copied().collect()
+                listening.all.union(&added).copied().collect()
             } else {
                 changed.into_iter().collect()
             };
-            (keys, came, std::mem::take(&mut listening.new))
+            (keys, added, std::mem::take(&mut listening.new))
         };
         let mut parts = keys.chunks(CHANGES_PER_CALL);
         let mut reset_now = reset;
@@ -131,7 +131,7 @@ impl Subscriptions {
             let part = parts.next().unwrap_or_default();
             let changes = {
                 let followers = self.inner.followers.lock();
-                let changes = part.iter().flat_map(|key| followers.changes(key, &came));
+                let changes = part.iter().flat_map(|key| followers.changes(key, &added));
                 let here = |(tenant, followed, listeners)| match self.shard_of(tenant) {
                     Some(other) if other != shard => (tenant, followed, Listeners::default()),
                     _ => (tenant, followed, listeners),
@@ -156,7 +156,7 @@ impl Subscriptions {
                     let mut followers = self.inner.followers.lock();
                     if let Some(listening) = followers.shards.get_mut(&shard) {
                         listening.changed.extend(keys);
-                        listening.came.extend(came);
+                        listening.added.extend(added);
                     }
                     return None;
                 }
@@ -186,7 +186,7 @@ impl ShardRegistration {
     pub(super) fn record_join(&mut self, key: Key, number: u64, listen_as: ListenAs) {
         self.new.insert((key, number));
         if listen_as == ListenAs::Customer {
-            self.came.insert(key);
+            self.added.insert(key);
         }
     }
 

@@ -92,8 +92,8 @@ async fn silent_and_slow_clients_hit_header_timeout() {
             sleep(Duration::from_millis(50)).await;
         }
     };
-    let ((said, took), ()) = tokio::join!(rest(&mut silent), dripping);
-    assert_eq!(said, "");
+    let ((response, took), ()) = tokio::join!(rest(&mut silent), dripping);
+    assert_eq!(response, "");
     assert!(took >= Duration::from_millis(400), "{took:?}");
 }
 
@@ -114,8 +114,8 @@ async fn header_timeout_does_not_apply_to_keep_alive_or_handlers() {
     assert!(rest(&mut tcp).await.0.starts_with("HTTP/1.1 200"));
     let mut tcp = connect(address).await;
     ask(&mut tcp).await.expect("served");
-    let (said, took) = rest(&mut tcp).await;
-    assert_eq!(said, "");
+    let (response, took) = rest(&mut tcp).await;
+    assert_eq!(response, "");
     assert!(took >= Duration::from_millis(1_400), "{took:?}");
 }
 
@@ -151,16 +151,16 @@ async fn per_address_limit_returns_429_with_retry_after() {
     ask(&mut second).await.unwrap();
     let mut third = connect(address).await;
     third.write_all(ASK).await.unwrap();
-    let (said, _) = rest(&mut third).await;
-    let lower = said.to_lowercase();
-    assert!(said.starts_with("HTTP/1.1 429 "), "{said}");
-    assert!(lower.contains("\r\nretry-after: 1\r\n"), "{said}");
-    assert!(said.contains("\"code\":\"too_many_connections\""), "{said}");
+    let (response, _) = rest(&mut third).await;
+    let lower = response.to_lowercase();
+    assert!(response.starts_with("HTTP/1.1 429 "), "{response}");
+    assert!(lower.contains("\r\nretry-after: 1\r\n"), "{response}");
+    assert!(response.contains("\"code\":\"too_many_connections\""), "{response}");
     drop(first);
     let until = Instant::now() + TIMEOUT;
     while ask(&mut connect(address).await)
         .await
-        .is_none_or(|said| !said.starts_with("HTTP/1.1 200"))
+        .is_none_or(|response| !response.starts_with("HTTP/1.1 200"))
     {
         assert!(Instant::now() < until, "the slot was never released");
     }
@@ -218,7 +218,7 @@ async fn total_size_of_unread_responses_is_limited() {
     }
     sleep(Duration::from_millis(300)).await;
     let read = join_all(deaf.iter_mut().map(rest)).await;
-    let whole = read.iter().filter(|(said, _)| said.len() > LARGE).count();
+    let whole = read.iter().filter(|(response, _)| response.len() > LARGE).count();
     assert!((1..=MOST + 1).contains(&whole), "{whole} responses were complete");
     assert!(read[0].0.len() < LARGE, "the oldest response should be dropped");
     for tcp in &mut idle {
@@ -234,9 +234,9 @@ async fn shutdown_finishes_requests_and_closes_idle_connections() {
         Arc::new(tokio::sync::Notify::new()),
         Arc::new(tokio::sync::Notify::new()),
     );
-    let (tell, wait) = (Arc::clone(&began), Arc::clone(&go));
+    let (started, wait) = (Arc::clone(&began), Arc::clone(&go));
     let answer = move || async move {
-        tell.notify_one();
+        started.notify_one();
         wait.notified().await;
         "here"
     };
@@ -341,10 +341,10 @@ async fn tls_listener_serves_https_and_rejects_plain_http() {
 
     let mut plain = connect(address).await;
     plain.write_all(ASK).await.unwrap();
-    let (said, _) = rest(&mut plain).await;
+    let (response, _) = rest(&mut plain).await;
     assert!(
-        said.starts_with("HTTP/1.1 400 ") && said.contains("\"code\":\"https_expected\""),
-        "{said}"
+        response.starts_with("HTTP/1.1 400 ") && response.contains("\"code\":\"https_expected\""),
+        "{response}"
     );
     assert_eq!(
         rest(&mut connect(address).await).await.0,

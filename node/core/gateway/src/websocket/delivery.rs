@@ -23,7 +23,7 @@ pub const HELD_MAX: usize = 64;
 /// into an ordered sequence without gaps or duplicates.
 #[derive(Debug)]
 pub struct EntryCursor {
-    eyes: Viewer,
+    viewer: Viewer,
     /// The conversation's latest sequence number when the user's access was last confirmed, or `None` if the user
     /// cannot lose access. If a later entry changes the assignee, delivery pauses there until the next access check.
     looked: Option<Seq>,
@@ -63,11 +63,11 @@ impl Reading {
 }
 
 impl EntryCursor {
-    /// Creates a cursor that delivers the entries after sequence number `have` that the viewer `eyes` may see. The new
+    /// Creates a cursor that delivers the entries after sequence number `have` that `viewer` may see. The new
     /// cursor needs an initial read of the transcript.
-    pub fn new(eyes: Viewer, have: Seq) -> Self {
+    pub fn new(viewer: Viewer, have: Seq) -> Self {
         Self {
-            eyes,
+            viewer,
             looked: None,
             in_doubt: false,
             have,
@@ -159,7 +159,7 @@ impl EntryCursor {
     /// Returns whether the next entry has arrived and is blocked only by a pending access check.
     pub fn needs_visibility_check(&self) -> bool {
         let first = self.held.first_key_value();
-        first.is_some_and(|(_, entry)| self.eyes.prev(entry) <= self.have && self.must_check_visibility(entry))
+        first.is_some_and(|(_, entry)| self.viewer.prev(entry) <= self.have && self.must_check_visibility(entry))
     }
 
     /// Returns the sequence number of the last entry that was delivered or skipped.
@@ -170,10 +170,10 @@ impl EntryCursor {
     /// Handles a transcript entry that arrived as a live update. Appends all entries that can now be delivered in order
     /// to `out`.
     pub fn pushed(&mut self, entry: Arc<Entry>, out: &mut Vec<TranscriptEntry>) {
-        if entry.seq <= self.have || !self.eyes.see(&entry) {
+        if entry.seq <= self.have || !self.viewer.see(&entry) {
             return;
         }
-        let is_next = self.eyes.prev(&entry) <= self.have;
+        let is_next = self.viewer.prev(&entry) <= self.have;
         if is_next && !self.must_check_visibility(&entry) {
             self.emit(&entry, out);
             return self.release(out);
@@ -234,12 +234,12 @@ impl EntryCursor {
 
     fn emit(&mut self, entry: &Entry, out: &mut Vec<TranscriptEntry>) {
         self.have = entry.seq;
-        out.extend(TranscriptEntry::of(entry, self.eyes));
+        out.extend(TranscriptEntry::of(entry, self.viewer));
     }
 
     fn release(&mut self, out: &mut Vec<TranscriptEntry>) {
         while let Some((seq, entry)) = self.held.pop_first() {
-            if seq > self.have && (self.eyes.prev(&entry) > self.have || self.must_check_visibility(&entry)) {
+            if seq > self.have && (self.viewer.prev(&entry) > self.have || self.must_check_visibility(&entry)) {
                 self.held.insert(seq, entry);
                 return;
             }

@@ -608,11 +608,11 @@ impl Socket {
                     })))
                     .await
             };
-            let told = matches!(timeout(CLOSE_TIMEOUT, rest).await, Ok(Ok(())));
+            let is_flushed = matches!(timeout(CLOSE_TIMEOUT, rest).await, Ok(Ok(())));
             // Dropping a socket with unread input resets the connection, and the client could lose the close frame.
-            if told && self.unreadable {
+            if is_flushed && self.unreadable {
                 sleep(Duration::from_millis(200)).await;
-            } else if told {
+            } else if is_flushed {
                 finish_close(&mut self.stream).await;
             }
         } else if ending == CloseReason::CLIENT_CLOSED {

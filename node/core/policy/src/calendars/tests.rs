@@ -257,9 +257,9 @@ fn check_reports_every_error() {
     wrong.exceptions = ["2026-02-29", "1-1", "13-01", "12-24", "12-24", "today"]
         .map(|date| exception(date, &[]))
         .to_vec();
-    let said: Vec<String> = check(&wrong).iter().map(ToString::to_string).collect();
+    let errors: Vec<String> = check(&wrong).iter().map(ToString::to_string).collect();
     assert_eq!(
-        said,
+        errors,
         [
             "unknown time zone \"Asia/Tokio\"; use an IANA name such as \"Asia/Tokyo\"",
             "invalid time range 18:00 to 09:00; the end must be after the start and no later than 24:00",

@@ -221,10 +221,10 @@ mod tests {
 
     #[test]
     fn messages_wait_for_local_sending_hours() {
-        let said = serde_json::json!({
+        let body = serde_json::json!({
             "account": "sms", "text": "x", "time_zone": "Asia/Tokyo", "queue": "que_00000000000000000000000000000001",
         });
-        let campaign: Campaign = serde_json::from_value(said).unwrap();
+        let campaign: Campaign = serde_json::from_value(body).unwrap();
         // 2026-12-24T11:30Z.
         let now_ms = 1_798_111_800_000;
         assert_eq!(campaign.waits_ms("Europe/Berlin", now_ms), Ok(0), "12:30");

@@ -124,9 +124,9 @@ fn unmatched_conversation_needs_a_fallback_or_override() {
 
 #[test]
 fn single_queue_is_the_implicit_fallback() {
-    let of = |rules: &[Rule], said, queues: &[u128]| {
+    let of = |rules: &[Rule], explicit, queues: &[u128]| {
         let queues = queues.iter().map(|id| QueueId(*id));
-        fallback(rules, said, queues).map(|begins| (begins.queues, begins.priority))
+        fallback(rules, explicit, queues).map(|begins| (begins.queues, begins.priority))
     };
     assert_eq!(of(&[], None, &[1]), Some((vec![QueueId(1)], PRIORITY_DEFAULT)));
     assert_eq!(of(&[], None, &[]), None);

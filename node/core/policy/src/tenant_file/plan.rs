@@ -221,8 +221,8 @@ impl TenantFile {
                 .filter_map(|written| {
                     let kind = resources::Kind::named(&written.resource.kind)?;
                     // The resource was validated during parsing. Read it again with the final IDs.
-                    let said = kind.read(&written.item, &ResourceIds(self, ids), &mut Vec::new())?;
-                    Some((written.resource.clone(), serde_json::from_str(&said.body).ok()?))
+                    let content = kind.read(&written.item, &ResourceIds(self, ids), &mut Vec::new())?;
+                    Some((written.resource.clone(), serde_json::from_str(&content.body).ok()?))
                 })
                 .collect(),
         }

@@ -153,11 +153,11 @@ pub(super) fn expand(file: &mut Table, faults: &mut Vec<ValidationError>) {
             }
         } else {
             let own = ["name", "conditions", "when", "was"];
-            let (kept, said) = std::mem::take(rule)
+            let (kept, fields) = std::mem::take(rule)
                 .into_iter()
                 .partition(|(key, _)| own.contains(&key.as_str()));
             *rule = kept;
-            let given = classified(said, line, path.clone());
+            let given = classified(fields, line, path.clone());
             let part = Table::from([("classification".to_owned(), (line, given))]);
             let part = Item {
                 line,
@@ -269,7 +269,7 @@ fn flags(step: &mut Table) {
     let Some((_, change)) = step.get_mut("change") else {
         return;
     };
-    let RawValue::Table(said) = &change.value else { return };
+    let RawValue::Table(fields) = &change.value else { return };
     if let Some((
         word,
         (
@@ -279,7 +279,7 @@ fn flags(step: &mut Table) {
                 ..
             },
         ),
-    )) = said.first_key_value().filter(|_| said.len() == 1)
+    )) = fields.first_key_value().filter(|_| fields.len() == 1)
     {
         change.value = RawValue::Text(word.clone());
     }
@@ -351,24 +351,24 @@ fn totals(capacity: &mut Table) {
     }
 }
 
-fn classified(mut said: Table, line: usize, path: String) -> Item {
-    classification(&mut said);
+fn classified(mut fields: Table, line: usize, path: String) -> Item {
+    classification(&mut fields);
     Item {
         line,
         path,
-        value: RawValue::Table(said),
+        value: RawValue::Table(fields),
     }
 }
 
-fn classification(said: &mut Table) {
-    expand_skill_maps(said);
-    let Some((line, mut given)) = said.remove("agent_where") else {
+fn classification(fields: &mut Table) {
+    expand_skill_maps(fields);
+    let Some((line, mut given)) = fields.remove("agent_where") else {
         return;
     };
     if let RawValue::List(tables) = &given.value {
         given.value = RawValue::List(tables.iter().flat_map(selectors).collect());
     }
-    said.insert("selectors".to_owned(), (line, given));
+    fields.insert("selectors".to_owned(), (line, given));
 }
 
 /// Expands `{ attribute = "years", at_least = 5, below = 9 }` to one selector per comparison.

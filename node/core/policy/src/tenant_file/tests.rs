@@ -90,12 +90,15 @@ fn renamed_objects_keep_their_ids() {
         queue("b", "old"),
         queue("c", "a")
     );
-    let said = error_text(&twice);
+    let errors = error_text(&twice);
     assert!(
-        said.contains("another queue already has the previous name \"old\""),
-        "{said}"
+        errors.contains("another queue already has the previous name \"old\""),
+        "{errors}"
     );
-    assert!(said.contains("queue \"a\" is still declared in this file"), "{said}");
+    assert!(
+        errors.contains("queue \"a\" is still declared in this file"),
+        "{errors}"
+    );
 }
 
 #[test]

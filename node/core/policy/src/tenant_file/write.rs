@@ -56,8 +56,8 @@ impl Named<'_> {
             out.section("[[calendar]]", &format_hours(&calendar.settings), &Map::new());
         }
         for (skill, description) in &self.policy.skills {
-            let said = json!({"name": skill, "description": description});
-            out.section("[[skill]]", &fields(&said), &fields(&json!({"description": ""})));
+            let values = json!({"name": skill, "description": description});
+            out.section("[[skill]]", &fields(&values), &fields(&json!({"description": ""})));
         }
         let usual = fields(&QueueSettings::default());
         for queue in self.policy.queues.values() {
@@ -68,21 +68,21 @@ impl Named<'_> {
             out.section("[[agent]]", &fields(&AgentBody::from(agent)), &usual);
         }
         for rule in &self.policy.rules {
-            let mut said = fields(&RuleBody::from(rule));
-            let parts = said.remove("parts").unwrap_or_default();
+            let mut values = fields(&RuleBody::from(rule));
+            let parts = values.remove("parts").unwrap_or_default();
             match parts.as_array().map(Vec::as_slice) {
-                Some([only]) if only["weight"] == 1 => said.extend(given(&only["classification"])),
+                Some([only]) if only["weight"] == 1 => values.extend(given(&only["classification"])),
                 _ => {
                     let part = |part: &Value| {
-                        let mut said = given(&part["classification"]);
-                        said.insert("weight".to_owned(), part["weight"].clone());
-                        Value::from(said)
+                        let mut values = given(&part["classification"]);
+                        values.insert("weight".to_owned(), part["weight"].clone());
+                        Value::from(values)
                     };
                     let parts = parts.as_array().into_iter().flatten().map(part);
-                    said.insert("parts".to_owned(), parts.collect());
+                    values.insert("parts".to_owned(), parts.collect());
                 }
             }
-            out.section("[[rule]]", &said, &Map::new());
+            out.section("[[rule]]", &values, &Map::new());
         }
         if let Some(fallback) = &self.policy.fallback {
             out.section(
@@ -95,10 +95,10 @@ impl Named<'_> {
         for sla in &self.policy.slas {
             out.section("[[sla]]", &fields(sla), &defaults);
         }
-        for (resource, said) in self.resources {
-            let mut said = fields(said);
-            said.insert("name".to_owned(), json!(resource.name));
-            out.section(&format!("[[{}]]", resource.kind), &said, &Map::new());
+        for (resource, values) in self.resources {
+            let mut values = fields(values);
+            values.insert("name".to_owned(), json!(resource.name));
+            out.section(&format!("[[{}]]", resource.kind), &values, &Map::new());
         }
         out.text.trim_start().to_owned()
     }
@@ -120,9 +120,10 @@ impl Named<'_> {
 
 /// Returns the JSON fields of a routing rule's outcome, omitting nulls and empty lists.
 fn given(classification: &Value) -> Map<String, Value> {
-    let said = classification.as_object().into_iter().flatten();
+    let values = classification.as_object().into_iter().flatten();
     let says = |value: &Value| !value.is_null() && value.as_array().is_none_or(|list| !list.is_empty());
-    said.filter(|(_, value)| says(value))
+    values
+        .filter(|(_, value)| says(value))
         .map(|(key, value)| (key.clone(), value.clone()))
         .collect()
 }
@@ -162,10 +163,10 @@ struct TomlWriter {
 
 impl TomlWriter {
     /// Writes a TOML table with its `name` key first. Omits nulls and values that equal the defaults in `usual`.
-    fn section(&mut self, header: &str, said: &Map<String, Value>, usual: &Map<String, Value>) {
+    fn section(&mut self, header: &str, values: &Map<String, Value>, usual: &Map<String, Value>) {
         let _ = writeln!(self.text, "\n{header}");
-        let name = said.get_key_value("name");
-        let others = said.iter().filter(|(key, _)| *key != "name");
+        let name = values.get_key_value("name");
+        let others = values.iter().filter(|(key, _)| *key != "name");
         for (key, value) in name.into_iter().chain(others) {
             if value.is_null() || usual.get(key) == Some(value) {
                 continue;

@@ -90,9 +90,9 @@ pub fn for_rules(all: &BTreeMap<String, Value>) -> (BTreeMap<&str, &Value>, BTre
     let customers = all
         .iter()
         .filter(|(name, _)| !name.starts_with(TOKEN) && !name.starts_with(STAFF));
-    let mut said: BTreeMap<_, _> = customers.map(|(name, value)| (name.as_str(), value)).collect();
-    said.extend(&trusted);
-    (said, trusted)
+    let mut merged: BTreeMap<_, _> = customers.map(|(name, value)| (name.as_str(), value)).collect();
+    merged.extend(&trusted);
+    (merged, trusted)
 }
 
 impl From<ReservedError> for Denied {
@@ -102,15 +102,15 @@ impl From<ReservedError> for Denied {
 }
 
 impl Identity {
-    /// Combines the attributes that the caller supplied in `said` with those in their token, for a new conversation.
+    /// Combines the attributes that the caller `supplied` with those in their token, for a new conversation.
     /// Names get a prefix such as `token.` or `staff.` that records who set them.
     ///
     /// # Errors
-    /// Returns [`Denied::Forbidden`] if a name in `said` has a prefix that the caller may not use, and
+    /// Returns [`Denied::Forbidden`] if a name in `supplied` has a prefix that the caller may not use, and
     /// [`Denied::ReservedAttribute`] if the caller or their token may not write a name.
-    pub fn attributes(&self, said: BTreeMap<String, Value>) -> Result<BTreeMap<String, Value>, Denied> {
+    pub fn attributes(&self, supplied: BTreeMap<String, Value>) -> Result<BTreeMap<String, Value>, Denied> {
         let mut all = BTreeMap::new();
-        for (name, value) in said {
+        for (name, value) in supplied {
             let name = self.name_of(name)?;
             reserved::check(self.writer(), &name)?;
             all.insert(name, value);
@@ -128,15 +128,15 @@ impl Identity {
     /// that a client can write back what it has read.
     ///
     /// # Errors
-    /// Returns [`Denied::Forbidden`] if a name in `said` has a prefix that the caller may not use, and
+    /// Returns [`Denied::Forbidden`] if a name in `supplied` has a prefix that the caller may not use, and
     /// [`Denied::ReservedAttribute`] if the caller may not change an attribute.
     pub fn attribute_changes(
         &self,
-        said: BTreeMap<String, Option<Value>>,
+        supplied: BTreeMap<String, Option<Value>>,
         current: &BTreeMap<String, Value>,
     ) -> Result<BTreeMap<String, Option<Value>>, Denied> {
         let mut changes = BTreeMap::new();
-        for (name, value) in said {
+        for (name, value) in supplied {
             let own = self.name_of(name.clone())?;
             let is_unchanged = current.get(&own) == value.as_ref();
             // Staff read the customer's `recipient`, for example, under the name that stands for `staff.recipient`.

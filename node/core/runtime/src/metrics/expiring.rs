@@ -27,8 +27,8 @@ struct Series(Mutex<(f64, Instant)>);
 
 impl Series {
     fn update(&self, change: impl FnOnce(f64) -> f64) {
-        let mut told = self.0.lock();
-        *told = (change(told.0), Instant::now());
+        let mut sample = self.0.lock();
+        *sample = (change(sample.0), Instant::now());
     }
 }
 
@@ -100,7 +100,7 @@ impl ExpiringGauges {
 /// The global recorder. It sends [`Kind::ExpiringGauge`] metrics to [`ExpiringGauges`] and all others to Prometheus.
 pub(super) struct Recorders {
     pub(super) others: PrometheusRecorder,
-    pub(super) told: ExpiringGauges,
+    pub(super) expiring: ExpiringGauges,
 }
 
 impl Recorder for Recorders {
@@ -121,10 +121,10 @@ impl Recorder for Recorders {
     }
 
     fn register_gauge(&self, key: &Key, metadata: &Metadata<'_>) -> Gauge {
-        let is_told =
+        let is_expiring =
             |metric: &&crate::metrics::table::Metric| metric.kind == Kind::ExpiringGauge && metric.name == key.name();
-        match METRICS.iter().find(is_told) {
-            Some(_) => self.told.gauge(key),
+        match METRICS.iter().find(is_expiring) {
+            Some(_) => self.expiring.gauge(key),
             None => self.others.register_gauge(key, metadata),
         }
     }

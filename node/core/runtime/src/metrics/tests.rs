@@ -174,7 +174,7 @@ fn rendered() -> String {
         report_everything();
     });
     let mut text = recorder.others.handle().render();
-    recorder.told.render_into(&mut text, SERIES_TTL);
+    recorder.expiring.render_into(&mut text, SERIES_TTL);
     render_custom_into(&mut text);
     text
 }
@@ -210,7 +210,7 @@ fn expiring_gauges_are_removed_when_stale_or_ended() {
     let recorder = recorder().unwrap();
     let series = |ends_after| {
         let mut text = String::new();
-        recorder.told.render_into(&mut text, ends_after);
+        recorder.expiring.render_into(&mut text, ends_after);
         let lines = text.lines().filter(|line| !line.starts_with('#'));
         lines.map(str::to_owned).collect::<Vec<_>>()
     };
@@ -229,12 +229,12 @@ fn expiring_gauges_are_removed_when_stale_or_ended() {
     assert!(
         [quoted, others, sales]
             .iter()
-            .all(|line| all.iter().any(|told| told == line)),
+            .all(|line| all.iter().any(|rendered| rendered == line)),
         "{all:?}"
     );
-    recorder.told.end(&[("tenant", "acme"), ("queue", "sales")]);
+    recorder.expiring.end(&[("tenant", "acme"), ("queue", "sales")]);
     assert!(!series(SERIES_TTL).iter().any(|line| line == sales));
-    recorder.told.end(&[("tenant", "acme")]);
+    recorder.expiring.end(&[("tenant", "acme")]);
     assert_eq!(series(SERIES_TTL), [others]);
     assert_eq!(series(Duration::ZERO), [""; 0], "stale series must expire");
     metrics::with_local_recorder(&recorder, || {

@@ -147,16 +147,16 @@ async fn first_message_is_attributed_to_its_author() {
         let started = rig.post("/v1/conversations", &token, body).await.ok();
         let id = started["receipt"]["conversation"].as_str().unwrap().to_owned();
         let read = async |token: String| {
-            let said = rig.get(&format!("/v1/conversations/{id}/entries"), &token).await.ok();
-            said["entries"][0]["content"]["author"].clone()
+            let transcript = rig.get(&format!("/v1/conversations/{id}/entries"), &token).await.ok();
+            transcript["entries"][0]["content"]["author"].clone()
         };
         [read(supervisor()).await, read(customer("ann")).await]
     };
     let hello = json!({"channel": "web_chat", "message": {"text": "hello"}});
-    let customer_said = json!({"role": "customer"});
+    let from_customer = json!({"role": "customer"});
     assert_eq!(
         first(customer("ann"), hello).await,
-        [customer_said.clone(), customer_said]
+        [from_customer.clone(), from_customer]
     );
     let body = json!({"channel": "web_chat", "customer": "ann", "message": {"text": "your parcel is here"}});
     let aiko = json!({"role": "agent", "agent": AIKO});

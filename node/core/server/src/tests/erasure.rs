@@ -30,8 +30,8 @@ async fn supervisors_can_erase_closed_conversations_and_contacts() {
     let feed = rig
         .admin("GET", &format!("/v1/admin/tenants/{OWN_TENANT}/feed"), None)
         .await;
-    let told = feed.ok();
-    let events = told["events"].as_array().unwrap();
+    let page = feed.ok();
+    let events = page["events"].as_array().unwrap();
     assert_eq!(events.last().unwrap()["type"], "conversation.erased");
     let began = events.iter().find(|event| event["type"] == "conversation.started");
     assert_eq!(began.unwrap()["data"]["customer"], json!(null));

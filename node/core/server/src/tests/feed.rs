@@ -41,15 +41,15 @@ async fn events_are_returned_once_and_in_order() {
         "conversation.message",
     ];
     assert_eq!(listed, expected);
-    let said = &all["events"][count - 1];
-    assert_eq!((&said["specversion"], &said["subject"]), (&json!("1.0"), &json!(id)));
-    assert_eq!(said["data"]["content"]["body"]["text"], "On its way.");
+    let last = &all["events"][count - 1];
+    assert_eq!((&last["specversion"], &last["subject"]), (&json!("1.0"), &json!(id)));
+    assert_eq!(last["data"]["content"]["body"]["text"], "On its way.");
 
     let cursor = all["events"][count - 3]["id"].as_str().unwrap();
     let rest = read(&rig, &format!("after={cursor}&limit=1")).await;
     assert_eq!(rest["events"], json!([all["events"][count - 2]]));
     let rest = read(&rig, &format!("after={}", rest["next"].as_str().unwrap())).await;
-    assert_eq!(rest["events"], json!([said]));
+    assert_eq!(rest["events"], json!([last]));
     let agents = read(&rig, &format!("after={after}&types=agent,conversation.closed")).await;
     assert_eq!(types(&agents), ["agent.presence"]);
     assert_eq!(agents["next"], all["next"], "the cursor advances past filtered events");
@@ -69,11 +69,11 @@ async fn long_poll_returns_when_an_event_occurs() {
         "after={}&types=conversation.started&wait_s=30",
         latest["next"].as_str().unwrap()
     );
-    let (told, ()) = tokio::join!(read(&rig, &query), async {
+    let (response, ()) = tokio::join!(read(&rig, &query), async {
         tokio::time::sleep(Duration::from_millis(50)).await;
         rig.waiting_conversation().await;
     });
-    assert_eq!(types(&told), ["conversation.started"]);
+    assert_eq!(types(&response), ["conversation.started"]);
 }
 
 #[tokio::test]

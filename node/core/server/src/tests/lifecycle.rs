@@ -54,8 +54,8 @@ async fn a_conversation_from_start_to_end() {
     )
     .await
     .ok();
-    let said = json!({"body": {"text": "hi"}, "epoch": epoch});
-    let seq = rig.post(&format!("{location}/messages"), &aiko, said).await.ok()["seq"].clone();
+    let message = json!({"body": {"text": "hi"}, "epoch": epoch});
+    let seq = rig.post(&format!("{location}/messages"), &aiko, message).await.ok()["seq"].clone();
     rig.call("PUT", &format!("{location}/read"), &ann, json!({"seq": seq}))
         .await
         .ok();

@@ -14,8 +14,8 @@ async fn mentioned_offline_agent_is_notified_and_can_read_and_add_notes() {
 
     let note = json!({ "body": { "text": "@bert do we have it in blue?" }, "mentions": [BERT] });
     rig.post(&format!("{path}/notes"), &agent("aiko"), note).await.ok();
-    let told = rig.get("/v1/me/mentions", &bert).await.ok();
-    let mention = &told["mentions"][0];
+    let mentions = rig.get("/v1/me/mentions", &bert).await.ok();
+    let mention = &mentions["mentions"][0];
     assert_eq!(
         (
             &mention["by"],

@@ -42,13 +42,16 @@ async fn consulted_agent_can_receive_the_transfer() {
     let view = rig.get(&path(""), &bert).await.ok();
     assert_eq!(view["participants"], json!([{"agent": BERT, "role": "consult"}]));
     assert!(has(&rig.get(&path("/entries"), &bert).await.ok(), "whisper"));
-    let (seen, said) = (
+    let (seen, transcript) = (
         rig.get(&path(""), &ann).await.ok(),
         rig.get(&path("/entries"), &ann).await.ok(),
     );
     assert_eq!((&seen["participants"], seen.get("invited")), (&json!([]), None));
-    assert!(!has(&said, "whisper") && !has(&said, "participant_joined"), "{said}");
-    assert!(!seen.to_string().contains(&BERT.to_string()) && !said.to_string().contains(&BERT.to_string()));
+    assert!(
+        !has(&transcript, "whisper") && !has(&transcript, "participant_joined"),
+        "{transcript}"
+    );
+    assert!(!seen.to_string().contains(&BERT.to_string()) && !transcript.to_string().contains(&BERT.to_string()));
 
     let over = json!({"epoch": epoch, "to": BERT});
     let receipt = rig.post(&path("/transfer/complete"), &aiko, over).await.ok();
@@ -102,14 +105,14 @@ async fn conference_participant_can_reply_until_removed() {
     rig.post(&path("/messages"), &bert, json!({"body": {"text": "hello, I am bert"}}))
         .await
         .ok();
-    let (seen, said) = (
+    let (seen, transcript) = (
         rig.get(&path(""), &ann).await.ok(),
         rig.get(&path("/entries"), &ann).await.ok(),
     );
     assert_eq!(seen["participants"], json!([{"agent": BERT, "role": "conference"}]));
     assert!(
-        has(&said, "participant_joined") && said.to_string().contains("I am bert"),
-        "{said}"
+        has(&transcript, "participant_joined") && transcript.to_string().contains("I am bert"),
+        "{transcript}"
     );
     let gone = json!({"epoch": epoch, "agent": BERT});
     rig.post(&path("/participants/remove"), &aiko, gone).await.ok();

@@ -130,12 +130,12 @@ async fn unsatisfiable_rules_are_saved_with_a_finding() {
         .admin("PUT", &path("rules"), Some(rules(&QUEUE.to_string())))
         .await
         .ok();
-    let told = &nobody["findings"][0];
+    let finding = &nobody["findings"][0];
     assert_eq!(
-        (&told["severity"], &told["code"]),
+        (&finding["severity"], &finding["code"]),
         (&json!("error"), &json!("rule_unsatisfiable"))
     );
-    assert_eq!(told["pointer"], "/rules/0/required");
+    assert_eq!(finding["pointer"], "/rules/0/required");
 }
 
 #[tokio::test]

@@ -11,7 +11,7 @@ fn path(rest: &str) -> String {
 #[tokio::test]
 async fn resource_writes_use_optimistic_concurrency() {
     let rig = crate::tests::rig().await;
-    let said = json!({ "text": "Good day, {{ customer }}.", "queues": [QUEUE] });
+    let content = json!({ "text": "Good day, {{ customer }}.", "queues": [QUEUE] });
     let greeting = path("/canned_response/good%20day");
     let with = async |method: &str, header: (&str, &str), body: Option<&Value>| {
         let mut request = TestNode::request(method, &greeting, Some(API_KEY), body.map(Value::to_string));
@@ -21,18 +21,18 @@ async fn resource_writes_use_optimistic_concurrency() {
         );
         TestNode::send(&rig.admin, request).await
     };
-    let made = with("PUT", ("if-none-match", "*"), Some(&said)).await.ok();
+    let made = with("PUT", ("if-none-match", "*"), Some(&content)).await.ok();
     assert_eq!(made["seq"], 1, "a new resource has version 1");
-    let again = with("PUT", ("if-none-match", "*"), Some(&said)).await;
+    let again = with("PUT", ("if-none-match", "*"), Some(&content)).await;
     assert_eq!(again.problem(), (409, "stale_version"));
-    let unsupported = with("PUT", ("if-none-match", "\"1\""), Some(&said)).await;
+    let unsupported = with("PUT", ("if-none-match", "\"1\""), Some(&content)).await;
     assert_eq!(unsupported.problem(), (400, "bad_if_match"));
     for version in ["\"1\"", "one"] {
         let mut both = TestNode::request(
             "PUT",
             &path("/canned_response/new"),
             Some(API_KEY),
-            Some(said.to_string()),
+            Some(content.to_string()),
         );
         both.headers_mut().insert("if-none-match", "*".parse().unwrap());
         both.headers_mut().insert("if-match", version.parse().unwrap());
@@ -42,7 +42,7 @@ async fn resource_writes_use_optimistic_concurrency() {
     let other = json!({ "text": "Hello." });
     with("PUT", ("if-match", "\"1\""), Some(&other)).await.ok();
     assert_eq!(
-        with("PUT", ("if-match", "\"1\""), Some(&said)).await.problem(),
+        with("PUT", ("if-match", "\"1\""), Some(&content)).await.problem(),
         (409, "stale_version"),
         "another write came first"
     );
@@ -52,7 +52,7 @@ async fn resource_writes_use_optimistic_concurrency() {
     assert_eq!((&found["resource"], &found["version"]), (&other, &json!(2)));
     assert_eq!(found["by"], "admin ops");
     let before = rig.admin("GET", &format!("{greeting}?version=1"), None).await.ok();
-    assert_eq!(before["resource"], said);
+    assert_eq!(before["resource"], content);
 
     assert_eq!(
         with("DELETE", ("if-match", "1"), None).await.problem(),
@@ -143,8 +143,8 @@ async fn queue_referenced_by_a_resource_cannot_be_deleted() {
     let rig = crate::tests::rig().await;
     let other = format!("/v1/admin/tenants/{OWN_TENANT}/queues/que_00000000000000000000000000000021");
     rig.admin("PUT", &other, Some(json!({ "name": "other" }))).await.ok();
-    let said = json!({ "text": "x", "queues": ["que_00000000000000000000000000000021"] });
-    rig.admin("PUT", &path("/canned_response/x"), Some(said)).await.ok();
+    let content = json!({ "text": "x", "queues": ["que_00000000000000000000000000000021"] });
+    rig.admin("PUT", &path("/canned_response/x"), Some(content)).await.ok();
     let refused = rig.admin("DELETE", &other, None).await;
     assert_eq!(refused.problem(), (409, "in_use"));
     assert!(refused.text.contains("canned_response `x`"), "{}", refused.text);
@@ -202,7 +202,7 @@ async fn export_contains_only_entries_visible_to_the_caller() {
             .map(|one| &one["name"])
             .collect();
         assert_eq!(names, ["ann", "aiko"]);
-        let said: Vec<_> = vcon.json["dialog"]
+        let dialog: Vec<_> = vcon.json["dialog"]
             .as_array()
             .unwrap()
             .iter()
@@ -210,6 +210,6 @@ async fn export_contains_only_entries_visible_to_the_caller() {
             .collect();
         let all = [json!([0, 1]), json!([1]), json!([1, 0])];
         let expected: Vec<_> = all.iter().filter(|one| sees_notes || **one != json!([1])).collect();
-        assert_eq!(said, expected, "each dialog lists its sender and recipients");
+        assert_eq!(dialog, expected, "each dialog lists its sender and recipients");
     }
 }

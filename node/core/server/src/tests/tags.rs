@@ -13,13 +13,13 @@ async fn staff_can_apply_only_defined_tags() {
     assert_eq!(none.problem(), (404, "unknown_tag"));
     assert!(none.text.contains("available tags: none"), "{}", none.text);
 
-    for (name, said) in [
+    for (name, content) in [
         ("press", json!({ "description": "Somebody from the press asks." })),
         ("vip", json!({})),
         ("old", json!({ "archived": true })),
     ] {
         let path = format!("/v1/admin/tenants/{OWN_TENANT}/resources/tag/{name}");
-        rig.admin("PUT", &path, Some(said)).await.ok();
+        rig.admin("PUT", &path, Some(content)).await.ok();
     }
     for unknown in ["pres", "old"] {
         let refused = tag(&agent("aiko"), json!({ "add": ["vip", unknown] })).await;

@@ -538,9 +538,9 @@ impl<'a> FlowRun<'a> {
             .map_err(|error| error.to_string())?;
         digits
             .values()
-            .for_each(|digits| call::redact(&mut answer.said, digits));
+            .for_each(|digits| call::redact(&mut answer.body, digits));
         match answer.status {
-            200..300 => Ok(self.set(&call.set, &answer.said)?),
+            200..300 => Ok(self.set(&call.set, &answer.body)?),
             status => Err(format!("the HTTP request returned status {status}").into()),
         }
     }

@@ -92,9 +92,9 @@ fn unanswered(entries: &[Entry], read: Seq) -> Vec<String> {
         .take_while(|entry| entry.seq > read)
         .filter(|entry| !matches!(&entry.kind, EntryKind::File { file, .. } if is_media(file)))
         .filter_map(message_text);
-    let mut said: Vec<_> = new.map_while(|(theirs, text)| theirs.then_some(text)).collect();
-    said.reverse();
-    said
+    let mut texts: Vec<_> = new.map_while(|(theirs, text)| theirs.then_some(text)).collect();
+    texts.reverse();
+    texts
 }
 
 /// Returns the bot's saved state for this conversation. Returns `None` if there is no saved state, or if another agent
@@ -149,15 +149,15 @@ async fn answer(
     let bot: Bot = state.resource(tenant, &name).await?.ok_or_else(Problem::internal)?;
     let entries = recent(&*state.backend, tenant, view).await?;
     let progress = resumed_state(view, agent, &entries);
-    let said = unanswered(&entries, progress.as_ref().map_or(0, |progress| progress.read));
-    let waits = progress.is_some() && said.is_empty();
-    let is_farewell = progress.is_none() && only_thanks(agent, &entries, &said);
+    let texts = unanswered(&entries, progress.as_ref().map_or(0, |progress| progress.read));
+    let waits = progress.is_some() && texts.is_empty();
+    let is_farewell = progress.is_none() && only_thanks(agent, &entries, &texts);
     let mut progress = match progress {
         Some(progress) => progress,
         None => BotState {
             bot: agent,
             read: 0,
-            language: reply_language(&said.join("\n"), &view.attributes).await,
+            language: reply_language(&texts.join("\n"), &view.attributes).await,
             flow: None,
         },
     };
@@ -166,7 +166,7 @@ async fn answer(
         channel: view.channel.0.clone(),
         language: progress.language.clone(),
         people: bot.handoff_queue.or(view.queue).ok_or_else(Problem::internal)?,
-        messages: said,
+        messages: texts,
         attributes: (*view.attributes).clone(),
         moves: BotActions::default(),
         vote: None,

@@ -67,7 +67,7 @@ impl LlmClient<'_> {
         let schema = Some(
             json!({ "type": "object", "properties": properties, "required": names, "additionalProperties": false }),
         );
-        let said = self
+        let completion = self
             .ask(Prompt {
                 task,
                 text,
@@ -76,7 +76,7 @@ impl LlmClient<'_> {
             })
             .await?;
         // A provider without schema support may return text around the JSON object.
-        let object = said
+        let object = completion
             .text
             .trim_start_matches(|c| c != '{')
             .trim_end_matches(|c| c != '}');
@@ -90,7 +90,7 @@ impl LlmClient<'_> {
         });
         Ok((
             given.collect(),
-            format!("{} ({}, version {})", said.model, self.id, self.version),
+            format!("{} ({}, version {})", completion.model, self.id, self.version),
         ))
     }
 

@@ -248,8 +248,8 @@ impl LlmClient<'_> {
         let (Some(priority), Some(last)) = (higher, later.last()) else {
             return Ok(false);
         };
-        let said = later.iter().filter_map(|entry| message_text(entry));
-        let text = said.flat_map(|(_, text)| [text, "\n".to_owned()]).collect();
+        let texts = later.iter().filter_map(|entry| message_text(entry));
+        let text = texts.flat_map(|(_, text)| [text, "\n".to_owned()]).collect();
         let (labels, by) = self.labels(&view.customer, text, &[sentiment()]).await?;
         if labels.values().any(|label| label == ANGRY) {
             let why = format!(
@@ -279,10 +279,10 @@ impl LlmClient<'_> {
             tokens_max: 200,
             schema: None,
         };
-        let said = self.ask(prompt).await?;
+        let completion = self.ask(prompt).await?;
         self.record(
             view,
-            vec![(MODEL_SUMMARY.to_owned(), attribute(&said.text))],
+            vec![(MODEL_SUMMARY.to_owned(), attribute(&completion.text))],
             BTreeSet::new(),
             None,
         )
@@ -311,7 +311,7 @@ impl LlmClient<'_> {
             return Ok(());
         }
         let (mut labels, by) = self.labels(&view.customer, text, &wanted).await?;
-        labels.retain(|_, said| said == "yes");
+        labels.retain(|_, value| value == "yes");
         let names: Vec<_> = labels.into_keys().collect();
         if !names.is_empty() {
             let source = (

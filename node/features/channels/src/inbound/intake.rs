@@ -52,8 +52,8 @@ pub(crate) fn is_permanent_error(problem: &Problem) -> bool {
 pub(crate) fn is_stop_keyword(attributes: &BTreeMap<String, routing::command::Value>, text: &str) -> bool {
     const OPT_OUT_KEYWORDS: [&str; 6] = ["stop", "stopall", "unsubscribe", "stopp", "停止", "配信停止"];
     let is_stop = |text: &str| {
-        let said = text.trim().trim_end_matches(['.', '!', '。']).to_lowercase();
-        OPT_OUT_KEYWORDS.contains(&said.as_str())
+        let keyword = text.trim().trim_end_matches(['.', '!', '。']).to_lowercase();
+        OPT_OUT_KEYWORDS.contains(&keyword.as_str())
     };
     match attributes.get(SUBJECT) {
         Some(routing::command::Value::Text(subject)) => {
@@ -87,7 +87,7 @@ pub(crate) async fn opt_out(state: &AppState, customer: &Identity, account: &str
     let rules = list_resources(&*state.backend, tenant, AutomationRule::KIND).await?;
     let all = list_resources(&*state.backend, tenant, Campaign::KIND).await?;
     let all = all.iter().filter_map(|resource| resource.body.as_deref());
-    let all = all.filter_map(|said| serde_json::from_str::<Campaign>(said).ok());
+    let all = all.filter_map(|body| serde_json::from_str::<Campaign>(body).ok());
     let (fields, others): (Vec<_>, Vec<_>) = all
         .filter(|campaign| campaign.account == account)
         .map(|campaign| campaign.consent_field)

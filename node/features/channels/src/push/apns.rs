@@ -83,7 +83,7 @@ impl Apns {
             200 => Ok(()),
             status => Err(classify(
                 status,
-                error_code(&response.said["reason"]).unwrap_or_default(),
+                error_code(&response.body["reason"]).unwrap_or_default(),
                 sandbox,
             )),
         }

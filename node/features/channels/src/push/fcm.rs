@@ -159,10 +159,10 @@ impl Fcm {
         ];
         let post = self.egress.request(Method::POST, &self.credentials.token_uri);
         let response = request::send("Google's token service", post.map(|post| post.form(&form))).await?;
-        let detail = describe(response.status, error_code(&response.said["error"]).unwrap_or_default());
-        match (response.status, response.said["access_token"].as_str()) {
+        let detail = describe(response.status, error_code(&response.body["error"]).unwrap_or_default());
+        match (response.status, response.body["access_token"].as_str()) {
             (200, Some(token)) => {
-                let lifetime_s = response.said["expires_in"].as_u64().unwrap_or(TOKEN_TTL_S);
+                let lifetime_s = response.body["expires_in"].as_u64().unwrap_or(TOKEN_TTL_S);
                 Ok((token.to_owned(), Duration::from_secs(lifetime_s.min(TOKEN_TTL_S))))
             }
             (200 | 408 | 429 | 500..600, _) => Err(SendResult::Retry(
@@ -177,13 +177,13 @@ impl Fcm {
 }
 
 fn details(response: &HttpResponse) -> impl Iterator<Item = &Value> {
-    response.said["error"]["details"].as_array().into_iter().flatten()
+    response.body["error"]["details"].as_array().into_iter().flatten()
 }
 
 /// Returns FCM's own error code, or else the general one of Google's APIs.
 fn code_of(response: &HttpResponse) -> &str {
     let own = details(response).find_map(|detail| error_code(&detail["errorCode"]));
-    own.or(error_code(&response.said["error"]["status"]))
+    own.or(error_code(&response.body["error"]["status"]))
         .unwrap_or_default()
 }
 
@@ -192,7 +192,7 @@ fn blames_token(response: &HttpResponse) -> bool {
     let mut violations = details(response)
         .filter_map(|detail| detail["fieldViolations"].as_array())
         .flatten();
-    let message = response.said["error"]["message"].as_str().unwrap_or_default();
+    let message = response.body["error"]["message"].as_str().unwrap_or_default();
     message.contains("registration token")
         || violations.any(|violation| matches!(violation["field"].as_str(), Some("message.token" | "message.fid")))
 }
@@ -227,7 +227,7 @@ mod tests {
         classify(&HttpResponse {
             status,
             retry_after_ms: 0,
-            said: json!({ "error": error }),
+            body: json!({ "error": error }),
         })
     }
 

@@ -194,11 +194,13 @@ async fn sent_later_since(state: &AppState, tenant: TenantId, name: &str) -> Res
             .query(tenant, query::ResourceVersions { id, after, limit })
             .await?;
         for one in &versions {
-            let said = one
+            let definition = one
                 .body
                 .as_deref()
-                .and_then(|said| serde_json::from_str::<Survey>(said).ok());
-            since_ms = said.and_then(|said| said.delayed).and(since_ms.or(Some(one.at_ms)));
+                .and_then(|definition| serde_json::from_str::<Survey>(definition).ok());
+            since_ms = definition
+                .and_then(|definition| definition.delayed)
+                .and(since_ms.or(Some(one.at_ms)));
             after = one.version;
         }
         if !is_full(&versions, PAGE_SIZE) {

@@ -40,10 +40,14 @@ impl SurveyToken {
             return Err(unknown());
         };
         let ids = [self.tenant.0, self.conversation.0].map(u128::to_be_bytes);
-        let said = [ids.as_flattened(), self.survey.as_bytes()].concat();
+        let payload = [ids.as_flattened(), self.survey.as_bytes()].concat();
         let mac = Hmac::<Sha256>::new_from_slice(&key).map_err(|_| Problem::internal())?;
-        let signature = mac.chain_update("survey").chain_update(&said).finalize().into_bytes();
-        Ok(URL_SAFE_NO_PAD.encode([&signature[..SIGNATURE_BYTES], &said].concat()))
+        let signature = mac
+            .chain_update("survey")
+            .chain_update(&payload)
+            .finalize()
+            .into_bytes();
+        Ok(URL_SAFE_NO_PAD.encode([&signature[..SIGNATURE_BYTES], &payload].concat()))
     }
 
     /// Parses a token produced by [`Self::signed`] and verifies its signature.

@@ -35,15 +35,15 @@ async fn external_participant_joins_and_replies_through_a_channel() {
 
     for token in [agent("aiko"), customer("ann")] {
         let entries = rig.get(&format!("{path}/entries"), &token).await.ok();
-        let said: Vec<_> = entries["entries"]
+        let texts: Vec<_> = entries["entries"]
             .as_array()
             .unwrap()
             .iter()
             .map(|entry| &entry["content"])
             .collect();
         let joined = json!({"kind": "external_participant", "name": "driver", "joined": true});
-        assert!(said.contains(&&joined), "{said:?}");
-        let last = said.last().unwrap();
+        assert!(texts.contains(&&joined), "{texts:?}");
+        let last = texts.last().unwrap();
         assert_eq!(last["author"], json!({"role": "external", "name": "driver"}));
         assert_eq!(last["body"]["text"], "at the door");
     }

@@ -34,9 +34,9 @@ async fn uploaded_file_is_posted_and_visible_only_to_readers_of_the_conversation
     assert_eq!(sent.status(), 201);
     let file = sent.headers()["location"].to_str().unwrap().to_owned();
     let entries = rig.get(&format!("{chat}/entries"), &agent("aiko")).await.ok();
-    let said = entries["entries"].as_array().unwrap().last().unwrap()["content"].clone();
+    let content = entries["entries"].as_array().unwrap().last().unwrap()["content"].clone();
     assert_eq!(
-        said,
+        content,
         json!({
             "kind": "file", "author": { "role": "customer" }, "file": file.rsplit('/').next().unwrap(),
             "name": "cat.png", "media_type": "image/png", "bytes": PNG.len(),

@@ -173,8 +173,8 @@ async fn infected_file_is_rejected_and_deleted() {
     sent(&rig, &path, PNG).await;
     let refused = send(&rig, "POST", &path, &customer("ann"), &[], b"a worm in an apple").await;
     assert_eq!(refused.status(), 422);
-    let told = String::from_utf8(bytes(refused).await).unwrap();
-    assert!(told.contains("file_infected") && told.contains("Test.Worm"), "{told}");
+    let text = String::from_utf8(bytes(refused).await).unwrap();
+    assert!(text.contains("file_infected") && text.contains("Test.Worm"), "{text}");
     assert_eq!(store.objects.lock().len(), 1);
 
     // An infected resumable upload is also deleted.
@@ -204,8 +204,8 @@ async fn unscanned_file_is_accepted_only_with_fail_open() {
         assert_eq!(answer.status(), if clamd_fail_open { 201 } else { 503 });
         if !clamd_fail_open {
             assert_eq!(answer.headers()["retry-after"], "1");
-            let told = String::from_utf8(bytes(answer).await).unwrap();
-            assert!(told.contains("scanner_unavailable"), "{told}");
+            let text = String::from_utf8(bytes(answer).await).unwrap();
+            assert!(text.contains("scanner_unavailable"), "{text}");
         }
     }
 }

@@ -13,7 +13,7 @@ async fn secret_is_write_only() {
     let rig = crate::tests::rig().await;
     let resources = format!("/v1/admin/tenants/{OWN_TENANT}/resources");
     let hook = |secrets: &[&str], url: &str| json!({ "url": url, "secrets": secrets });
-    let put = async |path: &str, said| rig.admin("PUT", &format!("{resources}/{path}"), Some(said)).await;
+    let put = async |path: &str, body| rig.admin("PUT", &format!("{resources}/{path}"), Some(body)).await;
     let url = "https://crm.example.org/kaiwa";
     assert_eq!(
         put("webhook/crm", hook(&["crm"], url)).await.problem(),

@@ -60,7 +60,7 @@ impl Player {
     }
 
     /// Takes the caller's key and audio for one frame. Returns what the caller hears, or `None` for hold music.
-    pub(crate) fn tick(&mut self, key: Option<char>, said: &Frame) -> Option<Frame> {
+    pub(crate) fn tick(&mut self, key: Option<char>, audio: &Frame) -> Option<Frame> {
         if self.keys.len() < TYPE_AHEAD_MAX {
             self.keys.extend(key);
         }
@@ -85,7 +85,7 @@ impl Player {
                     } else {
                         self.unterminated.take_if(|(previous, _)| previous.sensitive);
                     }
-                    match self.collect(&input, said) {
+                    match self.collect(&input, audio) {
                         Some(answer) => {
                             (self.utterance, self.idle_ms) = (Utterance::default(), 0);
                             let _ = reply.send(answer);
@@ -137,7 +137,7 @@ impl Player {
     }
 
     /// Returns the answer once it is complete. Keys take precedence over speech.
-    fn collect(&mut self, input: &IvrInput, said: &Frame) -> Option<Answer> {
+    fn collect(&mut self, input: &IvrInput, audio: &Frame) -> Option<Answer> {
         while self.digits.len() < usize::from(input.max_digits)
             && let Some(key) = self.keys.pop_front()
         {
@@ -149,7 +149,7 @@ impl Player {
         }
         if self.digits.is_empty() {
             if input.speech
-                && let Some(samples) = self.utterance.push(said)
+                && let Some(samples) = self.utterance.push(audio)
             {
                 return Some(Answer::Speech(samples));
             }
@@ -194,9 +194,9 @@ mod tests {
     }
 
     /// Advances time, and returns how many frames of the prompt played.
-    fn run(player: &mut Player, ms: u64, said: &Frame) -> usize {
+    fn run(player: &mut Player, ms: u64, audio: &Frame) -> usize {
         (0..ms / FRAME_MS)
-            .filter(|_| player.tick(None, said) == Some(PROMPT))
+            .filter(|_| player.tick(None, audio) == Some(PROMPT))
             .count()
     }
 

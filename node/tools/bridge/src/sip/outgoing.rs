@@ -56,17 +56,17 @@ pub(crate) fn dial(bridge: &Arc<Bridge>, call: Dial<'_>) -> Result<Leg> {
         headers.extend(shown.is_none().then(|| header("Privacy", "id")));
     }
     let dialog = Dialog::outgoing(sip, shown.unwrap_or(ANONYMOUS), sip.uri(call.to), is_carrier);
-    let (mut leg, tell) = Leg::new(false)?;
-    let mut session = Session::new(bridge, dialog, &mut leg, tell, call.is_agent);
+    let (mut leg, signals) = Leg::new(false)?;
+    let mut session = Session::new(bridge, dialog, &mut leg, signals, call.is_agent);
     session.is_early = true;
     let delay = call.delay;
     bridge.tasks.spawn(async move {
-        if timeout(delay, session.tell.closed()).await.is_ok() {
+        if timeout(delay, session.signals.closed()).await.is_ok() {
             return;
         }
         match invite(&mut session, headers).await {
             Ok(answer) => session.run_answered(answer).await,
-            Err(status) => _ = session.tell.send_replace(Signalled::Failed(status)),
+            Err(status) => _ = session.signals.send_replace(Signalled::Failed(status)),
         }
     });
     Ok(leg)
@@ -81,7 +81,7 @@ async fn invite(session: &mut Session, mut headers: Vec<Header>) -> Result<Respo
     for _ in 0..ATTEMPTS_MAX {
         let mut transaction = dialog.send(Method::Invite, &headers, &offer).await.or(Err(None))?;
         let Some(response) = ring(session, &mut transaction).await else {
-            session.tell.send_replace(Signalled::Failed(None));
+            session.signals.send_replace(Signalled::Failed(None));
             // If the peer does not respond, Kamailio's own timer ends the attempt.
             let _ = timeout(CANCEL_MAX, cancel(dialog, transaction)).await;
             return Err(None);
@@ -119,7 +119,7 @@ async fn ring(session: &mut Session, invite: &mut Transaction) -> Option<Respons
             // A BYE right after the answer must not be handled before it.
             biased;
             response = next_response(invite) => response?,
-            () = session.tell.closed() => return None,
+            () = session.signals.closed() => return None,
             () = sleep_until(deadline) => return None,
             Some(request) = session.requests.recv() => {
                 session.on_request(request).await;

@@ -38,7 +38,7 @@ pub(super) struct Session {
     bridge: Arc<Bridge>,
     pub dialog: Dialog,
     pub requests: mpsc::Receiver<Transaction>,
-    pub tell: watch::Sender<Signalled>,
+    pub signals: watch::Sender<Signalled>,
     keys: mpsc::Sender<char>,
     is_agent: bool,
     /// Whether the call is outgoing and not answered yet.
@@ -68,7 +68,7 @@ impl Session {
         bridge: &Arc<Bridge>,
         dialog: Dialog,
         leg: &mut Leg,
-        tell: watch::Sender<Signalled>,
+        signals: watch::Sender<Signalled>,
         is_agent: bool,
     ) -> Self {
         let (sender, requests) = mpsc::channel(REQUESTS_MAX);
@@ -79,7 +79,7 @@ impl Session {
             bridge: bridge.clone(),
             dialog,
             requests,
-            tell,
+            signals,
             keys,
             is_agent,
             is_early: false,
@@ -109,7 +109,7 @@ impl Session {
     pub(super) fn connect(&mut self, peer: Peer) {
         let peer = peer.at(self.bridge.media_address);
         self.peer = Some(peer.clone());
-        self.tell.send_replace(match self.is_early {
+        self.signals.send_replace(match self.is_early {
             true => Signalled::EarlyMedia(peer),
             false => Signalled::Up(peer),
         });
@@ -138,7 +138,7 @@ impl Session {
             let due = self.timer.map(|timer| timer.refresh_at.unwrap_or(timer.expires_at));
             let ending = tokio::select! {
                 biased;
-                () = self.tell.closed() => Some(Signalled::HungUp),
+                () = self.signals.closed() => Some(Signalled::HungUp),
                 Some(Ok(outcome)) = self.pending.join_next() => self.on_outcome(outcome),
                 Some(request) = self.requests.recv() => self.on_request(request).await,
                 () = sleep_until(due.unwrap_or_else(Instant::now)), if due.is_some() => self.on_timer(),
@@ -151,7 +151,7 @@ impl Session {
 
     async fn end(mut self, ending: Signalled) {
         let is_transfer = matches!(ending, Signalled::Referred(_));
-        self.tell.send_replace(ending);
+        self.signals.send_replace(ending);
         if self.peer_hung_up {
             return;
         }

@@ -110,11 +110,11 @@ struct Chat<'a> {
 }
 
 /// Runs one customer's conversation and returns its outcome, or `None` if the conversation could not be started.
-pub(super) async fn come(
+pub(super) async fn simulate(
     customer: Customer,
     client: Client,
     mut events: ClientEvents,
-    told: &Coach,
+    coach: &Coach,
 ) -> Option<Outcome> {
     let started = client.start(Default::default(), Some(&customer.begins)).await.ok()?;
     let began = Instant::now();
@@ -130,7 +130,7 @@ pub(super) async fn come(
         helped: false,
         had_agent: false,
     };
-    let (closed, why) = chat.go(&mut events, told).await;
+    let (closed, why) = chat.go(&mut events, coach).await;
     if !closed {
         let _ = client.close_conversation(chat.conversation).await;
     }
@@ -151,7 +151,7 @@ pub(super) async fn come(
 impl Chat<'_> {
     /// Runs the customer's script until the customer leaves or the conversation is closed. Returns a pair: whether the
     /// conversation was closed, and the complaint to submit with the rating if the customer was not helped.
-    async fn go(&mut self, events: &mut ClientEvents, told: &Coach) -> (bool, &'static str) {
+    async fn go(&mut self, events: &mut ClientEvents, coach: &Coach) -> (bool, &'static str) {
         loop {
             let patience = match (self.helped, self.first_reply) {
                 (true, _) => GOODBYE,
@@ -191,7 +191,7 @@ impl Chat<'_> {
                     }
                     self.had_agent |= now.phase == Phase::Assigned;
                     if self.had_agent && now.phase == Phase::Waiting && !self.helped {
-                        let queue = told.queue_of(self.conversation).await;
+                        let queue = coach.queue_of(self.conversation).await;
                         self.helped = queue.is_some() && queue == self.customer.belongs_to;
                         return (false, "I was sent to people who could not help me.");
                     }

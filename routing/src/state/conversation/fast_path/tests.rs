@@ -221,19 +221,19 @@ fn fast_path_matches_the_general_path() {
             let Some(command) = command(&long, kind, bits) else {
                 continue;
             };
-            let mut told = Vec::new();
-            let came = match short
+            let mut events = Vec::new();
+            let outcome = match short
                 .tenant_mut(TENANT)
                 .unwrap()
-                .apply_fast_path(&command, at_ms, &mut told)
+                .apply_fast_path(&command, at_ms, &mut events)
             {
                 Some(receipt) => {
                     taken.update(|taken| taken + 1);
-                    Ok((receipt, told))
+                    Ok((receipt, events))
                 }
                 None => long_way(&mut short, &command, at_ms),
             };
-            prop_assert_eq!(came, long_way(&mut long, &command, at_ms), "{:?}", command);
+            prop_assert_eq!(outcome, long_way(&mut long, &command, at_ms), "{:?}", command);
             let [a, b] = [&short, &long].map(|state| state.tenant(TENANT).unwrap());
             prop_assert_eq!(a.stored.conversations.get(&CHAT), b.stored.conversations.get(&CHAT));
             prop_assert_eq!(&a.index, &b.index);

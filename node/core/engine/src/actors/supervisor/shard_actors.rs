@@ -127,7 +127,7 @@ impl ShardActors {
         node: NodeId,
         listeners: Listeners,
     ) {
-        let told = match followed {
+        let posted = match followed {
             Followed::Conversation(id) => self
                 .conversations
                 .get(&(tenant, id))
@@ -138,7 +138,7 @@ impl ShardActors {
                 .map(|m| m.post(AgentMessage::Connections(node, listeners.staff))),
         };
         // A stopped actor receives the counts again when it restarts.
-        if told == Some(Err(PostError::Full))
+        if posted == Some(Err(PostError::Full))
             && let Some(listening) = self.nodes.get_mut(&node)
         {
             listening.stale = true;

@@ -62,14 +62,14 @@ impl Connection {
         let Some(followed) = self.conversations.get_mut(&conversation).filter(|f| f.round == round) else {
             return;
         };
-        let told = &mut followed.waiting;
-        told.asking = false;
-        told.ask_at = Some(Instant::now() + pause(place.as_ref()));
+        let status = &mut followed.waiting;
+        status.asking = false;
+        status.ask_at = Some(Instant::now() + pause(place.as_ref()));
         let Some(waiting) = place.map(Waiting::from) else {
             return;
         };
-        if told.last != Some(waiting) {
-            told.last = Some(waiting);
+        if status.last != Some(waiting) {
+            status.last = Some(waiting);
             out.push(&ServerFrame::Waiting { conversation, waiting });
         }
     }

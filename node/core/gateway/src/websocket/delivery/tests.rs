@@ -145,7 +145,7 @@ fn hidden_entries_are_not_gaps_for_customers() {
 /// Returns a transcript of five entries: a message, a move to another queue, a second message, the closing entry and a
 /// rating.
 fn moved_and_closed() -> Vec<Entry> {
-    let said = |seq| EntryKind::Message {
+    let message = |seq| EntryKind::Message {
         author: Author::Customer,
         body: body(seq),
     };
@@ -155,7 +155,7 @@ fn moved_and_closed() -> Vec<Entry> {
         comment: None,
     };
     let moved = EntryKind::Moved { queue: QueueId(1) };
-    let kinds = [said(1), moved, said(3), EntryKind::Closed { outcome }, rated];
+    let kinds = [message(1), moved, message(3), EntryKind::Closed { outcome }, rated];
     let entry = |(seq, kind)| Entry {
         conversation: ConversationId(1),
         seq,

@@ -81,7 +81,7 @@ async fn chat_runs_from_start_to_wrap_up_across_two_nodes() {
     // The agent receives the messages sent before the assignment.
     assert_eq!(message(&mut desk).await, (Party::Customer, "hello".to_owned()));
     agent.note(conversation, "a regular").await.unwrap();
-    let said = agent.message(conversation, "good day").await.unwrap();
+    let sent = agent.message(conversation, "good day").await.unwrap();
     assert_eq!(message(&mut chat).await.1, "hello");
     let (author, text) = message(&mut chat).await;
     assert!(matches!(author, Party::Agent { .. }));
@@ -93,7 +93,7 @@ async fn chat_runs_from_start_to_wrap_up_across_two_nodes() {
         _ => None,
     });
     assert_eq!(typing.await, (Party::Customer, true));
-    customer.read(conversation, said.seq.unwrap());
+    customer.read(conversation, sent.seq.unwrap());
     let read = frame(&mut desk, |frame| match frame {
         ServerFrame::Read {
             reader: Party::Customer,
@@ -102,7 +102,7 @@ async fn chat_runs_from_start_to_wrap_up_across_two_nodes() {
         } => Some(*seq),
         _ => None,
     });
-    assert_eq!(read.await, said.seq.unwrap());
+    assert_eq!(read.await, sent.seq.unwrap());
 
     agent.close_conversation(conversation).await.unwrap();
     let closed = frame(&mut chat, |frame| match frame {

@@ -192,13 +192,13 @@ async fn supervisor_can_follow_monitor_and_barge() {
     );
     boss.join_as(conversation, Role::Barge).await.unwrap();
     boss.message(conversation, "may I help?").await.unwrap();
-    let said = loop {
+    let received = loop {
         let (author, text) = message(&mut chat).await;
         if text != "hello" {
             break (author, text);
         }
     };
-    assert_eq!(said, (Party::Agent { agent: SUPERVISOR }, "may I help?".to_owned()));
+    assert_eq!(received, (Party::Agent { agent: SUPERVISOR }, "may I help?".to_owned()));
     boss.leave(conversation).await.unwrap();
     let again = boss.leave(conversation).await.unwrap_err();
     assert_eq!(code(again), "not_a_participant");

@@ -45,7 +45,7 @@ async fn revoked_access_closes_socket_with_1008() {
         world.rights.grow();
     });
     assert_eq!(without_key.await, over);
-    let name_given_anew = ends("agent:agent1", |world| {
+    let name_reused = ends("agent:agent1", |world| {
         for (agent, name) in [(AgentId(1), "gone"), (AgentId(2), "agent1")] {
             let name = name.to_owned();
             let settings = AgentSettings {
@@ -55,11 +55,7 @@ async fn revoked_access_closes_socket_with_1008() {
             world.set(Command::PutAgent { agent, settings });
         }
     });
-    assert_eq!(
-        name_given_anew.await,
-        over,
-        "agent 1's connection must not pass to agent 2"
-    );
+    assert_eq!(name_reused.await, over, "agent 1's connection must not pass to agent 2");
 }
 
 #[tokio::test]

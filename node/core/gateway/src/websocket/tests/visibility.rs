@@ -28,7 +28,7 @@ struct Person {
 }
 
 impl Person {
-    async fn come(node: SocketAddr, token: &str) -> Self {
+    async fn connect(node: SocketAddr, token: &str) -> Self {
         let raw = Raw::greeted(node, token, 7).await;
         Self { raw, number: 0 }
     }
@@ -65,7 +65,7 @@ impl Person {
 }
 
 async fn ann(node: SocketAddr) -> (Person, Value) {
-    let mut ann = Person::come(node, "customer:ann").await;
+    let mut ann = Person::connect(node, "customer:ann").await;
     let started = ann.does(json!({"type": "start", "message": {"text": "hello"}})).await;
     (ann, started["conversation"].clone())
 }
@@ -74,10 +74,10 @@ async fn ann(node: SocketAddr) -> (Person, Value) {
 async fn losing_access_stops_entries_and_sends_following_ended() {
     let (_world, node) = company(2).await;
     let (mut ann, conversation) = ann(node).await;
-    let mut onlooker = Person::come(node, "agent:2").await;
+    let mut onlooker = Person::connect(node, "agent:2").await;
     onlooker.follows(&conversation).await;
 
-    let mut owner = Person::come(node, "agent:1").await;
+    let mut owner = Person::connect(node, "agent:1").await;
     owner.serves().await;
     for kind in ["message", "note", "whisper"] {
         owner
@@ -109,7 +109,7 @@ async fn losing_access_stops_entries_and_sends_following_ended() {
     assert_eq!(onlooker.raw.refused(again, 92).await, "unknown_conversation");
 
     // A supervisor keeps access across the transfer.
-    let mut boss = Person::come(node, &format!("supervisor:{}", { SUPERVISOR.0 })).await;
+    let mut boss = Person::connect(node, &format!("supervisor:{}", { SUPERVISOR.0 })).await;
     boss.follows(&conversation).await;
     owner
         .does(json!({"type": "transfer", "conversation": conversation, "to": {"kind": "agent", "agent": "agt_00000000000000000000000000000002", "wait_ms": 1}}))
@@ -141,7 +141,7 @@ fn unassign(conversation: ConversationId) -> Command {
 async fn former_assignee_sees_close_but_no_later_entries() {
     let (world, node) = company(1).await;
     let (mut ann, conversation) = ann(node).await;
-    let mut owner = Person::come(node, "agent:1").await;
+    let mut owner = Person::connect(node, "agent:1").await;
     let epoch = owner.serves().await["epoch"].clone();
     owner
         .does(json!({"type": "message", "conversation": conversation, "body": {"text": "hello, Ann"}}))
@@ -164,12 +164,12 @@ async fn former_assignee_sees_close_but_no_later_entries() {
 async fn brief_assignee_sees_messages_before_close() {
     let (world, node) = company(1).await;
     let (_ann, conversation) = ann(node).await;
-    let mut owner = Person::come(node, "agent:1").await;
+    let mut owner = Person::connect(node, "agent:1").await;
     owner.raw.send(json!({"v": 1, "type": "sign_in", "number": 1})).await;
     let epoch = Epoch(owner.raw.frame("offered").await["epoch"].as_u64().unwrap());
     let (id, agent) = (world.view(&conversation).conversation, AgentId(1));
     let text = "and my order number is 7".to_owned();
-    let said = Body {
+    let message_body = Body {
         media_type: "text/plain".to_owned(),
         text: text.clone(),
     };
@@ -182,7 +182,7 @@ async fn brief_assignee_sees_messages_before_close() {
         Command::PostMessage {
             conversation: id,
             author: Author::Customer,
-            body: said,
+            body: message_body,
         },
         Command::Close {
             conversation: id,
@@ -199,16 +199,16 @@ async fn brief_assignee_sees_messages_before_close() {
         unassign(id),
     ]);
     let got = owner.raw.until(|frame| frame["type"] == "following_ended").await;
-    let said = got.iter().position(|frame| frame["content"]["body"]["text"] == text);
+    let position = got.iter().position(|frame| frame["content"]["body"]["text"] == text);
     let closed = got.iter().position(|frame| frame["content"]["kind"] == "closed");
-    assert!(said.is_some() && said < closed, "{got:#?}");
+    assert!(position.is_some() && position < closed, "{got:#?}");
 }
 
 #[tokio::test]
 async fn previous_assignee_does_not_see_close_when_reassignment_push_is_lost() {
     let (world, node) = company(2).await;
     let (mut ann, conversation) = ann(node).await;
-    let mut before = Person::come(node, "agent:1").await;
+    let mut before = Person::connect(node, "agent:1").await;
     before.serves().await;
     ann.does(json!({"type": "message", "conversation": conversation, "body": {"text": "for 1"}}))
         .await;
@@ -216,7 +216,7 @@ async fn previous_assignee_does_not_see_close_when_reassignment_push_is_lost() {
         .raw
         .until(|frame| frame["content"]["body"]["text"] == "for 1")
         .await;
-    let mut owner = Person::come(node, "agent:2").await;
+    let mut owner = Person::connect(node, "agent:2").await;
     owner.does(json!({"type": "sign_in"})).await;
     let id = conversation.as_str().unwrap().parse().unwrap();
     let by = Principal::Agent(SUPERVISOR);
@@ -242,9 +242,9 @@ async fn previous_assignee_does_not_see_close_when_reassignment_push_is_lost() {
 async fn stale_view_does_not_unsubscribe_assignee() {
     let (world, node) = company(2).await;
     let (mut ann, conversation) = ann(node).await;
-    Person::come(node, "agent:1").await.serves().await;
+    Person::connect(node, "agent:1").await.serves().await;
     let before = world.view(&conversation);
-    let mut owner = Person::come(node, "agent:2").await;
+    let mut owner = Person::connect(node, "agent:2").await;
     owner.does(json!({"type": "sign_in"})).await;
     world.set(Command::AssignManually {
         conversation: before.conversation,
@@ -316,10 +316,10 @@ fn staff_only_data_is_hidden_from_customers() {
 async fn supervisor_identity_is_hidden_from_customer() {
     let (world, node) = company(1).await;
     let (mut ann, conversation) = ann(node).await;
-    let mut owner = Person::come(node, "agent:1").await;
+    let mut owner = Person::connect(node, "agent:1").await;
     owner.serves().await;
     owner.follows(&conversation).await;
-    let mut boss = Person::come(node, &format!("supervisor:{}", { SUPERVISOR.0 })).await;
+    let mut boss = Person::connect(node, &format!("supervisor:{}", { SUPERVISOR.0 })).await;
     boss.follows(&conversation).await;
     let typing = json!({"v": 1, "type": "typing", "conversation": conversation, "typing": true});
     boss.raw.send(typing.clone()).await;

@@ -266,8 +266,8 @@ async fn send_http(
     };
     let status = json!(format!("HTTP {}", response.status));
     Ok(match (response.status, &http.result) {
-        (200..300, None) => (AiCallStatus::Succeeded, response.said),
-        (200..300, Some(result)) => match evaluate(result, &[input, ("answer", &response.said)]) {
+        (200..300, None) => (AiCallStatus::Succeeded, response.body),
+        (200..300, Some(result)) => match evaluate(result, &[input, ("answer", &response.body)]) {
             Ok(selected) => (AiCallStatus::Succeeded, selected),
             Err(error) => (
                 AiCallStatus::Unknown,
@@ -279,7 +279,7 @@ async fn send_http(
         (409, _) => (AiCallStatus::Unknown, status),
         (400..500, None) => (
             AiCallStatus::Rejected,
-            json!({ "error": status, "body": response.said }),
+            json!({ "error": status, "body": response.body }),
         ),
         // With `result`, the model must not read the raw response.
         (400..500, Some(_)) => (AiCallStatus::Rejected, status),

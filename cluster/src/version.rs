@@ -19,7 +19,7 @@ use serde::{Deserialize, Serialize};
 /// handshakes contain this number.
 pub(crate) const UNRECORDED: u16 = 1;
 
-/// The version of the log format at which every new cluster starts.
+/// The version of the log format at which every log starts.
 pub const FIRST: u16 = 1;
 
 /// The inclusive range of Raft log format versions that a build can read and write.

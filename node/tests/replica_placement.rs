@@ -179,3 +179,49 @@ async fn node_without_a_replica_serves_the_tenant() {
         "{conversations}"
     );
 }
+
+/// An upgrade is finalized one shard at a time, and a node without a replica does not see the tenant's shard do it.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_node_without_a_replica_takes_calls_while_an_upgrade_is_half_finalized() {
+    const LINE: &str = r#"
+        [[secret]]
+        name = "line"
+        value = "the secret of the voice line"
+        [[voice_line]]
+        name = "main"
+        secret = "line"
+        country = "81"
+        bridge_url = "http://127.0.0.1:9"
+    "#;
+    let environment = [
+        ("FAILPOINTS", "versions::enable=1*off->return"),
+        ("KAIWA_EGRESS__ALLOW", "127.0.0.0/8"),
+    ];
+    let nodes = Nodes::with_tenant_in(4, &format!("{}{LINE}", super::real_nodes::PLAIN), &environment).await;
+    let version_of = async |shard| nodes.cluster.status(2).await.unwrap().replica(shard).unwrap().version;
+    nodes.cluster.kaiwa(1, &["cluster", "replicas", "3"]).await.unwrap();
+    held_by(&nodes, &[2, 3, 4]).await;
+    assert_eq!([version_of(0).await, version_of(1).await], [2, 1]);
+
+    let path = format!("voice-lines/{}/main/calls", super::real_nodes::TENANT);
+    let report = async |body| {
+        let (status, plan) = nodes
+            .call(Method::POST, &path, "the secret of the voice line", Some(&body))
+            .await;
+        assert_eq!(status, 200, "{plan}");
+        plan
+    };
+    for call in ["before", "after"] {
+        let plan = report(json!({"call": call, "bridge": "a", "caller": "up"})).await;
+        assert_eq!(plan["stage"], "wait", "{plan}");
+        let hang_up = json!({"call": call, "bridge": "a", "conversation": plan["conversation"], "caller": "hung_up"});
+        assert_eq!(report(hang_up).await["stage"], "over");
+        let off = json!({"actions": "off"});
+        let cleared = nodes
+            .cluster
+            .admin(2, Method::PUT, "/v1/admin/failpoints/versions::enable", Some(&off));
+        cleared.await.unwrap();
+        nodes.cluster.kaiwa(2, &["cluster", "upgrade"]).await.unwrap();
+    }
+    assert_eq!(version_of(1).await, 2);
+}

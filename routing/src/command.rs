@@ -9,7 +9,7 @@ use utoipa::ToSchema;
 use crate::conversation::channels::{ChannelAddress, DeliveryStatus, ProviderId, SentMessage};
 use crate::conversation::features::PushChange;
 use crate::conversation::files::{Blob, FileRole, SmallFile, StoredFile};
-use crate::conversation::helpdesk::{Editor, Update};
+use crate::helpdesk::{Editor, Update};
 use crate::ids::{
     AgentId, CalendarId, Channel, ConversationId, CustomerId, Epoch, FileId, Millis, QueueId, Seq, SkillName, TenantId,
 };
@@ -25,6 +25,7 @@ pub use self::email::{RecordEmail, SendEmail};
 pub use self::import::{Import, ImportSummary, ImportedConversation, ImportedEntry, OpenImport};
 pub use self::redaction::{RedactedKind, Redaction};
 pub use self::timer::{Due, Timer};
+pub use self::transaction::Transaction;
 pub use crate::payload::{Author, Body, Principal, Schedule, ScheduleUntil, Value};
 
 mod email;
@@ -32,6 +33,7 @@ pub mod factor;
 mod import;
 mod redaction;
 mod timer;
+mod transaction;
 
 /// The version number of the binary encoding of [`Envelope`]. An envelope with any other number is rejected.
 pub const COMMAND_SCHEMA: u16 = 2;
@@ -49,7 +51,15 @@ pub const FORMAT: u16 = 15;
 ///
 /// Each version is a backward-compatible extension of [`FORMAT`], which lets a cluster be upgraded one node at a time.
 /// To add a version, increment this number and return it from [`Command::since`] for every command that needs it.
-pub const VERSION: u16 = 1;
+///
+/// | Version | Release | Adds |
+/// |---|---|---|
+/// | 1 | 1.0 | |
+/// | 2 | 1.1 | [`Transaction`], with the records of conversations and the entries and events of features |
+pub const VERSION: u16 = 2;
+
+/// The log version that introduced [`Transaction`].
+pub const TRANSACTIONS_VERSION: u16 = 2;
 
 /// The name prefix of conversation attributes that come from the customer's signed token instead of from the request.
 pub const TOKEN_ATTRIBUTES: &str = "token.";
@@ -1120,13 +1130,27 @@ pub enum Command {
     // ---- records
     /// Stores and deletes records of features atomically.
     WriteRecords(Box<crate::platform::records::RecordWrite>),
+
+    // ---- log version 2
+    /// Applies a command together with a feature's records, transcript entries and events.
+    Transaction(Box<Transaction>),
 }
 
 impl Command {
     /// Returns the minimum version of the replicated log's format that this command requires. The command is rejected
     /// until the cluster has enabled that version.
     pub fn since(&self) -> u16 {
-        1
+        match self {
+            Self::Transaction(transaction) => {
+                let of_command = transaction.command.as_ref().map_or(1, Self::since);
+                of_command.max(TRANSACTIONS_VERSION)
+            }
+            // Version 1 would neither check nor delete such a record.
+            Self::WriteRecords(write) if write.changes.iter().any(|(id, _)| id.is_of_conversation()) => {
+                TRANSACTIONS_VERSION
+            }
+            _ => 1,
+        }
     }
 
     /// Returns whether the command changes settings. The log stores such a command as JSON ([`crate::util::json_encoding`]).

@@ -1,4 +1,4 @@
-//! What a conversation carries besides its routing: its channel, email, files, rich messages and help desk properties.
+//! What a conversation carries besides its routing: its channel, email, files and rich messages.
 //!
 //! These are types and pure checks. The commands that use them are handled in [`crate::state`].
 
@@ -7,7 +7,6 @@ pub mod chat;
 pub mod email;
 pub mod features;
 pub mod files;
-pub mod helpdesk;
 pub mod outbound_email;
 pub mod quarantine;
 pub mod rich;

@@ -13,11 +13,12 @@ use utoipa::ToSchema;
 pub use self::change::ConversationChange;
 use crate::command::{Author, Body, Due, Explanation, ImportedEntry, Principal, Reader, Role, Schedule, Timer};
 use crate::conversation::files::{Blob, FileHead, StoredFile};
-use crate::conversation::helpdesk::{ConversationStatus, FIELD_ATTRIBUTES, FieldChange, MergeDirection};
+use crate::helpdesk::{ConversationStatus, FIELD_ATTRIBUTES, FieldChange, MergeDirection};
 use crate::ids::{
     AgentId, CalendarId, Channel, ConversationId, CustomerId, Epoch, FileId, Millis, QueueId, Seq, TenantId,
 };
 use crate::platform::contacts::ContactUpdateRecord;
+use crate::platform::feature_history::{Audience, FeatureEntry, FeatureEvent};
 use crate::platform::keys::{CustomerNumber, Slot};
 use crate::report::{Metrics, RowKey};
 use crate::settings::resources::ResourceVersion;
@@ -415,6 +416,8 @@ pub enum Event {
         /// Its customer.
         customer: CustomerId,
     },
+    /// A feature published an event.
+    Feature(Arc<FeatureEvent>),
 }
 
 /// An entry in a conversation's transcript, such as a message, a note or a status change.
@@ -626,6 +629,8 @@ pub enum EntryKind {
         /// A human-readable reason for the failure.
         why: String,
     },
+    /// An entry that a feature defines.
+    Feature(Box<FeatureEntry>),
 }
 
 impl Role {
@@ -700,6 +705,7 @@ impl EntryKind {
                 | Self::File { .. }
                 | Self::Email { .. }
                 | Self::ChannelEvent(_)
+                | Self::Feature(_)
         )
     }
 
@@ -752,6 +758,7 @@ impl EntryKind {
             Self::Message { author, .. } | Self::File { author, .. } => !matches!(author, Author::ThirdParty { .. }),
             Self::ParticipantJoined { role, .. } | Self::ParticipantLeft { role, .. } => role.for_customer(),
             Self::Redacted { for_customer, .. } => *for_customer,
+            Self::Feature(entry) => entry.audience == Audience::Everyone,
             _ => true,
         }
     }

@@ -19,8 +19,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use crate::command::{Due, Timer};
-use crate::conversation::helpdesk::FieldChange;
 use crate::event::{AgentItem, AgentItemKind, EntryKind, Event, Phase};
+use crate::helpdesk::FieldChange;
 use crate::ids::{AgentId, Channel, ConversationId, Epoch, Millis, QueueId, Seq, TenantId};
 use crate::limits;
 use crate::settings::{ChannelCapacity, RoutingSettings};

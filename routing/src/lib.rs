@@ -21,7 +21,7 @@
 //! | [`command`], [`event`], [`rejection`] | What goes into the state machine, and what comes out |
 //! | [`state`] | The rows, and the handler of each command |
 //! | [`queue_manager`], [`view`] | Routing decisions, and the views of the state that they are made from |
-//! | [`conversation`], [`sla`] | What a conversation carries |
+//! | [`conversation`], [`helpdesk`], [`sla`] | What a conversation carries |
 //! | [`platform`], [`report`] | The rest of a tenant's data, and the counters of its reports |
 //! | [`settings`], [`conditions`] | A tenant's configuration |
 //! | [`invariants`], [`simulation`] | Checks of the state, and a contact center on a virtual clock |
@@ -76,6 +76,7 @@ pub mod command;
 pub mod conditions;
 pub mod conversation;
 pub mod event;
+pub mod helpdesk;
 pub mod ids;
 pub mod invariants;
 pub mod limits;

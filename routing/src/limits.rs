@@ -2,6 +2,10 @@
 
 /// The maximum size of the text of a message or note, in bytes.
 pub const BODY_MAX_BYTES: usize = 32 << 10;
+/// The maximum number of entries, and of events, in one transaction.
+pub const TRANSACTION_ITEMS_MAX: usize = 32;
+/// The maximum stored size of a conversation's record, in bytes. It lets one reply hold the records of a whole page.
+pub const CONVERSATION_RECORD_MAX_BYTES: u64 = 16 << 10;
 /// The maximum length of a customer ID, in bytes.
 pub const CUSTOMER_MAX_BYTES: usize = 128;
 /// The maximum length of a name or short label (queue, agent, skill, channel, reason or rule), in bytes.

@@ -187,7 +187,7 @@ impl State {
             if known.is_some_and(|known| !known.is_settled() || !known.retired.is_empty()) {
                 return Err(Rejection::UnknownTenant);
             }
-            return self.found(envelope, events);
+            return self.create_tenant(envelope, events);
         }
         let mut moment = self.moment();
         let tenant = self.tenants.get_mut(&envelope.tenant).ok_or(Rejection::UnknownTenant)?;
@@ -231,7 +231,7 @@ impl State {
     }
 
     /// Creates a new tenant by applying its first `PutTenant` command to an empty tenant.
-    fn found(&mut self, envelope: &Envelope, events: &mut Vec<TenantEvent>) -> Result<Receipt, Rejection> {
+    fn create_tenant(&mut self, envelope: &Envelope, events: &mut Vec<TenantEvent>) -> Result<Receipt, Rejection> {
         let mut tenant = Tenant::default();
         let (receipt, changes) = decide(&tenant, self.moment(), envelope, Vec::new())?;
         let emitted = tenant.commit(changes);
@@ -398,7 +398,7 @@ fn finish(
     if fed > 0 {
         Arc::make_mut(&mut tenant.stored.feed).grow(fed, receipt.at_ms);
     }
-    let mut actions = audit::actions(&envelope.command, &emitted);
+    let mut actions = audit::actions(envelope.command.inner(), &emitted);
     if let (Command::PutAgent { agent, settings }, Some(before)) = (&envelope.command, replaced) {
         actions.extend(audit::membership_changes(*agent, before, settings));
     }
@@ -423,8 +423,13 @@ fn decide(
 ) -> Result<(Receipt, Changes), Rejection> {
     let by = envelope.key.as_ref().map(|key| &key.principal);
     let mut draft = Draft::new(tenant, moment, by, room);
-    let d = &mut draft;
-    let receipt = match &envelope.command {
+    let receipt = execute(&mut draft, &envelope.command)?;
+    Ok((receipt, consequences::follow(draft)?))
+}
+
+/// Passes a command to its handler.
+fn execute(d: &mut Draft<'_>, command: &Command) -> Result<Receipt, Rejection> {
+    match command {
         Command::PutTenant { name } => put::tenant(d, name),
         Command::SetQuotas { quotas } => {
             d.changes.quotas = Some(*quotas);
@@ -686,6 +691,7 @@ fn decide(
         Command::UpdateArchive { add, remove, rekeyed } => platform::archive::update(d, add, remove, rekeyed),
         Command::Import(batch) => platform::import::import(d, batch),
         Command::WriteRecords(write) => platform::records::write(d, write),
+        Command::Transaction(transaction) => platform::transaction::apply(d, transaction, execute),
         Command::CountRepeats(batch) => report::count_repeats(d, batch),
         Command::InitializeKeys { seed } => erasure::initialize_keys(d, *seed),
         Command::Erase {
@@ -732,7 +738,7 @@ fn decide(
                 recipient: None,
             };
             let (provider, thread, continues_recent) = (*provider, *thread, *continues_recent);
-            let came = inbound::Received {
+            let received = inbound::Received {
                 from,
                 claim: claim.as_deref(),
                 provider,
@@ -742,7 +748,7 @@ fn decide(
                 body,
                 chat: chat.as_deref(),
             };
-            inbound::receive(d, newcomer, &came)
+            inbound::receive(d, newcomer, &received)
         }
         Command::ChangeTags {
             conversation,
@@ -807,17 +813,16 @@ fn decide(
                 recipient: None,
             };
             let (queue, reply_window_ms, pace_ms) = (*queue, *reply_window_ms, *pace_ms);
-            let said = outbound::Outbound {
+            let message = outbound::Outbound {
                 to,
                 queue,
                 body,
                 reply_window_ms,
                 pace_ms,
             };
-            outbound::begin(d, newcomer, &said)
+            outbound::begin(d, newcomer, &message)
         }
-    }?;
-    Ok((receipt, consequences::follow(draft)?))
+    }
 }
 
 impl Tenant {

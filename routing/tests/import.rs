@@ -7,9 +7,9 @@ use routing::command::{
     Author, Body, COMMAND_SCHEMA, Command, Envelope, Import, ImportSummary, ImportedConversation, ImportedEntry,
     OpenImport, Principal,
 };
-use routing::conversation::helpdesk::ConversationStatus;
 use routing::event::Event;
 use routing::event::feed::FeedItem;
+use routing::helpdesk::ConversationStatus;
 use routing::ids::{AgentId, Channel, ConversationId, CustomerId, Millis, QueueId, TenantId};
 use routing::invariants;
 use routing::limits::FCR_WINDOW_MS;

@@ -14,3 +14,4 @@ mod reading;
 mod recorded_day;
 mod scripts;
 mod simulation;
+mod transactions;

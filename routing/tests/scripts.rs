@@ -33,7 +33,7 @@ mod triage;
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use routing::command::{FORMAT, VERSION};
+use routing::command::FORMAT;
 
 fn names(part: impl Fn(&str) -> bool) -> Vec<String> {
     let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/scripts");
@@ -99,7 +99,10 @@ fn the_format_identifier_covers_the_state_after_each_script() {
     let tests = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests");
     let (file, header) = (
         tests.join("format_states.txt"),
-        format!("# Format {FORMAT}, log version {VERSION}.\n"),
+        format!(
+            "# Format {FORMAT}, log version {}.\n",
+            routing::state::State::new().version()
+        ),
     );
     let recorded = std::fs::read_to_string(&file).expect("format_states.txt is readable");
     let lines = recorded.lines().skip(1);

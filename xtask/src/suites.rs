@@ -43,6 +43,15 @@ const LAB: &[Prerequisite] = &[
 ];
 /// The tools that [`build_site`] needs. Node.js runs the preprocessors in `xtask/docs`.
 pub(crate) const SITE_TOOLS: &[Prerequisite] = &[NODE, MDBOOK, Npm("beautiful-mermaid@1.1.3")];
+/// The SIP proxy, media relay and phones of the voice tests.
+const PHONE_SYSTEM: [Prerequisite; 4] = [
+    Debian("kamailio", "kamailio kamailio-tls-modules"),
+    Debian("rtpengine", "rtpengine-daemon"),
+    Debian("baresip", "baresip-core"),
+    Debian("sipp", "sip-tester"),
+];
+/// The Git revision of the previous minor release, 1.0.0.
+const PREVIOUS_RELEASE: &str = "e66c9b23";
 /// The tools that `node/sdk/package.py` needs.
 pub(crate) const SDK_TOOLS: &[Prerequisite] = &[
     NODE,
@@ -513,12 +522,6 @@ impl Suites<'_> {
     }
 
     fn voice(&self) -> Vec<Check> {
-        let stack = [
-            Debian("kamailio", "kamailio kamailio-tls-modules"),
-            Debian("rtpengine", "rtpengine-daemon"),
-            Debian("baresip", "baresip-core"),
-            Debian("sipp", "sip-tester"),
-        ];
         let browser = [NODE, FULL_CHROMIUM, WebPackages, Debian("turnserver", "coturn")];
         let speech = [
             PyPi("piper-tts==1.8.0 faster-whisper==1.2.1 ctranslate2==4.9.5 safetensors==0.8.0 huggingface_hub==2.8.0"),
@@ -527,7 +530,7 @@ impl Suites<'_> {
         // The scenarios judge audio in real time, so each runs alone.
         let topic = |name: &str| {
             self.acceptance(name, &format!("voice/test_{name}.py"))
-                .needs(&stack)
+                .needs(&PHONE_SYSTEM)
                 .load(Load::Exclusive)
         };
         vec![
@@ -546,7 +549,7 @@ impl Suites<'_> {
             topic("restarts"),
             topic("failover"),
             self.acceptance("voice_demo", "voice/test_demo.py")
-                .needs(&stack)
+                .needs(&PHONE_SYSTEM)
                 .needs(&[Debian("espeak-ng", "espeak-ng"), Debian("sox", "sox")])
                 .load(Load::Exclusive),
             topic("trunk_setup").needs(&[Debian("espeak-ng", "espeak-ng"), Debian("sox", "sox")]),
@@ -807,6 +810,14 @@ impl Suites<'_> {
             node.env("KAIWA_BIN", self.with_failpoints().kaiwa().display()),
             self.acceptance("released_data", "storage/test_released_data.py")
                 .needs(&[FAKETIME]),
+            self.acceptance("previous_release", "voice/test_upgrade.py")
+                .env(
+                    "KAIWA_PREVIOUS_BIN",
+                    crate::tools::release_binary(self.workspace, PREVIOUS_RELEASE).display(),
+                )
+                .needs(&PHONE_SYSTEM)
+                .needs(&[Prerequisite::Release(PREVIOUS_RELEASE)])
+                .load(Load::Exclusive),
         ]
     }
 

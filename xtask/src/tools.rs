@@ -38,6 +38,13 @@ pub(crate) enum Prerequisite {
     WebPackages,
     /// The RustSec advisory database, stored where cargo-deny expects it.
     AdvisoryDatabase,
+    /// A debug build of the release with this Git revision, at [`release_binary`].
+    Release(&'static str),
+}
+
+/// Returns the path of the binary that [`Prerequisite::Release`] provides.
+pub(crate) fn release_binary(workspace: &Workspace, revision: &str) -> PathBuf {
+    workspace.target(&format!("tools/kaiwa-{revision}"))
 }
 
 /// Returns the `PATH` and `NODE_PATH` values that let commands find the installed tools.
@@ -126,6 +133,9 @@ impl Installer<'_> {
                     .or_else(|_| npm("ci --prefer-offline"))
                     .context("the npm packages of node/web")?;
             }
+            Prerequisite::Release(revision) => self
+                .build_release(revision)
+                .with_context(|| format!("a build of the Git revision {revision}"))?,
             Prerequisite::AdvisoryDatabase => {
                 // An earlier copy is used when the machine is offline.
                 if let Err(error) = self.output(&Step::new("cargo-deny fetch db")) {
@@ -154,6 +164,20 @@ impl Installer<'_> {
             self.update_package_lists()?;
             let apt = Step::new("apt-get install --yes --no-install-recommends").args(packages.split(' '));
             self.output(&apt.env("DEBIAN_FRONTEND", "noninteractive"))?;
+        }
+        Ok(())
+    }
+
+    fn build_release(&self, revision: &str) -> Result<()> {
+        // Outside the repository, because Cargo would merge the configuration of the parent directories.
+        let script = r#"set -e; source=$(mktemp -d); trap 'rm -rf "$source"' EXIT
+            git archive --output "$source/all.tar" "$1"; cd "$source"; tar -xf all.tar
+            unset CARGO_TARGET_DIR RUSTC_WORKSPACE_WRAPPER
+            KAIWA_SKIP_WEB_APP=1 CARGO_INCREMENTAL=0 CARGO_PROFILE_DEV_DEBUG=0 cargo build --locked --bin kaiwa
+            mv target/debug/kaiwa "$2.part"; mv "$2.part" "$2""#;
+        let binary = release_binary(self.workspace, revision);
+        if !binary.exists() {
+            self.output(&Step::new("sh -c").args([script, "sh", revision]).path(binary))?;
         }
         Ok(())
     }

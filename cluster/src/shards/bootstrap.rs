@@ -17,6 +17,7 @@ use crate::sites::state::SiteState;
 use crate::state_machine::ShardId;
 use crate::status::ClusterId;
 use crate::transport::{CallError, NodeId, PeerAddress, Purpose};
+use crate::version::FIRST;
 
 /// The time allowed for all nodes to respond and for every shard to elect a leader when a cluster is created.
 const BOOTSTRAP_TIMEOUT: Duration = Duration::from_secs(30);
@@ -177,6 +178,14 @@ impl Inner {
                     .await;
                 added.map_err(|_| InitError::NoLeader(shard))?;
             }
+        }
+        // A new cluster has nothing to roll back to. A repeated call must not finalize a later upgrade, though.
+        let newest = self.versions.reads.newest;
+        if !frame.is_member
+            && newest > FIRST
+            && let Err(error) = self.enable_version(newest).await
+        {
+            tracing::warn!(%error, "the new cluster starts with an older log version; run `kaiwa cluster upgrade`");
         }
         self.balance_leaders(&known.shards, voters.into_keys().collect()).await;
         Ok(known.cluster)

@@ -2,8 +2,8 @@
 //!
 //! Every node polls its peers periodically. Once all members confirm that they support a version, a shard's leader can
 //! enable it by writing a log entry in that version. An operator can request this. It also happens automatically after
-//! all nodes have supported the version for [`crate::config::Config::auto_upgrade_after`]. A new cluster starts at
-//! [`FIRST`].
+//! all nodes have supported the version for [`crate::config::Config::auto_upgrade_after`]. A new cluster enables the newest
+//! version as soon as it is created.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -166,6 +166,7 @@ impl Inner {
     pub(super) async fn enable_version(&self, to: u16) -> Result<(), MembershipError> {
         let known = self.identity.get().ok_or(MembershipError::Stopped)?;
         for shard in known.shards {
+            crate::fail_point!("versions::enable", |_| Err(MembershipError::NoLeader(shard)));
             let deadline = Instant::now() + UPGRADE_TIMEOUT;
             self.change_by(shard, ChangeFrame::Switch(to), deadline).await?;
         }

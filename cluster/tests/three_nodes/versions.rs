@@ -122,12 +122,6 @@ async fn new_version_is_enabled_automatically_after_the_delay() {
     cluster
         .wait_until("the upgrade to end", || cluster.shards(1).status().upgrade.is_none())
         .await;
-    let new = Cluster::start_changed(1, |config| config.reads = Versions::up_to(2)).await;
-    assert_eq!(
-        new.status(1, SHARD).version,
-        1,
-        "a new cluster starts at the first version"
-    );
 }
 
 /// Corrupts the state of a follower and then that of the leader. Checks each time that the cluster detects the
@@ -174,4 +168,19 @@ async fn replica_with_a_different_digest_is_resynced() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn silently_corrupted_replica_is_resynced_after_a_consistency_check() {
     assert_detected_and_resynced(Spoil::StoredState).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_new_cluster_starts_with_the_newest_version() {
+    let cluster = Cluster::start_changed(1, |config| config.reads = Versions::up_to(2)).await;
+    let is_enabled = || (1..=3).all(|node| [ShardId(0), SHARD].map(|it| cluster.status(node, it).version) == [2, 2]);
+    cluster.wait_until("version 2 on every node", is_enabled).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn repeating_the_initialization_does_not_finalize_an_upgrade() {
+    let cluster = with_newer_builds(None).await;
+    cluster.shards(1).init(cluster.addresses(), 1).await.unwrap();
+    propose_surely(&cluster.shards(1), SHARD, "after").await;
+    assert_eq!(cluster.status(1, SHARD).version, 1);
 }

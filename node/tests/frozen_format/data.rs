@@ -23,25 +23,51 @@ use routing::state::State;
 use routing::view::Presence;
 use serde::de::DeserializeOwned;
 
-use super::sampler::explore;
+use super::sampler::{Schema, explore, insert};
 
 const TENANT: TenantId = TenantId(1);
 
-/// A description of the data format, as lines of the form `name = description`.
+/// A description of rows, replies and peer frames.
 #[derive(Default)]
-struct Description(BTreeSet<String>);
+pub(super) struct Description<'a> {
+    frozen: Option<&'a Schema>,
+    json_variants: &'a [String],
+    /// The current form of everything that is frozen.
+    pub schema: Schema,
+    /// The names of the variants, types, fields and frame kinds that were added.
+    pub added: BTreeSet<String>,
+}
 
-impl TypeVisitor for Description {
+impl TypeVisitor for Description<'_> {
     fn visit<T: DeserializeOwned>(&mut self) {
-        let (schema, _) = explore::<T>(None, true);
-        self.0.extend(schema.iter().map(|(name, is)| format!("{name} = {is}")));
+        let (schema, samples) = explore::<T>(self.frozen, self.json_variants, true);
+        for (name, description) in schema {
+            insert(&mut self.schema, self.frozen, name, description);
+        }
+        for sample in samples {
+            self.added.extend(sample.new_variants);
+            self.added
+                .extend(sample.new_fields.iter().map(|name| format!("field {name}")));
+        }
     }
 }
 
-/// Returns a description of the current format of rows, replies and peer frames, as lines of the form
-/// `name = description`.
-pub(super) fn describe() -> BTreeSet<String> {
-    let mut all = Description::default();
+impl Description<'_> {
+    fn add(&mut self, name: String, description: String) {
+        match self.frozen.is_none_or(|frozen| frozen.contains_key(&name)) {
+            true => _ = self.schema.insert(name, description),
+            false => _ = self.added.insert(name),
+        }
+    }
+}
+
+/// Describes the current format. See [`explore`] for the arguments.
+pub(super) fn describe<'a>(frozen: Option<&'a Schema>, json_variants: &'a [String]) -> Description<'a> {
+    let mut all = Description {
+        frozen,
+        json_variants,
+        ..Description::default()
+    };
     visit_types(&mut all);
     add_frames(&mut all);
     add_row_values(&mut all);
@@ -50,10 +76,10 @@ pub(super) fn describe() -> BTreeSet<String> {
     all.visit::<MetadataReply>();
     all.visit::<Receipt>();
     all.visit::<Rejection>();
-    all.0
+    all
 }
 
-fn add_frames(all: &mut Description) {
+fn add_frames(all: &mut Description<'_>) {
     all.visit::<engine::archive::status::NodeArchiveStatus>();
     all.visit::<gateway::websocket::fallback::PipeOperation>();
     all.visit::<gateway::websocket::fallback::Outcome>();
@@ -61,9 +87,12 @@ fn add_frames(all: &mut Description) {
     all.visit::<engine::store::move_steps::MoveCommand>();
     all.visit::<routing::state::MoveRefusal>();
     all.visit::<routing::state::ShardMove>();
+    all.visit::<Option<engine::traffic::TenantLimits>>();
+    all.visit::<engine::traffic::TrafficReport>();
     all.visit::<rpc::ListenCall>();
     all.visit::<rpc::ListenReply>();
     all.visit::<rpc::PushHead>();
+    all.visit::<engine::query::AnyQuery>();
     all.visit::<rpc::QueryCall>();
     all.visit::<rpc::QueryReply>();
     all.visit::<rpc::SignalFrame>();
@@ -82,13 +111,15 @@ fn add_frames(all: &mut Description) {
         rpc::SIGNAL,
         rpc::ARCHIVE,
         rpc::GATEWAY,
+        rpc::VIEWING,
+        rpc::TRAFFIC,
     ];
     for (position, kind) in kinds.iter().enumerate() {
-        all.0.insert(format!("frame kind {position:02} = {kind:?}"));
+        all.add(format!("frame kind {position:02}"), format!("{kind:?}"));
     }
 }
 
-fn add_row_values(all: &mut Description) {
+fn add_row_values(all: &mut Description<'_>) {
     all.visit::<ClosedConversation>();
     all.visit::<ContactUpdateRecord>();
     all.visit::<engine::store::provided_details::ProvidedDetail>();
@@ -122,11 +153,11 @@ fn add_row_values(all: &mut Description) {
     let encrypted = tables::Encryptor::default()
         .encrypt(TENANT, keys, place, &"text")
         .unwrap();
-    all.0.insert(format!("encrypted row = {encrypted:x}"));
-    all.0.insert(format!("plain row = {:x}", tables::plain(&"text")));
+    all.add("encrypted row".to_owned(), format!("{encrypted:x}"));
+    all.add("plain row".to_owned(), format!("{:x}", tables::plain(&"text")));
 }
 
-fn add_row_keys(all: &mut Description) {
+fn add_row_keys(all: &mut Description<'_>) {
     let (conversation, customer, file) = (ConversationId(2), CustomerNumber(3), FileId(4));
     let channel = Channel("sms".to_owned());
     let resource = ResourceId {
@@ -174,6 +205,6 @@ fn add_row_keys(all: &mut Description) {
     ];
     for (position, (table, key)) in keys.into_iter().enumerate() {
         let key = bytes::Bytes::from(key);
-        all.0.insert(format!("row key {position:02} = table {table}, {key:x}"));
+        all.add(format!("row key {position:02}"), format!("table {table}, {key:x}"));
     }
 }

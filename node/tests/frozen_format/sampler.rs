@@ -3,22 +3,23 @@
 //! It is driven by each type's `Deserialize` implementation, so it finds every variant and field without a manually
 //! maintained list.
 
+use std::any::type_name;
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::de::value::{Error, U32Deserializer};
 use serde::de::{self, DeserializeOwned, DeserializeSeed, IntoDeserializer, Visitor};
 
-/// Descriptions of types, variants and fields by name, such as `Body.text` → `string`.
+/// Descriptions of types, variants and fields by name, such as `routing::Body.text` → `string`.
 pub(super) type Schema = BTreeMap<String, String>;
 
 /// A generated sample value, along with which of its variants and fields were added after the schema was frozen.
 pub(super) struct Sample<T> {
     pub value: T,
-    /// Whether the value contains an enum variant that the frozen schema lacks. Variants inside newly added fields do
-    /// not count.
-    pub has_new_variant: bool,
+    /// The names of the value's enum variants, or of its own type, that the frozen schema lacks. Variants inside newly
+    /// added variants and fields do not count.
+    pub new_variants: Vec<String>,
     /// The names of the fields that were added to the value's structs after the schema was frozen, whether the sample
-    /// sets them or not.
+    /// sets them or not. A new field outside JSON is a change of the schema instead.
     pub new_fields: BTreeSet<&'static str>,
     /// The names of the value's fields that are in the frozen schema, once per occurrence.
     pub frozen_fields: Vec<&'static str>,
@@ -28,10 +29,18 @@ pub(super) struct Sample<T> {
 /// added field, in each position where it can occur. All booleans in them equal `flag`.
 ///
 /// Also returns the current schema of `T`, limited to the items that appear in the `frozen` schema. If `frozen` is
-/// `None`, the schema is complete.
-pub(super) fn explore<T: DeserializeOwned>(frozen: Option<&Schema>, flag: bool) -> (Schema, Vec<Sample<T>>) {
+/// `None`, the schema is complete. `json_variants` names the variants whose content is encoded as JSON.
+///
+/// # Panics
+/// Panics if two types have the same name in one crate but different layouts.
+pub(super) fn explore<T: DeserializeOwned>(
+    frozen: Option<&Schema>,
+    json_variants: &[String],
+    flag: bool,
+) -> (Schema, Vec<Sample<T>>) {
     let mut walk = Walk {
         frozen,
+        json_variants,
         flag,
         plans: vec![Plan::new()],
         ..Walk::default()
@@ -39,13 +48,17 @@ pub(super) fn explore<T: DeserializeOwned>(frozen: Option<&Schema>, flag: bool) 
     let mut samples = Vec::new();
     while let Some(plan) = walk.plans.pop() {
         walk.plan = plan;
-        walk.has_new_variant = false;
+        let name = format!("root {}", short_name(type_name::<T>()));
+        let is_new = !walk.is_frozen(&name);
+        walk.new_variants = Vec::from_iter(is_new.then(|| name.clone()));
         walk.last_string = None;
         let root = Node {
             walk: &mut walk,
             path: String::new(),
-            name: "root".to_owned(),
-            is_new: false,
+            name,
+            is_new,
+            is_json: false,
+            enclosing: Vec::new(),
         };
         let value = T::deserialize(root);
         let new_fields = std::mem::take(&mut walk.new_fields);
@@ -53,7 +66,7 @@ pub(super) fn explore<T: DeserializeOwned>(frozen: Option<&Schema>, flag: bool) 
         match value {
             Ok(value) => samples.push(Sample {
                 value,
-                has_new_variant: walk.has_new_variant,
+                new_variants: std::mem::take(&mut walk.new_variants),
                 new_fields,
                 frozen_fields,
             }),
@@ -66,7 +79,45 @@ pub(super) fn explore<T: DeserializeOwned>(frozen: Option<&Schema>, flag: bool) 
             }
         }
     }
+    for (name, description) in walk.tentative.into_values() {
+        insert(&mut walk.schema, frozen, name, description);
+    }
     (walk.schema, samples)
+}
+
+/// Adds an item to a schema. If the uses of an item differ, the one that deviates from `frozen` is kept.
+///
+/// # Panics
+/// Panics if they differ and there is no frozen schema, because one of the two would be hidden from the guard.
+pub(super) fn insert(schema: &mut Schema, frozen: Option<&Schema>, name: String, description: String) {
+    match (schema.get(&name), frozen) {
+        (Some(other), None) => assert_eq!(*other, description, "two types share `{name}`: rename the newer one"),
+        (Some(_), Some(frozen)) if frozen.get(&name) == Some(&description) => {}
+        _ => _ = schema.insert(name, description),
+    }
+}
+
+/// Reduces each path in a type's name to its crate and its last segment, so that a module can move within its crate.
+fn short_name(full: &str) -> String {
+    let is_in_path = |character: char| character.is_alphanumeric() || matches!(character, '_' | ':');
+    let shorten = |piece: &str| match (piece.split_once("::"), piece.rsplit_once("::")) {
+        (Some(("core" | "alloc" | "std", _)), Some((_, last))) => last.to_owned(),
+        (Some((first, _)), Some((_, last))) => format!("{first}::{last}"),
+        _ => piece.to_owned(),
+    };
+    full.split_inclusive(|character| !is_in_path(character))
+        .map(shorten)
+        .collect()
+}
+
+/// Returns the name under which the schema has the type `T`: its crate, its name in serde and its parameters.
+fn schema_name<T>(in_serde: &str) -> String {
+    let short = short_name(type_name::<T>());
+    let (path, parameters) = short.split_at(short.find('<').unwrap_or(short.len()));
+    match path.split_once("::") {
+        Some((owner, _)) => format!("{owner}::{in_serde}{parameters}"),
+        None => format!("{in_serde}{parameters}"),
+    }
 }
 
 /// The choices that define one sample value, keyed by path within the value. For an enum, the choice is a variant
@@ -76,6 +127,7 @@ type Plan = BTreeMap<String, usize>;
 #[derive(Default)]
 struct Walk<'a> {
     frozen: Option<&'a Schema>,
+    json_variants: &'a [String],
     flag: bool,
     schema: Schema,
     plans: Vec<Plan>,
@@ -83,8 +135,10 @@ struct Walk<'a> {
     /// The paths of ID values that failed to parse from a generated string. These are generated in binary form instead.
     binary: BTreeSet<String>,
     last_string: Option<String>,
+    /// The name and description of each component that is a string or an ID, by path.
+    tentative: BTreeMap<String, (String, String)>,
     plan: Plan,
-    has_new_variant: bool,
+    new_variants: Vec<String>,
     new_fields: BTreeSet<&'static str>,
     frozen_fields: Vec<&'static str>,
 }
@@ -97,10 +151,7 @@ impl Walk<'_> {
     /// Returns which of the `choices` alternatives, such as enum variants, the current sample uses at `path`. On the
     /// first visit to `path`, also schedules one more sample for each other alternative.
     fn choose(&mut self, path: &str, choices: usize) -> usize {
-        // A variant that contains its own enum, such as `Presence::Disconnected`, is explored one level deep.
-        let steps: Vec<&str> = path.rsplit('.').take(4).collect();
-        let is_recursive = matches!(steps[..], [a, b, c, d] if (a, b) == (c, d) && a != b);
-        if !is_recursive && self.explored.insert(path.to_owned()) {
+        if self.explored.insert(path.to_owned()) {
             for choice in 1..choices {
                 let mut plan = self.plan.clone();
                 plan.insert(path.to_owned(), choice);
@@ -120,20 +171,40 @@ struct Node<'w, 'a> {
     name: String,
     /// Whether this component is inside a variant or field that was added after the schema was frozen.
     is_new: bool,
+    /// Whether this component is encoded as JSON, where a struct can gain an optional field.
+    is_json: bool,
+    /// The names of the enums that contain this component.
+    enclosing: Vec<String>,
 }
 
 impl<'a> Node<'_, 'a> {
     fn record(&mut self, description: &str) {
         if !self.is_new {
-            self.walk.schema.insert(self.name.clone(), description.to_owned());
+            let is_binary_id = self.walk.binary.contains(&self.path);
+            match is_binary_id || description == "string" {
+                // An ID is first tried as a string, and its binary form then takes that place.
+                true => {
+                    _ = self
+                        .walk
+                        .tentative
+                        .insert(self.path.clone(), (self.name.clone(), description.to_owned()))
+                }
+                false => insert(
+                    &mut self.walk.schema,
+                    self.walk.frozen,
+                    self.name.clone(),
+                    description.to_owned(),
+                ),
+            }
         }
     }
 
     /// Records in the schema that this component has the type `name`. The schema keys of nested components then start
     /// with `name`.
-    fn enter(mut self, name: &str) -> Self {
-        self.record(name);
-        self.name = name.to_owned();
+    fn enter<T>(mut self, name: &str) -> Self {
+        let name = schema_name::<T>(name);
+        self.record(&name);
+        self.name = name;
         self
     }
 
@@ -147,6 +218,8 @@ impl<'a> Node<'_, 'a> {
             path: format!("{}.{step}", self.path),
             name: format!("{}.{step}", self.name),
             is_new: self.is_new,
+            is_json: self.is_json,
+            enclosing: self.enclosing.clone(),
             walk: self.walk,
         }
     }
@@ -163,7 +236,7 @@ impl<'a> Node<'_, 'a> {
             let Node { path, name, .. } = self.child(field);
             if self.is_new {
                 offered.push((field, true));
-            } else if self.walk.is_frozen(&name) {
+            } else if !self.is_json || self.walk.is_frozen(&name) {
                 frozen.push(field);
                 offered.push((field, false));
             } else {
@@ -174,7 +247,8 @@ impl<'a> Node<'_, 'a> {
             }
         }
         if !self.is_new {
-            self.walk.schema.insert(format!("{}{{}}", self.name), frozen.join(", "));
+            let name = format!("{}{{}}", self.name);
+            insert(&mut self.walk.schema, self.walk.frozen, name, frozen.join(", "));
         }
         self.walk.frozen_fields.extend(frozen);
         offered.reverse();
@@ -262,7 +336,7 @@ impl<'de> de::Deserializer<'de> for Node<'_, '_> {
     }
 
     fn deserialize_newtype_struct<V: Visitor<'de>>(self, name: &'static str, visitor: V) -> Result<V::Value, Error> {
-        visitor.visit_newtype_struct(self.enter(name).child("0"))
+        visitor.visit_newtype_struct(self.enter::<V::Value>(name).child("0"))
     }
 
     fn deserialize_tuple_struct<V: Visitor<'de>>(
@@ -271,7 +345,7 @@ impl<'de> de::Deserializer<'de> for Node<'_, '_> {
         length: usize,
         visitor: V,
     ) -> Result<V::Value, Error> {
-        self.enter(name).tuple(length, visitor)
+        self.enter::<V::Value>(name).tuple(length, visitor)
     }
 
     fn deserialize_struct<V: Visitor<'de>>(
@@ -280,7 +354,7 @@ impl<'de> de::Deserializer<'de> for Node<'_, '_> {
         fields: &'static [&'static str],
         visitor: V,
     ) -> Result<V::Value, Error> {
-        self.enter(name).fields(fields, visitor)
+        self.enter::<V::Value>(name).fields(fields, visitor)
     }
 
     fn deserialize_enum<V: Visitor<'de>>(
@@ -289,13 +363,19 @@ impl<'de> de::Deserializer<'de> for Node<'_, '_> {
         variants: &'static [&'static str],
         visitor: V,
     ) -> Result<V::Value, Error> {
-        let mut node = self.enter(name);
-        let index = node.walk.choose(&node.path, variants.len());
+        let mut node = self.enter::<V::Value>(name);
+        // A variant that contains its own enum, such as `Presence::Disconnected`, is explored one level deep.
+        let index = match node.enclosing.iter().filter(|name| **name == node.name).count() {
+            0 | 1 => node.walk.choose(&node.path, variants.len()),
+            _ => 0,
+        };
+        node.enclosing.push(node.name.clone());
         let mut variant = node.child(variants[index]);
         if !variant.is_new && !variant.walk.is_frozen(&variant.name) {
             variant.is_new = true;
-            variant.walk.has_new_variant = true;
+            variant.walk.new_variants.push(variant.name.clone());
         }
+        variant.is_json |= variant.walk.json_variants.contains(&variant.name);
         variant.record(&format!("variant {index}"));
         visitor.visit_enum(Variant(variant, index as u32))
     }

@@ -8,7 +8,7 @@ use serde_json::Value as Json;
 
 use super::field::Field;
 use super::text;
-use crate::conversation::helpdesk::ConversationStatus;
+use crate::helpdesk::ConversationStatus;
 use crate::ids::{AgentId, Channel, CustomerId, IdBuffer, QueueId};
 use crate::limits::ATTRIBUTE_KEY_MAX_BYTES;
 use crate::payload::Value;
@@ -111,7 +111,7 @@ impl<'a> Facts<'a> {
                 (self.within_business_hours).map(|open| Fact::Id(if open { "open" } else { "closed" }))
             }
             Field::Sla => self.sla.map(Fact::Id),
-            Field::Custom(name) => self.attribute(&[crate::conversation::helpdesk::FIELD_ATTRIBUTES], name),
+            Field::Custom(name) => self.attribute(&[crate::helpdesk::FIELD_ATTRIBUTES], name),
             Field::Attribute(name) => self.attribute(&ORIGINS, name),
             Field::Trusted(name) => self.attribute(&ORIGINS[..2], name),
             Field::Event(path) => return self.event.is_some_and(|event| any_at(event, path, &mut test)),

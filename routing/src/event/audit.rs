@@ -21,9 +21,9 @@ use serde_json::Value;
 use sha2::{Digest, Sha256};
 
 use crate::command::{Command, Envelope, Override, Principal};
-use crate::conversation::helpdesk::Update;
 use crate::event::feed::FeedCount;
 use crate::event::{AuditRecord, Event};
+use crate::helpdesk::Update;
 use crate::ids::{AgentId, ConversationId, Millis};
 use crate::limits;
 use crate::platform::holds::HoldTarget;
@@ -61,10 +61,10 @@ impl<'a> AuditAction<'a> {
     }
 }
 
-/// Returns the actions to write to the audit log for a command, given the events that it emitted (`emitted`). Most
+/// Returns the actions to write to the audit log for a command, given the events that it `emitted`. Most
 /// commands are not audited.
 pub(crate) fn actions<'a>(command: &'a Command, emitted: &[Event]) -> Vec<AuditAction<'a>> {
-    let deed = match command {
+    let action = match command {
         Command::PutTenant { name } => AuditAction::new("put_tenant").to("name", name),
         Command::PutQueue { queue, settings } => AuditAction::new("put_queue")
             .to("queue", queue)
@@ -135,8 +135,8 @@ pub(crate) fn actions<'a>(command: &'a Command, emitted: &[Event]) -> Vec<AuditA
         _ => None,
     });
     vec![match version {
-        Some(version) => deed.on("policy_version", version),
-        None => deed,
+        Some(version) => action.on("policy_version", version),
+        None => action,
     }]
 }
 
@@ -180,12 +180,12 @@ fn updated(conversation: ConversationId, update: &Update) -> Option<AuditAction<
 }
 
 fn resource(event: &Event) -> Option<AuditAction<'static>> {
-    let Event::Resource(said) = event else { return None };
-    let deed = AuditAction::new("change_resources")
-        .to("kind", &said.resource.kind)
-        .to("name", &said.resource.name)
-        .on("version", said.version);
-    Some(deed.on("removed", said.body.is_none()))
+    let Event::Resource(saved) = event else { return None };
+    let action = AuditAction::new("change_resources")
+        .to("kind", &saved.resource.kind)
+        .to("name", &saved.resource.name)
+        .on("version", saved.version);
+    Some(action.on("removed", saved.body.is_none()))
 }
 
 /// Describes a change to a legal hold. The customer ID and the reason are left out, because the audit log cannot be
@@ -216,7 +216,7 @@ fn changed(change: &Override) -> &'static str {
 /// Returns the `by` field of an audit record, which names who sent the command, such as `admin root`. It is `null` if
 /// the sender is not known.
 fn actor_json(envelope: &Envelope) -> Value {
-    let by = match &envelope.command {
+    let by = match envelope.command.inner() {
         Command::JoinAs { agent, .. } => return agent.to_string().into(),
         Command::Redact(redaction) => Some(&redaction.by),
         Command::UpdateConversation { editor, .. } | Command::MergeConversations { editor, .. } => Some(&editor.by),
@@ -245,11 +245,11 @@ impl AuditChain {
     pub(crate) fn note(&mut self, actions: Vec<AuditAction<'_>>, envelope: &Envelope, at_ms: Millis) -> Vec<Event> {
         let by = actor_json(envelope);
         let kept = (limits::AUDIT_RETENTION_MS, limits::AUDIT_PART_MS);
-        let note = |deed: AuditAction<'_>| {
+        let note = |action: AuditAction<'_>| {
             self.count.grow_with_retention(1, at_ms, kept);
-            let (number, did) = (self.count.last, Value::from(deed.did));
+            let (number, did) = (self.count.last, Value::from(action.did));
             let mut line = format!("{{\"number\":{number},\"at_ms\":{at_ms},\"by\":{by},\"action\":{did}");
-            for (name, value) in deed.to {
+            for (name, value) in action.to {
                 let _ = write!(line, ",\"{name}\":{value}");
             }
             let _ = write!(line, ",\"prev_hash\":\"{}\"", hex(&self.hash));

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use super::{ConversationView, Phase};
 use crate::command::Value;
 use crate::conversation::features::Features;
-use crate::conversation::helpdesk::ConversationStatus;
+use crate::helpdesk::ConversationStatus;
 use crate::ids::{AgentId, ConversationId, CustomerId, Millis, QueueId};
 
 /// The new value of a field of [`ConversationView`].

@@ -109,6 +109,8 @@ pub enum FeedItem {
         /// The ID of the contact or company.
         customer: CustomerId,
     },
+    /// A feature published an event.
+    Feature(std::sync::Arc<crate::platform::feature_history::FeatureEvent>),
 }
 
 impl FeedItem {
@@ -124,6 +126,7 @@ impl FeedItem {
             | Self::Imported { conversation }
             | Self::Review { conversation }
             | Self::Order { conversation } => Some(*conversation),
+            Self::Feature(event) => event.conversation,
             Self::Presence { .. }
             | Self::Resource { .. }
             | Self::Policy { .. }
@@ -168,9 +171,9 @@ impl FeedItem {
                 agent: *agent,
                 presence: presence.clone(),
             },
-            Event::Resource(said) => Self::Resource {
-                resource: said.resource.clone(),
-                version: said.version,
+            Event::Resource(saved) => Self::Resource {
+                resource: saved.resource.clone(),
+                version: saved.version,
             },
             Event::PolicyActivated { version } => Self::Policy { version: *version },
             Event::Customer(fact) => match &fact.update {
@@ -200,6 +203,7 @@ impl FeedItem {
                 }
             }
             Event::External(event) => Self::External(Some(event.clone())),
+            Event::Feature(event) => Self::Feature(event.clone()),
             Event::CustomerErased { number } => Self::CustomerErased { number: *number },
             Event::Updated { conversation, changes } => Self::Updated {
                 conversation: *conversation,

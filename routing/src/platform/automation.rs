@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use crate::conversation::channels::ChannelAddress;
-use crate::conversation::helpdesk::{Editor, Update};
+use crate::helpdesk::{Editor, Update};
 use crate::ids::{Channel, ConversationId, CustomerId, Millis, QueueId};
 use crate::payload::{Body, Principal};
 

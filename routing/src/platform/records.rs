@@ -3,6 +3,9 @@
 //! The state holds each record's key and version. Its value is opaque and lives in the row store, in parts that are
 //! never overwritten. Values that do not fit into one command are staged by earlier ones, so a write of any size is
 //! atomic and other commands run between its parts.
+//!
+//! A collection whose name starts with [`CONVERSATION_COLLECTIONS`] has at most one record per conversation in memory.
+//! The state deletes that record when the conversation leaves, so a feature cannot leak it.
 
 use serde::{Deserialize, Serialize};
 
@@ -20,6 +23,9 @@ pub const TOTAL_MAX_BYTES: u64 = 4 << 30;
 /// The time after which a later write discards a staged value that was never committed, in milliseconds.
 pub const STAGED_LIFETIME_MS: Millis = 600_000;
 
+/// The name prefix of the collections whose records belong to a conversation in memory. They need log version 2.
+pub const CONVERSATION_COLLECTIONS: &str = "conversation/";
+
 /// Identifies a record within a tenant. It is stored unencrypted.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct RecordId {
@@ -27,6 +33,18 @@ pub struct RecordId {
     pub collection: String,
     /// The key within the collection.
     pub key: String,
+}
+
+impl RecordId {
+    /// Returns the ID of a conversation's record. `collection` must start with [`CONVERSATION_COLLECTIONS`].
+    pub fn of_conversation(collection: String, conversation: ConversationId) -> Self {
+        let key = conversation.to_string();
+        Self { collection, key }
+    }
+
+    pub(crate) fn is_of_conversation(&self) -> bool {
+        self.collection.starts_with(CONVERSATION_COLLECTIONS)
+    }
 }
 
 /// A reference to a value in the row store.

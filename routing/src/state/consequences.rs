@@ -6,7 +6,7 @@ use std::sync::Arc;
 use super::config::{business_hours, policy};
 use super::conversation::{asynchronous, escalate, eviction, ownership, resume, sla, start, transfer_exclusion};
 use super::draft::{Changes, Draft};
-use super::platform::{downloads, outbox};
+use super::platform::{downloads, outbox, records};
 use super::presence;
 use super::rows::agent::Agent;
 use crate::ids::{AgentId, QueueId};
@@ -38,10 +38,20 @@ pub(crate) fn follow(mut draft: Draft<'_>) -> Result<Changes, Rejection> {
     outbox::update(d)?;
     downloads::fail_for_deleted_accounts(d)?;
     sla::follow(d)?;
+    release_records(d)?;
     mark_updated(d);
     eviction::schedule(d);
     policy::note_version(d);
     Ok(draft.changes)
+}
+
+/// Deletes the records of the conversations that leave the state.
+fn release_records(d: &mut Draft<'_>) -> Result<(), Rejection> {
+    let removed = d.changes.conversations.iter().filter(|(_, row)| row.is_none());
+    for id in Vec::from_iter(removed.map(|(id, _)| *id)) {
+        records::release_conversation(d, id)?;
+    }
+    Ok(())
 }
 
 /// Advances `updated_at_ms` of the conversations whose fields changed. A transcript entry does so by itself.

@@ -80,14 +80,21 @@ pub(crate) struct CommandFingerprint(u32);
 
 impl CommandFingerprint {
     pub(crate) fn of(command: &Command) -> Self {
-        let hash = match command {
+        // The other parts of a transaction follow from its command, and a retry may find other records.
+        let hash = match command.inner() {
+            Command::Transaction(transaction) => {
+                let records = Vec::from_iter(transaction.records.changes.iter().map(|(id, _)| id));
+                let entries = Vec::from_iter(transaction.entries.iter().map(|(id, entry)| (id, &entry.kind)));
+                let events = Vec::from_iter(transaction.events.iter().map(|event| (event.conversation, &event.kind)));
+                digest::chain(0, &(records, entries, events))
+            }
             // Messages are the most frequent command, so they are hashed without cloning.
             Command::PostMessage { conversation, body, .. } => {
                 let parts = [body.media_type.as_bytes(), body.text.as_bytes()];
                 let begin = xxh3_64_with_seed(&conversation.0.to_le_bytes(), 0);
                 parts.iter().fold(begin, |before, part| xxh3_64_with_seed(part, before))
             }
-            _ => {
+            command => {
                 let canonical = without_node_fields(command.clone());
                 match canonical.is_settings() {
                     // Settings omit fields at their default, which only JSON does unambiguously.

@@ -28,4 +28,5 @@ pub(super) mod reply_limits;
 pub(super) mod resources;
 pub(super) mod saved_views;
 pub(super) mod send_email;
+pub(super) mod transaction;
 pub(super) mod upload_limits;

@@ -2,8 +2,8 @@
 
 use proptest::prelude::*;
 use routing::command::{Author, Command, Principal, Role, Schedule, ScheduleUntil};
-use routing::conversation::helpdesk::{Editor, StatusChange, Update};
 use routing::event::Phase;
+use routing::helpdesk::{Editor, StatusChange, Update};
 use routing::ids::Millis;
 use routing::state::Tenant;
 

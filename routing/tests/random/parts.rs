@@ -8,9 +8,9 @@ use routing::conversation::channels::{ChannelAddress, DeliveryStatus, SentMessag
 use routing::conversation::chat::{ChatEventKind, ChatInput, RecordChatEvent, ResolvedStart};
 use routing::conversation::features::{BotState, PushChange, PushSubscription, PushTransport};
 use routing::conversation::files::Blob;
-use routing::conversation::helpdesk::{Editor, StatusChange, Update};
 use routing::conversation::turn::{BotActions, BotOutcome, Turn};
 use routing::event::ConversationView;
+use routing::helpdesk::{Editor, StatusChange, Update};
 use routing::ids::*;
 use routing::platform::automation::{AutomationCommand, MacroRun, Operation, Plan, Step};
 use routing::platform::contacts::ContactUpdate;
@@ -578,6 +578,46 @@ pub(super) fn setting() -> impl Strategy<Value = Command> {
 }
 
 pub(super) fn command() -> impl Strategy<Value = Command> {
+    prop_oneof![9 => single_command(), 1 => transaction()]
+}
+
+fn transaction() -> impl Strategy<Value = Command> {
+    use routing::platform::feature_history::{Audience, FeatureEntry, FeatureEvent};
+    use routing::platform::records::RecordId;
+
+    let command = proptest::option::of(single_command());
+    let records = (write_records(), any::<bool>()).prop_map(|(command, is_of_conversation)| {
+        let Command::WriteRecords(mut write) = command else {
+            unreachable!()
+        };
+        let owner = write.parts.first().and_then(|part| part.value.conversation);
+        for (id, _) in write.changes.iter_mut().filter(|_| is_of_conversation) {
+            *id = RecordId::of_conversation("conversation/test".to_owned(), owner.unwrap_or(ConversationId(1)));
+        }
+        *write
+    });
+    let audience = prop_oneof![Just(Audience::Staff), Just(Audience::Everyone)];
+    let entry = (conversation(), audience).prop_map(|(conversation, audience)| {
+        let (kind, json) = ("test".to_owned(), "{}".to_owned());
+        (conversation, FeatureEntry { kind, audience, json })
+    });
+    let event = proptest::option::of(conversation()).prop_map(|conversation| FeatureEvent {
+        kind: "test.happened".to_owned(),
+        conversation,
+        json: "{}".to_owned(),
+    });
+    (command, records, vec(entry, 0..2), vec(event, 0..2)).prop_map(|(command, records, entries, events)| {
+        Command::Transaction(Box::new(routing::command::Transaction {
+            command,
+            records,
+            entries,
+            events,
+            ..Default::default()
+        }))
+    })
+}
+
+fn single_command() -> impl Strategy<Value = Command> {
     let (c, a, e) = (conversation, agent, epoch);
     prop_oneof![
         3 => (c(), a(), e(), a(), role()).prop_map(|(conversation, by, epoch, agent, role)| {

@@ -288,6 +288,7 @@ impl Names {
                 let (of, target, files) = (event.of, event.target, event.files.len());
                 format!("event {} of={of:?} target={target:?} files={files}", event.details)
             }
+            EntryKind::Feature(entry) => format!("{} {}", entry.kind, entry.json),
             EntryKind::DownloadFailed { of, why, .. } => format!("a file of #{of} was not downloaded: {why}"),
             EntryKind::Undelivered { of, why } => format!("#{of} did not reach the customer: {why}"),
             EntryKind::ExternalParticipant { name, joined: true } => format!("external {name} takes part"),

@@ -1,8 +1,8 @@
 //! The script commands that update and merge conversations.
 
 use routing::command::Command;
-use routing::conversation::helpdesk::{Editor, StatusChange, Update};
 use routing::event::ConversationView;
+use routing::helpdesk::{Editor, StatusChange, Update};
 
 use super::parse::{Arguments, Fallible, Names, attributes, millis, parts, principal};
 use super::trace::time;

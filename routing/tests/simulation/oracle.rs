@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use routing::command::{Author, Body, Command, Envelope, IdempotencyKey, Timer};
-use routing::conversation::helpdesk::MergeDirection;
 use routing::event::{AgentItem, AgentItemKind, Entry, EntryKind, Event, Receipt};
+use routing::helpdesk::MergeDirection;
 use routing::ids::{AgentId, ConversationId, CustomerId, Epoch, Millis, QueueId, Seq};
 use routing::invariants::{self, History, Violation};
 use routing::rejection::Rejection;

@@ -95,7 +95,8 @@ impl OpenApiSpec {
     pub fn document(&self) -> &Value {
         self.document.get_or_init(|| {
             let routes = admin::resources::per_kind(json!(build(&self.features, self.port)));
-            let mut document = exact::refine(messages::describe(routes));
+            let history = Vec::from_iter(self.features.iter().flat_map(|feature| feature.history_types()));
+            let mut document = exact::refine(messages::describe(routes, &history));
             if self.port != Some(Port::Admin) {
                 connections::describe(&mut document);
             }

@@ -99,6 +99,13 @@ pub fn encoded(
     encoded_with(None, tenant, key, command, version)
 }
 
+fn ensure_version(needs: u16, on: u16) -> Result<(), EngineError> {
+    match needs <= on {
+        true => Ok(()),
+        false => Err(EngineError::NotSwitchedOn { needs, on }),
+    }
+}
+
 /// Works like [`encoded`], but encrypts the command if `cipher`, that of the tenant's log key, is given.
 fn encoded_with(
     cipher: Option<&Cipher>,
@@ -107,10 +114,7 @@ fn encoded_with(
     command: Command,
     version: u16,
 ) -> Result<Bytes, EngineError> {
-    let needs = command.since();
-    if needs > version {
-        return Err(EngineError::NotSwitchedOn { needs, on: version });
-    }
+    ensure_version(command.since(), version)?;
     let what = match &command {
         Command::ActivatePolicy { .. } => "the encoded policy size in bytes",
         _ => "the command size in bytes",
@@ -152,6 +156,8 @@ struct Inner {
     access_log_dedup: AccessLogDedup,
     indexer: Indexer,
     traffic: Traffic,
+    /// The log versions that shards without a local replica have reported. A version never decreases.
+    remote_versions: parking_lot::RwLock<std::collections::BTreeMap<ShardId, u16>>,
     gateway: std::sync::OnceLock<GatewayHandler>,
 }
 
@@ -181,6 +187,7 @@ impl Engine {
                 access_log_dedup: AccessLogDedup::default(),
                 indexer: Indexer::default(),
                 traffic: Traffic::new(),
+                remote_versions: Default::default(),
                 gateway: std::sync::OnceLock::new(),
             }),
         }
@@ -217,8 +224,8 @@ impl Engine {
         key: Option<IdempotencyKey>,
         mut command: Box<Command>,
     ) -> Result<Receipt, EngineError> {
-        let traced = traces::name_of(&command).zip(traces::begin());
-        if self.inner.traffic.may_limit(&command) {
+        let traced = traces::name_of(command.inner()).zip(traces::begin());
+        if self.inner.traffic.may_limit(command.inner()) {
             Box::pin(self.inner.traffic.admit(tenant)).await?;
         }
         let shard = self.shard_of(tenant).await?;
@@ -327,6 +334,25 @@ impl Engine {
         // Encryption adds the same number of bytes with any key.
         let cipher = log_encryption::is_confidential(&command).then(|| Cipher::new(&[0; 16]));
         encoded_with(cipher.as_ref(), tenant, key, command, version).map(drop)
+    }
+
+    /// Checks that the tenant's shard has enabled log version `needs`.
+    ///
+    /// # Errors
+    /// Returns [`EngineError::NotSwitchedOn`] if it has not. Also fails if the tenant is unknown or the cluster is
+    /// unavailable.
+    pub fn require_version(&self, tenant: TenantId, needs: u16) -> BoxFuture<'_, Result<(), EngineError>> {
+        Box::pin(async move {
+            let shard = self.shard_of(tenant).await?;
+            let mut on = self.version_for(shard, needs).await?;
+            let is_confirmed = || self.inner.remote_versions.read().get(&shard) >= Some(&needs);
+            // Without a replica, `on` is that of other shards, and an upgrade is finalized one shard at a time.
+            if needs <= on && needs > cluster::version::FIRST && !self.inner.shards.is_here(shard) && !is_confirmed() {
+                on = self.query(tenant, crate::query::LogVersion).await?;
+                self.inner.remote_versions.write().insert(shard, on);
+            }
+            ensure_version(needs, on)
+        })
     }
 
     /// Returns the shard's enabled log version, which determines the commands that the log may contain. If it is lower
@@ -458,6 +484,11 @@ impl Engine {
     /// Returns an error if the tenant is unknown, the shard has no leader within the deadline, or the query fails.
     pub fn query_any(&self, tenant: TenantId, query: AnyQuery) -> BoxFuture<'_, Result<AnyOutput, EngineError>> {
         Box::pin(async move {
+            if query.since() > cluster::version::FIRST {
+                // Every node can decode the query once any shard has enabled its version.
+                let on = self.version_for(self.shard_of(tenant).await?, query.since()).await?;
+                ensure_version(query.since(), on)?;
+            }
             let until = Instant::now() + QUERY_DEADLINE;
             let for_leader =
                 query.class() == QueryClass::Leader || (query.uses_index() && self.inner.indexer.is_shared());
@@ -623,7 +654,7 @@ impl Engine {
             reply.map_err(|_| EngineError::NoLeader)
         };
         let unreadable = |error: cluster::codec::CodecError| EngineError::Internal(error.to_string());
-        if query.class() == QueryClass::Settings {
+        if query.has_json_output() {
             let reply = ask(QUERY_SETTINGS).await?;
             return query.read_settings_reply(log_codec::unpack(&reply, REPLY_MAX_BYTES).map_err(unreadable)?);
         }

@@ -32,6 +32,13 @@ pub trait CommandExecutor: Send + Sync + 'static {
     /// # Errors
     /// Returns an error if the tenant is unknown, the shard has no leader within the deadline, or the query fails.
     fn query_any(&self, tenant: TenantId, query: AnyQuery) -> BoxFuture<'_, Result<AnyOutput, EngineError>>;
+    /// Checks that the tenant's shard has enabled log version `needs`. A test double has enabled every version.
+    ///
+    /// # Errors
+    /// See [`crate::engine::Engine::require_version`].
+    fn require_version(&self, _tenant: TenantId, _needs: u16) -> BoxFuture<'_, Result<(), EngineError>> {
+        Box::pin(std::future::ready(Ok(())))
+    }
     /// Returns an agent's settings from local, possibly stale data, or `None` if this node does not know the agent.
     fn agent_settings(&self, tenant: TenantId, agent: AgentId) -> Option<Arc<AgentSettings>>;
     /// Returns an agent's name from local, possibly stale data, or `None` if this node does not know the agent.

@@ -9,6 +9,8 @@ use utoipa_axum::router::OpenApiRouter;
 
 use crate::actors::sink::Sink;
 use crate::engine::Engine;
+pub use crate::feature_history::{Audience, EntryType, EventType, HistoryType};
+use crate::feed::FeatureEventTypes;
 use crate::service::AppState;
 
 /// A feature of the platform: its routes, its state and its background work.
@@ -54,6 +56,12 @@ pub trait Feature: Any + Send + Sync {
         Vec::new()
     }
 
+    /// Returns the kinds of transcript entries and the types of events that the feature writes. They appear in
+    /// `/openapi.json` and `/asyncapi.json`.
+    fn history_types(&self) -> Vec<HistoryType> {
+        Vec::new()
+    }
+
     /// Starts the feature's workers on [`Engine::workers`]. Called once.
     fn start(&self, _engine: &Engine, _state: &AppState) {}
 }
@@ -83,6 +91,8 @@ pub fn install_unchecked(features: &[Arc<dyn Feature>]) -> Extensions {
     let mut extensions = Extensions::new();
     let exported = features.iter().flat_map(|feature| feature.exported_collections());
     extensions.insert(ExportedCollections(exported.collect()));
+    let history = features.iter().flat_map(|feature| feature.history_types());
+    extensions.insert(FeatureEventTypes(history.map(|it| it.event_type()).collect()));
     for feature in features {
         feature.install(&mut extensions);
     }

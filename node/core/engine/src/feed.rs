@@ -122,7 +122,25 @@ impl Feed {
             .entry
             .as_ref()
             .and_then(|entry| TranscriptEntry::of(entry, Viewer::Staff));
+        let event = |subject, (kind, data)| FeedEvent {
+            specversion: "1.0",
+            id: self.event_id(record.number, record.at_ms),
+            source: format!("/v1/admin/tenants/{}", self.tenant),
+            kind,
+            subject,
+            time: written(record.at_ms),
+            timeline: Some(self.timeline_at(record.at_ms)).filter(|timeline| *timeline > 0),
+            datacontenttype: "application/json",
+            data,
+        };
         let (subject, payload) = match record.item {
+            FeedItem::Feature(stored) => {
+                let topic = || stored.kind.split('.').next().unwrap_or_default().to_owned();
+                let subject = stored.conversation.map_or_else(topic, |id| id.to_string());
+                // The data of an erased conversation is empty, and becomes `null`.
+                let data = serde_json::from_str(&stored.json).unwrap_or_default();
+                return event(subject, (stored.kind.clone(), data));
+            }
             FeedItem::Started {
                 conversation,
                 customer,
@@ -208,18 +226,7 @@ impl Feed {
                 (conversation.to_string(), payload.unwrap_or(EventPayload::Order(None)))
             }
         };
-        let (kind, data) = payload.to_parts();
-        FeedEvent {
-            specversion: "1.0",
-            id: self.event_id(record.number, record.at_ms),
-            source: format!("/v1/admin/tenants/{}", self.tenant),
-            kind,
-            subject,
-            time: written(record.at_ms),
-            timeline: Some(self.timeline_at(record.at_ms)).filter(|timeline| *timeline > 0),
-            datacontenttype: "application/json",
-            data,
-        }
+        event(subject, payload.to_parts())
     }
 }
 
@@ -336,19 +343,25 @@ pub fn wants(types: &[String], kind: &str) -> bool {
     types.is_empty() || types.iter().any(is_of)
 }
 
-/// Checks one element of a filter for [`wants`].
-///
-/// # Errors
-/// Returns a message for the caller if `wanted` matches no event type.
-pub fn check_type_filter(wanted: &str) -> Result<(), String> {
-    static EVENT_TYPES: LazyLock<Vec<String>> = LazyLock::new(EventPayload::types);
-    let filter = [wanted.to_owned()];
-    if EVENT_TYPES.iter().any(|known| wants(&filter, known)) {
-        return Ok(());
+/// The types of the events that a node's features define. [`crate::feature::install_all`] installs it.
+#[derive(Clone)]
+pub struct FeatureEventTypes(pub Vec<String>);
+
+impl FeatureEventTypes {
+    /// Checks one element of a filter for [`wants`].
+    ///
+    /// # Errors
+    /// Returns a message for the caller if `wanted` matches no event type of the core or of a feature.
+    pub fn check_filter(&self, wanted: &str) -> Result<(), String> {
+        static CORE: LazyLock<Vec<String>> = LazyLock::new(EventPayload::types);
+        let filter = [wanted.to_owned()];
+        if CORE.iter().chain(&self.0).any(|known| wants(&filter, known)) {
+            return Ok(());
+        }
+        Err(format!(
+            "`{wanted}` is not an event type or a group of types, such as `conversation`"
+        ))
     }
-    Err(format!(
-        "`{wanted}` is not an event type or a group of types, such as `conversation`"
-    ))
 }
 
 #[cfg(test)]

@@ -58,6 +58,7 @@ pub mod counters;
 pub mod engine;
 pub mod executor;
 pub mod feature;
+mod feature_history;
 pub mod feed;
 pub mod feedback;
 pub mod http;

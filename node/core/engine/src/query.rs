@@ -130,6 +130,19 @@ pub struct AnyQuery(WireQuery);
 pub struct AnyOutput(WireOutput);
 
 impl AnyQuery {
+    /// Returns the log version that introduced the query. Until that is enabled, another node may be unable to decode it.
+    pub fn since(&self) -> u16 {
+        match self.0 {
+            WireQuery::RecordsOf(_) | WireQuery::LogVersion(_) => routing::command::TRANSACTIONS_VERSION,
+            _ => 1,
+        }
+    }
+
+    /// Returns whether nodes exchange the query's output as JSON, in which a struct can gain an optional field.
+    pub fn has_json_output(&self) -> bool {
+        self.class() == QueryClass::Settings
+    }
+
     /// Returns whether the query reads every conversation of a period from the index, which can take many seconds.
     pub(crate) fn scans_index(&self) -> bool {
         matches!(
@@ -286,7 +299,7 @@ macro_rules! queries {
     };
 }
 
-// A query's position in this list is its tag on the wire, so a change here changes the peer format.
+// A query's position in this list is its tag on the wire. Append new ones, and list them in `AnyQuery::since`.
 queries! {
     replica {
         Conversation: Plain -> Option<ConversationView>,
@@ -374,6 +387,9 @@ queries! {
         AllContactIds: Scan -> Vec<(routing::platform::keys::CustomerNumber, CustomerId)>,
         ExpiredPeriods: Scan -> Vec<(u32, Millis, Millis)>,
         ChangedObjects: Scan -> (Vec<ChangedObject>, u64),
+        // Log version 2
+        RecordsOf: Plain -> Vec<(ConversationId, u64, Option<Blob>)>,
+        LogVersion: Plain -> u16,
     }
     leader {
         Explain -> RoutingExplanation,

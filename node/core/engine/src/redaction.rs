@@ -45,6 +45,9 @@ const TEMPLATE_STRUCTURE: [&str; 9] = [
     "media.document",
 ];
 
+/// The fields of a CloudEvent that automation rules must still recognize.
+const EVENT_STRUCTURE: [&str; 3] = ["specversion", "type", "source"];
+
 /// Loads a tenant's redaction rules, for content that the engine cannot read in a command, such as an email file.
 ///
 /// # Errors
@@ -62,8 +65,8 @@ pub(crate) fn compile(rules: &[ResourceVersion]) -> Result<Redactor, EngineError
 /// A part of a command that a user wrote.
 pub(crate) enum UserText<'a> {
     Body(&'a mut Body),
-    /// A CloudEvent as JSON. Rules must still recognize its type and source.
-    Event(&'a mut String),
+    /// A JSON document, with the fields whose values must stay usable.
+    Json(&'a mut String, &'static [&'static str]),
     /// Free text, with its maximum length in bytes.
     Text(&'a mut String, usize),
     /// A name or address that must stay usable, so only card numbers are masked.
@@ -85,7 +88,7 @@ impl UserText<'_> {
         };
         match self {
             Self::Body(body) => redact_body(rules, body),
-            Self::Event(json) => rules.redact_json(json, &["specversion", "type", "source"]),
+            Self::Json(json, verbatim) => rules.redact_json(json, verbatim),
             Self::Text(text, max_bytes) => within(text, max_bytes, |text| rules.redact(text)),
             Self::Identifier(text) => rules.redact_cards(text),
             Self::Email(email) => email.edit_text(|text| rules.redact(text)),
@@ -263,6 +266,7 @@ pub(crate) fn user_text(command: &mut Command) -> Vec<UserText<'_>> {
             .iter_mut()
             .flat_map(|(_, update)| contact_text(update))
             .collect(),
+        Command::Transaction(transaction) => transaction_text(transaction),
         Command::Automation(command) => automation_text(command),
         Command::ApplyTurn(turn) => turn_text(turn),
         Command::Import(batch) => {
@@ -384,11 +388,28 @@ pub(crate) fn user_text(command: &mut Command) -> Vec<UserText<'_>> {
     }
 }
 
+fn transaction_text(transaction: &mut routing::command::Transaction) -> Vec<UserText<'_>> {
+    let entries = transaction.entries.iter_mut().map(|(_, it)| (&it.kind, &mut it.json));
+    let events = transaction.events.iter_mut().map(|it| (&it.kind, &mut it.json));
+    let documents = entries.chain(events).map(|(kind, json)| {
+        let verbatim = transaction.verbatim_fields.get(kind.as_str());
+        UserText::Json(json, verbatim.copied().unwrap_or_default())
+    });
+    transaction
+        .command
+        .iter_mut()
+        .flat_map(user_text)
+        .chain(documents)
+        .collect()
+}
+
 fn automation_text(command: &mut AutomationCommand) -> Vec<UserText<'_>> {
     let plan = match command {
         AutomationCommand::RunRule(run) => &mut run.plan,
         AutomationCommand::RunMacro(run) => &mut run.plan,
-        AutomationCommand::ReceiveEvent { event, .. } => return vec![UserText::Event(&mut event.json)],
+        AutomationCommand::ReceiveEvent { event, .. } => {
+            return vec![UserText::Json(&mut event.json, &EVENT_STRUCTURE)];
+        }
         AutomationCommand::Advance(_) => return Vec::new(),
     };
     let mut found = Vec::new();
@@ -555,11 +576,11 @@ mod tests {
             },
             Command::UpdateConversation {
                 conversation,
-                editor: routing::conversation::helpdesk::Editor {
+                editor: routing::helpdesk::Editor {
                     by: routing::command::Principal::Admin("root".to_owned()),
                     supervising: true,
                 },
-                update: Box::new(routing::conversation::helpdesk::Update {
+                update: Box::new(routing::helpdesk::Update {
                     attributes: [("subject".to_owned(), Some(routing::command::Value::Text(card())))].into(),
                     add_tags: [card()].into(),
                     disposition: Some(card()),

@@ -53,7 +53,7 @@ impl Restorer {
             _ => None,
         };
         let may_skip = matches!(
-            command,
+            command.inner(),
             Command::StartConversation { .. } | Command::ReceiveMessage { .. } | Command::Identify { .. }
         );
         Self { delivery, may_skip }

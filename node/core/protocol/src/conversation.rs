@@ -5,9 +5,9 @@ use std::sync::Arc;
 
 use routing::command::{Body, Principal, Reader, Role};
 use routing::conversation::channels::UNCONFIRMED;
-use routing::conversation::helpdesk::{ConversationStatus, FIELD_ATTRIBUTES, MergeDirection};
 use routing::conversation::quarantine::QuarantineReason;
 use routing::event::{CloseOutcome, ConversationView, Entry, EntryKind, Phase, UnassignReason};
+use routing::helpdesk::{ConversationStatus, FIELD_ATTRIBUTES, MergeDirection};
 use routing::ids::{AgentId, Channel, ConversationId, Epoch, FileId, Millis, QueueId, Seq};
 use routing::platform::automation::ActionResult;
 use routing::settings::AgentSettings;
@@ -123,7 +123,7 @@ pub struct TranscriptEntry {
 
 /// The content of a transcript entry, tagged by `kind`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-#[serde(tag = "kind", rename_all = "snake_case")]
+#[serde(remote = "Self", tag = "kind", rename_all = "snake_case")]
 pub enum EntryContent {
     /// A message that the customer can see.
     Message {
@@ -336,9 +336,28 @@ pub enum EntryContent {
         /// The result of each action, in order.
         results: Vec<ActionResult>,
     },
+    /// An entry that a feature defines, as its `kind` and its other fields. It is deserialized as [`Self::Unknown`].
+    #[serde(skip)]
+    Feature(serde_json::Map<String, serde_json::Value>),
     /// A kind of entry that was added in a later version. Clients should ignore it.
     #[serde(other)]
     Unknown,
+}
+
+// `remote = "Self"` makes the derived implementations inherent functions, so that `Feature` can supply its own tag.
+impl Serialize for EntryContent {
+    fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        match self {
+            Self::Feature(fields) => fields.serialize(serializer),
+            _ => Self::serialize(self, serializer),
+        }
+    }
+}
+
+impl<'de> Deserialize<'de> for EntryContent {
+    fn deserialize<D: serde::Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        Self::deserialize(deserializer)
+    }
 }
 
 fn editor(by: Option<&Principal>) -> Party {
@@ -399,6 +418,11 @@ impl TranscriptEntry {
                 number,
                 direction,
             },
+            EntryKind::Feature(entry) => {
+                let mut fields: serde_json::Map<_, _> = serde_json::from_str(&entry.json).unwrap_or_default();
+                fields.insert("kind".to_owned(), entry.kind.as_str().into());
+                EntryContent::Feature(fields)
+            }
             EntryKind::Paused => EntryContent::Paused,
             EntryKind::Resumed => EntryContent::Resumed,
             EntryKind::Closed { outcome } => EntryContent::Closed { outcome: *outcome },

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use routing::conversation::helpdesk::{ConversationStatus, FieldChange};
+use routing::helpdesk::{ConversationStatus, FieldChange};
 use routing::ids::{AgentId, Millis, QueueId};
 use serde::{Deserialize, Deserializer, Serialize};
 use utoipa::ToSchema;

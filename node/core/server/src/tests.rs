@@ -48,6 +48,7 @@ mod sso;
 mod sso_provider;
 mod tags;
 mod tenant_lifecycle;
+mod transactions;
 mod triage;
 mod unroutable;
 mod untrusted_tenants;

@@ -176,6 +176,10 @@ pub struct InMemoryBackend {
     /// The start time of the simulated clock, in milliseconds. Each command's timestamp is this value plus its log
     /// index.
     pub began_ms: AtomicU64,
+    /// Set this to simulate a cluster whose upgrade is not finalized. `None` means the newest log version.
+    pub older_version: Mutex<Option<u16>>,
+    /// A command that another node commits just before the next one, to simulate a race.
+    pub overtaking_command: Mutex<Option<Command>>,
     access_log_dedup: AccessLogDedup,
     indexer: Mutex<Option<Arc<Indexer>>>,
     keyring: Keyring,
@@ -183,11 +187,15 @@ pub struct InMemoryBackend {
 }
 
 impl InMemoryBackend {
+    fn log_version(&self) -> u16 {
+        self.older_version.lock().unwrap_or(VERSION)
+    }
+
     fn apply(&self, tenant: TenantId, key: Option<IdempotencyKey>, command: Command) -> Result<Receipt, EngineError> {
         if let Some(error) = self.fails_with.lock().clone() {
             return Err(error);
         }
-        encoded(tenant, key.clone(), command.clone(), VERSION)?;
+        encoded(tenant, key.clone(), command.clone(), self.log_version())?;
         let mut state = self.state.write();
         let envelope = Envelope {
             schema: routing::command::COMMAND_SCHEMA,
@@ -381,6 +389,11 @@ impl CommandExecutor for InMemoryBackend {
             }
             // As during a real commit, concurrent requests make progress meanwhile.
             tokio::task::yield_now().await;
+            let overtaking = self.overtaking_command.lock().take();
+            if let Some(command) = overtaking {
+                self.apply(tenant, None, command)
+                    .expect("the overtaking command applies");
+            }
             let restorer = Restorer::of(&command);
             let submit = || std::future::ready(self.apply(tenant, key.clone(), command.clone()));
             let first = submit().await;
@@ -392,11 +405,20 @@ impl CommandExecutor for InMemoryBackend {
         })
     }
 
+    fn require_version(&self, _: TenantId, needs: u16) -> BoxFuture<'_, Result<(), EngineError>> {
+        let on = self.log_version();
+        let result = (needs <= on)
+            .then_some(())
+            .ok_or(EngineError::NotSwitchedOn { needs, on });
+        Box::pin(std::future::ready(result))
+    }
+
     fn query_any(&self, tenant: TenantId, query: AnyQuery) -> BoxFuture<'_, Result<AnyOutput, EngineError>> {
         Box::pin(async move {
             if let Some(error) = self.fails_with.lock().clone() {
                 return Err(error);
             }
+            self.require_version(tenant, query.since()).await?;
             if query.uses_index() {
                 return self.indexer().answer(self, tenant, &query).await;
             }
@@ -710,6 +732,8 @@ impl TestNode {
             fails_with: Mutex::new(None),
             last_command: AtomicBool::new(false),
             began_ms: AtomicU64::new(1_000),
+            older_version: Mutex::default(),
+            overtaking_command: Mutex::default(),
             access_log_dedup: AccessLogDedup::default(),
             indexer: Mutex::default(),
             keyring: Keyring::default(),

@@ -2,8 +2,8 @@
 
 use engine::query::ConversationFact;
 use routing::command::{Author, Principal};
-use routing::conversation::helpdesk::FieldChange;
 use routing::event::{EntryKind, UnassignReason};
+use routing::helpdesk::FieldChange;
 use routing::ids::{AgentId, ConversationId, Millis, QueueId, Seq};
 
 /// A message, note, whisper or file.

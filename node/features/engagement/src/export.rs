@@ -328,6 +328,7 @@ impl ConversationExport {
                     format!("* {name} {}", if *joined { "joined" } else { "left" })
                 }
                 EntryContent::Redacted { of, .. } => format!("* entry {of} was redacted"),
+                EntryContent::Feature(fields) => format!("* {}", serde_json::json!(fields)),
                 EntryContent::Unknown => continue,
             };
             // Indent continuation lines, so that a message cannot forge a line from another participant.

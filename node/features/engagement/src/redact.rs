@@ -185,6 +185,15 @@ fn redaction(
             };
             (kind, Text::plain(ChatDetails::decode(&event.details).all_text()))
         }
+        // What remains would not match the entry's schema, so it becomes plain text, like a file.
+        EntryKind::Feature(stored) => {
+            let kind = match entry.kind.for_customer() {
+                true => RedactedKind::Message(routing::command::Author::System),
+                false => RedactedKind::Note(identity.principal()),
+            };
+            let fields = serde_json::from_str(&stored.json).unwrap_or_default();
+            (kind, Text::plain(strings_in(&fields).join("\n")))
+        }
         _ => {
             let detail = "only messages, notes, email subjects, channel events and attachments can be redacted";
             return Err(Problem::unprocessable("invalid_value", detail));
@@ -230,6 +239,15 @@ fn redaction(
         by: identity.principal(),
     }));
     Ok((command, removed))
+}
+
+/// Returns the string values of a JSON document.
+fn strings_in(value: &serde_json::Value) -> Vec<&str> {
+    match value {
+        serde_json::Value::Array(items) => items.iter().flat_map(strings_in).collect(),
+        serde_json::Value::Object(fields) => fields.values().flat_map(strings_in).collect(),
+        _ => Vec::from_iter(value.as_str()),
+    }
 }
 
 /// Replaces every occurrence of `parts` in `text`, and truncates the result to `max_bytes`. Occurrences that overlap or

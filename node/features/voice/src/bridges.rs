@@ -1,7 +1,6 @@
-//! The bridges of a voice line, and the bridge that owns each call.
+//! The bridges of a voice line.
 //!
-//! Each bridge's last heartbeat is a record. A call's owner is an attribute of its conversation, so it is committed
-//! together with the start of the call.
+//! Each bridge's last heartbeat is a record. [`crate::calls::ownership`] explains how a call belongs to a bridge.
 
 use axum::http::{Method, StatusCode};
 use call_control::BridgeStatus;

@@ -9,6 +9,7 @@
 pub(crate) mod caller_id;
 pub(crate) mod dialing;
 pub(crate) mod ivr;
+pub(crate) mod ownership;
 pub(crate) mod recording;
 mod voicemail;
 
@@ -16,6 +17,7 @@ use call_control::{CallPlan, CallReport, CallSeat, CallStage, LegReport, LegStat
 use engine::service::addresses::{generated_customer_id, unverified_contact};
 use engine::service::blocklist::Sender;
 use engine::service::commands::Start;
+use engine::service::records::is_conflict;
 use engine::{AppState, query};
 use policy::resources::VoiceLine;
 use protocol::access::Identity;
@@ -28,6 +30,7 @@ use routing::conversation::verification::VerificationSource;
 use routing::event::{ConversationView, Phase};
 use routing::ids::{AgentId, Channel, ConversationId, CustomerId, TenantId};
 use routing::platform::contacts::ContactUpdate;
+use routing::rejection::Rejection;
 use runtime::clock::now_ms;
 use runtime::error::EngineError;
 use runtime::problem::Problem;
@@ -123,6 +126,8 @@ pub struct AuthenticatedLine {
     pub(crate) tenant: TenantId,
     pub(crate) name: String,
     pub(crate) settings: VoiceLine,
+    /// The condition on the commands of the report that is being applied.
+    pub(crate) fence: Option<ownership::Fence>,
 }
 
 impl AuthenticatedLine {
@@ -141,7 +146,15 @@ impl AuthenticatedLine {
 
     /// Updates a call's conversation to match the state reported by the SIP bridge. Returns the plan, which tells the
     /// bridge who should now be connected.
-    pub(crate) async fn report(&self, report: &CallReport) -> Result<CallPlan, Problem> {
+    pub(crate) async fn report(&mut self, report: &CallReport) -> Result<CallPlan, Problem> {
+        match Box::pin(self.apply_report(report)).await {
+            // The call was taken over meanwhile, which the second attempt sees.
+            Err(problem) if is_conflict(&problem) => Box::pin(self.apply_report(report)).await,
+            result => result,
+        }
+    }
+
+    async fn apply_report(&mut self, report: &CallReport) -> Result<CallPlan, Problem> {
         if let Some(plan) = self.ivr_plan(report) {
             return Ok(plan);
         }
@@ -152,13 +165,6 @@ impl AuthenticatedLine {
             }
         };
         let mut view = match found.await {
-            Ok(view) if crate::bridges::owner(&view).is_some_and(|owner| owner != report.bridge) => {
-                return Ok(CallPlan {
-                    stage: CallStage::Over,
-                    fenced: true,
-                    ..CallPlan::default()
-                });
-            }
             Ok(view) => view,
             Err(problem) if problem.retry_after_ms.is_some() || problem.status == 500 => return Err(problem),
             Err(problem) => {
@@ -170,6 +176,13 @@ impl AuthenticatedLine {
                 });
             }
         };
+        if !self.check_owner(&view, &report.bridge).await? {
+            return Ok(CallPlan {
+                stage: CallStage::Over,
+                fenced: true,
+                ..CallPlan::default()
+            });
+        }
         view = self.track_dialing(view, report).await?;
         if let Some(plan) = self.divert(&view, report).await? {
             return Ok(plan);
@@ -236,9 +249,12 @@ impl AuthenticatedLine {
     }
 
     /// Submits a command and ignores a rejection. A rejection means that a concurrent change to the call took effect
-    /// first. The SIP bridge learns of that change from the returned call plan.
+    /// first. The SIP bridge learns of that change from the returned call plan. Fails with `stale_version` if the call
+    /// has a new owner.
     async fn try_to(&self, key: Option<IdempotencyKey>, command: Command) -> Result<(), Problem> {
+        let command = self.fenced(command).await?;
         match self.state.backend.command(self.tenant, key, command).await {
+            Err(error @ EngineError::Rejected(Rejection::StaleResource { .. })) => Err(error.into()),
             Ok(_) | Err(EngineError::Rejected(_)) => Ok(()),
             Err(error) => Err(error.into()),
         }
@@ -352,7 +368,8 @@ impl AuthenticatedLine {
     async fn begin(&self, report: &CallReport) -> Result<ConversationId, Problem> {
         let (identity, mut start) = (self.identity(&report.call), self.new_call(report).await?);
         let classification = self.route(report, &mut start).await?;
-        let (key, command) = (Some(identity.key(0, 1)), start.command(classification));
+        let (key, owner) = (Some(identity.key(0, 1)), (start.conversation, report.bridge.as_str()));
+        let command = ownership::with_owner(&self.state, self.tenant, owner, start.command(classification)).await?;
         let receipt = self.state.backend.command(self.tenant, key, command).await?;
         receipt.conversation.ok_or_else(Problem::internal)
     }

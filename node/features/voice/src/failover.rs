@@ -2,6 +2,10 @@
 //!
 //! Bridges send heartbeats to any node. The [`dispatcher`] on the shard's leader changes the owner of calls that have
 //! no running bridge, and lists them in a record. The response to a heartbeat delivers them to the new owner.
+//!
+//! A silent bridge loses a call only to a bridge whose heartbeats kept arriving for ten seconds meanwhile, so an outage
+//! of the cluster moves nothing. New calls do not wait for this lease, because Kamailio tries the next bridge after a
+//! second. [`crate::calls::ownership`] keeps the previous owner out.
 
 pub(crate) mod dispatcher;
 mod liveness;

@@ -61,6 +61,7 @@ impl FromRequestParts<AppState> for AuthenticatedLine {
                 tenant,
                 name,
                 settings,
+                fence: None,
             })
             .ok_or_else(refused)
     }
@@ -79,7 +80,7 @@ impl FromRequestParts<AppState> for AuthenticatedLine {
     responses((status = 200, body = CallPlan)),
     extensions(("x-permission" = json!("public")))
 )]
-pub async fn report(line: AuthenticatedLine, JsonBody(report): JsonBody<CallReport>) -> Reply<CallPlan> {
+pub async fn report(mut line: AuthenticatedLine, JsonBody(report): JsonBody<CallReport>) -> Reply<CallPlan> {
     line.report(&report).await.map(axum::Json)
 }
 

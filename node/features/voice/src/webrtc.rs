@@ -112,10 +112,10 @@ pub async fn setup(
         .iter()
         .filter_map(|one| serde_json::from_str(one.body.as_deref()?).ok())
         .collect();
-    for said in all {
+    for configured in all {
         let username = format!("{}:{conversation}", now_ms() / 1_000 + CREDENTIAL_TTL_S);
         let mut credential = String::new();
-        if let Some(name) = &said.secret {
+        if let Some(name) = &configured.secret {
             let secret: Secret = state
                 .resource(identity.tenant, name)
                 .await?
@@ -123,10 +123,10 @@ pub async fn setup(
             let signer = Hmac::<Sha1>::new_from_slice(secret.value.as_bytes()).map_err(|_| Problem::internal())?;
             credential = STANDARD.encode(signer.chain_update(&username).finalize().into_bytes());
         }
-        setup.relay_only |= said.relay_only;
-        if !said.servers.is_empty() {
+        setup.relay_only |= configured.relay_only;
+        if !configured.servers.is_empty() {
             setup.ice_servers.push(IceServer {
-                urls: said.servers,
+                urls: configured.servers,
                 username,
                 credential,
             });

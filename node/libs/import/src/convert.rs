@@ -7,7 +7,7 @@ use protocol::import::{
     ImportAuthor, ImportCompany, ImportContact, ImportConversation, ImportConversationStatus, ImportMessage,
 };
 use routing::conversation::channels::{EMAIL, SUBJECT};
-use routing::conversation::helpdesk::{FIELD_ATTRIBUTES, FIELD_NAME_MAX_BYTES};
+use routing::helpdesk::{FIELD_ATTRIBUTES, FIELD_NAME_MAX_BYTES};
 use routing::ids::{CustomerId, Millis};
 use routing::limits::{
     ATTRIBUTE_VALUE_MAX_BYTES, CONTACT_NOTES_MAX_BYTES, CUSTOMER_FIELDS_MAX, CUSTOMER_MAX_BYTES, NAME_MAX_BYTES,

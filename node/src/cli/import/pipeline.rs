@@ -8,7 +8,7 @@ use import::convert::{self, Converter, Prepared, STANDARD_FIELDS};
 use import::record::{Content, Conversation, Item, Items, Kind, Record, Status};
 use policy::resources::{ConversationField, CustomerField};
 use protocol::import::{ImportContact, ImportStatus, REQUEST_MAX_BYTES, to_ndjson};
-use routing::conversation::helpdesk::FIELD_ATTRIBUTES;
+use routing::helpdesk::FIELD_ATTRIBUTES;
 use routing::platform::contacts::BUILT_IN_FIELDS;
 use serde::Serialize;
 

@@ -4,8 +4,8 @@
 //! keys and retention. Neither conversation may already be merged into another, so the links cannot form a cycle.
 
 use super::{snooze, status, update};
-use crate::conversation::helpdesk::{Editor, MergeDirection};
 use crate::event::{EntryKind, Receipt};
+use crate::helpdesk::{Editor, MergeDirection};
 use crate::ids::ConversationId;
 use crate::limits;
 use crate::rejection::Rejection;

@@ -10,8 +10,8 @@ mod tests;
 
 use std::sync::Arc;
 
-use crate::conversation::helpdesk::ConversationStatus;
 use crate::event::{CloseOutcome, EntryKind, Event, Receipt};
+use crate::helpdesk::ConversationStatus;
 use crate::ids::{ConversationId, Millis};
 use crate::rejection::Rejection;
 use crate::settings::SlaPolicy;

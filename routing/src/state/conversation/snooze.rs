@@ -15,8 +15,8 @@ use std::sync::Arc;
 
 use super::{offer, ownership, resume, start};
 use crate::command::{Author, Principal, Schedule, ScheduleUntil};
-use crate::conversation::helpdesk::FieldChange;
 use crate::event::{EntryKind, Event, OfferOutcome, Receipt, UnassignReason};
+use crate::helpdesk::FieldChange;
 use crate::ids::{AgentId, ConversationId, Millis};
 use crate::limits;
 use crate::rejection::Rejection;

@@ -3,8 +3,8 @@
 use super::{close, offer, ownership, reopening, reroute, snooze, start, transfer};
 use crate::command::factor::Factor;
 use crate::command::{Author, Principal, Schedule, ScheduleUntil};
-use crate::conversation::helpdesk::FieldChange;
 use crate::event::{CloseOutcome, EntryKind, Event, OfferOutcome, Phase};
+use crate::helpdesk::FieldChange;
 use crate::ids::{AgentId, ConversationId, Millis};
 use crate::limits;
 use crate::rejection::Rejection;

@@ -12,9 +12,9 @@ use crate::conversation::channels::{
 };
 use crate::conversation::chat::ChatInput;
 use crate::conversation::email::{Email, SenderClaim};
-use crate::conversation::helpdesk::ConversationStatus;
 use crate::conversation::quarantine::QuarantineReason;
 use crate::event::{EntryKind, Event, Receipt};
+use crate::helpdesk::ConversationStatus;
 use crate::ids::{ConversationId, CustomerId, Seq};
 use crate::limits;
 use crate::rejection::Rejection;

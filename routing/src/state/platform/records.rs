@@ -1,12 +1,15 @@
 //! Writes and lists [records](crate::platform::records).
 
+use std::ops::Bound;
+
 use super::contacts;
 use crate::event::{Event, Receipt};
-use crate::limits::FILE_PART_MAX_BYTES;
+use crate::ids::ConversationId;
+use crate::limits::{CONVERSATION_RECORD_MAX_BYTES, FILE_PART_MAX_BYTES};
 use crate::platform::contacts::ContactUpdate;
 use crate::platform::records::{
-    KEY_MAX_BYTES, KeyRange, RECORDS_MAX, RecordCondition, RecordEvent, RecordHead, RecordId, RecordPart, RecordValue,
-    RecordWrite, STAGED_LIFETIME_MS, TOTAL_MAX_BYTES,
+    CONVERSATION_COLLECTIONS, KEY_MAX_BYTES, KeyRange, RECORDS_MAX, RecordCondition, RecordEvent, RecordHead, RecordId,
+    RecordPart, RecordValue, RecordWrite, STAGED_LIFETIME_MS, TOTAL_MAX_BYTES,
 };
 use crate::rejection::Rejection;
 use crate::state::draft::Draft;
@@ -19,16 +22,19 @@ const SWEEP_ROWS: usize = 64;
 
 /// Applies a write. The receipt's `seq` is the version of the records that it stored.
 pub(crate) fn write(d: &mut Draft<'_>, write: &RecordWrite) -> Result<Receipt, Rejection> {
-    let tenant = d.base();
-    write
-        .conditions
-        .iter()
-        .try_for_each(|condition| check(tenant, condition))?;
-    let rows = &tenant.stored.records;
-    let mut changes = RecordChanges {
-        totals: (*rows.totals).clone(),
-        ..RecordChanges::default()
-    };
+    check_conditions(d, write)?;
+    store(d, write)
+}
+
+pub(super) fn check_conditions(d: &Draft<'_>, write: &RecordWrite) -> Result<(), Rejection> {
+    let mut conditions = write.conditions.iter();
+    conditions.try_for_each(|condition| check(d.base(), condition))
+}
+
+/// Applies a write whose conditions hold.
+pub(super) fn store(d: &mut Draft<'_>, write: &RecordWrite) -> Result<Receipt, Rejection> {
+    let rows = &d.stored().records;
+    let mut changes = take_changes(d);
     sweep(d, &mut changes);
     for part in &write.parts {
         stage(d, &mut changes, part)?;
@@ -44,8 +50,13 @@ pub(crate) fn write(d: &mut Draft<'_>, write: &RecordWrite) -> Result<Receipt, R
         let update = ContactUpdate::Feedback(Box::new(feedback.clone()));
         contacts::update(d, &[(customer.clone(), update)], by)?;
     }
-    // A tenant at a limit can still delete.
-    if !write.parts.is_empty() {
+    // A tenant at a limit can still delete. Its other data must not stop calls either, so the records of conversations,
+    // which the conversations in memory limit, are exempt.
+    let exempt = write
+        .changes
+        .iter()
+        .filter(|(id, value)| id.is_of_conversation() && value.is_some());
+    if write.parts.len() > exempt.count() {
         validate::at_most(
             "number of records",
             rows.heads.len() + rows.staged.len() + 1,
@@ -58,15 +69,37 @@ pub(crate) fn write(d: &mut Draft<'_>, write: &RecordWrite) -> Result<Receipt, R
     Ok(Receipt { seq, ..d.receipt() })
 }
 
+/// Deletes the records of a conversation that leaves the state.
+pub(crate) fn release_conversation(d: &mut Draft<'_>, conversation: ConversationId) -> Result<(), Rejection> {
+    let rows = &d.stored().records;
+    let from = (Bound::Included(CONVERSATION_COLLECTIONS), Bound::Unbounded);
+    let collections = rows.totals.revisions.range::<str, _>(from).map(|(name, _)| name);
+    for collection in collections.take_while(|name| name.starts_with(CONVERSATION_COLLECTIONS)) {
+        let id = RecordId::of_conversation(collection.clone(), conversation);
+        if rows.heads.get(&id).is_some() {
+            let mut changes = take_changes(d);
+            changes.totals.version += 1;
+            d.emit(Event::Records(RecordEvent::Committed));
+            change(d, &mut changes, &id, None)?;
+            d.changes.records = Some(Box::new(changes));
+        }
+    }
+    Ok(())
+}
+
+/// Takes the command's changes to records out of the draft. The caller puts them back.
+fn take_changes(d: &mut Draft<'_>) -> RecordChanges {
+    let unchanged = RecordChanges {
+        totals: (*d.stored().records.totals).clone(),
+        ..RecordChanges::default()
+    };
+    d.changes.records.take().map_or(unchanged, |changes| *changes)
+}
+
 fn check(tenant: &Tenant, condition: &RecordCondition) -> Result<(), Rejection> {
     let (resource, expected, current) = match condition {
         RecordCondition::Version(id, expected) => {
-            let head = tenant
-                .stored
-                .records
-                .heads
-                .get(id)
-                .filter(|head| !tenant.is_record_erased(head));
+            let head = tenant.record(id);
             (
                 format!("`{}` in `{}`", id.key, id.collection),
                 *expected,
@@ -127,6 +160,11 @@ fn change(d: &mut Draft<'_>, changes: &mut RecordChanges, id: &RecordId, value: 
                 format!("belongs to the erased conversation {erased}"),
             ));
         }
+        if id.is_of_conversation() {
+            let owner = value.conversation.filter(|owner| owner.to_string() == id.key);
+            d.conversation(owner.ok_or_else(|| validate::invalid("record key", "must be its conversation's ID"))?)?;
+            validate::within("size of a record in bytes", value.bytes, CONVERSATION_RECORD_MAX_BYTES)?;
+        }
         changes.staged.insert(value.id, None);
         head = Some(RecordHead { version, value });
     }
@@ -175,6 +213,12 @@ impl Tenant {
             .get(collection)
             .copied()
             .unwrap_or(0)
+    }
+
+    /// Returns the current version of a record, or `None` if it does not exist.
+    pub fn record(&self, id: &RecordId) -> Option<RecordHead> {
+        let head = self.stored.records.heads.get(id).map(|head| **head);
+        head.filter(|head| !self.is_record_erased(head))
     }
 
     /// Returns the first `limit` records of a collection in `range`, with their keys.

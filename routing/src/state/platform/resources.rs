@@ -6,8 +6,8 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use crate::command::Principal;
-use crate::conversation::helpdesk::{CONVERSATION_FIELD_KIND, FIELD_NAME_MAX_BYTES};
 use crate::event::{Event, Receipt};
+use crate::helpdesk::{CONVERSATION_FIELD_KIND, FIELD_NAME_MAX_BYTES};
 use crate::limits;
 use crate::platform::automation::{RULE_KIND, RULES_MAX};
 use crate::rejection::Rejection;

@@ -8,7 +8,7 @@ use super::conversation::{Alarm, Conversation, ConversationExtras, Stage};
 use super::index::Index;
 use super::tenant::Tenant;
 use crate::command::Reader;
-use crate::conversation::helpdesk::ConversationStatus;
+use crate::helpdesk::ConversationStatus;
 use crate::ids::{AgentId, Channel, ConversationId, QueueId};
 use crate::limits;
 use crate::settings::AbsentAssignee;

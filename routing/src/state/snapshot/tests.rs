@@ -111,6 +111,7 @@ fn optional_settings_round_trip() {
             settings: greets.clone(),
         },
     };
+    state.enter(VERSION);
     state.apply(999, 9_999, &envelope, &mut Vec::new()).expect("applied");
     let back = State::read(&mut bytes(&state).as_slice()).expect("read");
     let queue = |state: &State| state.tenant(TenantId(2)).and_then(|tenant| tenant.queue(QueueId(1)));

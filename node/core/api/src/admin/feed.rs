@@ -11,7 +11,7 @@ use axum::extract::ws::{CloseFrame, Message, WebSocket, WebSocketUpgrade};
 use axum::http::{HeaderMap, HeaderName, StatusCode, header};
 use axum::response::sse::{Event, KeepAlive, Sse};
 use axum::response::{IntoResponse, Response};
-use engine::feed::{Feed, FeedEvent, check_type_filter, wants};
+use engine::feed::{FeatureEventTypes, Feed, FeedEvent, wants};
 use engine::http::caller::Administrator;
 use engine::http::input::{PathParams, QueryParams, page_limit};
 use engine::http::stream_access::StreamAccess;
@@ -99,7 +99,8 @@ impl FeedReader {
         let types = params.types.as_deref().unwrap_or_default().split(',').map(str::trim);
         let types: Vec<_> = types.filter(|word| !word.is_empty()).map(str::to_owned).collect();
         for wanted in &types {
-            check_type_filter(wanted).map_err(|detail| Problem::bad_request("bad_parameter", detail))?;
+            let known = state.extension::<FeatureEventTypes>().check_filter(wanted);
+            known.map_err(|detail| Problem::bad_request("bad_parameter", detail))?;
         }
         let mut reader = Self {
             types,

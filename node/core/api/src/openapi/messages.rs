@@ -1,5 +1,6 @@
 //! Adds the messages that no route returns to the OpenAPI document: WebSocket frames, events and rich messages.
 
+use engine::feature::HistoryType;
 use engine::feed::{EventPayload, FeedEvent};
 use protocol::conversation::TranscriptEntry;
 use protocol::frames::{ClientFrame, ServerFrame, VERSION};
@@ -11,6 +12,8 @@ use super::schemas::{elements, reference, referenced_name};
 
 /// The type of the event for a transcript entry that no longer exists. Other entries have one type per kind.
 const ERASED_ENTRY: &str = "conversation.entry";
+/// The end of the description of an event that a feature defines.
+const ERASED_DATA: &str = "The data is `null` if its conversation has since been erased.";
 /// The placeholder variant for values from newer versions, which a node never sends.
 const UNKNOWN: &str = "unknown";
 /// The headers of [Standard Webhooks](https://www.standardwebhooks.com), with their descriptions.
@@ -25,10 +28,10 @@ const SIGNATURE_HEADERS: [(&str, &str); 3] = [
 
 /// Adds the schemas of frames and events, the `x-frames` index and `webhooks`. The result refers to the schemas of enum
 /// variants by the names that [`super::exact::refine`] gives them afterward.
-pub(super) fn describe(mut document: Value) -> Value {
+pub(super) fn describe(mut document: Value, of_features: &[HistoryType]) -> Value {
     let schemas = &mut document["components"]["schemas"];
     let (client, server) = (client_frames(schemas), frames::<ServerFrame>(schemas));
-    let webhooks = events(schemas);
+    let webhooks = events(schemas, of_features);
     let rich_message = schema_of::<routing::conversation::rich::RichMessage>(schemas);
     schemas["RichMessage"] = rich_message;
     document["x-frames"] = json!({"client": client, "server": server});
@@ -121,8 +124,28 @@ fn flatten_entry_variants(schemas: &mut Value) {
     }
 }
 
+/// Adds the kinds of entries that features define to `EntryContent`. Returns the type and data schema of their events.
+fn add_feature_types(schemas: &mut Value, types: &[HistoryType]) -> Vec<(&'static str, Value)> {
+    let (mut entries, mut events) = (elements(&schemas["EntryContent"]["oneOf"]).to_vec(), Vec::new());
+    for declared in types {
+        for (name, schema) in &declared.references {
+            schemas[name] = json!(schema);
+        }
+        if declared.is_entry {
+            let kind = json!({"type": "string", "enum": [declared.name]});
+            let mut entry = json!({"type": "object", "properties": {"kind": kind}, "required": ["kind"]});
+            merge(&mut entry, &json!(declared.schema), schemas);
+            entries.push(entry);
+        } else {
+            events.push((declared.name, json!(declared.schema)));
+        }
+    }
+    schemas["EntryContent"]["oneOf"] = entries.into();
+    events
+}
+
 /// Adds the schemas of each event type and its data and their union `Event`, and returns the document's `webhooks`.
-fn events(schemas: &mut Value) -> Map<String, Value> {
+fn events(schemas: &mut Value, of_features: &[HistoryType]) -> Map<String, Value> {
     let envelope = schema_of::<FeedEvent>(schemas);
     let (payloads, entry) = (
         schema_of::<EventPayload>(schemas),
@@ -130,6 +153,13 @@ fn events(schemas: &mut Value) -> Map<String, Value> {
     );
     flatten_entry_variants(schemas);
     let mut types = std::collections::BTreeMap::new();
+    for (kind, schema) in add_feature_types(schemas, of_features) {
+        let name = format!("{}EventData", pascal_case(kind));
+        let description = format!("{} {ERASED_DATA}", schema["description"].as_str().unwrap_or_default());
+        let data = json!({"oneOf": [{"type": "null"}, reference(&name)]});
+        types.insert(kind.to_owned(), (description.into(), data));
+        schemas[name] = schema;
+    }
     for content in elements(&schemas["EntryContent"]["oneOf"]) {
         let kind = tag(content, "kind");
         if kind != UNKNOWN {

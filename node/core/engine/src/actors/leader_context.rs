@@ -67,7 +67,7 @@ impl LeaderContext {
         deadline: Duration,
     ) -> Result<Result<Receipt, Rejection>, ProposeError> {
         let version = self.shards.version(self.shard);
-        // Actors propose only routing decisions and timers, which are small and need no newer log version.
+        // The shard itself refuses a command that is too large or needs a newer log version.
         let bytes = match self.log_key_for(tenant, command) {
             Some(key) => log_encryption::encode(&Cipher::new(&key), tenant, None, command.clone()),
             None => log_codec::encode(tenant, None, command.clone()).map_err(|_| ProposeError::TooLarge)?,

@@ -144,16 +144,16 @@ impl Engine {
 
     /// Tells every node to reload the tenant's redaction rules. This node is included, because its replica may lag.
     pub(super) async fn broadcast_redaction_rules(&self, tenant: TenantId) {
-        let tell = async |node| {
-            let told = self
+        let notify = async |node| {
+            let call = self
                 .inner
                 .shards
                 .call(node, REDACTION_RULES, codec::encode(&tenant), BROADCAST_TIMEOUT);
-            if let Err(error) = told.await {
+            if let Err(error) = call.await {
                 tracing::warn!(%tenant, %node, %error, "failed to notify a node of new redaction rules; it will load them when it catches up");
             }
         };
         let directory = self.metadata();
-        join_all(directory.nodes.keys().map(|node| tell(NodeId(*node)))).await;
+        join_all(directory.nodes.keys().map(|node| notify(NodeId(*node)))).await;
     }
 }

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use routing::conversation::helpdesk::ConversationStatus;
+use routing::helpdesk::ConversationStatus;
 use routing::ids::{ConversationId, TenantId};
 use routing::state::Tenant;
 use runtime::error::EngineError;

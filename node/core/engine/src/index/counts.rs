@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use routing::conversation::helpdesk::ConversationStatus;
+use routing::helpdesk::ConversationStatus;
 use routing::ids::TenantId;
 use routing::state::Tenant;
 use runtime::error::EngineError;

@@ -2,8 +2,8 @@
 
 use policy::resources::{Team, id_of};
 use protocol::access::QueueScope;
-use routing::conversation::helpdesk::FIELD_ATTRIBUTES;
 use routing::event::Phase;
+use routing::helpdesk::FIELD_ATTRIBUTES;
 use routing::ids::CustomerId;
 use routing::limits::PRIORITY_MAX;
 use routing::platform::contacts::COMPANY_ID;

@@ -2,8 +2,8 @@
 //!
 //! A scan never waits for the index, works while it is down, and costs the same however long the history is.
 
-use routing::conversation::helpdesk::ConversationStatus;
 use routing::event::ConversationView;
+use routing::helpdesk::ConversationStatus;
 use routing::ids::{AgentId, ConversationId};
 use runtime::error::EngineError;
 use search::{Filter, SortKey, TimeField};

@@ -67,6 +67,7 @@ impl Paged for FeedRecord {
         match (&self.item, self.update.as_ref().map(|record| &record.update)) {
             (FeedItem::Updated { changes, .. }, _) => changes.iter().map(changed).sum(),
             (FeedItem::External(Some(event)), _) => event.json.len(),
+            (FeedItem::Feature(event), _) => event.json.len(),
             (_, Some(ContactUpdate::Fields(values))) => value_bytes(values),
             (_, Some(ContactUpdate::Feedback(feedback))) => match &feedback.kind {
                 FeedbackKind::Survey { comments, .. } => comments.values().map(String::len).sum(),
@@ -191,6 +192,12 @@ fn feed_record(replica: &Replica<'_>, key: &[u8], row: &[u8]) -> Result<FeedReco
         FeedItem::External(event) => {
             if let Some(FeedData::Encrypted(row)) = data {
                 *event = replica.decryptor.open(&row).map_err(internal)?;
+            }
+        }
+        FeedItem::Feature(event) => {
+            if let Some(FeedData::Encrypted(row)) = data {
+                let json: Option<String> = replica.decryptor.open(&row).map_err(internal)?;
+                std::sync::Arc::make_mut(event).json = json.unwrap_or_default();
             }
         }
         FeedItem::Survey { conversation } | FeedItem::Order { conversation } => {

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use routing::conversation::helpdesk::ConversationStatus;
 use routing::event::ConversationView;
+use routing::helpdesk::ConversationStatus;
 use routing::ids::{AgentId, ConversationId, CustomerId, QueueId};
 use routing::platform::contacts::{FeedbackKind, ReviewResult};
 use runtime::error::EngineError;

@@ -55,6 +55,7 @@ impl Paged for Entry {
             EntryKind::Redacted { replacement, .. } => replacement.text.len(),
             EntryKind::Email { email, .. } => email.encoded_len(),
             EntryKind::ChannelEvent(event) => event.details.len(),
+            EntryKind::Feature(entry) => entry.json.len(),
             _ => 0,
         }
     }

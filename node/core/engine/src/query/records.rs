@@ -1,7 +1,8 @@
 //! Queries for records. Features use them through [`crate::service::records::RecordStore`].
 
 use routing::conversation::files::Blob;
-use routing::platform::records::{KeyRange, RecordHead};
+use routing::ids::ConversationId;
+use routing::platform::records::{KeyRange, RecordHead, RecordId};
 use runtime::error::EngineError;
 use serde::{Deserialize, Serialize};
 
@@ -37,5 +38,33 @@ impl RecordParts {
             None => Ok(None),
         };
         self.0.into_iter().map(read).collect()
+    }
+}
+
+/// Returns the version and value of each conversation's record in a collection, and omits conversations without one.
+/// A value is `None` if it was replaced while the query ran.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct RecordsOf {
+    pub(crate) collection: String,
+    pub(crate) conversations: Vec<ConversationId>,
+}
+
+impl RecordsOf {
+    pub(super) fn execute(
+        self,
+        replica: &Replica<'_>,
+    ) -> Result<Vec<(ConversationId, u64, Option<Blob>)>, EngineError> {
+        let heads = replica.with_tenant(|tenant| {
+            let head = |id| {
+                Some((
+                    id,
+                    tenant.record(&RecordId::of_conversation(self.collection.clone(), id))?,
+                ))
+            };
+            Vec::from_iter(self.conversations.iter().copied().filter_map(head))
+        })?;
+        let values = RecordParts(heads.iter().map(|(_, head)| (head.value.id, 0)).collect()).execute(replica)?;
+        let records = heads.into_iter().zip(values);
+        Ok(records.map(|((id, head), value)| (id, head.version, value)).collect())
     }
 }

@@ -6,8 +6,8 @@ pub use search::{Direction, Sort, SortKey};
 
 use protocol::access::QueueScope;
 use routing::command::ScheduleUntil;
-use routing::conversation::helpdesk::ConversationStatus;
 use routing::event::{ConversationView, Phase};
+use routing::helpdesk::ConversationStatus;
 use routing::ids::{AgentId, Channel, ConversationId, CustomerId, Millis, QueueId, Seq};
 use search::TextQuery;
 use serde::{Deserialize, Serialize};

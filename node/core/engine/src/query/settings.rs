@@ -258,3 +258,14 @@ fn policy_versions(tenant: &Tenant) -> Vec<PolicyVersionRecord> {
     };
     tenant.policies().iter().map(record).collect()
 }
+
+/// Returns the log version that the tenant's shard has enabled.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct LogVersion;
+
+impl LogVersion {
+    pub(super) fn execute(self, replica: &Replica<'_>) -> Result<u16, EngineError> {
+        replica.with_tenant(|_| ())?;
+        Ok(replica.state.read().version())
+    }
+}

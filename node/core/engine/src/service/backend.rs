@@ -230,6 +230,10 @@ impl CommandExecutor for Engine {
         Engine::command(self, tenant, key, command)
     }
 
+    fn require_version(&self, tenant: TenantId, needs: u16) -> BoxFuture<'_, Result<(), EngineError>> {
+        Engine::require_version(self, tenant, needs)
+    }
+
     fn query_any(&self, tenant: TenantId, query: AnyQuery) -> BoxFuture<'_, Result<AnyOutput, EngineError>> {
         Engine::query_any(self, tenant, query)
     }

@@ -374,8 +374,8 @@ pub fn submit(
 ) -> impl Future<Output = Result<Receipt, Problem>> {
     let (tenant, conversation) = (identity.tenant, redact_errors::named(&command));
     // Done outside the future, which would otherwise have to be large enough to hold the command.
-    let retry = reroute::may_reopen(&command).then(|| Box::new((key.clone(), command.clone())));
-    let charged = abuse::charge_command(&command).map_err(Box::new);
+    let retry = reroute::may_reopen(command.inner()).then(|| Box::new((key.clone(), command.clone())));
+    let charged = abuse::charge_command(command.inner()).map_err(Box::new);
     let applied = charged.map(|()| core.command(tenant, key, command));
     async move {
         let applied = applied.map_err(|problem| *problem)?;

@@ -1,4 +1,13 @@
-//! A replicated store of typed records for features. See [`routing::platform::records`] for how they are stored.
+//! The replicated state of features: typed records, and transactions that change them together with a core command.
+//!
+//! A record is JSON under a tenant, a collection and a key. The state holds only keys and versions
+//! ([`routing::platform::records`]). Values are compressed, encrypted and stored as rows of 64 KiB that are never
+//! overwritten. A large write stages its parts one command at a time, and its last command checks the expected versions
+//! and switches all keys at once. A reader that finds a part missing starts over. Later writes free abandoned parts and
+//! the records of erased conversations. A sink that names a `collection` runs on the leader while it is not empty.
+//!
+//! A [`Transaction`] adds a core command, transcript entries, events and the records of a [`ConversationCollection`].
+//! These need log version 2, and fail with `feature_not_enabled` until the cluster has enabled it.
 //!
 //! The store checks no permissions and writes no audit records.
 //!
@@ -13,25 +22,28 @@
 //! ```
 
 mod batch;
+mod transaction;
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use backon::{ExponentialBuilder, Retryable};
-use routing::command::{Command, IdempotencyKey};
+use routing::command::{Command, IdempotencyKey, TRANSACTIONS_VERSION};
 use routing::conversation::files::parts;
-use routing::ids::TenantId;
+use routing::ids::{ConversationId, TenantId};
 use routing::limits::FILE_PART_MAX_BYTES;
 pub use routing::platform::records::KeyRange;
-use routing::platform::records::RecordHead;
+use routing::platform::records::{RecordHead, RecordWrite};
 use runtime::error::EngineError;
 use runtime::problem::Problem;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 pub use self::batch::{Batch, Collection};
+pub use self::transaction::{ConversationCollection, Transaction};
 use crate::executor::CommandExecutor;
-use crate::query::{RecordHeads, RecordParts};
+use crate::query::{RecordHeads, RecordParts, RecordsOf};
 
 /// The number of keys that one query reads under the state's lock.
 const PAGE_RECORDS: usize = 256;
@@ -44,6 +56,11 @@ const CONFLICT_BACKOFF: ExponentialBuilder = ExponentialBuilder::new()
     .with_max_delay(Duration::from_millis(50))
     .with_max_times(19)
     .with_jitter();
+
+const _: () = assert!(
+    PAGE_RECORDS as u64 * routing::limits::CONVERSATION_RECORD_MAX_BYTES <= cluster::limits::FRAME_MAX_BYTES as u64 / 2,
+    "a page of conversations' records must fit into a frame"
+);
 
 type Heads = Vec<(String, RecordHead)>;
 
@@ -142,14 +159,40 @@ impl RecordStore {
         limit: usize,
     ) -> Result<Vec<Record<T>>, Problem> {
         let packed = Box::pin(self.list_packed(collection.name(), range, limit)).await?;
-        let decode = move |Record { key, version, value }: Record<Vec<u8>>| -> Result<Record<T>, Problem> {
-            let value = zstd::decode_all(value.as_slice()).and_then(|json| Ok(serde_json::from_slice::<T>(&json)?));
-            let value = value.map_err(|error| {
-                EngineError::Internal(format!("failed to decode `{key}` in `{}`: {error}", collection.name()))
-            })?;
-            Ok(Record { key, version, value })
-        };
+        let decode = move |record| decode(collection.name(), record);
         blocking(move || packed.into_iter().map(decode).collect()).await
+    }
+
+    /// Returns a conversation's record, or `None` if it has none.
+    ///
+    /// # Errors
+    /// See [`Self::of_conversations`].
+    pub async fn of_conversation<T: DeserializeOwned>(
+        &self,
+        collection: ConversationCollection<T>,
+        conversation: ConversationId,
+    ) -> Result<Option<Record<T>>, Problem> {
+        let mut found = self.of_conversations(collection, &[conversation]).await?;
+        Ok(found.remove(&conversation))
+    }
+
+    /// Returns the records of those `conversations` that have one. A page of a list takes one query.
+    ///
+    /// # Errors
+    /// Returns `feature_not_enabled` (409) before log version 2. Also fails if the cluster is unavailable or a stored
+    /// value is not a `T`.
+    pub async fn of_conversations<T: DeserializeOwned>(
+        &self,
+        collection: ConversationCollection<T>,
+        conversations: &[ConversationId],
+    ) -> Result<BTreeMap<ConversationId, Record<T>>, Problem> {
+        let (name, mut found) = (collection.stored_name(), BTreeMap::new());
+        for page in conversations.chunks(PAGE_RECORDS) {
+            for (id, record) in self.page_of_conversations(&name, page.to_vec()).await? {
+                found.insert(id, decode(&name, record)?);
+            }
+        }
+        Ok(found)
     }
 
     /// Returns all records in `range`.
@@ -219,16 +262,78 @@ impl RecordStore {
     ///
     /// # Errors
     /// See [`Self::commit`]. Returns `key_reused` (409) if the key belongs to a different request.
-    pub async fn commit_once(&self, batch: Batch, mut key: Option<IdempotencyKey>) -> Result<u64, Problem> {
-        let mut version = None;
-        let mut writes = blocking(move || batch.into_writes()).await?.into_iter();
-        // One command at a time, so that a routing decision never waits behind more than one part.
-        while let Some(write) = writes.next() {
-            let key = key.take_if(|_| writes.as_slice().is_empty());
-            let command = Command::WriteRecords(Box::new(write));
-            version = self.executor.command(self.tenant, key, command).await?.seq;
+    pub async fn commit_once(&self, batch: Batch, key: Option<IdempotencyKey>) -> Result<u64, Problem> {
+        let (staging, last) = blocking(move || batch.into_writes(0)).await?;
+        self.stage(staging).await?;
+        let command = Command::WriteRecords(Box::new(last));
+        let receipt = self.executor.command(self.tenant, key, command).await?;
+        receipt.seq.ok_or_else(Problem::internal)
+    }
+
+    /// Returns whether the tenant's shard has enabled the log version that transactions need.
+    ///
+    /// # Errors
+    /// Fails if the cluster is unavailable.
+    pub async fn supports_transactions(&self) -> Result<bool, Problem> {
+        match self.executor.require_version(self.tenant, TRANSACTIONS_VERSION).await {
+            Err(EngineError::NotSwitchedOn { .. }) => Ok(false),
+            result => Ok(result.map(|()| true)?),
         }
-        version.ok_or_else(Problem::internal)
+    }
+
+    /// Stages the transaction's large values, and returns the command that commits it.
+    ///
+    /// Submit it like any other: with [`crate::AppState::submit`] on behalf of a caller, or else with
+    /// [`CommandExecutor::command`]. It is rejected with `stale_version` (409) if a condition does not hold.
+    ///
+    /// # Errors
+    /// Returns `feature_not_enabled` (409) before log version 2, and `too_large` (422) if a limit is exceeded. Also fails
+    /// if the cluster is unavailable.
+    pub async fn prepare(&self, transaction: Transaction) -> Result<Command, Problem> {
+        self.executor.require_version(self.tenant, TRANSACTIONS_VERSION).await?;
+        let (staging, command) = blocking(move || transaction.into_commands()).await?;
+        self.stage(staging).await?;
+        Ok(command)
+    }
+
+    async fn stage(&self, writes: Vec<RecordWrite>) -> Result<(), EngineError> {
+        // One command at a time, so that a routing decision never waits behind more than one part.
+        for write in writes {
+            let command = Command::WriteRecords(Box::new(write));
+            self.executor.command(self.tenant, None, command).await?;
+        }
+        Ok(())
+    }
+
+    async fn page_of_conversations(
+        &self,
+        collection: &str,
+        mut conversations: Vec<ConversationId>,
+    ) -> Result<Vec<(ConversationId, Record<Vec<u8>>)>, EngineError> {
+        let mut records = Vec::new();
+        for _ in 0..READ_ATTEMPTS {
+            let query = RecordsOf {
+                collection: collection.to_owned(),
+                conversations: std::mem::take(&mut conversations),
+            };
+            for (id, version, value) in self.executor.query(self.tenant, query).await? {
+                let Some(value) = value else {
+                    conversations.push(id);
+                    continue;
+                };
+                let (key, value) = (id.to_string(), value.0.to_vec());
+                records.push((id, Record { key, version, value }));
+            }
+            if conversations.is_empty() {
+                return Ok(records);
+            }
+        }
+        Err(self.unreadable(collection))
+    }
+
+    fn unreadable(&self, collection: &str) -> EngineError {
+        tracing::warn!(tenant = %self.tenant, collection, "a record changes faster than it can be read, or is missing");
+        EngineError::Overloaded { retry_after_ms: 1_000 }
     }
 
     async fn heads(&self, collection: &str, range: KeyRange, limit: usize) -> Result<(u64, Heads), EngineError> {
@@ -266,8 +371,7 @@ impl RecordStore {
                 return Ok(records);
             }
         }
-        tracing::warn!(tenant = %self.tenant, collection, "a record changes faster than it can be read, or is missing");
-        Err(EngineError::Overloaded { retry_after_ms: 1_000 })
+        Err(self.unreadable(collection))
     }
 
     /// Returns the compressed values of `heads`, up to the first one that no longer exists.
@@ -301,6 +405,14 @@ impl RecordStore {
     }
 }
 
+fn decode<T: DeserializeOwned>(collection: &str, packed: Record<Vec<u8>>) -> Result<Record<T>, Problem> {
+    let Record { key, version, value } = packed;
+    let value = zstd::decode_all(value.as_slice()).and_then(|json| Ok(serde_json::from_slice::<T>(&json)?));
+    let value =
+        value.map_err(|error| EngineError::Internal(format!("failed to decode `{key}` in `{collection}`: {error}")))?;
+    Ok(Record { key, version, value })
+}
+
 /// Runs `attempt` again while it fails with `stale_version`, up to 20 times in all.
 ///
 /// # Errors
@@ -311,7 +423,8 @@ pub async fn retry_on_conflict<T, F: Future<Output = Result<T, Problem>>>(
     attempt.retry(CONFLICT_BACKOFF).when(is_conflict).await
 }
 
-fn is_conflict(problem: &Problem) -> bool {
+/// Returns whether a write failed because one of its conditions does not hold.
+pub fn is_conflict(problem: &Problem) -> bool {
     problem.code == "stale_version"
 }
 

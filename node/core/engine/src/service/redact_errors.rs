@@ -89,6 +89,22 @@ fn about(kind: &AgentItemKind) -> Option<ConversationId> {
 /// whether a conversation exists.
 pub fn named(command: &Command) -> Option<ConversationId> {
     match command {
+        Command::Transaction(transaction) => {
+            let of_entry = || transaction.entries.first().map(|(id, _)| *id);
+            let of_record = || {
+                transaction
+                    .records
+                    .parts
+                    .iter()
+                    .find_map(|part| part.value.conversation)
+            };
+            transaction
+                .command
+                .as_ref()
+                .and_then(named)
+                .or_else(of_entry)
+                .or_else(of_record)
+        }
         Command::PostMessage { conversation, .. }
         | Command::PostNote { conversation, .. }
         | Command::MarkRead { conversation, .. }

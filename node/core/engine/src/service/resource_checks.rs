@@ -65,7 +65,7 @@ pub fn check<'a>(
         check_bots(state, by.tenant, changes).await?;
         check_calendars(state, by.tenant, changes).await?;
         check_destinations(state, changes)?;
-        event_types::check(changes)?;
+        event_types::check(state.extension(), changes)?;
         secret_hosts::check(state, by.tenant, changes).await?;
         check_templates(state, by.tenant, changes).await?;
         check_inbound_secrets(state, by.tenant, changes).await?;

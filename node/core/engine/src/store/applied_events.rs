@@ -45,7 +45,7 @@ pub struct EventFeed {
 #[derive(Default)]
 struct Inner {
     pending: Mutex<Pending>,
-    come: Notify,
+    arrived: Notify,
     checkpoint_written: Notify,
 }
 
@@ -82,7 +82,7 @@ impl EventFeed {
             }));
         }
         drop(pending);
-        self.inner.come.notify_one();
+        self.inner.arrived.notify_one();
     }
 
     /// Queues a marker behind all events published so far. When the marker arrives, the tenant's queue manager knows
@@ -109,7 +109,7 @@ impl EventFeed {
             }));
         }
         drop(pending);
-        self.inner.come.notify_one();
+        self.inner.arrived.notify_one();
     }
 
     /// Signals that one of the tenant's checkpoints, such as a webhook's position in the event feed, is being written.
@@ -140,7 +140,7 @@ impl EventFeed {
         pending.batches.clear();
         pending.start_again = pending.open;
         drop(pending);
-        self.inner.come.notify_one();
+        self.inner.arrived.notify_one();
     }
 
     /// Starts buffering events for the reader.
@@ -170,7 +170,7 @@ impl EventFeed {
     /// Waits until an update is available and returns all pending batches, or a request to restart.
     pub async fn take(&self) -> EventFeedUpdate {
         loop {
-            let come = self.inner.come.notified();
+            let arrived = self.inner.arrived.notified();
             {
                 let mut pending = self.inner.pending.lock();
                 if std::mem::take(&mut pending.start_again) {
@@ -180,7 +180,7 @@ impl EventFeed {
                     return EventFeedUpdate::Batches(pending.batches.drain(..).collect());
                 }
             }
-            come.await;
+            arrived.await;
         }
     }
 }

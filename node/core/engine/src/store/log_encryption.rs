@@ -127,6 +127,13 @@ impl Content<'_> {
 /// Visits a command's contents in the order of their events. This list is part of the data format. Text that it omits
 /// is encrypted with the head, and again for its row.
 fn for_each_content(command: &mut Command, mut visit: impl FnMut(Content<'_>)) {
+    let command = match command {
+        Command::Transaction(transaction) => match &mut transaction.command {
+            Some(command) => command,
+            None => return,
+        },
+        command => command,
+    };
     match command {
         Command::AppendFile { content, .. } => return visit(Content::File(content)),
         Command::StoreFile(file) => return visit(Content::File(&mut file.content)),

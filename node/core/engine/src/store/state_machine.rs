@@ -165,7 +165,7 @@ impl StateMachine for ShardStateMachine {
                     .any(|change| policy::resources::defines_access(&change.resource)),
                 _ => false,
             };
-            if matches!(envelope.command, Command::Checkpoint { .. }) {
+            if matches!(envelope.command.inner(), Command::Checkpoint { .. }) {
                 self.feed.checkpointed(envelope.tenant);
             }
             let first = events.len();
@@ -264,7 +264,7 @@ fn rows_reusing(
     state: &State,
     encryptor: &mut Encryptor,
 ) -> Vec<Row> {
-    if events.iter().any(|told| told.event == Event::KeysChanged) {
+    if events.iter().any(|emitted| emitted.event == Event::KeysChanged) {
         encryptor.keys_changed();
     }
     let mut writing = RowWriter {
@@ -587,7 +587,7 @@ impl RowWriter<'_> {
     /// Writes ratings, survey answers and orders.
     fn feedback(&mut self, events: &[TenantEvent]) {
         // A rating has two events. The transcript entry has the comment, and `Event::Rated` has the agent.
-        let mut entries = events.iter().filter_map(|told| match &told.event {
+        let mut entries = events.iter().filter_map(|emitted| match &emitted.event {
             Event::Entry(Entry {
                 seq,
                 kind: EntryKind::Rated { comment, .. },
@@ -695,6 +695,10 @@ impl RowWriter<'_> {
                     None => KeyPath::customer(self.state.tenant(tenant)?.keys().customer(&event.customer)),
                 };
                 self.encrypt(tenant, key, &event)
+            }
+            (FeedItem::Feature(event), _) => {
+                let key = event.conversation.map_or_else(KeyPath::records, KeyPath::conversation);
+                self.encrypt(tenant, key, &std::mem::take(&mut Arc::make_mut(event).json))
             }
             (FeedItem::Survey { conversation } | FeedItem::Order { conversation }, Event::Customer(fact)) => {
                 self.encrypt(tenant, KeyPath::conversation(*conversation), fact)

@@ -578,8 +578,8 @@ mod tests {
     #[test]
     fn plain_rows_round_trip_and_malformed_rows_are_rejected() {
         let decryptor = Decryptor::new(Arc::default());
-        let said = "good day".to_owned();
-        assert_eq!(decryptor.open::<String>(&plain(&said)).unwrap(), Some(said));
+        let text = "good day".to_owned();
+        assert_eq!(decryptor.open::<String>(&plain(&text)).unwrap(), Some(text));
         for row in [&[9, 9, 9][..], &[0, 9, 0, 0, 0, 0, 1], &[0, 3, 1]] {
             assert!(decryptor.open::<String>(row).is_err());
         }

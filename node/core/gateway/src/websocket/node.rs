@@ -122,6 +122,10 @@ impl CommandExecutor for NodeBackend {
         self.engine.command(tenant, key, command)
     }
 
+    fn require_version(&self, tenant: TenantId, needs: u16) -> BoxFuture<'_, Result<(), EngineError>> {
+        self.engine.require_version(tenant, needs)
+    }
+
     fn query_any(&self, tenant: TenantId, query: AnyQuery) -> BoxFuture<'_, Result<AnyOutput, EngineError>> {
         self.engine.query_any(tenant, query)
     }

@@ -9,8 +9,8 @@ use rand::{Rng, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use routing::command::{Author, Body, COMMAND_SCHEMA, Command, Envelope, Principal, Timer};
 use routing::conditions::{Condition, Field, Operator};
-use routing::conversation::helpdesk::{ConversationStatus, Editor, StatusChange, Update};
 use routing::event::{ConversationView, EntryKind, Event};
+use routing::helpdesk::{ConversationStatus, Editor, StatusChange, Update};
 use routing::ids::{AgentId, CalendarId, Channel, ConversationId, CustomerId, Millis, QueueId, TenantId};
 use routing::settings::{
     AgentSettings, CalendarException, CalendarSettings, Classification, Membership, Policy, QueueSettings, SlaPolicy,

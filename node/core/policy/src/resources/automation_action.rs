@@ -1,6 +1,6 @@
 use protocol::attribute::Attribute;
 use protocol::messaging::FilledTemplate;
-use routing::conversation::helpdesk::ConversationStatus;
+use routing::helpdesk::ConversationStatus;
 use routing::ids::{AgentId, QueueId};
 use routing::settings::resources::Needed;
 use serde::{Deserialize, Serialize};

@@ -1,6 +1,6 @@
 use protocol::access::Permission;
 use routing::conditions::{Conditions, Field, Usage};
-use routing::conversation::helpdesk::ConversationStatus;
+use routing::helpdesk::ConversationStatus;
 use routing::ids::CalendarId;
 use routing::platform::automation::{ElapsedSince, RULE_KIND};
 use routing::settings::resources::Needed;

@@ -1,7 +1,7 @@
 use std::borrow::Cow;
 
 use routing::command::Value;
-use routing::conversation::helpdesk::CONVERSATION_FIELD_KIND;
+use routing::helpdesk::CONVERSATION_FIELD_KIND;
 use serde::{Deserialize, Serialize};
 use utoipa::openapi::{RefOr, Schema};
 use utoipa::{PartialSchema, ToSchema};

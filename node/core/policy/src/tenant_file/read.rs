@@ -4,7 +4,7 @@
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 
-use routing::conversation::helpdesk::{CONVERSATION_FIELD_KIND, FIELD_NAME_MAX_BYTES};
+use routing::helpdesk::{CONVERSATION_FIELD_KIND, FIELD_NAME_MAX_BYTES};
 use routing::ids::{AgentId, CalendarId, QueueId, SkillName};
 use routing::limits::{AGENTS_MAX, CALENDARS_MAX, QUEUES_MAX, RESOURCES_MAX, RULES_MAX, SKILLS_MAX, SLAS_MAX};
 use routing::rejection::Rejection;

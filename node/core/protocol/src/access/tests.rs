@@ -41,7 +41,7 @@ fn view(phase: Phase, agent: Option<AgentId>) -> ConversationView {
         outcome: None,
         served_ms: 0,
         number: 1,
-        status: routing::conversation::helpdesk::ConversationStatus::Open,
+        status: routing::helpdesk::ConversationStatus::Open,
         customer_phase: match phase {
             Phase::Offered => Phase::Waiting,
             Phase::WrapUp => Phase::Closed,

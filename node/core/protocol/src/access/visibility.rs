@@ -9,8 +9,8 @@ use std::sync::Arc;
 
 use routing::command::{Author, Principal, Reader, Value};
 use routing::conversation::features::Features;
-use routing::conversation::helpdesk::ConversationStatus;
 use routing::event::{ConversationView, Entry, EntryKind, Phase, UnassignReason};
+use routing::helpdesk::ConversationStatus;
 use routing::ids::{AgentId, Epoch, Seq};
 
 use super::{Identity, for_customers, owns, role_in};
@@ -59,6 +59,7 @@ pub fn changes_assignee(kind: &EntryKind) -> bool {
             | EntryKind::Email { .. }
             | EntryKind::ChannelEvent(_)
             | EntryKind::DownloadFailed { .. }
+            | EntryKind::Feature(_)
             | EntryKind::Redacted { .. }
             | EntryKind::ExternalParticipant { .. }
     )

@@ -107,7 +107,7 @@ impl Identity {
     ///
     /// # Errors
     /// Returns [`Denied::Forbidden`] if a name in `supplied` has a prefix that the caller may not use, and
-    /// [`Denied::ReservedAttribute`] if the caller or their token may not write a name.
+    /// [`Denied::ReservedAttribute`] if the caller may not write a name.
     pub fn attributes(&self, supplied: BTreeMap<String, Value>) -> Result<BTreeMap<String, Value>, Denied> {
         let mut all = BTreeMap::new();
         for (name, value) in supplied {
@@ -116,9 +116,12 @@ impl Identity {
             all.insert(name, value);
         }
         for (name, value) in self.signed.iter() {
-            let name = format!("{TOKEN}{name}");
-            reserved::check(Writer::Token, &name)?;
-            all.insert(name, value.clone());
+            let mut stored = format!("{TOKEN}{name}");
+            // Refusing the claim would lock out every customer of a tenant whose tokens had it in 1.0.
+            if reserved::check(Writer::Token, &stored).is_err() {
+                stored = format!("{}{name}", reserved::RENAMED_CLAIMS);
+            }
+            all.insert(stored, value.clone());
         }
         Ok(all)
     }

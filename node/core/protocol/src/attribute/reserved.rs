@@ -12,8 +12,8 @@
 mod tests;
 
 use routing::command::{STAFF_ATTRIBUTES, TOKEN_ATTRIBUTES};
-use routing::conditions;
-use routing::conversation::{channels, chat, helpdesk, turn};
+use routing::conversation::{channels, chat, turn};
+use routing::{conditions, helpdesk};
 
 use self::Writer::{ApiKey, Bot, Customer, Import, Staff, Token};
 
@@ -83,6 +83,7 @@ table! {
             "The conversation's custom fields, which the API returns as `fields`.";
         SUMMARY = "staff.summary", TRUSTED, HIDDEN, "The agent's wrap-up notes.";
         SUBJECT = channels::SUBJECT, ANYONE, HIDDEN, "The subject of the conversation and of its emails.";
+        RENAMED_CLAIMS = "token.claim_", &[Token], SHOWN, "A signed token's claim whose own name is reserved.";
     }
     "Contacts" {
         NAME = "name", ANYONE, SHOWN, "The customer's name.";

@@ -144,8 +144,14 @@ fn every_server_frame_has_a_matching_schema() {
 fn every_event_type_has_a_matching_schema() {
     let (mut validator, webhooks) = (Validator::new(), &openapi_document()["webhooks"]);
     assert!(webhooks["conversation.message"].is_object() && webhooks["policy.changed"].is_object());
-    assert!(webhooks.as_object().unwrap().keys().eq(&EventPayload::types()));
-    for (kind, _) in members(webhooks) {
+    // A name that two features use, or a feature and the core, would appear only once in the document.
+    let of_features = super::features()
+        .into_iter()
+        .flat_map(|feature| feature.history_types());
+    let mut all = Vec::from_iter(of_features.map(|it| it.event_type()).chain(EventPayload::types()));
+    all.sort();
+    assert_eq!(Vec::from_iter(webhooks.as_object().unwrap().keys().cloned()), all);
+    for kind in &EventPayload::types() {
         for mut event in samples(event_schema(kind)) {
             let parse =
                 |kind: &str| serde_json::from_value::<EventPayload>(json!({"type": kind, "data": event["data"]}));

@@ -79,9 +79,10 @@ async fn an_api_key_starts_a_conversation_only_with_the_attributes_that_it_may_w
 async fn a_signed_token_cannot_make_a_chat_pass_for_a_call() {
     let rig = crate::tests::rig().await;
     for name in ["telephone_line", "voice_bridge"] {
-        let token = customer_with_attributes("kai", json!({ name: "main" }));
-        let refused = rig.post("/v1/conversations", &token, json!({})).await;
-        assert_eq!(refused.problem(), RESERVED, "{name}");
+        let token = customer_with_attributes(name, json!({ name: "main" }));
+        let started = rig.post("/v1/conversations", &token, json!({})).await.ok();
+        let id = started["receipt"]["conversation"].as_str().unwrap();
+        assert_eq!(stored(&rig, id).await, json!({ format!("token.claim_{name}"): "main" }));
     }
     let token = customer_with_attributes("kai", json!({ "churn_risk": 80, "campaign": "spring" }));
     let started = rig.post("/v1/conversations", &token, json!({})).await.ok();

@@ -9,7 +9,7 @@ use policy::calendars::BusinessClock;
 use policy::resources::{AutomationRule, AutomationTrigger, Resource};
 use protocol::access::Permission;
 use routing::conditions::Field;
-use routing::conversation::helpdesk::StatusChange;
+use routing::helpdesk::StatusChange;
 use routing::ids::{ConversationId, Millis, TenantId};
 use routing::platform::automation::{ActionError, Cursor, Operation};
 use runtime::problem::Problem;

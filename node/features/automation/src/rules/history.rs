@@ -3,8 +3,8 @@
 use policy::calendars::BusinessClock;
 use policy::resources::AutomationTrigger;
 use routing::command::Author;
-use routing::conversation::helpdesk::{ConversationStatus as Status, FieldChange};
 use routing::event::{ConversationChange as Change, ConversationView, Entry, EntryKind};
+use routing::helpdesk::{ConversationStatus as Status, FieldChange};
 use routing::ids::{AgentId, Millis, QueueId};
 use routing::platform::automation::ElapsedSince;
 use routing::settings::Policy;

@@ -10,7 +10,7 @@ use policy::resources::{AutomationAction, Macro};
 use protocol::access::{Action, permit, permit_on};
 use protocol::conversation::Conversation;
 use routing::command::Command;
-use routing::conversation::helpdesk::Editor;
+use routing::helpdesk::Editor;
 use routing::ids::ConversationId;
 use routing::platform::automation::{AutomationCommand, MacroRun, Plan, Step};
 use runtime::problem::Problem;

@@ -9,7 +9,7 @@ use policy::resources::{ContactSegment, ProactiveMessage, Widget};
 use protocol::access::Identity;
 use routing::command::{TOKEN_ATTRIBUTES, Value};
 use routing::conditions::{COMPANY, Conditions, Facts};
-use routing::conversation::helpdesk::FIELD_ATTRIBUTES;
+use routing::helpdesk::FIELD_ATTRIBUTES;
 use routing::ids::{CustomerId, TenantId};
 use runtime::problem::Problem;
 

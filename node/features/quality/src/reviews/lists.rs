@@ -10,7 +10,7 @@ use engine::{AppState, Reply, routes};
 use futures::future::try_join_all;
 use protocol::access::{Identity, Permission};
 use routing::conditions::{Condition, Conditions, Field, Operator};
-use routing::conversation::helpdesk::ConversationStatus;
+use routing::helpdesk::ConversationStatus;
 use routing::ids::{AgentId, ConversationId};
 use runtime::problem::Problem;
 use serde::{Deserialize, Serialize};

@@ -41,6 +41,7 @@ impl Fixture {
             Arc::new(files::FilesFeature::new(&settings::blank().files).unwrap()),
             Arc::new(channels::ChannelsFeature::default()),
             Arc::new(knowledge::KnowledgeFeature::default()),
+            Arc::new(crate::KpiFeature),
             Arc::new(crate::ReportsFeature),
         ])
         .await;

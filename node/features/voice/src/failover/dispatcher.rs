@@ -26,7 +26,7 @@ use serde::Serialize;
 use super::liveness::Liveness;
 use super::{ASSIGNMENTS, Assignment, Assignments};
 use crate::bridges::{self, BRIDGES, BridgeRecord, BridgeState, OWNER, line_key};
-use crate::calls::{ON_HOLD, stage, string_attribute};
+use crate::calls::{ON_HOLD, ownership, stage, string_attribute};
 
 /// The reason in [`OWNER`] for a call that had no bridge before.
 const ASSIGNED: &str = "assigned";
@@ -146,7 +146,7 @@ impl Line<'_> {
             .filter_map(|call| Some((self.liveness.successor(bridges::owner(call))?, call.clone())));
         let moves: Vec<_> = moves.take(ROUND_MAX).collect();
         for (instance, call) in moves {
-            self.assign(&call, &instance).await;
+            self.assign(&call, &instance).await?;
             self.refresh(call.conversation);
         }
         self.publish().await?;
@@ -167,31 +167,33 @@ impl Line<'_> {
     }
 
     /// Makes `instance` the owner of a call. After a failure, the next round tries again.
-    async fn assign(&self, call: &ConversationView, instance: &str) {
+    async fn assign(&self, call: &ConversationView, instance: &str) -> Result<(), Problem> {
         let (conversation, was_owned) = (call.conversation, bridges::owner(call).is_some());
         let owner = format!("{instance} {}", if was_owned { RECOVERED } else { ASSIGNED });
         // A caller on hold would not be dialed.
         let attributes = [(OWNER.to_owned(), Some(Value::Text(owner))), (ON_HOLD.to_owned(), None)].into();
-        let mut commands = vec![Command::SetAttributes {
+        let command = Command::SetAttributes {
             conversation,
             attributes,
-        }];
+        };
+        let (leader, tenant) = (&self.subscription.leader, self.subscription.tenant);
+        let mut commands = vec![ownership::with_owner(self.state, tenant, (conversation, instance), command).await?];
         let awaits_callback = call.callback.is_some() && matches!(stage(call), CallStage::Wait | CallStage::Release);
         if was_owned && !awaits_callback {
             let (by, body) = (Principal::Admin("kaiwa".to_owned()), Text::plain(CUT_OFF_NOTE).into());
             commands.push(Command::PostNote { conversation, by, body });
         }
         // Proposed on this node only, so that a deposed leader cannot move a call.
-        let (leader, tenant) = (&self.subscription.leader, self.subscription.tenant);
         for command in commands {
             let result = leader
                 .try_propose(tenant, Lane::Decision, &command, PROPOSE_TIMEOUT)
                 .await;
             if !matches!(result, Ok(Ok(_))) {
                 tracing::warn!(%tenant, %conversation, ?result, "failed to assign a call to a bridge");
-                return;
+                break;
             }
         }
+        Ok(())
     }
 
     /// Updates the record from which bridges learn of their calls.

@@ -197,6 +197,7 @@ pub(super) async fn load_line(state: &AppState, tenant: TenantId, name: &str) ->
         settings: settings
             .filter(|line| line.outbound.is_some())
             .ok_or_else(unavailable)?,
+        fence: None,
     })
 }
 

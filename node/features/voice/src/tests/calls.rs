@@ -11,8 +11,8 @@ use axum::{Json, Router};
 use serde_json::{Value, json};
 use testing::{AIKO, OTHER_TENANT, OWN_TENANT, TestNode, TestResponse, agent, customer, supervisor};
 
-async fn set(rig: &TestNode, path: &str, said: Value) {
-    rig.admin("PUT", &format!("/v1/admin/tenants/{OWN_TENANT}/{path}"), Some(said))
+async fn set(rig: &TestNode, path: &str, body: Value) {
+    rig.admin("PUT", &format!("/v1/admin/tenants/{OWN_TENANT}/{path}"), Some(body))
         .await
         .ok();
 }
@@ -45,11 +45,11 @@ async fn rig() -> TestNode {
     rig
 }
 
-async fn report(rig: &TestNode, said: Value) -> Value {
+async fn report(rig: &TestNode, body: Value) -> Value {
     rig.post(
         &format!("/v1/voice-lines/{OWN_TENANT}/main/calls"),
         &secret("main"),
-        said,
+        body,
     )
     .await
     .ok()
@@ -270,7 +270,7 @@ async fn recording_and_transcript_are_stored_once_and_can_be_emailed() {
             .await
             .text;
         assert_eq!(
-            ["a teapot", "call-5.wav"].map(|said| text.matches(said).count()),
+            ["a teapot", "call-5.wav"].map(|body| text.matches(body).count()),
             [1, 1],
             "{text}"
         );
@@ -333,5 +333,55 @@ async fn a_blocked_callback_number_is_not_dialed() {
         rig.post(&path, &supervisor(), json!({"contact": typed})).await.ok();
         let plan = report(&rig, json!({"call": "1", "conversation": id, "caller": "up"})).await;
         assert_eq!(plan["callback"].as_str(), dialed, "{typed}");
+    }
+}
+
+/// Returns the command with which the leader gives a call to the bridge `second`.
+async fn takeover(rig: &TestNode, id: &str) -> routing::command::Command {
+    let (conversation, owner) = (id.parse().unwrap(), "second recovered".to_owned());
+    let owner = Some(routing::command::Value::Text(owner));
+    let command = routing::command::Command::SetAttributes {
+        conversation,
+        attributes: [(crate::bridges::OWNER.to_owned(), owner)].into(),
+    };
+    let command = crate::calls::ownership::with_owner(&rig.state, OWN_TENANT, (conversation, "second"), command);
+    command.await.unwrap()
+}
+
+#[tokio::test]
+async fn a_report_that_a_takeover_overtakes_is_rejected_by_the_state() {
+    // The call may have begun before the upgrade was finalized, and then has no record.
+    for version_at_start in [None, Some(1)] {
+        let rig = rig().await;
+        *rig.node.older_version.lock() = version_at_start;
+        let start = json!({"call": "1", "bridge": "first", "from": "09011110001", "caller": "up"});
+        let id = report(&rig, start).await["conversation"].as_str().unwrap().to_owned();
+        *rig.node.older_version.lock() = None;
+        let hang_up = |bridge| json!({"call": "1", "bridge": bridge, "conversation": id, "caller": "hung_up"});
+        let phase = async || rig.get(&format!("/v1/conversations/{id}"), &supervisor()).await.ok()["phase"].take();
+        assert_eq!(report(&rig, hang_up("second")).await["fenced"], true);
+
+        let command = takeover(&rig, &id).await;
+        *rig.node.overtaking_command.lock() = Some(command);
+        assert_eq!(report(&rig, hang_up("first")).await["fenced"], true);
+        assert_eq!(phase().await, "waiting");
+        assert_ne!(report(&rig, hang_up("second")).await["fenced"], true);
+        assert_eq!(phase().await, "closed");
+    }
+}
+
+#[tokio::test]
+async fn calls_change_owners_before_the_upgrade_is_finalized() {
+    let rig = rig().await;
+    *rig.node.older_version.lock() = Some(1);
+    let (id, _) = answered(&rig).await;
+    rig.run(OWN_TENANT, takeover(&rig, &id).await);
+    for (bridge, is_fenced) in [("", true), ("second", false)] {
+        let plan = report(
+            &rig,
+            json!({"call": "1", "bridge": bridge, "conversation": id, "caller": "up"}),
+        )
+        .await;
+        assert_eq!(plan["fenced"] == true, is_fenced, "{plan}");
     }
 }

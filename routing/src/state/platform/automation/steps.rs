@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 
 use crate::command::{Author, Body, Principal, Value};
 use crate::conversation::channels::AUTOMATIC;
-use crate::conversation::helpdesk::Editor;
 use crate::event::{EntryKind, Receipt};
+use crate::helpdesk::Editor;
 use crate::ids::{ConversationId, CustomerId, Seq};
 use crate::limits;
 use crate::platform::automation::{

@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 use serde::{Deserialize, Serialize};
 
 use super::{Alarm, Conversation, Stage};
-use crate::conversation::helpdesk::ConversationStatus;
 use crate::event::{CloseOutcome, Phase};
+use crate::helpdesk::ConversationStatus;
 use crate::ids::{AgentId, ConversationId, Millis, Seq};
 use crate::state::report::Closure;
 use crate::state::rows::sparse_box::{SparseBox, impl_shared_default};

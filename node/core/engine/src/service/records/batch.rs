@@ -69,8 +69,11 @@ pub struct Batch {
 impl Batch {
     /// Requires that a record has `version`. 0 requires that it does not exist.
     pub fn expect<T>(&mut self, collection: Collection<T>, key: &str, version: u64) -> &mut Self {
-        self.conditions
-            .push(RecordCondition::Version(collection.id(key), version));
+        self.expect_id(collection.id(key), version)
+    }
+
+    pub(super) fn expect_id(&mut self, id: RecordId, version: u64) -> &mut Self {
+        self.conditions.push(RecordCondition::Version(id, version));
         self
     }
 
@@ -99,7 +102,11 @@ impl Batch {
 
     /// Deletes a record if it exists.
     pub fn delete<T>(&mut self, collection: Collection<T>, key: &str) -> &mut Self {
-        self.changes.push((collection.id(key), None));
+        self.delete_id(collection.id(key))
+    }
+
+    pub(super) fn delete_id(&mut self, id: RecordId) -> &mut Self {
+        self.changes.push((id, None));
         self
     }
 
@@ -109,14 +116,20 @@ impl Batch {
         self
     }
 
-    fn add(&mut self, id: RecordId, value: &impl Serialize, conversation: Option<ConversationId>) -> &mut Self {
+    pub(super) fn add(
+        &mut self,
+        id: RecordId,
+        value: &impl Serialize,
+        conversation: Option<ConversationId>,
+    ) -> &mut Self {
         let json = serde_json::to_vec(value);
         self.changes.push((id, Some(Put { json, conversation })));
         self
     }
 
-    /// Compresses the values and returns the commands to commit in order. Only the last one changes records.
-    pub(super) fn into_writes(self) -> Result<Vec<RecordWrite>, Problem> {
+    /// Compresses the values and returns the writes that only stage parts, and the one that then changes the records.
+    /// The latter leaves room for `other_bytes` in its command.
+    pub(super) fn into_writes(self, other_bytes: usize) -> Result<(Vec<RecordWrite>, RecordWrite), Problem> {
         let (mut writes, mut open, mut filled) = (Vec::new(), RecordWrite::default(), 0);
         let mut reserve = |open: &mut RecordWrite, bytes: usize| {
             if filled > 0 && filled + bytes > COMMAND_FILL_BYTES {
@@ -134,10 +147,12 @@ impl Batch {
                 open.parts.push(part);
             }
         }
-        reserve(&mut open, cluster::codec::encode(&(&self.conditions, &changes)).len());
+        reserve(
+            &mut open,
+            cluster::codec::encode(&(&self.conditions, &changes)).len() + other_bytes,
+        );
         (open.conditions, open.changes, open.feedback) = (self.conditions, changes, self.feedback);
-        writes.push(open);
-        Ok(writes)
+        Ok((writes, open))
     }
 }
 

@@ -5,12 +5,12 @@ use routing::settings::resources::ResourceChange;
 use runtime::problem::Problem;
 
 use super::{changed, locate};
-use crate::feed::check_type_filter;
+use crate::feed::FeatureEventTypes;
 
 /// Selects no events, for a webhook that receives only the calls of automation rules and macros.
 const AUTOMATION_ONLY: &str = "automation";
 
-pub(super) fn check(changes: &[ResourceChange]) -> Result<(), Problem> {
+pub(super) fn check(known: &FeatureEventTypes, changes: &[ResourceChange]) -> Result<(), Problem> {
     let webhooks = changed::<Webhook>(changes)
         .into_iter()
         .filter_map(|(name, webhook)| Some((Webhook::KIND, name, webhook?.types)));
@@ -22,7 +22,7 @@ pub(super) fn check(changes: &[ResourceChange]) -> Result<(), Problem> {
         if let Err(detail) = types
             .iter()
             .filter(is_filter)
-            .try_for_each(|wanted| check_type_filter(wanted))
+            .try_for_each(|wanted| known.check_filter(wanted))
         {
             let problem = Problem::unprocessable("invalid_value", detail);
             return Err(locate(problem, changes, kind, &name, "/types"));

@@ -111,6 +111,31 @@ impl Fixture {
 }
 
 #[test]
+fn a_transaction_is_encrypted_and_its_message_reuses_the_ciphertext() {
+    let mut fixture = Fixture::new();
+    let entry = routing::platform::feature_history::FeatureEntry {
+        kind: "test".to_owned(),
+        audience: crate::feature::Audience::Staff,
+        json: format!(r#"{{"text":"{TEXT}"}}"#),
+    };
+    let transaction = Command::Transaction(Box::new(routing::command::Transaction {
+        command: Some(message()),
+        entries: vec![(CHAT, entry)],
+        ..Default::default()
+    }));
+    assert!(log_encryption::is_confidential(&transaction));
+    let command = fixture.encrypt(None, transaction);
+    let (_, rows) = fixture.append(&command);
+    let entries = rows.into_iter().filter(|row| row.table == ENTRIES);
+    let entries = Vec::from_iter(entries.filter_map(|row| row.value));
+    assert!(entries[0].ends_with(&command[command.len() - TEXT.len() - TAG_BYTES..]));
+    assert!(!contains(&entries[1], TEXT.as_bytes()));
+    fixture.erase();
+    assert_eq!(fixture.decryptor().open::<Entry>(&entries[1]).unwrap(), None);
+    fixture.assert_replays();
+}
+
+#[test]
 fn a_row_reuses_the_ciphertext_of_the_log_and_is_destroyed_by_erasure() {
     let mut fixture = Fixture::new();
     let command = fixture.encrypt(None, message());

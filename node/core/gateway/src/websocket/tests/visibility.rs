@@ -6,8 +6,8 @@ use std::sync::Arc;
 use protocol::access::Viewer;
 use protocol::frames::TranscriptEntry;
 use routing::command::{Author, Body, Command, Principal, Reader, Role};
-use routing::conversation::helpdesk::{Editor, Update};
 use routing::event::{ConversationView, Entry, EntryKind, Phase, UnassignReason};
+use routing::helpdesk::{Editor, Update};
 use routing::ids::{AgentId, ConversationId, Epoch};
 use serde_json::{Value, json};
 

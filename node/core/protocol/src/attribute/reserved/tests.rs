@@ -23,7 +23,7 @@ remove it. Any other write has this result:
 | Source | Result |
 |---|---|
 | A request of a member of staff or an API key | It fails with `reserved_attribute`. Sending the current value again is allowed. |
-| A claim of a signed token | Starting a conversation and checking availability fail with `reserved_attribute`. |
+| A claim of a signed token | The claim is stored with the prefix `claim_`, so `recording` becomes `token.claim_recording`. |
 | A flow | It cannot be saved. A flow that was saved earlier skips the attribute, logs a warning and, in a chat, leaves an internal note. |
 | A webhook bot | The attribute is skipped, with an internal note. |
 | A campaign's variable | It fills the message, but is not stored as an attribute. |

@@ -194,7 +194,7 @@ async fn a_node_without_a_replica_takes_calls_while_an_upgrade_is_half_finalized
         bridge_url = "http://127.0.0.1:9"
     "#;
     let environment = [
-        ("FAILPOINTS", "versions::enable=1*off->return"),
+        ("FAILPOINTS", "versions::enable=return"),
         ("KAIWA_EGRESS__ALLOW", "127.0.0.0/8"),
     ];
     let nodes = Nodes::with_tenant_in(4, &format!("{}{LINE}", super::real_nodes::PLAIN), &environment).await;
@@ -216,12 +216,15 @@ async fn a_node_without_a_replica_takes_calls_while_an_upgrade_is_half_finalized
         assert_eq!(plan["stage"], "wait", "{plan}");
         let hang_up = json!({"call": call, "bridge": "a", "conversation": plan["conversation"], "caller": "hung_up"});
         assert_eq!(report(hang_up).await["stage"], "over");
-        let off = json!({"actions": "off"});
-        let cleared = nodes
-            .cluster
-            .admin(2, Method::PUT, "/v1/admin/failpoints/versions::enable", Some(&off));
-        cleared.await.unwrap();
-        nodes.cluster.kaiwa(2, &["cluster", "upgrade"]).await.unwrap();
+        for node in 1..=4 {
+            let (path, off) = ("/v1/admin/failpoints/versions::enable", json!({"actions": "off"}));
+            nodes.cluster.admin(node, Method::PUT, path, Some(&off)).await.unwrap();
+        }
+        // The cluster completes the upgrade without waiting for an operator or for its timer.
+        let until = Instant::now() + 2 * TIMEOUT;
+        while version_of(1).await != 2 {
+            assert!(Instant::now() < until, "the tenant's shard stays at version 1");
+            tokio::time::sleep(std::time::Duration::from_millis(50)).await;
+        }
     }
-    assert_eq!(version_of(1).await, 2);
 }

@@ -3,7 +3,8 @@
 //! Every node polls its peers periodically. Once all members confirm that they support a version, a shard's leader can
 //! enable it by writing a log entry in that version. An operator can request this. It also happens automatically after
 //! all nodes have supported the version for [`crate::config::Config::auto_upgrade_after`]. A new cluster enables the newest
-//! version as soon as it is created.
+//! version as soon as it is created. A version that one shard has enabled is enabled in the others at once, which
+//! completes an interrupted upgrade or a restore.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -149,9 +150,15 @@ impl Inner {
         }
         let reported = self.versions.reported.lock();
         let to = common(reported.values().map(|(versions, _)| *versions))?;
-        let on = self.replicas().iter().map(|replica| replica.version()).min()?;
+        let enabled = Vec::from_iter(self.replicas().iter().map(|replica| replica.version()));
+        let (on, newest) = (*enabled.iter().min()?, *enabled.iter().max()?);
         if to <= on {
             return None;
+        }
+        // No node can roll back once one shard has the version, so waiting would only keep the shards apart.
+        if on < newest && newest <= to {
+            let (to, due_ms) = (newest, Some(0));
+            return Some(Upgrade { to, due_ms });
         }
         let since = reported.values().map(|(_, since)| *since).max()?;
         let left = |after: Duration| after.saturating_sub(since.elapsed()).as_millis() as u64;
@@ -166,7 +173,6 @@ impl Inner {
     pub(super) async fn enable_version(&self, to: u16) -> Result<(), MembershipError> {
         let known = self.identity.get().ok_or(MembershipError::Stopped)?;
         for shard in known.shards {
-            crate::fail_point!("versions::enable", |_| Err(MembershipError::NoLeader(shard)));
             let deadline = Instant::now() + UPGRADE_TIMEOUT;
             self.change_by(shard, ChangeFrame::Switch(to), deadline).await?;
         }
@@ -185,6 +191,11 @@ impl Inner {
         }
         if replica.version() >= to {
             return Err(ChangeResponse::Done);
+        }
+        if replica.shard != ShardId(0) {
+            crate::fail_point!("versions::enable", |_| Err(ChangeResponse::TooOld(
+                "a failpoint".to_owned()
+            )));
         }
         let mut members = replica.members();
         members.extend(self.joining.lock().clone());

@@ -159,11 +159,14 @@ pub(super) fn render(bodies: &[StatusBody]) -> String {
         );
     }
     if let Some(UpgradeBody { to, due_s }) = bodies.iter().find_map(|body| body.upgrade) {
-        let by_itself = due_s.map_or_else(String::new, |due_s| format!("automatically in {}, or ", minutes(due_s)));
-        let _ = write!(
-            text,
-            "\nall nodes support version {to}: it will be enabled {by_itself}when you run `kaiwa cluster upgrade`; you can roll back until then\n"
-        );
+        let automatic = due_s.map_or_else(String::new, |due_s| format!("automatically in {}, or ", minutes(due_s)));
+        let next = match due_s {
+            Some(0) => "it is being enabled".to_owned(),
+            _ => format!(
+                "it will be enabled {automatic}when you run `kaiwa cluster upgrade`; you can roll back until then"
+            ),
+        };
+        let _ = write!(text, "\nall nodes support version {to}: {next}\n");
     }
     if bodies.len() > 1 && differing(bodies).is_none() {
         text.push_str("\nreplica digests match at equal log indexes\n");

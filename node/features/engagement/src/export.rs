@@ -162,6 +162,18 @@ pub(crate) async fn all_entries(
     Ok(all)
 }
 
+/// Describes an entry that a feature defines by its kind and fields, as in `* refund issued (order: A1)`.
+fn feature_line(fields: &serde_json::Map<String, serde_json::Value>) -> String {
+    let plain = |value: &serde_json::Value| value.as_str().map_or_else(|| value.to_string(), str::to_owned);
+    let kind = fields.get("kind").map(plain).unwrap_or_default().replace('_', " ");
+    let others = fields.iter().filter(|(name, _)| *name != "kind");
+    let others = Vec::from_iter(others.map(|(name, value)| format!("{}: {}", name.replace('_', " "), plain(value))));
+    match others.is_empty() {
+        true => format!("* {kind}"),
+        false => format!("* {kind} ({})", others.join(", ")),
+    }
+}
+
 /// Describes an event from a messaging service. Returns `None` if its message says everything.
 fn channel_event_line(event: &ChannelEventEntry) -> Option<String> {
     let target = event
@@ -328,7 +340,7 @@ impl ConversationExport {
                     format!("* {name} {}", if *joined { "joined" } else { "left" })
                 }
                 EntryContent::Redacted { of, .. } => format!("* entry {of} was redacted"),
-                EntryContent::Feature(fields) => format!("* {}", serde_json::json!(fields)),
+                EntryContent::Feature(fields) => feature_line(fields),
                 EntryContent::Unknown => continue,
             };
             // Indent continuation lines, so that a message cannot forge a line from another participant.

@@ -1,4 +1,6 @@
 //! The names and pictures under which agents appear to customers.
+//!
+//! A profile is a record. Its picture is a small `data:` URL, so it needs no file storage or cleanup.
 
 use protocol::access::Viewer;
 use routing::ids::{AgentId, TenantId};

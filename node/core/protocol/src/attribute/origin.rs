@@ -21,7 +21,7 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use super::reserved::{self, ReservedError, Writer};
-use crate::access::{Denied, Identity, STAFF};
+use crate::access::{Denied, Identity, Permission, STAFF};
 
 /// The prefix that routing rules use to refer to a conversation's tags. For example, `'tag.press' in trusted` tests for
 /// the tag `press`.
@@ -151,6 +151,8 @@ impl Identity {
             match reserved::check(self.writer(), &own) {
                 Ok(()) => _ = changes.insert(own, value),
                 Err(_) if is_unchanged || is_echo => {}
+                // Version 1.0 let staff set these, and someone must be able to undo that.
+                Err(_) if value.is_none() && self.has(Permission::SettingsWrite) => _ = changes.insert(own, None),
                 Err(error) => return Err(error.into()),
             }
         }

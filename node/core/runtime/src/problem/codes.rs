@@ -158,7 +158,7 @@ const CODES: &[(&str, &[u16], Retry, &str)] = &[
     ("registration_failed", &[422], Later, "The messaging service did not register the webhook URL."),
     ("replay_failed", &[422], No, "The recorded traffic could not be simulated under the given policy."),
     ("reservation_expired", &[409], No, "The campaign contact is no longer reserved for the agent."),
-    ("reserved_attribute", &[403], No, "The request or the caller's token sets a [reserved attribute](reserved-attributes.md) that the caller may not write."),
+    ("reserved_attribute", &[403], No, "The request changes a [reserved attribute](reserved-attributes.md) that the caller may not write."),
     ("scanner_unavailable", &[503], Yes, "The virus scanner could not check the file."),
     ("schedule_infeasible", &[422], No, "No schedule satisfies an agent's rules. The `error` of the job lists the rules that conflict."),
     ("schedule_rule_violated", &[409], No, "The schedule or the shift swap breaks a hard rule, which `detail` names."),

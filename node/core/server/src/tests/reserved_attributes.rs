@@ -38,6 +38,30 @@ async fn an_agent_cannot_turn_a_conversation_into_a_transcript() {
 }
 
 #[tokio::test]
+async fn an_administrator_can_undo_what_staff_set_before_the_table_was_enforced() {
+    let rig = crate::tests::rig().await;
+    let id = rig.waiting_conversation().await;
+    let command = Command::SetAttributes {
+        conversation: id.parse().unwrap(),
+        attributes: [("staff.transcript_of".to_owned(), Some(Stored::Text(id.clone())))].into(),
+    };
+    rig.run(OWN_TENANT, command);
+    let path = format!("/v1/admin/tenants/{OWN_TENANT}/api-keys");
+    for (scopes, status) in [(&[][..], 403), (&["settings:write"], 200)] {
+        let scopes = [scopes, &["conversations:read", "conversations:write"]].concat();
+        let body = json!({"name": format!("key {status}"), "scopes": scopes});
+        let key = rig.admin("POST", &path, Some(body)).await.ok();
+        let key = key["secret"].as_str().unwrap();
+        assert_eq!(
+            set(&rig, &id, key, json!({"transcript_of": "other"})).await.problem(),
+            RESERVED
+        );
+        assert_eq!(set(&rig, &id, key, json!({"transcript_of": null})).await.status, status);
+    }
+    assert_eq!(stored(&rig, &id).await.get("staff.transcript_of"), None);
+}
+
+#[tokio::test]
 async fn a_client_can_write_back_what_it_has_read() {
     let rig = crate::tests::rig().await;
     let ((id, _), aiko) = (rig.assigned_conversation().await, agent("aiko"));

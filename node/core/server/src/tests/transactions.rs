@@ -202,6 +202,12 @@ async fn entries_and_events_reach_their_audience_and_match_their_schemas() {
         of_customer[1]["prev"], of_customer[0]["seq"],
         "the customer sees no gap"
     );
+    let path = format!("/v1/conversations/{}/export?format=text", shop.id);
+    let export = shop.rig.get(&path, &customer("ann")).await.text;
+    assert!(
+        export.contains("* credit note (text: late)") && !export.contains("A1"),
+        "{export}"
+    );
     assert!(!shop.is_stored("teapot") && !shop.is_stored("total_cents"));
 
     let (conversation, after, limit) = (shop.id, 0, 10);

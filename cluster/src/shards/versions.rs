@@ -197,8 +197,12 @@ impl Inner {
                 "a failpoint".to_owned()
             )));
         }
+        // Every node is a member of shard 0, and has confirmed that shard's version. Asking again would keep new shards
+        // from opening while a node is down.
+        let is_confirmed = self.replica(ShardId(0)).is_some_and(|first| first.version() >= to);
         let mut members = replica.members();
         members.extend(self.joining.lock().clone());
+        members.retain(|_, _| !is_confirmed);
         let asked = members
             .into_keys()
             .map(|node| async move { (node, self.versions_of(node).await) });

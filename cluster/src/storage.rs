@@ -121,7 +121,7 @@ pub enum StorageError {
         /// The directory that should contain it.
         path: PathBuf,
     },
-    /// The log is intact, but was written by another node or for another shard.
+    /// The log was written by another node or for another shard, or has lost its ID.
     #[error(
         "the log in {folder} is not the one that this node wrote for the shard ({reason}). If directories were swapped, \
          put them back, but never use an older copy. Otherwise, {REPLACE_NODE}"

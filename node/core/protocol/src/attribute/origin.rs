@@ -115,13 +115,18 @@ impl Identity {
             reserved::check(self.writer(), &name)?;
             all.insert(name, value);
         }
-        for (name, value) in self.signed.iter() {
-            let mut stored = format!("{TOKEN}{name}");
-            // Refusing the claim would lock out every customer of a tenant whose tokens had it in 1.0.
-            if reserved::check(Writer::Token, &stored).is_err() {
-                stored = format!("{}{name}", reserved::RENAMED_CLAIMS);
+        let (free, renamed): (Vec<_>, Vec<_>) = (self.signed.iter())
+            .map(|(name, value)| (format!("{TOKEN}{name}"), value.clone()))
+            .partition(|(name, _)| reserved::check(Writer::Token, name).is_ok());
+        all.extend(free);
+        // Refusing the claim would lock out every customer of a tenant whose tokens had it in 1.0.
+        for (name, value) in renamed {
+            let rename = |name: &str| name.replacen(TOKEN, reserved::RENAMED_CLAIMS, 1);
+            let mut name = rename(&name);
+            while all.contains_key(&name) {
+                name = rename(&name);
             }
-            all.insert(stored, value.clone());
+            all.insert(name, value);
         }
         Ok(all)
     }
@@ -205,6 +210,19 @@ mod tests {
 
     fn attributes<const N: usize>(all: [(&str, i64); N]) -> BTreeMap<String, Value> {
         all.map(|(name, value)| (name.to_owned(), Value::Number(value))).into()
+    }
+
+    #[test]
+    fn a_renamed_claim_does_not_replace_another() {
+        let customer = IdentityKind::Customer(CustomerId("ann".to_owned()));
+        let customer = Identity {
+            signed: Arc::new(attributes([("recording", 1), ("claim_recording", 2)])),
+            ..Identity::new(TenantId(1), customer, Default::default())
+        };
+        assert_eq!(
+            customer.attributes(BTreeMap::new()).unwrap(),
+            attributes([("token.claim_claim_recording", 1), ("token.claim_recording", 2)])
+        );
     }
 
     #[test]

@@ -21,6 +21,7 @@ use engine::service::commands::Start;
 use engine::{AppState, Reply, query, routes};
 use policy::resources::{Flow, id_of};
 use policy::rules::RoutingOverrides;
+use protocol::attribute::reserved::{self, Writer};
 use protocol::frames::{ScheduledFor, Text};
 use routing::command::{TOKEN_ATTRIBUTES, Value};
 use routing::conversation::channels::IVR_OUTCOME;
@@ -36,9 +37,9 @@ use super::AuthenticatedLine;
 use crate::speech::Speech;
 
 /// The attribute that lists the named steps that the caller went through.
-const PATH: &str = protocol::attribute::reserved::IVR_PATH;
+const PATH: &str = reserved::IVR_PATH;
 /// The attribute that says why the IVR failed.
-const ERROR: &str = protocol::attribute::reserved::IVR_ERROR;
+const ERROR: &str = reserved::IVR_ERROR;
 const RECOGNITION_TIMEOUT: Duration = Duration::from_secs(15);
 /// The size limit for a request, which can contain ten seconds of speech.
 const REQUEST_MAX_BYTES: usize = 1 << 20;
@@ -66,10 +67,9 @@ impl Session {
         let mut session: Self = state
             .and_then(|state| serde_json::from_str(state).ok())
             .unwrap_or_default();
-        session
-            .call
-            .attributes
-            .retain(|name, _| !name.starts_with(TOKEN_ATTRIBUTES));
+        // The state comes from a bridge, which may set no more than a flow.
+        (session.call.attributes)
+            .retain(|name, _| !name.starts_with(TOKEN_ATTRIBUTES) && reserved::check(Writer::Bot, name).is_ok());
         session
     }
 
@@ -394,5 +394,20 @@ impl AuthenticatedLine {
             }
             result => result,
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_state_carries_only_attributes_that_a_flow_may_set() {
+        let mut session = Session::default();
+        session.call.attributes = ["staff.plan", "token.vip", reserved::TRANSCRIPT_OF, IVR_OUTCOME]
+            .map(|name| (name.to_owned(), Value::Number(1)))
+            .into();
+        let parsed = Session::parse(Some(&serde_json::to_string(&session).unwrap()));
+        assert_eq!(Vec::from_iter(parsed.call.attributes.keys()), ["staff.plan"]);
     }
 }

@@ -23,8 +23,8 @@ remove it. Any other write has this result:
 | Source | Result |
 |---|---|
 | A request of a member of staff or an API key | It fails with `reserved_attribute`. Sending the current value again is allowed. With `settings:write`, so is removing a `staff.` attribute, such as one that was set under 1.0. |
-| A claim of a signed token | The claim is stored with the prefix `claim_`, so `recording` becomes `token.claim_recording`. |
-| A flow | It cannot be saved. A flow that was saved earlier skips the attribute, logs a warning and, in a chat, leaves an internal note. |
+| A claim of a signed token | The claim is stored with the prefix `claim_`, so `recording` becomes `token.claim_recording`. If another claim has that name, the prefix is repeated. |
+| A flow | It cannot be saved. A flow that was saved earlier skips the attribute, and says so in an internal note or, in a call, in `staff.ivr_error`. |
 | A webhook bot | The attribute is skipped, with an internal note. |
 | A campaign's variable | It fills the message, but is not stored as an attribute. |
 | An import | The line fails. An import adds no prefix, so this applies only to a name that has one. |

@@ -188,3 +188,32 @@ pub(crate) async fn test_call_flow(
     let detail = format!("a test sends at most {LOOKUPS_MAX} HTTP requests without asking a question");
     Err(Problem::invalid("invalid_value", "/flow", detail))
 }
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    /// The endpoint refuses such a flow, so only one that was saved under 1.0 gets this far.
+    #[tokio::test]
+    async fn a_call_reports_a_reserved_attribute_that_its_flow_skipped() {
+        let rig = crate::tests::rig().await;
+        let steps = json!([{ "set": { "transcript_of": "'x'", "plan": "'gold'" } }, { "voicemail": {} }]);
+        let call = Call {
+            tenant: testing::OWN_TENANT,
+            flow: &serde_json::from_value(json!({ "voice": true, "steps": steps })).unwrap(),
+            host: &SimulatedLine {
+                open: true,
+                message: OnceLock::new(),
+            },
+            attributes: &CallAttributes::new(),
+            language: "en",
+        };
+        let turn = call.turn(&rig.state, CallState::default(), CallerInput::Silence);
+        let turn = turn.await.unwrap();
+        assert!(turn.action == CallAction::Voicemail);
+        assert_eq!(Vec::from_iter(turn.state.attributes.keys()), ["staff.plan"]);
+        assert!(turn.state.error.unwrap().contains("`staff.transcript_of`"));
+    }
+}

@@ -48,7 +48,7 @@ pub struct CallState {
     pub queue: Option<QueueId>,
     /// The names of the most recent named steps, in order.
     pub visited: Vec<String>,
-    /// Why the flow failed, if it did.
+    /// Why the flow or one of its steps failed, if any did.
     pub error: Option<String>,
     /// Whether speech recognition is unavailable for the rest of the call.
     pub keys_only: bool,
@@ -288,6 +288,8 @@ impl Call<'_> {
             (Ok(_), BotOutcome::Close { .. }) => result.action = CallAction::End,
             (Ok(progress), BotOutcome::Wait) => state.progress = Some(progress),
         }
+        // A call in the IVR has no transcript for the note about a skipped attribute.
+        state.error = state.error.take().or(turn.moves.note.map(|note| note.text));
         if !matches!(result.action, CallAction::Continue | CallAction::Collect(_)) {
             state.sensitive.clear();
         }

@@ -20,24 +20,18 @@ TRANSFER_DUE_S = 42
 
 
 def write(cluster, token, stop):
-    """Sends messages until `stop` is set, checks the transcripts, and returns the number of messages."""
-    total = 0
+    """Sends messages until `stop` is set, checks the transcript, and returns the number of messages."""
+    sent = ["0"]
+    started = cluster.ask("POST", "/v1/conversations", {"channel": "web_chat", "message": {"text": "0"}}, token)
+    conversation = started["receipt"]["conversation"]
     while not stop.is_set():
-        sent = ["0"]
-        started = cluster.ask("POST", "/v1/conversations", {"channel": "web_chat", "message": {"text": "0"}}, token)
-        path = f"/v1/conversations/{started['receipt']['conversation']}"
-        # The transcript must fit in one page.
-        while len(sent) < 400 and not stop.is_set():
-            due = time.monotonic() + WRITE_INTERVAL_S
-            sent.append(str(len(sent)))
-            cluster.ask("POST", f"{path}/messages", {"body": {"text": sent[-1]}}, token)
-            stop.wait(due - time.monotonic())
-        entries = [
-            entry["content"] for entry in cluster.ask("GET", f"{path}/entries?limit=500", token=token)["entries"]
-        ]
-        assert [one["body"]["text"] for one in entries if one["kind"] == "message"] == sent, path
-        total += len(sent)
-    return total
+        due = time.monotonic() + WRITE_INTERVAL_S
+        sent.append(str(len(sent)))
+        cluster.ask("POST", f"/v1/conversations/{conversation}/messages", {"body": {"text": sent[-1]}}, token)
+        stop.wait(due - time.monotonic())
+    contents = [entry["content"] for entry in cluster.entries(conversation, token)]
+    assert [one["body"]["text"] for one in contents if one["kind"] == "message"] == sent, conversation
+    return len(sent)
 
 
 def check_balancing(cluster, writers):

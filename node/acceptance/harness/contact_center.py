@@ -182,9 +182,14 @@ class ContactCenter(Cluster):
         ]
         return [request("GET", self.url + link["url"]).require().content for link in links]
 
-    def entries(self, conversation):
-        """Returns the first 500 entries that are visible to the agent."""
-        return self.ask("GET", f"/v1/conversations/{conversation}/entries?limit=500")["entries"]
+    def entries(self, conversation, token=None):
+        """Returns the entries that are visible to the agent, or with `token`."""
+        entries = []
+        while True:
+            path = f"/v1/conversations/{conversation}/entries?limit=500&after={entries[-1]['seq'] if entries else 0}"
+            if not (page := self.ask("GET", path, token=token)["entries"]):
+                return entries
+            entries += page
 
     def heard(self, conversation):
         """Returns the texts of the customer's messages, in order."""

@@ -167,5 +167,6 @@ test("in Firefox, an agent co-browses with a customer", async ({ workspace, mia,
     .poll(() => agent.evaluate(readCopy), { timeout: 45_000 })
     .toEqual(["Teapotsxxx rgb(31, 111, 92) CSS1Compat", "Cups rgb(31, 111, 92) CSS1Compat"]);
   await click(agent, "[role=application]");
-  await customer.waitForSelector("kaiwa-cobrowse >>>> .cobrowse-highlight:not([hidden])");
+  // `waitForSelector` observes the document, so it misses a change inside a shadow root.
+  await expect.poll(() => customer.$$("kaiwa-cobrowse >>>> .cobrowse-highlight:not([hidden])")).toHaveLength(1);
 });

@@ -171,7 +171,7 @@ pub enum MembershipError {
     },
     /// The change did not finish in time. Repeat the request to resume it. Holds the shard and the most recent reason
     /// for the delay.
-    #[error("shard {0}: the membership or leadership change timed out: {1}")]
+    #[error("shard {0}: the change timed out: {1}")]
     Timeout(ShardId, String),
     /// A node's build is too old to support the cluster's current or requested log format version.
     #[error("shard {shard}: {reason}")]

@@ -4,7 +4,8 @@
 //! enable it by writing a log entry in that version. An operator can request this. It also happens automatically after
 //! all nodes have supported the version for [`crate::config::Config::auto_upgrade_after`]. A new cluster enables the newest
 //! version as soon as it is created. A version that one shard has enabled is enabled in the others at once, which
-//! completes an interrupted upgrade or a restore.
+//! completes an interrupted upgrade or a restore. That waits for a node that runs an older build, but not for one that is
+//! down.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -143,11 +144,10 @@ impl Inner {
 
     /// Returns the newest log format version that the cluster can upgrade to, and the time until the automatic upgrade.
     ///
-    /// Returns `None` unless all nodes have responded and support a newer version than the enabled one.
+    /// Returns `None` unless all nodes support a newer version than the enabled one. They must all have responded,
+    /// unless a shard already has that version.
     pub(super) fn upgrade(&self) -> Option<Upgrade> {
-        if !self.all_reported() {
-            return None;
-        }
+        let all_reported = self.all_reported();
         let reported = self.versions.reported.lock();
         let to = common(reported.values().map(|(versions, _)| *versions))?;
         let enabled = Vec::from_iter(self.replicas().iter().map(|replica| replica.version()));
@@ -159,6 +159,9 @@ impl Inner {
         if on < newest && newest <= to {
             let (to, due_ms) = (newest, Some(0));
             return Some(Upgrade { to, due_ms });
+        }
+        if !all_reported {
+            return None;
         }
         let since = reported.values().map(|(_, since)| *since).max()?;
         let left = |after: Duration| after.saturating_sub(since.elapsed()).as_millis() as u64;
@@ -197,12 +200,10 @@ impl Inner {
                 "a failpoint".to_owned()
             )));
         }
-        // Every node is a member of shard 0, and has confirmed that shard's version. Asking again would keep new shards
-        // from opening while a node is down.
-        let is_confirmed = self.replica(ShardId(0)).is_some_and(|first| first.version() >= to);
+        // If another shard has the version, a node that is down has confirmed it before and can no longer roll back.
+        let was_confirmed = self.replicas().iter().any(|other| other.version() >= to);
         let mut members = replica.members();
         members.extend(self.joining.lock().clone());
-        members.retain(|_, _| !is_confirmed);
         let asked = members
             .into_keys()
             .map(|node| async move { (node, self.versions_of(node).await) });
@@ -213,6 +214,7 @@ impl Inner {
                     let reason = format!("cannot enable log format version {to}: node {node} supports only {versions}");
                     return Err(ChangeResponse::TooOld(reason));
                 }
+                None if was_confirmed => {}
                 None => {
                     let reason = format!("node {node} did not confirm that it supports log format version {to}");
                     return Err(ChangeResponse::Failed(reason));

@@ -107,6 +107,33 @@ async fn old_build_stops_at_an_unsupported_version_and_resumes_after_upgrade() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_shard_that_lacks_the_version_waits_for_an_old_build_but_not_for_a_node_that_is_down() {
+    const NEW: ShardId = ShardId(2);
+    let mut cluster = Cluster::start_changed(1, |config| config.reads = Versions::up_to(2)).await;
+    let is_enabled = || (1..=3).all(|node| cluster.status(node, ShardId(0)).version == 2);
+    cluster.wait_until("version 2 on every node", is_enabled).await;
+    replace(&mut cluster, 3, Versions::up_to(1)).await;
+    let is_known = || (1..=2).all(|node| cluster.shards(node).reads(NodeId(3)) == Some(Versions::up_to(1)));
+    cluster.wait_until("the old build to report", is_known).await;
+    for node in 1..=2 {
+        cluster.shards(node).open_shards(NEW).await.unwrap();
+    }
+    cluster.shards(1).found_shard(NEW, &cluster.addresses()).await;
+    propose_surely(&cluster.shards(1), NEW, "of version 1").await;
+
+    let refused = cluster.shards(1).enable_version(None).await;
+    assert!(
+        matches!(refused, Err(MembershipError::TooOld { shard: NEW, .. })),
+        "{refused:?}"
+    );
+    assert_eq!(cluster.status(1, NEW).version, 1);
+
+    cluster.close(3).await;
+    let is_completed = || cluster.status(1, NEW).version == 2;
+    cluster.wait_until("the upgrade to complete", is_completed).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn new_version_is_enabled_automatically_after_the_delay() {
     let cluster = with_newer_builds(Some(Duration::from_millis(500))).await;
     cluster

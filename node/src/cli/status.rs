@@ -168,10 +168,26 @@ pub(super) fn render(bodies: &[StatusBody]) -> String {
         };
         let _ = write!(text, "\nall nodes support version {to}: {next}\n");
     }
+    for line in outdated_nodes(bodies) {
+        let _ = write!(text, "\n{line}\n");
+    }
     if bodies.len() > 1 && differing(bodies).is_none() {
         text.push_str("\nreplica digests match at equal log indexes\n");
     }
     text.trim_end().to_owned()
+}
+
+/// Returns a message for each node whose build is too old for a log version that a shard has enabled.
+fn outdated_nodes(bodies: &[StatusBody]) -> BTreeSet<String> {
+    let shards = bodies.iter().flat_map(|body| &body.shards);
+    let enabled = shards.map(|shard| shard.version).max().unwrap_or_default();
+    let nodes = bodies.iter().flat_map(|body| &body.versions);
+    nodes
+        .filter(|(_, reads)| reads.newest < enabled)
+        .map(|(node, _)| {
+            format!("node {node} does not support log version {enabled}, which can no longer be rolled back: upgrade that node")
+        })
+        .collect()
 }
 
 fn minutes(seconds: u64) -> String {
@@ -201,7 +217,11 @@ fn node_rows(bodies: &[StatusBody]) -> Vec<Vec<String>> {
     }
     let asked: Vec<u64> = bodies.iter().map(|body| body.node).collect();
     let row = |(node, [address, public, reads, state]): (u64, [String; 4])| {
-        let answered = if asked.contains(&node) { "responded" } else { "" };
+        let answered = match asked.contains(&node) {
+            true => "responded",
+            false if bodies.iter().any(|body| body.versions.contains_key(&node.to_string())) => "",
+            false => "unreachable",
+        };
         let state = [answered, &state]
             .into_iter()
             .filter(|word| !word.is_empty())
@@ -249,10 +269,10 @@ fn shard_row(node: u64, shard: &ShardBody) -> Vec<String> {
     ]
 }
 
-/// Returns a message for each problem that the status responses show: uninitialized or unreachable nodes, shards
-/// without a leader, closed replicas, and diverged replicas.
+/// Returns a message for each problem that the status responses show: uninitialized, unreachable or outdated
+/// nodes, shards without a leader, closed replicas, and diverged replicas.
 pub(super) fn problems(bodies: &[StatusBody]) -> Vec<String> {
-    let mut wrong = BTreeSet::new();
+    let mut wrong = outdated_nodes(bodies);
     for body in bodies {
         if body.cluster.is_none() {
             wrong.insert(format!("node {} does not belong to a cluster", body.node));

@@ -138,6 +138,20 @@ fn status_check_lists_problems() {
 }
 
 #[test]
+fn status_names_nodes_that_are_unreachable_or_too_old() {
+    let mut status = body(1, "aa", 10);
+    let text = status::render(std::slice::from_ref(&status));
+    assert!(text.contains("unreachable, draining\n"), "{text}");
+
+    (status.versions).insert("2".to_owned(), VersionsBody { oldest: 1, newest: 1 });
+    assert_eq!(status::problems(std::slice::from_ref(&status)), Vec::<String>::new());
+    status.shards[0].version = 2;
+    let expected = "node 2 does not support log version 2, which can no longer be rolled back: upgrade that node";
+    assert!(status::render(std::slice::from_ref(&status)).contains(expected));
+    assert_eq!(status::problems(&[status]), [expected]);
+}
+
+#[test]
 fn explain_prints_sentences_or_falls_back_to_the_summary() {
     let read = |json| serde_json::from_value::<explain::ExplainResponse>(json).unwrap();
     let old = serde_json::json!({

@@ -44,7 +44,8 @@ class Chat:
     def __init__(self, cluster):
         self.cluster, self.token, self.times = cluster, cluster.token("customer", secrets.token_hex(8)), []
         started = cluster.ask("POST", "/v1/conversations", {"channel": "web_chat"}, self.token)
-        self.path = f"/v1/conversations/{started['receipt']['conversation']}"
+        self.id = started["receipt"]["conversation"]
+        self.path = f"/v1/conversations/{self.id}"
 
     def post(self, path, body):
         return self.cluster.ask("POST", self.path + path, body, self.token)
@@ -55,11 +56,7 @@ class Chat:
         self.times.append((sent, time.time()))
 
     def contents(self, cluster, kind):
-        entries = []
-        while page := cluster.ask(
-            "GET", f"{self.path}/entries?limit=500&after={entries[-1]['seq'] if entries else 0}", token=self.token
-        )["entries"]:
-            entries += page
+        entries = cluster.entries(self.id, self.token)
         return [entry["content"] for entry in entries if entry["content"]["kind"] == kind]
 
     def check(self, restored, target):

@@ -77,8 +77,17 @@ pub fn callback_verification(
     found.unwrap_or(VerificationSource::Customer.into())
 }
 
+/// The prefix under which a claim with a reserved name is stored, after `token.`.
+const RENAMED: &str = reserved::RENAMED_CLAIMS.split_at(TOKEN.len()).1;
+
+/// Returns whether the claim `name` is stored with the prefix [`RENAMED`]. A claim that looks like a renamed one gets
+/// the prefix too, so that no two claims share a stored name.
+fn is_renamed(name: &str) -> bool {
+    reserved::check(Writer::Token, &format!("{TOKEN}{}", name.trim_start_matches(RENAMED))).is_err()
+}
+
 /// Builds the `attributes` and `trusted` variables for routing rules, with the `staff.` and `token.` prefixes removed
-/// from the names.
+/// from the names. A renamed claim has its own name again, as it had in 1.0.
 ///
 /// The first map contains all attributes. The second contains only those set by staff or by a signed token.
 pub fn for_rules(all: &BTreeMap<String, Value>) -> (BTreeMap<&str, &Value>, BTreeMap<&str, &Value>) {
@@ -86,7 +95,9 @@ pub fn for_rules(all: &BTreeMap<String, Value>) -> (BTreeMap<&str, &Value>, BTre
         all.iter()
             .filter_map(move |(name, value)| Some((name.strip_prefix(begin)?, value)))
     };
-    let trusted: BTreeMap<_, _> = of(TOKEN).chain(of(STAFF)).collect();
+    let renamed = of(reserved::RENAMED_CLAIMS).filter(|(name, _)| is_renamed(name));
+    let signed = of(TOKEN).filter(|(name, _)| !name.strip_prefix(RENAMED).is_some_and(is_renamed));
+    let trusted: BTreeMap<_, _> = renamed.chain(signed).chain(of(STAFF)).collect();
     let customers = all
         .iter()
         .filter(|(name, _)| !name.starts_with(TOKEN) && !name.starts_with(STAFF));
@@ -115,18 +126,10 @@ impl Identity {
             reserved::check(self.writer(), &name)?;
             all.insert(name, value);
         }
-        let (free, renamed): (Vec<_>, Vec<_>) = (self.signed.iter())
-            .map(|(name, value)| (format!("{TOKEN}{name}"), value.clone()))
-            .partition(|(name, _)| reserved::check(Writer::Token, name).is_ok());
-        all.extend(free);
-        // Refusing the claim would lock out every customer of a tenant whose tokens had it in 1.0.
-        for (name, value) in renamed {
-            let rename = |name: &str| name.replacen(TOKEN, reserved::RENAMED_CLAIMS, 1);
-            let mut name = rename(&name);
-            while all.contains_key(&name) {
-                name = rename(&name);
-            }
-            all.insert(name, value);
+        for (name, value) in self.signed.iter() {
+            // Refusing the claim would lock out every customer of a tenant whose tokens had it in 1.0.
+            let prefix = if is_renamed(name) { RENAMED } else { "" };
+            all.insert(format!("{TOKEN}{prefix}{name}"), value.clone());
         }
         Ok(all)
     }
@@ -213,16 +216,25 @@ mod tests {
     }
 
     #[test]
-    fn a_renamed_claim_does_not_replace_another() {
+    fn rules_read_a_renamed_claim_under_its_own_name() {
+        let claims = attributes([("recording", 1), ("claim_recording", 2), ("claim_id", 3)]);
         let customer = IdentityKind::Customer(CustomerId("ann".to_owned()));
         let customer = Identity {
-            signed: Arc::new(attributes([("recording", 1), ("claim_recording", 2)])),
+            signed: Arc::new(claims.clone()),
             ..Identity::new(TenantId(1), customer, Default::default())
         };
-        assert_eq!(
-            customer.attributes(BTreeMap::new()).unwrap(),
-            attributes([("token.claim_claim_recording", 1), ("token.claim_recording", 2)])
-        );
+        let mut stored = customer.attributes(BTreeMap::new()).unwrap();
+        let expected = [
+            ("token.claim_recording", 1),
+            ("token.claim_claim_recording", 2),
+            ("token.claim_id", 3),
+        ];
+        assert_eq!(stored, attributes(expected));
+        let claims = BTreeMap::from_iter(claims.iter().map(|(name, value)| (name.as_str(), value)));
+        assert_eq!(for_rules(&stored), (claims.clone(), claims));
+
+        stored.insert(reserved::RECORDING.to_owned(), Value::Number(4));
+        assert_eq!(for_rules(&stored).1["recording"], &Value::Number(4), "the owner wins");
     }
 
     #[test]

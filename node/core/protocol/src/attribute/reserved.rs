@@ -155,7 +155,7 @@ table! {
         RECORDING_PAUSE_REQUESTED = "token.recording_pause_requested", OWNER_ONLY, HIDDEN,
             "Present while staff want the recording paused.";
         IVR_PATH = "staff.ivr_path", &[Import], SHOWN, "The named IVR steps that the caller went through.";
-        IVR_ERROR = "staff.ivr_error", &[Import], SHOWN, "Why the IVR flow failed.";
+        IVR_ERROR = "staff.ivr_error", &[Import], SHOWN, "Why the IVR flow failed, and the attributes that it skipped.";
         IVR_OUTCOME = channels::IVR_OUTCOME, OWNER_ONLY, HIDDEN, "How the call ended in the IVR.";
         SENT_TO_VOICEMAIL = "token.sent_to_voicemail", OWNER_ONLY, HIDDEN, "Present if the call went to voicemail.";
         VOICEMAIL_LINE = "token.voicemail_line", OWNER_ONLY, SHOWN, "The name of the line that took the voicemail.";
@@ -187,9 +187,9 @@ impl ReservedAttribute {
 
 /// The refusal of a write to a reserved attribute.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("the attribute `{name}` is reserved by kaiwa ({owner}): use another name")]
+#[error("the attribute `{name:.64}` is reserved by kaiwa ({owner}) and is read-only")]
 pub struct ReservedError {
-    name: &'static str,
+    name: String,
     owner: &'static str,
 }
 
@@ -201,7 +201,7 @@ pub struct ReservedError {
 pub fn check(writer: Writer, name: &str) -> Result<(), ReservedError> {
     match ReservedAttribute::find(name) {
         Some(row) if !row.writers.contains(&writer) => Err(ReservedError {
-            name: row.name,
+            name: name.to_owned(),
             owner: row.owner,
         }),
         _ => Ok(()),

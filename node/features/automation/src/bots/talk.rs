@@ -1,6 +1,6 @@
 //! The working state of one bot turn. Flows and webhook bots read their input from it and add their actions to it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use engine::measures::HandoffReason;
 use engine::message_text::{RICH, text_and_choices};
@@ -29,6 +29,8 @@ pub(crate) struct BotTurn {
     /// The conversation attributes, including this turn's changes.
     pub attributes: BTreeMap<String, AttributeValue>,
     pub moves: BotActions,
+    /// The names of the reserved attributes that the bot tried to change.
+    pub skipped: BTreeSet<String>,
     /// The name of an article that the customer voted on, and whether they found it helpful.
     pub vote: Option<(String, bool)>,
 }
@@ -62,7 +64,7 @@ impl BotTurn {
 
     /// Like [`Self::set`], for a trusted attribute whose `name`, without the prefix, the bot's author chose.
     ///
-    /// A change to a reserved attribute is skipped and reported in a note. The turn continues, because a bot from before
+    /// A change to a reserved attribute is recorded in [`Self::skipped`]. The turn continues, because a bot from before
     /// the name was reserved must still serve its customers.
     pub(crate) fn set_trusted(&mut self, name: &str, value: Value) -> Result<(), String> {
         let name = format!("{STAFF_ATTRIBUTES}{name}");
@@ -71,14 +73,20 @@ impl BotTurn {
         };
         if json!(self.attributes.get(&name).map(Attribute::from)) != value {
             tracing::warn!(tenant = %self.tenant, %error, "a bot tried to set a reserved attribute");
-            let line = format!("Skipped by the bot: {error}.");
-            match &mut self.moves.note {
-                Some(note) if note.text.contains(&line) => {}
-                Some(note) => note.text += &format!("\n{line}"),
-                None => self.moves.note = Some(Text::plain(line).into()),
-            }
+            self.skipped.insert(name);
         }
         Ok(())
+    }
+
+    /// Adds the skipped attributes to the turn's internal note. Call it last, because a handoff replaces the note.
+    pub(crate) fn note_skipped(&mut self) {
+        let Some(notice) = skipped_notice(&self.skipped) else {
+            return;
+        };
+        match &mut self.moves.note {
+            Some(note) => note.text += &format!("\n{notice}"),
+            None => self.moves.note = Some(Text::plain(notice).into()),
+        }
     }
 
     pub(crate) fn say(&mut self, text: &str, choices: &[String]) {
@@ -134,6 +142,12 @@ impl BotTurn {
     }
 }
 
+/// Tells staff which reserved attributes a bot could not set. Returns `None` if `names` is empty.
+pub(crate) fn skipped_notice(names: &BTreeSet<String>) -> Option<String> {
+    let list = Vec::from_iter(names.iter().map(String::as_str)).join(", ");
+    (!names.is_empty()).then(|| format!("Reserved attributes were not set: {list:.1000}."))
+}
+
 /// Converts `text` to an attribute value, truncating it to the size limit.
 pub(crate) fn attribute(text: &str) -> AttributeValue {
     AttributeValue::Text(text[..text.floor_char_boundary(ATTRIBUTE_VALUE_MAX_BYTES)].to_owned())
@@ -177,20 +191,22 @@ mod tests {
             messages: Vec::new(),
             attributes: [labeled.clone()].into(),
             moves: BotActions::default(),
+            skipped: BTreeSet::new(),
             vote: None,
         };
         turn.set_trusted("language", json!("ja")).unwrap();
         turn.set_trusted("labelled", json!("by a model")).unwrap();
-        assert!(turn.moves.note.is_none(), "an unchanged value is not reported");
+        assert!(turn.skipped.is_empty(), "an unchanged value is not reported");
 
         turn.set_trusted("transcript_of", json!("conv_1")).unwrap();
         turn.set_trusted("labelled", Value::Null).unwrap();
         let language = (reserved::LANGUAGE.to_owned(), attribute("ja"));
         assert_eq!(turn.attributes, BTreeMap::from([labeled, language]));
-        let note = turn.moves.note.unwrap().text;
-        assert!(
-            note.contains("`staff.transcript_of`") && note.contains("`staff.labelled`"),
-            "{note}"
+        turn.hand_off_with_error("step 2 failed");
+        turn.note_skipped();
+        assert_eq!(
+            turn.moves.note.unwrap().text,
+            "Handed off by the bot: step 2 failed.\nReserved attributes were not set: staff.labelled, staff.transcript_of."
         );
     }
 }

@@ -169,6 +169,7 @@ async fn answer(
         messages: texts,
         attributes: (*view.attributes).clone(),
         moves: BotActions::default(),
+        skipped: Default::default(),
         vote: None,
     };
     let mut failed = None;
@@ -200,6 +201,7 @@ async fn answer(
     if !bot.queues.is_empty() {
         announce_closed_queue(state, view, &mut talk).await?;
     }
+    talk.note_skipped();
     progress.read = view.last_seq;
     talk.moves.state = Some(progress);
     propose(state, (agent, view), talk, failed.is_some()).await?;

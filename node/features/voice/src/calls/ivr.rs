@@ -38,7 +38,7 @@ use crate::speech::Speech;
 
 /// The attribute that lists the named steps that the caller went through.
 const PATH: &str = reserved::IVR_PATH;
-/// The attribute that says why the IVR failed.
+/// The attribute that says why the IVR failed, and which attributes it skipped.
 const ERROR: &str = reserved::IVR_ERROR;
 const RECOGNITION_TIMEOUT: Duration = Duration::from_secs(15);
 /// The size limit for a request, which can contain ten seconds of speech.
@@ -67,9 +67,11 @@ impl Session {
         let mut session: Self = state
             .and_then(|state| serde_json::from_str(state).ok())
             .unwrap_or_default();
-        // The state comes from a bridge, which may set no more than a flow.
-        (session.call.attributes)
-            .retain(|name, _| !name.starts_with(TOKEN_ATTRIBUTES) && reserved::check(Writer::Bot, name).is_ok());
+        // The state comes from a bridge, which may set no more than a flow. A 1.0 node may also have written it.
+        let is_reserved =
+            |name: &str| name.starts_with(TOKEN_ATTRIBUTES) || reserved::check(Writer::Bot, name).is_err();
+        let removed = session.call.attributes.extract_if(.., |name, _| is_reserved(name));
+        session.call.skipped.extend(removed.map(|(name, _)| name));
         session
     }
 
@@ -94,10 +96,7 @@ pub(super) fn attributes(report: &CallReport) -> CallAttributes {
     let Some(Session { mut call, .. }) = report.ivr.as_ref().map(Session::finished) else {
         return CallAttributes::new();
     };
-    for (name, mut text) in [
-        (PATH, call.visited.join(" › ")),
-        (ERROR, call.error.unwrap_or_default()),
-    ] {
+    for (name, mut text) in [(PATH, call.visited.join(" › ")), (ERROR, call.problems())] {
         text.truncate(text.floor_char_boundary(ATTRIBUTE_VALUE_MAX_BYTES));
         if !text.is_empty() {
             call.attributes
@@ -407,7 +406,16 @@ mod tests {
         session.call.attributes = ["staff.plan", "token.vip", reserved::TRANSCRIPT_OF, IVR_OUTCOME]
             .map(|name| (name.to_owned(), Value::Number(1)))
             .into();
-        let parsed = Session::parse(Some(&serde_json::to_string(&session).unwrap()));
+        let mut state = serde_json::to_value(&session).unwrap();
+        // A state from 1.0 lacks this field.
+        state["call"].as_object_mut().unwrap().remove("skipped").unwrap();
+        let mut parsed = Session::parse(Some(&state.to_string()));
         assert_eq!(Vec::from_iter(parsed.call.attributes.keys()), ["staff.plan"]);
+
+        parsed.call.error = Some("step 3 failed".to_owned());
+        assert_eq!(
+            parsed.call.problems(),
+            "step 3 failed. Reserved attributes were not set: staff.transcript_of, token.ivr_outcome, token.vip."
+        );
     }
 }

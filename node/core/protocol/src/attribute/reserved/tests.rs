@@ -22,12 +22,25 @@ remove it. Any other write has this result:
 
 | Source | Result |
 |---|---|
-| A request of a member of staff or an API key | It fails with `reserved_attribute`. Sending the current value again is allowed. With `settings:write`, so is removing a `staff.` attribute, such as one that was set under 1.0. |
-| A claim of a signed token | The claim is stored with the prefix `claim_`, so `recording` becomes `token.claim_recording`. If another claim has that name, the prefix is repeated. |
+| A request of a member of staff or an API key | It fails with `reserved_attribute`. Sending the current value again is allowed. |
+| A claim of a signed token | The claim is stored with the prefix `claim_`, so `recording` becomes `token.claim_recording`. Routing rules, flows and templates still read it as `recording`. The API and the conditions of triggers and views use the stored name. A claim that is named `claim_recording` gets a second prefix. |
 | A flow | It cannot be saved. A flow that was saved earlier skips the attribute, and says so in an internal note or, in a call, in `staff.ivr_error`. |
 | A webhook bot | The attribute is skipped, with an internal note. |
 | A campaign's variable | It fills the message, but is not stored as an attribute. |
 | An import | The line fails. An import adds no prefix, so this applies only to a name that has one. |
+
+## Upgrade from 1.0
+
+Version 1.0 let anyone write these names. After the upgrade:
+
+- Run `kaiwa tenant export`, and load the file with `--dry-run`. It reports each saved flow that sets a reserved
+  attribute. The flow builder marks all such fields of a flow.
+- Values that are already stored stay in effect. To find the conversations that have one, use a filter such as
+  `GET /v1/conversations?field=staff.transcript_of:VALUE`.
+- A caller with both `settings:write` and `conversations:write` can remove a reserved `staff.` attribute. Like all
+  `token.` attributes, a reserved one cannot be removed.
+
+## Names
 
 **Shown** says whether agents see the attribute under **Provided information**. The API returns it in either case.
 

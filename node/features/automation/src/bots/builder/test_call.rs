@@ -214,6 +214,7 @@ mod tests {
         let turn = turn.await.unwrap();
         assert!(turn.action == CallAction::Voicemail);
         assert_eq!(Vec::from_iter(turn.state.attributes.keys()), ["staff.plan"]);
-        assert!(turn.state.error.unwrap().contains("`staff.transcript_of`"));
+        assert_eq!(turn.state.error, None, "the flow did not fail");
+        assert_eq!(Vec::from_iter(turn.state.skipped), ["staff.transcript_of"]);
     }
 }

@@ -131,6 +131,7 @@ pub(crate) async fn test_flow(
         messages: vec![trial.text],
         attributes,
         moves: BotActions::default(),
+        skipped: Default::default(),
         vote: None,
     };
     let environment = Environment {

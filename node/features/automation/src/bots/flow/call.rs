@@ -3,7 +3,7 @@
 //! A turn takes the caller's input and returns the prompts to play and what to do next. Nothing is stored: the
 //! [`CallState`] travels with each request, so any node can run the next turn.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use engine::AppState;
@@ -23,7 +23,7 @@ use utoipa::ToSchema;
 
 use super::{Environment, FlowRun, FlowStop, answers, written};
 use crate::bots::notices::Notice;
-use crate::bots::talk::BotTurn;
+use crate::bots::talk::{BotTurn, skipped_notice};
 
 /// The time limit for one HTTP request.
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(8);
@@ -50,12 +50,22 @@ pub struct CallState {
     pub visited: Vec<String>,
     /// Why the flow or one of its steps failed, if any did.
     pub error: Option<String>,
+    /// The names of the reserved attributes that the flow tried to set.
+    #[serde(default)]
+    pub skipped: BTreeSet<String>,
     /// Whether speech recognition is unavailable for the rest of the call.
     pub keys_only: bool,
     pub(super) sensitive: BTreeMap<String, String>,
     progress: Option<FlowState>,
     has_sent_message: bool,
     turns: u8,
+}
+
+impl CallState {
+    /// Describes the failure and the skipped attributes for staff. Returns an empty string if there are neither.
+    pub fn problems(&self) -> String {
+        Vec::from_iter(self.error.clone().into_iter().chain(skipped_notice(&self.skipped))).join(". ")
+    }
 }
 
 /// What a caller would find in a queue.
@@ -246,6 +256,7 @@ impl Call<'_> {
             },
             attributes,
             moves: BotActions::default(),
+            skipped: std::mem::take(&mut state.skipped),
             vote: None,
         };
         let environment = Environment {
@@ -288,8 +299,7 @@ impl Call<'_> {
             (Ok(_), BotOutcome::Close { .. }) => result.action = CallAction::End,
             (Ok(progress), BotOutcome::Wait) => state.progress = Some(progress),
         }
-        // A call in the IVR has no transcript for the note about a skipped attribute.
-        state.error = state.error.take().or(turn.moves.note.map(|note| note.text));
+        state.skipped = turn.skipped;
         if !matches!(result.action, CallAction::Continue | CallAction::Collect(_)) {
             state.sensitive.clear();
         }

@@ -39,6 +39,8 @@ mod s_automation;
 #[cfg(test)]
 mod tests;
 
+pub(crate) use a_acknowledged::check_acknowledged;
+
 /// A correctness property that must hold in every chaos run.
 pub struct Invariant {
     /// The letter from A to S that identifies the invariant in reports.

@@ -319,6 +319,48 @@ pub async fn check(world: &mut World, client_log: &Mutex<ClientLog>, outage: Dur
     invariants::judge(&Evidence::gather(world, client_log, outage).await?).into_result()
 }
 
+/// Checks invariant A after a run has ended early, and returns the first violation. Clients may still be writing, and
+/// nodes that cannot be read are skipped.
+///
+/// A cluster that loses data usually also leaves a client waiting, which would otherwise hide the loss.
+pub async fn find_lost_message(world: &mut World, client_log: &Mutex<ClientLog>) -> Option<String> {
+    // The copy comes first, so that it has no acknowledgment that is newer than the transcripts.
+    let (ledger, conversations) = {
+        let client_log = client_log.lock().await;
+        let conversations = Vec::from_iter(client_log.conversations.keys().copied());
+        (client_log.ledger.clone(), conversations)
+    };
+    for node in world.cluster.running() {
+        match remaining_transcripts(world, node, &conversations).await {
+            Ok(transcripts) => {
+                if let Err(violation) = invariants::check_acknowledged(&ledger, node, &transcripts) {
+                    return Some(violation.to_string());
+                }
+            }
+            Err(error) => tracing::warn!("cannot check node {node} for lost messages: {error:#}"),
+        }
+    }
+    None
+}
+
+/// Like [`transcripts`], but leaves out the conversations that the node does not know.
+async fn remaining_transcripts(
+    world: &World,
+    node: u64,
+    conversations: &[ConversationId],
+) -> Result<BTreeMap<ConversationId, Transcript>> {
+    let reader = Rest::supervisor(world, vec![world.cluster.api_url(node)?]);
+    let mut known = Vec::new();
+    for id in conversations {
+        let path = format!("/v1/conversations/{id}/entries?limit=1");
+        let (_, body) = reader.call(reqwest::Method::GET, &path, None).await?;
+        if body["code"] != "unknown_conversation" {
+            known.push(*id);
+        }
+    }
+    transcripts(world, node, &known).await
+}
+
 /// Waits up to 20 seconds for each customer to receive the last transcript entry that is visible to them. A timeout is
 /// not an error, because the invariant checks later report missing entries.
 async fn everybody_has_read(client_log: &Mutex<ClientLog>, transcripts: &BTreeMap<ConversationId, Transcript>) {

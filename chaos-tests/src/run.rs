@@ -71,6 +71,8 @@ pub async fn run(scenario: &Scenario, options: &RunOptions) -> Result<Outcome> {
         Ok(evidence) => Some(evidence),
         Err(error) => {
             violations.insert('I', format!("{error:#}"));
+            let lost = oracle::find_lost_message(&mut testbed.world, &testbed.clients.client_log).await;
+            violations.extend(lost.map(|violation| ('A', violation)));
             None
         }
     };

@@ -97,10 +97,14 @@ def test_nothing_names_the_build_machine(artifacts, work):
     registries = run("npm", "config", "get", "registry") + run(sys.executable, "-m", "pip", "config", "list")
     mirrors = {urlsplit(url).hostname for url in re.findall(r"https?://[^\s']+", registries)} - PUBLIC_REGISTRIES
     private = [f"{ROOT}/", f"{Path.home()}/.cargo", "/kaiwa-dist-", "/mmdebstrap.", *mirrors]
+    binary = binaries(work)[0].read_bytes()
     for file in {*work.rglob("*"), *artifacts.directory.glob("*.json")} - set(binaries(work)):
         # umoci has written the files beside the root file system.
         if not file.is_symlink() and file.is_file() and file.parent != work / "bundle":
-            content = gzip.decompress(file.read_bytes()) if file.suffix == ".gz" else file.read_bytes()
+            content = file.read_bytes()
+            # The image's layer has no suffix, and contains another copy of the binary.
+            if content.startswith(b"\x1f\x8b"):
+                content = gzip.decompress(content).replace(binary, b"")
             assert not [text for text in private if text.encode() in content], file
     assert not any((work / "bundle/rootfs/etc" / name).exists() for name in ("hostname", "resolv.conf"))
 

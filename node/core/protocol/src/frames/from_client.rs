@@ -149,7 +149,24 @@ pub enum ClientFrame {
         activity: crate::inbox::ViewerActivity,
     },
     /// Subscribes to `inbox_changed` frames until the connection closes. The first one follows the acknowledgment.
+    /// Prefer `watch`, which reports only the changes that the client shows.
     WatchInbox {},
+    /// Subscribes to a topic, such as a conversation list. The acknowledgment is followed by a `watch_update` with all
+    /// of the topic's items, and then by one for each change.
+    Watch {
+        /// A client-chosen number that identifies the watch on this connection. Using it again replaces the watch.
+        watch: u16,
+        /// The topic: `views`, `conversations`, `presence`, `settings`, `wallboard` or `adherence`.
+        topic: String,
+        /// The topic's parameters.
+        #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+        params: BTreeMap<String, String>,
+    },
+    /// Ends a watch. It is acknowledged even if there is no such watch.
+    Unwatch {
+        /// The number of the watch.
+        watch: u16,
+    },
     /// Relays call signaling or co-browsing data between the customer and the assignee. It is neither stored nor
     /// acknowledged.
     Signal {

@@ -2,6 +2,8 @@
 
 mod fast_path;
 
+use std::collections::BTreeMap;
+
 use routing::command::Role;
 use routing::event::{OfferOutcome, UnassignReason};
 use routing::ids::{AgentId, Channel, ConversationId, Epoch, Millis, QueueId, Seq};
@@ -71,6 +73,33 @@ pub enum ServerFrame {
         conversations: bool,
         /// Whether to fetch resources and the directory again.
         settings: bool,
+    },
+    /// The items of a watched topic that have changed.
+    WatchUpdate {
+        /// The number of the watch.
+        watch: u16,
+        /// Whether to discard all earlier items first. It is set in the first frame of a watch.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        reset: bool,
+        /// The new values of the items that were added or changed, by key.
+        #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+        set: BTreeMap<String, serde_json::Value>,
+        /// The keys of the items that were removed.
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        remove: Vec<String>,
+        /// Whether the update continues in the watch's next frame. Show the items only after the last frame.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        more: bool,
+    },
+    /// A watch failed, for example because its parameters are invalid or the user lacks a permission. Outages do not
+    /// end a watch.
+    WatchEnded {
+        /// The number of the watch.
+        watch: u16,
+        /// The error code that the equivalent REST request would return.
+        code: String,
+        /// A human-readable description of the error.
+        detail: String,
     },
     /// Call signaling or co-browsing data from the customer or the assignee.
     Signal {

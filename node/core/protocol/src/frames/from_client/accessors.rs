@@ -45,6 +45,8 @@ impl ClientFrame {
             | Self::Signal { .. }
             | Self::Targets(_)
             | Self::WatchInbox {}
+            | Self::Watch { .. }
+            | Self::Unwatch { .. }
             | Self::Ping {}
             | Self::Pong {} => None,
         }
@@ -128,6 +130,8 @@ impl ClientFrame {
             | Self::Presence { .. }
             | Self::Targets(_)
             | Self::WatchInbox {}
+            | Self::Watch { .. }
+            | Self::Unwatch { .. }
             | Self::Ping {}
             | Self::Pong {} => None,
         }

@@ -30,6 +30,8 @@ requirements! {
     Typing = "typing" => Action::Typing.requirement(),
     Viewing = "viewing" => Requirement::Staff,
     WatchInbox = "watch_inbox" => Requirement::any_of(&[Permission::ConversationsHandle, Permission::ConversationsRead]),
+    Watch = "watch" => Requirement::Staff,
+    Unwatch = "unwatch" => Requirement::Staff,
     Signal = "signal" => Requirement::customer_or(&[Permission::ConversationsHandle]),
     Close = "close" => Action::Close.requirement(),
     Reopen = "reopen" => Action::Reopen.requirement(),

@@ -37,10 +37,14 @@ const _: () = assert!(
 /// What the open version adds to rows and peer frames, each with the reason why no node stores or sends it before that
 /// version is enabled. A released node could not decode it. Empty this list after freezing the version.
 const ADDED: &[(&str, &str)] = &[
+    ("engine::WireOutput.Activity", "answers a query that `since` gates"),
     ("engine::WireOutput.LogVersion", "answers a query that `since` gates"),
     ("engine::WireOutput.RecordsOf", "answers a query that `since` gates"),
+    ("engine::WireOutput.Versions", "answers a query that `since` gates"),
+    ("engine::WireQuery.Activity", "`AnyQuery::since`"),
     ("engine::WireQuery.LogVersion", "`AnyQuery::since`"),
     ("engine::WireQuery.RecordsOf", "`AnyQuery::since`"),
+    ("engine::WireQuery.Versions", "`AnyQuery::since`"),
     ("routing::EntryKind.feature", "only a transaction writes it"),
     ("routing::FeedItem.Feature", "only a transaction writes it"),
 ];

@@ -33,4 +33,5 @@ mod toy_channel;
 mod traces;
 mod undecodable;
 mod upgrade;
+mod watches;
 mod webhooks;

@@ -9,6 +9,7 @@ use serde_json::json;
 use super::api_parity::{TENANT, whole_conversation};
 use super::permissions::ends;
 use super::real_nodes::{Nodes, Socket, TIMEOUT, token};
+use super::watches::Watcher;
 
 /// Waits until exactly the nodes in `wanted` have a replica of the tenant's shard.
 async fn held_by(nodes: &Nodes, wanted: &[u64]) {
@@ -47,6 +48,8 @@ async fn inbox_is_live(nodes: &Nodes, conversation: &str) {
     watcher.send(&json!({"v": 1, "type": "watch_inbox"})).await;
     while watcher.frame().await["type"] != "inbox_changed" {}
 
+    let mut mentions = Watcher::new(nodes, 1, &bert, &[("views", json!({}))]).await;
+
     let (_, directory) = nodes.call(Method::GET, "directory", &kim, None).await;
     let note = json!({"body": {"text": "Yours?"}, "mentions": [directory["agents"][1]["agent"]]});
     nodes
@@ -58,6 +61,7 @@ async fn inbox_is_live(nodes: &Nodes, conversation: &str) {
         )
         .await;
     while watcher.frame().await["conversations"] != true {}
+    mentions.until(0, |views| views["mentions"] == 1).await;
     let (_, page) = nodes
         .call(Method::GET, "conversations?mentioned=me&status=open", &bert, None)
         .await;

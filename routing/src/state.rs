@@ -44,6 +44,7 @@ pub use moves::{MoveRefusal, ShardMove};
 pub use platform::import::{validate_contact_import, validate_import};
 pub use report::{ConversationSummary, RecentReport, WaitingClass};
 pub use rows::agent::{AgentView, StreamGap};
+pub use rows::change_log::{Change, ChangeCursor, ChangeLog};
 pub use rows::index::PhaseCounts;
 pub use rows::tenant::Tenant;
 pub use snapshot::CapturedState;
@@ -921,7 +922,11 @@ impl Tenant {
         for (id, row) in &stored.queues {
             index.queue(*id, None, Some(row));
         }
-        Self { stored, index }
+        Self {
+            stored,
+            index,
+            changes: ChangeLog::default(),
+        }
     }
 }
 

@@ -1,7 +1,6 @@
 import { expect, type Schemas, test } from "./support";
 import { agentInbox } from "./support/inbox";
 
-/** Above 5,000 conversations in memory, lists and counts come from the search index. */
 const BACKLOG = 5100;
 const BATCH = 50;
 
@@ -26,7 +25,7 @@ test("views and counts stay exact with a backlog of thousands", async ({ cluster
     .poll(counts, { timeout: 120_000 })
     .toMatchObject({ Mine: 0, Unassigned: BACKLOG, Billing: BACKLOG / 10 });
   const metrics = await cluster.adminOf(cluster.running).get<string>("/metrics");
-  expect(metrics).toMatch(/^kaiwa_inbox_queries_total\{.*"index".*\} [1-9]/m);
+  expect(metrics).toMatch(/^kaiwa_inbox_queries_total\{.*"index".*\} 0$/m);
 
   const page = await open(sue, "/inbox/unassigned");
   const { rows } = agentInbox(page);

@@ -10,6 +10,7 @@ use super::draft::Changes;
 use super::platform::mentions;
 use super::report;
 use super::rows::agent::Agent;
+use super::rows::change_log::Change;
 use super::rows::conversation::Conversation;
 use super::rows::queue::Queue;
 use super::rows::tenant::Tenant;
@@ -69,6 +70,10 @@ impl Tenant {
         }
         for (id, after) in changes.agents {
             self.commit_agent(id, after, &mut view_events);
+        }
+        self.record_contact_changes(&events);
+        if changes.imports.is_some() || !changes.keys.is_empty() {
+            self.record_change(Change::History);
         }
         self.commit_emails(changes.emails, changes.at_ms);
         self.commit_reply_counts(changes.reply_counts, changes.at_ms);
@@ -142,6 +147,7 @@ impl Tenant {
         }
         if let Some((agent, id, saved)) = changes.saved_view {
             self.commit_saved_view(agent, id, saved);
+            self.record_change(Change::ViewsOf(agent));
         }
         for change in changes.mentions {
             self.change_mentions(change);
@@ -161,6 +167,16 @@ impl Tenant {
             self.commit_automation(change, &events, changes.at_ms);
         }
         events
+    }
+
+    fn record_contact_changes(&mut self, events: &[Event]) {
+        for event in events {
+            if let Event::Customer(record) = event {
+                for id in Vec::from_iter(self.conversations_of_customer(&record.customer)) {
+                    self.record_change(Change::ContactOf(id));
+                }
+            }
+        }
     }
 
     fn commit_queue(&mut self, id: QueueId, after: Option<Arc<Queue>>, view_events: &mut ViewEvents) {
@@ -206,6 +222,7 @@ impl Tenant {
             Some(row) => self.stored.conversations.put(id, row.clone()),
             None => self.stored.conversations.remove(&id),
         };
+        self.record_change(Change::Conversation(id));
         let (before, after) = (before.as_deref(), after.as_deref());
         self.index.conversation(before, after);
         if before.map(|row| (&row.alarms, row.epoch)) != after.map(|row| (&row.alarms, row.epoch)) {
@@ -257,6 +274,7 @@ impl Tenant {
                 self.stored.tombstones.remove(row.id);
                 self.index.conversation(None, Some(&*row));
                 view_events.timers(&[], &row.timers().collect::<Vec<_>>());
+                self.record_change(Change::Conversation(row.id));
                 self.stored.conversations.put(row.id, row);
             }
         }

@@ -2,6 +2,7 @@
 
 pub(super) mod agent;
 pub(super) mod automation;
+pub(super) mod change_log;
 pub(super) mod conversation;
 pub(super) mod email_tables;
 pub(super) mod index;

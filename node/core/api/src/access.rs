@@ -8,9 +8,9 @@ use axum::http::request::Parts;
 use axum::http::{Method, StatusCode, header};
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
-use engine::AppState;
 use engine::http::caller::{Administrator, Caller, authenticate_operator};
 use engine::http::routes::{PERMISSION_EXTENSION, WORKSPACE_PREFIX, operations};
+use engine::{AppState, freshness};
 use policy::resources::Kind;
 use protocol::access::Requirement;
 use routing::ids::TenantId;
@@ -161,6 +161,8 @@ pub(crate) async fn enforce(
         Port::Public => admit(&mut parts, &state, route.as_str(), requirement).await,
     };
     match admitted {
+        Ok(()) if parts.method.is_safe() => freshness::as_of_now(next.run(Request::from_parts(parts, body))).await,
+        // These requests may write on other tasks, and read the result afterward.
         Ok(()) => next.run(Request::from_parts(parts, body)).await,
         Err(problem) => problem.into_response(),
     }

@@ -1,5 +1,10 @@
 //! The filters of conversation lists and searches, and the lists for staff.
 
+mod topic;
+
+use std::collections::BTreeMap;
+
+use axum::extract::Query;
 use engine::http::input::{optional_integer, page_limit};
 use engine::query::{
     self, AssigneeFilter, Direction, FoundConversations, RowSummary, SearchCriteria, Sort, SortKey, TimeBounds,
@@ -19,6 +24,8 @@ use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde::de::value::{Error as ValueError, StrDeserializer};
 use utoipa::{IntoParams, ToSchema};
+
+pub(crate) use self::topic::TOPIC;
 
 /// The maximum number of tags in a filter.
 const TAGS_MAX: usize = 20;
@@ -178,6 +185,16 @@ fn enum_list<T: DeserializeOwned + Ord>(parameter: &str, list: Option<&str>) -> 
 }
 
 impl ConversationListParams {
+    /// Parses parameters exactly as the list parses its query string. The error describes what is invalid.
+    pub(crate) fn from_pairs(pairs: &BTreeMap<String, String>) -> Result<Self, String> {
+        let query = form_urlencoded::Serializer::new(String::new())
+            .extend_pairs(pairs)
+            .finish();
+        let uri = format!("/?{query}").parse().map_err(|_| "it is too long")?;
+        let Query(params) = Query::try_from_uri(&uri).map_err(|error| error.body_text())?;
+        Ok(params)
+    }
+
     /// Returns only the pagination parameters.
     fn paging(&self) -> Self {
         Self {

@@ -1,5 +1,8 @@
 //! The names of a workspace's agents, queues, teams and statuses, for all staff.
 
+mod names;
+mod topics;
+
 use axum::extract::State;
 use engine::executor::list_resources;
 use engine::http::caller::Staff;
@@ -14,9 +17,14 @@ use serde::Serialize;
 use utoipa::ToSchema;
 use utoipa_axum::router::OpenApiRouter;
 
-/// Returns the route of the directory.
+pub(crate) use self::names::NamesCache;
+pub(crate) use self::topics::{PRESENCE_TOPIC, PresenceCache, SETTINGS_TOPIC};
+
+/// Returns the routes of the directory.
 pub fn routes() -> OpenApiRouter<AppState> {
-    OpenApiRouter::new().routes(routes!(directory))
+    OpenApiRouter::new()
+        .routes(routes!(directory))
+        .routes(routes!(names::names))
 }
 
 /// The agents, queues, teams and statuses of a workspace. Each list is ordered by name.
@@ -98,15 +106,31 @@ async fn agents(state: &AppState, tenant: TenantId) -> Result<Vec<query::AgentRe
         let is_last = !is_full(&page, limit);
         all.extend(page);
         if is_last {
-            all.sort_by_cached_key(|record| record.settings.name.to_lowercase());
             return Ok(all);
         }
     }
 }
 
+async fn statuses(state: &AppState, tenant: TenantId) -> Result<Vec<String>, Problem> {
+    let custom = resource_names(state, tenant, AgentStatus::KIND).await?;
+    Ok(if custom.is_empty() {
+        AgentStatus::DEFAULTS.map(str::to_owned).into()
+    } else {
+        custom
+    })
+}
+
+/// Returns an agent's reason for being away, if it is one of `statuses`.
+fn status_of(presence: &Presence, statuses: &[String]) -> Option<String> {
+    match presence {
+        Presence::Away(reason) if statuses.contains(reason) => Some(reason.clone()),
+        _ => None,
+    }
+}
+
 /// Lists the workspace's agents, queues, teams and agent statuses.
 ///
-/// Use it to show names instead of IDs, and to fill pickers for assignment and mentions.
+/// It includes presence, so it changes constantly. To show names, prefer `GET /v1/directory/names`.
 ///
 /// # Errors
 /// Returns `forbidden` if the caller is not a member of the workspace.
@@ -115,32 +139,30 @@ async fn agents(state: &AppState, tenant: TenantId) -> Result<Vec<query::AgentRe
     extensions(("x-permission" = json!("staff")))
 )]
 pub async fn directory(State(state): State<AppState>, Staff(identity): Staff) -> Reply<Directory> {
-    let tenant = identity.tenant;
-    let (agents, queues, teams, mut statuses) = futures::future::try_join4(
-        agents(&state, tenant),
-        queues(&state, tenant),
-        resource_names(&state, tenant, Team::KIND),
-        resource_names(&state, tenant, AgentStatus::KIND),
+    Ok(axum::Json(load(&state, identity.tenant).await?))
+}
+
+async fn load(state: &AppState, tenant: TenantId) -> Result<Directory, Problem> {
+    let (mut agents, queues, teams, statuses) = futures::future::try_join4(
+        agents(state, tenant),
+        queues(state, tenant),
+        resource_names(state, tenant, Team::KIND),
+        statuses(state, tenant),
     )
     .await?;
-    if statuses.is_empty() {
-        statuses = AgentStatus::DEFAULTS.map(str::to_owned).into();
-    }
+    agents.sort_by_cached_key(|record| record.settings.name.to_lowercase());
     let metadata = state.backend.metadata();
     let agents = agents.into_iter().map(|record| DirectoryAgent {
         agent: record.agent,
         name: record.settings.name.clone(),
-        status: match &record.presence {
-            Presence::Away(reason) if statuses.contains(reason) => Some(reason.clone()),
-            _ => None,
-        },
+        status: status_of(&record.presence, &statuses),
         presence: record.presence,
         bot: record.settings.is_bot(),
         disabled: metadata.is_disabled(tenant, record.agent),
         teams: record.settings.teams.iter().cloned().collect(),
     });
     let entries = |names: Vec<String>| names.into_iter().map(|name| DirectoryEntry { name }).collect();
-    Ok(axum::Json(Directory {
+    Ok(Directory {
         workspace: metadata
             .tenants
             .get(&tenant)
@@ -150,5 +172,5 @@ pub async fn directory(State(state): State<AppState>, Staff(identity): Staff) ->
         queues,
         teams: entries(teams),
         statuses: entries(statuses),
-    }))
+    })
 }

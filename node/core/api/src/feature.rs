@@ -6,15 +6,16 @@ use axum::http::Extensions;
 use engine::actors::sink::Sink;
 use engine::feature::Dependency;
 use engine::service::addresses::ChannelDrivers;
+use engine::watch::Topic;
 use engine::{AppState, Feature, routes};
 use utoipa_axum::router::OpenApiRouter;
 
 use crate::health::{self, NodeControl};
 use crate::idempotency::ResponseExpiry;
 use crate::{
-    admin, bulk, changes, companies, contact_blocking, contact_csv, contact_export, contact_import, conversations,
-    customers, directory, erasure, handling, holds, me, mentions, messages, openapi, participants, policy_versions,
-    resources, search, snooze, tags, triage, views,
+    admin, bulk, changes, companies, contact_blocking, contact_csv, contact_export, contact_import, conversation_list,
+    conversations, customers, directory, erasure, handling, holds, me, mentions, messages, openapi, participants,
+    policy_versions, resources, search, snooze, tags, triage, views,
 };
 
 /// The node feature that provides the core REST API.
@@ -36,6 +37,17 @@ pub(crate) fn on_both_listeners() -> OpenApiRouter<AppState> {
 impl Feature for ApiFeature {
     fn install(&self, extensions: &mut Extensions) {
         extensions.insert(self.node.clone());
+        extensions.insert(directory::NamesCache::default());
+        extensions.insert(directory::PresenceCache::default());
+    }
+
+    fn topics(&self) -> Vec<Topic> {
+        vec![
+            views::TOPIC,
+            conversation_list::TOPIC,
+            directory::PRESENCE_TOPIC,
+            directory::SETTINGS_TOPIC,
+        ]
     }
 
     fn dependencies(&self) -> Vec<Dependency> {

@@ -2,12 +2,14 @@
 
 mod model;
 mod saved;
+mod topic;
 
 use std::collections::BTreeSet;
 
 use axum::extract::State;
 use engine::executor::list_resources;
 use engine::http::caller::Staff;
+use engine::query::SearchCriteria;
 use engine::service::scope::{open_scope, served_queues};
 use engine::{AppState, Reply, query, routes};
 use futures::future::{join_all, try_join, try_join4};
@@ -22,6 +24,7 @@ use utoipa_axum::router::OpenApiRouter;
 
 use self::model::parse_filter;
 pub use self::model::{View, ViewKind};
+pub(crate) use self::topic::TOPIC;
 use crate::directory::{queues, resource_names};
 
 /// The most views that one request counts. Queues come last, because a tenant can have thousands.
@@ -160,23 +163,43 @@ async fn views_of(state: &AppState, identity: &Identity) -> Result<Vec<View>, Pr
 )]
 pub async fn list(State(state): State<AppState>, Staff(identity): Staff) -> Reply<ViewList> {
     let mut views = views_of(&state, &identity).await?;
-    let counted = views.iter().take(COUNTED_MAX);
-    let parsed: Vec<_> = counted
-        .map(|view| parse_filter(&state, &identity, &view.filter))
-        .collect();
-    // A saved filter can become invalid, for example when its company is deleted. Opening the view reports the error.
-    let parsed = join_all(parsed).await.into_iter().enumerate();
-    let (positions, searches): (Vec<usize>, Vec<_>) = parsed
-        .filter_map(|(position, search)| Some((position, search.ok()?)))
-        .unzip();
-    let request = query::CountConversations {
-        searches,
-        scope: open_scope(&identity),
-        reads_contacts: identity.has(Permission::ContactsRead),
-    };
-    let counts = state.query(identity.tenant, request).await?;
-    for (position, count) in positions.into_iter().zip(counts) {
-        views[position].count = count;
+    let searches = searches_of(&state, &identity, &views).await?;
+    for (position, count) in count(&state, &identity, &searches).await? {
+        views[position].count = Some(count);
     }
     Ok(axum::Json(ViewList { views }))
+}
+
+/// A view's position in the list, with the text and the other conditions of its filter.
+type ViewSearch = (usize, (String, SearchCriteria));
+
+/// Parses the filters of the views that are counted.
+async fn searches_of(state: &AppState, identity: &Identity, views: &[View]) -> Result<Vec<ViewSearch>, Problem> {
+    let counted = views.iter().take(COUNTED_MAX);
+    let parsed: Vec<_> = counted
+        .map(|view| parse_filter(state, identity, &view.filter))
+        .collect();
+    let mut searches = Vec::new();
+    for (position, search) in join_all(parsed).await.into_iter().enumerate() {
+        match search {
+            Ok(search) => searches.push((position, search)),
+            Err(problem) if problem.retry_after_ms.is_some() => return Err(problem),
+            // A filter can become invalid, for example when its company is deleted. Opening the view reports the error.
+            Err(_) => {}
+        }
+    }
+    Ok(searches)
+}
+
+/// Returns the position and the count of each view that can be counted.
+async fn count(state: &AppState, identity: &Identity, searches: &[ViewSearch]) -> Result<Vec<(usize, u64)>, Problem> {
+    let request = query::CountConversations {
+        searches: searches.iter().map(|(_, search)| search.clone()).collect(),
+        scope: open_scope(identity),
+        reads_contacts: identity.has(Permission::ContactsRead),
+    };
+    let counts = searches.iter().zip(state.query(identity.tenant, request).await?);
+    Ok(counts
+        .filter_map(|((position, _), count)| Some((*position, count?)))
+        .collect())
 }

@@ -29,8 +29,8 @@ use cluster::limits::COMMAND_MAX_BYTES;
 use cluster::shards::{CatchUp, Lane, Service, Shards};
 use cluster::state_machine::ShardId;
 use cluster::transport::NodeId;
-use futures::TryFutureExt;
 use futures::future::BoxFuture;
+use futures::{FutureExt, TryFutureExt};
 use protocol::limits::{PAGE_MAX, SIGNAL_MAX_BYTES};
 use routing::command::{Command, IdempotencyKey};
 use routing::event::{ConversationView, Receipt};
@@ -51,6 +51,7 @@ use self::redaction::RedactionCache;
 use crate::access_log::AccessLogDedup;
 use crate::actors::supervisor_mailbox::SupervisorMessage;
 use crate::archive::Archive;
+use crate::freshness::{self, Barriers};
 use crate::index::Indexer;
 use crate::metadata::{ClusterMetadata, METADATA_SHARD, MetadataCommand, MetadataReply};
 use crate::query::{self, AnyOutput, AnyQuery, LocalReader, Query, QueryClass, Replica, is_full};
@@ -156,6 +157,7 @@ struct Inner {
     access_log_dedup: AccessLogDedup,
     indexer: Indexer,
     traffic: Traffic,
+    barriers: Barriers,
     /// The log versions that shards without a local replica have reported. A version never decreases.
     remote_versions: parking_lot::RwLock<std::collections::BTreeMap<ShardId, u16>>,
     gateway: std::sync::OnceLock<GatewayHandler>,
@@ -187,6 +189,7 @@ impl Engine {
                 access_log_dedup: AccessLogDedup::default(),
                 indexer: Indexer::default(),
                 traffic: Traffic::new(),
+                barriers: Barriers::default(),
                 remote_versions: Default::default(),
                 gateway: std::sync::OnceLock::new(),
             }),
@@ -215,7 +218,11 @@ impl Engine {
         command: Command,
     ) -> BoxFuture<'_, Result<Receipt, EngineError>> {
         let applied = self.propose_and_wait(tenant, key, Box::new(command));
-        Box::pin(applied.inspect_err(metrics::request_failed))
+        Box::pin(
+            applied
+                .inspect(|_| freshness::after_command())
+                .inspect_err(metrics::request_failed),
+        )
     }
 
     async fn propose_and_wait(
@@ -486,12 +493,14 @@ impl Engine {
         Box::pin(async move {
             if query.since() > cluster::version::FIRST {
                 // Every node can decode the query once any shard has enabled its version.
-                let on = self.version_for(self.shard_of(tenant).await?, query.since()).await?;
-                ensure_version(query.since(), on)?;
+                let shard = self.shard_of(tenant).await?;
+                if !(query.follows_changes() && self.inner.shards.is_here(shard)) {
+                    ensure_version(query.since(), self.version_for(shard, query.since()).await?)?;
+                }
             }
             let until = Instant::now() + QUERY_DEADLINE;
             let for_leader =
-                query.class() == QueryClass::Leader || (query.uses_index() && self.inner.indexer.is_shared());
+                query.class() == QueryClass::Leader || (self.inner.indexer.is_shared() && query.needs_search_engine());
             let attempt = || async {
                 let shard = self.shard_of(tenant).await?;
                 // The leader is known even on a node without a replica.
@@ -526,7 +535,7 @@ impl Engine {
         Box::pin(async move {
             let shard = self.shard_of(tenant).await?;
             if self.inner.shards.is_here(shard)
-                && self.barrier(shard).await.is_ok()
+                && self.query_barrier(shard).await.is_ok()
                 && let Some(reader) = self.local_reader(shard)
             {
                 let both = async {
@@ -557,7 +566,7 @@ impl Engine {
                 return Ok(query::FilePart::wrap_output(found));
             }
         }
-        self.barrier(shard).await?;
+        self.query_barrier(shard).await?;
         let state = self.inner.replicas.state(shard).ok_or(EngineError::NoLeader)?;
         let class = query.class();
         if matches!(class, QueryClass::Index | QueryClass::Leader) && state.read().tenant(tenant).is_none() {
@@ -608,9 +617,21 @@ impl Engine {
         reader.read(tenant, read).await
     }
 
+    /// Passes a read barrier, unless the current request has one that it can share. See [`freshness`].
+    async fn query_barrier(&self, shard: ShardId) -> Result<(), EngineError> {
+        match self.inner.barriers.is_fresh(shard) {
+            true => Ok(()),
+            false => self.barrier(shard).await,
+        }
+    }
+
     async fn barrier(&self, shard: ShardId) -> Result<(), EngineError> {
+        let started = tokio::time::Instant::now();
         match Box::pin(self.inner.shards.read_barrier(shard, Duration::from_secs(2))).await {
-            Ok(_) => Ok(()),
+            Ok(_) => {
+                self.inner.barriers.completed(shard, started);
+                Ok(())
+            }
             Err(ReadError::Stopped) => Err(EngineError::Stopping),
             Err(_) => Err(EngineError::NoLeader),
         }

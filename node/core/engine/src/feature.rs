@@ -12,6 +12,7 @@ use crate::engine::Engine;
 pub use crate::feature_history::{Audience, EntryType, EventType, HistoryType};
 use crate::feed::FeatureEventTypes;
 use crate::service::AppState;
+use crate::watch::{Topic, Watches};
 
 /// A feature of the platform: its routes, its state and its background work.
 ///
@@ -47,6 +48,11 @@ pub trait Feature: Any + Send + Sync {
 
     /// Returns the feature's event handlers (sinks). They run on the leader of each tenant's shard.
     fn sinks(&self, _state: &AppState) -> Vec<Arc<dyn Sink>> {
+        Vec::new()
+    }
+
+    /// Returns the topics that staff can watch, instead of polling the feature's routes.
+    fn topics(&self) -> Vec<Topic> {
         Vec::new()
     }
 
@@ -93,6 +99,7 @@ pub fn install_unchecked(features: &[Arc<dyn Feature>]) -> Extensions {
     extensions.insert(ExportedCollections(exported.collect()));
     let history = features.iter().flat_map(|feature| feature.history_types());
     extensions.insert(FeatureEventTypes(history.map(|it| it.event_type()).collect()));
+    extensions.insert(Watches::new(features.iter().flat_map(|feature| feature.topics())));
     for feature in features {
         feature.install(&mut extensions);
     }

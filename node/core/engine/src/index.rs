@@ -10,12 +10,9 @@
 //!
 //! # Lists and views
 //!
-//! Lists and counts of unresolved conversations bypass the index and scan the state if it holds at most 5,000, and
-//! always for an agent's own. Saved views are filters in the replicated state. A view's conditions become a search
-//! filter (`index/conditions.rs`), which both the index and the scan of memory apply.
-//!
-//! Lists are not pushed. Each node sends `inbox_changed` (`subscriptions/watchers.rs`), and clients fetch again under
-//! their own permissions.
+//! Lists and counts of unresolved conversations bypass the index (`index/lists.rs`). Saved views are filters in the
+//! replicated state. A view's conditions become a search filter (`index/conditions.rs`), which both the index and
+//! the lists in memory apply.
 
 mod answer;
 mod batch;
@@ -29,6 +26,7 @@ mod gaps;
 mod hits;
 mod indexer;
 mod insights;
+mod lists;
 mod memory;
 mod paging;
 mod pending;

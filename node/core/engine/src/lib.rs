@@ -45,6 +45,7 @@
 //! | Records | `service/records.rs` |
 //! | Erasure and encryption | `store.rs` |
 //! | Search, lists and views | `index.rs` |
+//! | Pushing changes to staff | `watch.rs` |
 //! | The numbers of reports | `measures.rs`, `reports.rs` |
 //! | Placement, new shards and tenant load | `placement.rs`, `engine/growth.rs`, `traffic.rs` |
 //! | Moving a tenant | `moves.rs` |
@@ -61,6 +62,7 @@ pub mod feature;
 mod feature_history;
 pub mod feed;
 pub mod feedback;
+pub mod freshness;
 pub mod http;
 pub mod index;
 pub mod interactive;
@@ -84,6 +86,7 @@ pub mod sites;
 pub mod store;
 pub mod subscriptions;
 pub mod traffic;
+pub mod watch;
 
 pub use self::service::{AppState, Reply};
 pub use crate::engine::Engine;

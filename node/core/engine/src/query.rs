@@ -13,6 +13,7 @@
 //! this file.
 
 mod access;
+mod activity;
 mod agents;
 mod chats;
 mod contact_scope;
@@ -69,6 +70,7 @@ use crate::reports::wallboard::WallboardSnapshot;
 use crate::reports::{LiveReport, ReportLine};
 
 pub use crate::query::access::*;
+pub use crate::query::activity::*;
 pub use crate::query::agents::*;
 pub use crate::query::chats::*;
 pub use crate::query::contact_scope::*;
@@ -134,7 +136,28 @@ impl AnyQuery {
     pub fn since(&self) -> u16 {
         match self.0 {
             WireQuery::RecordsOf(_) | WireQuery::LogVersion(_) => routing::command::TRANSACTIONS_VERSION,
+            _ if self.follows_changes() => routing::command::TRANSACTIONS_VERSION,
             _ => 1,
+        }
+    }
+
+    /// Returns whether watches depend on the query. A local replica answers it under any log version.
+    pub(crate) fn follows_changes(&self) -> bool {
+        matches!(self.0, WireQuery::Versions(_) | WireQuery::Activity(_))
+    }
+
+    /// Returns whether the query may need the search engine itself. The indexer answers other lists from memory, which
+    /// every replica can do even if the index is shared.
+    pub(crate) fn needs_search_engine(&self) -> bool {
+        match &self.0 {
+            WireQuery::Activity(_) => false,
+            WireQuery::Search(search) => {
+                search.criteria.needs_index(&search.text) || !search.criteria.excludes_closed()
+            }
+            WireQuery::CountConversations(CountConversations { searches, .. }) => {
+                searches.iter().any(|(text, criteria)| criteria.count_needs_index(text))
+            }
+            _ => self.uses_index(),
         }
     }
 
@@ -179,6 +202,10 @@ pub(crate) enum QueryClass {
 /// The JSON of a [`QueryReply`](crate::rpc::QueryReply), with the output still encoded under the name of its query.
 pub(crate) type SettingsReply = Result<BTreeMap<String, Box<RawValue>>, EngineError>;
 
+fn needs_more_than_a_replica() -> EngineError {
+    EngineError::Internal("this query needs the shard's leader or the search index".to_owned())
+}
+
 fn mismatched_output() -> EngineError {
     EngineError::Internal("a query returned a result of the wrong type".to_owned())
 }
@@ -218,8 +245,8 @@ macro_rules! queries {
             /// Returns an error if the query fails, or if only the leader can answer it.
             pub fn execute(self, replica: &Replica<'_>) -> Result<AnyOutput, EngineError> {
                 let output = match self.0 {
-                    $(WireQuery::$name(query) => query.execute(replica).map(WireOutput::$name),)*
-                    _ => Err(EngineError::Internal("this query needs the shard's leader or the search index".to_owned())),
+                    $(WireQuery::$name(query) => queries!(@execute $class query replica).map(WireOutput::$name),)*
+                    _ => Err(needs_more_than_a_replica()),
                 };
                 output.map(AnyOutput)
             }
@@ -247,6 +274,13 @@ macro_rules! queries {
         pub(crate) enum LeaderQuery {
             $($leader_name($leader_name),)*
         }
+    };
+    (@execute Index $query:ident $replica:ident) => {{
+        let _ = $query;
+        Err(needs_more_than_a_replica())
+    }};
+    (@execute $class:ident $query:ident $replica:ident) => {
+        $query.execute($replica)
     };
     (@read Settings $name:ident $outputs:ident) => {{
         let json = $outputs.get(stringify!($name)).ok_or_else(mismatched_output)?;
@@ -390,6 +424,8 @@ queries! {
         // Log version 2
         RecordsOf: Plain -> Vec<(ConversationId, u64, Option<Blob>)>,
         LogVersion: Plain -> u16,
+        Versions: Plain -> TenantVersions,
+        Activity: Index -> ActivityReport,
     }
     leader {
         Explain -> RoutingExplanation,

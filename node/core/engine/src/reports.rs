@@ -24,7 +24,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use protocol::access::QueueScope;
 use routing::ids::{AgentId, Millis, QueueId};
 use routing::report::{Metrics, QUARTER_HOUR_MS, Ratio, Subject, jain_index, quarter_hour_of};
-use routing::state::Tenant;
+use routing::state::{AgentView, Tenant};
 use routing::view::{Presence, QueueRates};
 use serde::{Deserialize, Serialize};
 
@@ -35,8 +35,18 @@ pub(crate) use self::rollup::changed_days;
 
 /// Returns the members of the scope's queues, or `None` if the scope is unlimited.
 fn agents_in(tenant: &Tenant, scope: &QueueScope) -> Option<BTreeSet<AgentId>> {
-    let members = || tenant.agents().filter(|view| scope.has_agent(&view.settings));
-    (!scope.is_all()).then(|| members().map(|view| view.agent).collect())
+    match scope {
+        QueueScope::All => None,
+        QueueScope::Only(queues) => Some(queues.iter().flat_map(|queue| tenant.agents_of_queue(*queue)).collect()),
+    }
+}
+
+/// Returns the agents of a scope in ascending order of ID, without looking at any others.
+fn agent_views(tenant: &Tenant, scope: &QueueScope) -> Vec<AgentView> {
+    match agents_in(tenant, scope) {
+        None => tenant.agents().collect(),
+        Some(agents) => agents.into_iter().filter_map(|agent| tenant.agent(agent)).collect(),
+    }
 }
 
 /// A tenant's current backlog and recent KPIs. The KPIs cover the current 15-minute interval and the four before it.
@@ -80,7 +90,7 @@ pub fn live(tenant: &Tenant, at_ms: Millis, scope: &QueueScope) -> LiveReport {
     let from_ms = quarter_hour_of(at_ms).saturating_sub(routing::limits::RETAINED_REPORT_INTERVALS * QUARTER_HOUR_MS);
     let mut all = Metrics::default();
     let mut by_queue: BTreeMap<QueueId, Metrics> = BTreeMap::new();
-    for (key, row) in tenant.report().filter(|(key, _)| key.quarter_ms >= from_ms) {
+    for (key, row) in tenant.report_of_queues(from_ms) {
         let is_in_total = match key.subject {
             Subject::Queue { queue, .. } => scope.covers(queue),
             // Customers are not counted per queue, so a limited total counts each wait in a queue instead.
@@ -91,15 +101,15 @@ pub fn live(tenant: &Tenant, at_ms: Millis, scope: &QueueScope) -> LiveReport {
         if is_in_total {
             all.add(row);
         }
-        if let Subject::Queue { queue: Some(queue), .. } | Subject::Visits { queue: Some(queue), .. } = key.subject {
+        if let Subject::Queue { queue: Some(queue), .. } | Subject::Visits { queue: Some(queue), .. } = key.subject
+            && scope.contains(queue)
+        {
             by_queue.entry(queue).or_default().add(row);
         }
     }
-    let visible = agents_in(tenant, scope);
     let times: BTreeMap<AgentId, Metrics> = tenant
-        .agents_time(from_ms, at_ms)
+        .agents_time(from_ms, at_ms, agents_in(tenant, scope).as_ref())
         .into_iter()
-        .filter(|(agent, _)| visible.as_ref().is_none_or(|visible| visible.contains(agent)))
         .map(|(agent, time)| {
             let metrics = Metrics {
                 time,
@@ -112,7 +122,7 @@ pub fn live(tenant: &Tenant, at_ms: Millis, scope: &QueueScope) -> LiveReport {
     let fairness = |ratios: Vec<Ratio>| jain_index(ratios).per_mille();
     let mut agents = [0; 5];
     let mut occupancies: BTreeMap<QueueId, Vec<Ratio>> = BTreeMap::new();
-    for view in tenant.agents().filter(|view| scope.has_agent(&view.settings)) {
+    for view in agent_views(tenant, scope) {
         agents[place(&view.presence)] += 1;
         let Some(metrics) = times.get(&view.agent) else {
             continue;

@@ -282,20 +282,26 @@ impl Plan {
 }
 
 /// Returns the requested page of conversations that were matched without an index, with the same order and cursors as an
-/// index. Each of `matches` is a sort value and an ID.
+/// index. There are `total` matches, each a sort value and an ID.
+///
+/// `candidates` receives the last match of the previous page and a number. It returns matches in any order, among them
+/// that many of those that come next.
 ///
 /// # Errors
 /// Returns [`SearchError::InvalidCursor`] if the cursor is malformed or belongs to another sort order.
-pub fn paginate(query: &Query, mut matches: Vec<(u64, ConversationId)>) -> Result<Page<ConversationId>, SearchError> {
+pub fn paginate(
+    query: &Query,
+    total: u64,
+    candidates: impl FnOnce(Option<(u64, ConversationId)>, usize) -> Vec<(u64, ConversationId)>,
+) -> Result<Page<ConversationId>, SearchError> {
     let plan = Plan::new(Kind::Conversation, query)?;
-    let total = matches.len() as u64;
+    let after = plan.after.map(|(value, id)| (value, ConversationId(id)));
+    let mut matches = candidates(after, plan.fetch_limit());
     let order = |left: &(u64, ConversationId), right: &(u64, ConversationId)| match plan.direction {
         Direction::Ascending => left.cmp(right),
         Direction::Descending => right.cmp(left),
     };
-    if let Some((value, id)) = plan.after {
-        matches.retain(|one| order(one, &(value, ConversationId(id))).is_gt());
-    }
+    matches.retain(|one| after.is_none_or(|after| order(one, &after).is_gt()));
     matches.sort_unstable_by(order);
     let first = matches.into_iter().take(plan.fetch_limit());
     let hits = first

@@ -53,7 +53,7 @@ impl Default for Query {
 }
 
 /// A condition on a document.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Filter {
     /// Matches every document.
     #[default]
@@ -124,7 +124,7 @@ impl Filter {
 }
 
 /// One of a document's times.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum TimeField {
     /// When the conversation started.
     Started,
@@ -144,7 +144,7 @@ pub struct Sort {
 }
 
 /// A value to sort by. A document that lacks the value sorts as 0.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum SortKey {
     /// When the conversation started.
     #[default]

@@ -53,6 +53,7 @@ mod triage;
 mod unroutable;
 mod untrusted_tenants;
 mod views;
+mod watches;
 
 use std::sync::{Arc, LazyLock};
 

@@ -915,7 +915,10 @@ impl TestNode {
         let response = router.clone().oneshot(request).await.unwrap();
         let (parts, body) = response.into_parts();
         let bytes = axum::body::to_bytes(body, 4 << 20).await.unwrap();
-        let text = String::from_utf8(bytes.to_vec()).unwrap();
+        let text = match parts.headers.contains_key("content-encoding") {
+            true => String::new(),
+            false => String::from_utf8(bytes.to_vec()).unwrap(),
+        };
         TestResponse {
             status: parts.status,
             headers: parts.headers,

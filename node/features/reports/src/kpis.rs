@@ -45,6 +45,10 @@ impl Feature for KpiFeature {
         extensions.insert(WallboardCache::default());
     }
 
+    fn topics(&self) -> Vec<engine::watch::Topic> {
+        vec![wallboard::TOPIC]
+    }
+
     fn public_routes(&self) -> OpenApiRouter<AppState> {
         OpenApiRouter::new()
             .routes(routes!(report))
@@ -313,7 +317,7 @@ async fn live(State(state): State<AppState>, Caller(identity): Caller) -> Reply<
 
 /// Retrieves the wallboard, a live overview of queues, agents, offers and the longest waits.
 ///
-/// The data is cached for up to one second, so you can poll this endpoint every second.
+/// The data is cached for up to one second. To keep it current, watch the topic `wallboard` on a WebSocket.
 ///
 /// # Errors
 /// Returns `forbidden` if the caller is not a supervisor.

@@ -9,6 +9,8 @@ mod timeline;
 use engine::{AppState, routes};
 use utoipa_axum::router::OpenApiRouter;
 
+pub(crate) use self::live::{LiveCache, TOPIC};
+
 pub(crate) fn routes() -> OpenApiRouter<AppState> {
     OpenApiRouter::new()
         .routes(routes!(live::live_adherence))

@@ -20,6 +20,11 @@ pub struct WorkforceFeature;
 impl Feature for WorkforceFeature {
     fn install(&self, extensions: &mut Extensions) {
         extensions.insert(WeekCache::default());
+        extensions.insert(adherence::LiveCache::default());
+    }
+
+    fn topics(&self) -> Vec<engine::watch::Topic> {
+        vec![adherence::TOPIC]
     }
 
     fn public_routes(&self) -> OpenApiRouter<AppState> {

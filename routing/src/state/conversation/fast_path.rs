@@ -10,6 +10,7 @@ use crate::command::{Author, Command};
 use crate::event::{EntryKind, Event, Receipt};
 use crate::ids::Millis;
 use crate::state::commit::emit_timer_changes;
+use crate::state::rows::change_log::Change;
 use crate::state::rows::conversation::{Alarm, Conversation, Stage};
 use crate::state::rows::sla::OwedResponse;
 use crate::state::rows::tenant::Tenant;
@@ -75,10 +76,12 @@ impl Tenant {
             sla::follow_message(row, context, events);
         }
         emit_timer_changes(&timers, &row.timers().collect::<Vec<_>>(), events);
+        let seq = row.last_seq;
+        self.record_change(Change::Conversation(*conversation));
         Some(Receipt {
             at_ms,
             conversation: Some(*conversation),
-            seq: Some(row.last_seq),
+            seq: Some(seq),
             ..Receipt::default()
         })
     }

@@ -3,6 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use xxhash_rust::xxh3::xxh3_64;
+
 use super::agent::Agent;
 use super::conversation::{Conversation, RoutingRequirements};
 use super::interned::Interned;
@@ -134,6 +136,10 @@ pub(crate) struct Index {
     pub downloading: BTreeSet<ConversationId>,
     pub counts: PhaseCounts,
     pub agent_names: BTreeMap<String, AgentId>,
+    pub queue_members: BTreeSet<(QueueId, AgentId)>,
+    pub team_members: BTreeSet<(String, AgentId)>,
+    /// The exclusive or of a hash of each agent's ID and settings.
+    pub agents_hash: u64,
     /// The number of open conversations of anonymous visitors.
     pub open_for_visitors: usize,
     pub queue_names: BTreeMap<String, QueueId>,
@@ -305,6 +311,7 @@ impl Index {
         {
             return;
         }
+        self.memberships(id, before, after);
         let channels = |agent: Option<&'_ Agent>| {
             agent.map_or_else(Vec::new, |agent| {
                 agent.settings.capacity.channels.keys().cloned().collect()
@@ -323,6 +330,27 @@ impl Index {
                     self.served.remove(&channel);
                 }
             }
+        }
+    }
+
+    fn memberships(&mut self, id: AgentId, before: Option<&Agent>, after: Option<&Agent>) {
+        if let Some(Agent { settings, .. }) = before {
+            for queue in settings.queues.keys() {
+                self.queue_members.remove(&(*queue, id));
+            }
+            for team in &settings.teams {
+                self.team_members.remove(&(team.clone(), id));
+            }
+        }
+        if let Some(Agent { settings, .. }) = after {
+            self.queue_members
+                .extend(settings.queues.keys().map(|queue| (*queue, id)));
+            self.team_members
+                .extend(settings.teams.iter().map(|team| (team.clone(), id)));
+        }
+        for agent in before.into_iter().chain(after) {
+            // Settings have no binary encoding.
+            self.agents_hash ^= xxh3_64(&serde_json::to_vec(&(id, &agent.settings)).unwrap_or_default());
         }
     }
 

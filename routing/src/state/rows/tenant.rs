@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use super::agent::{Agent, AgentStream, AgentView, StreamGap};
+use super::change_log::{Change, ChangeLog};
 use super::conversation::{Conversation, Stage};
 use super::email_tables::{KnownEmail, ReplyCount};
 use super::index::{Index, PhaseCounts};
@@ -198,9 +199,19 @@ impl TenantRows {
 pub struct Tenant {
     pub(crate) stored: TenantRows,
     pub(crate) index: Index,
+    pub(crate) changes: ChangeLog,
 }
 
 impl Tenant {
+    /// Returns the recent changes of this copy of the tenant.
+    pub fn changes(&self) -> &ChangeLog {
+        &self.changes
+    }
+
+    pub(crate) fn record_change(&mut self, change: Change) {
+        self.changes.record(change, self.stored.conversations.len());
+    }
+
     /// Returns the name that the tenant was last given by `Command::PutTenant`.
     pub fn name(&self) -> &str {
         &self.stored.name
@@ -306,6 +317,23 @@ impl Tenant {
     /// Returns all agents in ascending order of ID.
     pub fn agents(&self) -> impl Iterator<Item = AgentView> {
         self.stored.agents.iter().map(|(id, agent)| agent.view(*id))
+    }
+
+    /// Returns the members of a queue in ascending order of ID.
+    pub fn agents_of_queue(&self, queue: QueueId) -> impl Iterator<Item = AgentId> {
+        let range = (queue, AgentId(0))..=(queue, AgentId(u128::MAX));
+        self.index.queue_members.range(range).map(|(_, agent)| *agent)
+    }
+
+    /// Returns the members of a team in ascending order of ID.
+    pub fn agents_of_team(&self, team: &str) -> impl Iterator<Item = AgentId> + use<'_> {
+        let range = (team.to_owned(), AgentId(0))..=(team.to_owned(), AgentId(u128::MAX));
+        self.index.team_members.range(range).map(|(_, agent)| *agent)
+    }
+
+    /// Returns a hash of all agents' settings, which is equal on all replicas of one build.
+    pub fn agents_hash(&self) -> u64 {
+        self.index.agents_hash
     }
 
     /// Returns the ID of each available agent, in ascending order, and whether they have any work. This is cheaper than

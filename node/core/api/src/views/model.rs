@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 
-use axum::extract::Query;
 use engine::AppState;
 use engine::query::SearchCriteria;
 use protocol::access::{Identity, Permission};
@@ -89,12 +88,7 @@ pub(super) async fn parse_filter(
     filter: &BTreeMap<String, String>,
 ) -> Result<(String, SearchCriteria), Problem> {
     let invalid = |detail: &str| Problem::invalid("invalid_value", "/filter", format!("invalid filter: {detail:.300}"));
-    let query = form_urlencoded::Serializer::new(String::new())
-        .extend_pairs(filter)
-        .finish();
-    let uri = format!("/?{query}").parse().map_err(|_| invalid("it is too long"))?;
-    let Query(params) =
-        Query::<ConversationListParams>::try_from_uri(&uri).map_err(|error| invalid(&error.body_text()))?;
+    let params = ConversationListParams::from_pairs(filter).map_err(|detail| invalid(&detail))?;
     if params.cursor.is_some() || params.limit.is_some() {
         return Err(invalid("a view cannot contain `cursor` or `limit`"));
     }

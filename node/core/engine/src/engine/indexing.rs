@@ -83,6 +83,7 @@ async fn upkeep(engine: Engine) {
     let (mut orphans, mut cleaned) = (BTreeMap::new(), None::<(Instant, usize)>);
     loop {
         sleep(REPORT_INTERVAL).await;
+        engine.inner.indexer.expire_lists();
         let metadata = engine.metadata();
         for tenant in engine.indexed_tenants().into_keys() {
             let report = engine.inner.indexer.report(&engine, tenant).await;
@@ -180,10 +181,13 @@ impl Engine {
         shard: ShardId,
         query: AnyQuery,
     ) -> Result<AnyOutput, EngineError> {
+        let indexer = &self.inner.indexer;
+        if !query.needs_search_engine() && self.inner.shards.is_here(shard) {
+            return indexer.answer(self, tenant, &query).await;
+        }
         if !self.indexes(shard) {
             return Err(EngineError::NoLeader);
         }
-        let indexer = &self.inner.indexer;
         // A move can leave most replicas without an index at once. Those that also had the source still have theirs.
         if self.metadata().moves.contains_key(&tenant)
             && !indexer.is_shared()

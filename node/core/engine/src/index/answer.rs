@@ -17,7 +17,7 @@ use super::source::ReplicaSource;
 use super::tracker::Progress;
 use super::{filter, hits};
 use crate::query::{
-    AnyOutput, AnyQuery, ContactRiskEvidence, ContactsAtRisk, CountConversations, FoundContacts, IndexReport,
+    Activity, AnyOutput, AnyQuery, ContactRiskEvidence, ContactsAtRisk, CountConversations, FoundContacts, IndexReport,
     IndexStatus, ListMeasured, MeasureConversations, Query, SampleConversations, Search, SearchContacts,
 };
 
@@ -54,6 +54,13 @@ impl Indexer {
             let counts = self.counts(source, tenant, Arc::new(request.clone())).await;
             metrics::index_query("counts", started.elapsed());
             return counts.map(CountConversations::wrap_output);
+        }
+        if let Some(&Activity { after }) = Activity::from_any(query) {
+            let lists = self.lists.clone();
+            let report = source.read(tenant, move |replica| {
+                lists.read(replica, |table| Ok(table.activity(after)))
+            });
+            return report.await.map(Activity::wrap_output);
         }
         if let Some(request) = SearchContacts::from_any(query) {
             let found = self.contacts(source, tenant, request).await;

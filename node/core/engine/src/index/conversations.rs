@@ -10,12 +10,13 @@ use runtime::metrics;
 use search::{Filter, Page, Query, SearchIndex, Sort, SortKey, TextQuery};
 
 use super::indexer::Indexer;
+use super::lists::{Lists, Wanted};
 use super::paging::{index_query, is_incomplete, page_info, query_error};
 use super::pending::Coverage;
 use super::source::ReplicaSource;
 use super::tracker::Progress;
 use super::writer::TenantIndex;
-use super::{filter, hits, memory, properties};
+use super::{filter, hits, properties};
 use crate::query::{FoundConversations, Replica, Search, SearchCriteria};
 
 /// The most contacts through which a text, or one of its words, finds conversations.
@@ -61,28 +62,23 @@ fn load(
 /// Answers a query from the conversations in memory, or returns `None` if it needs the index.
 fn from_memory(
     replica: &Replica<'_>,
+    lists: &Lists,
     request: &Search,
+    filter: &Filter,
     query: &mut Query,
 ) -> Result<Option<FoundConversations>, EngineError> {
     let criteria = &request.criteria;
-    if !query.text.is_empty()
-        || criteria.customers.is_some()
-        || !(criteria.excludes_closed() || criteria.number.is_some())
-    {
+    if criteria.needs_index(&request.text) || !(criteria.excludes_closed() || criteria.number.is_some()) {
         return Ok(None);
     }
-    let mut matches = Vec::new();
-    let is_scanned = memory::scan(replica, memory::only_agent(criteria), |view| {
-        if memory::matches(&query.filter, view) {
-            matches.push((memory::sort_value(query.sort.key, view), view.conversation));
-        }
-    })?;
-    if !is_scanned || (matches.is_empty() && !criteria.excludes_closed()) {
-        return Ok(None);
-    }
+    let (agent, scope) = (criteria.agent, request.scope.as_ref());
     loop {
-        let page = search::paginate(query, matches.clone());
-        let page = page.map_err(|error| EngineError::InvalidSearch(error.to_string()))?;
+        let (page, total) = lists.read(replica, |table| {
+            table.page(replica, Wanted { filter, agent, scope }, query)
+        })?;
+        if total == 0 && !criteria.excludes_closed() {
+            return Ok(None);
+        }
         match load(replica, page, request, &query.text)? {
             Loaded::Page(found) => return Ok(Some(found)),
             Loaded::TooLarge(limit) => query.limit = limit,
@@ -97,10 +93,11 @@ impl Indexer {
         tenant: TenantId,
         request: Arc<Search>,
     ) -> Result<FoundConversations, EngineError> {
-        let shared = Arc::clone(&request);
+        let (shared, lists) = (Arc::clone(&request), self.lists.clone());
         let prepared = source.read(tenant, move |replica| {
             let (_, feed) = replica.with_tenant(Tenant::feed)?;
-            let mut all = vec![filter::conversations(replica, &shared.criteria)?];
+            let filter = filter::conversations(replica, &shared.criteria)?;
+            let mut all = vec![filter.clone()];
             all.extend(shared.scope.iter().map(filter::readable));
             let mut query = index_query(
                 &shared.text,
@@ -109,7 +106,7 @@ impl Indexer {
                 (shared.cursor.clone(), shared.limit),
             );
             query.count = shared.count;
-            Ok((from_memory(replica, &shared, &mut query)?, feed, query))
+            Ok((from_memory(replica, &lists, &shared, &filter, &mut query)?, feed, query))
         });
         let (found, feed, query) = prepared.await?;
         metrics::inbox::queried(if found.is_some() { "memory" } else { "index" });

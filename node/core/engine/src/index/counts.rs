@@ -10,11 +10,12 @@ use runtime::error::EngineError;
 use runtime::metrics;
 use search::{Filter, Query, TextQuery};
 
+use super::filter;
 use super::indexer::Indexer;
+use super::lists::{Lists, Wanted};
 use super::paging::query_error;
 use super::pending::Coverage;
 use super::source::ReplicaSource;
-use super::{filter, memory};
 use crate::query::{CountConversations, Replica};
 
 /// The time for all counts that need the index. The rest are left out, so that the views still load.
@@ -23,19 +24,21 @@ const INDEX_BUDGET: Duration = Duration::from_secs(2);
 /// The counts that memory provides, and the queries for the others with their positions.
 type PartialCounts = (Vec<Option<u64>>, Vec<(usize, Query)>);
 
-fn from_memory(replica: &Replica<'_>, request: &CountConversations) -> Result<PartialCounts, EngineError> {
-    let readable = request.scope.as_ref().map_or(Filter::All, filter::readable);
-    let mut counts = vec![None; request.searches.len()];
-    let (mut scanned, mut indexed) = (Vec::new(), Vec::new());
+fn from_memory(
+    replica: &Replica<'_>,
+    lists: &Lists,
+    request: &CountConversations,
+) -> Result<PartialCounts, EngineError> {
+    let scope = request.scope.as_ref();
+    let (mut listed, mut indexed) = (Vec::new(), Vec::new());
     for (position, (text, criteria)) in request.searches.iter().enumerate() {
         let mut statuses = vec![
             ConversationStatus::Open,
             ConversationStatus::Pending,
             ConversationStatus::Snoozed,
         ];
-        // Quarantined email is resolved but still awaits review. Only the index has it after its eviction.
-        let is_quarantine = criteria.quarantine == Some(true);
-        if is_quarantine {
+        // Quarantined email is resolved but still awaits review.
+        if criteria.quarantine == Some(true) {
             statuses = vec![ConversationStatus::Resolved];
         }
         statuses.retain(|status| criteria.statuses.is_empty() || criteria.statuses.contains(status));
@@ -47,40 +50,29 @@ fn from_memory(replica: &Replica<'_>, request: &CountConversations) -> Result<Pa
         let filter = match filter::conversations(replica, &criteria) {
             // A saved view can outlive its team.
             Err(EngineError::InvalidSearch(_)) => continue,
-            filter => Filter::And(vec![filter?, readable.clone()]),
+            filter => filter?,
         };
-        let query = Query {
-            text: TextQuery::parse(text),
-            filter,
-            limit: 0,
-            count: true,
-            ..Query::default()
-        };
-        if is_quarantine || !query.text.is_empty() || criteria.customers.is_some() {
+        if criteria.count_needs_index(text) {
+            let query = Query {
+                text: TextQuery::parse(text),
+                filter: Filter::And(vec![filter, scope.map_or(Filter::All, filter::readable)]),
+                limit: 0,
+                count: true,
+                ..Query::default()
+            };
             indexed.push((position, query));
-        } else if let Some(agent) = memory::only_agent(&criteria) {
-            let count = counts[position].insert(0);
-            memory::scan(replica, Some(agent), |view| {
-                *count += u64::from(memory::matches(&query.filter, view))
-            })?;
         } else {
-            scanned.push((position, query, 0));
+            listed.push((position, filter, criteria.agent));
         }
     }
-    let is_scanned = memory::scan(replica, None, |view| {
-        if view.status != ConversationStatus::Resolved {
-            for (_, query, count) in &mut scanned {
-                *count += u64::from(memory::matches(&query.filter, view));
-            }
+    let mut counts = vec![None; request.searches.len()];
+    lists.read(replica, |table| {
+        for (position, filter, agent) in &listed {
+            let agent = *agent;
+            counts[*position] = Some(table.count(replica, Wanted { filter, agent, scope })?);
         }
+        Ok(())
     })?;
-    for (position, query, count) in scanned {
-        match is_scanned {
-            true => counts[position] = Some(count),
-            false => indexed.push((position, query)),
-        }
-    }
-    indexed.sort_by_key(|(position, _)| *position);
     Ok((counts, indexed))
 }
 
@@ -91,9 +83,12 @@ impl Indexer {
         tenant: TenantId,
         request: Arc<CountConversations>,
     ) -> Result<Vec<Option<u64>>, EngineError> {
-        let reads_contacts = request.reads_contacts;
+        let (reads_contacts, lists) = (request.reads_contacts, self.lists.clone());
         let prepared = source.read(tenant, move |replica| {
-            Ok((replica.with_tenant(Tenant::feed)?.1, from_memory(replica, &request)?))
+            Ok((
+                replica.with_tenant(Tenant::feed)?.1,
+                from_memory(replica, &lists, &request)?,
+            ))
         });
         let (feed, (mut counts, queries)) = prepared.await?;
         metrics::inbox::queried(if queries.is_empty() { "memory" } else { "index" });

@@ -61,11 +61,8 @@ fn of_team(replica: &Replica<'_>, name: &str) -> Result<Filter, EngineError> {
         return Err(EngineError::InvalidSearch(format!("team `{name}` was not found")));
     };
     let team: Team = serde_json::from_str(&body).map_err(|error| EngineError::Internal(error.to_string()))?;
-    let mut reasons: Vec<Filter> = replica.with_tenant(|tenant| {
-        let agents = tenant.agents();
-        let members = agents.filter(|agent| agent.settings.teams.iter().any(|team| team == name));
-        members.map(|member| Filter::Assignee(member.agent)).collect()
-    })?;
+    let mut reasons: Vec<_> =
+        replica.with_tenant(|tenant| tenant.agents_of_team(name).map(Filter::Assignee).collect())?;
     reasons.extend(team.queues.into_iter().flatten().map(Filter::Queue));
     Ok(Filter::Or(vec![
         is(TEAM, name),

@@ -13,6 +13,7 @@ use search::{SearchError, SearchIndex, TantivyIndex};
 use tokio::sync::{Notify, Semaphore, SemaphorePermit};
 use tokio::time::timeout;
 
+use super::lists::Lists;
 use super::pending::Coverage;
 use super::source::ReplicaSource;
 use super::writer::{INTERVAL, TenantIndex};
@@ -37,6 +38,7 @@ pub struct Indexer {
     is_inline: bool,
     pub(super) queries: Semaphore,
     loads: Semaphore,
+    pub(super) lists: Lists,
 }
 
 impl Default for Indexer {
@@ -49,6 +51,7 @@ impl Default for Indexer {
             is_inline: false,
             queries: Semaphore::new(CONCURRENT_QUERIES),
             loads: Semaphore::new(CONCURRENT_LOADS),
+            lists: Lists::default(),
         }
     }
 }
@@ -115,6 +118,11 @@ impl Indexer {
         }
         // A timeout means that the next step is due.
         let _ = timeout(next.saturating_duration_since(Instant::now()), self.wake.notified()).await;
+    }
+
+    /// Frees the lists in memory that are no longer read.
+    pub(crate) fn expire_lists(&self) {
+        self.lists.expire();
     }
 
     fn collect_erasures(&self, state: &TenantIndex) {

@@ -1,65 +1,36 @@
-//! Matches the index's filters against the conversations in memory, which include all unresolved ones.
-//!
-//! A scan never waits for the index, works while it is down, and costs the same however long the history is.
+//! Applies the index's filters and orders to a conversation that is in memory.
 
 use routing::event::ConversationView;
-use routing::helpdesk::ConversationStatus;
-use routing::ids::{AgentId, ConversationId};
-use runtime::error::EngineError;
 use search::{Filter, SortKey, TimeField};
 
 use super::documents::{closed_at_ms, value_text};
 use super::{conditions, properties};
-use crate::query::{AssigneeFilter, Replica, SearchCriteria, involved_agents};
+use crate::query::involved_agents;
 
-/// The number of conversations in memory above which the index is used instead.
-const SCAN_MAX: u32 = 5_000;
-/// The number of conversations that are copied at a time while the state is locked.
-const CHUNK: usize = 128;
-
-/// Returns the agent whose current conversations include all matches, if there is one.
-pub(super) fn only_agent(criteria: &SearchCriteria) -> Option<AgentId> {
-    let is_active =
-        |status: &ConversationStatus| matches!(status, ConversationStatus::Open | ConversationStatus::Pending);
-    criteria.agent.or(match criteria.assignee {
-        Some(AssigneeFilter::Agent(agent))
-            if !criteria.statuses.is_empty() && criteria.statuses.iter().all(is_active) =>
-        {
-            Some(agent)
-        }
-        _ => None,
-    })
+/// Returns whether a conversation has changed only as messages and read receipts change it. The only filters that can
+/// tell the two states apart are then those for which [`follows_messages`] holds.
+pub(super) fn differs_only_by_messages(before: &ConversationView, after: &ConversationView) -> bool {
+    let sla_state = |view: &ConversationView| (view.facts().sla, view.sla.as_ref().map(|sla| sla.is_at_risk()));
+    let expected = ConversationView {
+        last_seq: after.last_seq,
+        last_seq_for_customer: after.last_seq_for_customer,
+        updated_at_ms: after.updated_at_ms,
+        awaiting_reply: after.awaiting_reply,
+        undo_by: after.undo_by,
+        read: after.read.clone(),
+        sla: after.sla.clone(),
+        ..before.clone()
+    };
+    expected == *after && sla_state(before) == sla_state(after)
 }
 
-/// Calls `visit` with the current conversations of `agent`, or with all in memory if it is `None`. Returns `false`,
-/// without any call, if there are too many of the latter.
-pub(super) fn scan(
-    replica: &Replica<'_>,
-    agent: Option<AgentId>,
-    mut visit: impl FnMut(&ConversationView),
-) -> Result<bool, EngineError> {
-    if let Some(agent) = agent {
-        let ids: Vec<ConversationId> = replica.with_tenant(|tenant| tenant.conversations_of_agent(agent).collect())?;
-        for chunk in ids.chunks(CHUNK) {
-            let views: Vec<_> =
-                replica.with_tenant(|tenant| chunk.iter().filter_map(|id| tenant.conversation(*id)).collect())?;
-            views.iter().for_each(&mut visit);
-        }
-        return Ok(true);
-    }
-    let counts = replica.with_tenant(routing::state::Tenant::counts)?;
-    let active = counts.waiting + counts.offered + counts.assigned + counts.paused;
-    if active + counts.scheduled + counts.wrap_up + counts.closed > SCAN_MAX {
-        return Ok(false);
-    }
-    let mut after = None;
-    loop {
-        let views: Vec<_> = replica.with_tenant(|tenant| tenant.conversations(after).take(CHUNK).collect())?;
-        views.iter().for_each(&mut visit);
-        if views.len() < CHUNK {
-            return Ok(true);
-        }
-        after = views.last().map(|view| view.conversation);
+/// Returns whether a message can change whether a conversation matches `filter`.
+pub(super) fn follows_messages(filter: &Filter) -> bool {
+    match filter {
+        Filter::And(parts) | Filter::Or(parts) => parts.iter().any(follows_messages),
+        Filter::Not(excluded) => follows_messages(excluded),
+        Filter::Time { field, .. } => *field == TimeField::Updated,
+        _ => false,
     }
 }
 

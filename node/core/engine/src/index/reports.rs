@@ -240,7 +240,9 @@ fn load_page(
         (request.cursor.clone(), request.limit),
     );
     loop {
-        let page = search::paginate(&query, matches.iter().map(|one| (rank(one), one.id)).collect());
+        let page = search::paginate(&query, matches.len() as u64, |_, _| {
+            matches.iter().map(|one| (rank(one), one.id)).collect()
+        });
         let page = page.map_err(|error| EngineError::InvalidSearch(error.to_string()))?;
         let (found, used) = hits::load(&page.items, |id| {
             match load(replica, request, &matches[matches.partition_point(|one| one.id < *id)]) {

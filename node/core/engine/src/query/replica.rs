@@ -93,6 +93,10 @@ impl<'a> Replica<'a> {
         })
     }
 
+    pub(crate) fn tenant_id(&self) -> TenantId {
+        self.tenant
+    }
+
     /// Returns the tenant's encryption keys as they were when this view was created.
     pub fn keys(&self) -> &Keys {
         self.decryptor.keys()

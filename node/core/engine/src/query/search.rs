@@ -126,6 +126,17 @@ pub struct SearchCriteria {
 }
 
 impl SearchCriteria {
+    /// Returns whether only the index can tell if a conversation matches these conditions and `text`.
+    pub fn needs_index(&self, text: &str) -> bool {
+        self.customers.is_some() || !TextQuery::parse(text).is_empty()
+    }
+
+    /// Returns whether [`CountConversations`] needs the index for this search. Quarantined email is counted although it
+    /// is resolved, and only the index has it after its eviction.
+    pub fn count_needs_index(&self, text: &str) -> bool {
+        self.quarantine == Some(true) || self.needs_index(text)
+    }
+
     /// Returns whether no closed conversation can match, so that all matches are in memory.
     pub fn excludes_closed(&self) -> bool {
         let by_status = !self.statuses.is_empty() && !self.statuses.contains(&ConversationStatus::Resolved);

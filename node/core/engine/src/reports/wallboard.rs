@@ -11,7 +11,7 @@ use runtime::limits::{WALLBOARD_AGENTS_MAX, WALLBOARD_LONGEST_WAITS};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::{LiveReport, live};
+use super::{LiveReport, agent_views, live};
 
 /// A snapshot of a tenant's queues, agents and longest waits for the wallboard.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -93,7 +93,7 @@ pub fn build_wallboard(tenant: &Tenant, at_ms: Millis, scope: &QueueScope) -> Wa
     let live = live(tenant, at_ms, scope);
     let mut available: BTreeMap<QueueId, u32> = BTreeMap::new();
     let mut agents = Vec::new();
-    for view in tenant.agents().filter(|view| scope.has_agent(&view.settings)) {
+    for view in agent_views(tenant, scope) {
         for queue in view.settings.queues.keys() {
             *available.entry(*queue).or_default() += u32::from(view.presence == Presence::Available);
         }

@@ -1,5 +1,6 @@
 //! The interface between WebSocket connections and the node. Tests substitute an in-memory implementation.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -11,6 +12,7 @@ use engine::service::commands::Start;
 use engine::subscriptions::ListenAs;
 use engine::subscriptions::inbox::Inbox;
 use engine::subscriptions::watchers::InboxWatchers;
+use engine::watch::Watch;
 use futures::future::BoxFuture;
 use protocol::access::Identity;
 use protocol::inbox::ViewerActivity;
@@ -117,6 +119,13 @@ pub trait GatewayBackend: CommandExecutor {
     fn viewing(&self, tenant: TenantId, conversation: ConversationId, agent: AgentId, activity: ViewerActivity);
     /// Returns the registry of this node's connections that sent `watch_inbox`.
     fn inbox_watchers(&self) -> InboxWatchers;
+    /// Starts a watch of a topic.
+    ///
+    /// # Errors
+    /// Returns `unknown_topic` if there is no such topic.
+    fn watch(&self, _: Identity, _number: u16, _topic: &str, _: BTreeMap<String, String>) -> Result<Watch, Problem> {
+        Err(Problem::bad_request("unknown_topic", "this node has no topics"))
+    }
     /// Returns whether this node is draining and therefore rejects new connections.
     fn draining(&self) -> bool;
     /// Returns whether this node's site may serve clients. Otherwise the node rejects new connections.

@@ -11,6 +11,7 @@ mod subscriptions;
 mod targets;
 mod visibility;
 mod waiting;
+mod watches;
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -38,6 +39,7 @@ use runtime::problem::Problem;
 
 use self::permissions::PermissionState;
 use self::subscriptions::{AgentFollowed, Followed};
+use self::watches::{WatchEvent, Watched};
 use super::backend::{Caller, GatewayBackend, SubscriptionGuard};
 use super::outbound::OutboundQueue;
 
@@ -95,6 +97,8 @@ pub enum JobResult {
         /// The queue position and estimated wait, or `None` if the conversation is not waiting or the query failed.
         place: Option<WaitStatus>,
     },
+    /// A watch has an update or has ended.
+    Watch(Box<WatchEvent>),
     /// A read of the agent's notification stream completed.
     Stream(Result<AgentStream, Problem>),
     /// The connection's token was verified again after agents or signing keys changed.
@@ -142,6 +146,7 @@ pub struct Connection {
     agent: Option<AgentFollowed>,
     rights: PermissionState,
     inbox_watch: Option<Arc<Inbox>>,
+    watches: Vec<Watched>,
     _drain: SubscriptionGuard,
 }
 
@@ -174,6 +179,7 @@ impl Connection {
             rounds: 0,
             agent: None,
             inbox_watch: None,
+            watches: Vec::new(),
             rights: PermissionState::of(token),
             _drain: drain,
         };
@@ -236,6 +242,8 @@ impl Connection {
             ClientFrame::Typing { conversation, typing } => self.typing(id, conversation, typing, out),
             ClientFrame::Viewing { conversation, activity } => self.viewing(id, conversation, activity, out),
             ClientFrame::WatchInbox {} => self.watch_inbox(id, out),
+            ClientFrame::Watch { watch, topic, params } => self.watch(id, watch, topic, params, out),
+            ClientFrame::Unwatch { watch } => self.unwatch(id, watch, out),
             ClientFrame::Signal { conversation, signal } => self.signal(id, conversation, &signal, out),
             ClientFrame::Follow { conversation, cursor } => self.check_follow(Some(id), conversation, cursor),
             ClientFrame::Unfollow { conversation } => {
@@ -348,6 +356,7 @@ impl Connection {
                 round,
                 place,
             } => self.wait_status_done(conversation, round, place, out),
+            JobResult::Watch(event) => self.watch_done(*event, out),
             JobResult::Stream(result) => out.of_read(|out| self.stream_done(result, out)),
             JobResult::Identified(result) => self.identified(result, out),
             JobResult::Blocked(blocked) => self.block_list_checked(blocked),

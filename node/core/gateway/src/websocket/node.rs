@@ -1,5 +1,6 @@
 //! The production implementation of [`GatewayBackend`].
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -21,6 +22,7 @@ use engine::service::credentials::{
 use engine::subscriptions::ListenAs;
 use engine::subscriptions::inbox::Inbox;
 use engine::subscriptions::watchers::InboxWatchers;
+use engine::watch::Watch;
 use engine::{AppState, Engine};
 use futures::future::BoxFuture;
 use policy::rules::RoutingOverrides;
@@ -256,6 +258,16 @@ impl GatewayBackend for NodeBackend {
 
     fn inbox_watchers(&self) -> InboxWatchers {
         self.inbox_watchers.clone()
+    }
+
+    fn watch(
+        &self,
+        identity: protocol::access::Identity,
+        number: u16,
+        topic: &str,
+        params: BTreeMap<String, String>,
+    ) -> Result<Watch, Problem> {
+        Watch::new(&self.state, identity, number, topic, params)
     }
 
     fn draining(&self) -> bool {

@@ -39,7 +39,12 @@ impl OutboundQueue {
 
     /// Serializes and appends a frame.
     pub fn push(&mut self, frame: &ServerFrame) {
-        let text = Utf8Bytes::from(frame.to_text());
+        self.push_text(frame.to_text());
+    }
+
+    /// Appends a frame that is already serialized.
+    pub(super) fn push_text(&mut self, text: String) {
+        let text = Utf8Bytes::from(text);
         self.bytes += text.len();
         if !self.is_read {
             self.counted = (self.counted.0 + 1, self.counted.1 + text.len());

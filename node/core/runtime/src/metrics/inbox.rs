@@ -1,6 +1,6 @@
 //! The metrics of the staff inbox.
 
-use metrics::counter;
+use metrics::{counter, gauge};
 
 /// Counts a list or a set of view counts by its source: `memory` or `index`.
 pub fn queried(source: &'static str) {
@@ -10,6 +10,22 @@ pub fn queried(source: &'static str) {
 /// Counts an `inbox_changed` frame.
 pub fn notified() {
     counter!("kaiwa_inbox_notifications_total").increment(1);
+}
+
+/// Counts a pass over all of a tenant's conversations in memory, to build their `table` or a `selection`.
+pub fn scanned(built: &'static str) {
+    counter!("kaiwa_inbox_scans_total", "built" => built).increment(1);
+}
+
+/// Adds to the number of open watches.
+pub fn watches_changed(by: i32) {
+    gauge!("kaiwa_watches").increment(by);
+}
+
+/// Counts a load of a watch, and the bytes of the update that it caused.
+pub fn watch_loaded(topic: &'static str, bytes: usize) {
+    counter!("kaiwa_watch_loads_total", "topic" => topic).increment(1);
+    counter!("kaiwa_watch_bytes_total", "topic" => topic).increment(bytes as u64);
 }
 
 /// Counts one conversation of a bulk update.

@@ -670,6 +670,16 @@ pub const METRICS: &[Metric] = &[
         "Frames that told a client to refresh its inbox.",
     ),
     counter(
+        "kaiwa_inbox_scans_total",
+        "Passes over a tenant's conversations in memory, by what they built: table, selection (of one filter).",
+    ),
+    gauge("kaiwa_watches", "Open watches of staff."),
+    counter(
+        "kaiwa_watch_loads_total",
+        "Times that a watch's items were loaded and compared, by topic.",
+    ),
+    counter("kaiwa_watch_bytes_total", "Bytes of `watch_update` frames, by topic."),
+    counter(
         "kaiwa_signal_bytes_total",
         "Bytes of co-browsing and call signaling for this node's clients, by outcome: delivered, dropped.",
     ),
@@ -1072,6 +1082,11 @@ pub const INITIAL_COUNTERS: &[(&str, &[(&str, &str)])] = &[
     ("kaiwa_inbox_queries_total", &[("source", "memory")]),
     ("kaiwa_inbox_queries_total", &[("source", "index")]),
     ("kaiwa_inbox_notifications_total", &[]),
+    ("kaiwa_inbox_scans_total", &[("built", "table")]),
+    ("kaiwa_inbox_scans_total", &[("built", "selection")]),
+    ("kaiwa_watches", &[]),
+    ("kaiwa_watch_loads_total", &[("topic", "views")]),
+    ("kaiwa_watch_bytes_total", &[("topic", "views")]),
     ("kaiwa_signal_bytes_total", &[("outcome", "delivered")]),
     ("kaiwa_signal_bytes_total", &[("outcome", "dropped")]),
     ("kaiwa_bulk_updates_total", &[("outcome", "ok")]),

@@ -1,12 +1,15 @@
 //! The wallboard, a live overview of a tenant's queues and agents. Each node caches a tenant's wallboard for about a
 //! second, and all viewers with the same access share the cached copy.
 
+use std::sync::Arc;
+
 use axum::body::Bytes;
 use axum::http::header;
 use axum::response::{IntoResponse, Response};
 use engine::reports::wallboard::{BoardAgent, BoardCounts, WallboardSnapshot};
+use engine::watch::{Items, Periodic, Topic, WatchRequest};
 use engine::{AppState, query};
-use protocol::access::{Identity, QueueScope};
+use protocol::access::{Identity, Permission, QueueScope, Requirement};
 use routing::ids::{ConversationId, QueueId, TenantId};
 use routing::report::Metrics;
 use runtime::cache::TtlCache;
@@ -146,31 +149,70 @@ impl Wallboard {
     }
 }
 
-/// A cache of each tenant's wallboard, serialized as JSON. Clones share the same underlying cache.
+/// Who shares a wallboard: a tenant, a scope, and whether customers are shown.
+type Access = (TenantId, QueueScope, bool);
+
+fn access_of(identity: &Identity) -> Access {
+    (identity.tenant, identity.queues.clone(), may_see_customers(identity))
+}
+
+/// A cache of wallboards, serialized for the route and for watches. Clones share the same underlying caches.
 #[derive(Clone)]
-pub(super) struct WallboardCache(TtlCache<(TenantId, QueueScope, bool), Bytes>);
+pub(super) struct WallboardCache {
+    bodies: TtlCache<Access, Bytes>,
+    items: TtlCache<Access, Arc<Items>>,
+}
 
 impl Default for WallboardCache {
     fn default() -> Self {
-        Self(TtlCache::new(WALLBOARD_CACHE_TTL))
+        Self {
+            bodies: TtlCache::new(WALLBOARD_CACHE_TTL),
+            items: TtlCache::new(WALLBOARD_CACHE_TTL),
+        }
     }
 }
 
+/// The wallboard as a topic. Each agent is an item, so an update has only the agents whose status or load changed.
+pub(super) const TOPIC: Topic = Topic {
+    name: "wallboard",
+    requirement: Requirement::any_of(&[Permission::ReportsRead]),
+    open: |request| {
+        let source = Periodic {
+            interval: Some(WALLBOARD_CACHE_TTL),
+            load: |request| Box::pin(items(request)),
+        };
+        source.open(request)
+    },
+};
+
+async fn items(WatchRequest { state, identity, .. }: &WatchRequest) -> Result<Arc<Items>, Problem> {
+    let build = async {
+        let (mut board, mut items) = (load(state, identity).await?, Items::default());
+        for agent in std::mem::take(&mut board.agents) {
+            items.insert(&agent.id, &agent);
+        }
+        let mut board = serde_json::to_value(board).map_err(|_| Problem::internal())?;
+        board.as_object_mut().and_then(|fields| fields.remove("agents"));
+        items.insert("board", &board);
+        Ok(Arc::new(items))
+    };
+    let cache = &state.extension::<WallboardCache>().items;
+    cache.get_or_load(access_of(identity), build).await
+}
+
 pub(super) async fn wallboard_response(state: &AppState, identity: &Identity) -> Result<Response, Problem> {
-    let key = (identity.tenant, identity.queues.clone(), may_see_customers(identity));
-    let json = state
-        .extension::<WallboardCache>()
-        .0
-        .get_or_load(key, load(state, identity))
-        .await?;
+    let build = async {
+        let json = serde_json::to_vec(&load(state, identity).await?);
+        json.map(Bytes::from).map_err(|_| Problem::internal())
+    };
+    let cache = &state.extension::<WallboardCache>().bodies;
+    let json = cache.get_or_load(access_of(identity), build).await?;
     Ok(([(header::CONTENT_TYPE, "application/json")], json).into_response())
 }
 
-async fn load(state: &AppState, identity: &Identity) -> Result<Bytes, Problem> {
+async fn load(state: &AppState, identity: &Identity) -> Result<Wallboard, Problem> {
     let (now_ms, scope) = (now_ms(), identity.queues.clone());
     let board = state.query(identity.tenant, query::Wallboard { now_ms, scope }).await?;
     let nodes = state.backend.metadata().nodes.values().cloned().collect();
-    let body = Wallboard::of(*board, nodes, may_see_customers(identity));
-    let json = serde_json::to_vec(&body).map_err(|_| Problem::internal())?;
-    Ok(json.into())
+    Ok(Wallboard::of(*board, nodes, may_see_customers(identity)))
 }

@@ -1,15 +1,21 @@
 //! Adherence at this moment, for the wallboard.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
 
 use axum::Json;
 use axum::extract::State;
 use engine::http::caller::Caller;
+use engine::watch::{Items, Periodic, Topic, WatchRequest};
 use engine::{AppState, Reply, query};
 use planning::schedule::Shift;
-use routing::ids::{AgentId, Millis};
+use protocol::access::{Identity, Permission, QueueScope, Requirement};
+use routing::ids::{AgentId, Millis, TenantId};
 use routing::view::Presence;
+use runtime::cache::TtlCache;
 use runtime::clock::now_ms;
+use runtime::problem::Problem;
 use serde::Serialize;
 use utoipa::ToSchema;
 
@@ -18,6 +24,42 @@ use crate::published;
 
 /// Agents without a shift this close to now are ignored, because they may not work by a schedule at all.
 const NEARBY_MS: Millis = 12 * 3_600_000;
+
+/// The interval between updates of a watch.
+const INTERVAL: Duration = Duration::from_secs(3);
+
+/// Adherence as a topic.
+pub(crate) const TOPIC: Topic = Topic {
+    name: "adherence",
+    requirement: Requirement::any_of(&[Permission::WorkforceRead]),
+    open: |request| {
+        let source = Periodic {
+            interval: Some(INTERVAL),
+            load: |request| Box::pin(items(request)),
+        };
+        source.open(request)
+    },
+};
+
+/// The items of [`TOPIC`], which all watches of a scope share.
+#[derive(Clone)]
+pub(crate) struct LiveCache(TtlCache<(TenantId, QueueScope), Arc<Items>>);
+
+impl Default for LiveCache {
+    fn default() -> Self {
+        Self(TtlCache::new(INTERVAL))
+    }
+}
+
+async fn items(WatchRequest { state, identity, .. }: &WatchRequest) -> Result<Arc<Items>, Problem> {
+    let build = async {
+        let mut items = Items::default();
+        items.insert("adherence", &load(state, identity).await?);
+        Ok(Arc::new(items))
+    };
+    let key = (identity.tenant, identity.queues.clone());
+    state.extension::<LiveCache>().0.get_or_load(key, build).await
+}
 
 /// The adherence of agents at one moment.
 #[derive(Serialize, ToSchema)]
@@ -54,6 +96,10 @@ struct AdherenceDeviation {
     extensions(("x-permission" = json!("workforce:read")))
 )]
 pub(super) async fn live_adherence(State(state): State<AppState>, Caller(identity): Caller) -> Reply<LiveAdherence> {
+    load(&state, &identity).await.map(Json)
+}
+
+async fn load(state: &AppState, identity: &Identity) -> Result<LiveAdherence, Problem> {
     let at_ms = now_ms();
     let mut live = LiveAdherence {
         at_ms,
@@ -62,14 +108,14 @@ pub(super) async fn live_adherence(State(state): State<AppState>, Caller(identit
         deviations: Vec::new(),
     };
     let shifts = published::shifts(
-        &state,
+        state,
         identity.tenant,
         at_ms.saturating_sub(NEARBY_MS),
         at_ms + NEARBY_MS,
     )
     .await?;
     if shifts.is_empty() {
-        return Ok(Json(live));
+        return Ok(live);
     }
     let mut by_agent = BTreeMap::<&str, Vec<&Shift>>::new();
     for shift in &shifts {
@@ -101,5 +147,5 @@ pub(super) async fn live_adherence(State(state): State<AppState>, Caller(identit
         }
     }
     live.deviations.sort_by_key(|deviation| deviation.since_ms);
-    Ok(Json(live))
+    Ok(live)
 }

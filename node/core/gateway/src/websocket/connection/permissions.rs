@@ -103,8 +103,12 @@ impl Connection {
                 self.rights.over = true;
             }
             Ok(caller) => {
+                let has_changed = caller.identity != self.caller.identity;
                 self.caller = Arc::new(caller);
                 self.drop_invisible(out);
+                if has_changed {
+                    self.restart_watches();
+                }
             }
             Err(problem) if problem.retry_after_ms.is_some() => self.rights.seen = None,
             Err(problem) => {

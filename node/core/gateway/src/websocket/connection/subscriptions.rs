@@ -315,6 +315,9 @@ impl Connection {
     /// Starts pending reads of transcripts and agent notifications, provided that the outbound queue has space for the
     /// results.
     pub fn start_reads(&mut self, out: &OutboundQueue) {
+        if out.has_room() {
+            self.continue_watches();
+        }
         let (backend, tenant) = (&self.backend, self.caller.identity.tenant);
         if out.has_room()
             && let Some(agent_id) = self.caller.identity.agent()

@@ -48,6 +48,9 @@ pub(super) fn frame_for(kind: &str, conversation: &str, epoch: Option<u64>) -> V
         "hello" => json!({"instance": 7}),
         "typing" => json!({"typing": true}),
         "viewing" => json!({"activity": "replying"}),
+        // The tests of watches check who may see each topic.
+        "watch" => json!({"watch": 1, "topic": "views"}),
+        "unwatch" => json!({"watch": 1}),
         "signal" => json!({"signal": "x"}),
         _ => json!({}),
     };
@@ -64,6 +67,8 @@ pub(super) fn frame_for(kind: &str, conversation: &str, epoch: Option<u64>) -> V
         "targets",
         "viewing",
         "watch_inbox",
+        "watch",
+        "unwatch",
     ];
     if !unnumbered.contains(&kind) {
         frame["number"] = json!(0);
@@ -78,6 +83,8 @@ pub(super) fn frame_for(kind: &str, conversation: &str, epoch: Option<u64>) -> V
         "presence",
         "targets",
         "watch_inbox",
+        "watch",
+        "unwatch",
     ]
     .contains(&kind)
     {

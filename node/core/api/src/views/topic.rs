@@ -1,0 +1,102 @@
+//! The topic `views`: the caller's views and their counts.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use engine::query::Impact;
+use engine::service::scope::open_scope;
+use engine::watch::{Interest, Items, Loaded, Others, Source, Topic, WatchRequest};
+use futures::future::BoxFuture;
+use protocol::access::{Permission, Requirement};
+use runtime::problem::Problem;
+use tokio::time::Instant;
+
+use super::{View, ViewSearch, count, searches_of, views_of};
+
+/// The counts that need the search index cost far more than the others, so they are loaded this many times less often.
+const INDEX_PACES: u32 = 6;
+
+/// The views as a topic. Each count is an item, so an update has only the counts that changed.
+pub(crate) const TOPIC: Topic = Topic {
+    name: "views",
+    requirement: Requirement::any_of(&[Permission::ConversationsHandle, Permission::ConversationsRead]),
+    open: |request| Box::pin(open(request)),
+};
+
+struct Counts {
+    views: Vec<View>,
+    /// The item `views`, and the counts from the index as of `indexed_at`.
+    base: Items,
+    in_memory: Vec<ViewSearch>,
+    in_index: Vec<ViewSearch>,
+    indexed_at: Option<Instant>,
+    interest: Interest,
+}
+
+fn without_counts(views: &[View]) -> Items {
+    let mut items = Items::default();
+    items.insert("views", &views);
+    items
+}
+
+async fn open(request: &WatchRequest) -> Result<Box<dyn Source>, Problem> {
+    request.without_params()?;
+    let WatchRequest { state, identity, .. } = request;
+    let views = views_of(state, identity).await?;
+    let searches = searches_of(state, identity, &views).await?.into_iter();
+    let (in_index, in_memory) = searches.partition(|(_, (text, criteria))| criteria.count_needs_index(text));
+    let interest = Interest {
+        impact: Impact::Membership,
+        agent: identity.agent(),
+        others: Some(Others {
+            scope: open_scope(identity),
+            queue: None,
+        }),
+        uses_index: false,
+    };
+    Ok(Box::new(Counts {
+        base: without_counts(&views),
+        views,
+        in_memory,
+        in_index,
+        indexed_at: None,
+        interest,
+    }))
+}
+
+impl Counts {
+    fn with(&self, mut items: Items, counts: &[(usize, u64)]) -> Items {
+        for (position, count) in counts {
+            items.insert(&self.views[*position].id, count);
+        }
+        items
+    }
+
+    /// Loads the counts from the index if it is their turn. Otherwise returns the time until then.
+    async fn load_from_index(&mut self, request: &WatchRequest, pace: Duration) -> Result<Option<Duration>, Problem> {
+        let interval = INDEX_PACES * pace;
+        let left = self.indexed_at.and_then(|at| interval.checked_sub(at.elapsed()));
+        if self.in_index.is_empty() || left.is_some_and(|left| !left.is_zero()) {
+            return Ok(left);
+        }
+        let counts = count(&request.state, &request.identity, &self.in_index).await?;
+        self.base = self.with(without_counts(&self.views), &counts);
+        self.indexed_at = Some(Instant::now());
+        Ok(None)
+    }
+}
+
+impl Source for Counts {
+    fn interest(&self) -> Option<Interest> {
+        Some(self.interest.clone())
+    }
+
+    fn load<'a>(&'a mut self, request: &'a WatchRequest, pace: Duration) -> BoxFuture<'a, Result<Loaded, Problem>> {
+        Box::pin(async move {
+            let reload_after = self.load_from_index(request, pace).await?;
+            let counts = count(&request.state, &request.identity, &self.in_memory).await?;
+            let items = Arc::new(self.with(self.base.clone(), &counts));
+            Ok(Loaded { items, reload_after })
+        })
+    }
+}

@@ -1,0 +1,303 @@
+//! Lists and counts of the conversations in memory, which include all unresolved ones. Neither scans the tenant.
+//!
+//! Each replica keeps a table of these conversations, and updates it from the tenant's change log before every read.
+//! A filter that names an agent, a customer or a number is applied to only their conversations, and so is any filter
+//! for a caller who may read few. For the rest there are **selections**: the sorted matches of a filter, maintained
+//! incrementally like a materialized view. A selection is split by [`Audience`], so callers with different permissions
+//! share it, and add only the conversations in which they are involved.
+//!
+//! A table exists only while it is read. It never waits for the index, and works while that is down.
+
+mod activity;
+mod selections;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Bound::{Excluded, Unbounded};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use foldhash::HashMap;
+use parking_lot::Mutex;
+use routing::event::ConversationView;
+use routing::ids::{AgentId, ConversationId, TenantId};
+use routing::state::{Change, ChangeCursor, Tenant};
+use runtime::error::EngineError;
+use runtime::metrics;
+use search::{Direction, Filter, Page, Query, SortKey};
+
+use self::activity::ActivityLog;
+use self::selections::{Member, Selections};
+use super::{memory, properties};
+use crate::query::{ActivityPosition, ActivityReport, Audience, Replica, SearchScope, involved_agents};
+
+/// How long a table or a selection is kept after its last use.
+const IDLE_MAX: Duration = Duration::from_secs(120);
+/// The number of conversations that are copied at a time while the state is locked.
+const CHUNK: usize = 128;
+/// The number of readable conversations up to which applying a filter to each costs less than keeping a selection.
+const FEW: usize = 64;
+
+/// The conversations that a list or count consists of.
+#[derive(Clone, Copy)]
+pub(super) struct Wanted<'a> {
+    /// The conditions, without the caller's permissions.
+    pub filter: &'a Filter,
+    /// An agent who must currently have a role in the conversation.
+    pub agent: Option<AgentId>,
+    /// The conversations that the caller may read, or `None` for all.
+    pub scope: Option<&'a SearchScope>,
+}
+
+/// The tables of this node's tenants. Clones share them.
+#[derive(Clone, Default)]
+pub(super) struct Lists(Arc<Mutex<BTreeMap<TenantId, (Arc<Mutex<Table>>, Instant)>>>);
+
+impl Lists {
+    /// Calls `read` with a table that reflects everything that the replica has applied. It can block.
+    pub(super) fn read<T>(
+        &self,
+        replica: &Replica<'_>,
+        read: impl FnOnce(&mut Table) -> Result<T, EngineError>,
+    ) -> Result<T, EngineError> {
+        let table = {
+            let mut tables = self.0.lock();
+            let (table, used) = tables
+                .entry(replica.tenant_id())
+                .or_insert_with(|| (Arc::default(), Instant::now()));
+            *used = Instant::now();
+            Arc::clone(table)
+        };
+        let mut table = table.lock();
+        table.catch_up(replica)?;
+        read(&mut table)
+    }
+
+    /// Drops the tables and selections that are no longer used. A table keeps erased data until it is read or dropped.
+    pub(super) fn expire(&self) {
+        let mut tables = self.0.lock();
+        tables.retain(|_, (_, used)| used.elapsed() < IDLE_MAX);
+        for mut table in tables.values().filter_map(|(table, _)| table.try_lock()) {
+            table.selections.expire(IDLE_MAX);
+        }
+    }
+}
+
+/// A copy of one tenant's conversations that are in memory.
+#[derive(Default)]
+pub(super) struct Table {
+    /// The changes that the table reflects, or `None` if it must be built.
+    cursor: Option<ChangeCursor>,
+    views: HashMap<ConversationId, Box<ConversationView>>,
+    by_number: HashMap<u64, ConversationId>,
+    by_agent: BTreeSet<(AgentId, ConversationId)>,
+    by_audience: BTreeMap<Audience, BTreeSet<ConversationId>>,
+    selections: Selections,
+    activity: ActivityLog,
+}
+
+/// The matches of a [`Wanted`], in disjoint parts.
+#[derive(Default)]
+struct Matches<'a> {
+    shared: Vec<&'a BTreeSet<Member>>,
+    own: Vec<Member>,
+}
+
+impl Matches<'_> {
+    fn len(&self) -> u64 {
+        (self.shared.iter().map(|members| members.len()).sum::<usize>() + self.own.len()) as u64
+    }
+}
+
+impl Table {
+    fn catch_up(&mut self, replica: &Replica<'_>) -> Result<(), EngineError> {
+        // After an error, the table is built again.
+        let cursor = self.cursor.take();
+        let (changes, end) = replica.with_tenant(|tenant| {
+            let changes = cursor.as_ref().and_then(|cursor| tenant.changes().since(cursor));
+            (changes.map(Vec::from_iter), tenant.changes().end())
+        })?;
+        // Both read conversations that are newer than `end`. The next call reads them again, which changes nothing.
+        match changes {
+            Some(changes) => self.apply(replica, changes)?,
+            None => self.rebuild(replica)?,
+        }
+        self.cursor = Some(end);
+        Ok(())
+    }
+
+    fn rebuild(&mut self, replica: &Replica<'_>) -> Result<(), EngineError> {
+        metrics::inbox::scanned("table");
+        *self = Self::default();
+        let mut after = None;
+        loop {
+            let views: Vec<_> = replica.with_tenant(|tenant| tenant.conversations(after).take(CHUNK).collect())?;
+            let Some(last) = views.last() else { return Ok(()) };
+            after = Some(last.conversation);
+            for view in views {
+                self.link(&view);
+                self.views.insert(view.conversation, Box::new(view));
+            }
+        }
+    }
+
+    fn apply(&mut self, replica: &Replica<'_>, mut changes: Vec<Change>) -> Result<(), EngineError> {
+        changes.sort_unstable();
+        changes.dedup();
+        let mut changed = Vec::new();
+        for change in changes {
+            match change {
+                Change::Conversation(id) => changed.push(id),
+                Change::ContactOf(id) => self.views.get(&id).into_iter().for_each(|view| self.activity.row(view)),
+                Change::ViewsOf(agent) => self.activity.views_of(agent),
+                Change::History => self.activity.history(),
+            }
+        }
+        for ids in changed.chunks(CHUNK) {
+            let views: Vec<_> =
+                replica.with_tenant(|tenant| ids.iter().map(|id| tenant.conversation(*id)).collect())?;
+            ids.iter().zip(views).for_each(|(id, view)| self.replace(*id, view));
+        }
+        Ok(())
+    }
+
+    fn replace(&mut self, id: ConversationId, after: Option<ConversationView>) {
+        let before = self.views.remove(&id);
+        match (before.as_deref(), &after) {
+            (Some(before), Some(after)) if memory::differs_only_by_messages(before, after) => {
+                self.selections.reorder(before, after);
+                self.activity.messages(before, after);
+            }
+            (before, after) => {
+                before.into_iter().for_each(|view| self.unlink(view));
+                after.iter().for_each(|view| self.link(view));
+                self.selections.replace(before, after.as_ref());
+                self.activity.membership(before, after.as_ref());
+            }
+        }
+        self.views.extend(after.map(|view| (id, Box::new(view))));
+    }
+
+    fn link(&mut self, view: &ConversationView) {
+        let id = view.conversation;
+        self.by_number.insert(view.number, id);
+        self.by_agent.extend(involved_agents(view).map(|agent| (agent, id)));
+        self.by_audience.entry(Audience::of(view)).or_default().insert(id);
+    }
+
+    fn unlink(&mut self, view: &ConversationView) {
+        let id = view.conversation;
+        self.by_number.remove(&view.number);
+        for agent in involved_agents(view) {
+            self.by_agent.remove(&(agent, id));
+        }
+        if let Some(ids) = self.by_audience.get_mut(&Audience::of(view)) {
+            ids.remove(&id);
+        }
+    }
+
+    fn of_agent(&self, agent: AgentId) -> impl Iterator<Item = ConversationId> {
+        let range = (agent, ConversationId(0))..=(agent, ConversationId(u128::MAX));
+        self.by_agent.range(range).map(|(_, id)| *id)
+    }
+
+    /// Returns conversations that include all matches of `filter`, if it names their agents, customers or numbers.
+    fn named_by(&self, tenant: &Tenant, filter: &Filter) -> Option<Vec<ConversationId>> {
+        match filter {
+            Filter::And(all) => all.iter().find_map(|one| self.named_by(tenant, one)),
+            Filter::Or(any) => {
+                let parts: Option<Vec<_>> = any.iter().map(|one| self.named_by(tenant, one)).collect();
+                Some(parts?.concat())
+            }
+            Filter::Assignee(agent) | Filter::Involved(agent) => Some(self.of_agent(*agent).collect()),
+            Filter::Customer(customer) => Some(tenant.conversations_of_customer(customer).collect()),
+            Filter::Property { name, value } if name == properties::MENTIONED => {
+                Some(self.of_agent(value.parse().ok()?).collect())
+            }
+            Filter::Property { name, value } if name == properties::NUMBER => {
+                Some(Vec::from_iter(self.by_number.get(&value.parse().ok()?).copied()))
+            }
+            _ => None,
+        }
+    }
+
+    /// Applies the filter and the permissions to each of `ids`.
+    fn matching(&self, mut ids: Vec<ConversationId>, wanted: Wanted<'_>, key: SortKey) -> Vec<Member> {
+        ids.sort_unstable();
+        ids.dedup();
+        let views = ids.iter().filter_map(|id| self.views.get(id));
+        views
+            .filter(|view| wanted.scope.is_none_or(|scope| scope.includes(view)))
+            .filter(|view| memory::matches(wanted.filter, view))
+            .map(|view| (memory::sort_value(key, view), view.conversation))
+            .collect()
+    }
+
+    /// Finds the matches. Unless the filter names them, it must exclude closed conversations.
+    fn find(&mut self, replica: &Replica<'_>, wanted: Wanted<'_>, key: SortKey) -> Result<Matches<'_>, EngineError> {
+        let named = replica.with_tenant(|tenant| match wanted.agent {
+            Some(agent) => Some(tenant.conversations_of_agent(agent).collect()),
+            None => self.named_by(tenant, wanted.filter),
+        })?;
+        let only = |own| {
+            Ok(Matches {
+                own,
+                shared: Vec::new(),
+            })
+        };
+        if let Some(ids) = named {
+            return only(self.matching(ids, wanted, key));
+        }
+        let is_readable = |audience: &Audience| audience.is_in(wanted.scope);
+        let involved = wanted.scope.and_then(|scope| scope.agent).into_iter();
+        let involved = involved.flat_map(|agent| self.of_agent(agent));
+        let mut ids: Vec<_> = involved
+            .filter(|id| !is_readable(&Audience::of(&self.views[id])))
+            .collect();
+        let readable = || self.by_audience.iter().filter(|(audience, _)| is_readable(audience));
+        if readable().map(|(_, ids)| ids.len()).sum::<usize>() <= FEW {
+            ids.extend(readable().flat_map(|(_, ids)| ids));
+            return only(self.matching(ids, wanted, key));
+        }
+        let own = self.matching(ids, wanted, key);
+        let selection = self
+            .selections
+            .get(wanted.filter, key, self.views.values().map(|view| &**view));
+        let shared = selection.iter().filter(|(audience, _)| is_readable(audience));
+        let shared = shared.map(|(_, members)| members).collect();
+        Ok(Matches { shared, own })
+    }
+
+    /// Returns the number of matches.
+    pub(super) fn count(&mut self, replica: &Replica<'_>, wanted: Wanted<'_>) -> Result<u64, EngineError> {
+        // The built-in views have this order, so their lists use the same selections.
+        Ok(self.find(replica, wanted, SortKey::Updated)?.len())
+    }
+
+    /// Returns a page of the matches and their number. Only the order, cursor and limit of `query` are used.
+    pub(super) fn page(
+        &mut self,
+        replica: &Replica<'_>,
+        wanted: Wanted<'_>,
+        query: &Query,
+    ) -> Result<(Page<ConversationId>, u64), EngineError> {
+        let matches = self.find(replica, wanted, query.sort.key)?;
+        let total = matches.len();
+        let page = search::paginate(query, total, |after, limit| {
+            let (after, mut candidates) = (after.map_or(Unbounded, Excluded), matches.own);
+            for members in matches.shared {
+                match query.sort.direction {
+                    Direction::Ascending => candidates.extend(members.range((after, Unbounded)).take(limit)),
+                    Direction::Descending => candidates.extend(members.range((Unbounded, after)).rev().take(limit)),
+                }
+            }
+            candidates
+        });
+        let page = page.map_err(|error| EngineError::InvalidSearch(error.to_string()))?;
+        Ok((page, total))
+    }
+
+    /// Returns whose conversations have changed since `after`.
+    pub(super) fn activity(&mut self, after: Option<ActivityPosition>) -> ActivityReport {
+        self.activity.since(after)
+    }
+}

@@ -1,0 +1,333 @@
+//! Tests of watches, and of the lists in memory behind them. Each compares a watch with its REST route.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use engine::watch::{Watch, Watches};
+use gateway::websocket::node::authenticate_caller;
+use protocol::frames::ServerFrame;
+use rand::rngs::StdRng;
+use rand::seq::IndexedRandom;
+use rand::{Rng, SeedableRng};
+use runtime::problem::Problem;
+use serde_json::{Value, json};
+use testing::{AIKO, BERT, QUEUE, TestNode, agent, customer, supervisor};
+use tokio::time::timeout;
+
+use super::inbox::{numbers, staffed_rig, start, update};
+
+/// A time without updates after which a watch has caught up. The clock is paused, so waiting costs nothing.
+const QUIET: Duration = Duration::from_secs(40);
+
+/// A watch, and the items that its frames add up to.
+struct Client {
+    watch: Watch,
+    items: BTreeMap<String, Value>,
+}
+
+impl Client {
+    async fn open(rig: &TestNode, token: &str, topic: &str, query: &str) -> Result<Self, Problem> {
+        let identity = authenticate_caller(&*rig.authority, &*rig.node, token).await?.identity;
+        let params = query.split('&').filter_map(|pair| pair.split_once('='));
+        let params = params
+            .map(|(name, value)| (name.to_owned(), value.to_owned()))
+            .collect();
+        let mut watch = Watch::new(&rig.state, identity, 1, topic, params)?;
+        let frames = watch.next().await?;
+        let items = BTreeMap::new();
+        let mut client = Self { watch, items };
+        client.apply(frames);
+        Ok(client)
+    }
+
+    fn apply(&mut self, frames: Vec<String>) -> Vec<String> {
+        let mut changed = Vec::new();
+        for text in frames {
+            let Ok(ServerFrame::WatchUpdate { set, remove, .. }) = ServerFrame::parse(&text) else {
+                panic!("not an update: {text}");
+            };
+            self.items.retain(|key, _| !remove.contains(key));
+            changed.extend(set.keys().cloned().chain(remove));
+            self.items.extend(set);
+        }
+        changed
+    }
+
+    /// Applies updates until there are no more, and returns the keys that they changed.
+    async fn settle(&mut self) -> Vec<String> {
+        let mut changed = Vec::new();
+        while let Ok(frames) = timeout(QUIET, self.watch.next()).await {
+            changed.extend(self.apply(frames.unwrap()));
+        }
+        changed
+    }
+
+    /// Returns the response of `GET /v1/conversations` that the items stand for.
+    fn page(&self) -> Value {
+        let mut page = self.items["page"].clone();
+        let ids = page["conversations"].as_array().unwrap();
+        assert_eq!(self.items.len(), ids.len() + 1, "rows that left the page are removed");
+        page["conversations"] = ids.iter().map(|id| self.items[id.as_str().unwrap()].clone()).collect();
+        page
+    }
+
+    /// Returns the response of `GET /v1/views` that the items stand for.
+    fn views(&self) -> Value {
+        let mut views = self.items["views"].clone();
+        for view in views.as_array_mut().unwrap() {
+            if let Some(count) = self.items.get(view["id"].as_str().unwrap()) {
+                view["count"] = count.clone();
+            }
+        }
+        json!({ "views": views })
+    }
+}
+
+/// Makes one random change of a conversation. Many are refused, which is fine.
+async fn change(rig: &TestNode, rng: &mut StdRng, name: &str, id: &str) {
+    let (sue, path) = (supervisor(), format!("/v1/conversations/{id}"));
+    let updates = [
+        json!({"assignee": AIKO}),
+        json!({"assignee": BERT}),
+        json!({"assignee": null}),
+        json!({"priority": rng.random_range(0..10)}),
+        json!({"team": "billing"}),
+        json!({"status": "pending"}),
+        json!({"status": "resolved"}),
+        json!({"status": "open"}),
+        json!({"snoozed_until_ms": 86_400_000}),
+    ];
+    let body = json!({"body": {"text": format!("Any news? {}", rng.random::<u16>())}});
+    match rng.random_range(0..10) {
+        0..3 => rig.post(&format!("{path}/messages"), &customer(name), body).await,
+        3 => rig.post(&format!("{path}/messages"), &agent("aiko"), body).await,
+        4 => {
+            rig.call("PUT", &format!("{path}/read"), &agent("aiko"), json!({"seq": 1}))
+                .await
+        }
+        5 => {
+            let note = json!({"body": {"text": "Yours?"}, "mentions": [BERT]});
+            rig.post(&format!("{path}/notes"), &sue, note).await
+        }
+        _ => {
+            rig.call("PATCH", &path, &sue, updates.choose(rng).unwrap().clone())
+                .await
+        }
+    };
+}
+
+#[tokio::test(start_paused = true)]
+async fn watches_and_lists_agree_with_the_index_after_random_changes() {
+    let (rig, mut rng) = (staffed_rig().await, StdRng::seed_from_u64(79));
+    rig.resource("team", "billing", json!({})).await.ok();
+    let mut all = Vec::new();
+    // With this many, lists come from selections.
+    for number in 0..90 {
+        let name = format!("customer{number}");
+        all.push((start(&rig, &name).await, name));
+    }
+    let since_ms = rig.node.state.read().at_ms() + 20;
+    let queries = [
+        "status=open,pending&sort=updated".to_owned(),
+        "status=open,pending&assignee=me&sort=updated".to_owned(),
+        "status=open,pending&assignee=none&sort=priority&order=asc".to_owned(),
+        "status=open,snoozed&mentioned=me".to_owned(),
+        "status=open&team=billing&sort=updated&order=asc".to_owned(),
+        format!("status=open,pending,snoozed&queue={QUEUE}&priority_min=6"),
+        format!("status=open&updated_from_ms={since_ms}"),
+        "status=resolved&sort=updated".to_owned(),
+    ];
+    let tokens = [supervisor(), agent("aiko"), agent("bert")];
+    let (mut lists, mut views) = (Vec::new(), Vec::new());
+    for token in &tokens {
+        views.push((token, Client::open(&rig, token, "views", "").await.unwrap()));
+        for query in &queries {
+            let client = Client::open(&rig, token, "conversations", &format!("{query}&limit=3")).await;
+            lists.push((token, query, client.unwrap()));
+        }
+    }
+    for round in 0..12 {
+        // A single change shows whether it wakes the right watches.
+        for _ in 0..if round % 4 == 0 { 25 } else { 1 } {
+            let (id, name) = all[..20].choose(&mut rng).unwrap();
+            change(&rig, &mut rng, name, id).await;
+        }
+        if round == 6 {
+            rig.node.restore_state(&rig.node.save_state());
+        }
+        let clients = lists
+            .iter_mut()
+            .map(|(.., client)| client)
+            .chain(views.iter_mut().map(|(_, client)| client));
+        futures::future::join_all(clients.map(Client::settle)).await;
+        for (token, query, client) in &lists {
+            let path = format!("/v1/conversations?{query}&limit=3");
+            assert_eq!(
+                client.page(),
+                rig.get(&path, token).await.ok(),
+                "round {round}: {query}"
+            );
+            if round % 4 == 3 {
+                // Every conversation has this word, and only the index can tell.
+                let indexed = numbers(&rig, token, &format!("{query}&text=parcel&limit=100")).await;
+                assert_eq!(
+                    numbers(&rig, token, &format!("{query}&limit=31")).await,
+                    indexed,
+                    "{query}"
+                );
+                assert_eq!(client.page()["total"], indexed.len(), "{query}");
+            }
+        }
+        for (token, client) in &views {
+            assert_eq!(client.views(), rig.get("/v1/views", token).await.ok(), "round {round}");
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn update_has_only_what_changed() {
+    let (rig, aiko) = (staffed_rig().await, agent("aiko"));
+    let (first, second) = (start(&rig, "ann").await, start(&rig, "bob").await);
+    for id in [&first, &second] {
+        update(&rig, id, json!({"assignee": AIKO})).await;
+    }
+    let mine = Client::open(&rig, &aiko, "conversations", "status=open&assignee=me&sort=updated").await;
+    let (mut mine, mut views) = (mine.unwrap(), Client::open(&rig, &aiko, "views", "").await.unwrap());
+
+    let (path, message) = (
+        format!("/v1/conversations/{second}"),
+        json!({"body": {"text": "Hello?"}}),
+    );
+    let sent = rig
+        .post(&format!("{path}/messages"), &customer("bob"), message)
+        .await
+        .ok();
+    assert_eq!(mine.settle().await, [second.as_str()]);
+    assert_eq!(
+        (&mine.items[&second]["preview"]["text"], &mine.items[&second]["unread"]),
+        (&json!("Hello?"), &json!(true))
+    );
+    assert_eq!(views.settle().await, [""; 0]);
+
+    rig.call(
+        "PUT",
+        &format!("{path}/read"),
+        &aiko,
+        json!({"seq": sent["receipt"]["seq"]}),
+    )
+    .await
+    .ok();
+    assert_eq!(mine.settle().await, [second.as_str()]);
+    assert_eq!(mine.items[&second]["unread"], false);
+
+    rig.call(
+        "PATCH",
+        "/v1/contacts/ann",
+        &supervisor(),
+        json!({"fields": {"name": "Ann Lee"}}),
+    )
+    .await
+    .ok();
+    assert_eq!(mine.settle().await, [first.as_str()]);
+    assert_eq!(mine.items[&first]["contact_name"], "Ann Lee");
+
+    let saved = rig
+        .post(
+            "/v1/views",
+            &aiko,
+            json!({"name": "Parcels", "filter": {"text": "parcel"}}),
+        )
+        .await
+        .ok();
+    views.settle().await;
+    assert_eq!(views.items[saved["id"].as_str().unwrap()], 2);
+    start(&rig, "cy").await;
+    views.settle().await;
+    assert_eq!(views.items[saved["id"].as_str().unwrap()], 3);
+}
+
+#[tokio::test(start_paused = true)]
+async fn settings_change_with_settings_and_not_with_presence() {
+    let (rig, aiko) = (crate::tests::rig().await, agent("aiko"));
+    let mut settings = Client::open(&rig, &aiko, "settings", "").await.unwrap();
+    let mut presence = Client::open(&rig, &aiko, "presence", "").await.unwrap();
+    assert_eq!(json!(presence.items), json!({}));
+    let names = async |header: (&'static str, &str)| {
+        let mut request = TestNode::request("GET", "/v1/directory/names", Some(&aiko), None);
+        request.headers_mut().insert(header.0, header.1.parse().unwrap());
+        TestNode::send(&rig.public, request).await
+    };
+    let first = names(("accept-encoding", "identity")).await;
+    let etag = first.header("etag").unwrap().to_owned();
+    assert_eq!(
+        first.ok()["agents"][0],
+        json!({"agent": AIKO, "name": "aiko", "bot": false, "teams": []})
+    );
+    assert_eq!(
+        names(("accept-encoding", "br, gzip")).await.header("content-encoding"),
+        Some("gzip")
+    );
+
+    let lunch = json!({"presence": {"state": "away", "reason": "Lunch"}});
+    rig.post("/v1/me/sign-in", &agent("bert"), lunch).await.ok();
+    assert_eq!(settings.settle().await, [""; 0]);
+    assert_eq!(names(("if-none-match", &etag)).await.status, 304);
+    // The shared items expire by the real clock.
+    let deadline = std::time::Instant::now() + QUIET;
+    while presence.settle().await.is_empty() {
+        assert!(std::time::Instant::now() < deadline, "presence was not updated");
+    }
+    assert_eq!(
+        presence.items[&BERT.to_string()],
+        json!({"presence": {"away": "Lunch"}, "status": "Lunch"})
+    );
+
+    rig.resource("tag", "vip", json!({})).await.ok();
+    assert_eq!(settings.settle().await, ["configuration"]);
+    assert_eq!(names(("if-none-match", &etag)).await.status, 304);
+    rig.resource("team", "billing", json!({})).await.ok();
+    assert_eq!(settings.settle().await, ["configuration", "names"]);
+    assert_eq!(
+        names(("if-none-match", &etag)).await.ok()["teams"],
+        json!([{"name": "billing"}])
+    );
+}
+
+#[tokio::test]
+async fn topic_needs_the_permission_of_its_route() {
+    let rig = crate::tests::rig().await;
+    let routes = BTreeMap::from([
+        ("adherence", "/v1/workforce/adherence/live"),
+        ("conversations", "/v1/conversations"),
+        ("presence", "/v1/directory"),
+        ("settings", "/v1/directory/names"),
+        ("views", "/v1/views"),
+        ("wallboard", "/v1/reports/wallboard"),
+    ]);
+    let mut tokens = vec![agent("aiko"), supervisor()];
+    for permission in protocol::access::Permissions::ALL.iter() {
+        tokens.push(rig.api_key(&[permission]).await);
+    }
+    for topic in rig.state.extension::<Watches>().topics() {
+        for token in &tokens {
+            let watched = Client::open(&rig, token, topic.name, "").await;
+            let status = watched.map_or_else(|problem| problem.status, |_| 200);
+            assert_eq!(
+                rig.get(routes[topic.name], token).await.status,
+                status,
+                "{}",
+                topic.name
+            );
+        }
+    }
+    for (topic, query, code) in [
+        ("weather", "", "unknown_topic"),
+        ("views", "limit=1", "bad_parameter"),
+        ("conversations", "cursor=1", "bad_parameter"),
+        ("conversations", "limit=501", "bad_parameter"),
+        ("conversations", "colour=red", "bad_parameter"),
+    ] {
+        let refused = Client::open(&rig, &supervisor(), topic, query).await.err();
+        assert_eq!(refused.map(|problem| problem.code), Some(code), "{topic} {query}");
+    }
+}

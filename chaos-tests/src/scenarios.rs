@@ -261,7 +261,7 @@ pub const ALL: &[Scenario] = &[
         about: "bit flips in the log, snapshots and row store of a stopped node",
         disks: &[PLAIN, PLAIN, PLAIN],
         clocks: &[],
-        faults: &[("rot-log", 1), ("rot-snapshot", 1), ("rot-rows", 1)],
+        faults: &[("rot-log", 1), ("rot-snapshot", 1), ("rot-rows", 1), ("rot-journal", 1)],
     },
     Scenario {
         name: "members",
@@ -367,6 +367,7 @@ pub const ALL: &[Scenario] = &[
             ("rot-log", 1),
             ("rot-snapshot", 1),
             ("rot-rows", 1),
+            ("rot-journal", 1),
             ("disk-full", 2),
             ("slow-disk", 2),
             ("slow-device", 1),

@@ -11,7 +11,7 @@
 //! ```text
 //!   propose(bytes) ──► proposer ──► raft (openraft) ──► log engine ──► fdatasync ──► quorum ──► apply ──► reply
 //!                       batches         │                                                        │
-//!                                       └── transport: links between nodes, mutual TLS           └── rows ──► sled
+//!                                       └── transport: links between nodes, mutual TLS           └── row store
 //! ```
 //!
 //! # Example
@@ -92,6 +92,7 @@ mod shard;
 pub mod shards;
 mod simulation;
 pub mod sites;
+pub mod socket_threads;
 pub mod state_machine;
 pub mod status;
 pub mod storage;

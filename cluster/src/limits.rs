@@ -97,11 +97,16 @@ pub const ROWS_PINNED_MAX_BYTES: usize = 256 << 20;
 pub const ROWS_WRITER_NICE: i32 = 5;
 /// Maximum size of one write batch of the row store, in runs. A run is a group of consecutive rows stored as one value.
 ///
-/// The limit exists because readers are blocked while a batch is written. A row that is stored on its own counts as
-/// [`ROWS_RUN_TYPICAL`] runs.
+/// The limit exists because, before log version 2, readers are blocked while a batch is written. A row that is stored
+/// on its own counts as [`ROWS_RUN_TYPICAL`] runs.
 pub const ROWS_BATCH_MAX: usize = 16_384;
 /// Maximum size of one write batch of the row store, in bytes. The batch's last write may exceed it.
 pub const ROWS_BATCH_MAX_BYTES: usize = 8 << 20;
+/// Maximum number of keys that sled writes at once, from log version 2. Its readers wait meanwhile.
+pub const ROWS_SLED_BATCH_MAX: usize = 256;
+/// Memory use at which the newest rows of the append-only tables move to a sorted file, in bytes. One write batch may
+/// exceed it. It also limits how much of the journal is replayed at startup.
+pub const ROWS_MEMTABLE_BYTES: u64 = 16 << 20;
 /// Typical number of consecutive rows that the row store packs into one value under load.
 pub const ROWS_RUN_TYPICAL: usize = 8;
 /// Maximum size of the consecutive rows that the row store packs into one value, in bytes.

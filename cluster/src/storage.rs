@@ -1,4 +1,4 @@
-//! Durable storage: Raft logs, snapshot files and the row store (a key-value store on sled).
+//! Durable storage: Raft logs, snapshot files and the row store (a key-value store on sled and an LSM tree).
 //!
 //! | Data | Store | Durable once |
 //! |---|---|---|
@@ -21,7 +21,7 @@
 //! | Any other storage error | The node stops, and `kaiwa` exits with code 4. |
 //! | An internal error | The replica stays closed until the node restarts. Clients are served through other nodes. |
 //! | A corrupt log | The node must rejoin under a new ID. |
-//! | A corrupt sled database | It is set aside with the local snapshots and rebuilt from the node's logs. If they are incomplete, the node must be replaced. |
+//! | A corrupt row store | It is set aside with the local snapshots and rebuilt from the node's logs. If they are incomplete, the node must be replaced. |
 //!
 //! A node with a nearly full disk leads only if no other can, and a leader with a slow disk transfers leadership to a
 //! much faster voter. `docs/operators/storage.md` describes the same for operators.
@@ -304,6 +304,8 @@ pub struct Eviction {
 ///
 /// Reads see every written row, even before it is durable. After a storage failure, the store is stopped and returns
 /// that first error until it is reopened.
+///
+/// A task that serves sockets may read only within [`crate::socket_threads::without_waiting`].
 pub trait RowStore: Send + Sync + 'static {
     /// Queues the rows produced by applying log entry `index`.
     ///
@@ -315,6 +317,9 @@ pub trait RowStore: Send + Sync + 'static {
     /// Returns [`io::ErrorKind::InvalidInput`] if a row is too large or is invalid for its table. Also fails if the
     /// store has stopped.
     fn write(&self, shard: ShardId, index: u64, rows: Vec<Row>) -> io::Result<()>;
+    /// Tells the store that a shard on this node has enabled log version `version`. The store may from then on write
+    /// files that builds without that version refuse to open.
+    fn set_log_version(&self, _version: u16) {}
     /// Returns the value of a row, or `None` if the row does not exist.
     ///
     /// # Errors

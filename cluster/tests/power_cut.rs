@@ -58,6 +58,18 @@ fn rows_imported_before_a_barrier_survive_power_loss() {
     cut_the_power("imports", 4);
 }
 
+#[test]
+#[ignore = "needs root and loop devices: cargo xtask suite storage"]
+fn rows_survive_power_loss_during_flushes_and_merges() {
+    cut_the_power("merged-rows", 5);
+}
+
+#[test]
+#[ignore = "needs root and loop devices: cargo xtask suite storage"]
+fn rows_survive_power_loss_before_log_version_2() {
+    cut_the_power("version-1-rows", 6);
+}
+
 fn cut_the_power(what: &str, seed: u64) {
     let mut random = SmallRng::seed_from_u64(seed);
     let disk = ImageDisk::create(256 << 20);

@@ -41,6 +41,15 @@ pub(super) const KINDS: &[Kind] = &[
         alone: true,
         make: || Box::new(Corruption::of(Target::Rows)),
     },
+    Kind {
+        name: "rot-journal",
+        about: "a bit flips in the row store's journal on a stopped node",
+        holds: "AHK",
+        takes: Impact::Node,
+        lasts_ms: (200, 1500),
+        alone: true,
+        make: || Box::new(Corruption::of(Target::RowJournal)),
+    },
 ];
 
 /// The time within which a node with a corrupt file must either exit or become ready.

@@ -7,7 +7,7 @@
 //!   <data>/shards/<n>/snapshots
 //!   <data>/shards/<n>/refill     the scope of a pending resync, if any
 //!   <data>/shards/<n>.watermark  which log is this node's, and how far it reaches
-//!   <data>/rows                  the row store (sled)
+//!   <data>/rows                  the row store (`storage/rows/database.rs`)
 //!   <data>/diverged-<epoch>      the data that a fenced node had before it rejoined
 //!   <data>/storage-failed        why the node stopped, until the next start logs it (`node/core/server/src/lib.rs`)
 //! ```

@@ -201,6 +201,7 @@ impl Machine {
             )));
         }
         if !applied.rows.is_empty() {
+            self.stores.rows.set_log_version(self.version);
             self.stores.rows.write(self.stores.shard, id.index, applied.rows)?;
         }
         if commands.is_empty() {

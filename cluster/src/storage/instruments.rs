@@ -29,3 +29,14 @@ pub(super) fn compaction(is_pending: bool, is_failing: bool) {
     metrics::gauge!("kaiwa_storage_compaction_failing").set(f64::from(u8::from(is_failing)));
     metrics::gauge!("kaiwa_storage_compaction_pending").set(f64::from(u8::from(is_pending)));
 }
+
+/// Counts the keys of rows that were written to or removed from sled and the LSM tree.
+pub(super) fn keys_written(sled: u64, lsm: u64) {
+    metrics::counter!("kaiwa_storage_keys_written_total", "store" => "sled").increment(sled);
+    metrics::counter!("kaiwa_storage_keys_written_total", "store" => "lsm").increment(lsm);
+}
+
+/// Sets the number of sorted files in the row store's LSM tree.
+pub(super) fn sorted_files(count: usize) {
+    metrics::gauge!("kaiwa_storage_sorted_files").set(count as f64);
+}

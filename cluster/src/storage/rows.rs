@@ -1,11 +1,15 @@
 //! The on-disk row store, built on sled 0.34.
 //!
-//! Each node has one database with one tree of rows, so a single batch updates both the rows and the applied index.
+//! Each node has one database, in which a single change updates both the rows and the applied index.
 //!
 //! ```text
-//!   write ──► pending batches ──► writer thread ──► sled     reads check the batches, then sled
-//!   barrier: wait for the writer ──► flush ──► fdatasync on our own descriptor
+//!   write ──► pending batches ──► writer thread ──┬─► append-only tables: LSM tree (journal, fdatasync)
+//!                                                 └─► other tables, applied index, the tree's manifest: sled
+//!   barrier: wait for the writer ──► flush sled ──► fdatasync on our own descriptor
 //! ```
+//!
+//! Reads check the batches, then the database. Until log version [`ROW_JOURNAL`] is enabled there is no LSM tree, and
+//! sled holds all tables.
 //!
 //! sled's cost depends on the number of keys rather than their size. Consecutive rows are therefore collected into a
 //! run (see [`RUN_TABLES_FROM`]) and stored under the first row's key.
@@ -13,15 +17,17 @@
 //! sled's `flush` ends with `sync_file_range` and is not durable, so the barrier syncs sled's file itself. Values are
 //! kept small and segments large, because sled's blob files are never synced.
 //!
-//! Compaction moves sled's content to a compressed base file, so that sled holds only the recent changes. Rows from a
-//! snapshot or a backup bypass sled where they can.
+//! Compaction moves the content of sled and the tree to a compressed base file, so that they hold only the recent
+//! changes. Rows from a snapshot or a backup bypass both where they can.
 
 mod base;
 mod compaction;
 mod database;
 mod evict;
 mod import;
+mod lsm;
 mod opening;
+mod pairs;
 mod reopen;
 mod write_batch;
 mod writer;
@@ -48,7 +54,9 @@ use super::rows_codec::{self, ExportPage};
 use super::{Eviction, RowStore, RowVersion, instruments};
 use crate::limits;
 use crate::scheduling::block_in_place;
+use crate::socket_threads;
 use crate::state_machine::{RUN_TABLES_FROM, Row, ShardId};
+use crate::version::ROW_JOURNAL;
 
 /// A [`RowStore`] backed by a sled database.
 pub struct SledRows {
@@ -88,6 +96,8 @@ struct Shared {
     writing: Mutex<Writing>,
     /// Tells the compaction thread to stop.
     is_closing: AtomicBool,
+    /// Whether the log version allows an LSM tree.
+    may_use_lsm: AtomicBool,
     /// Read-locked throughout a write, so that each write either precedes a pin or is seen by it.
     pins: RwLock<Pins>,
     /// Signals that the writer has work or should stop.
@@ -107,6 +117,8 @@ struct Shared {
 struct Writing {
     /// The number of keys that changed since the compaction thread last checked.
     changed_keys: usize,
+    /// The number of keys of rows that changed in sled since the store was opened.
+    sled_keys: u64,
     /// The generation that a running compaction is building, or the error with which a change to it failed.
     next: Option<io::Result<Arc<Database>>>,
 }
@@ -118,12 +130,25 @@ impl Writing {
             return Ok(());
         }
         self.changed_keys += changes.len();
+        // Shorter keys are those of the applied indexes.
+        let rows = || changes.iter().filter(|(key, _)| key.len() > 4);
+        let in_lsm = db
+            .lsm()
+            .map_or(0, |_| rows().filter(|(key, _)| rows_codec::is_in_run(key)).count()) as u64;
+        let in_sled = rows().count() as u64 - in_lsm;
+        self.sled_keys += in_sled;
+        instruments::keys_written(in_sled, in_lsm);
+        self.with_next(|next| next.apply_early(&changes));
+        db.apply(changes)
+    }
+
+    /// Changes the generation that a compaction is building, if any. An error fails only the compaction.
+    fn with_next(&mut self, change: impl FnOnce(&Database) -> sled::Result<()>) {
         if let Some(Ok(next)) = &self.next
-            && let Err(error) = run_sled(|| next.apply_early(&changes))
+            && let Err(error) = run_sled(|| change(next))
         {
             self.next = Some(Err(error));
         }
-        db.apply(changes)
     }
 }
 
@@ -172,15 +197,34 @@ struct Found<'a> {
 }
 
 impl Found<'_> {
-    fn add(&mut self, batch: &WriteBatch) -> io::Result<()> {
-        let rows = batch.reaching(self.from);
+    /// Adds the rows in the pairs of one source, which must start with the pair that may contain the row `from`.
+    fn add<B: AsRef<[u8]>>(&mut self, pairs: impl Iterator<Item = (B, B)>) -> io::Result<()> {
         let mut take = self.taker();
-        for (key, kept) in rows {
-            if !rows_codec::each_row(key, kept, &mut take)? {
+        for (key, kept) in pairs {
+            if !rows_codec::each_row(key.as_ref(), kept.as_ref(), &mut take)? {
                 break;
             }
         }
         Ok(())
+    }
+
+    /// Returns whether the rows of an append-only table follow each other without a gap from `from` to the end of the
+    /// scan. Such rows are immutable, so older sources can add nothing.
+    fn is_complete(&self) -> bool {
+        let Ok((prefix, first)) = rows_codec::split_run_key(self.from) else {
+            return false;
+        };
+        let mut expected = self.from.to_vec();
+        for (count, key) in (1..).zip(self.rows.keys()) {
+            let Some(next) = first.checked_add(count as u64).filter(|_| *key == expected) else {
+                break;
+            };
+            expected[prefix.len()..].copy_from_slice(&next.to_be_bytes());
+            if count == self.limit || expected.as_slice() >= self.until {
+                return true;
+            }
+        }
+        false
     }
 
     /// Returns a callback that adds rows from one source (a pending batch or sled) in key order. The callback returns
@@ -229,9 +273,11 @@ impl Shared {
         self.database.read().clone()
     }
 
-    /// Runs a sled operation. If it fails or panics, the store rejects all further requests.
+    /// Runs an operation that may wait for sled or the disk. If it fails or panics, the store rejects all further
+    /// requests.
     fn guarded<T>(&self, op: &'static str, act: impl FnOnce() -> sled::Result<T>) -> io::Result<T> {
         self.fail_stop.check()?;
+        socket_threads::check_may_wait()?;
         run_sled(act).map_err(|error| self.fail(op, &error))
     }
 
@@ -245,6 +291,16 @@ impl Shared {
     fn apply(&self, op: &'static str, changes: Vec<Change>) -> io::Result<()> {
         let mut writing = self.writing.lock();
         self.with_sled(op, |db| writing.apply(db, changes))
+    }
+
+    /// Gives the database an LSM tree if it has none and the log version allows it.
+    fn start_lsm(&self) -> io::Result<()> {
+        if !self.may_use_lsm.load(Ordering::Relaxed) {
+            return Ok(());
+        }
+        let mut writing = self.writing.lock();
+        writing.with_next(Database::start_lsm);
+        self.with_sled("kv_write", Database::start_lsm)
     }
 
     /// Queues a write for the writer thread, blocking while the queue is full. Skips the write if the shard has already
@@ -337,6 +393,8 @@ impl Shared {
         // A generation that replaces this one already holds these writes durably.
         let db = self.database();
         self.guarded("kv_flush", || db.flush())?;
+        // The journal's sync may have failed meanwhile.
+        self.fail_stop.check()?;
         db.file.sync_data().map_err(|error| self.fail("kv_sync", &error))?;
         instruments::record_fsync("kv", started.elapsed());
         *self.durable.write() = applied;
@@ -377,15 +435,40 @@ impl Shared {
         };
         let closed = {
             let queue = self.queue.lock();
-            found.add(&queue.open)?;
+            found.add(queue.open.reaching(from))?;
             queue.closed.clone()
         };
-        closed.iter().rev().try_for_each(|batch| found.add(batch))?;
+        closed
+            .iter()
+            .rev()
+            .try_for_each(|batch| found.add(batch.reaching(from)))?;
         Ok(found)
     }
 
-    /// Reads the key range of `found` from sled and merges those rows into it.
+    /// Adds the rows in the memtable, unless they are not needed. Returns whether the scan is then complete.
+    fn add_from_memory(&self, found: &mut Found<'_>) -> io::Result<bool> {
+        if !rows_codec::is_in_run(found.from) {
+            return Ok(false);
+        }
+        if !found.is_complete()
+            && let Some(memtable) = self.database().lsm().map(|lsm| lsm.memtable())
+        {
+            let before = memtable.before(found.from).map(|(key, _)| key);
+            let until = found.until;
+            let pairs = memtable.pairs_from(before.as_deref().unwrap_or(found.from));
+            // Stopping at a removed run keeps the step short.
+            let pairs = pairs.skip_while(|(key, run)| run.is_empty() && Some(key) == before.as_ref());
+            let added = found.add(pairs.take_while(|(key, run)| !run.is_empty() && key[..] < *until));
+            added.map_err(|error| self.damaged(error))?;
+        }
+        Ok(found.is_complete())
+    }
+
+    /// Reads the key range of `found` from the database and merges those rows into it.
     fn add_written(&self, op: &'static str, found: &mut Found<'_>) -> io::Result<()> {
+        if self.add_from_memory(found)? {
+            return self.fail_stop.check();
+        }
         let (from, until) = (found.from, found.until);
         let mut take = found.taker();
         let damage = self.with_sled(op, |db| {
@@ -433,6 +516,12 @@ impl RowStore for SledRows {
                 batch.put(&key, [&head, value]);
             }
         })
+    }
+
+    fn set_log_version(&self, version: u16) {
+        if version >= ROW_JOURNAL {
+            self.shared.may_use_lsm.store(true, Ordering::Relaxed);
+        }
     }
 
     fn get(&self, shard: ShardId, table: u8, key: &[u8]) -> io::Result<Option<Bytes>> {

@@ -4,6 +4,7 @@
 //!
 //! | Key | Value |
 //! |---|---|
+//! | `"j"` | The LSM tree's manifest, if there is a tree |
 //! | `"k"` | Schema version (2) |
 //! | Shard (4) | The shard's applied index (8) |
 //! | Shard (4), table (1), key | Log index of the write (8), value |
@@ -21,7 +22,10 @@ use crate::limits;
 use crate::state_machine::{RUN_TABLES_FROM, Row, ShardId};
 
 pub(super) const SCHEMA_KEY: &[u8] = b"k";
+pub(super) const MANIFEST_KEY: &[u8] = b"j";
+/// The schema of version 1.0.0, which refuses any other.
 pub(super) const SCHEMA: u16 = 3;
+pub(super) const SCHEMA_WITH_LSM: u16 = 4;
 const EXPORT_SCHEMA: u16 = 1;
 const REMOVED: u64 = 1 << 63;
 /// The size in bytes of the sequence number and length that precede each row in a run (consecutive rows stored as one

@@ -5,11 +5,12 @@ use std::io::{self, Read, Write};
 use std::path::Path;
 
 use bytes::Bytes;
-use cluster::state_machine::{Row, ShardId};
+use cluster::state_machine::{RUN_TABLES_FROM, Row, ShardId};
 use cluster::storage::log::WalLog;
 use cluster::storage::rows::{RowsOpened, SledRows};
 use cluster::storage::snapshot::{SnapshotMeta, SnapshotStore};
 use cluster::storage::{self, LogEngine, LogPosition, OnFlushed, RowStore};
+use cluster::version::{FIRST, ROW_JOURNAL};
 
 /// The environment variable that selects what a child process does, such as `write-log` or `read-rows`.
 pub(super) const ROLE: &str = "KAIWA_POWER_CUT_ROLE";
@@ -17,15 +18,18 @@ pub(super) const DIR: &str = "KAIWA_POWER_CUT_FOLDER";
 pub(super) const SIZES: &str = "KAIWA_POWER_CUT_SIZES";
 
 const MARK: &str = "power-cut:";
+const COMPACT_ALWAYS: &str = "rows::compact_always";
 const SHARD: ShardId = ShardId(7);
 
 pub(super) fn play(role: &str, dir: &Path) {
     match role {
         "write-log" => write_log(dir),
         "read-log" => read_log(dir),
-        "write-rows" => write_rows(dir, false),
-        "write-compacted-rows" => write_rows(dir, true),
-        "read-rows" | "read-compacted-rows" => read_rows(dir),
+        "write-rows" => write_rows(dir, ROW_JOURNAL, None),
+        "write-version-1-rows" => write_rows(dir, FIRST, None),
+        "write-compacted-rows" => write_rows(dir, ROW_JOURNAL, Some(COMPACT_ALWAYS)),
+        "write-merged-rows" => write_rows(dir, ROW_JOURNAL, Some("rows::flush_always")),
+        "read-rows" | "read-version-1-rows" | "read-compacted-rows" | "read-merged-rows" => read_rows(dir),
         "write-imports" => write_imports(dir),
         "read-imports" => read_imports(dir),
         _ => panic!("unknown role {role}"),
@@ -119,7 +123,8 @@ fn read_log(dir: &Path) {
     flushed(|done| log.append(vec![(position(next), content(next, 10))], done));
 }
 
-/// Returns the row changes for a log index: eight inserts and, after index 5, the deletion of an earlier row.
+/// Returns the row changes for a log index: eight inserts, two rows of an append-only table and, after index 5, the
+/// deletion of an earlier row. Some entries also overwrite more rows than fit in one sled batch.
 fn rows_of(index: u64) -> Vec<Row> {
     let row = |n: u64| {
         let bytes = if is_large() && n < 2 { 50_000 } else { 1_000 };
@@ -131,6 +136,18 @@ fn rows_of(index: u64) -> Vec<Row> {
         }
     };
     let mut rows: Vec<Row> = (0..8).map(row).collect();
+    rows.extend([index % 3, 3].map(|prefix| Row {
+        table: RUN_TABLES_FROM,
+        key: [prefix.to_be_bytes(), index.to_be_bytes()].concat(),
+        value: Some(content(index + prefix, 300)),
+    }));
+    if index % 10 == 3 {
+        rows.extend((0..300_u64).map(|n| Row {
+            table: 2,
+            key: n.to_be_bytes().to_vec(),
+            value: Some(content(index + n, 8)),
+        }));
+    }
     if index > 5 {
         rows.push(Row {
             table: 1,
@@ -148,17 +165,19 @@ fn open_rows(dir: &Path) -> SledRows {
     }
 }
 
-fn write_rows(dir: &Path, compacts: bool) {
-    if compacts {
-        fail::cfg("rows::compact_always", "return").unwrap();
+fn write_rows(dir: &Path, log_version: u16, failpoint: Option<&str>) {
+    if let Some(failpoint) = failpoint {
+        fail::cfg(failpoint, "return").unwrap();
     }
     let rows = open_rows(dir);
     let snapshots = SnapshotStore::open(&dir.join("snapshots"), SHARD).unwrap();
     // The parent's deadline fails the test if compactions do not run.
-    while compacts && dir.join("rows/sled").exists() {
+    while failpoint == Some(COMPACT_ALWAYS) && dir.join("rows/sled").exists() {
         std::thread::sleep(std::time::Duration::from_millis(1));
     }
     for index in 1_u64.. {
+        // Early cuts hit the upgrade.
+        rows.set_log_version(if index > 4 { log_version } else { FIRST });
         rows.write(SHARD, index, rows_of(index)).unwrap();
         if index % 4 == 0 {
             rows.barrier(SHARD, index).unwrap();
@@ -185,11 +204,15 @@ fn read_rows(dir: &Path) {
     let mut expected = std::collections::BTreeMap::new();
     for row in (1..=durable).flat_map(rows_of) {
         match row.value {
-            Some(value) => drop(expected.insert(row.key, value)),
-            None => drop(expected.remove(&row.key)),
+            Some(value) => drop(expected.insert((row.table, row.key), value)),
+            None => drop(expected.remove(&(row.table, row.key))),
         }
     }
-    let found = rows.scan(SHARD, 1, &[], &[255; 17], usize::MAX).unwrap();
+    let mut found = Vec::new();
+    for table in [1, 2, RUN_TABLES_FROM] {
+        let of_table = rows.scan(SHARD, table, &[], &[255; 17], usize::MAX).unwrap();
+        found.extend(of_table.into_iter().map(|(key, value)| ((table, key), value)));
+    }
     assert_eq!(found.len(), expected.len(), "rows at {durable}");
     for ((found_key, found), (key, value)) in found.into_iter().zip(expected) {
         assert_eq!(found_key, key);

@@ -56,6 +56,11 @@ async fn old_build_stops_at_an_unsupported_version_and_resumes_after_upgrade() {
         assert_eq!(reason, "cannot enable log format version 2: node 3 supports only 1");
     }
     replace(&mut cluster, 3, Versions::up_to(2)).await;
+    // Node 1 has supported version 2 for a while. Closing it writes all of its rows.
+    let row_journals = cluster.nodes[&1].config.data_dir.join("rows/sled/lsm");
+    replace(&mut cluster, 1, Versions::up_to(2)).await;
+    assert!(!row_journals.exists());
+    propose_surely(&cluster.shards(2), SHARD, "restarted").await;
     assert_eq!(cluster.shards(2).enable_version(None).await.unwrap(), 2);
     assert_eq!(
         cluster.shards(2).enable_version(Some(1)).await.unwrap(),
@@ -65,6 +70,7 @@ async fn old_build_stops_at_an_unsupported_version_and_resumes_after_upgrade() {
     propose_surely(&cluster.shards(1), SHARD, "of version 2").await;
     let is_enabled = || (1..=3).all(|node| cluster.status(node, SHARD).version == 2);
     cluster.wait_until("version 2 on every node", is_enabled).await;
+    cluster.wait_until("the row journal", || row_journals.exists()).await;
 
     // A node that rolls back now stops its replica without losing data, whether it finds the version in its log or in a
     // snapshot.

@@ -6,6 +6,7 @@
 //!                                            Target::LogLastRecord: damage that looks like a torn write
 //!   <data>/shards/<n>/snapshots/….snapshot   Target::Snapshot, the newest
 //!   <data>/rows/sled/db                      Target::Rows
+//!   <data>/rows/sled/lsm/….journal           Target::RowJournal, the newest
 //! ```
 //!
 //! A seed determines the position of the corruption. Each function returns a [`Damage`] that can undo the change.
@@ -46,6 +47,8 @@ pub enum Target {
     },
     /// The database file of sled, the node's key-value store.
     Rows,
+    /// The journal in which the key-value store keeps its newest messages.
+    RowJournal,
     /// The identity file, which records the node's cluster and replicas.
     Identity,
 }
@@ -169,6 +172,13 @@ fn place(data: &Path, target: Target) -> Result<(PathBuf, Range<u64>)> {
             whole(data, path.context("the shard has no snapshot")?)?
         }
         Target::Rows => whole(data, rows_file(data))?,
+        Target::RowJournal => {
+            let journals = newest_first(data, &rows_file(data).with_file_name("lsm"), "journal")?;
+            whole(
+                data,
+                journals.into_iter().next().context("the row store has no journal")?,
+            )?
+        }
         Target::Identity => whole(data, "identity".into())?,
     };
     ensure!(!range.is_empty(), "{} is empty", path.display());

@@ -1,7 +1,8 @@
 //! Files of sorted, compressed and immutable blocks.
 //!
 //! The *base file* is a copy of the database as of its last compaction. The *import file* receives further blocks in
-//! any order. It holds only the blocks, and its owner stores their index entries.
+//! any order. It holds only the blocks, and its owner stores their index entries. The LSM tree's *sorted files* have
+//! the format of a base file.
 //!
 //! ```text
 //!   file     blocks, index, offset of the index (8), checksum of the offset (8), checksum of the index (8)
@@ -27,22 +28,22 @@ use zstd::bulk::Compressor;
 
 use super::super::durable_file::{self, forget_cached};
 use super::super::rows_codec::damaged;
+use super::pairs::{Pair, Source};
 use crate::limits;
 
 /// The size at which a block is complete, before compression.
 const BLOCK_BYTES: usize = 32 << 10;
 const CACHED_BLOCKS: usize = 64;
-const ZSTD_LEVEL: i32 = 3;
+/// The compression level of base files and import files.
+pub(super) const ZSTD_LEVEL: i32 = 3;
 const TRAILER_BYTES: u64 = 24;
 /// The extension of a marker file that makes the next opening verify every block.
 const SUSPECT_EXTENSION: &str = "suspect";
 
-/// A key and its value.
-pub(super) type Pair = (IVec, IVec);
 /// A cached block and its number.
 type CacheSlot = Mutex<Option<(usize, Arc<Block>)>>;
 
-/// An open base file or import file. The key ranges of its blocks do not overlap.
+/// An open base file, import file or sorted file. The key ranges of its blocks do not overlap.
 pub(super) struct BlockFile {
     path: PathBuf,
     file: File,
@@ -97,13 +98,13 @@ impl Block {
 }
 
 /// Returns the position of the bytes whose length is stored at `at`.
-fn part_at(bytes: &[u8], at: usize) -> Option<Range<usize>> {
+pub(super) fn part_at(bytes: &[u8], at: usize) -> Option<Range<usize>> {
     let (length, rest) = bytes.get(at..)?.split_first_chunk::<4>()?;
     let length = u32::from_be_bytes(*length) as usize;
     (length <= rest.len()).then_some(at + 4..at + 4 + length)
 }
 
-fn put_part(bytes: &mut Vec<u8>, part: &[u8]) {
+pub(super) fn put_part(bytes: &mut Vec<u8>, part: &[u8]) {
     // Keys and values are far below 4 GiB.
     bytes.extend_from_slice(&(part.len() as u32).to_be_bytes());
     bytes.extend_from_slice(part);
@@ -131,12 +132,12 @@ fn add_entries(index: &mut Index, mut offset: u64, mut bytes: &[u8]) -> Option<u
     Some(offset)
 }
 
-fn damage_in(path: &Path, what: &str) -> io::Error {
+pub(super) fn damage_in(path: &Path, what: &str) -> io::Error {
     damaged(&format!("the row store's file {} {what}", path.display()))
 }
 
 /// Treats a missing file as damage.
-fn existing(path: &Path, opened: io::Result<File>) -> io::Result<File> {
+pub(super) fn existing(path: &Path, opened: io::Result<File>) -> io::Result<File> {
     opened.map_err(|error| match error.kind() {
         io::ErrorKind::NotFound => damage_in(path, "is missing"),
         _ => error,
@@ -271,28 +272,31 @@ impl BlockFile {
         Ok(block.and_then(|block| block.pair(block.rank(until).checked_sub(1)?)))
     }
 
-    /// Returns a cursor at the first key that does not sort before `from`.
-    pub(super) fn cursor(&self, from: &[u8]) -> Cursor<'_> {
-        Cursor {
-            file: self,
+    /// Returns the pairs from the first key that does not sort before `from`.
+    pub(super) fn pairs_from(self: &Arc<Self>, from: &[u8]) -> Source {
+        let mut cursor = Cursor {
+            file: self.clone(),
             from: Some(IVec::from(from)),
             current: None,
-        }
+        };
+        Box::new(std::iter::from_fn(move || {
+            cursor.advance().map_err(sled::Error::Io).transpose()
+        }))
     }
 }
 
 /// Reads the pairs of a [`BlockFile`] in order.
-pub(super) struct Cursor<'a> {
-    file: &'a BlockFile,
+struct Cursor {
+    file: Arc<BlockFile>,
     /// The key to start at, until the first read.
     from: Option<IVec>,
     /// The current block and the position of its next pair.
     current: Option<(Arc<Block>, usize)>,
 }
 
-impl Cursor<'_> {
+impl Cursor {
     /// Returns the next pair, or `None` at the end of the file.
-    pub(super) fn advance(&mut self) -> io::Result<Option<Pair>> {
+    fn advance(&mut self) -> io::Result<Option<Pair>> {
         if let Some(from) = self.from.take() {
             let block = match self.file.block_before(Bound::Included(&from))? {
                 Some(block) if *block.last_key() >= *from => Some(block),
@@ -325,9 +329,9 @@ pub(super) struct BlockEncoder {
 }
 
 impl BlockEncoder {
-    pub(super) fn new() -> io::Result<Self> {
+    pub(super) fn new(zstd_level: i32) -> io::Result<Self> {
         Ok(Self {
-            compressor: Compressor::new(ZSTD_LEVEL)?,
+            compressor: Compressor::new(zstd_level)?,
             block: Vec::new(),
             last_key: Vec::new(),
         })
@@ -364,7 +368,7 @@ impl BlockEncoder {
     }
 }
 
-/// Writes a base file.
+/// Writes a base file or a sorted file.
 pub(super) struct BaseWriter {
     file: File,
     encoder: BlockEncoder,
@@ -374,10 +378,10 @@ pub(super) struct BaseWriter {
 }
 
 impl BaseWriter {
-    pub(super) fn create(path: &Path) -> io::Result<Self> {
+    pub(super) fn create(path: &Path, zstd_level: i32) -> io::Result<Self> {
         Ok(Self {
-            file: File::create(path)?,
-            encoder: BlockEncoder::new()?,
+            file: durable_file::retry_on_fd_exhaustion(|| File::create(path))?,
+            encoder: BlockEncoder::new(zstd_level)?,
             index: Vec::new(),
             written: 0,
             unsynced: 0,

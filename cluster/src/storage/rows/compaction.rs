@@ -1,4 +1,5 @@
-//! The thread that folds sled's content into a new base file and starts an empty sled database.
+//! The thread that folds sled's content and the LSM tree into a new base file, and starts both anew. Between such
+//! compactions, it merges the tree's files.
 //!
 //! sled reuses the space of removed rows but rarely returns it, stores a row in two to three times its size, and keeps
 //! a table of all its pages in memory. Compaction keeps these costs proportional to the recent changes.
@@ -11,6 +12,8 @@
 //! Base files are immutable. Renaming one file switches between the generations, and the next start deletes the
 //! generation that the file does not name.
 
+mod merging;
+
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
@@ -19,8 +22,10 @@ use std::{io, mem, thread};
 use super::super::durable_file::sync_dir;
 use super::super::instruments;
 use super::Shared;
-use super::base::BaseWriter;
+use super::base::{BaseWriter, ZSTD_LEVEL};
 use super::database::{self, BASE_FILE, Database, run_sled};
+use super::lsm::{FLUSH_ALWAYS, Lsm};
+use super::pairs::Pair;
 use crate::failpoints::is_set;
 use crate::limits;
 use crate::scheduling::{Pacer, yield_to_foreground};
@@ -31,7 +36,7 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(3);
 const CALM_KEYS_MAX: usize = 10_000;
 /// How long a due compaction waits for a calm moment.
 const DEFERRAL_MAX: Duration = Duration::from_secs(30 * 60);
-/// The size of sled's file from which a compaction no longer waits for a calm moment. During a bulk import, the file
+/// The size of the recent changes from which a compaction no longer waits for a calm moment. During a bulk import, it
 /// grows by about 1 GB a minute although the archive removes rows as fast as they arrive.
 const DEFERRAL_MAX_BYTES: u64 = 2 << 30;
 /// The least amount of uncompacted data that is worth a compaction.
@@ -46,6 +51,7 @@ const PAUSE: Duration = Duration::from_secs(60);
 /// The pause also lasts at least this many times as long as the compaction, which bounds its share of the node's time.
 const PAUSE_FACTOR: u32 = 10;
 const RETRY_DELAY: Duration = Duration::from_secs(600);
+const MERGE_RETRY_DELAY: Duration = Duration::from_secs(60);
 /// How often a thread that waits for a failpoint or for other calls checks again.
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
@@ -61,6 +67,8 @@ const COPIED: &str = "rows::copied";
 const SWITCHING: &str = "rows::switching";
 /// The step at which the next generation is current, and the previous one still exists.
 const SWITCHED: &str = "rows::switched";
+/// The step of merging sorted files, which is reported repeatedly.
+const MERGING: &str = "rows::merging";
 
 /// Is called at each step of a compaction. An error ends the compaction.
 type OnStep<'a> = &'a dyn Fn(&'static str) -> io::Result<()>;
@@ -70,7 +78,7 @@ type OnStep<'a> = &'a dyn Fn(&'static str) -> io::Result<()>;
 struct Activity {
     /// The number of keys that changed since the last check.
     changed_keys: usize,
-    /// The size of sled's file.
+    /// The size of sled's file and the LSM tree.
     recent_bytes: u64,
 }
 
@@ -116,8 +124,9 @@ impl Schedule {
 pub(super) fn run(shared: &Shared) {
     yield_to_foreground(limits::ROWS_WRITER_NICE);
     let mut schedule = Schedule::new(Instant::now() + PAUSE);
+    let mut next_merge = Instant::now();
     loop {
-        let interval = if is_set(COMPACT_ALWAYS) {
+        let interval = if is_set(COMPACT_ALWAYS) || is_set(FLUSH_ALWAYS) {
             POLL_INTERVAL
         } else {
             CHECK_INTERVAL
@@ -135,7 +144,18 @@ pub(super) fn run(shared: &Shared) {
         let is_pending = is_forced || is_due(shared);
         let should_start = schedule.should_start(started, is_pending, activity) || is_forced;
         instruments::compaction(is_pending, schedule.is_failing);
+        instruments::sorted_files(shared.database().lsm().map_or(0, Lsm::sorted_files));
         if !should_start {
+            if started >= next_merge
+                && let Err(error) = merging::merge(shared, &|step| on_step(shared, step))
+                && !is_closing(shared)
+            {
+                tracing::warn!(%error, "failed to merge the row store's files; will retry");
+                next_merge = Instant::now() + MERGE_RETRY_DELAY.max(started.elapsed() * PAUSE_FACTOR);
+            }
+            if let Err(error) = merging::remove_obsolete(shared) {
+                tracing::warn!(%error, "failed to delete files of the row store; the next compaction deletes them");
+            }
             continue;
         }
         let result = expected_bytes(shared).and_then(|bytes| ensure_space(shared, bytes));
@@ -162,8 +182,8 @@ fn on_step(shared: &Shared, step: &'static str) -> io::Result<()> {
         }
     }
     match step {
-        COPYING if is_closing(shared) => Err(io::ErrorKind::Interrupted.into()),
-        COPYING => ensure_space(shared, 0),
+        COPYING | MERGING if is_closing(shared) => Err(io::ErrorKind::Interrupted.into()),
+        COPYING | MERGING => ensure_space(shared, 0),
         _ => Ok(()),
     }
 }
@@ -201,7 +221,12 @@ fn compact(shared: &Shared, on_step: OnStep<'_>) -> io::Result<()> {
     remove_leftovers(shared)?;
     let old = shared.database();
     let new = Arc::new(Database::create(&shared.folder, old.generation + 1)?);
-    shared.writing.lock().next = Some(Ok(new.clone()));
+    let mut writing = shared.writing.lock();
+    writing.next = Some(Ok(new.clone()));
+    if old.lsm().is_some() {
+        writing.with_next(Database::start_lsm);
+    }
+    drop(writing);
     let result = write_base(shared, &old, &new, on_step).and_then(|()| switch(shared, &new, on_step));
     if let Err(error) = result {
         shared.writing.lock().next = None;
@@ -240,22 +265,32 @@ fn close(db: Arc<Database>) {
 /// Copies the content of `old` to the base file of `new`.
 fn write_base(shared: &Shared, old: &Database, new: &Database, on_step: OnStep<'_>) -> io::Result<()> {
     let path = database::directory(&shared.folder, new.generation);
-    let mut base = BaseWriter::create(&path.join(BASE_FILE))?;
-    let (mut pairs, mut pacer) = (old.range(&[], None), Pacer::default());
-    let (mut copied, mut next_report) = (0, 0);
+    let mut base = BaseWriter::create(&path.join(BASE_FILE), ZSTD_LEVEL)?;
+    copy(shared, old.range(&[], None), &mut base, &|| on_step(COPYING))?;
+    base.finish()?;
+    sync_dir(&path)?;
+    new.open_base()?;
+    on_step(COPIED)
+}
+
+/// Writes `pairs` to a file. A failed read stops the store, but a failed write or `report` only ends the copy.
+fn copy(
+    shared: &Shared,
+    mut pairs: impl Iterator<Item = sled::Result<Pair>>,
+    to: &mut BaseWriter,
+    report: &dyn Fn() -> io::Result<()>,
+) -> io::Result<()> {
+    let (mut copied, mut next_report, mut pacer) = (0, 0, Pacer::default());
     while let Some((key, value)) = shared.guarded("kv_scan", || pairs.next().transpose())? {
-        base.push(&key, &value)?;
+        to.push(&key, &value)?;
         copied += key.len() + value.len();
         if copied >= next_report {
             next_report = copied + limits::ROWS_PACE_BYTES;
-            on_step(COPYING)?;
+            report()?;
         }
         pacer.pace();
     }
-    base.finish()?;
-    sync_dir(&path)?;
-    new.open_base(&shared.folder)?;
-    on_step(COPIED)
+    Ok(())
 }
 
 /// Makes `new` the current generation.

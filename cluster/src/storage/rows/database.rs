@@ -1,7 +1,12 @@
-//! One generation of the row store: a sled database with the recent changes, on top of a base file and an import file.
+//! One generation of the row store: an LSM tree and a sled database with the recent changes, on top of a base file and
+//! an import file.
 //!
-//! No key is in both files. An empty value in sled hides a key of either, and no stored value is empty. Generation 0 has
-//! no base file.
+//! No key is in both files. An empty value hides the key in all older layers, and no stored value is empty. Generation
+//! 0 has no base file.
+//!
+//! A generation has no LSM tree before [`Database::start_lsm`], and is then exactly what version 1.0.0 writes.
+//! Afterward, the tree takes all changes to append-only tables and hides what sled has of them. sled also holds the
+//! tree's manifest, so one sled batch commits a change to both.
 
 use std::fs::{self, File};
 use std::io::{self, Write};
@@ -9,8 +14,8 @@ use std::ops::Bound;
 use std::os::unix::fs::MetadataExt;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::{Path, PathBuf};
-use std::sync::OnceLock;
 use std::sync::atomic::{self, AtomicU64};
+use std::sync::{Arc, OnceLock};
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -18,8 +23,10 @@ use sled::IVec;
 
 use super::super::durable_file::{self, create_directory, forget_cached, sync_dir};
 use super::super::rows_codec;
-use super::base::{BlockFile, Cursor, EncodedBlock, Pair};
-use crate::limits;
+use super::base::{BlockFile, EncodedBlock};
+use super::lsm::{Lsm, Manifest};
+use super::pairs::{Merged, Pair, Source, last_of};
+use crate::{codec, limits};
 
 /// The directory of generation 0. Later generations append a hyphen and their number.
 const SLED_DIR: &str = "sled";
@@ -31,6 +38,8 @@ const SLED_CONFIG_FILE: &str = "conf";
 pub(super) const BASE_FILE: &str = "base";
 /// The import file within a generation's directory.
 pub(super) const IMPORT_FILE: &str = "imports";
+/// The LSM tree's directory within a generation's directory.
+pub(super) const LSM_DIR: &str = "lsm";
 /// The sled tree that maps the offset of each block in the import file to its index entry.
 const IMPORT_INDEX_TREE: &str = "imports";
 /// The file that holds the number of the current generation. It also distinguishes a store whose files were lost from
@@ -48,14 +57,19 @@ pub(super) type Change = (IVec, Option<IVec>);
 
 pub(super) struct Database {
     pub(super) generation: u64,
+    path: PathBuf,
+    lsm: OnceLock<Lsm>,
     sled: sled::Db,
     /// A second descriptor for sled's data file, used for fdatasync.
     pub(super) file: File,
-    base: OnceLock<BlockFile>,
-    imports: BlockFile,
+    base: OnceLock<Arc<BlockFile>>,
+    imports: Arc<BlockFile>,
     import_index: sled::Tree,
     /// The uncompressed size of what was removed from the two files since the database was opened.
     hidden_bytes: AtomicU64,
+    /// The number of sled batches that succeed before all others fail.
+    #[cfg(test)]
+    pub(super) batches_left: AtomicU64,
 }
 
 impl Database {
@@ -71,9 +85,9 @@ impl Database {
     }
 
     /// Opens the generation's base file, which must be complete. Call this before the first read.
-    pub(super) fn open_base(&self, folder: &Path) -> io::Result<()> {
-        let base = BlockFile::open_base(&directory(folder, self.generation).join(BASE_FILE))?;
-        self.base.get_or_init(|| base);
+    pub(super) fn open_base(&self) -> io::Result<()> {
+        let base = BlockFile::open_base(&self.path.join(BASE_FILE))?;
+        self.base.get_or_init(|| Arc::new(base));
         Ok(())
     }
 
@@ -92,7 +106,8 @@ impl Database {
         let database = Self::load(&path, generation)?;
         let schema = run_sled(|| database.sled.get(rows_codec::SCHEMA_KEY))?;
         let schema = schema.ok_or_else(|| rows_codec::damaged("the row store's schema version is missing"))?;
-        if *schema != rows_codec::SCHEMA.to_be_bytes() {
+        let has_lsm = *schema == rows_codec::SCHEMA_WITH_LSM.to_be_bytes();
+        if !has_lsm && *schema != rows_codec::SCHEMA.to_be_bytes() {
             // Not reported as damage, because an older build must not quarantine a newer store.
             return Err(io::Error::new(
                 io::ErrorKind::Unsupported,
@@ -100,9 +115,45 @@ impl Database {
             ));
         }
         if generation > 0 {
-            database.open_base(folder)?;
+            database.open_base()?;
+        }
+        if has_lsm {
+            run_sled(|| database.open_lsm())?;
         }
         Ok(database)
+    }
+
+    /// Opens the LSM tree, and completes a change that a crash interrupted between two sled batches.
+    fn open_lsm(&self) -> sled::Result<()> {
+        let stored = self.sled.get(rows_codec::MANIFEST_KEY)?;
+        let decoded = stored.and_then(|stored| codec::decode(&stored, limits::ROW_VALUE_MAX_BYTES).ok());
+        let (manifest, is_partial): (Manifest, bool) =
+            decoded.ok_or_else(|| rows_codec::damaged("the row store's manifest is missing or invalid"))?;
+        let (lsm, others) = Lsm::open(self.path.join(LSM_DIR), &manifest)?;
+        let lsm = self.lsm.get_or_init(|| lsm);
+        if !is_partial {
+            return Ok(());
+        }
+        // A removal becomes an empty value, which has the same effect.
+        let others: Vec<Change> = others.into_iter().map(|(key, value)| (key, Some(value))).collect();
+        self.commit_in_steps(lsm, &others)
+    }
+
+    /// Gives the generation an LSM tree unless it has one. No change may be applied during the call.
+    pub(super) fn start_lsm(&self) -> sled::Result<()> {
+        if self.lsm().is_some() {
+            return Ok(());
+        }
+        let lsm = Lsm::create(self.path.join(LSM_DIR))?;
+        // An older build would miss the tree's rows, so the same batch makes it refuse the store. The log's version
+        // does not suffice, because a power cut can take the entry that enabled it.
+        let is_complete = self.sled.contains_key(rows_codec::SCHEMA_KEY)?;
+        let schema = is_complete.then(|| schema_change(rows_codec::SCHEMA_WITH_LSM));
+        self.commit(self.lsm.get_or_init(|| lsm), Vec::from_iter(schema))
+    }
+
+    pub(super) fn lsm(&self) -> Option<&Lsm> {
+        self.lsm.get()
     }
 
     fn load(path: &Path, generation: u64) -> io::Result<Self> {
@@ -112,18 +163,22 @@ impl Database {
         let entries = run_sled(|| import_index.iter().map(|pair| pair.and_then(decode)).collect())?;
         Ok(Self {
             generation,
+            path: path.to_owned(),
+            lsm: OnceLock::new(),
             sled,
             file: durable_file::open(&path.join(SLED_FILE))?,
             base: OnceLock::new(),
-            imports: BlockFile::open_imports(&path.join(IMPORT_FILE), entries)?,
+            imports: Arc::new(BlockFile::open_imports(&path.join(IMPORT_FILE), entries)?),
             import_index,
             hidden_bytes: AtomicU64::new(0),
+            #[cfg(test)]
+            batches_left: AtomicU64::new(u64::MAX),
         })
     }
 
     pub(super) fn write_schema(&self) -> sled::Result<()> {
-        let schema = rows_codec::SCHEMA.to_be_bytes();
-        self.sled.insert(rows_codec::SCHEMA_KEY, &schema[..]).map(drop)
+        let schema = self.lsm().map_or(rows_codec::SCHEMA, |_| rows_codec::SCHEMA_WITH_LSM);
+        self.apply_batch(&[schema_change(schema)])
     }
 
     /// Writes sled's buffers to its file, without making them durable.
@@ -131,7 +186,7 @@ impl Database {
         self.sled.flush().map(drop)
     }
 
-    fn files(&self) -> impl Iterator<Item = &BlockFile> {
+    fn files(&self) -> impl Iterator<Item = &Arc<BlockFile>> {
         self.base.get().into_iter().chain([&self.imports])
     }
 
@@ -141,12 +196,12 @@ impl Database {
     }
 
     pub(super) fn bytes(&self) -> sled::Result<u64> {
-        Ok(self.sled.size_on_disk()? + self.base_bytes())
+        Ok(self.sled.size_on_disk()? + self.lsm().map_or(0, Lsm::bytes) + self.base_bytes())
     }
 
-    /// Returns the size of sled's data file.
+    /// Returns the size of sled's data file and the LSM tree.
     pub(super) fn recent_bytes(&self) -> io::Result<u64> {
-        Ok(self.file.metadata()?.len())
+        Ok(self.file.metadata()?.len() + self.lsm().map_or(0, Lsm::bytes))
     }
 
     pub(super) fn hidden_bytes(&self) -> u64 {
@@ -164,6 +219,7 @@ impl Database {
         Ok(found.filter(|(found, _)| found[..] == *key).map(|(_, value)| value))
     }
 
+    /// Returns the value of a key that is not in an append-only table.
     pub(super) fn get(&self, key: &[u8]) -> sled::Result<Option<IVec>> {
         match self.sled.get(key)? {
             Some(value) => Ok(Some(value).filter(|value| !value.is_empty())),
@@ -171,42 +227,39 @@ impl Database {
         }
     }
 
+    /// Returns the layers above the two files, newest first, for a key range.
+    fn recent_sources(&self, from: &[u8], until: Option<&[u8]>) -> Vec<Source> {
+        // Append-only tables come last in each shard.
+        let ends_before_runs = until
+            .is_some_and(|until| until.len() > 4 && from.starts_with(&until[..4]) && !rows_codec::is_in_run(until));
+        let lsm = self.lsm().filter(|_| !ends_before_runs);
+        let mut sources = lsm.map_or_else(Vec::new, |lsm| lsm.sources(from));
+        let end = until.map_or(Bound::Unbounded, Bound::Excluded);
+        sources.push(Box::new(self.sled.range::<&[u8], _>((Bound::Included(from), end))));
+        sources
+    }
+
     /// Returns the pairs from `from` up to but not including `until`. Give a tight bound, because the iterator must
     /// step over every hidden key to find the next one.
-    pub(super) fn range(&self, from: &[u8], until: Option<&[u8]>) -> Pairs<'_> {
-        let end = until.map_or(Bound::Unbounded, Bound::Excluded);
-        let recent = self.sled.range::<&[u8], _>((Bound::Included(from), end));
-        let base = self.base.get().map(|base| Source::File(base.cursor(from)));
-        Pairs {
-            sources: [
-                Some(Source::Sled(recent)),
-                base,
-                Some(Source::File(self.imports.cursor(from))),
-            ],
-            heads: Default::default(),
-            until: until.map(IVec::from),
-        }
+    pub(super) fn range(&self, from: &[u8], until: Option<&[u8]>) -> impl Iterator<Item = sled::Result<Pair>> + use<> {
+        let mut sources = self.recent_sources(from, until);
+        sources.extend(self.files().map(|file| file.pairs_from(from)));
+        Merged::new(sources, until).filter(|pair| !pair.as_ref().is_ok_and(|(_, value)| value.is_empty()))
     }
 
     /// Returns the key of the last run (consecutive rows stored as one value) that starts at or before `key` in the same
     /// table. May return `None` instead of a run that cannot reach `key`.
     pub(super) fn run_before(&self, key: &[u8]) -> sled::Result<Option<IVec>> {
         let (table, mut until) = (&key[..5], [key, &[0]].concat());
-        let mut earlier = self.sled.range(table..=key);
         loop {
-            let recent = earlier.next_back().transpose()?;
-            let base = self.before_in_files(&until)?;
-            let base = base.filter(|(first, _)| first.starts_with(table));
-            let last = match (recent, base) {
-                (Some(recent), Some(base)) if base.0 > recent.0 => Some(base),
-                (recent, base) => recent.or(base),
-            };
-            match last {
+            let in_lsm = self.lsm().map_or(Ok(None), |lsm| lsm.before(&until))?;
+            let in_sled = self.sled.range(table..until.as_slice()).next_back().transpose()?;
+            let last = last_of(last_of(in_lsm, in_sled), self.before_in_files(&until)?);
+            match last.filter(|(first, _)| first.starts_with(table)) {
                 Some((first, run)) if !run.is_empty() => return Ok(Some(first)),
                 // Rows that were written again after a removal may be in an earlier run with the same prefix.
                 Some((first, _)) if key.starts_with(rows_codec::split_run_key(&first)?.0) => {
                     until = first.to_vec();
-                    earlier = self.sled.range(table..until.as_slice());
                 }
                 _ => return Ok(None),
             }
@@ -217,12 +270,10 @@ impl Database {
     /// survive a crash if any later change does. No change may be applied during the call.
     pub(super) fn ingest(&self, first: &[u8], last: &[u8], blocks: &[EncodedBlock]) -> sled::Result<bool> {
         // The range may look empty although it has hidden keys, or lies between two keys of a block.
-        let is_used = self.sled.range(first..=last).next().transpose()?.is_some()
-            || self
-                .range(first, Some(&[last, &[0]].concat()))
-                .next()
-                .transpose()?
-                .is_some()
+        let until = [last, &[0]].concat();
+        let mut recent = Merged::new(self.recent_sources(first, Some(&until)), Some(&until));
+        let is_used = recent.next().transpose()?.is_some()
+            || self.range(first, Some(&until)).next().transpose()?.is_some()
             || self.imports.overlaps(first, last)?;
         if is_used {
             return Ok(false);
@@ -236,96 +287,106 @@ impl Database {
         Ok(true)
     }
 
-    /// Applies changes atomically.
-    pub(super) fn apply(&self, changes: Vec<Change>) -> sled::Result<()> {
-        let (mut batch, count) = (sled::Batch::default(), changes.len());
-        for (key, value) in changes {
-            if let Some(value) = value {
-                batch.insert(key, value);
-            } else if let Some(hidden) = self.get_from_files(&key)? {
+    /// Applies changes. A crash keeps all of them or none. Calls must not overlap.
+    pub(super) fn apply(&self, mut changes: Vec<Change>) -> sled::Result<()> {
+        for (key, value) in changes.iter_mut().filter(|(_, value)| value.is_none()) {
+            if let Some(hidden) = self.get_from_files(key)? {
                 let bytes = (key.len() + hidden.len()) as u64;
                 self.hidden_bytes.fetch_add(bytes, atomic::Ordering::Relaxed);
-                batch.insert(key, Vec::<u8>::new());
-            } else {
-                batch.remove(key);
+                *value = Some(IVec::default());
             }
         }
-        self.apply_batch(batch, count)
+        self.write(changes)
     }
 
     /// Works like [`Self::apply`] while the base file is being written, so that it may come to hold any key.
     pub(super) fn apply_early(&self, changes: &[Change]) -> sled::Result<()> {
-        let mut batch = sled::Batch::default();
-        for (key, value) in changes {
-            batch.insert(key.clone(), value.clone().unwrap_or_default());
-        }
-        self.apply_batch(batch, changes.len())
+        let hiding = changes.iter().map(as_pair).map(|(key, value)| (key, Some(value)));
+        self.write(hiding.collect())
     }
 
-    /// Applies a batch of `count` changes, then performs dummy reads so that sled frees memory.
+    /// Divides changes between the LSM tree and sled.
+    fn write(&self, changes: Vec<Change>) -> sled::Result<()> {
+        let Some(lsm) = self.lsm() else {
+            return self.apply_batch(&changes);
+        };
+        let (runs, others): (Vec<_>, Vec<_>) = changes.into_iter().partition(|(key, _)| rows_codec::is_in_run(key));
+        let runs: Vec<Pair> = runs.iter().map(as_pair).collect();
+        if others.len() >= limits::ROWS_SLED_BATCH_MAX {
+            // The journal gets a copy of what takes several batches, from which the next start can complete them.
+            lsm.append(&runs, &others.iter().map(as_pair).collect::<Vec<_>>())?;
+            self.apply_batch(&[manifest_change(lsm, true)])?;
+            self.commit_in_steps(lsm, &others)?;
+        } else if runs.is_empty() {
+            return self.apply_batch(&others);
+        } else {
+            lsm.append(&runs, &[])?;
+            self.commit(lsm, others)?;
+        }
+        if lsm.is_full() {
+            self.flush_memtable(lsm)
+        } else {
+            Ok(())
+        }
+    }
+
+    pub(super) fn flush_memtable(&self, lsm: &Lsm) -> sled::Result<()> {
+        lsm.flush()?;
+        self.commit(lsm, Vec::new())
+    }
+
+    /// Stores the tree's manifest in one batch with `changes`.
+    pub(super) fn commit(&self, lsm: &Lsm, mut changes: Vec<Change>) -> sled::Result<()> {
+        changes.push(manifest_change(lsm, false));
+        self.apply_batch(&changes)
+    }
+
+    fn commit_in_steps(&self, lsm: &Lsm, changes: &[Change]) -> sled::Result<()> {
+        let mut steps = changes.chunks(limits::ROWS_SLED_BATCH_MAX);
+        steps.try_for_each(|step| self.apply_batch(step))?;
+        self.commit(lsm, Vec::new())
+    }
+
+    /// Applies one sled batch, which blocks all of sled's readers, then performs dummy reads so that sled frees memory.
     ///
     /// sled reclaims a little memory on every 128th operation, and a batch counts as one operation. Without the reads,
     /// each row would leak 4 kB (`findings/sled_batches_keep_memory.sh`).
-    fn apply_batch(&self, batch: sled::Batch, count: usize) -> sled::Result<()> {
+    fn apply_batch(&self, changes: &[Change]) -> sled::Result<()> {
+        debug_assert!(self.lsm().is_none() || changes.len() <= limits::ROWS_SLED_BATCH_MAX);
+        #[cfg(test)]
+        self.batches_left
+            .fetch_update(atomic::Ordering::Relaxed, atomic::Ordering::Relaxed, |left| {
+                left.checked_sub(1)
+            })
+            .map_err(|_| io::Error::other("the test allows no more batches"))?;
+        let mut batch = sled::Batch::default();
+        for (key, value) in changes.iter().cloned() {
+            match value {
+                Some(value) => batch.insert(key, value),
+                None => batch.remove(key),
+            }
+        }
         self.sled.apply_batch(batch)?;
-        (0..count.max(limits::ROWS_OPERATIONS_MIN)).try_for_each(|_| self.sled.contains_key(b"").map(drop))
+        (0..changes.len().max(limits::ROWS_OPERATIONS_MIN)).try_for_each(|_| self.sled.contains_key(b"").map(drop))
     }
 }
 
-enum Source<'a> {
-    Sled(sled::Iter),
-    File(Cursor<'a>),
+/// Converts a removal to the empty value that hides its key.
+fn as_pair((key, value): &Change) -> Pair {
+    (key.clone(), value.clone().unwrap_or_default())
 }
 
-/// The pairs of a key range, merged from sled and the two files.
-pub(super) struct Pairs<'a> {
-    /// The sources in order of precedence. Each is `None` once it is exhausted.
-    sources: [Option<Source<'a>>; 3],
-    /// The next pair of each source, if it has been read.
-    heads: [Option<Pair>; 3],
-    until: Option<IVec>,
+fn schema_change(schema: u16) -> Change {
+    (
+        rows_codec::SCHEMA_KEY.into(),
+        Some(IVec::from(&schema.to_be_bytes()[..])),
+    )
 }
 
-impl Pairs<'_> {
-    fn look_ahead(&mut self) -> sled::Result<()> {
-        for (source, head) in self
-            .sources
-            .iter_mut()
-            .zip(&mut self.heads)
-            .filter(|(_, head)| head.is_none())
-        {
-            let next = match source {
-                Some(Source::Sled(pairs)) => pairs.next().transpose()?,
-                Some(Source::File(cursor)) => cursor.advance()?,
-                None => continue,
-            };
-            *head = next.filter(|(key, _)| self.until.as_ref().is_none_or(|until| key < until));
-            if head.is_none() {
-                *source = None;
-            }
-        }
-        Ok(())
-    }
-}
-
-impl Iterator for Pairs<'_> {
-    type Item = sled::Result<Pair>;
-
-    fn next(&mut self) -> Option<Self::Item> {
-        loop {
-            if let Err(error) = self.look_ahead() {
-                return Some(Err(error));
-            }
-            // Among equal keys, `min_by_key` returns the first.
-            let (key, value) = self.heads.iter().flatten().min_by_key(|(key, _)| key)?.clone();
-            for head in &mut self.heads {
-                head.take_if(|(other, _)| *other == key);
-            }
-            if !value.is_empty() {
-                return Some(Ok((key, value)));
-            }
-        }
-    }
+/// `is_partial` tells whether sled may still lack some of the changes in the journal's last record.
+fn manifest_change(lsm: &Lsm, is_partial: bool) -> Change {
+    let value = codec::encode(&(lsm.manifest(), is_partial));
+    (rows_codec::MANIFEST_KEY.into(), Some(IVec::from(&value[..])))
 }
 
 /// Returns the lowest key above all keys that start with `prefix`, or `None` if there is none.
@@ -364,8 +425,10 @@ pub(super) fn remove_generations(folder: &Path, kept: Option<u64>) -> io::Result
         if Some(generation) != kept {
             let path = directory(folder, generation);
             // This only spreads the work. The removal reports what matters.
-            for name in [BASE_FILE, IMPORT_FILE] {
-                let _ = shrink(&path.join(name));
+            let in_lsm = fs::read_dir(path.join(LSM_DIR)).into_iter().flatten().flatten();
+            let others = [BASE_FILE, IMPORT_FILE].map(|name| path.join(name));
+            for file in in_lsm.map(|entry| entry.path()).chain(others) {
+                let _ = shrink(&file);
             }
             fs::remove_dir_all(path)?;
         }
@@ -374,7 +437,7 @@ pub(super) fn remove_generations(folder: &Path, kept: Option<u64>) -> io::Result
 }
 
 /// Frees most of a large file in steps, because freeing it at once would delay the log's flushes.
-fn shrink(path: &Path) -> io::Result<()> {
+pub(super) fn shrink(path: &Path) -> io::Result<()> {
     let file = File::options().write(true).open(path)?;
     let metadata = file.metadata()?;
     let mut bytes = metadata.len();

@@ -7,7 +7,7 @@
 use std::io;
 
 use super::super::rows_codec;
-use super::base::BlockEncoder;
+use super::base::{BlockEncoder, ZSTD_LEVEL};
 use super::{Shared, WriteBatch};
 use crate::limits;
 use crate::state_machine::ShardId;
@@ -55,7 +55,7 @@ fn ingest(shared: &Shared, rows: &[StoredRow]) -> io::Result<bool> {
     if bytes < INGEST_MIN_BYTES || !rows.is_sorted_by(|earlier, later| earlier.0 < later.0) {
         return Ok(false);
     }
-    let (mut encoder, mut packer, mut blocks) = (BlockEncoder::new()?, Packer::default(), Vec::new());
+    let (mut encoder, mut packer, mut blocks) = (BlockEncoder::new(ZSTD_LEVEL)?, Packer::default(), Vec::new());
     let mut push = |key: &[u8], value: &[u8]| encoder.push(key, value).map(|block| blocks.extend(block));
     for (key, stored) in rows {
         packer.push(&mut push, key, stored)?;

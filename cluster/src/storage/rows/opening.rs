@@ -60,6 +60,11 @@ impl SledRows {
         self.shared.durable.read().values().all(|index| *index == 0)
     }
 
+    /// Returns how many keys of rows were written to sled or removed from it since the store was opened.
+    pub fn sled_keys_written(&self) -> u64 {
+        self.shared.writing.lock().sled_keys
+    }
+
     fn create(folder: &Path, lock: File) -> io::Result<Self> {
         // If an earlier creation was interrupted, its files hold no acknowledged data.
         database::remove_generations(folder, None)?;
@@ -85,6 +90,7 @@ impl SledRows {
             queue: Mutex::new(queue),
             writing: Mutex::default(),
             is_closing: AtomicBool::new(false),
+            may_use_lsm: AtomicBool::new(false),
             pins: RwLock::default(),
             work: Condvar::new(),
             hurry: Condvar::new(),

@@ -82,6 +82,12 @@ impl RowStore for ReopenedRows {
         self.rows()?.write(shard, index, rows)
     }
 
+    fn set_log_version(&self, version: u16) {
+        if let Ok(rows) = self.rows() {
+            rows.set_log_version(version);
+        }
+    }
+
     fn get(&self, shard: ShardId, table: u8, key: &[u8]) -> io::Result<Option<Bytes>> {
         self.rows()?.get(shard, table, key)
     }

@@ -11,7 +11,10 @@ const SHARD: ShardId = ShardId(3);
 
 fn open(dir: &Path) -> SledRows {
     match SledRows::open(dir).unwrap() {
-        RowsOpened::Ready(rows) => rows,
+        RowsOpened::Ready(rows) => {
+            rows.set_log_version(ROW_JOURNAL);
+            rows
+        }
         RowsOpened::Resync { reason, .. } => panic!("unexpected damage: {reason}"),
     }
 }

@@ -1,4 +1,4 @@
-//! The thread that moves queued rows into sled.
+//! The thread that moves queued rows into the database.
 
 use std::sync::Arc;
 
@@ -25,7 +25,8 @@ pub(super) fn run(shared: &Arc<Shared>) {
             let (key, index) = (rows_codec::applied_key(*shard), index.to_be_bytes());
             changes.push((IVec::from(&key[..]), Some(IVec::from(&index[..]))));
         }
-        if shared.apply("kv_write", changes).is_err() {
+        let written = shared.start_lsm().and_then(|()| shared.apply("kv_write", changes));
+        if written.is_err() {
             return;
         }
         finish(shared, &write_batch);

@@ -1,14 +1,14 @@
-//! The workers that move closed conversations from sled to the archive and keep the archive in order.
+//! The workers that move closed conversations from the row store to the archive and keep the archive in order.
 //!
 //! ```text
-//!   leader:        rows in sled ──► segment ──► bucket, or a majority of the voters ──► UpdateArchive
+//!   leader:        local rows   ──► segment ──► bucket, or a majority of the voters ──► UpdateArchive
 //!   each replica:  object in the catalog ──► fetch it if needed ──► remove the rows that it covers
 //!                  object not in the catalog ──► grace period ──► delete it
 //! ```
 //!
 //! One invariant makes this safe: a block in a segment with log index `i` reflects every row of its conversation that
-//! was written at or before `i`. The workers store no progress. Each compares sled, the catalog and the store, so any
-//! step can be interrupted, and a former leader can overlap with its successor.
+//! was written at or before `i`. The workers store no progress. Each compares the rows, the catalog and the store, so
+//! any step can be interrupted, and a former leader can overlap with its successor.
 //!
 //! A segment has one encrypted block per conversation (`docs/developers/archive-format.md`). It has one tenant,
 //! retention rule and start day, so retention deletes whole objects. A replica removes its rows only once it has the

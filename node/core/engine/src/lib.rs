@@ -27,7 +27,7 @@
 //! `docs/concepts/history.md` describes the same for operators.
 //!
 //! 1. **Eviction.** A closed conversation leaves the state, by default a minute after its last change
-//!    (`routing/src/state/conversation/eviction.rs`). Its rows stay in sled.
+//!    (`routing/src/state/conversation/eviction.rs`). Its rows stay in the row store.
 //! 2. **Sealing.** The leader writes those rows to a segment in the archive (`archiver.rs`).
 //! 3. **Restoring.** A command that needs an evicted conversation brings it back (`restore.rs`). It then accepts every
 //!    command and writes ordinary rows, the **overlay**, which take precedence over its block until it is sealed again.

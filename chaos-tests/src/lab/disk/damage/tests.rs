@@ -15,6 +15,8 @@ fn data() -> TempDir {
     };
     write("identity", b"who we are");
     write("rows/sled/db", &[&[0; 9_000][..], b"some rows", &[0; 1_000]].concat());
+    write("rows/sled/lsm/1.journal", b"flushed");
+    write("rows/sled/lsm/3.journal", b"messages");
     write("shards/3/snapshots/1.snapshot", b"old state");
     write("shards/3/snapshots/2.snapshot", b"state");
     write("shards/3/snapshots/3.partial", b"nothing yet");
@@ -25,7 +27,13 @@ fn data() -> TempDir {
 
 fn everything(data: &Path) -> Vec<Vec<u8>> {
     let chunks = newest_first(data, &log_dir(3), "wal").unwrap();
-    let others = ["identity", "rows/sled/db", "shards/3/snapshots/2.snapshot"].map(PathBuf::from);
+    let others = [
+        "identity",
+        "rows/sled/db",
+        "rows/sled/lsm/3.journal",
+        "shards/3/snapshots/2.snapshot",
+    ]
+    .map(PathBuf::from);
     let paths = chunks.into_iter().chain(others);
     paths.map(|path| fs::read(data.join(path)).unwrap()).collect()
 }
@@ -44,6 +52,7 @@ fn corruption_hits_its_target_and_can_be_undone() {
         ),
         (Target::Snapshot { shard: 3 }, "shards/3/snapshots/2.snapshot", 0..5),
         (Target::Rows, "rows/sled/db", 8_990..9_009),
+        (Target::RowJournal, "rows/sled/lsm/3.journal", 0..8),
         (Target::Identity, "identity", 0..10),
     ];
     for (target, path, range) in targets {

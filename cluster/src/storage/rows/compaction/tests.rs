@@ -1,3 +1,5 @@
+mod lsm;
+
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::fs;
@@ -11,13 +13,18 @@ use super::super::{RowsOpened, SledRows};
 use super::*;
 use crate::state_machine::{RUN_TABLES_FROM, Row, ShardId};
 use crate::storage::{RowStore, rows_codec};
+use crate::version::{FIRST, ROW_JOURNAL};
 
 const SHARD: ShardId = ShardId(1);
 
 const STEPS: [&str; 4] = [COPYING, COPIED, SWITCHING, SWITCHED];
 
-/// Opens a store without its compaction thread, so that only the test compacts it.
 fn open(dir: &Path) -> SledRows {
+    open_at(dir, ROW_JOURNAL)
+}
+
+/// Opens a store without its compaction thread, so that only the test compacts it.
+fn open_at(dir: &Path, log_version: u16) -> SledRows {
     let RowsOpened::Ready(mut rows) = SledRows::open(dir).unwrap() else {
         panic!("the store should be intact");
     };
@@ -25,6 +32,7 @@ fn open(dir: &Path) -> SledRows {
     let compactor = rows.compactor.take().unwrap();
     compactor.thread().unpark();
     compactor.join().unwrap();
+    rows.set_log_version(log_version);
     rows
 }
 
@@ -230,6 +238,9 @@ impl Model {
                 self.write(store);
             }
             self.remove(store);
+            if self.random.random_bool(0.4) {
+                lsm::flush(store).unwrap();
+            }
         }
         store.barrier(SHARD, self.index).unwrap();
     }
@@ -263,8 +274,14 @@ impl Model {
 
 #[test]
 fn the_store_matches_a_model_across_compactions_and_restarts() {
+    for log_version in [FIRST, ROW_JOURNAL] {
+        compare_with_model(log_version);
+    }
+}
+
+fn compare_with_model(log_version: u16) {
     let dir = tempfile::tempdir().unwrap();
-    let (mut rows, model) = (open(dir.path()), RefCell::new(Model::new(1)));
+    let (mut rows, model) = (open_at(dir.path(), log_version), RefCell::new(Model::new(1)));
     for round in 0..6 {
         model.borrow_mut().change(&rows);
         model.borrow_mut().check(&rows);
@@ -279,7 +296,7 @@ fn the_store_matches_a_model_across_compactions_and_restarts() {
         compact(&rows.shared, &on_step).unwrap();
         if round % 2 == 1 {
             drop(rows);
-            rows = open(dir.path());
+            rows = open_at(dir.path(), log_version);
         }
     }
     model.borrow_mut().check(&rows);
@@ -516,8 +533,14 @@ fn copy_directory(from: &Path, to: &Path) -> io::Result<()> {
 /// A copy of the files of a running store is what a killed process leaves behind.
 #[test]
 fn a_crash_at_any_step_loses_nothing_and_leaves_one_generation() {
+    for log_version in [FIRST, ROW_JOURNAL] {
+        crash_at_each_step(log_version);
+    }
+}
+
+fn crash_at_each_step(log_version: u16) {
     let dir = tempfile::tempdir().unwrap();
-    let (rows, model) = (open(dir.path()), RefCell::new(Model::new(3)));
+    let (rows, model) = (open_at(dir.path(), log_version), RefCell::new(Model::new(3)));
     for generation in 0..2 {
         let visited = RefCell::new(Vec::new());
         let on_step = |step: &'static str| -> io::Result<()> {

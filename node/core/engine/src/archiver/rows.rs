@@ -1,5 +1,5 @@
 //! Removes the rows that a replica no longer needs: those that a segment covers, and those of erased and expired
-//! conversations. What is left in sled is the only record of progress, so an interrupted removal simply runs again.
+//! conversations. The remaining rows are the only record of progress, so an interrupted removal simply runs again.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};

@@ -302,7 +302,7 @@ async fn seal_partition(engine: &Engine, tenant: &LocalTenant, ids: Vec<Conversa
                 && failures.len() < UNREADABLE_MAX
                 && let Some(id) = rest.next()
             {
-                // A conversation whose earlier segment is damaged stays in sled, and the others go on.
+                // A conversation whose earlier segment is damaged stays in the row store, and the others go on.
                 failures.extend(builder.encode(replica, id).err());
             }
             Ok((builder.finish(), rest, failures.pop()))

@@ -1,4 +1,4 @@
-//! Finds out, from the rows in sled alone, which conversations are sealed and which are not.
+//! Finds out, from the row store alone, which conversations are sealed and which are not.
 
 use routing::ids::ConversationId;
 use routing::platform::archive::{ArchiveObject, Catalog};

@@ -1,8 +1,8 @@
 //! The tables, key layouts and encryption of tenants' rows.
 //!
 //! Messages and personal data are encrypted with a key per conversation or customer ([`routing::platform::keys`]), so that
-//! destroying the key erases them. Deleting is not enough, because sled does not overwrite removed data and run tables
-//! cannot delete single rows. Row keys contain no plaintext customer IDs or addresses.
+//! destroying the key erases them. Deleting is not enough, because the row store does not overwrite removed data and
+//! run tables cannot delete single rows. Row keys contain no plaintext customer IDs or addresses.
 //!
 //! Every key starts with the tenant's ID, and every table's number must be one of [`super::tenant_rows::tables`]. A log
 //! index in a key is the tenant's [position](routing::platform::residence::Residence).

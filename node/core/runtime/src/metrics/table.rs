@@ -877,6 +877,14 @@ pub const METRICS: &[Metric] = &[
         "kaiwa_storage_compaction_failing",
         "1 while a compaction of the key-value store is due and its last attempt failed, otherwise 0.",
     ),
+    counter(
+        "kaiwa_storage_keys_written_total",
+        "Keys of rows written to or removed from the key-value store, by store: sled, lsm. From log version 2, a message adds none to sled.",
+    ),
+    gauge(
+        "kaiwa_storage_sorted_files",
+        "Sorted files in the LSM tree of the key-value store. A read of older messages searches each.",
+    ),
     gauge("kaiwa_storage_bytes", "Disk usage, by kind: log, snapshots, kv."),
     gauge(
         "kaiwa_storage_free_bytes",

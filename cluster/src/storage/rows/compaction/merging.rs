@@ -1,0 +1,54 @@
+//! Merges the sorted files of the current generation, so that a read has few of them to search.
+
+use std::{fs, io, thread};
+
+use super::super::Shared;
+use super::super::database;
+use super::super::pairs::Merged;
+use super::{MERGING, OnStep, POLL_INTERVAL, copy, ensure_space};
+
+/// Performs the merge that is due, if any. It must not overlap with a compaction.
+pub(super) fn merge(shared: &Shared, on_step: OnStep<'_>) -> io::Result<()> {
+    let db = shared.database();
+    let Some(lsm) = db.lsm() else { return Ok(()) };
+    let (inputs, bytes) = lsm.due_for_merge();
+    if inputs.is_empty() {
+        return Ok(());
+    }
+    ensure_space(shared, bytes)?;
+    // Empty values stay, because they may hide keys of older layers.
+    let pairs = Merged::new(inputs.iter().map(|file| file.pairs_from(&[])).collect(), None);
+    let merged = lsm.write_sorted(|writer| copy(shared, pairs, writer, &|| on_step(MERGING)))?;
+    {
+        let _writing = shared.writing.lock();
+        shared.guarded("kv_write", || {
+            lsm.replace(&inputs, merged);
+            db.commit(lsm, Vec::new())
+        })?;
+    }
+    // The files are about to be truncated.
+    while inputs.iter().any(|file| file.is_shared()) {
+        thread::sleep(POLL_INTERVAL);
+    }
+    Ok(())
+}
+
+/// Deletes the files that flushes and merges have replaced.
+pub(super) fn remove_obsolete(shared: &Shared) -> io::Result<()> {
+    let db = shared.database();
+    let Some(lsm) = db.lsm() else { return Ok(()) };
+    // While the lock is free, sled has a manifest without these files, or the store has failed.
+    let writing = shared.writing.lock();
+    let obsolete = lsm.take_obsolete();
+    drop(writing);
+    if obsolete.is_empty() {
+        return Ok(());
+    }
+    shared.sync()?;
+    for path in obsolete {
+        // This only spreads the work. The removal reports what matters.
+        let _ = database::shrink(&path);
+        fs::remove_file(path)?;
+    }
+    Ok(())
+}

@@ -551,8 +551,12 @@ impl Engine {
         if let Some(part) = query::FilePart::from_any(&query)
             && let Some(state) = self.inner.replicas.state(shard)
         {
-            let rows = self.inner.shards.rows();
-            let found = Replica::new(&state, rows.as_ref(), shard, tenant)?.query(part.clone())?;
+            let reader = self
+                .inner
+                .replicas
+                .reads()
+                .reader(state, self.inner.shards.rows(), shard);
+            let found = Box::pin(reader.query(tenant, part.clone())).await?;
             if found.is_some() {
                 return Ok(query::FilePart::wrap_output(found));
             }

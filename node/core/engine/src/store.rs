@@ -34,3 +34,6 @@ pub mod state_machine;
 pub mod tables;
 pub mod tenant_filter;
 pub mod tenant_rows;
+
+#[cfg(test)]
+mod row_store_tests;

@@ -1,6 +1,7 @@
 //! Decides on which thread a read runs, and limits the reads that block.
 //!
-//! Queries are synchronous. One that misses the archive's caches on a Tokio worker runs again on a blocking thread.
+//! Queries are synchronous. One that misses the archive's caches on a Tokio worker runs again on a blocking thread. So
+//! does one on a socket thread that needs rows that are not in memory.
 
 use std::collections::HashMap;
 use std::sync::{Arc, OnceLock, Weak};
@@ -8,6 +9,7 @@ use std::time::Duration;
 
 use archive::Reader;
 use cluster::shards::Shards;
+use cluster::socket_threads::without_waiting;
 use cluster::state_machine::ShardId;
 use cluster::storage::RowStore;
 use parking_lot::Mutex;
@@ -22,6 +24,8 @@ use crate::store::state_machine::SharedState;
 
 /// The number of long queries that run at once, on a node and for one tenant.
 const SCANS_MAX: (usize, usize) = (4, 2);
+/// The number of short queries from socket threads that wait for the row store at once, on a node and for one tenant.
+const ROW_READS_MAX: (usize, usize) = (16, 8);
 /// The number of short queries that wait for the archive at once, on a node and for one tenant.
 const ARCHIVE_READS_MAX: (usize, usize) = (64, 32);
 /// How long a short query waits for its turn at the archive. It bounds the queue while the bucket does not respond.
@@ -75,6 +79,7 @@ pub struct ReadPool(Arc<Shared>);
 struct Shared {
     archive: OnceLock<Reader>,
     scans: FairLimit,
+    row_reads: FairLimit,
     archive_reads: FairLimit,
 }
 
@@ -83,6 +88,7 @@ impl Default for ReadPool {
         Self(Arc::new(Shared {
             archive: OnceLock::new(),
             scans: FairLimit::new(SCANS_MAX),
+            row_reads: FairLimit::new(ROW_READS_MAX),
             archive_reads: FairLimit::new(ARCHIVE_READS_MAX),
         }))
     }
@@ -133,7 +139,8 @@ impl LocalReader {
         self
     }
 
-    /// Runs a query, on a blocking thread if it is long or has to wait for the archive.
+    /// Runs a query, on a blocking thread if it is long, has to wait for the archive, or would make a socket thread
+    /// wait for the row store.
     ///
     /// # Errors
     /// Returns an error if the query fails, or if only the leader can answer it.
@@ -149,8 +156,12 @@ impl LocalReader {
         let permits = if query.class() == QueryClass::Scan {
             self.pool.0.scans.acquire(tenant).await?
         } else {
-            // Reads of the row store may touch the disk, but they are short and usually cached.
-            match self.read_cached(tenant, |replica| query.clone().execute(replica)) {
+            // Other threads read the row store directly, because such reads are short and usually cached.
+            let result = match without_waiting(|| self.read_cached(tenant, |replica| query.clone().execute(replica))) {
+                Some(result) => result,
+                None => Box::pin(self.query_rows(tenant, query.clone())).await,
+            };
+            match result {
                 Err(EngineError::ArchiveNotCached) => {}
                 result => return result,
             }
@@ -165,7 +176,19 @@ impl LocalReader {
         .await
     }
 
-    /// Calls `read` on the current thread. It sees only the parts of the archive that are cached.
+    /// Runs a short query on a blocking thread. It has its own limit and no access to the bucket, so that a bucket that
+    /// does not respond cannot delay it.
+    async fn query_rows(&self, tenant: TenantId, query: AnyQuery) -> Result<AnyOutput, EngineError> {
+        let (this, permits) = (self.clone(), self.pool.0.row_reads.acquire(tenant).await?);
+        let task = runtime::task::spawn_blocking(move || {
+            let _permits = permits;
+            this.read_cached(tenant, |replica| query.execute(replica))
+        });
+        task.await.map_err(|error| EngineError::Internal(error.to_string()))?
+    }
+
+    /// Calls `read` on the current thread, which must not serve sockets. It sees only the parts of the archive that are
+    /// cached.
     ///
     /// # Errors
     /// Returns the error of `read`, which is [`EngineError::ArchiveNotCached`] if it needs more of the archive.

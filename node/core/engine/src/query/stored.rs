@@ -162,6 +162,8 @@ impl Replica<'_> {
         if in_memory.is_some_and(|last| last <= after) || self.keys().is_erased(id) {
             return Ok(Vec::new());
         }
+        // A scan that ends at the last entry needs no file if the rows are recent.
+        let limit = in_memory.map_or(limit, |last| limit.min((last - after) as usize));
         self.entries_until(id, after, limit, || match in_memory {
             Some(last) => Ok(Some(last)),
             None => Ok(self.closed(id)?.map(|closed| closed.view.last_seq)),

@@ -18,7 +18,9 @@ impl ClientThreads {
     /// # Errors
     /// Returns an error if the OS cannot provide the threads or file descriptors.
     pub fn start() -> io::Result<Self> {
-        let runtime = Builder::new_multi_thread().thread_name("clients").enable_all().build();
+        let mut builder = Builder::new_multi_thread();
+        cluster::socket_threads::mark(&mut builder);
+        let runtime = builder.thread_name("clients").enable_all().build();
         runtime.map(Some).map(Self)
     }
 

@@ -43,6 +43,7 @@ use self::index::Index;
 use self::pending::{BackoffTarget, PendingDecision, PendingDecisions, PendingOffer, backs_off_after};
 use self::sharing::Sharing;
 use self::timers::Timers;
+pub use self::wait_estimate::WaitEstimator;
 use self::waiting::RecordedEstimate;
 use crate::command::{Command, Explanation, WaitEstimate};
 use crate::event::{AgentItemKind, Event, OfferOutcome};
@@ -661,6 +662,11 @@ impl QueueManager {
     /// - The estimate exceeds [`crate::limits::ESTIMATE_MAX_MS`].
     pub fn estimate(&self, conversation: ConversationId) -> Option<WaitEstimate> {
         self.index.estimate(conversation, self.now_ms, &self.timers)
+    }
+
+    /// Returns an estimator that is cheaper than [`Self::estimate`] for many conversations.
+    pub fn wait_estimator(&self) -> WaitEstimator<'_> {
+        WaitEstimator::new(&self.index, self.now_ms, &self.timers)
     }
 
     /// Estimates how long a new conversation would wait if it joined the end of the queue now. The conversation is

@@ -25,6 +25,8 @@
 //!
 //! All arithmetic is fixed-point, with stages in units of 2⁻²⁰ ms, ratios in 2⁻³² and rates in 2⁻⁶⁴ per ms.
 
+use std::collections::BTreeMap;
+
 use super::agent::PresenceKind;
 use super::index::Index;
 use super::metrics;
@@ -83,26 +85,71 @@ pub(super) struct EstimateInput {
 /// Estimates a conversation's wait. Returns `None` if no agent can serve it, or if it must wait for a busy agent and no
 /// handle times have been measured.
 pub(super) fn wait(facts: &EstimateInput) -> Option<WaitEstimate> {
-    if facts.slots_milli == 0 {
-        return None;
+    StageSums::default().wait(facts)
+}
+
+/// The sums of the means and variances of a queue's first `stages` stages.
+#[derive(Clone, Copy, Default)]
+struct StageSum {
+    stages: u64,
+    mean: u128,
+    variance: u128,
+}
+
+impl StageSum {
+    /// Returns the number of stages in the next block.
+    fn block(&self) -> u64 {
+        (self.stages / (BLOCK_FROM / 2)).max(1)
     }
-    let answer = u128::from(facts.answer_ms) << STAGE_BITS;
-    let (mut mean, mut variance) = (answer, answer * answer);
-    let Some(before) = facts.ahead.checked_sub(facts.free) else {
-        return Some(quantiles(mean, variance));
-    };
-    if facts.handle_ms == 0 {
-        return None;
+
+    fn extended(self, facts: &EstimateInput, block: u64) -> Self {
+        let (mean, variance) = stage(facts, self.stages, block);
+        Self {
+            stages: self.stages + block,
+            mean: self.mean + u128::from(block) * mean,
+            variance: self.variance + u128::from(block) * variance,
+        }
     }
-    let mut from = 0u64;
-    while from <= before {
-        let block = (from / (BLOCK_FROM / 2)).clamp(1, before - from + 1);
-        let (stage, square) = stage(facts, from, block);
-        mean += u128::from(block) * stage;
-        variance += u128::from(block) * square;
-        from += block;
+}
+
+/// The prefix sums of whole blocks, by the inputs of [`stage`]. Positions in the same queue share them.
+#[derive(Default)]
+struct StageSums(BTreeMap<[u64; 4], Vec<StageSum>>);
+
+impl StageSums {
+    /// See [`wait`].
+    fn wait(&mut self, facts: &EstimateInput) -> Option<WaitEstimate> {
+        if facts.slots_milli == 0 {
+            return None;
+        }
+        let queued = match facts.ahead.checked_sub(facts.free) {
+            None => StageSum::default(),
+            Some(_) if facts.handle_ms == 0 => return None,
+            Some(before) => self.sum(facts, before + 1),
+        };
+        let answer = u128::from(facts.answer_ms) << STAGE_BITS;
+        Some(quantiles(answer + queued.mean, answer * answer + queued.variance))
     }
-    Some(quantiles(mean, variance))
+
+    fn sum(&mut self, facts: &EstimateInput, stages: u64) -> StageSum {
+        let key = [
+            facts.slots_milli,
+            facts.handle_ms,
+            facts.patience_ms,
+            facts.overtaken_ms,
+        ];
+        let sums = self.0.entry(key).or_insert_with(|| vec![StageSum::default()]);
+        while let Some(&last) = sums.last()
+            && last.stages + last.block() <= stages
+        {
+            sums.push(last.extended(facts, last.block()));
+        }
+        let whole = sums[sums.partition_point(|sum| sum.stages <= stages) - 1];
+        match stages - whole.stages {
+            0 => whole,
+            rest => whole.extended(facts, rest),
+        }
+    }
 }
 
 /// Returns the mean and variance of the time that a conversation takes to move up one position in its queue. One result
@@ -182,6 +229,84 @@ struct Staffing {
     openings_ms: Vec<Millis>,
 }
 
+/// Estimates the waits of many conversations at one instant.
+///
+/// The first estimate for a set of requirements visits every group of interchangeable agents in its queue, and sums a
+/// few hundred stages. Further ones reuse that work, and cost little more than a position. The results are the same as
+/// those of [`super::QueueManager::estimate`].
+pub struct WaitEstimator<'a> {
+    index: &'a Index,
+    now_ms: Millis,
+    timers: &'a Timers,
+    /// The staffing by spec and excluded agents.
+    staffing: BTreeMap<(u32, Vec<AgentId>), Staffing>,
+    /// The result of [`Index::rivals`] by spec.
+    rivals: BTreeMap<u32, (u64, u64)>,
+    sums: StageSums,
+}
+
+impl<'a> WaitEstimator<'a> {
+    pub(super) fn new(index: &'a Index, now_ms: Millis, timers: &'a Timers) -> Self {
+        Self {
+            index,
+            now_ms,
+            timers,
+            staffing: BTreeMap::new(),
+            rivals: BTreeMap::new(),
+            sums: StageSums::default(),
+        }
+    }
+
+    /// Reorders `conversations` so that those with the same requirements are adjacent. A caller that divides them among
+    /// several estimators then repeats little work.
+    pub fn group(&self, conversations: &mut [ConversationId]) {
+        let index = self.index;
+        conversations.sort_by_cached_key(|conversation| {
+            let &slot = index.waiting_of.get(conversation)?;
+            Some(index.classes[index.waiting[slot].class].key.spec)
+        });
+    }
+
+    /// Estimates how much longer a conversation will wait. See [`super::QueueManager::estimate`].
+    pub fn estimate(&mut self, conversation: ConversationId) -> Option<WaitEstimate> {
+        let (index, now_ms, timers) = (self.index, self.now_ms, self.timers);
+        let &slot = index.waiting_of.get(&conversation)?;
+        let waiting = &index.waiting[slot];
+        if waiting.awaits_opening {
+            return None;
+        }
+        let class = &index.classes[waiting.class];
+        let spec = &index.specs[class.key.spec];
+        let (rivals, all) = *self.rivals.entry(class.key.spec).or_insert_with(|| index.rivals(spec));
+        let ahead = (index.ahead(slot, now_ms) * rivals).div_ceil(all);
+        let mut among = |without: &[AgentId]| {
+            let staff = self.staffing.entry((class.key.spec, without.to_vec()));
+            let staff = staff.or_insert_with(|| {
+                let served = spec.relations.iter().filter(|relation| relation.compatible());
+                let served = served.map(|r| (r.profile, usize::from(index.pools[r.pool].slot)));
+                index.staff(spec.key.queue, &served.collect::<Vec<_>>(), without)
+            });
+            index.wait_for(spec.key.queue, &waiting.place(), ahead, staff, now_ms, &mut self.sums)
+        };
+        let in_ms = |timer| Some(timers.due_ms(timer)?.saturating_sub(now_ms));
+        let mut estimate = among(&class.key.excluded);
+        // A bot that has given up the conversation is not expected to take it back when the next exclusion ends.
+        let is_bot = |id: &AgentId| {
+            let agent = index.agent_of.get(id);
+            agent.is_some_and(|&agent| index.profiles[index.agents[agent].profile].is_bot())
+        };
+        let bots: Vec<AgentId> = class.key.excluded.iter().copied().filter(is_bot).collect();
+        if bots.len() < class.key.excluded.len() {
+            estimate = first_or_later(estimate, in_ms(Timer::ExclusionEnd { conversation }), among(&bots));
+        }
+        if let Some(only) = class.key.only {
+            let alone = index.wait_for_one(spec, only);
+            estimate = first_or_later(alone, in_ms(Timer::PreferenceEnd { conversation }), estimate);
+        }
+        estimate.filter(is_plausible)
+    }
+}
+
 impl Index {
     /// Estimates how much longer a conversation will wait until an agent takes it.
     pub(super) fn estimate(
@@ -190,41 +315,7 @@ impl Index {
         now_ms: Millis,
         timers: &Timers,
     ) -> Option<WaitEstimate> {
-        let &slot = self.waiting_of.get(&conversation)?;
-        self.estimate_slot(slot, now_ms, timers)
-    }
-
-    fn estimate_slot(&self, slot: u32, now_ms: Millis, timers: &Timers) -> Option<WaitEstimate> {
-        let waiting = &self.waiting[slot];
-        if waiting.awaits_opening {
-            return None;
-        }
-        let class = &self.classes[waiting.class];
-        let spec = &self.specs[class.key.spec];
-        let ahead = self.rivals(spec, self.ahead(slot, now_ms));
-        let among = |without: &[AgentId]| {
-            let served = spec.relations.iter().filter(|relation| relation.compatible());
-            let served = served.map(|r| (r.profile, usize::from(self.pools[r.pool].slot)));
-            let staff = self.staff(spec.key.queue, &served.collect::<Vec<_>>(), without);
-            self.wait_for(spec.key.queue, &waiting.place(), ahead, &staff, now_ms)
-        };
-        let in_ms = |timer| Some(timers.due_ms(timer)?.saturating_sub(now_ms));
-        let conversation = waiting.conversation;
-        let mut estimate = among(&class.key.excluded);
-        // A bot that has given up the conversation is not expected to take it back when the next exclusion ends.
-        let is_bot = |id: &AgentId| {
-            let agent = self.agent_of.get(id);
-            agent.is_some_and(|&agent| self.profiles[self.agents[agent].profile].is_bot())
-        };
-        let bots: Vec<AgentId> = class.key.excluded.iter().copied().filter(is_bot).collect();
-        if bots.len() < class.key.excluded.len() {
-            estimate = first_or_later(estimate, in_ms(Timer::ExclusionEnd { conversation }), among(&bots));
-        }
-        if let Some(only) = class.key.only {
-            let alone = self.wait_for_one(spec, only);
-            estimate = first_or_later(alone, in_ms(Timer::PreferenceEnd { conversation }), estimate);
-        }
-        estimate.filter(is_plausible)
+        WaitEstimator::new(self, now_ms, timers).estimate(conversation)
     }
 
     /// Returns whether any available agent could serve a new conversation in the queue, and its estimated wait. `asked`
@@ -249,7 +340,7 @@ impl Index {
             sla_due_ms: None,
         };
         let ahead = self.queues[queue as usize].lanes.len();
-        let estimate = self.wait_for(queue, &place, ahead, &staff, now_ms);
+        let estimate = self.wait_for(queue, &place, ahead, &staff, now_ms, &mut StageSums::default());
         (staff.slots_milli > 0, estimate.filter(is_plausible))
     }
 
@@ -309,6 +400,7 @@ impl Index {
         ahead: u64,
         staff: &Staffing,
         now_ms: Millis,
+        sums: &mut StageSums,
     ) -> Option<WaitEstimate> {
         let queue = &self.queues[handle as usize];
         let mut facts = EstimateInput {
@@ -320,12 +412,12 @@ impl Index {
             overtaken_ms: 0,
             answer_ms: queue.answer_ms,
         };
-        let mut estimate = wait(&facts);
+        let mut estimate = sums.wait(&facts);
         if let Some(undisturbed) = estimate.filter(|_| ahead >= staff.free) {
             facts.overtaken_ms = queue
                 .recent_arrivals
                 .overtaken_ms(&queue.order, place, undisturbed.p50_ms, now_ms);
-            estimate = wait(&facts);
+            estimate = sums.wait(&facts);
         }
         let Some(&last_ms) = staff.openings_ms.last() else {
             return estimate;
@@ -414,12 +506,12 @@ impl Index {
         all * here / (here + others)
     }
 
-    /// Estimates how many of the `ahead` conversations in front of a waiting conversation compete with it for the same
-    /// agents. `spec` holds that conversation's requirements.
-    fn rivals(&self, spec: &Spec, ahead: u64) -> u64 {
+    /// Returns the fraction of a queue's conversations that compete for the same agents as one with the requirements
+    /// `spec`, as a numerator and a nonzero denominator.
+    fn rivals(&self, spec: &Spec) -> (u64, u64) {
         let specs = &self.queues[spec.key.queue as usize].specs;
-        if specs.len() == 1 || specs.len() > SPECS_MAX || ahead == 0 {
-            return ahead;
+        if specs.len() == 1 || specs.len() > SPECS_MAX {
+            return (1, 1);
         }
         let (mut rivals, mut all) = (0, 0);
         for &other in specs {
@@ -432,8 +524,7 @@ impl Index {
             all += members;
             rivals += members * u64::from(other.row.meets(&spec.row));
         }
-        // Round up.
-        (ahead * rivals).div_ceil(all.max(1))
+        (rivals, all.max(1))
     }
 
     pub(super) fn remember(&mut self, conversation: ConversationId, remembered: RecordedEstimate) {
@@ -463,7 +554,7 @@ impl Index {
                 continue;
             };
             if self.waiting[slot].remembered == RecordedEstimate::New {
-                let estimate = explained.then(|| self.estimate_slot(slot, now_ms, timers)).flatten();
+                let estimate = explained.then(|| self.estimate(conversation, now_ms, timers)).flatten();
                 self.waiting[slot].remembered = RecordedEstimate::from(estimate);
             }
         }
@@ -533,6 +624,27 @@ mod tests {
             mean_ms,
             5,
         );
+    }
+
+    #[test]
+    fn shared_sums_match_a_sum_from_the_start_in_any_order() {
+        let mut sums = StageSums::default();
+        for ahead in (0..400).map(|n| n * 7_919 % 3_000).chain(0..200) {
+            let facts = EstimateInput {
+                overtaken_ms: ahead % 2 * 5_000,
+                ..facts(ahead, 60 + ahead % 3, 60_000 + ahead % 5, 30_000 + ahead % 7)
+            };
+            let (mut from, mut mean, mut variance) = (0, 0, 0);
+            while from <= ahead {
+                let block = (from / (BLOCK_FROM / 2)).clamp(1, ahead - from + 1);
+                let (stage, square) = stage(&facts, from, block);
+                mean += u128::from(block) * stage;
+                variance += u128::from(block) * square;
+                from += block;
+            }
+            let sum = sums.sum(&facts, ahead + 1);
+            assert_eq!((sum.mean, sum.variance), (mean, variance), "{ahead}");
+        }
     }
 
     #[test]

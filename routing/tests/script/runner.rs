@@ -528,6 +528,19 @@ impl Runner {
         Ok(())
     }
 
+    /// Checks that one estimator for all waiting conversations gives the same results as one for each.
+    fn check_shared_estimates(&self) {
+        let Some(queue_manager) = &self.queue_manager else {
+            return;
+        };
+        let mut waiting = Vec::from_iter(self.views().demands.iter().map(|demand| demand.conversation));
+        let mut shared = queue_manager.wait_estimator();
+        shared.group(&mut waiting);
+        for conversation in waiting {
+            assert_eq!(shared.estimate(conversation), queue_manager.estimate(conversation));
+        }
+    }
+
     /// Prints a conversation's queue position and estimated wait if `what` is `estimate`. Otherwise prints its routing
     /// explanation in sentences.
     fn print_explanation(&mut self, what: &str, args: &mut Arguments<'_>, out: &mut String) -> Fallible<()> {
@@ -611,6 +624,7 @@ impl goldenscript::Runner for Runner {
             "run" => {
                 let limit = words.number("limit", 64)?;
                 self.run_queue_manager(limit, &mut out)?;
+                self.check_shared_estimates();
                 if out.is_empty() {
                     writeln!(out, "nothing to decide")?;
                 }

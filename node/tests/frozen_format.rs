@@ -38,9 +38,15 @@ const _: () = assert!(
 /// version is enabled. A released node could not decode it. Empty this list after freezing the version.
 const ADDED: &[(&str, &str)] = &[
     ("engine::WireOutput.LogVersion", "answers a query that `since` gates"),
+    (
+        "engine::WireOutput.QueuePositions",
+        "answers a query that `since` gates",
+    ),
     ("engine::WireOutput.RecordsOf", "answers a query that `since` gates"),
     ("engine::WireQuery.LogVersion", "`AnyQuery::since`"),
+    ("engine::WireQuery.QueuePositions", "`AnyQuery::since`"),
     ("engine::WireQuery.RecordsOf", "`AnyQuery::since`"),
+    ("frame kind 13", "`QUERY_STALE_SINCE`"),
     ("routing::EntryKind.feature", "only a transaction writes it"),
     ("routing::FeedItem.Feature", "only a transaction writes it"),
 ];

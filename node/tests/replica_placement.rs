@@ -8,7 +8,7 @@ use serde_json::json;
 
 use super::api_parity::{TENANT, whole_conversation};
 use super::permissions::ends;
-use super::real_nodes::{Nodes, Socket, TIMEOUT, token};
+use super::real_nodes::{Nodes, PLAIN, Socket, TIMEOUT, token};
 
 /// Waits until exactly the nodes in `wanted` have a replica of the tenant's shard.
 async fn held_by(nodes: &Nodes, wanted: &[u64]) {
@@ -227,4 +227,64 @@ async fn a_node_without_a_replica_takes_calls_while_an_upgrade_is_half_finalized
             tokio::time::sleep(std::time::Duration::from_millis(50)).await;
         }
     }
+}
+
+/// Starts a conversation through `node`, and returns the customer's socket once it has received the queue position.
+async fn join_queue(nodes: &Nodes, node: u64, position: u64) -> Socket {
+    let customer = token("k", Role::Customer, &format!("customer{position}"));
+    let mut socket = Socket::greeted(&nodes.cluster, node, &customer).await;
+    let start = json!({"v": 1, "id": 1, "type": "start", "number": 1, "message": {"text": "hello"}});
+    socket.send(&start).await;
+    loop {
+        let frame = socket.frame().await;
+        if frame["type"] == "waiting" {
+            assert_eq!(frame["position"], position, "{frame}");
+            return socket;
+        }
+    }
+}
+
+/// Returns the number of read barriers on all nodes while they look up `lookups` more queue positions.
+async fn barriers_during(nodes: &Nodes, lookups: u64) -> f64 {
+    let totals = async || {
+        let (mut barriers, mut lookups) = (0.0, 0.0);
+        for node in 1..=4 {
+            let metrics = nodes.metrics(node).await;
+            assert!(metrics.has("kaiwa_read_barriers_total"));
+            barriers += metrics.sum("kaiwa_read_barriers_total", "");
+            lookups += metrics.sum("kaiwa_queue_position_lookups_total", r#"outcome="ok""#);
+        }
+        (barriers, lookups)
+    };
+    let (before, until) = (totals().await, Instant::now() + TIMEOUT);
+    loop {
+        let now = totals().await;
+        if now.1 - before.1 >= lookups as f64 {
+            return now.0 - before.0;
+        }
+        assert!(Instant::now() < until, "the positions are not refreshed");
+        tokio::time::sleep(std::time::Duration::from_millis(200)).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn waiting_customers_cause_no_read_barrier_on_any_node() {
+    const CUSTOMERS: u64 = 60;
+    // The customers do not answer pings.
+    let nodes = Nodes::with_tenant_in(4, PLAIN, &[("KAIWA_LIMITS__IDLE_TIMEOUT_MS", "600000")]).await;
+    nodes.cluster.kaiwa(1, &["cluster", "replicas", "3"]).await.unwrap();
+    held_by(&nodes, &[2, 3, 4]).await;
+
+    // Background workers also read, so compare two rounds of lookups for one customer with two for many.
+    let mut sockets = vec![join_queue(&nodes, 1, 1).await];
+    let with_one = barriers_during(&nodes, 2).await;
+    for position in 2..=CUSTOMERS {
+        sockets.push(join_queue(&nodes, 1 + position % 4, position).await);
+    }
+    let with_many = barriers_during(&nodes, 2 * CUSTOMERS).await;
+    // A barrier for each lookup on only one of the nodes would add 30.
+    assert!(
+        with_many < with_one + 20.0,
+        "{with_one} with one customer, {with_many} with all"
+    );
 }

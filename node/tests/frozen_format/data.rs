@@ -113,6 +113,7 @@ fn add_frames(all: &mut Description<'_>) {
         rpc::GATEWAY,
         rpc::VIEWING,
         rpc::TRAFFIC,
+        rpc::QUERY_STALE,
     ];
     for (position, kind) in kinds.iter().enumerate() {
         all.add(format!("frame kind {position:02}"), format!("{kind:?}"));

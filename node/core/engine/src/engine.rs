@@ -14,6 +14,7 @@ mod log_key;
 mod moving;
 mod redaction;
 mod retry;
+mod stale;
 pub mod tenants;
 mod traffic_survey;
 pub(crate) mod why;
@@ -58,8 +59,8 @@ use crate::replicas::Replicas;
 use crate::restore::Restorer;
 use crate::rpc::{
     ARCHIVE, GATEWAY, GatewayHandler, LISTEN, ListenCall, ListenReply, PUSHES, PermissionsVersion, QUERY,
-    QUERY_SETTINGS, QueryCall, QueryReply, REDACTION_RULES, RIGHTS, SIGNAL, SignalFrame, TRAFFIC, TYPING, TypingFrame,
-    VIEWING, ViewingFrame, WAIT_FOR_FEED,
+    QUERY_SETTINGS, QUERY_STALE, QueryCall, QueryReply, REDACTION_RULES, RIGHTS, SIGNAL, SignalFrame, TRAFFIC, TYPING,
+    TypingFrame, VIEWING, ViewingFrame, WAIT_FOR_FEED,
 };
 use crate::store::log_codec;
 use crate::store::log_codec::invalid_command;
@@ -67,6 +68,7 @@ use crate::store::log_encryption::{self, LogCiphers};
 use crate::store::tables::{AUDIT, Cipher, FEED, FileRef, feed_key};
 use crate::store::tenant_rows;
 use crate::subscriptions::Subscriptions;
+use crate::subscriptions::positions::PositionFollowers;
 use crate::traffic::Traffic;
 
 /// The delay between retries of a query or command. A command is retried only if it never reached the log or has an
@@ -148,6 +150,7 @@ struct Inner {
     shards: Shards,
     replicas: Replicas,
     subscriptions: Subscriptions,
+    positions: PositionFollowers,
     archive: Archive,
     agent_cache: AgentCache,
     redaction_rules: RedactionCache,
@@ -179,6 +182,7 @@ impl Engine {
                 shards,
                 replicas,
                 subscriptions,
+                positions: PositionFollowers::default(),
                 archive,
                 agent_cache: AgentCache::default(),
                 redaction_rules: RedactionCache::default(),
@@ -558,6 +562,11 @@ impl Engine {
             }
         }
         self.barrier(shard).await?;
+        self.query_replica(tenant, shard, query).await
+    }
+
+    /// Runs a query on the local replica as it is now.
+    async fn query_replica(&self, tenant: TenantId, shard: ShardId, query: AnyQuery) -> Result<AnyOutput, EngineError> {
         let state = self.inner.replicas.state(shard).ok_or(EngineError::NoLeader)?;
         let class = query.class();
         if matches!(class, QueryClass::Index | QueryClass::Leader) && state.read().tenant(tenant).is_none() {
@@ -609,6 +618,7 @@ impl Engine {
     }
 
     async fn barrier(&self, shard: ShardId) -> Result<(), EngineError> {
+        metrics::read_barrier();
         match Box::pin(self.inner.shards.read_barrier(shard, Duration::from_secs(2))).await {
             Ok(_) => Ok(()),
             Err(ReadError::Stopped) => Err(EngineError::Stopping),
@@ -755,9 +765,14 @@ impl Engine {
         result
     }
 
-    /// Returns a counter that increases whenever this node learns of a change to agents, roles, teams or keys.
+    /// Returns a counter that increases whenever this node learns of a change to agents, roles, teams or signing keys.
     pub fn permissions_version(&self) -> u64 {
         self.inner.replicas.rights().now()
+    }
+
+    /// Returns a counter that increases whenever this node learns that a session or API key has ended early.
+    pub fn revocations(&self) -> u64 {
+        self.inner.replicas.rights().revocations()
     }
 
     /// Returns an agent's settings from the local replica or the agent cache, or `None` if the agent is unknown there.
@@ -903,6 +918,11 @@ impl Engine {
         &self.inner.subscriptions
     }
 
+    /// Returns the registry through which this node's client connections receive queue positions.
+    pub fn position_followers(&self) -> &PositionFollowers {
+        &self.inner.positions
+    }
+
     /// Returns the cache of conversation views that this node recently recorded in the audit log.
     pub fn access_log_dedup(&self) -> &AccessLogDedup {
         &self.inner.access_log_dedup
@@ -963,6 +983,10 @@ impl Service for NodeService {
             match kind {
                 LISTEN => codec::encode(&self.listen(from, &body).await),
                 QUERY => codec::encode(&self.query(&body).await),
+                QUERY_STALE => codec::encode(&match self.engine.get() {
+                    Some(engine) => Box::pin(engine.answer_stale(&body)).await,
+                    None => Err(EngineError::NoLeader),
+                }),
                 WAIT_FOR_FEED => codec::encode(&self.wait_for_feed(&body).await),
                 ARCHIVE => match self.engine.get() {
                     Some(engine) => Box::pin(engine.archive().handle(from, &body)).await,

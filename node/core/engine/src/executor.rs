@@ -32,6 +32,13 @@ pub trait CommandExecutor: Send + Sync + 'static {
     /// # Errors
     /// Returns an error if the tenant is unknown, the shard has no leader within the deadline, or the query fails.
     fn query_any(&self, tenant: TenantId, query: AnyQuery) -> BoxFuture<'_, Result<AnyOutput, EngineError>>;
+    /// Runs a type-erased query without a read barrier. Callers normally use [`StaleReads`].
+    ///
+    /// # Errors
+    /// See [`crate::engine::Engine::query_stale_any`].
+    fn query_stale_any(&self, tenant: TenantId, query: AnyQuery) -> BoxFuture<'_, Result<AnyOutput, EngineError>> {
+        self.query_any(tenant, query)
+    }
     /// Checks that the tenant's shard has enabled log version `needs`. A test double has enabled every version.
     ///
     /// # Errors
@@ -62,6 +69,32 @@ impl dyn CommandExecutor {
     /// Returns an error if the tenant is unknown, the shard has no leader within the deadline, or the query fails.
     pub async fn query<Q: Query>(&self, tenant: TenantId, query: Q) -> Result<Q::Output, EngineError> {
         Q::unwrap_output(self.query_any(tenant, query.into()).await?)
+    }
+}
+
+/// An executor whose queries have no read barrier. See [`crate::engine::Engine::query_stale_any`].
+pub struct StaleReads(pub Arc<dyn CommandExecutor>);
+
+impl CommandExecutor for StaleReads {
+    fn command(
+        &self,
+        tenant: TenantId,
+        key: Option<IdempotencyKey>,
+        command: Command,
+    ) -> BoxFuture<'_, Result<Receipt, EngineError>> {
+        self.0.command(tenant, key, command)
+    }
+
+    fn query_any(&self, tenant: TenantId, query: AnyQuery) -> BoxFuture<'_, Result<AnyOutput, EngineError>> {
+        self.0.query_stale_any(tenant, query)
+    }
+
+    fn require_version(&self, tenant: TenantId, needs: u16) -> BoxFuture<'_, Result<(), EngineError>> {
+        self.0.require_version(tenant, needs)
+    }
+
+    fn agent_settings(&self, tenant: TenantId, agent: AgentId) -> Option<Arc<AgentSettings>> {
+        self.0.agent_settings(tenant, agent)
     }
 }
 

@@ -609,15 +609,17 @@ impl MetadataStateMachine {
     }
 
     fn show(&mut self, next: ClusterMetadata) {
-        let same_rights = next.keys == self.own.keys
-            && next.deleted.len() == self.own.deleted.len()
-            && next.staff == self.own.staff
-            && next.accounts.revocations() == self.own.accounts.revocations();
+        let same_rights =
+            next.keys == self.own.keys && next.deleted.len() == self.own.deleted.len() && next.staff == self.own.staff;
+        let has_revocations = next.accounts.revocations() != self.own.accounts.revocations();
         self.own = Arc::new(next);
         *self.state.write() = self.own.clone();
         self.changes.send_replace(());
         if !same_rights {
             self.rights.grow();
+        }
+        if has_revocations {
+            self.rights.revoke();
         }
     }
 }

@@ -7,7 +7,7 @@
 //! ```
 //!
 //! The engine runs queries behind a read barrier, so an output reflects every command that was acknowledged before the
-//! query started.
+//! query started. Only [`Engine::query_stale_any`](crate::Engine::query_stale_any) omits it.
 //!
 //! To add a query, define its struct and its `execute` method in the file of its topic, and add a line to the list in
 //! this file.
@@ -133,6 +133,7 @@ impl AnyQuery {
     /// Returns the log version that introduced the query. Until that is enabled, another node may be unable to decode it.
     pub fn since(&self) -> u16 {
         match self.0 {
+            WireQuery::QueuePositions(_) => routing::command::TRANSACTIONS_VERSION,
             WireQuery::RecordsOf(_) | WireQuery::LogVersion(_) => routing::command::TRANSACTIONS_VERSION,
             _ => 1,
         }
@@ -179,6 +180,10 @@ pub(crate) enum QueryClass {
 /// The JSON of a [`QueryReply`](crate::rpc::QueryReply), with the output still encoded under the name of its query.
 pub(crate) type SettingsReply = Result<BTreeMap<String, Box<RawValue>>, EngineError>;
 
+fn needs_more_than_a_replica() -> EngineError {
+    EngineError::Internal("this query needs the shard's leader or the search index".to_owned())
+}
+
 fn mismatched_output() -> EngineError {
     EngineError::Internal("a query returned a result of the wrong type".to_owned())
 }
@@ -186,8 +191,8 @@ fn mismatched_output() -> EngineError {
 /// Generates the [`Query`] implementations, the enums that carry queries and outputs between nodes, and the code that
 /// dispatches them.
 ///
-/// A query listed under `replica` must define `fn execute(self, &Replica)`. One listed under `leader` is executed in
-/// `engine/leader.rs`, and one listed under `index` in `index/answer.rs`.
+/// A query listed under `replica` must define `fn execute(self, &Replica)`. One listed under `leader` or with the
+/// class `Leader` is executed in `engine/leader.rs`, and one listed under `index` in `index/answer.rs`.
 macro_rules! queries {
     (
         replica { $($name:ident: $class:ident -> $output:ty,)* }
@@ -195,7 +200,7 @@ macro_rules! queries {
         index { $($index_name:ident -> $index_output:ty,)* }
     ) => {
         // Nodes exchange these variants by position, also during a rolling upgrade, so only the last group may grow.
-        // A new leader or index query needs another group after it.
+        // A new leader query goes there too, with the class `Leader`. A new index query needs another group after it.
         queries!(@types $($leader_name -> $leader_output,)* $($index_name -> $index_output,)* $($name -> $output,)*);
 
         impl AnyQuery {
@@ -218,8 +223,8 @@ macro_rules! queries {
             /// Returns an error if the query fails, or if only the leader can answer it.
             pub fn execute(self, replica: &Replica<'_>) -> Result<AnyOutput, EngineError> {
                 let output = match self.0 {
-                    $(WireQuery::$name(query) => query.execute(replica).map(WireOutput::$name),)*
-                    _ => Err(EngineError::Internal("this query needs the shard's leader or the search index".to_owned())),
+                    $(WireQuery::$name(query) => queries!(@execute $class query replica).map(WireOutput::$name),)*
+                    _ => Err(needs_more_than_a_replica()),
                 };
                 output.map(AnyOutput)
             }
@@ -247,6 +252,13 @@ macro_rules! queries {
         pub(crate) enum LeaderQuery {
             $($leader_name($leader_name),)*
         }
+    };
+    (@execute Leader $query:ident $replica:ident) => {{
+        let _ = $query;
+        Err(needs_more_than_a_replica())
+    }};
+    (@execute $class:ident $query:ident $replica:ident) => {
+        $query.execute($replica)
     };
     (@read Settings $name:ident $outputs:ident) => {{
         let json = $outputs.get(stringify!($name)).ok_or_else(mismatched_output)?;
@@ -388,6 +400,7 @@ queries! {
         ExpiredPeriods: Scan -> Vec<(u32, Millis, Millis)>,
         ChangedObjects: Scan -> (Vec<ChangedObject>, u64),
         // Log version 2
+        QueuePositions: Leader -> Vec<(ConversationId, WaitStatus)>,
         RecordsOf: Plain -> Vec<(ConversationId, u64, Option<Blob>)>,
         LogVersion: Plain -> u16,
     }

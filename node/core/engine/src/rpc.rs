@@ -61,6 +61,11 @@ pub const GATEWAY: u16 = 1030;
 /// `TrafficReport`.
 pub const TRAFFIC: u16 = 1012;
 
+/// The RPC that works like [`QUERY`], but without a read barrier.
+pub const QUERY_STALE: u16 = 1013;
+/// The log version from which every node answers [`QUERY_STALE`].
+pub const QUERY_STALE_SINCE: u16 = 2;
+
 /// A function that answers [`GATEWAY`] calls.
 pub type GatewayHandler = Arc<dyn Fn(Bytes) -> BoxFuture<'static, Bytes> + Send + Sync>;
 

@@ -12,8 +12,8 @@
 //! 3. **Delegation.** `service/members.rs` keeps anyone from granting or managing more access than they have.
 //!
 //! Accounts, sessions and API keys are cluster metadata (`metadata/accounts.rs`), so any node authenticates locally and
-//! refreshes its copy only for an unknown credential. A revocation increases `RightsVersion`, which makes sockets check
-//! their credential. A session's bearer tokens are signed with that session's own key (`service/credentials.rs`).
+//! refreshes its copy only for an unknown credential. A revocation increases `RightsVersion`, which makes the gateway
+//! check its sockets. A session's bearer tokens are signed with that session's own key (`service/credentials.rs`).
 //!
 //! `docs/operators/threat-model.md` lists each control and its tests.
 

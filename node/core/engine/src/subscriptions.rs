@@ -7,6 +7,7 @@
 //! queries the missing entries and drops duplicates. It also reads from its cursor after every [`Push::Resync`].
 
 pub mod inbox;
+pub mod positions;
 mod registration;
 pub mod watchers;
 
@@ -30,6 +31,7 @@ use tokio::sync::Notify;
 use self::inbox::Inbox;
 use self::registration::ShardRegistration;
 use crate::metadata::SharedMetadata;
+use crate::query::WaitStatus;
 use crate::rpc::{
     Followed, Listeners, PushHead, SIGNAL, SignalFrame, TYPING, TypingFrame, VIEWING, ViewingFrame, WirePush,
     WirePushKind, open_pushes,
@@ -46,6 +48,10 @@ pub enum Push {
     Read(ConversationId, Reader, Seq),
     /// A participant started (`true`) or stopped (`false`) typing. This is never stored.
     Typing(ConversationId, Reader, bool),
+    /// The new queue position or estimated wait of a conversation. See [`positions`].
+    Position(ConversationId, WaitStatus),
+    /// The socket's access may have ended, or its site may have been promoted.
+    CheckAccess,
     /// A WebRTC signaling message from a participant. This is never stored.
     Signal(ConversationId, Reader, Arc<str>),
     /// An agent has the conversation on screen. Only staff may receive this.

@@ -11,10 +11,14 @@
 //! missing entries. The client receives each entry once and in order. A client that reads too slowly is disconnected
 //! and resumes from its cursors.
 //!
+//! The task wakes only for input, a push or one of its own deadlines. What must be checked regularly is checked once per
+//! node: revocations by `access_monitor`, and queue positions by [`engine::subscriptions::positions`].
+//!
 //! Where WebSockets are blocked, [`fallback`] carries the same frames in HTTP requests.
 //!
 //! This module makes no routing decisions and holds no state that must survive a node failure.
 
+mod access_monitor;
 mod admission;
 pub mod backend;
 pub mod connection;
@@ -47,6 +51,7 @@ use runtime::problem::Problem;
 use runtime::rate_limit::RateLimiter;
 use runtime::shutdown::ShutdownSignal;
 
+use self::access_monitor::AccessMonitor;
 use self::admission::ConnectionAdmission;
 use self::backend::GatewayBackend;
 use crate::cors::AllowedOrigins;
@@ -109,10 +114,22 @@ pub(crate) struct Gateway {
     backend: Arc<dyn GatewayBackend>,
     settings: GatewaySettings,
     admission: ConnectionAdmission,
+    access: AccessMonitor,
     origins: AllowedOrigins,
 }
 
 impl Gateway {
+    fn new(backend: Arc<dyn GatewayBackend>, settings: GatewaySettings) -> Arc<Self> {
+        let nodes = Arc::clone(&backend);
+        Arc::new(Self {
+            origins: AllowedOrigins::new(&settings.allowed_origins, move || nodes.all_nodes()),
+            backend,
+            settings,
+            admission: ConnectionAdmission::default(),
+            access: AccessMonitor::default(),
+        })
+    }
+
     fn check_accepting(&self) -> Result<(), Problem> {
         if !self.backend.is_site_serving() {
             let detail = "this node's site is not serving; connect to another node";
@@ -138,14 +155,7 @@ impl Gateway {
 
 /// Returns a router that serves WebSockets at `GET /v1/ws`, and the fallback transports under `/v1/connections`.
 pub fn router(backend: Arc<dyn GatewayBackend>, settings: GatewaySettings) -> Router {
-    let nodes = Arc::clone(&backend);
-    let origins = AllowedOrigins::new(&settings.allowed_origins, move || nodes.all_nodes());
-    let gateway = Arc::new(Gateway {
-        origins,
-        backend,
-        settings,
-        admission: ConnectionAdmission::default(),
-    });
+    let gateway = Gateway::new(backend, settings);
     let upgrades: Router = Router::new()
         .route("/v1/ws", get(upgrade))
         .with_state(Arc::clone(&gateway));

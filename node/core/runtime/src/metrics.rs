@@ -14,6 +14,7 @@ pub mod log_archive;
 pub mod process;
 pub mod retrieval;
 pub mod signals;
+pub mod sockets;
 pub mod table;
 #[cfg(test)]
 mod tests;
@@ -268,6 +269,11 @@ pub fn tenant_occupancy_jain_ratio(tenant: &str, ratio: f64) {
 /// Counts a tenant's commands that were applied on this node.
 pub fn tenant_commands(tenant: &str, commands: u64) {
     counter!("kaiwa_tenant_commands_total", "tenant" => tenant.to_owned()).increment(commands);
+}
+
+/// Counts a read barrier that a query asked for. Concurrent barriers share their messages, but each is counted.
+pub fn read_barrier() {
+    counter!("kaiwa_read_barriers_total").increment(1);
 }
 
 /// Counts a valid request that failed because of a server-side condition, such as a missing leader or a full disk.

@@ -50,17 +50,13 @@ impl Shutdown {
 
 /// A WebSocket handler's subscription to [`Shutdown`]. A stopping node waits for this value to be dropped, so hold it
 /// until the socket is closed.
+#[derive(Clone)]
 pub struct ShutdownSignal(Option<watch::Receiver<bool>>);
 
 impl ShutdownSignal {
     /// Subscribes to the node's shutdown. If `shutdown` is `None`, the signal never fires.
     pub fn new(shutdown: Option<&Shutdown>) -> Self {
         Self(shutdown.map(|shutdown| shutdown.0.subscribe()))
-    }
-
-    /// Returns whether the node has started closing its sockets.
-    pub fn has_fired(&self) -> bool {
-        self.0.as_ref().is_some_and(|stopping| *stopping.borrow())
     }
 
     /// Waits until the node starts closing its sockets. This method is cancel safe.

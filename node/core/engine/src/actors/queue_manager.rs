@@ -35,6 +35,17 @@ const BARRIER_DEADLINE: Duration = Duration::from_secs(2);
 const METRICS_INTERVAL: Duration = Duration::from_secs(2);
 /// The KPIs are recomputed once in this many updates of the queue metrics, because they are more expensive to compute.
 const KPI_INTERVAL: u32 = 5;
+/// The time after which the queue manager interrupts a batch of queue positions, so that offers do not wait for it.
+const POSITIONS_TIME_SLICE: Duration = Duration::from_millis(2);
+
+/// The part of a batch of queue positions that was computed in one time slice.
+#[derive(Debug)]
+pub struct PositionsTurn {
+    /// The status of each conversation that was looked up and is waiting.
+    pub found: Vec<(ConversationId, WaitStatus)>,
+    /// The conversations that are left for another turn. Each turn looks up at least one.
+    pub rest: Vec<ConversationId>,
+}
 
 /// A message to a tenant's queue manager.
 #[derive(Debug)]
@@ -49,8 +60,8 @@ pub enum QueueManagerMessage {
     UpdateMetrics,
     /// A request to explain why a conversation is still waiting, or why it is not offered to the given agent.
     Why(ConversationId, Option<AgentId>, oneshot::Sender<Option<WaitDiagnosis>>),
-    /// A request for a conversation's queue position and estimated wait. The reply is `None` if it is not waiting.
-    Waiting(ConversationId, oneshot::Sender<Option<WaitStatus>>),
+    /// A request for the queue positions and estimated waits of conversations.
+    Positions(Vec<ConversationId>, oneshot::Sender<PositionsTurn>),
     /// Asks whether a queue is staffed and how long a new conversation would wait in it. If a channel and
     /// classification are given, only matching agents count.
     Newcomer(
@@ -273,12 +284,22 @@ impl QueueManager {
     }
 }
 
-/// Returns the queue position and estimated wait of a conversation, or `None` if it is not waiting.
-fn place(decider: &Decider, conversation: ConversationId) -> Option<WaitStatus> {
-    Some(WaitStatus {
-        position: decider.position(conversation)?,
-        estimate: decider.estimate(conversation),
-    })
+/// Computes queue positions and estimated waits for up to [`POSITIONS_TIME_SLICE`].
+fn positions(decider: &Decider, mut rest: Vec<ConversationId>) -> PositionsTurn {
+    let began = Instant::now();
+    let mut estimator = decider.wait_estimator();
+    estimator.group(&mut rest);
+    let mut found = Vec::new();
+    while let Some(conversation) = rest.pop() {
+        if let Some(position) = decider.position(conversation) {
+            let estimate = estimator.estimate(conversation);
+            found.push((conversation, WaitStatus { position, estimate }));
+        }
+        if began.elapsed() >= POSITIONS_TIME_SLICE {
+            break;
+        }
+    }
+    PositionsTurn { found, rest }
 }
 
 impl Actor for QueueManager {
@@ -338,9 +359,9 @@ impl Actor for QueueManager {
                 let _ = reply.send(state.decider.explain(conversation, agent));
                 return Ok(());
             }
-            QueueManagerMessage::Waiting(conversation, reply) => {
+            QueueManagerMessage::Positions(conversations, reply) => {
                 state.decider.pass_time(self.leader.shards.now_ms(self.leader.shard));
-                let _ = reply.send(place(&state.decider, conversation));
+                let _ = reply.send(positions(&state.decider, conversations));
                 return Ok(());
             }
             QueueManagerMessage::Newcomer(queue, asked, reply) => {

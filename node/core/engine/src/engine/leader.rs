@@ -2,7 +2,7 @@
 
 use cluster::shards::Shards;
 use cluster::state_machine::ShardId;
-use routing::ids::TenantId;
+use routing::ids::{ConversationId, TenantId};
 use routing::rejection::Rejection;
 use runtime::error::EngineError;
 use tokio::sync::oneshot;
@@ -12,7 +12,7 @@ use crate::actors::queue_manager::QueueManagerMessage;
 use crate::actors::supervisor_mailbox::SupervisorMessage;
 use crate::query::{
     AnyOutput, AnyQuery, Availability, Explain, LeaderQuery, Query, QueueAvailability, QueueCapacity, QueuePosition,
-    Replica, RoutingExplanation, SpareCapacity, WaitStatus,
+    QueuePositions, Replica, RoutingExplanation, SpareCapacity, WaitStatus,
 };
 use crate::replicas::Replicas;
 use crate::store::state_machine::SharedState;
@@ -29,6 +29,9 @@ pub(super) struct Leader<'a> {
 impl Leader<'_> {
     /// Executes any query, whether it needs the queue manager or only the local replica.
     pub(super) async fn execute(&self, query: AnyQuery) -> Result<AnyOutput, EngineError> {
+        if let Some(query) = QueuePositions::from_any(&query) {
+            return self.positions(query.0.clone()).await.map(QueuePositions::wrap_output);
+        }
         let Some(leader_query) = query.to_leader_query() else {
             return self.read(|replica| query.execute(replica));
         };
@@ -45,6 +48,18 @@ impl Leader<'_> {
         let rows = self.shards.rows();
         let replica = Replica::new(self.state, rows.as_ref(), self.shard, self.tenant)?;
         read(&replica)
+    }
+
+    /// Asks the queue manager in as many turns as it needs. It handles its other messages in between.
+    async fn positions(&self, mut rest: Vec<ConversationId>) -> Result<Vec<(ConversationId, WaitStatus)>, EngineError> {
+        let mut found = Vec::with_capacity(rest.len());
+        while !rest.is_empty() {
+            let ask = |reply| QueueManagerMessage::Positions(rest, reply);
+            let turn = self.query_queue_manager(ask).await?;
+            found.extend(turn.found);
+            rest = turn.rest;
+        }
+        Ok(found)
     }
 
     async fn query_queue_manager<T>(
@@ -80,8 +95,8 @@ impl Explain {
 
 impl QueuePosition {
     async fn execute(self, leader: &Leader<'_>) -> Result<Option<WaitStatus>, EngineError> {
-        let ask = |reply| QueueManagerMessage::Waiting(self.conversation, reply);
-        leader.query_queue_manager(ask).await
+        let mut found = leader.positions(vec![self.conversation]).await?;
+        Ok(found.pop().map(|(_, status)| status))
     }
 }
 

@@ -78,6 +78,10 @@ pub struct QueuePosition {
     pub conversation: ConversationId,
 }
 
+/// Returns the [`QueuePosition`] of each of these conversations that is waiting, in no particular order.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct QueuePositions(pub Vec<ConversationId>);
+
 /// A waiting conversation's queue position and estimated wait, as returned by [`QueuePosition`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct WaitStatus {

@@ -58,7 +58,7 @@ pub struct VerifiedToken {
 }
 
 /// The ID and fingerprint of the key that verified a token. It is used to detect key rotation.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct SignedBy {
     /// The key's ID, from the token's `kid` header.
     pub kid: String,

@@ -238,6 +238,10 @@ impl CommandExecutor for Engine {
         Engine::query_any(self, tenant, query)
     }
 
+    fn query_stale_any(&self, tenant: TenantId, query: AnyQuery) -> BoxFuture<'_, Result<AnyOutput, EngineError>> {
+        Engine::query_stale_any(self, tenant, query)
+    }
+
     fn agent_settings(&self, tenant: TenantId, agent: AgentId) -> Option<Arc<AgentSettings>> {
         self.local_agent_settings(tenant, agent)
     }

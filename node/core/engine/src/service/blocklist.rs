@@ -4,6 +4,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use axum::http::StatusCode;
+use futures::future::BoxFuture;
 use policy::resources::{Blocklist, BlocklistEntry, Resource};
 use protocol::frames::ClientFrame;
 use routing::ids::{CustomerId, TenantId};
@@ -11,7 +12,7 @@ use runtime::cache::TtlCache;
 use runtime::problem::Problem;
 use runtime::{clock, metrics};
 
-use crate::executor::{CommandExecutor, list_resources};
+use crate::executor::{CommandExecutor, StaleReads, list_resources};
 use crate::query;
 
 /// What is known about the origin of a request, message or call.
@@ -28,6 +29,13 @@ pub struct Sender<'a> {
 /// A node's cache of block lists. Clones share it.
 #[derive(Clone, Default)]
 pub struct Blocklists {
+    current: Caches,
+    /// Filled without read barriers, so it must not decide whether a request is admitted.
+    stale: Caches,
+}
+
+#[derive(Clone, Default)]
+struct Caches {
     lists: TtlCache<TenantId, Arc<Blocklist>>,
     /// All customer IDs of a contact. They are loaded only for tenants that block contacts.
     merged: TtlCache<(TenantId, CustomerId), Arc<Vec<CustomerId>>>,
@@ -39,26 +47,57 @@ impl Blocklists {
     /// # Errors
     /// Returns `blocked` (403) if an entry matches. Also fails if the list cannot be loaded.
     pub async fn check(&self, core: &dyn CommandExecutor, tenant: TenantId, sender: Sender<'_>) -> Result<(), Problem> {
+        let entry = self.current.find(core, tenant, sender).await?;
+        entry.map_or(Ok(()), |by| Err(blocked(by)))
+    }
+
+    /// Returns whether a sender who was admitted earlier has been blocked since, or `false` if that cannot be determined
+    /// now. It causes a read barrier only to confirm a match, so it can be repeated for every open connection.
+    pub fn is_now_blocked<'a>(
+        &'a self,
+        core: Arc<dyn CommandExecutor>,
+        tenant: TenantId,
+        sender: Sender<'a>,
+    ) -> BoxFuture<'a, bool> {
+        Box::pin(async move {
+            let stale = StaleReads(core);
+            if !matches!(self.stale.find(&stale, tenant, sender).await, Ok(Some(_))) {
+                return false;
+            }
+            let confirmed = self.check(&*stale.0, tenant, sender).await;
+            confirmed.is_err_and(|problem| problem.code == "blocked")
+        })
+    }
+}
+
+impl Caches {
+    /// Returns the kind of the entry that blocks `sender`, if there is one.
+    async fn find(
+        &self,
+        core: &dyn CommandExecutor,
+        tenant: TenantId,
+        sender: Sender<'_>,
+    ) -> Result<Option<&'static str>, Problem> {
         let list = self.lists.get_or_load(tenant, load(core, tenant)).await?;
         let now_ms = clock::now_ms();
         let address = sender.channel_address;
         if sender.ip.is_some_and(|ip| list.blocks_address(ip, now_ms)) {
-            return Err(blocked("network"));
+            return Ok(Some("network"));
         }
         if address.is_some_and(|address| list.blocks_email(address, now_ms)) {
-            return Err(blocked("email"));
+            return Ok(Some("email"));
         }
         if address.is_some_and(|address| list.blocks_phone(address, now_ms)) {
-            return Err(blocked("phone"));
+            return Ok(Some("phone"));
         }
         if let Some(customer) = sender.customer.filter(|_| list.has_contacts()) {
             let loading = customer_ids(core, tenant, customer);
             let ids = self.merged.get_or_load((tenant, customer.clone()), loading).await?;
             if ids.iter().any(|id| list.blocks_contact(&id.0, now_ms)) {
-                return Err(blocked("contact"));
+                return Ok(Some("contact"));
             }
         }
-        Ok(())
+        Ok(None)
     }
 }
 

@@ -54,6 +54,12 @@ pub trait GatewayBackend: CommandExecutor {
         Box::pin(async move { Ok(()) })
     }
 
+    /// Returns whether the customer of an open connection, or the current client's address, has been blocked since it
+    /// opened. It causes no read barrier unless that is so.
+    fn is_now_blocked<'a>(&'a self, _identity: &'a Identity) -> BoxFuture<'a, bool> {
+        Box::pin(async move { false })
+    }
+
     /// Checks the number at which a customer asks to be called back.
     ///
     /// # Errors
@@ -69,9 +75,10 @@ pub trait GatewayBackend: CommandExecutor {
     fn identify_again<'a>(&'a self, _caller: &'a Caller, token: &'a str) -> BoxFuture<'a, Result<Caller, Problem>> {
         Box::pin(self.identify(token))
     }
-    /// Returns a counter that increases whenever any tenant's agents or signing keys change, or a session or API key is
-    /// revoked. It is cheap to call.
+    /// Returns a counter that increases whenever any tenant's agents or signing keys change. It is cheap to call.
     fn permissions_version(&self) -> u64;
+    /// Returns a counter that increases whenever a session or API key is revoked. It is cheap to call.
+    fn revocations(&self) -> u64;
     /// Returns whether the caller's signing key and agent settings are unchanged since the token was verified,
     /// according to this node's local state. If not, the connection verifies the token again.
     fn is_authorization_current(&self, caller: &Caller) -> bool;
@@ -105,6 +112,9 @@ pub trait GatewayBackend: CommandExecutor {
         listen_as: ListenAs,
         to: Inbox,
     ) -> SubscriptionGuard;
+    /// Sends a conversation's queue position to the inbox `to`, at once and after each change, until the returned guard
+    /// is dropped.
+    fn follow_position(&self, tenant: TenantId, conversation: ConversationId, to: Inbox) -> SubscriptionGuard;
     /// Sends an agent's notifications, such as offers, to the inbox `to` until the returned guard is dropped.
     fn follow_agent(&self, tenant: TenantId, agent: AgentId, to: Inbox) -> SubscriptionGuard;
     /// Notifies the inbox `to` when this node starts draining, unless the returned guard has been dropped.

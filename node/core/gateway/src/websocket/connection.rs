@@ -10,14 +10,13 @@ mod signals;
 mod subscriptions;
 mod targets;
 mod visibility;
-mod waiting;
 
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::task::Poll;
 use std::time::Duration;
 
-use engine::query::{AgentStream, WaitStatus};
+use engine::query::AgentStream;
 use engine::service::abuse::{self, Client};
 use engine::service::blocklist::callback_of;
 use engine::service::commands::{self, CommandRequest, Start};
@@ -35,6 +34,7 @@ use runtime::budgets::Budget;
 use runtime::limits::COMMANDS_IN_FLIGHT_MAX;
 use runtime::metrics;
 use runtime::problem::Problem;
+use tokio::time::Instant;
 
 use self::permissions::PermissionState;
 use self::subscriptions::{AgentFollowed, Followed};
@@ -86,15 +86,6 @@ pub enum JobResult {
         /// The conversation's current state, or `None` if it does not exist or the query failed.
         view: Option<Box<ConversationView>>,
     },
-    /// A query for a conversation's queue position completed.
-    Waiting {
-        /// The conversation whose queue position was requested.
-        conversation: ConversationId,
-        /// The generation number of the subscription, used to discard results that belong to an earlier one.
-        round: u64,
-        /// The queue position and estimated wait, or `None` if the conversation is not waiting or the query failed.
-        place: Option<WaitStatus>,
-    },
     /// A read of the agent's notification stream completed.
     Stream(Result<AgentStream, Problem>),
     /// The connection's token was verified again after agents or signing keys changed.
@@ -139,6 +130,8 @@ pub struct Connection {
     wanting: VecDeque<ConversationId>,
     reads: usize,
     rounds: u64,
+    /// When to look for followed conversations that have ended or are stuck in an access check, if there may be any.
+    sweep_at: Option<Instant>,
     agent: Option<AgentFollowed>,
     rights: PermissionState,
     inbox_watch: Option<Arc<Inbox>>,
@@ -172,6 +165,7 @@ impl Connection {
             wanting: VecDeque::new(),
             reads: 0,
             rounds: 0,
+            sweep_at: None,
             agent: None,
             inbox_watch: None,
             rights: PermissionState::of(token),
@@ -343,11 +337,6 @@ impl Connection {
                 result,
             } => out.of_read(|out| self.read_done(conversation, round, result, out)),
             JobResult::Checked { conversation, view } => self.checked(conversation, view.as_deref()),
-            JobResult::Waiting {
-                conversation,
-                round,
-                place,
-            } => self.wait_status_done(conversation, round, place, out),
             JobResult::Stream(result) => out.of_read(|out| self.stream_done(result, out)),
             JobResult::Identified(result) => self.identified(result, out),
             JobResult::Blocked(blocked) => self.block_list_checked(blocked),

@@ -11,8 +11,10 @@ use engine::http::api_key::{api_key_identity, record_use};
 use engine::http::caller::{identify, session_identity, verify};
 use engine::query::{AnyOutput, AnyQuery};
 use engine::rpc::{GATEWAY, GatewayHandler};
+use engine::service::abuse::Client;
 use engine::service::auth::SignedBy;
 use engine::service::backend::{self, Authenticator};
+use engine::service::blocklist::Sender;
 use engine::service::classify::classify;
 use engine::service::commands::Start;
 use engine::service::credentials::{
@@ -162,6 +164,16 @@ impl GatewayBackend for NodeBackend {
         Box::pin(self.state.check_customer(identity))
     }
 
+    fn is_now_blocked<'a>(&'a self, identity: &'a protocol::access::Identity) -> BoxFuture<'a, bool> {
+        let sender = Sender {
+            customer: identity.customer(),
+            channel_address: None,
+            ip: Client::current().map(|client| client.address()),
+        };
+        let core = Arc::clone(&self.state.backend);
+        self.state.blocklists.is_now_blocked(core, identity.tenant, sender)
+    }
+
     fn check_callback<'a>(
         &'a self,
         identity: &'a protocol::access::Identity,
@@ -172,6 +184,10 @@ impl GatewayBackend for NodeBackend {
 
     fn permissions_version(&self) -> u64 {
         self.engine.permissions_version()
+    }
+
+    fn revocations(&self) -> u64 {
+        self.engine.revocations()
     }
 
     fn is_authorization_current(
@@ -230,6 +246,11 @@ impl GatewayBackend for NodeBackend {
                 .subscriptions()
                 .follow_conversation(tenant, conversation, listen_as, to),
         )
+    }
+
+    fn follow_position(&self, tenant: TenantId, conversation: ConversationId, to: Inbox) -> SubscriptionGuard {
+        let core = Arc::clone(&self.state.backend);
+        Box::new(self.engine.position_followers().follow(core, tenant, conversation, to))
     }
 
     fn follow_agent(&self, tenant: TenantId, agent: AgentId, to: Inbox) -> SubscriptionGuard {

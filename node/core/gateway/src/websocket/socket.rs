@@ -1,5 +1,8 @@
 //! The task that runs one client connection on any transport: handshake, reads, writes, timeouts and close.
+//!
+//! The task has one timer, which is set to its earliest deadline. Nothing wakes it periodically but its pings.
 
+use std::pin::pin;
 use std::sync::Arc;
 use std::task::{Poll, ready};
 use std::time::Duration;
@@ -8,7 +11,7 @@ use axum::extract::ws::{CloseFrame, Message, Utf8Bytes, WebSocket};
 use axum::http::StatusCode;
 use engine::service::abuse::Client;
 use engine::subscriptions::Push;
-use engine::subscriptions::inbox::Inbox;
+use engine::subscriptions::inbox::{Inbox, Pushed};
 use futures::future::Either;
 use futures::stream::{SplitSink, SplitStream};
 use futures::{FutureExt, SinkExt, StreamExt};
@@ -23,6 +26,7 @@ use runtime::shutdown::{CLOSE_TIMEOUT, ShutdownSignal, close_for, finish_close};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use super::Gateway;
+use super::access_monitor::Monitored;
 use super::admission::AdmissionPermit;
 use super::backend::Caller;
 use super::connection::{Connection, fail, role_of};
@@ -36,8 +40,6 @@ const DRAIN_SPREAD_MS: u64 = 2_000;
 const DRAIN_GRACE: Duration = Duration::from_secs(3);
 /// The number of consecutive rate-limited frames allowed before the connection is closed.
 const RATE_VIOLATIONS_MAX: u32 = 256;
-/// How often an idle connection of staff looks for a revocation, so that it closes within a second.
-const RIGHTS_INTERVAL: Duration = Duration::from_millis(500);
 
 /// The reason that a connection closes: its metric label, its close code, and whether queued frames are sent first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -52,6 +54,8 @@ impl CloseReason {
     const CLIENT_CLOSED: Self = Self::gone("client_closed");
     /// The node is draining or stopping.
     const DRAINING: Self = Self::graceful("draining", close::GOING_AWAY);
+    /// The client's cursors belong to another timeline.
+    const SITE_PROMOTED: Self = Self::graceful("site_promoted", close::TRY_AGAIN);
 
     /// Creates a reason for a graceful close, which sends all queued frames before the close frame.
     const fn graceful(reason: &'static str, code: u16) -> Self {
@@ -87,7 +91,7 @@ type AuthenticatedClient = (Caller, String);
 /// A WebSocket, or its stand-in for server-sent events and long polling.
 type Transport = Either<WebSocket, PipeSocket>;
 
-struct Socket {
+pub(super) struct Socket {
     /// The transport label in connection metrics.
     transport: &'static str,
     /// The timeline that the client's cursors belong to. See [`Welcome::timeline`].
@@ -102,10 +106,18 @@ struct Socket {
     out: OutboundQueue,
     /// Whether frames have been written but not yet flushed.
     unflushed: bool,
-    /// The last time that a write made progress or the queue was empty.
+    /// The last time that a write made progress or began to wait.
     wrote_at: Instant,
     heard_at: Instant,
     ping_at: Instant,
+    /// When the connection is closed because the node is draining.
+    leave_at: Option<Instant>,
+    /// When the customer was last checked against the block list, or `None` for staff.
+    block_list_checked_at: Option<Instant>,
+    /// Whether the task is waiting for the client to accept more data.
+    is_writing: bool,
+    /// Whether the task is waiting for input. It is not while too many commands are in flight.
+    is_reading: bool,
     /// Whether the client responds to application-level `ping` frames. If so, WebSocket pongs do not count as activity,
     /// because browsers send them even for frozen or abandoned pages.
     answers: bool,
@@ -123,63 +135,82 @@ pub(super) async fn serve(
     gateway: Arc<Gateway>,
     socket: Transport,
     token: Option<String>,
-    mut place: AdmissionPermit,
+    place: AdmissionPermit,
     unlisted_origin: Option<String>,
     shutdown: ShutdownSignal,
     client: Client,
 ) {
-    let is_http = matches!(socket, Either::Right(_));
-    let transport = if is_http { "http" } else { "websocket" };
-    let (sink, stream) = socket.split();
-    let now = Instant::now();
-    let mut socket = Socket {
-        transport,
-        timeline: gateway.backend.timeline(),
-        out: OutboundQueue::new(gateway.settings.max_buffered_socket_bytes.max(FRAME_MAX_BYTES)),
-        gateway,
-        client,
-        visitor_permit: None,
-        unlisted_origin,
-        sink,
-        stream,
-        unflushed: false,
-        wrote_at: now,
-        heard_at: now,
-        ping_at: now,
-        answers: is_http,
-        reported_bytes: 0,
-        shutdown,
-        unreadable: false,
-    };
-    match socket.greeting(token, &mut place).await {
-        Ok(((caller, token), instance, resume)) => {
-            let role = role_of(&caller);
-            metrics::connection_opened(role, transport);
-            let (backend, caller) = (Arc::clone(&socket.gateway.backend), Arc::new(caller));
-            let mut connection = Connection::new(
-                backend,
-                (Arc::clone(&caller), token),
-                instance,
-                resume,
-                Inbox::default(),
-            );
-            connection.client = Some(socket.client.clone());
-            // A task's allocation is as large as its largest state. A new task frees the memory of the upgrade and
-            // handshake.
-            runtime::task::spawn(async move {
-                let ending = socket.run_session(&mut connection, &caller).await;
-                drop((connection, socket.visitor_permit.take()));
-                Box::pin(socket.end(place, role, ending)).await;
-            });
-        }
-        Err(ending) => {
-            metrics::connection_opened("none", transport);
-            socket.end(place, "none", ending).await;
-        }
+    let socket = Socket::new(gateway, socket, unlisted_origin, shutdown, client);
+    if let Some(session) = socket.authenticate(token, place).await {
+        // A task's allocation is as large as its largest state. A new task frees the memory of the upgrade and
+        // handshake.
+        runtime::task::spawn(session);
     }
 }
 
 impl Socket {
+    pub(super) fn new(
+        gateway: Arc<Gateway>,
+        socket: Transport,
+        unlisted_origin: Option<String>,
+        shutdown: ShutdownSignal,
+        client: Client,
+    ) -> Self {
+        let is_http = matches!(socket, Either::Right(_));
+        let (sink, stream) = socket.split();
+        let now = Instant::now();
+        Self {
+            transport: if is_http { "http" } else { "websocket" },
+            timeline: gateway.backend.timeline(),
+            out: OutboundQueue::new(gateway.settings.max_buffered_socket_bytes.max(FRAME_MAX_BYTES)),
+            gateway,
+            client,
+            visitor_permit: None,
+            unlisted_origin,
+            sink,
+            stream,
+            unflushed: false,
+            wrote_at: now,
+            heard_at: now,
+            ping_at: now,
+            leave_at: None,
+            block_list_checked_at: None,
+            is_writing: false,
+            is_reading: true,
+            answers: is_http,
+            reported_bytes: 0,
+            shutdown,
+            unreadable: false,
+        }
+    }
+
+    /// Performs the handshake. Returns the future that serves the client, or `None` after refusing it.
+    pub(super) async fn authenticate(
+        mut self,
+        token: Option<String>,
+        mut place: AdmissionPermit,
+    ) -> Option<impl Future<Output = ()> + Send + 'static> {
+        let ((caller, token), instance, resume) = match self.greeting(token, &mut place).await {
+            Ok(greeted) => greeted,
+            Err(ending) => {
+                metrics::connection_opened("none", self.transport);
+                self.end(place, "none", ending).await;
+                return None;
+            }
+        };
+        let role = role_of(&caller);
+        metrics::connection_opened(role, self.transport);
+        let (backend, caller, inbox) = (Arc::clone(&self.gateway.backend), Arc::new(caller), Inbox::default());
+        let monitored = self.gateway.access.add(&backend, Arc::clone(&caller), inbox.clone());
+        let mut connection = Connection::new(backend, (caller, token), instance, resume, inbox);
+        connection.client = Some(self.client.clone());
+        Some(async move {
+            let ending = self.run_session(&mut connection, monitored).await;
+            drop((connection, self.visitor_permit.take()));
+            Box::pin(self.end(place, role, ending)).await;
+        })
+    }
+
     /// Reads the `hello` frame and authenticates the client. Returns the client, its instance number and its resume
     /// cursors.
     async fn greeting(
@@ -316,27 +347,24 @@ impl Socket {
         }
     }
 
-    async fn run_session(&mut self, connection: &mut Connection, caller: &Caller) -> CloseReason {
-        let settings = &self.gateway.settings;
+    async fn run_session(&mut self, connection: &mut Connection, mut monitored: Monitored) -> CloseReason {
+        if self.is_site_promoted() {
+            return CloseReason::SITE_PROMOTED;
+        }
         let now = Instant::now();
-        let mut expires_at_ms = caller.expires_at_ms;
+        let mut expires_at_ms = connection.expires_at_ms();
         let mut token_ends = self.instant_of(expires_at_ms);
-        let is_staff = caller.identity.customer().is_none();
-        let mut rights_at = is_staff.then(|| now + RIGHTS_INTERVAL);
-        let allowance = settings.rates.of(&caller.identity);
+        let allowance = self.gateway.settings.rates.of(&connection.caller().identity);
         let mut offences = 0;
-        let mut leave_at: Option<Instant> = None;
-        (self.heard_at, self.wrote_at, self.ping_at) = (now, now, now + self.silence() / 3);
-        // Infrequent, because a check can cost a query and commands are checked anyway.
-        let block_list_interval = settings.idle / 2;
-        let mut block_list_at = now + block_list_interval;
-        let mut sweep_at = now + Duration::from_secs(1);
-        let timer = sleep_until(sweep_at);
-        tokio::pin!(timer);
+        (self.heard_at, self.ping_at) = (now, now + self.silence() / 3);
+        self.block_list_checked_at = connection.caller().identity.customer().map(|_| now);
+        let mut shutdown = self.shutdown.clone();
+        let (mut stopping, mut timer) = (pin!(shutdown.fired()), pin!(sleep_until(self.ping_at)));
         loop {
             // Pushes and jobs do not consume Tokio's cooperative budget, so consume it here to avoid starving other
             // tasks.
             tokio::task::coop::consume_budget().await;
+            monitored.set_caller(connection.caller());
             connection.look_at_rights();
             if connection.is_over() {
                 return CloseReason::cut("access_ended", close::POLICY);
@@ -346,22 +374,16 @@ impl Socket {
                 token_ends = self.instant_of(expires_at_ms);
             }
             connection.start_reads(&self.out);
-            if let Some(reason) = self.out.abort_reason() {
-                return CloseReason::graceful(reason, close::TRY_AGAIN);
+            let had_room = self.out.has_room();
+            if let Err(ending) = self.write_now() {
+                return ending;
             }
-            // Try to write without blocking. The `select!` below waits only if the socket is full.
-            if self.writing() && self.write().now_or_never().is_some_and(|written| written.is_err()) {
-                return CloseReason::gone("broken");
-            }
-            self.report_pending();
-            // Check the limit after writing, so that a burst that the socket accepts does not count.
-            if self.out.is_over() {
-                metrics::slow_consumer_disconnect("client");
-                return CloseReason::cut("slow_consumer", close::TRY_AGAIN);
+            if !had_room && self.out.has_room() {
+                continue; // nothing else would start the reads that waited for this room
             }
             let (writing, reading) = (self.writing(), connection.can_accept_frame());
-            let wake_at = sweep_at.min(token_ends).min(leave_at.unwrap_or(token_ends));
-            let wake_at = rights_at.map_or(wake_at, |at| at.min(wake_at));
+            self.start_timeouts(writing, reading);
+            let wake_at = self.next_deadline(connection).min(token_ends);
             if timer.deadline() != wake_at {
                 timer.as_mut().reset(wake_at);
             }
@@ -397,14 +419,8 @@ impl Socket {
                     for done in done {
                         connection.done(done, &mut self.out);
                     }
-                    for push in pushed.pushes {
-                        match push {
-                            Push::Drain(url) => leave_at = Some(self.drain(url)),
-                            push => connection.pushed(push, &mut self.out),
-                        }
-                    }
-                    if pushed.lost {
-                        connection.resync_all();
+                    if let Err(ending) = self.take_pushes(connection, pushed) {
+                        return ending;
                     }
                 }
                 result = write(&mut self.sink, &mut self.out, &mut self.unflushed, &mut self.wrote_at), if writing => {
@@ -417,30 +433,51 @@ impl Socket {
                     if now >= token_ends {
                         return CloseReason::graceful("token_expired", close::POLICY);
                     }
-                    if leave_at.is_some_and(|at| now >= at) || self.shutdown.has_fired() {
-                        return CloseReason::DRAINING;
-                    }
-                    rights_at = is_staff.then(|| now + RIGHTS_INTERVAL);
-                    if now < sweep_at {
-                        continue;
-                    }
-                    sweep_at = now + Duration::from_secs(1);
-                    if self.gateway.backend.timeline() != self.timeline {
-                        return CloseReason::graceful("site_promoted", close::TRY_AGAIN);
-                    }
-                    if now >= block_list_at {
-                        block_list_at = now + block_list_interval;
-                        connection.check_block_list();
-                    }
-                    connection.forget_ended(false);
-                    connection.ask_lost_views();
-                    connection.ask_waiting();
-                    if let Err(ending) = self.check_deadlines(reading, now) {
+                    if let Err(ending) = self.meet_deadlines(connection, now) {
                         return ending;
                     }
                 }
+                () = &mut stopping => return CloseReason::DRAINING,
             }
         }
+    }
+
+    /// Writes as much as the socket accepts without waiting, and enforces the limits on the rest.
+    fn write_now(&mut self) -> Result<(), CloseReason> {
+        if let Some(reason) = self.out.abort_reason() {
+            return Err(CloseReason::graceful(reason, close::TRY_AGAIN));
+        }
+        if self.writing() && self.write().now_or_never().is_some_and(|written| written.is_err()) {
+            return Err(CloseReason::gone("broken"));
+        }
+        self.report_pending();
+        // Check the limit after writing, so that a burst that the socket accepts does not count.
+        if self.out.is_over() {
+            metrics::slow_consumer_disconnect("client");
+            return Err(CloseReason::cut("slow_consumer", close::TRY_AGAIN));
+        }
+        Ok(())
+    }
+
+    fn take_pushes(&mut self, connection: &mut Connection, pushed: Pushed) -> Result<(), CloseReason> {
+        let is_check = |push: &Push| matches!(push, Push::CheckAccess);
+        if (pushed.lost || pushed.pushes.iter().any(is_check)) && self.is_site_promoted() {
+            return Err(CloseReason::SITE_PROMOTED);
+        }
+        for push in pushed.pushes {
+            match push {
+                Push::Drain(url) => self.leave_at = Some(self.drain(url)),
+                push => connection.pushed(push, &mut self.out),
+            }
+        }
+        if pushed.lost {
+            connection.resync_all();
+        }
+        Ok(())
+    }
+
+    fn is_site_promoted(&self) -> bool {
+        self.gateway.backend.timeline() != self.timeline
     }
 
     /// Converts a time in Unix milliseconds to an instant that is at most a year away.
@@ -458,25 +495,60 @@ impl Socket {
         write(&mut self.sink, &mut self.out, &mut self.unflushed, &mut self.wrote_at).await
     }
 
-    /// Enforces the write and idle timeouts and schedules pings. Called once per second.
-    fn check_deadlines(&mut self, reading: bool, now: Instant) -> Result<(), CloseReason> {
-        let settings = &self.gateway.settings;
-        if !self.writing() {
-            self.wrote_at = now; // the write timeout starts when a frame is queued
+    /// Records what the task is about to wait for, and starts the timeouts of the waits that are new.
+    fn start_timeouts(&mut self, writing: bool, reading: bool) {
+        if writing && !self.is_writing {
+            self.wrote_at = Instant::now();
         }
-        if now.duration_since(self.wrote_at) >= settings.write {
+        if reading && !self.is_reading {
+            self.heard_at = Instant::now(); // backpressure must not count as client silence
+        }
+        (self.is_writing, self.is_reading) = (writing, reading);
+    }
+
+    fn write_deadline(&self) -> Option<Instant> {
+        self.is_writing.then(|| self.wrote_at + self.gateway.settings.write)
+    }
+
+    fn idle_deadline(&self) -> Option<Instant> {
+        self.is_reading.then(|| self.heard_at + self.silence())
+    }
+
+    /// Returns when [`Self::meet_deadlines`] has work next.
+    fn next_deadline(&self, connection: &Connection) -> Instant {
+        let others = [
+            self.leave_at,
+            self.write_deadline(),
+            self.idle_deadline(),
+            self.block_list_checked_at.map(|at| at + self.gateway.settings.idle / 2),
+            connection.sweep_at(),
+        ];
+        others.into_iter().flatten().fold(self.ping_at, Instant::min)
+    }
+
+    /// Enforces the timeouts, and does the timed work that is due.
+    fn meet_deadlines(&mut self, connection: &mut Connection, now: Instant) -> Result<(), CloseReason> {
+        let is_due = |deadline: Option<Instant>| deadline.is_some_and(|at| now >= at);
+        if is_due(self.leave_at) {
+            return Err(CloseReason::DRAINING);
+        }
+        if is_due(self.write_deadline()) {
             metrics::slow_consumer_disconnect("client");
             return Err(CloseReason::cut("slow_consumer", close::TRY_AGAIN));
         }
-        if !reading {
-            self.heard_at = now; // backpressure must not count as client silence
-        }
-        let silence = self.silence();
-        if now.duration_since(self.heard_at) >= silence {
+        if is_due(self.idle_deadline()) {
             return Err(CloseReason::cut("idle", close::POLICY));
         }
+        // Before its deadline, so that it shares a wakeup with a ping. It can be rare because commands are checked too.
+        if is_due(self.block_list_checked_at.map(|at| at + self.gateway.settings.idle / 3)) {
+            self.block_list_checked_at = Some(now);
+            connection.check_block_list();
+        }
+        if is_due(connection.sweep_at()) {
+            connection.sweep();
+        }
         if now >= self.ping_at {
-            self.ping_at = now + silence / 3;
+            self.ping_at = now + self.silence() / 3;
             if self.answers {
                 self.out.push(&ServerFrame::Ping {});
             } else {

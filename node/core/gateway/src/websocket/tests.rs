@@ -2,6 +2,7 @@
 
 mod abuse;
 mod fallback;
+mod idle;
 mod inbox;
 mod messages;
 mod participants;

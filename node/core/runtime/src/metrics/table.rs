@@ -577,6 +577,18 @@ pub const METRICS: &[Metric] = &[
         "kaiwa_slow_consumer_disconnects_total",
         "Clients disconnected because they read too slowly.",
     ),
+    counter(
+        "kaiwa_queue_position_lookups_total",
+        "Queue positions that this node requested from a leader for its connections, by outcome: ok, failed.",
+    ),
+    counter(
+        "kaiwa_access_rechecks_total",
+        "Connections that were woken because their access may have ended.",
+    ),
+    counter(
+        "kaiwa_read_barriers_total",
+        "Read barriers that queries asked for. Each waits until the local replica has caught up with the leader.",
+    ),
     counter("kaiwa_auth_failures_total", "Rejected tokens and API keys, by reason."),
     counter(
         "kaiwa_sign_in_attempts_total",
@@ -1017,6 +1029,10 @@ pub const INITIAL_COUNTERS: &[(&str, &[(&str, &str)])] = &[
     ("kaiwa_raft_leadership_transfers_total", &[("reason", "requested")]),
     ("kaiwa_actor_mailbox_rejected_total", &[("actor_type", "supervisor")]),
     ("kaiwa_messages_redelivered_total", &[]),
+    ("kaiwa_queue_position_lookups_total", &[("outcome", "ok")]),
+    ("kaiwa_queue_position_lookups_total", &[("outcome", "failed")]),
+    ("kaiwa_access_rechecks_total", &[]),
+    ("kaiwa_read_barriers_total", &[]),
     ("kaiwa_slow_consumer_disconnects_total", &[("kind", "client")]),
     (
         "kaiwa_sign_in_attempts_total",

@@ -142,6 +142,9 @@ fn report_everything() {
     inbox::bulk_updated(true);
     signals::delivered(100);
     signals::dropped(100);
+    sockets::positions_requested(3, true);
+    sockets::access_rechecked();
+    read_barrier();
     command_undecryptable();
     conversation_restored();
     conversation_restore_skipped();

@@ -10,9 +10,7 @@ use protocol::limits::FRAME_MAX_BYTES;
 use routing::event::{AgentItem, AgentItemKind, ConversationView, Phase, UnassignReason};
 use routing::ids::ConversationId;
 use runtime::problem::Problem;
-use tokio::time::Instant;
 
-use super::subscriptions::ENDED_FOLLOW_TTL;
 use super::{Connection, JobResult};
 use crate::websocket::outbound::OutboundQueue;
 
@@ -53,12 +51,12 @@ impl Connection {
             owned || me.is_some_and(|me| role_in(me, view).is_some())
         };
         let mine: Vec<_> = stream.desk.iter().filter(held).collect();
-        let ends_at = Some(Instant::now() + ENDED_FOLLOW_TTL);
-        for (conversation, followed) in &mut self.conversations {
-            if followed.by_assignment && !mine.iter().any(|view| view.conversation == *conversation) {
-                followed.ends_at = followed.ends_at.or(ends_at);
-            }
-        }
+        let is_mine = |id: ConversationId| mine.iter().any(|view| view.conversation == id);
+        let lost: Vec<_> = (self.conversations.iter())
+            .filter(|(id, followed)| followed.by_assignment && followed.ends_at.is_none() && !is_mine(**id))
+            .map(|(id, _)| *id)
+            .collect();
+        lost.into_iter().for_each(|id| self.end_following_soon(id));
         // An agent can have many pending and snoozed emails. Each is followed again when it wakes.
         for view in mine.into_iter().filter(|view| view.live || view.phase != Phase::Paused) {
             self.follow(view.conversation, None, true, Some(Arc::new(view.clone())));
@@ -68,7 +66,6 @@ impl Connection {
     pub(super) fn send_items(&mut self, items: &[Arc<AgentItem>], out: &mut OutboundQueue) {
         for item in items {
             out.push(&ServerFrame::of_item(item));
-            let ends_at = Some(Instant::now() + ENDED_FOLLOW_TTL);
             match &item.kind {
                 AgentItemKind::Assigned { conversation, .. } => self.follow(*conversation, None, true, None),
                 AgentItemKind::WrapUp { conversation, .. } => self.follow(*conversation, None, true, None),
@@ -78,8 +75,9 @@ impl Connection {
                     ..
                 }
                 | AgentItemKind::WrapUpEnded { conversation, .. } => {
-                    if let Some(followed) = self.conversations.get_mut(conversation).filter(|f| f.by_assignment) {
-                        followed.ends_at = ends_at;
+                    let followed = self.conversations.get(conversation);
+                    if followed.is_some_and(|followed| followed.by_assignment) {
+                        self.end_following_soon(*conversation);
                     }
                 }
                 AgentItemKind::Joined { conversation, .. } => self.follow(*conversation, None, true, None),
@@ -132,14 +130,14 @@ impl Connection {
                 .is_some_and(|me| view.agent == Some(me) || role_in(me, view).is_some())
         };
         let ended = |view: &ConversationView| matches!(view.phase, Phase::Closed | Phase::WrapUp);
-        let Some(followed) = self.conversations.get_mut(&conversation) else {
+        let Some(followed) = self.conversations.get(&conversation) else {
             return;
         };
         match view {
             Some(view) if mine(view) => {}
             Some(view) if identity.may_see(view) && !followed.by_assignment => {}
             // The final entries may still be in flight.
-            Some(view) if ended(view) => followed.ends_at = Some(Instant::now() + ENDED_FOLLOW_TTL),
+            Some(view) if ended(view) => self.end_following_soon(conversation),
             _ => self.drop_following(conversation),
         }
     }

@@ -1,7 +1,8 @@
 //! Closes a connection whose access has been revoked.
 //!
 //! When agents or signing keys change, the token is verified again with the same rules as for the handshake and for
-//! REST requests.
+//! REST requests. An active connection notices the change before it sends its next frame. An idle one is woken by the
+//! node's `access_monitor`.
 
 use std::sync::Arc;
 
@@ -14,8 +15,8 @@ use crate::websocket::outbound::OutboundQueue;
 /// The state of a connection's token revalidation.
 pub(super) struct PermissionState {
     token: String,
-    /// The permissions version at the last check, or `None` to force a check.
-    seen: Option<u64>,
+    /// The permissions version and the number of revocations at the last check, or `None` to force a check.
+    seen: Option<(u64, u64)>,
     checking: bool,
     over: bool,
 }
@@ -35,7 +36,7 @@ impl Connection {
     /// Starts verifying the token again if the caller's permissions may have changed. Call this before sending frames.
     /// It costs one comparison if nothing has changed.
     pub(in crate::websocket) fn look_at_rights(&mut self) {
-        let version = Some(self.backend.permissions_version());
+        let version = Some((self.backend.permissions_version(), self.backend.revocations()));
         if self.rights.checking || self.rights.seen == version {
             return;
         }
@@ -55,16 +56,20 @@ impl Connection {
         }));
     }
 
+    /// Makes the next [`Self::look_at_rights`] compare the caller with the node's state.
+    pub(super) fn doubt_rights(&mut self) {
+        self.rights.seen = None;
+    }
+
+    /// Returns the caller as of the last verification of the token.
+    pub(in crate::websocket) fn caller(&self) -> &Arc<Caller> {
+        &self.caller
+    }
+
     /// Starts checking a customer against the block list, which can change while the connection is open.
     pub(in crate::websocket) fn check_block_list(&mut self) {
-        if self.caller.identity.customer().is_none() {
-            return;
-        }
         let (backend, caller) = (Arc::clone(&self.backend), Arc::clone(&self.caller));
-        let job = async move {
-            let result = backend.check_customer(&caller.identity).await;
-            JobResult::Blocked(result.is_err_and(|problem| problem.code == "blocked"))
-        };
+        let job = async move { JobResult::Blocked(backend.is_now_blocked(&caller.identity).await) };
         match &self.client {
             Some(client) => self.jobs.push(Box::pin(client.clone().scope(job))),
             None => self.jobs.push(Box::pin(job)),

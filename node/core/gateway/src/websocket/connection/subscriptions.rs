@@ -21,7 +21,6 @@ use runtime::problem::Problem;
 use runtime::{metrics, traces};
 use tokio::time::Instant;
 
-use super::waiting::WaitStatusState;
 use super::{Connection, JobResult, PageRead, READ_RETRY_DELAY, fail};
 use crate::websocket::backend::{GatewayBackend, SubscriptionGuard};
 use crate::websocket::delivery::{AgentCursor, EntryCursor};
@@ -29,7 +28,9 @@ use crate::websocket::outbound::OutboundQueue;
 
 /// How long an agent stays subscribed to a conversation after it ends. The final transcript entries can arrive after
 /// the notification that it ended.
-pub(super) const ENDED_FOLLOW_TTL: Duration = Duration::from_secs(10);
+const ENDED_FOLLOW_TTL: Duration = Duration::from_secs(10);
+/// How long an entry waits for the push of the state that its access check needs, before that state is read instead.
+const LOST_VIEW_DELAY: Duration = Duration::from_secs(1);
 
 pub(super) struct Followed {
     pub(super) cursor: EntryCursor,
@@ -38,13 +39,15 @@ pub(super) struct Followed {
     view_wanted: bool,
     /// Whether the agent follows the conversation because of an assignment rather than an explicit request.
     pub(super) by_assignment: bool,
+    /// Set by [`Connection::end_following_soon`].
     pub(super) ends_at: Option<Instant>,
     queued: bool,
     /// Whether a live update delivered the conversation's state after the latest query for it started. If so, the
     /// query's result may be stale and is ignored.
     pub(super) view_pushed: bool,
     pub(super) round: u64,
-    pub(super) waiting: WaitStatusState,
+    /// The subscription to the queue position, while the conversation is waiting.
+    pub(super) position: Option<SubscriptionGuard>,
     _guard: SubscriptionGuard,
 }
 
@@ -192,7 +195,7 @@ impl Connection {
             queued: false,
             view_pushed: false,
             round: self.rounds,
-            waiting: WaitStatusState::default(),
+            position: None,
             _guard: guard,
         };
         self.conversations.insert(conversation, followed);
@@ -213,8 +216,37 @@ impl Connection {
         }
     }
 
+    /// Unfollows a conversation after a grace period, unless it is followed again.
+    pub(super) fn end_following_soon(&mut self, conversation: ConversationId) {
+        if let Some(followed) = self.conversations.get_mut(&conversation) {
+            let ends_at = Instant::now() + ENDED_FOLLOW_TTL;
+            followed.ends_at = Some(ends_at);
+            self.sweep_by(ends_at);
+        }
+    }
+
+    fn sweep_by(&mut self, at: Instant) {
+        self.sweep_at = Some(self.sweep_at.map_or(at, |planned| planned.min(at)));
+    }
+
+    /// Returns when [`Self::sweep`] must be called next, if at all.
+    pub(in crate::websocket) fn sweep_at(&self) -> Option<Instant> {
+        self.sweep_at
+    }
+
+    /// Unfollows the conversations whose grace period has expired, and reloads those that wait for an access check.
+    pub(in crate::websocket) fn sweep(&mut self) {
+        self.forget_ended(false);
+        self.sweep_at = self
+            .conversations
+            .values()
+            .filter_map(|followed| followed.ends_at)
+            .min();
+        self.ask_lost_views();
+    }
+
     /// Unfollows ended conversations whose grace period has expired, or all ended conversations if `now` is `true`.
-    pub(in crate::websocket) fn forget_ended(&mut self, now: bool) {
+    fn forget_ended(&mut self, now: bool) {
         let at = Instant::now();
         let ended = |followed: &Followed| followed.ends_at.is_some_and(|ends_at| now || ends_at <= at);
         let over: Vec<_> = self
@@ -240,6 +272,17 @@ impl Connection {
                 }
             }
             Push::Conversation(view) => self.view_pushed(view, out),
+            Push::Position(conversation, status) => {
+                if self
+                    .conversations
+                    .get(&conversation)
+                    .is_some_and(|f| f.position.is_some())
+                {
+                    let waiting = status.into();
+                    out.push(&ServerFrame::Waiting { conversation, waiting });
+                }
+            }
+            Push::CheckAccess => self.doubt_rights(),
             Push::Read(conversation, reader, seq) => {
                 if self.notices(conversation, reader) {
                     out.push(&ServerFrame::Read {
@@ -287,6 +330,11 @@ impl Connection {
         if let Some(watch) = &self.inbox_watch {
             watch.put(EVERYTHING_CHANGED);
         }
+        self.doubt_rights();
+        // The read subscribes again, which repeats the position.
+        self.conversations
+            .values_mut()
+            .for_each(|followed| followed.position = None);
         let all: Vec<_> = self.conversations.keys().copied().collect();
         all.into_iter().for_each(|conversation| self.resync(conversation));
         if let Some(agent) = &mut self.agent {
@@ -302,13 +350,17 @@ impl Connection {
         }
     }
 
+    /// Schedules what a conversation's cursor needs in order to advance. Call this after every input to the cursor.
     fn want_read(&mut self, conversation: ConversationId) {
-        if let Some(followed) = self.conversations.get_mut(&conversation)
-            && followed.cursor.wants_read()
-            && !followed.queued
-        {
+        let Some(followed) = self.conversations.get_mut(&conversation) else {
+            return;
+        };
+        if followed.cursor.wants_read() && !followed.queued {
             followed.queued = true;
             self.wanting.push_back(conversation);
+        }
+        if followed.cursor.needs_visibility_check() {
+            self.sweep_by(Instant::now() + LOST_VIEW_DELAY);
         }
     }
 

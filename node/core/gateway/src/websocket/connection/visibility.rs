@@ -10,7 +10,6 @@ use routing::ids::{AgentId, ConversationId};
 
 use super::Connection;
 use super::subscriptions::Followed;
-use super::waiting::WaitStatusState;
 use crate::websocket::outbound::OutboundQueue;
 
 impl Connection {
@@ -76,11 +75,11 @@ impl Connection {
         out.push(&ServerFrame::FollowingEnded { conversation });
     }
 
-    /// Reloads each conversation whose transcript delivery is paused for an access check. Called once per second.
+    /// Reloads each conversation whose transcript delivery is paused for an access check.
     ///
     /// The check needs the conversation's latest state. The engine normally pushes it, but the push can be lost, so
     /// this requests it again.
-    pub(in crate::websocket) fn ask_lost_views(&mut self) {
+    pub(super) fn ask_lost_views(&mut self) {
         let waits = |followed: &Followed| followed.cursor.needs_visibility_check();
         let waiting: Vec<_> = (self.conversations.iter())
             .filter(|(_, followed)| waits(followed))
@@ -120,15 +119,14 @@ impl Connection {
         let Some(followed) = self.conversations.get_mut(&view.conversation) else {
             return;
         };
-        let followed_until_now = followed.view.replace(Arc::clone(&view));
-        out.push(&ServerFrame::Conversation(self.render_conversation(&view)));
-        let waited = followed_until_now.is_some_and(|before| before.phase == Phase::Waiting);
-        let Some(followed) = self.conversations.get_mut(&view.conversation) else {
-            return;
-        };
-        if view.phase == Phase::Waiting && !waited {
-            followed.waiting = WaitStatusState::default();
-            self.ask_waiting();
+        let before = followed.view.replace(Arc::clone(&view));
+        if view.phase != Phase::Waiting || before.is_some_and(|before| before.queue != view.queue) {
+            followed.position = None;
         }
+        if view.phase == Phase::Waiting && followed.position.is_none() {
+            let (tenant, to) = (self.caller.identity.tenant, self.pushes.clone());
+            followed.position = Some(self.backend.follow_position(tenant, view.conversation, to));
+        }
+        out.push(&ServerFrame::Conversation(self.render_conversation(&view)));
     }
 }

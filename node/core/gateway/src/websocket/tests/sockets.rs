@@ -6,6 +6,7 @@ use futures::{SinkExt, StreamExt};
 use runtime::clock::now_ms;
 use runtime::rate_limit::RateLimiter;
 use serde_json::{Value, json};
+use tokio::io::AsyncReadExt;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 use tokio_tungstenite::tungstenite::Message;
@@ -363,10 +364,15 @@ async fn idle_timeout_closes_connection() {
         ..GatewaySettings::default()
     };
     let node = serve(&world, 1, settings).await;
-    // The client does not read, so it does not answer pings.
-    let mut raw = Raw::greeted(node, "customer:ann", 1).await;
-    tokio::time::sleep(Duration::from_millis(2_500)).await;
-    assert_eq!(raw.closed().await, (1008, "idle".to_owned()));
+    let mut raw = Raw::open(node).await;
+    raw.send(json!({"v": 1, "type": "hello", "token": "customer:ann", "instance": 1}))
+        .await;
+    // The client reads below the WebSocket library, so it does not answer pings.
+    let mut bytes = Vec::new();
+    let read = timeout(TIMEOUT, raw.0.get_mut().read_to_end(&mut bytes)).await;
+    read.expect("connection closes").unwrap();
+    let close_frame = [&[0x88, 6][..], &1008_u16.to_be_bytes(), b"idle"].concat();
+    assert!(bytes.ends_with(&close_frame), "{bytes:?}");
 }
 
 #[tokio::test]

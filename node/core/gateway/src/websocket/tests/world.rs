@@ -12,19 +12,23 @@ use engine::executor::CommandExecutor;
 use engine::query::{self, AnyOutput, AnyQuery, ConversationFilter, QueueRecord, WaitStatus, page_of};
 use engine::rpc::GatewayHandler;
 use engine::service::auth::SignedBy;
+use engine::service::blocklist::{Blocklists, Sender};
 use engine::service::commands::Start;
 use engine::subscriptions::inbox::Inbox;
+use engine::subscriptions::positions::PositionFollowers;
 use engine::subscriptions::watchers::InboxWatchers;
 use engine::subscriptions::{ListenAs, Push};
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
+use policy::resources::{BlocklistEntry, Resource};
 use protocol::access::{Identity, IdentityKind, RightsVersion, built_in_role};
 use protocol::inbox::ViewerActivity;
 use rand::Rng;
-use routing::command::{COMMAND_SCHEMA, Command, Envelope, IdempotencyKey, Reader};
+use routing::command::{COMMAND_SCHEMA, Command, Envelope, IdempotencyKey, Principal, Reader};
 use routing::event::{ConversationView, Entry, Event, Receipt};
 use routing::ids::{AgentId, Channel, ConversationId, CustomerId, Millis, QueueId, TenantId};
 use routing::queue_manager::{DecisionOutcome, QueueManager};
+use routing::settings::resources::{ResourceId, ResourceVersion};
 use routing::settings::{AgentSettings, Capacity, ChannelCapacity, Classification, QueueSettings, WrapUp};
 use routing::state::State;
 use runtime::clock::now_ms;
@@ -54,8 +58,16 @@ pub(super) struct World {
     pub leaderless: AtomicBool,
     /// Whether the tenant's signing key has been deleted.
     pub no_key: AtomicBool,
-    /// Whether every customer is on the block list.
+    /// Whether the customer `ann` is on the block list. Another contact always is.
     pub blocked: AtomicBool,
+    /// Whether the cluster still has log version 1.
+    pub is_upgrading: AtomicBool,
+    /// The number of promotions of a standby site.
+    pub timeline: AtomicU64,
+    /// The number of queries with a read barrier.
+    pub barriers: AtomicU64,
+    /// The number of requests for a batch of queue positions.
+    pub position_batches: AtomicU64,
     /// The total size of the requests that nodes have forwarded to each other.
     pub forwarded_bytes: AtomicU64,
     pub rights: RightsVersion,
@@ -69,6 +81,7 @@ struct Inner {
     index: u64,
     transcripts: HashMap<ConversationId, Vec<Entry>>,
     followers: Vec<Follower>,
+    loses_views: bool,
 }
 
 struct Follower {
@@ -109,6 +122,7 @@ impl World {
             index: 0,
             transcripts: HashMap::new(),
             followers: Vec::new(),
+            loses_views: false,
         };
         let mut settings = QueueSettings::named("help");
         settings.wrap_up = WrapUp::Timed {
@@ -158,6 +172,10 @@ impl World {
             leaderless: AtomicBool::new(false),
             no_key: AtomicBool::new(false),
             blocked: AtomicBool::new(false),
+            is_upgrading: AtomicBool::new(false),
+            timeline: AtomicU64::new(0),
+            barriers: AtomicU64::new(0),
+            position_batches: AtomicU64::new(0),
             rights: RightsVersion::default(),
             numbers: AtomicU64::new(1),
             gateways: Mutex::default(),
@@ -198,6 +216,18 @@ impl World {
         }
         inner.followers = followers;
         inner.push_to_followers(What::Conversation(conversation), &Push::Resync(conversation));
+    }
+
+    /// Drops all further pushes of a conversation's state, without a resync.
+    pub(super) fn lose_views(&self) {
+        self.inner.lock().loses_views = true;
+    }
+
+    /// Returns the number of subscriptions to conversations.
+    pub(super) fn subscriptions(&self) -> usize {
+        let inner = self.inner.lock();
+        let of_conversation = |follower: &&Follower| matches!(follower.what, What::Conversation(_));
+        inner.followers.iter().filter(of_conversation).count()
     }
 
     /// Sends `view` to the conversation's subscribers as a live update, even if it is out of date.
@@ -307,6 +337,31 @@ impl World {
                 estimate: inner.manager.estimate(of.conversation),
             })
         };
+        let positions = |batch: &query::QueuePositions| {
+            self.position_batches.fetch_add(1, Ordering::Relaxed);
+            let of = |&conversation: &ConversationId| {
+                Some((conversation, position(&query::QueuePosition { conversation })?))
+            };
+            batch.0.iter().filter_map(of).collect()
+        };
+        let block_list = |_: &query::Resources| {
+            let name = if self.blocked.load(Ordering::Relaxed) {
+                "ann"
+            } else {
+                "mallory"
+            };
+            vec![ResourceVersion {
+                resource: ResourceId {
+                    kind: BlocklistEntry::KIND.to_owned(),
+                    name: name.to_owned(),
+                },
+                version: 1,
+                at_ms: 0,
+                by: Principal::Agent(SUPERVISOR),
+                note: String::new(),
+                body: Some(format!(r#"{{"contact": "{name}"}}"#).into()),
+            }]
+        };
         let changes = |since: &query::InboxChanges| {
             let position = query::InboxPosition::of(tenant);
             query::InboxDelta {
@@ -321,6 +376,8 @@ impl World {
             .or_else(|| query.answer_with(entries))
             .or_else(|| query.answer_with(queues))
             .or_else(|| query.answer_with(position))
+            .or_else(|| query.answer_with(positions))
+            .or_else(|| query.answer_with(block_list))
             .or_else(|| query.answer_with(changes))
             .or_else(|| query.answer_with(|_: &query::Contact| None))
             .or_else(|| query.answer_with(|events: &query::AgentEvents| events.read(tenant)))
@@ -367,7 +424,7 @@ impl Inner {
                     .push(entry.clone());
                 (What::Conversation(entry.conversation), Push::Entry(Arc::new(entry)))
             }
-            Event::Conversation(view) => (
+            Event::Conversation(view) if !self.loses_views => (
                 What::Conversation(view.conversation),
                 Push::Conversation(Arc::from(view)),
             ),
@@ -405,11 +462,25 @@ impl Inner {
 }
 
 /// One simulated node.
+#[derive(Clone)]
 pub(super) struct Node {
     world: Arc<World>,
     number: u64,
     urls: Vec<String>,
     inbox_watchers: InboxWatchers,
+    positions: PositionFollowers,
+}
+
+impl Node {
+    pub(super) fn new(world: &Arc<World>, number: u64) -> Arc<Self> {
+        Arc::new(Self {
+            world: Arc::clone(world),
+            number,
+            urls: Vec::new(),
+            inbox_watchers: InboxWatchers::default(),
+            positions: PositionFollowers::default(),
+        })
+    }
 }
 
 impl CommandExecutor for Node {
@@ -436,8 +507,17 @@ impl CommandExecutor for Node {
         })
     }
 
-    fn query_any(&self, _: TenantId, query: AnyQuery) -> BoxFuture<'_, Result<AnyOutput, EngineError>> {
+    fn query_any(&self, tenant: TenantId, query: AnyQuery) -> BoxFuture<'_, Result<AnyOutput, EngineError>> {
+        self.world.barriers.fetch_add(1, Ordering::Relaxed);
+        self.query_stale_any(tenant, query)
+    }
+
+    fn query_stale_any(&self, _: TenantId, query: AnyQuery) -> BoxFuture<'_, Result<AnyOutput, EngineError>> {
         Box::pin(async move {
+            let needs = query.since();
+            if needs > 1 && self.world.is_upgrading.load(Ordering::Relaxed) {
+                return Err(EngineError::NotSwitchedOn { needs, on: 1 });
+            }
             if self.world.leaderless.load(Ordering::Relaxed) {
                 return Err(EngineError::NoLeader);
             }
@@ -463,6 +543,18 @@ impl GatewayBackend for Node {
                 return Err(Problem::new(axum::http::StatusCode::FORBIDDEN, "blocked", "blocked"));
             }
             Ok(())
+        })
+    }
+
+    fn is_now_blocked<'a>(&'a self, identity: &'a Identity) -> BoxFuture<'a, bool> {
+        Box::pin(async move {
+            let sender = Sender {
+                customer: identity.customer(),
+                ..Sender::default()
+            };
+            // The caches do not expire in paused time, so each check gets new ones.
+            let lists = Blocklists::default();
+            lists.is_now_blocked(Arc::new(self.clone()), TENANT, sender).await
         })
     }
 
@@ -517,6 +609,14 @@ impl GatewayBackend for Node {
         self.world.rights.now()
     }
 
+    fn revocations(&self) -> u64 {
+        self.world.rights.revocations()
+    }
+
+    fn timeline(&self) -> u64 {
+        self.world.timeline.load(Ordering::Relaxed)
+    }
+
     fn is_authorization_current(&self, caller: &Caller) -> bool {
         let inner = self.world.inner.lock();
         let tenant = inner.state.tenant(TENANT).unwrap();
@@ -550,6 +650,10 @@ impl GatewayBackend for Node {
         let following = self.world.follow(What::Conversation(conversation), reader, to.clone());
         to.put(Push::Resync(conversation));
         following
+    }
+
+    fn follow_position(&self, tenant: TenantId, conversation: ConversationId, to: Inbox) -> SubscriptionGuard {
+        Box::new(self.positions.follow(Arc::new(self.clone()), tenant, conversation, to))
     }
 
     fn follow_agent(&self, _: TenantId, agent: AgentId, to: Inbox) -> SubscriptionGuard {
@@ -639,13 +743,7 @@ pub(super) async fn serve_behind(
 ) -> SocketAddr {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
-    let node = Node {
-        world: Arc::clone(world),
-        number,
-        urls: Vec::new(),
-        inbox_watchers: InboxWatchers::default(),
-    };
-    let app = router(Arc::new(node), settings);
+    let app = router(Node::new(world, number), settings);
     runtime::task::spawn(listener::serve(listener.into(), app, limits, CancellationToken::new()));
     address
 }

@@ -137,6 +137,10 @@ impl GatewayBackend for Sockets {
         0
     }
 
+    fn revocations(&self) -> u64 {
+        0
+    }
+
     fn is_authorization_current(&self, _: &Caller) -> bool {
         true
     }
@@ -151,6 +155,10 @@ impl GatewayBackend for Sockets {
     }
 
     fn follow_conversation(&self, _: TenantId, _: ConversationId, _: ListenAs, _: Inbox) -> SubscriptionGuard {
+        Box::new(())
+    }
+
+    fn follow_position(&self, _: TenantId, _: ConversationId, _: Inbox) -> SubscriptionGuard {
         Box::new(())
     }
 

@@ -39,12 +39,18 @@ const _: () = assert!(
 const ADDED: &[(&str, &str)] = &[
     ("engine::WireOutput.Activity", "answers a query that `since` gates"),
     ("engine::WireOutput.LogVersion", "answers a query that `since` gates"),
+    (
+        "engine::WireOutput.QueuePositions",
+        "answers a query that `since` gates",
+    ),
     ("engine::WireOutput.RecordsOf", "answers a query that `since` gates"),
     ("engine::WireOutput.Versions", "answers a query that `since` gates"),
     ("engine::WireQuery.Activity", "`AnyQuery::since`"),
     ("engine::WireQuery.LogVersion", "`AnyQuery::since`"),
+    ("engine::WireQuery.QueuePositions", "`AnyQuery::since`"),
     ("engine::WireQuery.RecordsOf", "`AnyQuery::since`"),
     ("engine::WireQuery.Versions", "`AnyQuery::since`"),
+    ("frame kind 13", "`QUERY_STALE_SINCE`"),
     ("routing::EntryKind.feature", "only a transaction writes it"),
     ("routing::FeedItem.Feature", "only a transaction writes it"),
 ];

@@ -7,7 +7,7 @@
 //! ```
 //!
 //! The engine runs queries behind a read barrier, so an output reflects every command that was acknowledged before the
-//! query started.
+//! query started. Only [`Engine::query_stale_any`](crate::Engine::query_stale_any) omits it.
 //!
 //! To add a query, define its struct and its `execute` method in the file of its topic, and add a line to the list in
 //! this file.
@@ -135,8 +135,11 @@ impl AnyQuery {
     /// Returns the log version that introduced the query. Until that is enabled, another node may be unable to decode it.
     pub fn since(&self) -> u16 {
         match self.0 {
-            WireQuery::RecordsOf(_) | WireQuery::LogVersion(_) => routing::command::TRANSACTIONS_VERSION,
-            _ if self.follows_changes() => routing::command::TRANSACTIONS_VERSION,
+            WireQuery::QueuePositions(_)
+            | WireQuery::RecordsOf(_)
+            | WireQuery::LogVersion(_)
+            | WireQuery::Versions(_)
+            | WireQuery::Activity(_) => routing::command::TRANSACTIONS_VERSION,
             _ => 1,
         }
     }
@@ -213,8 +216,8 @@ fn mismatched_output() -> EngineError {
 /// Generates the [`Query`] implementations, the enums that carry queries and outputs between nodes, and the code that
 /// dispatches them.
 ///
-/// A query listed under `replica` must define `fn execute(self, &Replica)`. One listed under `leader` is executed in
-/// `engine/leader.rs`, and one listed under `index` in `index/answer.rs`.
+/// A query listed under `replica` must define `fn execute(self, &Replica)`. One listed under `leader` or with the
+/// class `Leader` is executed in `engine/leader.rs`, and one listed under `index` in `index/answer.rs`.
 macro_rules! queries {
     (
         replica { $($name:ident: $class:ident -> $output:ty,)* }
@@ -222,7 +225,7 @@ macro_rules! queries {
         index { $($index_name:ident -> $index_output:ty,)* }
     ) => {
         // Nodes exchange these variants by position, also during a rolling upgrade, so only the last group may grow.
-        // A new leader or index query needs another group after it.
+        // A new leader or index query goes there too, with the class `Leader` or `Index`.
         queries!(@types $($leader_name -> $leader_output,)* $($index_name -> $index_output,)* $($name -> $output,)*);
 
         impl AnyQuery {
@@ -275,7 +278,10 @@ macro_rules! queries {
             $($leader_name($leader_name),)*
         }
     };
-    (@execute Index $query:ident $replica:ident) => {{
+    (@execute Index $query:ident $replica:ident) => {
+        queries!(@execute Leader $query $replica)
+    };
+    (@execute Leader $query:ident $replica:ident) => {{
         let _ = $query;
         Err(needs_more_than_a_replica())
     }};
@@ -422,6 +428,7 @@ queries! {
         ExpiredPeriods: Scan -> Vec<(u32, Millis, Millis)>,
         ChangedObjects: Scan -> (Vec<ChangedObject>, u64),
         // Log version 2
+        QueuePositions: Leader -> Vec<(ConversationId, WaitStatus)>,
         RecordsOf: Plain -> Vec<(ConversationId, u64, Option<Blob>)>,
         LogVersion: Plain -> u16,
         Versions: Plain -> TenantVersions,

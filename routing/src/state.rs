@@ -45,6 +45,7 @@ pub use platform::import::{validate_contact_import, validate_import};
 pub use report::{ConversationSummary, RecentReport, WaitingClass};
 pub use rows::agent::{AgentView, StreamGap};
 pub use rows::index::PhaseCounts;
+pub use rows::open_groups::{OpenGroup, OpenMembers};
 pub use rows::tenant::Tenant;
 pub use snapshot::CapturedState;
 

@@ -7,6 +7,7 @@ pub(super) mod email_tables;
 pub(super) mod index;
 pub(super) mod interned;
 pub(super) mod invariants;
+pub(super) mod open_groups;
 pub(super) mod queue;
 pub(super) mod records;
 pub(super) mod sla;

@@ -11,6 +11,7 @@ use crate::event::{EntryKind, Event, Receipt};
 use crate::ids::Millis;
 use crate::state::commit::emit_timer_changes;
 use crate::state::rows::conversation::{Alarm, Conversation, Stage};
+use crate::state::rows::open_groups::placement;
 use crate::state::rows::sla::OwedResponse;
 use crate::state::rows::tenant::Tenant;
 use crate::state::validate;
@@ -72,7 +73,9 @@ impl Tenant {
         if let Some(current) = row.sla().filter(|_| row.tracking.owed != owed) {
             let calendar = current.calendar.and_then(|id| self.stored.calendars.get(&id));
             let context = sla::clock_context(&self.stored.slas, current, calendar, at_ms);
+            let before = placement(row);
             sla::follow_message(row, context, events);
+            self.index.open.update(before, placement(row));
         }
         emit_timer_changes(&timers, &row.timers().collect::<Vec<_>>(), events);
         Some(Receipt {

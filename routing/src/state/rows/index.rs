@@ -6,6 +6,7 @@ use std::sync::Arc;
 use super::agent::Agent;
 use super::conversation::{Conversation, RoutingRequirements};
 use super::interned::Interned;
+use super::open_groups::{OpenGroups, placement};
 use super::queue::Queue;
 use crate::command::Value;
 use crate::conversation::channels::ChannelAddress;
@@ -117,6 +118,8 @@ impl Queue {
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct Index {
     pub customers: BTreeSet<(Arc<CustomerId>, ConversationId)>,
+    pub numbers: BTreeSet<(u64, ConversationId)>,
+    pub open: OpenGroups,
     /// The conversations that include an external participant (a third party reached over a channel such as SMS), by
     /// that participant's address.
     pub external_participants: BTreeSet<(ChannelAddress, ConversationId)>,
@@ -180,6 +183,14 @@ impl Index {
             needs_changed = !Arc::ptr_eq(&a.needs, &b.needs);
             is_another =
                 !Arc::ptr_eq(&a.customer, &b.customer) || !Arc::ptr_eq(&a.channel, &b.channel) || a.rule != b.rule;
+        }
+        self.open.update(before.and_then(placement), after.and_then(placement));
+        let [numbered, renumbered] = [before, after].map(|row| row.map(|row| (row.tracking.number, row.id)));
+        if numbered != renumbered {
+            if let Some(key) = numbered {
+                self.numbers.remove(&key);
+            }
+            self.numbers.extend(renumbered);
         }
         let [had, has] =
             [before, after].map(|row| row.map_or(&[][..], |row| &row.features().external_participants[..]));

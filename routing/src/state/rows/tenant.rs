@@ -7,6 +7,7 @@ use super::agent::{Agent, AgentStream, AgentView, StreamGap};
 use super::conversation::{Conversation, Stage};
 use super::email_tables::{KnownEmail, ReplyCount};
 use super::index::{Index, PhaseCounts};
+use super::open_groups::{OpenGroup, OpenMembers};
 use super::queue::Queue;
 use super::sla::TenantSlas;
 use super::tombstones::Tombstones;
@@ -273,6 +274,17 @@ impl Tenant {
         let customer = Arc::new(customer.clone());
         let range = (customer.clone(), ConversationId(0))..=(customer, ConversationId(u128::MAX));
         self.index.customers.range(range).map(|(_, id)| *id)
+    }
+
+    /// Returns the IDs of the in-memory conversations that have this number.
+    pub fn conversations_with_number(&self, number: u64) -> impl Iterator<Item = ConversationId> {
+        let range = (number, ConversationId(0))..=(number, ConversationId(u128::MAX));
+        self.index.numbers.range(range).map(|(_, id)| *id)
+    }
+
+    /// Returns the conversations that are not closed, in disjoint groups.
+    pub fn open_groups(&self) -> impl Iterator<Item = (&OpenGroup, &OpenMembers)> {
+        self.index.open.0.iter()
     }
 
     /// Returns the IDs of the conversations that an agent is involved in.

@@ -34,7 +34,7 @@ pub use self::embedded::TantivyIndex;
 pub use self::error::SearchError;
 pub use self::index::{FactsVisitor, SearchIndex};
 pub use self::opensearch::OpenSearchIndex;
-pub use self::plan::paginate;
+pub use self::plan::{cursor_position, paginate};
 pub use self::query::{
     ContactQuery, ConversationQuery, Direction, Filter, NO_DEADLINE_MS, Page, Query, Sort, SortKey, TimeField,
 };

@@ -215,6 +215,8 @@ pub(crate) struct Plan {
     pub(crate) after: Option<(u64, u128)>,
     pub(crate) count: bool,
     limit: usize,
+    /// See [`Query::merged`].
+    merged: Vec<(u64, ConversationId)>,
     /// The start of this query's cursors. It identifies the sort order.
     cursor_prefix: String,
 }
@@ -258,6 +260,7 @@ impl Plan {
             after,
             count: query.count,
             limit: query.limit.min(LIMIT_MAX),
+            merged: query.merged.clone(),
             cursor_prefix,
         })
     }
@@ -267,8 +270,28 @@ impl Plan {
         if self.limit == 0 { 0 } else { self.limit + 1 }
     }
 
+    fn merge_into(&self, hits: &mut Vec<Hit>) {
+        let order = |left: (u64, u128), right: (u64, u128)| match self.direction {
+            Direction::Ascending => left.cmp(&right),
+            Direction::Descending => right.cmp(&left),
+        };
+        let merged = self.merged.iter().map(|&(value, id)| (value, id.0));
+        let later = merged.filter(|one| self.after.is_none_or(|after| order(*one, after).is_gt()));
+        let later: Vec<(u64, u128)> = later.collect();
+        hits.retain(|hit| later.iter().all(|(_, id)| *id != hit.id));
+        hits.extend(later.into_iter().map(|(value, id)| Hit {
+            value,
+            id,
+            customer: None,
+        }));
+        hits.sort_unstable_by(|left, right| order((left.value, left.id), (right.value, right.id)));
+    }
+
     pub(crate) fn page<T>(&self, found: Hits, item: impl FnMut(Hit) -> Option<T>) -> Page<T> {
         let Hits { mut hits, total } = found;
+        if !self.merged.is_empty() {
+            self.merge_into(&mut hits);
+        }
         let has_more = hits.len() > self.limit;
         hits.truncate(self.limit);
         let last = hits.last().filter(|_| has_more);
@@ -286,26 +309,22 @@ impl Plan {
 ///
 /// # Errors
 /// Returns [`SearchError::InvalidCursor`] if the cursor is malformed or belongs to another sort order.
-pub fn paginate(query: &Query, mut matches: Vec<(u64, ConversationId)>) -> Result<Page<ConversationId>, SearchError> {
-    let plan = Plan::new(Kind::Conversation, query)?;
-    let total = matches.len() as u64;
-    let order = |left: &(u64, ConversationId), right: &(u64, ConversationId)| match plan.direction {
-        Direction::Ascending => left.cmp(right),
-        Direction::Descending => right.cmp(left),
+pub fn paginate(query: &Query, matches: Vec<(u64, ConversationId)>) -> Result<Page<ConversationId>, SearchError> {
+    let (hits, total) = (Vec::new(), matches.len() as u64);
+    let plan = Plan {
+        merged: matches,
+        ..Plan::new(Kind::Conversation, query)?
     };
-    if let Some((value, id)) = plan.after {
-        matches.retain(|one| order(one, &(value, ConversationId(id))).is_gt());
-    }
-    matches.sort_unstable_by(order);
-    let first = matches.into_iter().take(plan.fetch_limit());
-    let hits = first
-        .map(|(value, id)| Hit {
-            value,
-            id: id.0,
-            customer: None,
-        })
-        .collect();
     Ok(plan.page(Hits { hits, total }, |hit| Some(ConversationId(hit.id))))
+}
+
+/// Returns the sort value and ID of the last conversation on the previous page, or `None` for the first page.
+///
+/// # Errors
+/// Returns [`SearchError::InvalidCursor`] if the cursor is malformed or belongs to another sort order.
+pub fn cursor_position(query: &Query) -> Result<Option<(u64, ConversationId)>, SearchError> {
+    let after = Plan::new(Kind::Conversation, query)?.after;
+    Ok(after.map(|(value, id)| (value, ConversationId(id))))
 }
 
 fn parse_cursor(prefix: &str, cursor: &str) -> Option<(u64, u128)> {

@@ -28,6 +28,9 @@ pub struct Query {
     pub alternatives: Vec<Filter>,
     /// The conditions to meet, including the caller's permissions.
     pub filter: Filter,
+    /// Conversations that were matched without the index, each with its sort value. They are merged into the page in
+    /// place of their documents, but are not counted.
+    pub merged: Vec<(u64, ConversationId)>,
     /// The order of the results.
     pub sort: Sort,
     /// [`Page::next`] of the previous page, or `None` for the first page.
@@ -44,6 +47,7 @@ impl Default for Query {
             text: TextQuery::default(),
             alternatives: Vec::new(),
             filter: Filter::All,
+            merged: Vec::new(),
             sort: Sort::default(),
             cursor: None,
             limit: 50,

@@ -1,7 +1,5 @@
 //! Documents in the form that both engines index.
 
-use std::collections::BTreeSet;
-
 use routing::event::Phase;
 use routing::ids::{AgentId, Channel, ConversationId, CustomerId, QueueId};
 use routing::platform::keys::RuleNumber;
@@ -9,7 +7,7 @@ use sha2::{Digest, Sha256};
 
 use crate::document::{ContactDocument, ConversationDocument};
 use crate::query::NO_DEADLINE_MS;
-use crate::text::{joined_codes, joined_tokens, may_have_codes, tokenize};
+use crate::text::tokenize_items;
 
 /// The version of the records, their facts, the tokenizer and the engines' schemas. An index of another version is rebuilt.
 pub(crate) const VERSION: u32 = 7;
@@ -226,14 +224,4 @@ impl Record {
             facts: Vec::new(),
         }
     }
-}
-
-/// Tokenizes each item, and appends each distinct joined code as an item of its own, so that no phrase spans it.
-fn tokenize_items(items: &[String]) -> Vec<String> {
-    let mut codes = BTreeSet::new();
-    for item in items.iter().filter(|item| may_have_codes(item)) {
-        codes.extend(joined_codes(item, &tokenize(item)).into_iter().map(|code| code.text));
-    }
-    let tokenized = items.iter().map(|item| joined_tokens(item));
-    tokenized.filter(|item| !item.is_empty()).chain(codes).collect()
 }

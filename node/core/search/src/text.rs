@@ -4,10 +4,11 @@ mod excerpt;
 mod inflection;
 mod parser;
 mod spelling;
+mod tokenized;
 mod tokenizer;
 
 pub use self::excerpt::{Excerpt, excerpts};
 pub use self::parser::{Clause, TextQuery};
-pub(crate) use self::spelling::{joined_codes, may_have_codes};
-pub(crate) use self::tokenizer::joined_tokens;
+pub(crate) use self::tokenized::tokenize_items;
+pub use self::tokenized::{ClauseMatcher, TokenizedText};
 pub use self::tokenizer::{Token, tokenize};

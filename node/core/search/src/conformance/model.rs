@@ -14,7 +14,7 @@ use super::fixtures::{Fixture, sorted};
 use crate::document::{Change, ConversationDocument};
 use crate::query::{Direction, Filter, Query, SortKey, TimeField};
 use crate::samples::{conversation, id};
-use crate::text::{TextQuery, excerpts};
+use crate::text::{TextQuery, TokenizedText, excerpts};
 
 const ROUNDS: usize = 15;
 const QUERIES_PER_ROUND: usize = 8;
@@ -148,14 +148,20 @@ fn passes(document: &ConversationDocument, filter: &Filter) -> bool {
     }
 }
 
-/// Decides with the highlighter, which also checks that every hit has an excerpt.
+/// Decides with the highlighter, which also checks that every hit has an excerpt. [`TokenizedText`] must agree.
 fn contains(document: &ConversationDocument, query: &TextQuery) -> bool {
+    let mut tokenized = TokenizedText::default();
+    document.text.iter().for_each(|message| tokenized.push(message));
     query.clauses().iter().all(|clause| {
         let alone = TextQuery::from_clause(clause.clone());
-        document
-            .text
-            .iter()
-            .any(|message| !excerpts(&alone, message).is_empty())
+        let mut messages = document.text.iter();
+        let is_found = messages.any(|message| !excerpts(&alone, message).is_empty());
+        assert_eq!(
+            tokenized.contains(&clause.into()),
+            is_found,
+            "{clause:?} in {tokenized:?}"
+        );
+        is_found
     })
 }
 

@@ -1,8 +1,10 @@
 //! Keeps the search index current, and answers the queries that use it.
 //!
-//! The indexer follows the event feed of each local replica, and replaces the documents of the conversations and
-//! contacts that changed. It works in batches and defers busy conversations. A query waits until the index covers the
-//! feed position at its read barrier. An index that is missing, or does not fit the feed, is rebuilt in the background.
+//! The indexer follows the applied events of each local replica, and replaces the documents of the conversations and
+//! contacts that changed. It works in batches, and defers an open conversation until it closes or goes quiet
+//! (`index/pending.rs`). Meanwhile it keeps the conversation's tokens in memory. A search or report waits until the
+//! deferred conversations that it can match are indexed up to the feed position at its read barrier (`index/probe.rs`).
+//! An index that is missing, or does not fit the feed, is rebuilt in the background.
 //!
 //! The indexer keeps its durable position behind the conversations that it defers. Permissions are part of a query's
 //! filter, and each hit is checked again against the replica. A small row per closed conversation stays out of the
@@ -10,8 +12,8 @@
 //!
 //! # Lists and views
 //!
-//! Lists and counts of unresolved conversations bypass the index and scan the state if it holds at most 5,000, and
-//! always for an agent's own. Saved views are filters in the replicated state. A view's conditions become a search
+//! A list takes the conversations that are not closed from the state (`index/lists.rs`), and only closed ones from the
+//! index. Saved views are filters in the replicated state. A view's conditions become a search
 //! filter (`index/conditions.rs`), which both the index and the scan of memory apply.
 //!
 //! Lists are not pushed. Each node sends `inbox_changed` (`subscriptions/watchers.rs`), and clients fetch again under
@@ -29,14 +31,19 @@ mod gaps;
 mod hits;
 mod indexer;
 mod insights;
+mod lists;
 mod memory;
 mod paging;
 mod pending;
+mod probe;
 mod properties;
 mod rebuild;
 mod reports;
 mod retention;
 mod source;
+#[cfg(test)]
+mod tests;
+mod tokens;
 mod tracker;
 mod writer;
 

@@ -153,6 +153,11 @@ impl Replicas {
         self.inner.parts.read().get(&shard).map(|replica| replica.state.clone())
     }
 
+    /// Returns the applied events of a tenant shard, or `None` if this node has never opened a replica of it.
+    pub(crate) fn events(&self, shard: ShardId) -> Option<EventFeed> {
+        self.inner.parts.read().get(&shard).map(|replica| replica.feed.clone())
+    }
+
     /// Returns the state of a tenant shard together with the journals that its state machine writes.
     pub(crate) fn journals(&self, shard: ShardId) -> Option<(SharedState, Journals)> {
         let parts = self.inner.parts.read();

@@ -847,6 +847,20 @@ pub fn index_bytes(tenant: &str, bytes: u64) {
     gauge!("kaiwa_index_bytes", "tenant" => tenant.to_owned()).set(bytes as f64);
 }
 
+/// Counts one write to the search index, with its documents and the transcript entries whose text they hold.
+pub fn index_written(conversations: usize, contacts: usize, entries: usize) {
+    counter!("kaiwa_index_writes_total").increment(1);
+    for (kind, count) in [("conversation", conversations), ("contact", contacts)] {
+        counter!("kaiwa_index_documents_written_total", "kind" => kind).increment(count as u64);
+    }
+    counter!("kaiwa_index_entries_written_total").increment(entries as u64);
+}
+
+/// Counts the feed items that the indexer or the search for repeat contacts read from `applied` events or from `rows`.
+pub fn feed_items_read(source: &'static str, count: usize) {
+    counter!("kaiwa_feed_items_read_total", "source" => source).increment(count as u64);
+}
+
 /// Counts a failed operation on the search index: `open`, `read`, `write`, `query`, `purge` or `remove`.
 pub fn index_error(op: &'static str) {
     counter!("kaiwa_index_errors_total", "op" => op).increment(1);

@@ -13,6 +13,7 @@ use routing::ids::TenantId;
 use runtime::error::EngineError;
 
 use super::leader_context::LeaderContext;
+use crate::store::applied_events::EventTail;
 
 /// The wait between passes, during which repeats gather into one command.
 const INTERVAL: Duration = Duration::from_secs(3);
@@ -23,7 +24,7 @@ const CHECKPOINT_ITEMS: u64 = 200_000;
 
 /// Counts the repeat contacts of the shard's tenants until the future is dropped.
 pub async fn run(leader: Arc<LeaderContext>) {
-    let (mut cursors, mut has_more) = (BTreeMap::<TenantId, u64>::new(), false);
+    let (mut cursors, mut has_more) = (BTreeMap::<TenantId, (u64, Arc<EventTail>)>::new(), false);
     loop {
         if !std::mem::take(&mut has_more) {
             tokio::time::sleep(INTERVAL).await;
@@ -37,12 +38,15 @@ pub async fn run(leader: Arc<LeaderContext>) {
                 .collect()
         };
         for (tenant, progress, last) in feeds {
-            let cursor = cursors.entry(tenant).or_default();
+            let (cursor, tail) = cursors
+                .entry(tenant)
+                .or_insert_with(|| (0, Arc::new(leader.feed.tail(tenant))));
             *cursor = progress.checked.max(*cursor);
+            tail.advance(*cursor);
             if *cursor >= last {
                 continue;
             }
-            match count(&leader, tenant, progress, *cursor).await {
+            match count(&leader, tenant, progress, Arc::clone(tail), *cursor).await {
                 Ok((checked, more)) => (*cursor, has_more) = (checked, has_more || more),
                 Err(EngineError::NoLeader | EngineError::OutcomeUnknown | EngineError::UnknownTenant) => {}
                 Err(error) => tracing::warn!(%tenant, %error, "failed to count repeat contacts; will retry"),
@@ -56,12 +60,14 @@ async fn count(
     leader: &LeaderContext,
     tenant: TenantId,
     progress: routing::platform::repeats::RepeatProgress,
+    tail: Arc<EventTail>,
     after: u64,
 ) -> Result<(u64, bool), EngineError> {
     // The state is briefly ahead of the rows. After the barrier, the marks reflect every batch in `progress`.
     let barrier = leader.shards.read_barrier(leader.shard, DEADLINE).await;
     barrier.map_err(|_| EngineError::NoLeader)?;
-    let scan = leader.reader.read(tenant, move |replica| replica.find_repeats(after));
+    let reader = leader.reader.clone().with_row_barrier(leader.shards.clone());
+    let scan = reader.read(tenant, move |replica| replica.find_repeats(Some(&tail), after));
     let scan = scan.await?;
     if !scan.repeats.is_empty() || scan.checked - progress.checked >= CHECKPOINT_ITEMS {
         for batch in progress.advance(scan.checked, &scan.repeats) {

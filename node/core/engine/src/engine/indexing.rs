@@ -18,6 +18,7 @@ use tokio::time::{sleep, timeout};
 use super::Engine;
 use crate::index::ReplicaSource;
 use crate::query::{AnyOutput, AnyQuery, IndexStatus, Query, Replica};
+use crate::store::applied_events::EventFeed;
 
 /// The interval between attempts to open the index.
 const OPEN_INTERVAL: Duration = Duration::from_secs(1);
@@ -228,6 +229,10 @@ impl ReplicaSource for Engine {
         F: FnOnce(&Replica<'_>) -> Result<T, EngineError> + Send + 'static,
     {
         self.read_local(tenant, read).await
+    }
+
+    fn events(&self, tenant: TenantId) -> Option<EventFeed> {
+        self.inner.replicas.events(self.metadata().shard_of(tenant)?)
     }
 
     fn catch_up(&self, tenant: TenantId) -> BoxFuture<'_, Result<(), EngineError>> {

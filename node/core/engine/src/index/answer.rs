@@ -149,10 +149,8 @@ impl Indexer {
         let position = status.progress.on_schedule;
         let lag = source.read(tenant, move |replica| {
             let (_, last) = replica.with_tenant(Tenant::feed)?;
-            let oldest = replica.stored_events(position, last, 1)?;
-            let age_ms = oldest
-                .first()
-                .map_or(0, |event| clock::now_ms().saturating_sub(event.at_ms));
+            let oldest = replica.feed_time_after(position, last)?;
+            let age_ms = oldest.map_or(0, |at_ms| clock::now_ms().saturating_sub(at_ms));
             Ok((last.saturating_sub(position), age_ms))
         });
         let (lag_events, lag_ms) = lag.await?;

@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use runtime::Pacer;
-use search::Change;
+use search::{Change, ConversationDocument};
 
 /// The amount of text after which a batch is written.
 const TEXT_BYTES_MAX: usize = 8 << 20;
@@ -21,6 +21,8 @@ pub(super) struct Batch {
     pub changes: Vec<Change>,
     /// Whether the changes remove data that must also leave the index's files.
     pub erases: bool,
+    /// The number of transcript entries whose text is in the documents.
+    pub entries: usize,
     text_bytes: usize,
     deadline: Instant,
     /// The number of changes when the current kind of work began.
@@ -33,6 +35,7 @@ impl Batch {
         Self {
             changes: Vec::new(),
             erases: false,
+            entries: 0,
             text_bytes: 0,
             deadline: Instant::now() + BUILD_TIME,
             turn_start: 0,
@@ -40,10 +43,14 @@ impl Batch {
         }
     }
 
+    /// Adds a conversation's document, which holds the text of `entries` transcript entries.
+    pub(super) fn push_conversation(&mut self, (document, entries): (ConversationDocument, usize)) {
+        self.text_bytes += document.text.iter().map(String::len).sum::<usize>();
+        self.entries += entries;
+        self.push(Change::Conversation(document));
+    }
+
     pub(super) fn push(&mut self, change: Change) {
-        if let Change::Conversation(document) = &change {
-            self.text_bytes += document.text.iter().map(String::len).sum::<usize>();
-        }
         self.changes.push(change);
         self.pacer.pace();
     }

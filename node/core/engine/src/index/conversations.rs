@@ -1,21 +1,24 @@
-//! Answers lists and searches of conversations, from memory if possible and otherwise from the index.
+//! Answers lists and searches of conversations, from memory and from the index.
+//!
+//! A list takes only closed conversations from the index, so it never has an open one indexed.
 
 use std::sync::Arc;
 
-use routing::helpdesk::ConversationStatus;
+use routing::event::Phase;
 use routing::ids::{ConversationId, TenantId};
 use routing::state::Tenant;
 use runtime::error::EngineError;
 use runtime::metrics;
 use search::{Filter, Page, Query, SearchIndex, Sort, SortKey, TextQuery};
 
-use super::indexer::Indexer;
+use super::indexer::{Indexer, WAIT_MAX};
 use super::paging::{index_query, is_incomplete, page_info, query_error};
 use super::pending::Coverage;
+use super::probe::Probe;
 use super::source::ReplicaSource;
 use super::tracker::Progress;
 use super::writer::TenantIndex;
-use super::{filter, hits, memory, properties};
+use super::{filter, hits, lists, properties};
 use crate::query::{FoundConversations, Replica, Search, SearchCriteria};
 
 /// The most contacts through which a text, or one of its words, finds conversations.
@@ -58,33 +61,36 @@ fn load(
     }))
 }
 
-/// Answers a query from the conversations in memory, or returns `None` if it needs the index.
-fn from_memory(
-    replica: &Replica<'_>,
-    request: &Search,
-    query: &mut Query,
-) -> Result<Option<FoundConversations>, EngineError> {
+/// How much of a query memory has answered.
+enum FromMemory {
+    All(FoundConversations),
+    /// This many conversations match that are not closed. The query now asks the index for the others.
+    Open(u64),
+    /// The query has text.
+    Nothing,
+}
+
+fn from_memory(replica: &Replica<'_>, request: &Search, query: &mut Query) -> Result<FromMemory, EngineError> {
     let criteria = &request.criteria;
-    if !query.text.is_empty()
-        || criteria.customers.is_some()
-        || !(criteria.excludes_closed() || criteria.number.is_some())
-    {
-        return Ok(None);
+    if !query.text.is_empty() {
+        return Ok(FromMemory::Nothing);
     }
-    let mut matches = Vec::new();
-    let is_scanned = memory::scan(replica, memory::only_agent(criteria), |view| {
-        if memory::matches(&query.filter, view) {
-            matches.push((memory::sort_value(query.sort.key, view), view.conversation));
-        }
-    })?;
-    if !is_scanned || (matches.is_empty() && !criteria.excludes_closed()) {
-        return Ok(None);
+    let ranking = lists::find(replica, criteria, query)?;
+    let (first, total) = (
+        Vec::from_iter(ranking.first),
+        if query.count { ranking.total } else { 0 },
+    );
+    if !criteria.excludes_closed() && (criteria.number.is_none() || ranking.total == 0) {
+        query.filter = Filter::And(vec![std::mem::take(&mut query.filter), Filter::Status(Phase::Closed)]);
+        query.merged = first;
+        return Ok(FromMemory::Open(total));
     }
     loop {
-        let page = search::paginate(query, matches.clone());
+        let page = search::paginate(query, first.clone());
         let page = page.map_err(|error| EngineError::InvalidSearch(error.to_string()))?;
-        match load(replica, page, request, &query.text)? {
-            Loaded::Page(found) => return Ok(Some(found)),
+        let total = Some(total);
+        match load(replica, Page { total, ..page }, request, &query.text)? {
+            Loaded::Page(found) => return Ok(FromMemory::All(found)),
             Loaded::TooLarge(limit) => query.limit = limit,
         }
     }
@@ -99,7 +105,6 @@ impl Indexer {
     ) -> Result<FoundConversations, EngineError> {
         let shared = Arc::clone(&request);
         let prepared = source.read(tenant, move |replica| {
-            let (_, feed) = replica.with_tenant(Tenant::feed)?;
             let mut all = vec![filter::conversations(replica, &shared.criteria)?];
             all.extend(shared.scope.iter().map(filter::readable));
             let mut query = index_query(
@@ -109,59 +114,97 @@ impl Indexer {
                 (shared.cursor.clone(), shared.limit),
             );
             query.count = shared.count;
-            Ok((from_memory(replica, &shared, &mut query)?, feed, query))
+            let found = from_memory(replica, &shared, &mut query)?;
+            // Read last, so that the index has every conversation that closed before memory was read.
+            Ok((found, replica.with_tenant(Tenant::feed)?.1, query))
         });
-        let (found, feed, query) = prepared.await?;
-        metrics::inbox::queried(if found.is_some() { "memory" } else { "index" });
-        if let Some(found) = found {
-            return Ok(found);
-        }
-        let (criteria, has_text) = (&request.criteria, !query.text.is_empty());
+        let (found, feed, mut query) = prepared.await?;
+        let is_from_memory = matches!(found, FromMemory::All(_));
+        metrics::inbox::queried(if is_from_memory { "memory" } else { "index" });
+        let open = match found {
+            FromMemory::All(found) => return Ok(found),
+            FromMemory::Open(open) => open,
+            FromMemory::Nothing => {
+                let reads_contacts = request.reader.is_some_and(|reader| reader.reads_contacts);
+                let ready = self.wait_for_matches(source, tenant, feed, &mut query, reads_contacts);
+                let (index, state, too_many_contacts) = ready.await?;
+                let found = self.search(source, tenant, (index, &state), &request, query, 0).await?;
+                return Ok(FoundConversations {
+                    too_many_contacts,
+                    ..found
+                });
+            }
+        };
         let by_number = SearchCriteria {
-            number: criteria.number,
+            number: request.criteria.number,
             ..SearchCriteria::default()
         };
-        if !has_text && criteria.number.is_some() && *criteria == by_number {
+        if by_number.number.is_some() && request.criteria == by_number {
             // A number never changes, so even an outdated index has the right answer if it has one.
+            let (index, state) = self.wait_for(source, tenant, Coverage::default()).await?;
             let found = self
-                .search(source, tenant, &request, query.clone(), Coverage::default())
+                .search(source, tenant, (index, &state), &request, query.clone(), 0)
                 .await?;
             if !found.found.is_empty() {
                 return Ok(found);
             }
         }
-        // Otherwise each refresh of the Resolved view would reindex every chat that has a new message.
-        let follows_messages = matches!(request.sort.key, SortKey::Updated | SortKey::SlaDue)
-            && criteria.statuses != [ConversationStatus::Resolved];
-        let needs_text = has_text || follows_messages || criteria.updated.is_set();
         let wanted = Coverage {
-            metadata: feed,
-            text: if needs_text { feed } else { 0 },
-            contacts: if has_text { feed } else { 0 },
+            closed: feed,
+            ..Coverage::default()
         };
-        self.search(source, tenant, &request, query, wanted).await
+        let (index, state) = self.wait_for(source, tenant, wanted).await?;
+        self.search(source, tenant, (index, &state), &request, query, open)
+            .await
     }
 
+    /// Sets the query's [`Self::alternatives`], and waits until the index answers it as of the position `feed`. Only the
+    /// open conversations that can match are indexed. Also returns whether contacts were left out.
+    pub(super) async fn wait_for_matches(
+        &self,
+        source: &impl ReplicaSource,
+        tenant: TenantId,
+        feed: u64,
+        query: &mut Query,
+        reads_contacts: bool,
+    ) -> Result<(&dyn SearchIndex, Arc<TenantIndex>, bool), EngineError> {
+        let wanted = Coverage {
+            contacts: if reads_contacts && !query.text.is_empty() {
+                feed
+            } else {
+                0
+            },
+            ..Coverage::default()
+        };
+        let probe = Some(Probe::new(feed, query));
+        let (index, state) = self.wait_for_probe(source, tenant, wanted, probe, WAIT_MAX).await?;
+        let alternatives = self.alternatives(source, tenant, (index, &state), &query.text, reads_contacts);
+        let (alternatives, too_many_contacts) = alternatives.await?;
+        query.alternatives = alternatives;
+        if query.alternatives.iter().any(|one| *one != Filter::Or(Vec::new())) {
+            let (probe, wanted) = (Some(Probe::new(feed, query)), Coverage::default());
+            self.wait_for_probe(source, tenant, wanted, probe, WAIT_MAX).await?;
+        }
+        Ok((index, state, too_many_contacts))
+    }
+
+    /// Loads a page from an index that is current. `open` is the number of matches outside the index.
     async fn search(
         &self,
         source: &impl ReplicaSource,
         tenant: TenantId,
+        (index, state): (&dyn SearchIndex, &TenantIndex),
         request: &Arc<Search>,
         mut query: Query,
-        wanted: Coverage,
+        open: u64,
     ) -> Result<FoundConversations, EngineError> {
-        let (index, state) = self.wait_for(source, tenant, wanted).await?;
         let lacks_data = |progress: &Progress| progress.lacks_conversations;
-        let was_incomplete = is_incomplete(&state, lacks_data);
-        let reads_contacts = request.reader.is_some_and(|reader| reader.reads_contacts);
-        let (alternatives, too_many_contacts) = self
-            .alternatives(source, tenant, (index, &state), &query.text, reads_contacts)
-            .await?;
-        query.alternatives = alternatives;
+        let was_incomplete = is_incomplete(state, lacks_data);
         loop {
             let turn = self.queries.acquire().await;
             let page = index.search_conversations(tenant, &query).await;
-            let page = page.map_err(|error| query_error(&state, &error))?;
+            let mut page = page.map_err(|error| query_error(state, &error))?;
+            page.total = page.total.map(|indexed| indexed + open);
             // Loading may wait for the archive, which must not hold up other queries.
             drop(turn);
             let _turn = self.load_turn().await?;
@@ -171,8 +214,7 @@ impl Indexer {
                 .await?
             {
                 Loaded::Page(mut found) => {
-                    found.too_many_contacts = too_many_contacts;
-                    found.page.incomplete |= was_incomplete || is_incomplete(&state, lacks_data);
+                    found.page.incomplete |= was_incomplete || is_incomplete(state, lacks_data);
                     return Ok(found);
                 }
                 Loaded::TooLarge(limit) => query.limit = limit,

@@ -162,11 +162,23 @@ pub(super) fn contact_hash(view: &ConversationView) -> u64 {
     )))
 }
 
-/// Returns a conversation's document. It reads the whole transcript.
+/// Returns the title of a conversation's document, and its text from outside the transcript.
+pub(super) fn searchable_fields(view: &ConversationView) -> (Vec<String>, Vec<String>) {
+    let (mut title, mut text) = (Vec::new(), Vec::new());
+    add_fields(view.attributes.iter(), &mut title, &mut text);
+    text.extend(view.features.tags.iter().cloned());
+    text.push(view.customer.0.clone());
+    for participant in &view.features.external_participants {
+        add_value(&mut text, &participant.reach.address);
+    }
+    (title, text)
+}
+
+/// Returns a conversation's document, and the number of entries whose text it holds. It reads the whole transcript.
 pub(super) fn conversation(
     replica: &Replica<'_>,
     view: &ConversationView,
-) -> Result<ConversationDocument, EngineError> {
+) -> Result<(ConversationDocument, usize), EngineError> {
     let mut document = ConversationDocument::new(view.conversation, view.channel.clone(), view.customer.clone());
     let mut facts = FactsBuilder::default();
     replica.visit_transcript(view.conversation, |page| {
@@ -190,13 +202,14 @@ pub(super) fn conversation(
     document.tags = view.features.tags.iter().cloned().collect();
     document.properties = properties::all(view);
     document.properties.extend(super::conditions::properties(view));
-    document.fields = add_fields(view.attributes.iter(), &mut document.title, &mut document.text);
-    document.text.extend(view.features.tags.iter().cloned());
-    document.text.push(view.customer.0.clone());
-    for participant in &view.features.external_participants {
-        add_value(&mut document.text, &participant.reach.address);
-    }
-    Ok(document)
+    let attributes = view.attributes.iter();
+    document.fields = attributes
+        .map(|(name, value)| (name.clone(), value_text(value)))
+        .collect();
+    let (entries, (title, text)) = (document.text.len(), searchable_fields(view));
+    document.title = title;
+    document.text.extend(text);
+    Ok((document, entries))
 }
 
 /// Returns the changes that replace a contact's document and delete those of the IDs that were merged into it.

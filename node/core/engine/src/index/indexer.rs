@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use parking_lot::Mutex;
 use routing::ids::TenantId;
@@ -11,14 +11,16 @@ use routing::platform::keys::Keys;
 use runtime::error::EngineError;
 use search::{SearchError, SearchIndex, TantivyIndex};
 use tokio::sync::{Notify, Semaphore, SemaphorePermit};
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 
 use super::pending::Coverage;
+use super::probe::Probe;
 use super::source::ReplicaSource;
+use super::tracker::Demand;
 use super::writer::{INTERVAL, TenantIndex};
 
 /// How long a query waits for the index to cover its read barrier.
-const WAIT_MAX: Duration = Duration::from_secs(5);
+pub(super) const WAIT_MAX: Duration = Duration::from_secs(5);
 /// For how long after its start queries wait for a rebuild to finish. That of a small tenant takes less.
 const REBUILD_GRACE: Duration = Duration::from_secs(5);
 /// The number of queries that use the index at a time, so that searches leave processors for chat.
@@ -144,11 +146,29 @@ impl Indexer {
         tenant: TenantId,
         wanted: Coverage,
     ) -> Result<(&dyn SearchIndex, Arc<TenantIndex>), EngineError> {
+        self.wait_for_probe(source, tenant, wanted, None, WAIT_MAX).await
+    }
+
+    /// Like [`Self::wait_for`], but also waits until `probe` is met, and for up to `wait_max`.
+    pub(super) async fn wait_for_probe(
+        &self,
+        source: &impl ReplicaSource,
+        tenant: TenantId,
+        wanted: Coverage,
+        probe: Option<Probe>,
+        wait_max: Duration,
+    ) -> Result<(&dyn SearchIndex, Arc<TenantIndex>), EngineError> {
+        let probe = probe.map(Arc::new);
+        let demand = Demand {
+            coverage: wanted,
+            probes: probe.iter().map(Arc::downgrade).collect(),
+            is_eager: false,
+        };
         if self.is_inline
             && let Some(index) = self.index()
         {
             let state = self.tenant(tenant);
-            state.catch_up(source, index, wanted).await;
+            state.catch_up(source, index, demand.clone()).await;
             self.collect_erasures(&state);
         }
         let started = Instant::now();
@@ -168,15 +188,17 @@ impl Indexer {
                 // The last wait must end before the query times out.
                 let has_time = started.elapsed() + 2 * INTERVAL < WAIT_MAX;
                 let awaits_rebuild = is_rebuilding && (progress.lacks_open || (is_recent && has_time));
-                if status.is_valid && progress.covered.includes(wanted) && !awaits_rebuild {
+                let is_met = probe.as_ref().is_none_or(|probe| probe.is_met());
+                if status.is_valid && progress.covered.includes(wanted) && is_met && !awaits_rebuild {
                     return self.index().map(|index| (index, state));
                 }
-                self.request(&state, wanted);
+                state.wanted.lock().add(demand.clone());
+                self.wake.notify_one();
                 // A timeout only repeats the request.
                 let _ = timeout(INTERVAL, changes.changed()).await;
             }
         };
-        let covered = timeout(WAIT_MAX, covered).await;
+        let covered = timeout(wait_max, covered).await;
         covered.ok().flatten().ok_or(EngineError::SearchUnavailable)
     }
 
@@ -184,11 +206,5 @@ impl Indexer {
     pub(super) async fn load_turn(&self) -> Result<SemaphorePermit<'_>, EngineError> {
         let turn = timeout(WAIT_MAX, self.loads.acquire()).await;
         turn.ok().and_then(Result::ok).ok_or(EngineError::ArchiveBusy)
-    }
-
-    fn request(&self, state: &TenantIndex, wanted: Coverage) {
-        let mut all = state.wanted.lock();
-        *all = all.union(wanted);
-        self.wake.notify_one();
     }
 }

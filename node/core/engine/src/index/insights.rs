@@ -1,7 +1,7 @@
 //! Samples conversations and scores churn risk from the facts in the index.
 
 use std::cmp::Reverse;
-use std::collections::BinaryHeap;
+use std::collections::{BTreeMap, BinaryHeap};
 
 use foldhash::HashMap;
 use protocol::access::QueueScope;
@@ -12,15 +12,51 @@ use runtime::error::EngineError;
 use search::{Filter, TimeField};
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::filter;
+use super::documents::closed_at_ms;
+use super::facts::FactsBuilder;
 use super::indexer::Indexer;
+use super::lists::named_conversations;
 use super::reports::candidates;
 use super::source::ReplicaSource;
+use super::{filter, memory};
 use crate::measures::{ChurnRisk, Facts, RISK_WINDOW_MS, RiskEvidence, RiskLevel};
 use crate::query::{
     self, ContactAtRisk, ContactRiskEvidence, ContactsAtRisk, ConversationSample, Replica, RiskRanking,
     SampleConversations, SearchScope,
 };
+
+/// How many of a contact's conversations in memory are read for its churn risk. The index provides the others.
+const RECENT_MAX: usize = 20;
+
+/// Returns the evidence of the latest conversations in memory that `filter` names. Their documents may be deferred, and
+/// routing has no time to wait for them.
+fn recent_evidence(
+    replica: &Replica<'_>,
+    filter: &Filter,
+    now_ms: Millis,
+) -> Result<BTreeMap<ConversationId, Option<RiskEvidence>>, EngineError> {
+    let views: Vec<_> = replica.with_tenant(|tenant| {
+        let latest = named_conversations(tenant, filter).into_iter().rev().take(RECENT_MAX);
+        latest.filter_map(|id| tenant.conversation(id)).collect()
+    })?;
+    let mut all = BTreeMap::new();
+    for view in views {
+        if !replica.is_active_and_local(view.conversation)? {
+            continue;
+        }
+        let mut builder = FactsBuilder::default();
+        replica.visit_transcript(view.conversation, |page| {
+            page.iter().for_each(|entry| builder.add(entry))
+        })?;
+        let facts = builder.finish(replica, &view, closed_at_ms(&view))?;
+        let facts = facts.filter(|_| memory::matches(filter, &view));
+        all.insert(
+            view.conversation,
+            facts.and_then(|facts| RiskEvidence::of(&facts, now_ms)),
+        );
+    }
+    Ok(all)
+}
 
 fn in_risk_window(queues: &QueueScope, now_ms: Millis) -> Filter {
     let recent = Filter::Time {
@@ -81,11 +117,16 @@ impl Indexer {
             return Ok((Vec::new(), false));
         };
         let ids = Filter::Or(contact.ids().cloned().map(Filter::Customer).collect());
-        let scanner = self.scanner(source, tenant, 0).await?;
+        let scanner = self.scanner(source, tenant, None).await?;
         let now_ms = clock::now_ms();
-        let add = move |all: &mut Vec<RiskEvidence>, facts: &Facts| all.extend(RiskEvidence::of(facts, now_ms));
         let filter = Filter::And(vec![ids, in_risk_window(&queues, now_ms)]);
-        let evidence = scanner.fold(&filter, Vec::new(), add).await?;
+        let shared = filter.clone();
+        let recent = source.read(tenant, move |replica| recent_evidence(replica, &shared, now_ms));
+        let add = move |all: &mut BTreeMap<_, _>, facts: &Facts| {
+            all.entry(facts.id).or_insert_with(|| RiskEvidence::of(facts, now_ms));
+        };
+        let evidence = scanner.fold(&filter, recent.await?, add).await?;
+        let evidence = evidence.into_values().flatten().collect();
         Ok((evidence, scanner.is_incomplete()))
     }
 
@@ -96,7 +137,9 @@ impl Indexer {
         request: ContactsAtRisk,
     ) -> Result<RiskRanking, EngineError> {
         let (_, feed) = source.read(tenant, |replica| replica.with_tenant(Tenant::feed)).await?;
-        let (scanner, now_ms) = (self.scanner(source, tenant, feed).await?, clock::now_ms());
+        let now_ms = clock::now_ms();
+        let recent = in_risk_window(&request.queues, now_ms);
+        let scanner = self.scanner(source, tenant, Some((recent.clone(), feed))).await?;
         let add = move |all: &mut HashMap<u64, Vec<RiskEvidence>>, facts: &Facts| {
             if let Some(evidence) = RiskEvidence::of(facts, now_ms) {
                 // Most contacts have one conversation.
@@ -105,9 +148,7 @@ impl Indexer {
                     .push(evidence);
             }
         };
-        let by_contact = scanner
-            .fold(&in_risk_window(&request.queues, now_ms), HashMap::default(), add)
-            .await?;
+        let by_contact = scanner.fold(&recent, HashMap::default(), add).await?;
         let mut incomplete = scanner.is_incomplete();
         let _turn = self.load_turn().await?;
         let ranking = source.read(tenant, move |replica| {

@@ -15,7 +15,7 @@ use crate::query::{AssigneeFilter, Replica, SearchCriteria, involved_agents};
 /// The number of conversations in memory above which the index is used instead.
 const SCAN_MAX: u32 = 5_000;
 /// The number of conversations that are copied at a time while the state is locked.
-const CHUNK: usize = 128;
+pub(super) const CHUNK: usize = 128;
 
 /// Returns the agent whose current conversations include all matches, if there is one.
 pub(super) fn only_agent(criteria: &SearchCriteria) -> Option<AgentId> {

@@ -48,6 +48,7 @@ pub(super) fn index_query(
         text: TextQuery::parse(text),
         alternatives: Vec::new(),
         filter,
+        merged: Vec::new(),
         sort,
         cursor,
         limit: limit.clamp(1, PAGE_MAX),

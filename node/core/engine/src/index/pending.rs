@@ -1,36 +1,48 @@
 //! The changes that are not indexed yet, and when each is due.
 //!
-//! A document is replaced whole, so indexing a conversation after every message would take quadratic time. An open
-//! conversation therefore waits, for longer the larger it is, unless a query needs it.
+//! A document is replaced whole, and every write has a high fixed cost. An open conversation therefore waits until it
+//! closes or goes quiet, and what is due gathers into a batch, unless a query needs it.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use foldhash::HashMap;
+use routing::event::ConversationView;
 use routing::ids::{ConversationId, CustomerId, Seq};
+use tokio::time::Instant;
 
-/// The longest that a change is deferred. The durable position stays behind it, and must stay within the feed.
-const DEFERRAL_MAX: Duration = Duration::from_secs(3_600);
+use super::tokens::{CONVERSATION_BYTES_MAX, TENANT_BYTES_MAX, Tokens};
+
+/// How long an open conversation must be unchanged to become due.
+const QUIET: Duration = Duration::from_secs(600);
+/// The longest that a change is deferred. A restart reads the feed again for this period.
+const DEFERRAL_MAX: Duration = Duration::from_secs(1_800);
+/// The number of deferred conversations above which the oldest become due.
+const DEFERRED_MAX: usize = 100_000;
+/// The longest that due work waits for more.
+const GATHER_TIME: Duration = Duration::from_secs(10);
+/// The number of due documents that are written without waiting for more.
+const GATHER_MAX: usize = 1_000;
 
 /// A position in the feed for each kind of query. Every change up to a position is, or must be, visible to that kind.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Coverage {
-    /// For conversation queries that new messages cannot affect.
+    /// For queries of closed conversations.
+    pub closed: u64,
+    /// For all conversation queries that new messages cannot affect. It has every new or reassigned chat indexed.
     pub metadata: u64,
-    /// For all conversation queries.
-    pub text: u64,
     /// For contact queries.
     pub contacts: u64,
 }
 
 impl Coverage {
     pub(super) fn includes(self, other: Self) -> bool {
-        self.metadata >= other.metadata && self.text >= other.text && self.contacts >= other.contacts
+        self.closed >= other.closed && self.metadata >= other.metadata && self.contacts >= other.contacts
     }
 
     pub(super) fn union(self, other: Self) -> Self {
         Self {
+            closed: self.closed.max(other.closed),
             metadata: self.metadata.max(other.metadata),
-            text: self.text.max(other.text),
             contacts: self.contacts.max(other.contacts),
         }
     }
@@ -39,26 +51,39 @@ impl Coverage {
 /// How a conversation differs from its document.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Difference {
-    /// Only in its transcript.
+    /// Only in its text.
     Text,
-    /// In something that can be filtered by.
+    /// In something that can be filtered by, or it has no document.
     Metadata,
-    /// In a way that is never deferred: it is closed, erased or redacted.
+    /// In a way that is not deferred: it is closed, erased or redacted, or its document is unknown.
     Final,
 }
 
+/// What the index holds about an open conversation.
+#[derive(Debug, Default)]
+pub(super) struct Known {
+    /// A hash of its part in the document of its contact, which is written or pending.
+    pub contact: Option<u64>,
+    /// The view from which its document was built, or `None` if it has none.
+    pub document: Option<Box<ConversationView>>,
+}
+
 /// A conversation that has changed since it was indexed.
-#[derive(Clone, Debug)]
+#[derive(Debug)]
 pub(super) struct DirtyConversation {
     /// The number of the first feed event that is not indexed.
     pub first: u64,
+    /// The number of the first event since `difference` was determined.
+    pub unchecked: Option<u64>,
+    /// The number of the event from which the conversation is due, or `None` while it is deferred.
+    pub due: Option<u64>,
     pub difference: Difference,
-    /// Whether there were events since `difference` was determined.
-    pub is_unchecked: bool,
     /// Whether text was erased or redacted.
     pub erases: bool,
-    /// The length of the transcript.
-    pub entries: Seq,
+    /// The last transcript entry that an event has reported.
+    pub last_seq: Seq,
+    /// `None` if they were dropped. Any text may then match.
+    pub tokens: Option<Tokens>,
     /// When to try again, if the conversation could not be read.
     pub retry_at: Option<Instant>,
     first_seen: Instant,
@@ -66,24 +91,42 @@ pub(super) struct DirtyConversation {
 }
 
 impl DirtyConversation {
-    /// Returns whether to index the conversation although no query needs it.
-    fn is_due(&self, now: Instant) -> bool {
-        let delay = |base_ms: u64, per_entry_ms: u64| {
-            Duration::from_millis(base_ms + per_entry_ms.saturating_mul(self.entries)).min(DEFERRAL_MAX)
+    /// Stops deferring the conversation because of feed event `number`.
+    pub(super) fn make_final(&mut self, number: u64) {
+        (self.difference, self.tokens) = (Difference::Final, None);
+        self.due = Some(self.due.map_or(number, |due| due.min(number)));
+    }
+
+    /// Changes the tokens, and drops them if `change` returns `false` or they exceed a limit. `total` is the size of
+    /// the tenant's tokens.
+    pub(super) fn update_tokens(&mut self, total: &mut usize, change: impl FnOnce(&mut Tokens) -> bool) {
+        let Some(mut tokens) = self.tokens.take() else {
+            return;
         };
-        match self.difference {
-            Difference::Final => true,
-            Difference::Metadata => now >= self.first_seen + delay(2_000, 10),
-            Difference::Text => {
-                now >= self.last_seen + delay(10_000, 10) || now >= self.first_seen + delay(30_000, 100)
-            }
+        *total = total.saturating_sub(tokens.bytes());
+        if change(&mut tokens) && tokens.bytes() <= CONVERSATION_BYTES_MAX.min(TENANT_BYTES_MAX.saturating_sub(*total))
+        {
+            *total += tokens.bytes();
+            self.tokens = Some(tokens);
         }
     }
 
-    fn is_wanted(&self, wanted: Coverage) -> bool {
-        // A contact's document follows from the metadata of its conversations.
-        let for_metadata = wanted.metadata.max(wanted.contacts);
-        self.first <= wanted.text || (self.difference != Difference::Text && self.first <= for_metadata)
+    fn deferred_until(&self) -> Instant {
+        (self.last_seen + QUIET).min(self.first_seen + DEFERRAL_MAX)
+    }
+
+    /// Returns the first event that each kind of query misses, for `closed` and for `metadata`.
+    fn missed(&self) -> [Option<u64>; 2] {
+        match self.difference {
+            _ if self.retry_at.is_some() => [None, None],
+            Difference::Text => [None, None],
+            Difference::Metadata => [None, Some(self.first)],
+            Difference::Final => [self.due, Some(self.first)],
+        }
+    }
+
+    fn is_ready(&self, now: Instant) -> bool {
+        self.retry_at.map_or(self.due.is_some(), |at| now >= at)
     }
 }
 
@@ -96,6 +139,12 @@ pub(super) struct DirtyContact {
     pub retry_at: Option<Instant>,
 }
 
+impl DirtyContact {
+    fn is_ready(&self, now: Instant) -> bool {
+        self.retry_at.is_none_or(|at| now >= at)
+    }
+}
+
 /// The conversations and contacts whose documents are outdated.
 #[derive(Default)]
 pub(super) struct Pending {
@@ -103,6 +152,12 @@ pub(super) struct Pending {
     pub read: u64,
     pub conversations: HashMap<ConversationId, DirtyConversation>,
     pub contacts: HashMap<CustomerId, DirtyContact>,
+    /// The open conversations whose documents are known.
+    pub known: HashMap<ConversationId, Known>,
+    /// The size of all tokens. It can be too high between calls of [`Self::schedule`].
+    pub token_bytes: usize,
+    /// When the due work must be written, or `None` if there is none.
+    write_at: Option<Instant>,
 }
 
 impl Pending {
@@ -110,21 +165,28 @@ impl Pending {
         self.conversations.len() + self.contacts.len()
     }
 
-    /// Records that feed event `number` changed a conversation.
-    pub(super) fn add_conversation(&mut self, id: ConversationId, number: u64, now: Instant) -> &mut DirtyConversation {
-        let dirty = self.conversations.entry(id).or_insert(DirtyConversation {
+    /// Records that feed event `number` changed a conversation. Also returns [`Self::token_bytes`].
+    pub(super) fn add_conversation(
+        &mut self,
+        id: ConversationId,
+        number: u64,
+        now: Instant,
+    ) -> (&mut DirtyConversation, &mut usize) {
+        let dirty = self.conversations.entry(id).or_insert_with(|| DirtyConversation {
             first: number,
+            unchecked: None,
+            due: None,
             difference: Difference::Text,
-            is_unchecked: true,
             erases: false,
-            entries: 0,
+            last_seq: 0,
+            tokens: self.known.contains_key(&id).then(Tokens::default),
             retry_at: None,
             first_seen: now,
             last_seen: now,
         });
-        dirty.last_seen = now;
-        (dirty.is_unchecked, dirty.retry_at) = (true, None);
-        dirty
+        dirty.unchecked.get_or_insert(number);
+        (dirty.last_seen, dirty.retry_at) = (now, None);
+        (dirty, &mut self.token_bytes)
     }
 
     /// Records that feed event `number` changed a contact.
@@ -136,26 +198,75 @@ impl Pending {
         dirty.first = dirty.first.min(number);
     }
 
-    /// Returns the conversations to index now: first those that a query waits for, and the oldest changes first.
-    pub(super) fn due_conversations(&self, wanted: Coverage, now: Instant) -> Vec<ConversationId> {
-        let is_due = |dirty: &DirtyConversation| match dirty.retry_at {
-            Some(retry_at) => now >= retry_at,
-            None => dirty.is_wanted(wanted) || dirty.is_due(now),
+    /// Ends the deferrals that are over, and decides when to write. Returns when there is work again without a new event.
+    pub(super) fn schedule(&mut self, now: Instant) -> Option<Instant> {
+        let mut oldest = 0;
+        if self.conversations.len() > DEFERRED_MAX {
+            let mut firsts: Vec<u64> = self.conversations.values().map(|dirty| dirty.first).collect();
+            let excess = firsts.len() - DEFERRED_MAX;
+            oldest = *firsts.select_nth_unstable(excess - 1).1;
+        }
+        let (mut ready, mut is_urgent, mut token_bytes) = (0, false, 0);
+        let mut next = self.contacts.values().filter_map(|dirty| dirty.retry_at).min();
+        for dirty in self.conversations.values_mut() {
+            if dirty.first <= oldest || now >= dirty.deferred_until() {
+                dirty.due.get_or_insert(self.read + 1);
+            }
+            token_bytes += dirty.tokens.as_ref().map_or(0, Tokens::bytes);
+            if dirty.is_ready(now) {
+                ready += 1;
+                is_urgent |= dirty.erases || dirty.retry_at.is_some();
+            } else {
+                let at = dirty.retry_at.unwrap_or_else(|| dirty.deferred_until());
+                next = Some(next.map_or(at, |next| next.min(at)));
+            }
+        }
+        ready += self.contacts.values().filter(|dirty| dirty.is_ready(now)).count();
+        let latest = match is_urgent || ready >= GATHER_MAX {
+            true => now,
+            false => now + GATHER_TIME,
         };
-        let due = self.conversations.iter().filter(|(_, dirty)| is_due(dirty));
-        let mut due: Vec<_> = due
-            .map(|(id, dirty)| (!dirty.is_wanted(wanted), dirty.first, *id))
-            .collect();
-        due.sort_unstable();
-        due.into_iter().map(|(.., id)| id).collect()
+        self.write_at = (ready > 0).then(|| self.write_at.map_or(latest, |at| at.min(latest)));
+        self.token_bytes = token_bytes;
+        next.into_iter().chain(self.write_at).min()
+    }
+
+    /// Returns whether the due work has waited long enough.
+    pub(super) fn is_overdue(&self, now: Instant) -> bool {
+        self.write_at.is_some_and(|at| now >= at)
+    }
+
+    /// Returns the conversations that `wanted` requires, with the oldest changes first.
+    pub(super) fn wanted_conversations(&self, wanted: Coverage) -> Vec<ConversationId> {
+        // The contact of a final conversation is only determined with its document.
+        let positions = [wanted.closed.max(wanted.contacts), wanted.metadata];
+        self.oldest_first(|dirty| {
+            let mut missed = dirty.missed().into_iter().zip(positions);
+            missed.any(|(missed, wanted)| missed.is_some_and(|number| number <= wanted))
+        })
+    }
+
+    /// Returns whether `wanted` requires a contact.
+    pub(super) fn has_wanted_contact(&self, wanted: Coverage) -> bool {
+        let mut all = self.contacts.values();
+        all.any(|dirty| dirty.retry_at.is_none() && dirty.first <= wanted.contacts)
+    }
+
+    /// Returns the conversations that are due, with the oldest changes first.
+    pub(super) fn due_conversations(&self, now: Instant) -> Vec<ConversationId> {
+        self.oldest_first(|dirty| dirty.is_ready(now))
+    }
+
+    fn oldest_first(&self, is_selected: impl Fn(&DirtyConversation) -> bool) -> Vec<ConversationId> {
+        let selected = self.conversations.iter().filter(|(_, dirty)| is_selected(dirty));
+        let mut selected: Vec<_> = selected.map(|(id, dirty)| (dirty.first, *id)).collect();
+        selected.sort_unstable();
+        selected.into_iter().map(|(_, id)| id).collect()
     }
 
     /// Returns the contacts to index now, with the oldest changes first.
     pub(super) fn due_contacts(&self, now: Instant) -> Vec<CustomerId> {
-        let all = self.contacts.iter();
-        let mut due: Vec<_> = all
-            .filter(|(_, dirty)| dirty.retry_at.is_none_or(|at| now >= at))
-            .collect();
+        let mut due: Vec<_> = self.contacts.iter().filter(|(_, dirty)| dirty.is_ready(now)).collect();
         due.sort_unstable_by_key(|(_, dirty)| dirty.first);
         due.into_iter().map(|(customer, _)| customer.clone()).collect()
     }
@@ -163,90 +274,142 @@ impl Pending {
     /// Returns the feed position before the first selected change.
     fn before(
         &self,
-        conversation: impl Fn(&DirtyConversation) -> bool,
+        conversation: impl Fn(&DirtyConversation) -> Option<u64>,
         contact: impl Fn(&DirtyContact) -> bool,
     ) -> u64 {
-        let conversations = self.conversations.values().filter(|dirty| conversation(dirty));
         let contacts = self.contacts.values().filter(|dirty| contact(dirty));
-        let firsts = conversations
-            .map(|dirty| dirty.first)
-            .chain(contacts.map(|dirty| dirty.first));
-        firsts.min().map_or(self.read, |first| first - 1)
+        let numbers = self.conversations.values().filter_map(conversation);
+        let first = numbers.chain(contacts.map(|dirty| dirty.first)).min();
+        first.map_or(self.read, |first| first - 1)
     }
 
     /// Returns the position from which a restart must resume.
     pub(super) fn durable(&self) -> u64 {
-        self.before(|_| true, |_| true)
+        self.before(|dirty| Some(dirty.first), |_| true)
     }
 
-    /// Returns the position up to which everything is indexed or deliberately deferred.
+    /// Returns the position up to which only conversations are outdated that are still open or have a later event.
+    pub(super) fn settled(&self) -> u64 {
+        self.before(|dirty| dirty.due, |_| true)
+    }
+
+    /// Returns the position up to which everything is indexed or deliberately delayed.
     pub(super) fn on_schedule(&self, now: Instant) -> u64 {
-        self.before(|dirty| dirty.retry_at.is_some() || dirty.is_due(now), |_| true)
+        let is_overdue = self.is_overdue(now);
+        let late = |dirty: &DirtyConversation| match dirty.retry_at {
+            Some(_) => dirty.due.or(Some(dirty.first)),
+            None => dirty.due.filter(|_| is_overdue),
+        };
+        self.before(late, |dirty| is_overdue || dirty.retry_at.is_some())
     }
 
     /// Returns the positions that queries can rely on. They do not wait for data that cannot be read.
     pub(super) fn coverage(&self) -> Coverage {
-        let has_metadata = |dirty: &DirtyConversation| dirty.retry_at.is_none() && dirty.difference != Difference::Text;
+        let closed = self.before(|dirty| dirty.missed()[0], |_| false);
         Coverage {
-            metadata: self.before(has_metadata, |_| false),
-            text: self.before(|dirty| dirty.retry_at.is_none(), |_| false),
-            contacts: self.before(has_metadata, |dirty| dirty.retry_at.is_none()),
+            closed,
+            metadata: self.before(|dirty| dirty.missed()[1], |_| false),
+            contacts: closed.min(self.before(|_| None, |dirty| dirty.retry_at.is_none())),
         }
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use routing::command::{Author, Body};
+    use routing::event::{Entry, EntryKind};
+
     use super::*;
 
-    const BUSY: ConversationId = ConversationId(1);
+    const CHAT: ConversationId = ConversationId(1);
 
-    /// Returns the changes of a conversation with `entries` entries that had a message every second for a minute.
-    fn busy(entries: Seq, start: Instant) -> Pending {
-        let mut pending = Pending::default();
-        for second in 0..=60 {
-            pending.read = 11 + second;
-            let now = start + Duration::from_secs(second);
-            pending.add_conversation(BUSY, 11 + second, now).entries = entries;
+    /// Records feed event `number` for a conversation that has no document.
+    fn change(pending: &mut Pending, id: ConversationId, number: u64, now: Instant) -> &mut DirtyConversation {
+        pending.read = number;
+        pending.known.entry(id).or_default();
+        pending.add_conversation(id, number, now).0
+    }
+
+    #[test]
+    fn open_conversation_is_due_when_quiet_or_deferred_for_too_long() {
+        let (start, mut pending) = (Instant::now(), Pending::default());
+        change(&mut pending, CHAT, 11, start);
+        assert_eq!(pending.schedule(start), Some(start + QUIET));
+        for minute in 1..=30 {
+            let now = start + Duration::from_secs(60 * minute);
+            change(&mut pending, CHAT, 11 + minute, now);
+            pending.schedule(now);
+            assert_eq!(pending.due_conversations(now).len(), usize::from(minute == 30));
         }
-        pending
     }
 
     #[test]
-    fn larger_conversations_are_deferred_for_longer() {
-        let (start, nothing) = (Instant::now(), Coverage::default());
-        let now = start + Duration::from_secs(60);
-        assert_eq!(busy(100, start).due_conversations(nothing, now), [BUSY]);
-        assert!(busy(1_000, start).due_conversations(nothing, now).is_empty());
-        let after_silence = now + Duration::from_secs(20);
-        assert_eq!(busy(1_000, start).due_conversations(nothing, after_silence), [BUSY]);
-    }
+    fn deferred_conversation_holds_back_only_the_durable_position() {
+        let (now, mut pending) = (Instant::now(), Pending::default());
+        change(&mut pending, CHAT, 11, now);
+        change(&mut pending, CHAT, 71, now);
+        pending.schedule(now);
+        let positions = |pending: &Pending| (pending.durable(), pending.settled(), pending.coverage().closed);
+        assert_eq!(positions(&pending), (10, 71, 71));
 
-    #[test]
-    fn deferred_text_holds_back_the_durable_position_and_only_text_queries() {
-        let start = Instant::now();
-        let mut pending = busy(1_000, start);
-        assert_eq!((pending.durable(), pending.on_schedule(start)), (10, 71));
-        let list = Coverage {
-            metadata: 71,
+        change(&mut pending, CHAT, 72, now).make_final(72);
+        assert_eq!(pending.schedule(now), Some(now + GATHER_TIME));
+        assert_eq!(positions(&pending), (10, 71, 71));
+        assert_eq!([now, now + GATHER_TIME].map(|at| pending.on_schedule(at)), [72, 71]);
+        let wanted = |closed| Coverage {
+            closed,
             ..Coverage::default()
         };
-        let search = Coverage { text: 71, ..list };
-        assert!(pending.coverage().includes(list) && !pending.coverage().includes(search));
-        assert!(pending.due_conversations(list, start).is_empty());
-        assert_eq!(pending.due_conversations(search, start), [BUSY]);
-
-        pending.conversations.get_mut(&BUSY).unwrap().difference = Difference::Metadata;
-        assert!(!pending.coverage().includes(list));
-        assert_eq!(pending.due_conversations(list, start), [BUSY]);
+        assert!(pending.wanted_conversations(wanted(71)).is_empty());
+        assert_eq!(pending.wanted_conversations(wanted(72)), [CHAT]);
     }
 
     #[test]
     fn unreadable_conversation_counts_as_lag_but_blocks_no_query() {
-        let start = Instant::now();
-        let mut pending = busy(1, start);
-        pending.conversations.get_mut(&BUSY).unwrap().retry_at = Some(start + Duration::from_secs(100));
-        assert_eq!((pending.durable(), pending.on_schedule(start)), (10, 10));
-        assert_eq!(pending.coverage().text, 71);
+        let (now, mut pending) = (Instant::now(), Pending::default());
+        let dirty = change(&mut pending, CHAT, 11, now);
+        dirty.make_final(11);
+        dirty.retry_at = Some(now + Duration::from_secs(100));
+        assert_eq!((pending.durable(), pending.on_schedule(now)), (10, 10));
+        assert_eq!(pending.coverage().closed, 11);
+    }
+
+    #[test]
+    fn oldest_conversations_are_due_when_too_many_are_deferred() {
+        let (now, mut pending) = (Instant::now(), Pending::default());
+        for number in 1..=DEFERRED_MAX as u64 + 2 {
+            change(&mut pending, ConversationId(number.into()), number, now);
+        }
+        pending.schedule(now);
+        assert_eq!(pending.due_conversations(now), [1, 2].map(ConversationId));
+    }
+
+    #[test]
+    fn tokens_are_dropped_at_their_limits() {
+        for (others, words, is_kept) in [
+            (0, 100, true),
+            (0, CONVERSATION_BYTES_MAX / 5 + 1, false),
+            (TENANT_BYTES_MAX - 100, 100, false),
+        ] {
+            let body = Body {
+                media_type: "text/plain".to_owned(),
+                text: "word ".repeat(words),
+            };
+            let author = Author::Customer;
+            let entry = Entry {
+                conversation: CHAT,
+                seq: 1,
+                prev_for_customer: 0,
+                at_ms: 0,
+                kind: EntryKind::Message { author, body },
+            };
+            let (mut pending, mut total) = (Pending::default(), others);
+            let dirty = change(&mut pending, CHAT, 1, Instant::now());
+            dirty.update_tokens(&mut total, |tokens| {
+                tokens.add_next(&entry);
+                true
+            });
+            assert_eq!((dirty.tokens.is_some(), total > others), (is_kept, is_kept));
+        }
     }
 }

@@ -2,7 +2,8 @@
 
 use std::borrow::Cow;
 
-use routing::event::ConversationView;
+use routing::event::{ConversationView, Phase};
+use routing::state::OpenGroup;
 use search::Filter;
 
 use crate::query::is_visible_to_queue;
@@ -47,6 +48,24 @@ pub(super) fn values<'a>(view: &'a ConversationView, name: &str) -> impl Iterato
     single
         .into_iter()
         .chain(mentioned.map(|agent| agent.to_string().into()))
+}
+
+/// Returns whether the conversations of a group have this value of a property, or `None` if they can differ.
+pub(super) fn of_group(group: &OpenGroup, name: &str, value: &str) -> Option<bool> {
+    let flag = |is_set: bool| if is_set { "true" } else { "false" };
+    let common = match name {
+        MENTIONED if !group.has_other_agents => return Some(false),
+        QUARANTINE => flag(group.is_quarantined),
+        SLA_AT_RISK => flag(group.is_sla_at_risk),
+        SPAM => flag(group.is_spam),
+        STATUS => group.status.as_str(),
+        TEAM => group.team.as_deref().unwrap_or_default(),
+        VISIBLE_TO_QUEUE => {
+            flag(matches!(group.phase, Phase::Waiting | Phase::Scheduled) || !(group.is_live || group.is_assigned))
+        }
+        _ => return None,
+    };
+    Some(common == value)
 }
 
 /// Returns all of a conversation's properties, as (name, value).

@@ -9,7 +9,6 @@ use routing::ids::{ConversationId, Millis};
 use routing::platform::keys::CustomerNumber;
 use runtime::clock;
 use runtime::error::EngineError;
-use search::Change;
 use serde::{Deserialize, Serialize};
 
 use super::batch::Batch;
@@ -78,7 +77,7 @@ fn timestamp(id: ConversationId) -> Millis {
 
 fn add_conversation(replica: &Replica<'_>, id: ConversationId, batch: &mut Batch) -> Result<(), EngineError> {
     if let Some(view) = replica.conversation(id)? {
-        batch.push(Change::Conversation(documents::conversation(replica, &view)?));
+        batch.push_conversation(documents::conversation(replica, &view)?);
     }
     Ok(())
 }

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use cluster::codec;
 use parking_lot::Mutex;
@@ -12,15 +13,19 @@ use runtime::error::EngineError;
 use runtime::limits::REPORT_LINES_MAX;
 use search::{Direction, Filter, SearchIndex, Sort, SortKey, TimeField};
 
-use super::indexer::Indexer;
+use super::indexer::{Indexer, WAIT_MAX};
 use super::paging::{index_query, is_incomplete, page_info, query_error};
 use super::pending::Coverage;
+use super::probe::Probe;
 use super::source::ReplicaSource;
 use super::writer::TenantIndex;
 use super::{filter, hits};
 use crate::measures::{Context, Facts, Measure, MeasureConversations, Measurements, Selection, Tally};
 use crate::query::{ListMeasured, MeasuredPage, Replica, ReportConversation, ReportListOrder};
 use crate::reports::within;
+
+/// How long a report waits for its open conversations to be indexed. That can be all of the tenant's.
+const REPORT_WAIT_MAX: Duration = Duration::from_secs(30);
 
 /// A tenant's index, once it is current.
 pub(super) struct Scanner<'a> {
@@ -81,20 +86,19 @@ struct Match {
 }
 
 impl Indexer {
-    /// Waits until the index covers the events up to the feed position `feed`.
+    /// Waits until the index has the conversations that match a filter as of a feed position. With `None`, it may be
+    /// behind.
     pub(super) async fn scanner(
         &self,
         source: &impl ReplicaSource,
         tenant: TenantId,
-        feed: u64,
+        current: Option<(Filter, u64)>,
     ) -> Result<Scanner<'_>, EngineError> {
-        // A message can be a first response, so deferred text matters too.
-        let wanted = Coverage {
-            metadata: feed,
-            text: feed,
-            contacts: 0,
-        };
-        let (index, state) = self.wait_for(source, tenant, wanted).await?;
+        let probe =
+            current.map(|(filter, feed)| Probe::new(feed, &index_query("", filter, Sort::default(), (None, 1))));
+        let wait_max = if probe.is_some() { REPORT_WAIT_MAX } else { WAIT_MAX };
+        let ready = self.wait_for_probe(source, tenant, Coverage::default(), probe, wait_max);
+        let (index, state) = ready.await?;
         let was_incomplete = is_incomplete(&state, |progress| progress.lacks_conversations);
         Ok(Scanner {
             index,
@@ -124,11 +128,13 @@ impl Indexer {
             (tenant.feed().1, context)
         };
         let (feed, mut context) = source.read(tenant, move |replica| replica.with_tenant(read)).await?;
-        let scanner = self.scanner(source, tenant, feed).await?;
-        if measures.iter().any(|measure| measure.metric.depends_on_repeats()) {
-            // A repeat contact counts in whichever queue it arrives.
-            let until_ms = context.selection.until_ms.saturating_add(context.repeat_window_ms);
-            let later = between(TimeField::Started, context.selection.from_ms, until_ms);
+        // A repeat contact counts in whichever queue it arrives.
+        let until_ms = context.selection.until_ms.saturating_add(context.repeat_window_ms);
+        let has_repeats = measures.iter().any(|measure| measure.metric.depends_on_repeats());
+        let later = has_repeats.then(|| between(TimeField::Started, context.selection.from_ms, until_ms));
+        let scanned = Filter::Or(later.iter().cloned().chain([candidates(&context.selection)]).collect());
+        let scanner = self.scanner(source, tenant, Some((scanned, feed))).await?;
+        if let Some(later) = later {
             let add =
                 |starts: &mut Vec<(u64, Millis)>, facts: &Facts| starts.push((facts.contact, facts.started_at_ms));
             let mut starts = scanner.fold(&later, Vec::new(), add).await?;

@@ -5,6 +5,7 @@ use routing::ids::TenantId;
 use runtime::error::EngineError;
 
 use crate::query::Replica;
+use crate::store::applied_events::EventFeed;
 
 /// The local replicas of a node, or of a test double.
 pub trait ReplicaSource: Send + Sync {
@@ -19,6 +20,11 @@ pub trait ReplicaSource: Send + Sync {
     where
         T: Send + 'static,
         F: FnOnce(&Replica<'_>) -> Result<T, EngineError> + Send + 'static;
+
+    /// Returns the events that the tenant's local replica applies. Without them, the indexer reads the feed's rows.
+    fn events(&self, _tenant: TenantId) -> Option<EventFeed> {
+        None
+    }
 
     /// Waits until the tenant's local replica has applied everything that was committed before this call.
     ///

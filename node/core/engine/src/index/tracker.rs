@@ -1,24 +1,26 @@
 //! Turns a tenant's feed into batches of changes for the index. It reads the replica and does no other I/O.
 
-use std::sync::Weak;
-use std::time::{Duration, Instant};
+use std::sync::{Arc, Weak};
+use std::time::Duration;
 
-use foldhash::HashMap;
-use routing::event::Phase;
 use routing::event::feed::FeedItem;
-use routing::ids::{ConversationId, CustomerId};
+use routing::event::{ConversationView, Phase};
+use routing::ids::{ConversationId, CustomerId, TenantId};
 use routing::platform::keys::{CustomerNumber, Keys};
 use runtime::error::EngineError;
 use runtime::metrics;
 use search::{Change, Position};
 use serde::{Deserialize, Serialize};
+use tokio::time::Instant;
 
 use super::batch::Batch;
 use super::documents;
-use super::pending::{Coverage, Difference, Pending};
+use super::pending::{Coverage, Difference, DirtyConversation, Known, Pending};
+use super::probe::Probe;
 use super::rebuild::{Advance, Rebuild};
 use super::retention::Retention;
-use crate::query::{self, Replica};
+use crate::query::{self, FeedChange, Replica};
+use crate::store::applied_events::{EventFeed, EventTail};
 
 /// The number of feed events that are read at a time.
 const FEED_PAGE: usize = 1_024;
@@ -33,10 +35,35 @@ const RETRY_DELAY: Duration = Duration::from_secs(10);
 /// A read that times out delays all queries, so its retry waits for this multiple of the step's duration.
 const RETRY_FACTOR: u32 = 6;
 
-/// Hashes of what the index holds about an open conversation.
-struct Indexed {
-    metadata: u64,
-    contact: u64,
+/// What the waiting queries need from a step.
+#[derive(Clone, Default)]
+pub(super) struct Demand {
+    pub coverage: Coverage,
+    /// A query that gives up drops its probe.
+    pub probes: Vec<Weak<Probe>>,
+    /// Whether to write what is due without waiting for more.
+    pub is_eager: bool,
+}
+
+impl Demand {
+    pub(super) fn is_empty(&self) -> bool {
+        self.coverage == Coverage::default() && self.open_probes().next().is_none()
+    }
+
+    pub(super) fn add(&mut self, other: Self) {
+        self.coverage = self.coverage.union(other.coverage);
+        self.probes.retain(|probe| probe.strong_count() > 0);
+        for probe in other.probes {
+            if !self.probes.iter().any(|known| known.ptr_eq(&probe)) {
+                self.probes.push(probe);
+            }
+        }
+    }
+
+    pub(super) fn open_probes(&self) -> impl Iterator<Item = Arc<Probe>> {
+        let probes = self.probes.iter().filter_map(Weak::upgrade);
+        probes.filter(|probe| !probe.is_met())
+    }
 }
 
 /// The work that was unfinished at a [`Position`].
@@ -47,6 +74,9 @@ struct Indexed {
 struct Unfinished {
     /// The feed event before the first one that is not indexed.
     resume_after: u64,
+    /// See [`Pending::settled`]. Release 1.0 neither writes nor needs it.
+    #[serde(default)]
+    settled: u64,
     rebuild: Option<Rebuild>,
 }
 
@@ -67,6 +97,8 @@ pub(super) struct Step {
     pub batch: Batch,
     pub position: Position,
     pub progress: Progress,
+    /// The probes that need nothing beyond this batch.
+    pub met: Vec<Arc<Probe>>,
     /// Whether more work is due now.
     pub has_more: bool,
 }
@@ -95,7 +127,13 @@ pub(super) struct Tracker {
     seen: u64,
     step_started: Instant,
     pending: Pending,
-    indexed: HashMap<ConversationId, Indexed>,
+    tail: Option<EventTail>,
+    /// The [`Pending::settled`] position of the index when it was opened.
+    settled: u64,
+    /// The feed event after which a new conversation cannot have a document yet. It is set by the first step.
+    unindexed_after: Option<u64>,
+    /// When pending work needs the next step.
+    next_work: Option<Instant>,
     /// The erased contacts among the events that the current step has read.
     erased_contacts: Vec<CustomerNumber>,
     retention: Retention,
@@ -110,14 +148,16 @@ pub(super) struct Tracker {
 
 impl Tracker {
     fn new(seen: u64, read: u64, rebuild: Option<Rebuild>) -> Self {
+        let mut pending = Pending::default();
+        pending.read = read;
         Self {
             seen,
             step_started: Instant::now(),
-            pending: Pending {
-                read,
-                ..Pending::default()
-            },
-            indexed: HashMap::default(),
+            pending,
+            tail: None,
+            settled: 0,
+            unindexed_after: None,
+            next_work: None,
             erased_contacts: Vec::new(),
             retention: Retention::default(),
             rebuild_waits_for: rebuild.is_some().then_some(seen),
@@ -139,17 +179,27 @@ impl Tracker {
             return Some(Self::new(position.feed, position.feed, None));
         };
         let unfinished: Unfinished = serde_json::from_str(encoded).ok()?;
-        Some(Self::new(position.feed, unfinished.resume_after, unfinished.rebuild))
+        Some(Self {
+            settled: unfinished.settled,
+            ..Self::new(position.feed, unfinished.resume_after, unfinished.rebuild)
+        })
     }
 
-    /// Returns whether there is nothing to do for a tenant with this latest feed event and these keys.
-    pub(super) fn is_idle(&self, feed: u64, keys: &Weak<Keys>) -> bool {
+    /// Takes new events from `events` instead of the feed's rows. They change when the tenant moves to another shard.
+    pub(super) fn follow(&mut self, events: &EventFeed, tenant: TenantId) {
+        if !self.tail.as_ref().is_some_and(|tail| events.has_tail(tail)) {
+            self.tail = Some(events.tail(tenant));
+        }
+    }
+
+    /// Returns whether there is nothing to do now for a tenant with this latest feed event and these keys.
+    pub(super) fn is_idle(&self, feed: u64, keys: &Weak<Keys>, now: Instant) -> bool {
         let is_current = self.pending.read == feed && self.retention.has_seen(keys);
-        is_current && self.pending.count() == 0 && self.rebuild.is_none()
+        is_current && self.next_work.is_none_or(|at| now < at) && self.rebuild.is_none()
     }
 
-    /// Reads new feed events, and builds the documents that are due or that `wanted` requires.
-    pub(super) fn prepare(&mut self, replica: &Replica<'_>, wanted: Coverage) -> Result<Prepared, EngineError> {
+    /// Reads new feed events, and builds the documents that are due or that `demand` requires.
+    pub(super) fn prepare(&mut self, replica: &Replica<'_>, demand: &Demand) -> Result<Prepared, EngineError> {
         // With keys from before an erasure or redaction, its event would index the old text again, and for good.
         let ((first, last), has_current_keys) = replica.with_tenant(|tenant| {
             let keys: &Keys = tenant.keys();
@@ -162,6 +212,7 @@ impl Tracker {
             return Ok(Prepared::Ahead);
         }
         self.seen = last;
+        self.unindexed_after.get_or_insert(last);
         let (now, read_before) = (Instant::now(), self.pending.read);
         self.step_started = now;
         if read_before + 1 < first || !self.read_feed(replica, last, now)? {
@@ -177,11 +228,9 @@ impl Tracker {
         }
 
         let mut batch = Batch::new();
-        self.add_conversations(replica, wanted, now, &mut batch);
-        let mut has_more = batch.next_turn() || (self.pending.read > read_before && self.pending.read < last);
-        self.add_contacts(replica, now, &mut batch);
-        has_more |= batch.next_turn();
-        self.continue_rebuild(replica, now, &mut batch);
+        let (met, is_cut_short) = self.add_pending(replica, demand, now, &mut batch)?;
+        let mut has_more = is_cut_short || (self.pending.read > read_before && self.pending.read < last);
+        self.continue_rebuild(replica, now, &mut batch)?;
         has_more |= batch.is_full();
         for number in self.erased_contacts.drain(..) {
             batch.erases = true;
@@ -191,8 +240,10 @@ impl Tracker {
             let collected = self.retention.collect(replica, &mut batch);
             self.retention_retry_at = collected.err().map(|error| self.failed(&error));
         }
+        self.next_work = self.pending.schedule(now);
         Ok(Prepared::Step(Step {
             batch,
+            met,
             position: self.position()?,
             progress: self.progress(now),
             has_more,
@@ -202,6 +253,7 @@ impl Tracker {
     fn position(&self) -> Result<Position, EngineError> {
         let unfinished = Unfinished {
             resume_after: self.pending.durable(),
+            settled: self.pending.settled().max(self.settled),
             rebuild: self.rebuild.clone(),
         };
         let is_needed = unfinished.resume_after < self.seen || unfinished.rebuild.is_some();
@@ -248,60 +300,154 @@ impl Tracker {
                 break;
             }
             // The rows can be behind the state for a moment.
-            let events = replica.stored_events(self.pending.read, last, FEED_PAGE)?;
-            if events.is_empty() {
+            let changes = replica.feed_changes(self.tail.as_ref(), (self.pending.read, last), FEED_PAGE)?;
+            if changes.is_empty() {
                 break;
             }
-            for event in events {
-                if event.number != self.pending.read + 1 {
+            for change in changes {
+                if change.number != self.pending.read + 1 {
                     return Ok(false);
                 }
-                self.pending.read = event.number;
-                if let Some(id) = event.item.conversation() {
-                    let dirty = self.pending.add_conversation(id, event.number, now);
-                    dirty.erases |= matches!(event.item, FeedItem::Erased { .. } | FeedItem::Redacted { .. });
-                }
-                if let FeedItem::CustomerErased { number } = event.item {
-                    self.erased_contacts.push(number);
-                }
-                if let Some(contact) = event.contact {
-                    let customers = replica.related_customers(contact)?;
-                    if event.is_merge {
-                        for id in replica.latest_conversations(&customers, MERGED_HISTORY_MAX)? {
-                            self.pending.add_conversation(id, event.number, now);
-                        }
-                    }
-                    for customer in customers {
-                        self.pending.add_contact(customer, event.number);
-                    }
+                self.pending.read = change.number;
+                if change.number > self.settled {
+                    self.note(replica, &change, now)?;
+                } else if let Some(id) = change.item.conversation()
+                    && replica.with_tenant(|tenant| tenant.last_seq(id))?.is_some()
+                {
+                    // Otherwise one long chat would have a restart index everything again that closed during it.
+                    self.pending.add_conversation(id, change.number, now);
                 }
             }
+        }
+        // The last page may have come from rows that the tail has too.
+        if let Some(tail) = &self.tail {
+            tail.advance(self.pending.read);
         }
         Ok(true)
     }
 
-    /// Determines how each conversation with new events differs from its document, without reading its transcript.
-    fn compare(&mut self, replica: &Replica<'_>) -> Result<(), EngineError> {
-        let all = self.pending.conversations.iter_mut();
-        for (id, dirty) in all.filter(|(_, dirty)| dirty.is_unchecked) {
-            let view = replica.with_tenant(|tenant| tenant.conversation(*id))?;
-            let difference = match view.filter(|view| view.phase != Phase::Closed && !dirty.erases) {
-                Some(view) => {
-                    dirty.entries = view.last_seq;
-                    match self.indexed.get(id) {
-                        Some(indexed) if indexed.metadata == documents::metadata_hash(&view) => Difference::Text,
-                        _ => Difference::Metadata,
-                    }
+    fn note(&mut self, replica: &Replica<'_>, change: &FeedChange, now: Instant) -> Result<(), EngineError> {
+        let number = change.number;
+        if let Some(id) = change.item.conversation() {
+            let is_new = matches!(change.item, FeedItem::Started { .. });
+            if is_new && self.unindexed_after.is_some_and(|after| number > after) {
+                self.pending.known.entry(id).or_default();
+            }
+            let (dirty, token_bytes) = self.pending.add_conversation(id, number, now);
+            match change.item {
+                FeedItem::Entry { seq, .. } => dirty.last_seq = seq,
+                FeedItem::Erased { .. } | FeedItem::Redacted { .. } => {
+                    dirty.erases = true;
+                    dirty.make_final(number);
                 }
-                None => Difference::Final,
-            };
-            (dirty.difference, dirty.is_unchecked) = (dirty.difference.max(difference), false);
+                _ => {}
+            }
+            if let Some(entry) = change.entry() {
+                dirty.update_tokens(token_bytes, |tokens| {
+                    tokens.add_next(entry);
+                    true
+                });
+            }
+            if dirty.erases {
+                self.pending.known.remove(&id);
+            }
+        }
+        if let FeedItem::CustomerErased { number } = change.item {
+            self.erased_contacts.push(number);
+        }
+        if let Some(contact) = change.contact {
+            let customers = replica.related_customers(contact)?;
+            if change.merge.is_some() {
+                for id in replica.latest_conversations(&customers, MERGED_HISTORY_MAX)? {
+                    self.pending.add_conversation(id, number, now);
+                }
+            }
+            for customer in customers {
+                self.pending.add_contact(customer, number);
+            }
         }
         Ok(())
     }
 
-    fn add_conversations(&mut self, replica: &Replica<'_>, wanted: Coverage, now: Instant, batch: &mut Batch) {
-        for id in self.pending.due_conversations(wanted, now) {
+    /// Determines how each conversation with new events differs from its document.
+    fn compare(&mut self, replica: &Replica<'_>) -> Result<(), EngineError> {
+        let (pending, mut contacts) = (&mut self.pending, Vec::new());
+        for (id, dirty) in &mut pending.conversations {
+            let Some(number) = dirty.unchecked.take() else {
+                continue;
+            };
+            let view = replica.with_tenant(|tenant| tenant.conversation(*id))?;
+            let open = view.filter(|view| view.phase != Phase::Closed && dirty.difference != Difference::Final);
+            // A search joins contacts through a conversation's current customer, which must be that of its document.
+            let can_wait = |(view, known): &(ConversationView, &mut Known)| {
+                known.document.as_ref().is_none_or(|old| old.customer == view.customer)
+            };
+            let Some((view, known)) = open.zip(pending.known.get_mut(id)).filter(can_wait) else {
+                dirty.make_final(number);
+                continue;
+            };
+            let contact = documents::contact_hash(&view);
+            if known.contact.replace(contact) != Some(contact) {
+                contacts.push((view.customer.clone(), number));
+            }
+            defer(
+                replica,
+                dirty,
+                &view,
+                known.document.as_deref(),
+                &mut pending.token_bytes,
+            );
+        }
+        for (customer, number) in contacts {
+            pending.add_contact(customer, number);
+        }
+        Ok(())
+    }
+
+    /// Adds what `demand` requires. Adds what is due as well, if it is overdue or the index is written anyway. Returns
+    /// the probes that are met, and whether the batch was full before the end.
+    fn add_pending(
+        &mut self,
+        replica: &Replica<'_>,
+        demand: &Demand,
+        now: Instant,
+        batch: &mut Batch,
+    ) -> Result<(Vec<Arc<Probe>>, bool), EngineError> {
+        self.pending.schedule(now);
+        let mut probes = Vec::new();
+        for probe in demand.open_probes().filter(|probe| probe.feed <= self.pending.read) {
+            probes.push((probe.outdated(replica, &self.pending)?, probe));
+        }
+        // A report can need every open conversation, which must not delay a search that needs one.
+        probes.sort_by_key(|(outdated, _)| outdated.len());
+        let mut ids = self.pending.wanted_conversations(demand.coverage);
+        ids.extend(probes.iter().flat_map(|(outdated, _)| outdated));
+        let is_written = demand.is_eager || self.rebuild.is_some() || !self.erased_contacts.is_empty();
+        let is_wanted = !ids.is_empty() || self.pending.has_wanted_contact(demand.coverage);
+        let mut is_cut_short = false;
+        if is_written || is_wanted || self.pending.is_overdue(now) {
+            ids.extend(self.pending.due_conversations(now));
+            batch.next_turn();
+            self.add_conversations(replica, ids, now, batch);
+            is_cut_short = batch.next_turn();
+            // A contact is marked for what the state shows, but is read from rows.
+            replica.wait_for_applied_rows()?;
+            self.add_contacts(replica, now, batch);
+            is_cut_short |= batch.is_full();
+        }
+        batch.next_turn();
+        let is_done = |id| (self.pending.conversations.get(id)).is_none_or(|dirty| dirty.retry_at.is_some());
+        let met = probes.iter().filter(|(outdated, _)| outdated.iter().all(is_done));
+        Ok((met.map(|(_, probe)| Arc::clone(probe)).collect(), is_cut_short))
+    }
+
+    fn add_conversations(&mut self, replica: &Replica<'_>, ids: Vec<ConversationId>, now: Instant, batch: &mut Batch) {
+        for id in ids {
+            // An ID can be listed twice.
+            let dirty = self.pending.conversations.get(&id);
+            if dirty.is_none_or(|dirty| dirty.retry_at.is_some_and(|at| now < at)) {
+                continue;
+            }
             if let Err(error) = self.add_conversation(replica, id, batch) {
                 let retry_at = self.failed(&error);
                 if let Some(dirty) = self.pending.conversations.get_mut(&id) {
@@ -332,18 +478,20 @@ impl Tracker {
             return Ok(());
         };
         batch.erases |= dirty.erases;
-        let before = self.indexed.remove(&id);
+        let before = self.pending.known.remove(&id);
         let Some((view, document)) = view.zip(document) else {
             batch.push(Change::DeleteConversation(id));
             return Ok(());
         };
-        batch.push(Change::Conversation(document));
-        let (metadata, contact) = (documents::metadata_hash(&view), documents::contact_hash(&view));
-        if view.phase != Phase::Closed {
-            self.indexed.insert(id, Indexed { metadata, contact });
-        }
+        batch.push_conversation(document);
+        let contact = Some(documents::contact_hash(&view));
         if before.is_none_or(|before| before.contact != contact) {
-            self.pending.add_contact(view.customer, dirty.first);
+            let number = dirty.due.unwrap_or(self.pending.read + 1);
+            self.pending.add_contact(view.customer.clone(), number);
+        }
+        if view.phase != Phase::Closed {
+            let document = Some(Box::new(view));
+            self.pending.known.insert(id, Known { contact, document });
         }
         Ok(())
     }
@@ -368,9 +516,9 @@ impl Tracker {
         }
     }
 
-    fn continue_rebuild(&mut self, replica: &Replica<'_>, now: Instant, batch: &mut Batch) {
+    fn continue_rebuild(&mut self, replica: &Replica<'_>, now: Instant, batch: &mut Batch) -> Result<(), EngineError> {
         if self.rebuild_waits_for.is_some() || self.rebuild_retry_at.is_some_and(|at| now < at) {
-            return;
+            return Ok(());
         }
         self.rebuild_retry_at = None;
         let start = batch.changes.len();
@@ -388,10 +536,41 @@ impl Tracker {
         }
         for change in &batch.changes[start..] {
             if let Change::Conversation(document) = change {
-                self.indexed.remove(&document.id);
+                self.pending.known.remove(&document.id);
+                if let Some(dirty) = self.pending.conversations.get_mut(&document.id) {
+                    dirty.make_final(self.pending.read + 1);
+                }
             }
         }
+        if batch.changes.len() > start {
+            // The rebuild may have found conversations whose first event is not read yet.
+            self.unindexed_after = Some(replica.with_tenant(|tenant| tenant.feed().1)?);
+        }
+        Ok(())
     }
+}
+
+/// Brings the difference and the tokens of an open conversation up to date. `document` is the view that was indexed.
+fn defer(
+    replica: &Replica<'_>,
+    dirty: &mut DirtyConversation,
+    view: &ConversationView,
+    document: Option<&ConversationView>,
+    token_bytes: &mut usize,
+) {
+    let is_same = |old| documents::metadata_hash(old) == documents::metadata_hash(view);
+    if dirty.difference == Difference::Text && !document.is_some_and(is_same) {
+        dirty.difference = Difference::Metadata;
+    }
+    let last_seq = dirty.last_seq.max(document.map_or(0, |old| old.last_seq));
+    dirty.update_tokens(token_bytes, |tokens| {
+        if let Some(old) = document.filter(|_| !tokens.has_fields()) {
+            tokens.add_fields(old);
+        }
+        tokens.add_fields(view);
+        // After an error, any search has the conversation indexed, which reports the error if it persists.
+        tokens.read(replica, view.conversation, last_seq).is_ok() && tokens.reaches(last_seq)
+    });
 }
 
 /// Returns whether an error concerns only one segment.

@@ -2,7 +2,7 @@
 
 use std::sync::Weak;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use parking_lot::Mutex;
 use routing::ids::TenantId;
@@ -10,12 +10,12 @@ use routing::platform::keys::Keys;
 use routing::state::Tenant;
 use runtime::error::EngineError;
 use runtime::metrics;
-use search::{Position, SearchError, SearchIndex};
+use search::{Change, Position, SearchError, SearchIndex};
 use tokio::sync::watch;
+use tokio::time::Instant;
 
-use super::pending::Coverage;
 use super::source::ReplicaSource;
-use super::tracker::{Prepared, Progress, Step, Tracker};
+use super::tracker::{Demand, Prepared, Progress, Step, Tracker};
 
 /// The interval between steps while no query waits and nothing is overdue. It lets changes gather into batches.
 pub(super) const INTERVAL: Duration = Duration::from_secs(1);
@@ -61,11 +61,21 @@ struct Writer {
     next_step: Option<Instant>,
 }
 
-/// The steps that serve all queries that were waiting when the first of them began.
+/// The steps that serve the waiting queries.
 struct Flush {
-    wanted: Coverage,
-    started: Instant,
+    demand: Demand,
+    started: std::time::Instant,
     has_written: bool,
+}
+
+impl Flush {
+    fn new(demand: Demand) -> Self {
+        Self {
+            demand,
+            started: std::time::Instant::now(),
+            has_written: false,
+        }
+    }
 }
 
 /// One tenant's index on this node.
@@ -73,8 +83,8 @@ pub(super) struct TenantIndex {
     tenant: TenantId,
     writer: tokio::sync::Mutex<Writer>,
     pub status: watch::Sender<Status>,
-    /// What the queries need that arrived since the last flush began.
-    pub wanted: Mutex<Coverage>,
+    /// What the queries need that arrived since the last step of a flush began.
+    pub wanted: Mutex<Demand>,
     /// Set to discard the index and rebuild it.
     pub must_rebuild: AtomicBool,
     /// Set to read the index's position again, because the index may be lost.
@@ -112,17 +122,20 @@ impl TenantIndex {
     ) -> Instant {
         let mut writer = self.writer.lock().await;
         let now = Instant::now();
-        let is_awaited = *self.wanted.lock() != Coverage::default();
-        if is_awaited && writer.flush.is_none() && writer.next_flush.is_none_or(|at| now >= at) {
-            writer.flush = Some(Flush {
-                wanted: std::mem::take(&mut *self.wanted.lock()),
-                started: now,
-                has_written: false,
-            });
-            writer.next_step = None;
+        let is_awaited = !self.wanted.lock().is_empty();
+        if is_awaited && (writer.flush.is_some() || writer.next_flush.is_none_or(|at| now >= at)) {
+            if writer.flush.is_none() {
+                writer.next_step = None;
+            }
+            // A query joins a flush that is under way, which may take many steps.
+            let flush = writer.flush.get_or_insert_with(|| Flush::new(Demand::default()));
+            flush.demand.add(std::mem::take(&mut *self.wanted.lock()));
         }
         let is_requested = self.must_rebuild.load(Ordering::Relaxed) || self.must_reopen.load(Ordering::Relaxed);
-        let is_idle = writer.tracker.as_ref().is_some_and(|one| one.is_idle(head.0, head.1));
+        let is_idle = writer
+            .tracker
+            .as_ref()
+            .is_some_and(|one| one.is_idle(head.0, head.1, now));
         if is_idle && !is_requested && writer.flush.is_none() {
             writer.next_step = None;
         } else if writer.next_step.is_none_or(|at| now >= at) {
@@ -130,21 +143,20 @@ impl TenantIndex {
             writer.next_step = Some(Instant::now() + if has_more { BUSY_PAUSE } else { INTERVAL });
         }
         let next_step = writer.next_step.unwrap_or(now + INTERVAL);
-        let is_awaited = writer.flush.is_none() && *self.wanted.lock() != Coverage::default();
+        let is_awaited = writer.flush.is_none() && !self.wanted.lock().is_empty();
         match is_awaited {
             true => next_step.min(writer.next_flush.unwrap_or(now)),
             false => next_step,
         }
     }
 
-    /// Indexes everything that `wanted` requires and finishes any rebuild, without pausing.
-    pub(super) async fn catch_up(&self, source: &impl ReplicaSource, index: &dyn SearchIndex, wanted: Coverage) {
+    /// Indexes everything that is due or that `demand` requires, and finishes any rebuild, without pausing.
+    pub(super) async fn catch_up(&self, source: &impl ReplicaSource, index: &dyn SearchIndex, demand: Demand) {
         let mut writer = self.writer.lock().await;
-        writer.flush = Some(Flush {
-            wanted,
-            started: Instant::now(),
-            has_written: false,
-        });
+        writer.flush = Some(Flush::new(Demand {
+            is_eager: true,
+            ..demand
+        }));
         while self.step(&mut writer, source, index).await {}
     }
 
@@ -198,14 +210,15 @@ impl TenantIndex {
                 None => self.clear(source, index, "it does not exist").await?,
             },
         };
-        let wanted = writer
-            .flush
-            .as_ref()
-            .map_or_else(Coverage::default, |flush| flush.wanted);
+        let demand = writer.flush.as_ref().map(|flush| flush.demand.clone());
+        let demand = demand.unwrap_or_default();
         let mut has_caught_up = false;
         let step = loop {
+            if let Some(events) = source.events(self.tenant) {
+                tracker.follow(&events, self.tenant);
+            }
             let prepared;
-            (tracker, prepared) = prepare(source, self.tenant, tracker, wanted).await?;
+            (tracker, prepared) = prepare(source, self.tenant, tracker, demand.clone()).await?;
             match prepared {
                 Prepared::Step(step) => break step,
                 Prepared::OutdatedKeys => {}
@@ -250,6 +263,7 @@ impl TenantIndex {
             batch,
             position,
             progress,
+            met,
             has_more,
         } = step;
         let has_changes = !batch.changes.is_empty();
@@ -258,7 +272,11 @@ impl TenantIndex {
         let is_position_due = (writer.written.as_ref())
             .is_none_or(|(written, at)| *written != position && at.elapsed() >= POSITION_INTERVAL);
         if has_changes || has_finished_rebuild || is_position_due {
+            let count = |is_kind: fn(&Change) -> bool| batch.changes.iter().filter(|one| is_kind(one)).count();
+            let conversations = count(|change| matches!(change, Change::Conversation(_)));
+            let contacts = count(|change| matches!(change, Change::Contact(_)));
             index.apply(self.tenant, batch.changes, position.clone()).await?;
+            metrics::index_written(conversations, contacts, batch.entries);
             writer.written = Some((position, Instant::now()));
             *self.documents.lock() = None;
         }
@@ -270,7 +288,10 @@ impl TenantIndex {
         if let Some(flush) = &mut writer.flush {
             flush.has_written |= has_changes;
         }
-        let finished = writer.flush.take_if(|flush| progress.covered.includes(flush.wanted));
+        met.iter().for_each(|probe| probe.set_met());
+        let is_served =
+            |demand: &Demand| progress.covered.includes(demand.coverage) && demand.open_probes().count() == 0;
+        let finished = writer.flush.take_if(|flush| is_served(&flush.demand));
         if let Some(flush) = finished.filter(|flush| flush.has_written) {
             let pause = (flush.started.elapsed() * FLUSH_PAUSE_FACTOR).clamp(FLUSH_PAUSE_MIN, FLUSH_PAUSE_MAX);
             writer.next_flush = Some(Instant::now() + pause);
@@ -292,10 +313,10 @@ async fn prepare(
     source: &impl ReplicaSource,
     tenant: TenantId,
     mut tracker: Tracker,
-    wanted: Coverage,
+    demand: Demand,
 ) -> Result<(Tracker, Prepared), EngineError> {
     let prepared = source.read(tenant, move |replica| {
-        let prepared = tracker.prepare(replica, wanted)?;
+        let prepared = tracker.prepare(replica, &demand)?;
         Ok((tracker, prepared))
     });
     prepared.await

@@ -1,8 +1,7 @@
 //! The reads from which the search index is built.
 
 use routing::event::Entry;
-use routing::event::feed::FeedItem;
-use routing::ids::{ConversationId, CustomerId, Millis};
+use routing::ids::{ConversationId, CustomerId};
 use routing::platform::archive::ObjectKind;
 use routing::platform::keys::CustomerNumber;
 use runtime::error::EngineError;
@@ -12,45 +11,9 @@ use super::conversations::Entries;
 use super::customers::Profile;
 use super::page::is_full;
 use super::replica::{Replica, internal};
-use crate::store::tables::{CLOSED, FeedData, FeedRow, read_plain};
-
-/// A feed event as it is stored, without the data that it refers to.
-pub(crate) struct StoredEvent {
-    pub number: u64,
-    pub at_ms: Millis,
-    pub item: FeedItem,
-    /// The contact that changed, if any.
-    pub contact: Option<CustomerNumber>,
-    /// Whether that contact was merged or split.
-    pub is_merge: bool,
-}
+use crate::store::tables::CLOSED;
 
 impl Replica<'_> {
-    /// Returns up to `limit` feed events with numbers in `(after, last]`.
-    pub(crate) fn stored_events(&self, after: u64, last: u64, limit: usize) -> Result<Vec<StoredEvent>, EngineError> {
-        let mut events = Vec::new();
-        for (key, row) in self.feed_rows(after, last, limit)? {
-            let (at_ms, item, data): FeedRow = read_plain(&row).map_err(internal)?;
-            let contact = match data {
-                Some(FeedData::Contact(number, ..)) => Some(number),
-                Some(FeedData::Contacted(number, ..)) if matches!(item, FeedItem::Imported { .. }) => Some(number),
-                _ => None,
-            };
-            let is_merge = match data {
-                Some(FeedData::Contact(number, index, place)) => self.merge_update(number, index, place)?.is_some(),
-                _ => false,
-            };
-            events.push(StoredEvent {
-                number: key.last_chunk().copied().map_or(0, u64::from_be_bytes),
-                at_ms,
-                item,
-                contact,
-                is_merge,
-            });
-        }
-        Ok(events)
-    }
-
     /// Calls `visit` with each page of a conversation's transcript, in order.
     pub(crate) fn visit_transcript(
         &self,

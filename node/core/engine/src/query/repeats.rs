@@ -3,13 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use routing::ids::Millis;
-use routing::platform::contacts::{ContactUpdate, ContactUpdateRecord};
 use routing::platform::keys::CustomerNumber;
 use routing::platform::repeats::{self, Mark, MarkId, Resolution};
 use runtime::error::EngineError;
 
 use super::replica::{Replica, internal};
-use crate::store::tables::{CUSTOMERS, FeedData, FeedRow, MARKS, fact_key, mark_id, mark_key, read_plain};
+use crate::store::applied_events::EventTail;
+use crate::store::tables::{MARKS, mark_id, mark_key, read_plain};
 
 /// The number of feed items that are read at a time.
 const FEED_PAGE: usize = 2_000;
@@ -33,10 +33,11 @@ pub struct RepeatScan {
 
 impl Replica<'_> {
     /// Examines the history of each customer who made contact, or was merged, in the feed items that follow `after`.
+    /// The items that `tail` lacks are read from their rows.
     ///
     /// # Errors
     /// Returns an error if the row store cannot be read.
-    pub fn find_repeats(&self, after: u64) -> Result<RepeatScan, EngineError> {
+    pub fn find_repeats(&self, tail: Option<&EventTail>, after: u64) -> Result<RepeatScan, EngineError> {
         let (last, window_ms) = self.with_tenant(|tenant| (tenant.feed().1, tenant.fcr_window_ms()))?;
         let (mut checked, mut has_more) = (after, after < last);
         let mut periods: BTreeMap<CustomerNumber, (Millis, Millis)> = BTreeMap::new();
@@ -44,23 +45,18 @@ impl Replica<'_> {
             if !has_more || periods.len() >= CUSTOMERS_MAX {
                 break;
             }
-            let rows = self.feed_rows(checked, last, FEED_PAGE)?;
-            for (key, row) in &rows {
-                checked = key.last_chunk().copied().map_or(checked, u64::from_be_bytes);
-                let (at_ms, _, data): FeedRow = read_plain(row).map_err(internal)?;
-                let (customer, from_ms, until_ms) = match data {
-                    Some(FeedData::Contacted(customer, from_ms, until_ms)) => (customer, from_ms, until_ms),
-                    Some(FeedData::Contact(customer, index, place))
-                        if self.merge_update(customer, index, place)? == Some(true) =>
-                    {
-                        (customer, at_ms.saturating_sub(window_ms), at_ms)
-                    }
+            let changes = self.feed_changes(tail, (checked, last), FEED_PAGE)?;
+            for change in &changes {
+                checked = change.number;
+                let (customer, from_ms, until_ms) = match (change.contacted, change.contact, change.merge) {
+                    (Some(marks), ..) => marks,
+                    (_, Some(customer), Some((true, at_ms))) => (customer, at_ms.saturating_sub(window_ms), at_ms),
                     _ => continue,
                 };
                 let period = periods.entry(customer).or_insert((from_ms, until_ms));
                 *period = (period.0.min(from_ms), period.1.max(until_ms));
             }
-            has_more = !rows.is_empty() && checked < last;
+            has_more = !changes.is_empty() && checked < last;
         }
         // Merged customers lead to the same resolutions.
         let mut found = BTreeMap::new();
@@ -73,23 +69,6 @@ impl Replica<'_> {
             has_more,
             repeats: found.into_iter().collect(),
         })
-    }
-
-    /// Returns whether a contact update merged or split contacts, or `None` if it did neither.
-    pub(super) fn merge_update(
-        &self,
-        customer: CustomerNumber,
-        index: u64,
-        place: u32,
-    ) -> Result<Option<bool>, EngineError> {
-        let Some(row) = self.get(CUSTOMERS, &fact_key(self.tenant, customer, index, place))? else {
-            return Ok(None);
-        };
-        let record: Option<ContactUpdateRecord> = self.decryptor.open(&row).map_err(internal)?;
-        Ok(record.and_then(|record| match record.update {
-            ContactUpdate::Merge { merged, .. } => Some(merged),
-            _ => None,
-        }))
     }
 
     /// Returns the marks of a customer's contact from `from_ms` to `until_ms`, preceded by the last one before that.

@@ -245,7 +245,7 @@ impl Replica<'_> {
     }
 
     /// Returns whether a conversation is in memory and none of its rows have moved to the archive.
-    pub(super) fn is_active_and_local(&self, id: ConversationId) -> Result<bool, EngineError> {
+    pub(crate) fn is_active_and_local(&self, id: ConversationId) -> Result<bool, EngineError> {
         let Some(last_seq) = self.with_tenant(|tenant| tenant.last_seq(id))? else {
             return Ok(false);
         };

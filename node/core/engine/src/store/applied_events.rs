@@ -1,4 +1,7 @@
-//! Passes events, in log order, from a replica's state machine to the task that supervises the shard's actors.
+//! Passes events, in log order, from a replica's state machine to the task that supervises the shard's actors, and
+//! to the readers of an [`EventTail`].
+
+mod tail;
 
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -8,6 +11,9 @@ use routing::event::TenantEvent;
 use routing::ids::TenantId;
 use runtime::limits::EVENTS_PENDING_MAX;
 use tokio::sync::Notify;
+
+pub use self::tail::EventTail;
+use self::tail::Tails;
 
 /// The events produced by applying one Raft log entry.
 #[derive(Debug)]
@@ -47,6 +53,7 @@ struct Inner {
     pending: Mutex<Pending>,
     arrived: Notify,
     checkpoint_written: Notify,
+    tails: Arc<Tails>,
 }
 
 #[derive(Default)]
@@ -65,7 +72,18 @@ impl EventFeed {
     pub fn publish(&self, index: u64, events: Vec<TenantEvent>, feed_ends: Vec<(TenantId, u64)>) {
         let mut pending = self.inner.pending.lock();
         pending.last_index = index;
-        if !pending.open || events.is_empty() {
+        if events.is_empty() {
+            return;
+        }
+        let batch = Arc::new(EventBatch {
+            index,
+            events,
+            feed_ends,
+            mark: None,
+            moved: None,
+        });
+        self.inner.tails.push(&batch);
+        if !pending.open {
             return;
         }
         if pending.batches.len() >= EVENTS_PENDING_MAX {
@@ -73,16 +91,20 @@ impl EventFeed {
             pending.start_again = true;
         }
         if !pending.start_again {
-            pending.batches.push_back(Arc::new(EventBatch {
-                index,
-                events,
-                feed_ends,
-                mark: None,
-                moved: None,
-            }));
+            pending.batches.push_back(batch);
         }
         drop(pending);
         self.inner.arrived.notify_one();
+    }
+
+    /// Returns a tail of the tenant's events from now on. It works whether or not the feed is open.
+    pub fn tail(&self, tenant: TenantId) -> EventTail {
+        self.inner.tails.add(tenant)
+    }
+
+    /// Returns whether `tail` comes from this feed.
+    pub(crate) fn has_tail(&self, tail: &EventTail) -> bool {
+        std::ptr::eq(tail.source.as_ptr(), Arc::as_ptr(&self.inner.tails))
     }
 
     /// Queues a marker behind all events published so far. When the marker arrives, the tenant's queue manager knows
@@ -135,6 +157,7 @@ impl EventFeed {
     /// Records that the state was replaced by a snapshot at `index`. An open feed then yields
     /// [`EventFeedUpdate::StartAgain`].
     pub fn restored_at(&self, index: u64) {
+        self.inner.tails.clear();
         let mut pending = self.inner.pending.lock();
         pending.last_index = index;
         pending.batches.clear();

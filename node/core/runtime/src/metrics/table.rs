@@ -653,6 +653,22 @@ pub const METRICS: &[Metric] = &[
         "Estimated progress of rebuilding the search index, by tenant. It is 1 when the index is complete.",
     ),
     counter(
+        "kaiwa_index_writes_total",
+        "Batches written to the search index. Each is one commit of the embedded engine.",
+    ),
+    counter(
+        "kaiwa_index_documents_written_total",
+        "Documents added to or replaced in the search index, by kind: conversation, contact.",
+    ),
+    counter(
+        "kaiwa_index_entries_written_total",
+        "Transcript entries with searchable text in the documents written to the search index.",
+    ),
+    counter(
+        "kaiwa_feed_items_read_total",
+        "Feed items read by the indexer and the search for repeat contacts, by source: applied (events in memory), rows (after a gap).",
+    ),
+    counter(
         "kaiwa_index_errors_total",
         "Failed operations of the search index, by op: open, read, write, query, purge, remove.",
     ),

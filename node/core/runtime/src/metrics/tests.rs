@@ -135,6 +135,8 @@ fn report_everything() {
     automation::event_received(false);
     index_state("acme", (3, ms), Some((2, 1)), Some(50));
     index_bytes("acme", 1_000);
+    index_written(1, 1, 20);
+    feed_items_read("applied", 20);
     index_error("write");
     index_query("conversations", ms);
     inbox::queried("memory");

@@ -66,7 +66,7 @@ async fn count_repeats(rig: &TestNode) -> usize {
     let progress = rig.node.state.read().tenant(OWN_TENANT).unwrap().repeat_progress();
     let reader = rig.node.reader();
     let scan = reader
-        .read(OWN_TENANT, |replica| replica.find_repeats(0))
+        .read(OWN_TENANT, |replica| replica.find_repeats(None, 0))
         .await
         .unwrap();
     for batch in progress.advance(scan.checked, &scan.repeats) {

@@ -212,10 +212,12 @@ async fn messages_are_deferred_until_a_search_needs_them_and_survive_a_restart()
 
     write(&rig, &ann, "ann", "wisteria").await;
     assert_eq!(conversations(&rig, "").await, ["ann"]);
-    assert_eq!(index.conversations_written.load(Ordering::Relaxed), 1);
+    assert!(conversations(&rig, "text=parcel").await.is_empty());
+    assert_eq!(index.conversations_written.load(Ordering::Relaxed), 0);
     // This writes a position while the message is still deferred.
-    start(&rig, "bob", "hello").await;
+    close(&rig, &start(&rig, "bob", "hello").await).await;
     assert_eq!(conversations(&rig, "").await, ["bob", "ann"]);
+    assert_eq!(index.conversations_written.load(Ordering::Relaxed), 1);
 
     rig.node.set_indexer(Indexer::inline(index.clone()));
     assert_eq!(conversations(&rig, "text=wisteria").await, ["ann"]);

@@ -7,7 +7,8 @@
 //! ```
 //!
 //! The engine runs queries behind a read barrier, so an output reflects every command that was acknowledged before the
-//! query started. Only [`Engine::query_stale_any`](crate::Engine::query_stale_any) omits it.
+//! query started. [`Engine::query_stale_any`](crate::Engine::query_stale_any) omits it, and the queries of
+//! one request or watch share it ([`crate::freshness`]).
 //!
 //! To add a query, define its struct and its `execute` method in the file of its topic, and add a line to the list in
 //! this file.
@@ -23,6 +24,7 @@ pub mod customers;
 mod days;
 mod evicted;
 mod facts;
+mod feed_changes;
 pub mod feedback;
 mod files;
 mod import;
@@ -79,6 +81,7 @@ pub use crate::query::conversations::*;
 pub use crate::query::days::*;
 pub use crate::query::evicted::*;
 pub use crate::query::facts::*;
+pub(crate) use crate::query::feed_changes::FeedChange;
 pub use crate::query::files::*;
 pub use crate::query::import::*;
 pub use crate::query::inbox::*;
@@ -154,9 +157,7 @@ impl AnyQuery {
     pub(crate) fn needs_search_engine(&self) -> bool {
         match &self.0 {
             WireQuery::Activity(_) => false,
-            WireQuery::Search(search) => {
-                search.criteria.needs_index(&search.text) || !search.criteria.excludes_closed()
-            }
+            WireQuery::Search(search) => search.criteria.list_needs_index(&search.text),
             WireQuery::CountConversations(CountConversations { searches, .. }) => {
                 searches.iter().any(|(text, criteria)| criteria.count_needs_index(text))
             }
@@ -217,7 +218,7 @@ fn mismatched_output() -> EngineError {
 /// dispatches them.
 ///
 /// A query listed under `replica` must define `fn execute(self, &Replica)`. One listed under `leader` or with the
-/// class `Leader` is executed in `engine/leader.rs`, and one listed under `index` in `index/answer.rs`.
+/// class `Leader` is executed in `engine/leader.rs`, and likewise an index query in `index/answer.rs`.
 macro_rules! queries {
     (
         replica { $($name:ident: $class:ident -> $output:ty,)* }

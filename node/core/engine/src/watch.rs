@@ -168,7 +168,5 @@ impl Watch {
 /// Returns whether an error passes by itself. A replica that is being restored lacks its tenants for a moment, and the
 /// connections of a deleted tenant are closed anyway.
 fn is_temporary(problem: &Problem) -> bool {
-    problem.retry_after_ms.is_some()
-        || problem.status == 503
-        || matches!(problem.code, "unknown_tenant" | "feature_not_enabled")
+    problem.retry_after_ms.is_some() || problem.code == "unknown_tenant"
 }

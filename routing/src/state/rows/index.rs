@@ -119,6 +119,7 @@ impl Queue {
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct Index {
     pub customers: BTreeSet<(Arc<CustomerId>, ConversationId)>,
+    pub numbers: BTreeSet<(u64, ConversationId)>,
     /// The conversations that include an external participant (a third party reached over a channel such as SMS), by
     /// that participant's address.
     pub external_participants: BTreeSet<(ChannelAddress, ConversationId)>,
@@ -186,6 +187,13 @@ impl Index {
             needs_changed = !Arc::ptr_eq(&a.needs, &b.needs);
             is_another =
                 !Arc::ptr_eq(&a.customer, &b.customer) || !Arc::ptr_eq(&a.channel, &b.channel) || a.rule != b.rule;
+        }
+        let [numbered, renumbered] = [before, after].map(|row| row.map(|row| (row.tracking.number, row.id)));
+        if numbered != renumbered {
+            if let Some(key) = numbered {
+                self.numbers.remove(&key);
+            }
+            self.numbers.extend(renumbered);
         }
         let [had, has] =
             [before, after].map(|row| row.map_or(&[][..], |row| &row.features().external_participants[..]));

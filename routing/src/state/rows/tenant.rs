@@ -286,6 +286,12 @@ impl Tenant {
         self.index.customers.range(range).map(|(_, id)| *id)
     }
 
+    /// Returns the IDs of the in-memory conversations that have this number.
+    pub fn conversations_with_number(&self, number: u64) -> impl Iterator<Item = ConversationId> {
+        let range = (number, ConversationId(0))..=(number, ConversationId(u128::MAX));
+        self.index.numbers.range(range).map(|(_, id)| *id)
+    }
+
     /// Returns the IDs of the conversations that an agent is involved in.
     ///
     /// An agent is involved if they are the assignee (even while paused or in wrap-up), are a participant, or have a

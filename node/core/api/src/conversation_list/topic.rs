@@ -48,7 +48,7 @@ async fn open(request: &WatchRequest) -> Result<Box<dyn Source>, Problem> {
             scope: open_scope(identity),
             queue: criteria.queue,
         }),
-        uses_index: criteria.needs_index(&text) || !criteria.excludes_closed(),
+        uses_index: criteria.list_needs_index(&text),
     };
     Ok(Box::new(List { params, interest }))
 }

@@ -96,18 +96,24 @@ impl Indexer {
             return Ok(counts);
         }
         let from_index = async {
-            // Counts are refreshed constantly. Waiting for text would reindex every chat after each message.
-            let wanted = Coverage {
-                metadata: feed,
-                ..Coverage::default()
-            };
-            let (index, state) = self.wait_for(source, tenant, wanted).await?;
             for (position, mut query) in queries {
-                let alternatives = self.alternatives(source, tenant, (index, &state), &query.text, reads_contacts);
-                let Ok((alternatives, _)) = alternatives.await else {
-                    continue;
+                // Only quarantined email is counted without text, and it is closed.
+                let (index, state) = if query.text.is_empty() {
+                    let wanted = Coverage {
+                        closed: feed,
+                        ..Coverage::default()
+                    };
+                    self.wait_for(source, tenant, wanted).await?
+                } else {
+                    match self
+                        .wait_for_matches(source, tenant, feed, &mut query, reads_contacts)
+                        .await
+                    {
+                        Ok((index, state, _)) => (index, state),
+                        Err(EngineError::InvalidSearch(_)) => continue,
+                        Err(error) => return Err(error),
+                    }
                 };
-                query.alternatives = alternatives;
                 let _turn = self.queries.acquire().await;
                 let page = index.search_conversations(tenant, &query).await;
                 counts[position] = page

@@ -23,17 +23,17 @@ use routing::ids::{AgentId, ConversationId, TenantId};
 use routing::state::{Change, ChangeCursor, Tenant};
 use runtime::error::EngineError;
 use runtime::metrics;
-use search::{Direction, Filter, Page, Query, SortKey};
+use search::{Direction, Filter, Query, SortKey};
 
 use self::activity::ActivityLog;
-use self::selections::{Member, Selections};
-use super::{memory, properties};
+pub(super) use self::selections::Member;
+use self::selections::Selections;
+use super::memory::{self, CHUNK};
+use super::properties;
 use crate::query::{ActivityPosition, ActivityReport, Audience, Replica, SearchScope, involved_agents};
 
 /// How long a table or a selection is kept after its last use.
 const IDLE_MAX: Duration = Duration::from_secs(120);
-/// The number of conversations that are copied at a time while the state is locked.
-const CHUNK: usize = 128;
 /// The number of readable conversations up to which applying a filter to each costs less than keeping a selection.
 const FEW: usize = 64;
 
@@ -88,7 +88,6 @@ pub(super) struct Table {
     /// The changes that the table reflects, or `None` if it must be built.
     cursor: Option<ChangeCursor>,
     views: HashMap<ConversationId, Box<ConversationView>>,
-    by_number: HashMap<u64, ConversationId>,
     by_agent: BTreeSet<(AgentId, ConversationId)>,
     by_audience: BTreeMap<Audience, BTreeSet<ConversationId>>,
     selections: Selections,
@@ -179,14 +178,12 @@ impl Table {
 
     fn link(&mut self, view: &ConversationView) {
         let id = view.conversation;
-        self.by_number.insert(view.number, id);
         self.by_agent.extend(involved_agents(view).map(|agent| (agent, id)));
         self.by_audience.entry(Audience::of(view)).or_default().insert(id);
     }
 
     fn unlink(&mut self, view: &ConversationView) {
         let id = view.conversation;
-        self.by_number.remove(&view.number);
         for agent in involved_agents(view) {
             self.by_agent.remove(&(agent, id));
         }
@@ -214,7 +211,7 @@ impl Table {
                 Some(self.of_agent(value.parse().ok()?).collect())
             }
             Filter::Property { name, value } if name == properties::NUMBER => {
-                Some(Vec::from_iter(self.by_number.get(&value.parse().ok()?).copied()))
+                Some(tenant.conversations_with_number(value.parse().ok()?).collect())
             }
             _ => None,
         }
@@ -273,27 +270,25 @@ impl Table {
         Ok(self.find(replica, wanted, SortKey::Updated)?.len())
     }
 
-    /// Returns a page of the matches and their number. Only the order, cursor and limit of `query` are used.
-    pub(super) fn page(
+    /// Returns matches in any order, among them those of the query's page and the next one, and the number of all
+    /// matches. Only the order, cursor and limit of `query` are used.
+    pub(super) fn candidates(
         &mut self,
         replica: &Replica<'_>,
         wanted: Wanted<'_>,
         query: &Query,
-    ) -> Result<(Page<ConversationId>, u64), EngineError> {
+    ) -> Result<(Vec<Member>, u64), EngineError> {
+        let after = search::cursor_position(query).map_err(|error| EngineError::InvalidSearch(error.to_string()))?;
+        let (after, limit) = (after.map_or(Unbounded, Excluded), query.limit + 1);
         let matches = self.find(replica, wanted, query.sort.key)?;
-        let total = matches.len();
-        let page = search::paginate(query, total, |after, limit| {
-            let (after, mut candidates) = (after.map_or(Unbounded, Excluded), matches.own);
-            for members in matches.shared {
-                match query.sort.direction {
-                    Direction::Ascending => candidates.extend(members.range((after, Unbounded)).take(limit)),
-                    Direction::Descending => candidates.extend(members.range((Unbounded, after)).rev().take(limit)),
-                }
+        let (total, mut candidates) = (matches.len(), matches.own);
+        for members in matches.shared {
+            match query.sort.direction {
+                Direction::Ascending => candidates.extend(members.range((after, Unbounded)).take(limit)),
+                Direction::Descending => candidates.extend(members.range((Unbounded, after)).rev().take(limit)),
             }
-            candidates
-        });
-        let page = page.map_err(|error| EngineError::InvalidSearch(error.to_string()))?;
-        Ok((page, total))
+        }
+        Ok((candidates, total))
     }
 
     /// Returns whose conversations have changed since `after`.

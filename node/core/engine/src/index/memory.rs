@@ -1,11 +1,36 @@
 //! Applies the index's filters and orders to a conversation that is in memory.
 
+use std::collections::BTreeSet;
+
 use routing::event::ConversationView;
+use routing::ids::ConversationId;
+use routing::state::Tenant;
 use search::{Filter, SortKey, TimeField};
 
 use super::documents::{closed_at_ms, value_text};
 use super::{conditions, properties};
 use crate::query::involved_agents;
+
+/// The number of conversations that are copied at a time while the state is locked.
+pub(super) const CHUNK: usize = 128;
+
+/// Returns the conversations in memory that any part of the filter names by ID, number or customer.
+pub(super) fn named_conversations(tenant: &Tenant, filter: &Filter) -> BTreeSet<ConversationId> {
+    let (mut named, mut parts) = (BTreeSet::new(), vec![filter]);
+    while let Some(part) = parts.pop() {
+        match part {
+            Filter::And(inner) | Filter::Or(inner) => parts.extend(inner),
+            Filter::Id(id) => named.extend([*id]),
+            Filter::Customer(customer) => named.extend(tenant.conversations_of_customer(customer)),
+            Filter::Property { name, value } if name == properties::NUMBER => {
+                let numbers = value.parse().into_iter();
+                named.extend(numbers.flat_map(|number| tenant.conversations_with_number(number)));
+            }
+            _ => {}
+        }
+    }
+    named
+}
 
 /// Returns whether a conversation has changed only as messages and read receipts change it. The only filters that can
 /// tell the two states apart are then those for which [`follows_messages`] holds.

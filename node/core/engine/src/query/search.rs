@@ -126,15 +126,15 @@ pub struct SearchCriteria {
 }
 
 impl SearchCriteria {
-    /// Returns whether only the index can tell if a conversation matches these conditions and `text`.
-    pub fn needs_index(&self, text: &str) -> bool {
-        self.customers.is_some() || !TextQuery::parse(text).is_empty()
+    /// Returns whether a [`Search`] with these conditions and `text` may need the index.
+    pub fn list_needs_index(&self, text: &str) -> bool {
+        !self.excludes_closed() || !TextQuery::parse(text).is_empty()
     }
 
     /// Returns whether [`CountConversations`] needs the index for this search. Quarantined email is counted although it
     /// is resolved, and only the index has it after its eviction.
     pub fn count_needs_index(&self, text: &str) -> bool {
-        self.quarantine == Some(true) || self.needs_index(text)
+        self.quarantine == Some(true) || !TextQuery::parse(text).is_empty()
     }
 
     /// Returns whether no closed conversation can match, so that all matches are in memory.

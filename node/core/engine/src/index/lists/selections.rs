@@ -18,7 +18,7 @@ const SELECTIONS_MAX: usize = 1_024;
 const MEMBERS_MAX: usize = 1_000_000;
 
 /// A match of a filter: its sort value and its ID.
-pub(super) type Member = (u64, ConversationId);
+pub(in crate::index) type Member = (u64, ConversationId);
 /// The matches of a filter, by audience.
 pub(super) type Members = BTreeMap<Audience, BTreeSet<Member>>;
 

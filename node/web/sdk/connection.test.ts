@@ -1,5 +1,5 @@
-import { afterEach, beforeEach, expect, test, vi } from "vitest";
-import { ApiError, Connection, NodePool, type TokenSource } from "./index";
+import { afterEach, beforeEach, describe, expect, test, vi } from "vitest";
+import { ApiError, Connection, NodePool, type TokenSource, WatchingConnection } from "./index";
 
 type Frame = Record<string, unknown>;
 
@@ -355,4 +355,98 @@ test("a new timeline replaces the entries whose sequence numbers were reused", a
   }
   expect(texts).toMatchObject(["lost", "lost", "new"].map((text) => ({ body: { text } })));
   expect(welcome().sent("hello")).toMatchObject([{ resume: { timeline: 1 } }]);
+});
+
+describe("a watch", () => {
+  const update = (watch: number, change: Frame) => newest().push({ type: "watch_update", watch, ...change });
+
+  async function startWatching() {
+    const options = { nodes: new NodePool("http://a"), tokens: { token: "t" }, storageKey: "test" };
+    const connection = new WatchingConnection(options);
+    await connection.start();
+    /** Subscribes, and collects each result as an object of items or an error code. */
+    function watch(topic: string, params = {}) {
+      const results: unknown[] = [];
+      const stop = connection.watch(topic, params, ({ items, error }) =>
+        results.push(items ? Object.fromEntries(items) : error.code),
+      );
+      return { results, stop };
+    }
+    return { connection, watch };
+  }
+
+  test("reports all items after each complete update", async () => {
+    const { results } = (await startWatching()).watch("views");
+    expect(welcome().sent("watch")).toMatchObject([{ watch: 1, topic: "views" }]);
+    update(1, { reset: true, set: { a: 1 }, more: true });
+    update(1, { set: { b: 2 } });
+    update(1, { remove: ["a"], more: true });
+    update(1, { set: { b: 3 } });
+    update(1, { reset: true });
+    expect(results).toEqual([{ a: 1, b: 2 }, { b: 3 }, {}]);
+  });
+
+  test("is shared by equal subscribers, and ends with the last one", async () => {
+    const { watch } = await startWatching();
+    const socket = welcome();
+    const first = watch("conversations", { status: "open", limit: "5" });
+    update(1, { reset: true, set: { a: 1 } });
+    const second = watch("conversations", { limit: "5", status: "open" });
+    watch("conversations", { limit: "6", status: "open" });
+    expect(socket.sent("watch")).toMatchObject([{ watch: 1 }, { watch: 2, params: { limit: "6" } }]);
+    first.stop();
+    first.stop();
+    update(1, { set: { a: 2 } });
+    expect([first.results, second.results]).toEqual([[{ a: 1 }], [{ a: 1 }, { a: 2 }]]);
+    expect(socket.sent("unwatch")).toEqual([]);
+    second.stop();
+    expect(socket.sent("unwatch")).toMatchObject([{ watch: 1 }]);
+  });
+
+  test("that starts again ignores the late updates of its predecessor", async () => {
+    const { watch } = await startWatching();
+    welcome();
+    watch("views").stop();
+    const { results } = watch("views");
+    update(1, { reset: true, set: { mine: 1 } });
+    update(2, { reset: true, set: { mine: 0 } });
+    expect(results).toEqual([{ mine: 0 }]);
+  });
+
+  test("starts again on the next node, without the items of the last one", async () => {
+    const { watch } = await startWatching();
+    const first = watch("views");
+    const socket = welcome();
+    update(1, { reset: true, set: { a: 1 } });
+    update(1, { set: { b: 2 }, more: true });
+    expect((await failOver()).sent("watch")).toEqual(socket.sent("watch"));
+    const second = watch("views");
+    update(1, { reset: true, set: { c: 3 } });
+    expect([first.results, second.results]).toEqual([[{ a: 1 }, { c: 3 }], [{ c: 3 }]]);
+  });
+
+  test("is repeated after a temporary refusal, unless it has ended", async () => {
+    const { watch } = await startWatching();
+    const socket = welcome();
+    const [kept, ended] = [watch("views"), watch("presence")];
+    for (const { id } of socket.sent("watch"))
+      socket.push({ type: "error", id, code: "overloaded", retry_after_ms: 9 });
+    ended.stop();
+    await pass(10);
+    expect(socket.sent("watch").map(({ topic }) => topic)).toEqual(["views", "presence", "views"]);
+    expect(kept.results).toEqual([]);
+  });
+
+  test("reports a refusal, a failure and a closed connection", async () => {
+    const { connection, watch } = await startWatching();
+    const socket = welcome();
+    const [refused, failed] = [watch("weather"), watch("wallboard")];
+    socket.push({ type: "error", id: socket.sent("watch")[0]?.id, code: "unknown_topic" });
+    socket.push({ type: "watch_ended", watch: 2, code: "forbidden", detail: "no" });
+    expect([refused.results, failed.results]).toEqual([["unknown_topic"], ["forbidden"]]);
+    expect((await failOver()).sent("watch")).toHaveLength(2);
+    connection.close();
+    expect(failed.results).toEqual(["forbidden", "connection_closed"]);
+    expect(watch("views").results).toEqual(["connection_closed"]);
+  });
 });

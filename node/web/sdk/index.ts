@@ -15,3 +15,4 @@ export { after, backoff, every, setTimerWorker, sleep } from "./timers";
 export type { Transcript } from "./transcripts";
 export type * from "./types";
 export { type UploadOptions, upload } from "./upload";
+export { type WatchItems, WatchingConnection, type WatchResult } from "./watches";

@@ -1,9 +1,10 @@
-import { Connection, type ConnectionOptions } from "../connection";
+import type { ConnectionOptions } from "../connection";
 import { randomId } from "../instance";
 import { NodePool } from "../nodes";
 import type { PlainRequest } from "../relay";
 import type { Schemas } from "../types";
 import { type Fetcher, type UploadOptions, upload } from "../upload";
+import { WatchingConnection } from "../watches";
 import { type CredentialOptions, type Credentials, tokenSource } from "./credentials";
 import { AuthenticationError, ServerError } from "./errors";
 import { checkHeaders, Sender, type SendOptions, type Timeouts } from "./sender";
@@ -89,9 +90,9 @@ export class BaseClient {
   }
 
   /** Opens a real-time connection, which reconnects and resends automatically until you `close()` it. */
-  async connect(options: Omit<ConnectionOptions, "nodes" | "tokens">): Promise<Connection> {
+  async connect(options: Omit<ConnectionOptions, "nodes" | "tokens">): Promise<WatchingConnection> {
     if (!this.#tokens.token) await this.#tokens.renew?.();
-    const connection = new Connection({ ...options, nodes: this.#nodes, tokens: this.#tokens });
+    const connection = new WatchingConnection({ ...options, nodes: this.#nodes, tokens: this.#tokens });
     await connection.start();
     return connection;
   }

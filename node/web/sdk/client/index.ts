@@ -1,6 +1,5 @@
 // The public interface of the npm package, to which `node/sdk/package.py` adds the `Kaiwa` class.
 
-export type { Connection } from "../connection";
 export { ApiError } from "../errors";
 export type { PendingCommand } from "../outbox";
 export type { Transport } from "../relay";
@@ -10,6 +9,7 @@ export type { KeyValueStorage } from "../storage";
 export type { Transcript } from "../transcripts";
 export type { Command, FrameOf, Schemas, TransientFrame } from "../types";
 export type { UploadOptions } from "../upload";
+export type { WatchItems, WatchingConnection as Connection, WatchResult } from "../watches";
 export { BaseClient, type ClientOptions, type RequestOptions, type StreamOptions } from "./client";
 export {
   AuthenticationError,

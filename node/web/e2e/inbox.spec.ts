@@ -1,5 +1,6 @@
 import type { Page } from "@playwright/test";
-import { checkScreen, DESKTOP, expect, PHONE, seedInbox, test } from "./support";
+import { checkScreen, DESKTOP, expect, PHONE, seedInbox, test, waitFor } from "./support";
+import { interceptWatches } from "./support/network";
 
 const list = (page: Page) => page.getByRole("list", { name: "Conversations" });
 const rows = (page: Page) => list(page).getByRole("link");
@@ -193,6 +194,43 @@ test("B5: waiting conversations are listed after the oldest 105 are resolved", a
   await expect(list(page).getByRole("listitem").first()).toHaveAttribute("aria-setsize", "16");
 });
 
+test("a late update does not bring back a conversation that the user has resolved", async ({
+  workspace,
+  sue,
+  open,
+  page,
+}) => {
+  const old = await workspace.email({ name: "Old", subject: "Old", text: "Hello" });
+  const watches = await interceptWatches(page);
+  await open(sue, "/inbox/all", { page });
+  await workspace.email({ name: "New", subject: "New", text: "Hello" });
+  await expect(rows(page)).toHaveCount(2);
+  const listsOld = (frame: string) => frame.includes('"page"') && frame.includes(old.id);
+  const late = await waitFor("an update of the list", () => watches.updates.findLast(listsOld));
+
+  await page.getByRole("checkbox", { name: "Old" }).click();
+  await bulk(page, "Resolve").click();
+  await expect(rows(page)).toHaveText([/New/]);
+  watches.send(JSON.stringify({ ...JSON.parse(late), set: { ...JSON.parse(late).set, [old.id]: old } }));
+  // Frames are handled in order, and a change of settings does not update the list.
+  await workspace.admin.put("/resources/agent_status/Tea", {});
+  await page.getByRole("button", { name: /^Your status/ }).click();
+  await expect(page.getByRole("menuitemradio", { name: "Tea", exact: true })).toBeVisible();
+  await page.keyboard.press("Escape");
+  expect(await rows(page).count()).toBe(1);
+});
+
+test("the inbox stays current on a node that refuses watches", async ({ workspace, mia, open, page }) => {
+  (await interceptWatches(page)).refuse = true;
+  await open(mia, "/inbox/unassigned", { page });
+  await expect(page.getByRole("heading", { name: "Unassigned", exact: true })).toBeVisible();
+  for (const count of [1, 2]) {
+    await workspace.email({ name: `Customer ${count}`, subject: `Question ${count}`, text: "Hello" });
+    await expect(rows(page)).toHaveCount(count);
+    await expect(view(page, "Unassigned")).toHaveText(`Unassigned ${count}`);
+  }
+});
+
 test("the keyboard moves through views and conversations", async ({ workspace, mia, open }) => {
   for (const subject of ["One", "Two", "Three"]) await workspace.email({ name: subject, subject, text: "Hello" });
   const page = await open(mia);
@@ -252,9 +290,10 @@ test("Mine includes a conversation that a supervisor monitors", async ({ workspa
   await expect(rows(page)).toHaveCount(0);
 });
 
-test("the inbox fits every window, and recovers from a failed list", async ({ workspace, mia, open }) => {
+test("the inbox fits every window, and recovers from a failed list", async ({ workspace, mia, open, page }) => {
   const { featured } = await seedInbox(workspace);
-  const page = await open(mia, `/inbox/all/${featured.number}`);
+  const watches = await interceptWatches(page);
+  await open(mia, `/inbox/all/${featured.number}`, { page });
   await expect(page.getByRole("link", { name: "Brewing gyokuro" })).toBeVisible();
   await checkScreen(page, "inbox", { sizes: [DESKTOP, { width: 1100, height: 800 }, PHONE] });
 
@@ -267,11 +306,13 @@ test("the inbox fits every window, and recovers from a failed list", async ({ wo
   await expect(rows(page).first()).toBeVisible();
   await checkScreen(page, "inbox-list", { sizes: [PHONE] });
 
+  watches.refuse = true;
   await page.route(/\/v1\/conversations\?/, (route) => route.fulfill({ status: 500, json: { code: "internal" } }));
   await button(page, "Show views").click();
   await view(page, "Snoozed").click();
   await expect(page.getByText("Could not load conversations")).toBeVisible();
   await checkScreen(page, "inbox-error", { sizes: [DESKTOP] });
+  watches.refuse = false;
   await page.unrouteAll();
   await page.getByRole("alert").getByRole("button").click();
   await expect(page.getByText("Nothing is snoozed")).toBeVisible();

@@ -3,6 +3,7 @@ import { checkScreen, DESKTOP, expect, type Schemas, test } from "./support";
 import { agentControls } from "./support/agent";
 import { press } from "./support/auth";
 import { dashboard } from "./support/live";
+import { unreliableNetwork } from "./support/network";
 
 test.use({
   tenantExtra: `
@@ -19,9 +20,11 @@ test("task 27: a supervisor sees queues and agents live, and monitors in one cli
   ken,
   sue,
   open,
+  page,
 }) => {
   test.slow();
-  const page = await open(sue, "/console");
+  const network = await unreliableNetwork(page);
+  await open(sue, "/console", { page });
   const { stat, row, panel, waits } = dashboard(page);
   await expect(page).toHaveURL(/\/live$/);
   await expect(panel("Agents")).toContainText("No agents are online");
@@ -61,9 +64,10 @@ test("task 27: a supervisor sees queues and agents live, and monitors in one cli
   await test.step("TV mode says when its numbers are out of date", async () => {
     await press(page, "TV mode");
     await expect(panel("Agents").getByRole("listitem")).toContainText(["Ken Sato", "Mia Berg"]);
-    await page.route("**/wallboard", (route) => route.fulfill({ status: 500 }));
+    network.state = "losing responses";
     await expect(page.getByText("are not updating")).toBeVisible();
-    await page.unrouteAll();
+    await network.cut();
+    network.state = "up";
     await expect(page.getByText("are not updating")).toBeHidden();
     await page.reload();
     await expect(stat("Waiting")).toHaveText("3");

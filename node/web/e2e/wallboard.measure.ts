@@ -41,11 +41,17 @@ async function sampleCores(cpuSeconds: () => number | Promise<number>) {
   return ((await cpuSeconds()) - before) / ((performance.now() - startedMs) / 1000);
 }
 
-function countUpdates(page: Page) {
-  return page.evaluate(() => {
-    const requests = performance.getEntriesByType("resource") as PerformanceResourceTiming[];
-    return requests.filter(({ name, responseStatus }) => name.endsWith("/wallboard") && responseStatus === 200).length;
-  });
+const updates = new WeakMap<Page, number>();
+const countUpdates = (page: Page) => updates.get(page) ?? 0;
+
+/** Counts the boards that a page receives. Call it before the page loads. */
+function observeUpdates(page: Page) {
+  page.on("websocket", (socket) =>
+    socket.on(
+      "framereceived",
+      ({ payload }) => payload.includes('"board":') && updates.set(page, countUpdates(page) + 1),
+    ),
+  );
 }
 
 /** Fills the queues through the node at `url`, and then replaces conversations at a constant rate. */
@@ -77,15 +83,15 @@ async function startTraffic(workspace: Workspace, url: string) {
   return { latenciesMs, stop: () => clearInterval(timer) };
 }
 
-test("CPU cost of a wallboard", async ({ workspace, browser, open }) => {
+test("CPU cost of a wallboard", async ({ workspace, browser, open, newPage }) => {
   test.setTimeout(900_000);
   const leader = await workspace.leader();
   const traffic = await startTraffic(workspace, leader.url);
   const openWallboard = async (index: number, path = "/live?mode=tv") => {
-    const page = await open(workspace.staff(`agent ${index}`, "supervisor"), path, { node: leader });
+    const page = await newPage({ baseURL: leader.url });
+    observeUpdates(page);
+    await open(workspace.staff(`agent ${index}`, "supervisor"), path, { node: leader, page });
     await expect(dashboard(page).stat("Available agents")).toHaveText(/\d{3}/, { timeout: 30_000 });
-    // The prefetched chunks would fill the default buffer, in which the updates are counted.
-    await page.evaluate(() => performance.setResourceTimingBufferSize(10_000));
     return page;
   };
 
@@ -94,12 +100,12 @@ test("CPU cost of a wallboard", async ({ workspace, browser, open }) => {
     (await session.send("SystemInfo.getProcessInfo")).processInfo.reduce((sum, { cpuTime }) => sum + cpuTime, 0);
   for (const [layout, path] of Object.entries({ tv: "/live?mode=tv", desktop: "/live" })) {
     const page = await openWallboard(0, path);
-    const before = await countUpdates(page);
+    const before = countUpdates(page);
     const cores: number[] = [];
     while (cores.length < 3) cores.push(await sampleCores(browserSeconds));
-    const updates = (await countUpdates(page)) - before;
+    const count = countUpdates(page) - before;
     console.log(
-      `${layout} layout: ${summarize(cores, 3)} browser cores, ${updates} updates in ${(3 * SAMPLE_MS) / 1000} s`,
+      `${layout} layout: ${summarize(cores, 3)} browser cores, ${count} updates in ${(3 * SAMPLE_MS) / 1000} s`,
     );
     if (process.env.KAIWA_SHOTS) await checkScreen(page, `large-${layout}`, { sizes: [SCREEN, PHONE] });
     await page.close();
@@ -116,7 +122,7 @@ test("CPU cost of a wallboard", async ({ workspace, browser, open }) => {
     traffic.latenciesMs.length = 0;
     cores.push(await sampleCores(leaderSeconds));
     ms.push(median(traffic.latenciesMs));
-    if (pages[0]) expect(await countUpdates(pages[0]), "updates").toBeGreaterThanOrEqual(SAMPLE_MS / 1000);
+    if (pages[0]) expect(countUpdates(pages[0]), "updates").toBeGreaterThanOrEqual(SAMPLE_MS / 1000);
     await Promise.all(pages.map((page) => page.close()));
   }
   for (const { wallboards, cores, ms } of cases) {
@@ -128,7 +134,7 @@ test("CPU cost of a wallboard", async ({ workspace, browser, open }) => {
   traffic.stop();
   const page = await openWallboard(0);
   await leader.kill();
-  const [before, killedMs] = [await countUpdates(page), Date.now()];
-  await waitFor("two more updates", async () => (await countUpdates(page)) > before + 1, 20_000);
+  const [before, killedMs] = [countUpdates(page), Date.now()];
+  await waitFor("two more updates", () => countUpdates(page) > before + 1, 20_000);
   console.log(`killed the wallboard's node: two more updates after ${Date.now() - killedMs} ms`);
 });

@@ -1,6 +1,6 @@
 // The server keeps mentions until they are seen, so they also reach a user who was offline.
 
-import type { Schemas } from "@kaiwa/sdk";
+import { Emitter, type Schemas } from "@kaiwa/sdk";
 import { api, customerName, getConversation, getSession, onFrame, unwrap } from "@/data";
 import { parseBody } from "@/data/body";
 import { t } from "@/i18n";
@@ -11,9 +11,12 @@ const DETAIL_MAX = 200;
 
 /** The `agent_seq` of the mentions that the server lists as unseen, in ascending order. */
 let unseen: number[] = [];
+/** Whether the last attempt to load the mentions has succeeded. */
+let isLoaded = false;
+let lastAgentSeq: number | undefined;
 let queue: Promise<unknown> = Promise.resolve();
 
-/** Runs requests in order. A failed one is made up for on the next reconnect or focus. */
+/** Runs requests in order. A failed one is made up for on the next focus. */
 function enqueue(task: () => Promise<unknown>): void {
   queue = queue.then(task).catch((error) => console.warn("failed to synchronize mentions", error));
 }
@@ -42,7 +45,9 @@ function toNotice({ agent_seq, at_ms, by, by_name, conversation, entry }: Schema
 }
 
 async function load(): Promise<void> {
+  isLoaded = false;
   const { mentions } = await unwrap(api.GET("/v1/me/mentions"));
+  isLoaded = true;
   unseen = mentions.map(({ agent_seq }) => agent_seq).sort((a, b) => a - b);
   for (const mention of mentions) addNotice(toNotice(mention));
   // The others were seen in another tab or on another device.
@@ -60,16 +65,29 @@ async function acknowledge(): Promise<void> {
   unseen = unseen.filter((seq) => seq > until);
 }
 
+/** Emits when the user was mentioned, or has missed notifications. */
+const outdated = new Emitter();
+
+onFrame((frame) => {
+  if (!("agent_seq" in frame)) return;
+  const previous = frame.type === "snapshot" ? frame.agent_seq : frame.agent_seq - 1;
+  if (frame.type === "mentioned" || previous !== lastAgentSeq) outdated.emit();
+  lastAgentSeq = frame.agent_seq;
+});
+
 /** Keeps the notification list and the server's mentions in step until the returned function is called. */
 export function syncMentions(): () => void {
   const reload = () => enqueue(load);
+  // Unseen mentions may have been seen in another tab.
+  const onFocus = () => (!isLoaded || unseen.length > 0) && reload();
   restoreNotices();
-  reload();
-  addEventListener("focus", reload);
-  const stopFrames = onFrame(({ type }) => (type === "mentioned" || type === "snapshot") && reload());
+  // An agent's first snapshot loads them otherwise.
+  if (lastAgentSeq !== undefined || !getSession().permissions.includes("conversations:handle")) reload();
+  addEventListener("focus", onFocus);
+  const stopFrames = outdated.subscribe(reload);
   const stopNotices = useNotices.subscribe(() => enqueue(acknowledge));
   return () => {
-    removeEventListener("focus", reload);
+    removeEventListener("focus", onFocus);
     stopFrames();
     stopNotices();
   };

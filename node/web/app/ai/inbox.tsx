@@ -4,7 +4,7 @@ import { ShieldQuestion } from "lucide-react";
 import { useState } from "react";
 import { Button as AriaButton } from "react-aria-components";
 import { accessTo } from "@/conversation/access";
-import { api, errorMessage, queryClient, unwrap, useSession } from "@/data";
+import { api, errorMessage, queryClient, unwrap, useSession, useTranscripts } from "@/data";
 import { t } from "@/i18n";
 import { Banner, Button, Dialog, ErrorState, formatDateTime, humanize, Section, toast } from "@/ui";
 import styles from "./Ai.module.css";
@@ -12,11 +12,16 @@ import { Arguments, CallStatus, Fold, OutcomeBadge, Reply, Steps, type Turn } fr
 
 type Props = { conversation: Conversation };
 
-function useTrace({ conversation, last_seq }: Conversation) {
+function useTrace({ conversation, last_seq, with_bot }: Conversation) {
+  // After a handoff, messages add nothing to the trace.
+  const lastEvent = useTranscripts(
+    (all) => all[conversation]?.entries.findLast(({ content }) => content.kind !== "message")?.seq,
+  );
   return useQuery({
-    queryKey: ["ai-trace", conversation, last_seq],
+    queryKey: ["ai-trace", conversation, with_bot ? last_seq : lastEvent],
     queryFn: () => unwrap(api.GET("/v1/conversations/{conversation}/ai-trace", { params: { path: { conversation } } })),
     placeholderData: keepPreviousData,
+    refetchOnWindowFocus: false,
     refetchInterval: ({ state }) => Boolean(state.data?.actions.some(({ call }) => call.status === "running")) && 2000,
   });
 }

@@ -5,7 +5,7 @@ import { paragraphs, plainText } from "@/conversation/drafts/document";
 import { type Mode, updateDraft } from "@/conversation/drafts/drafts";
 import { agentItem } from "@/conversation/pickers";
 import { attributeOf, useQueueResources } from "@/conversation/queries";
-import { useDirectory, useSession } from "@/data";
+import { useDirectory, usePresence, useSession } from "@/data";
 import { t } from "@/i18n";
 import type { OptionItem } from "@/ui";
 import styles from "./Composer.module.css";
@@ -91,7 +91,7 @@ export function useSuggestions(
       )
       .slice(0, MAX_SUGGESTIONS)
       .map((member) => ({
-        ...agentItem(member),
+        ...agentItem(member, presenceOf(member.agent)),
         insert: () =>
           editor.commands.insertContent([
             { type: "mention", attrs: { id: member.agent, label: member.name } },
@@ -102,6 +102,7 @@ export function useSuggestions(
 
   const isCanned = trigger?.character === "/";
   const isOpen = trigger && trigger.from !== dismissedAt && (isCanned || mode === "note");
+  const presenceOf = usePresence(Boolean(isOpen) && !isCanned);
   const items = isOpen ? (isCanned ? cannedResponses : colleagues)(trigger.query) : [];
   const active = cursor.trigger === trigger ? Math.min(cursor.index, items.length - 1) : 0;
   const activeId = items.length ? `${listId}-${active}` : undefined;

@@ -1,8 +1,9 @@
 import type { Conversation } from "@kaiwa/sdk";
 import { useInfiniteQuery } from "@tanstack/react-query";
 import { MessagesSquare } from "lucide-react";
+import { useRef } from "react";
 import { Link } from "react-aria-components";
-import { api, customerName, keys, unwrap } from "@/data";
+import { api, customerName, keys, refresh, unwrap, useWatch } from "@/data";
 import { describePreview } from "@/data/callMarker";
 import { locale, t } from "@/i18n";
 import {
@@ -23,9 +24,17 @@ const monthFormat = new Intl.DateTimeFormat(locale, { year: "numeric", month: "l
 
 /** The conversations of a contact or company on all channels, newest first. */
 export function Timeline({ of }: { of: { customer: string } | { company: string } }) {
+  const queryKey = [...keys.lists, "timeline", of];
+  // The conversation that was updated last shows that the timeline has changed.
+  const latest = useRef<{ key: string; row: string }>(undefined);
+  useWatch("conversations", { ...of, sort: "updated", order: "desc", limit: "1", count: "false" }, (items) => {
+    const [key, row] = [JSON.stringify(of), JSON.stringify([...items])];
+    if (latest.current?.key === key && latest.current.row !== row) refresh({ queryKey }, true);
+    latest.current = { key, row };
+  });
   const query = useInfiniteQuery({
     ...paging,
-    queryKey: [...keys.lists, "timeline", of],
+    queryKey,
     queryFn: ({ pageParam: cursor, signal }) => {
       const page = { cursor, limit: 30 };
       return unwrap(

@@ -38,6 +38,7 @@ export function useContact(customer: string | undefined) {
   return useQuery({
     queryKey: [ROOT, "record", "contact", customer],
     queryFn: customer ? () => unwrap(api.GET("/v1/contacts/{customer}", ofContact(customer))) : skipToken,
+    refetchOnWindowFocus: false,
   });
 }
 

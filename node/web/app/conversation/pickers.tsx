@@ -1,8 +1,8 @@
-import type { Schemas } from "@kaiwa/sdk";
+import type { Presence, Schemas } from "@kaiwa/sdk";
 import { CalendarClock, UserRoundX } from "lucide-react";
 import { type ReactNode, useState } from "react";
 import { STATUS_DOTS, statusName, statusOf } from "@/agent/status";
-import { errorMessage, useDirectory, useResources, useSession } from "@/data";
+import { errorMessage, useDirectory, usePresence, useResources, useSession } from "@/data";
 import { locale, t } from "@/i18n";
 import {
   Avatar,
@@ -29,11 +29,12 @@ interface TriggerProps {
   onOpenChange?: (isOpen: boolean) => void;
 }
 
-/** Returns a list item with an agent's avatar and status. */
-export function agentItem({ agent, name, presence, bot }: Schemas["Directory"]["agents"][number]): PickerItem {
-  const status = statusOf(presence);
-  const leading = <Avatar name={name} size="sm" kind={bot ? "bot" : "person"} presence={STATUS_DOTS[status.state]} />;
-  return { id: agent, label: name, leading, trailing: statusName(status) };
+/** Returns a list item with an agent's avatar, and their status if it is known. */
+export function agentItem({ agent, name, bot }: Schemas["DirectoryName"], presence?: Presence): PickerItem {
+  const status = presence && statusOf(presence);
+  const dot = status && STATUS_DOTS[status.state];
+  const leading = <Avatar name={name} size="sm" kind={bot ? "bot" : "person"} presence={dot} />;
+  return { id: agent, label: name, leading, trailing: status && statusName(status) };
 }
 
 /** Chooses an agent ID, or `null` to unassign. The user is listed first. */
@@ -43,10 +44,12 @@ export function AssigneePicker({
   ...props
 }: TriggerProps & { value?: string | null; onChange: (agent: string | null) => void }) {
   const me = useSession().agent;
+  const [isOpen, setOpen] = useState(false);
+  const presenceOf = usePresence(props.isOpen ?? isOpen);
   const agents =
     useDirectory()
       .data?.agents.filter(({ disabled }) => !disabled)
-      .map(agentItem) ?? [];
+      .map((member) => agentItem(member, presenceOf(member.agent))) ?? [];
   const items = [
     ...agents.filter(({ id }) => id === me).map((item) => ({ ...item, trailing: t("common.you") })),
     { id: NO_ASSIGNEE, label: t("conversation.unassigned"), leading: <UserRoundX width={24} /> },
@@ -56,6 +59,10 @@ export function AssigneePicker({
   return (
     <Picker
       {...props}
+      onOpenChange={(open) => {
+        setOpen(open);
+        props.onOpenChange?.(open);
+      }}
       label={t("conversation.assignTo")}
       items={items}
       selected={selected}

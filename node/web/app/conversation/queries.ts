@@ -1,6 +1,6 @@
 import type { Conversation } from "@kaiwa/sdk";
 import { useQuery } from "@tanstack/react-query";
-import { api, keys, unwrap, useResources } from "@/data";
+import { api, keys, unwrap, useResources, VERSIONED } from "@/data";
 import { language } from "@/i18n";
 
 /** Returns the request parameters that address a conversation. */
@@ -11,12 +11,16 @@ export function attributeOf({ attributes }: Conversation, name: string): string 
   return (attributes?.[`staff.${name}`] ?? attributes?.[`token.${name}`] ?? attributes?.[name])?.toString();
 }
 
-/** Returns the accounts that staff can send through, with their delivery state. */
-export function useChannelAccounts() {
+/**
+ * Returns the accounts that staff can send through. Their delivery state is not pushed, so a component that shows it
+ * passes the age in milliseconds above which mounting fetches it again.
+ */
+export function useChannelAccounts(stateMaxAgeMs?: number) {
   return useQuery({
     queryKey: [...keys.settings, "channel-accounts"],
     queryFn: async () => (await unwrap(api.GET("/v1/channels"))).channels,
-    staleTime: 60_000,
+    staleTime: stateMaxAgeMs ?? VERSIONED.staleTime,
+    refetchOnWindowFocus: false,
   });
 }
 

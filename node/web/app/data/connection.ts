@@ -2,18 +2,18 @@ import {
   type Ack,
   type ApiError,
   type Command,
-  Connection,
   type ConnectionStatus,
   Emitter,
   type Schemas,
   type ServerFrame,
+  WatchingConnection,
 } from "@kaiwa/sdk";
 import { create } from "zustand";
 import { credential, nodes } from "./client";
 import { storageKey } from "./user";
 
 const frames = new Emitter<[ServerFrame]>();
-let connection: Connection | undefined;
+let connection: WatchingConnection | undefined;
 
 /** Subscribes to server frames, also before the user is known. Returns a function that unsubscribes. */
 export const onFrame = frames.subscribe;
@@ -24,9 +24,9 @@ export const useConnectionState = create<{ status: ConnectionStatus; error?: Api
 }));
 
 /** Returns the tab's connection. Throws unless the session is loaded. */
-export function getConnection(): Connection {
+export function getConnection(): WatchingConnection {
   if (!connection) {
-    connection = new Connection({ nodes, tokens: credential, storageKey: storageKey("connection") });
+    connection = new WatchingConnection({ nodes, tokens: credential, storageKey: storageKey("connection") });
     connection.frames.subscribe((frame) => frames.emit(frame));
     connection.statusChanged.subscribe((status, error) => useConnectionState.setState({ status, error }));
   }

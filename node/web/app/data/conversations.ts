@@ -11,13 +11,17 @@ import { type InfiniteData, queryOptions, skipToken, useQuery } from "@tanstack/
 import { t } from "@/i18n";
 import { api } from "./client";
 import { getConnection, onFrame } from "./connection";
-import { keys, queryClient, refresh, refreshLists } from "./queries";
+import { keys, queryClient, refresh, refreshLists, STALE_MS, whenVisible } from "./queries";
 import { getSession } from "./user";
+import { findWatched } from "./watches";
 
 type Page = Partial<Schemas["ConversationPage"]>;
 
 /** Returns the cached state of a conversation. */
 export const getConversation = (id: string) => queryClient.getQueryData<Conversation>(keys.conversation(id));
+
+/** Returns a conversation's row in a list that is being watched. */
+const watchedRow = (id: string) => findWatched("conversations", id) as Conversation | undefined;
 
 /** Looks in the cached lists, so that a conversation opens without waiting for a request. */
 function findListed(matches: (conversation: Conversation) => boolean): Conversation | undefined {
@@ -43,7 +47,32 @@ function write(conversation: Conversation): void {
 
 /** Stores a conversation from a frame or from the response to a change. */
 export function cacheConversation(conversation: Conversation): void {
-  write(withSummary(conversation, { ...getConversation(conversation.conversation), ...conversation }));
+  const id = conversation.conversation;
+  write(withSummary(conversation, { ...(getConversation(id) ?? watchedRow(id)), ...conversation }));
+}
+
+/** Combines a cached conversation with its row. Rows are pushed later than frames and responses, so they can be older. */
+function withRow(cached: Conversation, row: Conversation): Conversation {
+  const lead = (row.updated_at_ms ?? 0) - (cached.updated_at_ms ?? 0);
+  if (lead < 0) return { ...cached, contact_name: row.contact_name };
+  if (lead === 0) return withSummary({ ...cached, sla: row.sla }, row);
+  return cached.read.reduce(withReceipt, row);
+}
+
+/** Updates the cached conversations from the rows of a watched list. */
+export function cacheRows(rows: Conversation[]): void {
+  for (const row of rows) {
+    const cached = queryClient.getQueryState<Conversation>(keys.conversation(row.conversation));
+    // A late row must not hide that the user has lost access.
+    if (cached?.data && !cached.error) write(withRow(cached.data, row));
+  }
+}
+
+/** Returns whether frames or a watched list keep a conversation current. Frames lack the fields of `withSummary`. */
+function isPushed(id: string, wasFetched: boolean): boolean {
+  if (watchedRow(id)) return true;
+  const { isLoaded, error } = getConnection().transcripts.get(id);
+  return wasFetched && isLoaded && !error && getConnection().status === "connected";
 }
 
 /** Awaits a response, but prefers a state that arrived over the WebSocket in the meantime and is at least as recent. */
@@ -68,6 +97,7 @@ export function conversationQuery(id: string | undefined) {
       : skipToken,
     initialData: () => findListed(({ conversation }) => conversation === id),
     initialDataUpdatedAt: 0,
+    staleTime: ({ state }) => (id && isPushed(id, state.dataUpdatedAt > 0) ? Infinity : STALE_MS),
   });
 }
 
@@ -137,7 +167,7 @@ export function readCursor(conversation: Conversation | undefined): number {
 }
 
 /** Returns the conversation with a read receipt applied. */
-export function withReceipt(conversation: Conversation, { reader, seq }: FrameOf<"read">): Conversation {
+export function withReceipt(conversation: Conversation, { reader, seq }: Conversation["read"][number]): Conversation {
   const old = conversation.read.find((cursor) => partyKey(cursor.reader) === partyKey(reader));
   if (old && old.seq >= seq) return conversation;
   return { ...conversation, read: [...conversation.read.filter((cursor) => cursor !== old), { reader, seq }] };
@@ -148,10 +178,7 @@ export function markRead(conversation: string, seq: number): void {
   if (seq <= readCursor(getConversation(conversation))) return;
   getConnection()
     .request({ type: "read", conversation, seq })
-    .then(
-      () => refresh({ queryKey: keys.lists }, true),
-      () => {},
-    );
+    .catch(() => {});
 }
 
 /** Returns what identifies a conversation in a URL. */
@@ -187,8 +214,10 @@ onFrame((frame) => {
     const cached = getConversation(frame.conversation);
     if (cached) write(withReceipt(cached, frame));
   } else if (frame.type === "entry" && (frame.content.kind === "channel_changed" || movesSlaClock(frame))) {
-    // No `conversation` frame follows if the channel or that clock is all that has changed.
-    refresh({ queryKey: keys.conversation(frame.conversation) });
+    // No `conversation` frame follows if the channel or that clock is all that has changed. A row has the clock.
+    const id = frame.conversation;
+    if (frame.content.kind === "channel_changed") refresh({ queryKey: keys.conversation(id) });
+    else if (!watchedRow(id)) whenVisible(id, () => refresh({ queryKey: keys.conversation(id) }));
   } else if (frame.type === "following_ended" || frame.type === "unassigned" || frame.type === "left_as") {
     refresh({ queryKey: keys.conversation(frame.conversation) });
   }

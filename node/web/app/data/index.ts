@@ -24,9 +24,13 @@ export {
   sendMessage,
   useUnsent,
 } from "./messages";
+export { type ConversationPage, fetchPage, pageSource } from "./pages";
+export { usePresence } from "./presence";
 export { keys, queryClient, refresh, refreshLists } from "./queries";
 export { fallbackSignInUrl, loadSession, signInUrl, signOut } from "./session";
-export { type NamedResource, type ResourceKinds, useDirectory, useNames, useResources } from "./settings";
+export { type NamedResource, type ResourceKinds, useDirectory, useNames, useResources, VERSIONED } from "./settings";
 export { useTranscript, useTranscripts } from "./transcripts";
 export { hasUnsent, type OutgoingMessage, type UnsentMessage } from "./unsent";
 export { getSession, type Session, storageKey, useCan, useCanInAllQueues, useSession } from "./user";
+export { useWallboard } from "./wallboard";
+export { useWatch, useWatchedQuery, type WatchSource, watchedQuery } from "./watches";

@@ -1,14 +1,22 @@
 import { ApiError } from "@kaiwa/sdk";
 import { QueryClient } from "@tanstack/react-query";
-import { getConnection, onFrame } from "./connection";
+import { onFrame } from "./connection";
 import { createRefresher } from "./refresher";
 
-/** Query keys. Queries that start with `lists`, `views` or `settings` are refetched when the server reports a change. */
+/** How long data that nothing keeps current is shown without a refetch. */
+export const STALE_MS = 30_000;
+
+/**
+ * Query keys. Queries that start with `lists` or `views` are refetched after the user's own changes, and those that start
+ * with `settings` when the server reports a new version.
+ */
 export const keys = {
   lists: ["lists"],
   views: ["views"],
+  history: ["history"],
   settings: ["settings"],
   directory: ["settings", "directory"],
+  members: ["settings", "members"],
   resources: (kind: string) => ["settings", "resources", kind] as const,
   conversations: ["conversation"],
   conversation: (id: string) => ["conversation", id] as const,
@@ -17,7 +25,7 @@ export const keys = {
 export const queryClient = new QueryClient({
   defaultOptions: {
     queries: {
-      staleTime: 30_000,
+      staleTime: STALE_MS,
       gcTime: 120_000,
       // `navigator.onLine` says nothing about a server on the local network.
       networkMode: "always",
@@ -32,41 +40,25 @@ export const queryClient = new QueryClient({
 /** Refetches the matching queries, after any request that is in flight. */
 export const refresh = createRefresher(queryClient);
 
-/** Refetches conversation lists and view counts. */
+/** Brings conversation lists and view counts up to date after the user's own change, without waiting for a push. */
 export function refreshLists(): void {
   refresh({ queryKey: keys.lists });
   refresh({ queryKey: keys.views });
+  void queryClient.invalidateQueries({ queryKey: keys.history, refetchType: "none" });
 }
 
-function refreshListsInBackground(): void {
-  refresh({ queryKey: keys.lists }, true);
-  refresh({ queryKey: keys.views });
+const deferred = new Map<string, () => void>();
+
+/** Runs a task now, or when a hidden tab is shown again. Of the waiting tasks with one `name`, only the last runs. */
+export function whenVisible(name: string, task: () => void): void {
+  if (document.hidden) deferred.set(name, task);
+  else task();
 }
 
-function refreshSettings(): void {
-  refresh({ queryKey: keys.settings });
-  refresh({ queryKey: keys.views });
-}
-
-// A hidden tab catches up when it is shown again.
-const due = new Set<() => void>();
-function runDue(): void {
+document.addEventListener("visibilitychange", () => {
   if (document.hidden) return;
-  for (const task of due) task();
-  due.clear();
-}
-document.addEventListener("visibilitychange", runDue);
-
-onFrame((frame) => {
-  if (frame.type === "welcome") {
-    // The server responds with `inbox_changed`. It refuses only users who have no lists to refresh.
-    getConnection()
-      .request({ type: "watch_inbox" })
-      .catch(() => {});
-    refresh({ predicate: ({ state }) => state.status === "error" });
-  } else if (frame.type === "inbox_changed") {
-    if (frame.conversations) due.add(refreshListsInBackground);
-    if (frame.settings) due.add(refreshSettings);
-  }
-  runDue();
+  for (const task of deferred.values()) task();
+  deferred.clear();
 });
+
+onFrame(({ type }) => type === "welcome" && refresh({ predicate: ({ state }) => state.status === "error" }));

@@ -1,12 +1,15 @@
 import { ApiError, backoff, isSessionRefusal, sleep } from "@kaiwa/sdk";
 import { credential, nodes, TOKEN_KEY } from "./client";
-import { getConnection, onFrame } from "./connection";
+import { getConnection } from "./connection";
 import { restoreUnsent } from "./messages";
+import { refreshLists } from "./queries";
+import { watchSettings } from "./settings";
 import { observeTranscripts } from "./transcripts";
 import { getSession, type Session, storageKey } from "./user";
 
 const CLEANUP_TIMEOUT_MS = 2000;
 const LOAD_FOR_MS = 15_000;
+const RECENT_MS = 10_000;
 const STRANDED_AFTER_MS = 10 * 60_000;
 
 const otherTabs = new BroadcastChannel("kaiwa:sign-out");
@@ -59,7 +62,12 @@ async function connect(): Promise<void> {
   });
   otherTabs.onmessage = ({ data }) => data === signOutMessage() && leave("/sign-in?reason=signed_out");
   addEventListener("pageshow", ({ persisted }) => persisted && verify());
-  onFrame((frame) => frame.type === "inbox_changed" && frame.settings && credential.age > 10_000 && verify());
+  watchSettings((isFirst) => {
+    // `keepFresh` finds a change in the moment between loading the session and connecting.
+    if (!isFirst || credential.age > RECENT_MS) void verify();
+    // A watch that was refused may now be allowed.
+    if (!isFirst) refreshLists();
+  });
 
   const connection = getConnection();
   connection.statusChanged.subscribe((_, error) => error && verify());

@@ -1,27 +1,81 @@
-import { type Schemas, unwrap } from "@kaiwa/sdk";
-import { useQuery } from "@tanstack/react-query";
-import { useMemo } from "react";
+import { ApiError, type Schemas, unwrap, type WatchItems } from "@kaiwa/sdk";
+import { partialMatchKey, type Query, queryOptions, useQuery } from "@tanstack/react-query";
 import { t } from "@/i18n";
 import { api } from "./client";
-import { keys } from "./queries";
+import { getConnection } from "./connection";
+import { keys, queryClient, refresh, STALE_MS, whenVisible } from "./queries";
 
-/** Returns the workspace's name, agents, queues, teams and custom statuses. */
-export function useDirectory() {
-  return useQuery({ queryKey: keys.directory, queryFn: () => unwrap(api.GET("/v1/directory")) });
+const isConfiguration = ({ queryKey }: Query) =>
+  !partialMatchKey(queryKey, keys.directory) && !partialMatchKey(queryKey, keys.members);
+
+/** The queries that each version of the `settings` topic covers. */
+const COVERED = {
+  names: { queryKey: keys.directory },
+  members: { queryKey: keys.members },
+  configuration: { queryKey: keys.settings, predicate: isConfiguration },
+};
+
+let isWatched = false;
+
+/** The options of a query whose data changes only with a version of the `settings` topic. */
+export const VERSIONED = { staleTime: () => (isWatched ? Infinity : STALE_MS) };
+
+/**
+ * Refetches settings when their version changes. Calls `onAccess` when the user's permissions have changed, or with
+ * `isFirst` when they may have. Call it once, before the connection starts.
+ */
+export function watchSettings(onAccess: (isFirst: boolean) => void): void {
+  void queryClient.prefetchQuery(directoryQuery);
+  // The versions outlast a reconnect, so a failover refetches only what has changed. Whatever was requested before the
+  // first update has no known version, and is fetched once more.
+  let known: WatchItems | undefined;
+  getConnection().watch("settings", {}, ({ items }) => {
+    isWatched = items !== undefined;
+    if (!items) return;
+    const before = known;
+    known = items;
+    const hasChanged = (name: string) => JSON.stringify(before?.get(name)) !== JSON.stringify(items.get(name));
+    for (const [name, filters] of Object.entries(COVERED))
+      if (hasChanged(name)) whenVisible(name, () => refresh(filters));
+    if (hasChanged("access")) onAccess(!before);
+  });
 }
 
-/** Returns functions that name an agent or a queue. An unknown ID gets a generic name. */
+async function fetchDirectory(): Promise<Schemas["DirectoryNames"]> {
+  try {
+    return await unwrap(api.GET("/v1/directory/names"));
+  } catch (error) {
+    // During a rolling upgrade, the request can reach a 1.0 node.
+    if (error instanceof ApiError && error.status === 404) return unwrap(api.GET("/v1/directory"));
+    throw error;
+  }
+}
+
+const directoryQuery = queryOptions({ queryKey: keys.directory, queryFn: fetchDirectory, ...VERSIONED });
+
+/** Returns the workspace's name, agents, queues, teams and custom statuses. For presence, see `usePresence`. */
+export function useDirectory() {
+  return useQuery(directoryQuery);
+}
+
+function indexNames(directory?: Schemas["DirectoryNames"]) {
+  const agents = new Map(directory?.agents.map((member) => [member.agent, member]));
+  const queues = new Map(directory?.queues.map(({ queue, name }) => [queue, name]));
+  return {
+    member: (id?: string | null) => agents.get(id ?? ""),
+    agentName: (id?: string | null): string => agents.get(id ?? "")?.name ?? t("agent.unknownAgent"),
+    queueName: (id?: string | null): string => queues.get(id ?? "") ?? t("agent.unknownQueue"),
+  };
+}
+
+/** Every message looks up names, so all components share one index. */
+let indexed = { directory: undefined as Schemas["DirectoryNames"] | undefined, names: indexNames() };
+
+/** Returns functions that find or name an agent or a queue in constant time. An unknown ID gets a generic name. */
 export function useNames() {
-  const { data } = useDirectory();
-  return useMemo(
-    () => ({
-      agentName: (id?: string | null): string =>
-        data?.agents.find(({ agent }) => agent === id)?.name ?? t("agent.unknownAgent"),
-      queueName: (id?: string | null): string =>
-        data?.queues.find(({ queue }) => queue === id)?.name ?? t("agent.unknownQueue"),
-    }),
-    [data],
-  );
+  const directory = useDirectory().data;
+  if (indexed.directory !== directory) indexed = { directory, names: indexNames(directory) };
+  return indexed.names;
 }
 
 /** The schema of each kind of resource that staff can read. The route's own schema is the same for all kinds. */
@@ -60,5 +114,5 @@ async function fetchResources<Kind extends keyof ResourceKinds>(kind: Kind): Pro
 
 /** Returns all resources of a kind, and refetches them when an administrator changes one. */
 export function useResources<Kind extends keyof ResourceKinds>(kind: Kind) {
-  return useQuery({ queryKey: keys.resources(kind), queryFn: () => fetchResources(kind), staleTime: 300_000 });
+  return useQuery({ queryKey: keys.resources(kind), queryFn: () => fetchResources(kind), ...VERSIONED });
 }

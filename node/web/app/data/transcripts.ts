@@ -4,9 +4,11 @@ import { useEffect, useMemo } from "react";
 import { create } from "zustand";
 import { useShallow } from "zustand/react/shallow";
 import { api } from "./client";
-import { getConnection, onFrame } from "./connection";
+import { getConnection } from "./connection";
+import { getConversation } from "./conversations";
 import { useUnsent, withoutDelivered } from "./messages";
 import { keys, refresh } from "./queries";
+import { useWatch } from "./watches";
 
 const NO_ENTRIES: TranscriptEntry[] = [];
 const BATCH_MS = 8;
@@ -97,15 +99,13 @@ export function useTranscript(id: string) {
     enabled: isRefused,
     staleTime: 0,
     gcTime: 0,
+    refetchOnWindowFocus: false,
   });
-  useEffect(() => {
-    if (!isRefused) return;
-    // Access can return, for example when the conversation is reopened.
-    return onFrame((frame) => {
-      if (frame.type !== "inbox_changed" || !frame.conversations || document.hidden) return;
-      void getConnection().transcripts.resync(id);
-    });
-  }, [id, isRefused]);
+  // Access can return, for example when the conversation is reopened. Its row then appears or changes.
+  const number = isRefused ? getConversation(id)?.number : undefined;
+  useWatch("conversations", number ? { number: String(number) } : undefined, (items) => {
+    if (items.has(id)) void getConnection().transcripts.resync(id);
+  });
 
   const followed = useRereadEvents(id, live?.entries ?? NO_ENTRIES);
   const entries = isRefused && stored.data && stored.data.length > followed.length ? stored.data : followed;

@@ -1,24 +1,27 @@
-import { useQuery } from "@tanstack/react-query";
 import { CircleCheck } from "lucide-react";
 import { statusName, statusOf } from "@/agent/status";
-import { api, unwrap, useCan } from "@/data";
+import { api, unwrap, useCan, useWatchedQuery, type WatchSource } from "@/data";
 import { t } from "@/i18n";
 import { Avatar, Banner, EmptyState, formatTime, Panel, usePager } from "@/ui";
 import styles from "./Live.module.css";
 import { duration, percent } from "./model";
 
-const REFRESH_MS = 3000;
 const TIMEOUT_MS = 10_000;
+
+const fetchAdherence = () =>
+  unwrap(api.GET("/v1/workforce/adherence/live", { signal: AbortSignal.timeout(TIMEOUT_MS) }));
+type LiveAdherence = Awaited<ReturnType<typeof fetchAdherence>>;
+
+const source: WatchSource<LiveAdherence> = {
+  queryKey: ["workforce", "adherence", "live"],
+  topic: "adherence",
+  fetch: fetchAdherence,
+  read: (items) => items.get("adherence") as LiveAdherence,
+};
 
 /** The agents whose status does not match their schedule. It is hidden while nobody is scheduled. */
 export function Adherence({ now, onOpen }: { now: number; onOpen?: (agent: string) => void }) {
-  const { data, error } = useQuery({
-    queryKey: ["workforce", "adherence", "live"],
-    queryFn: () => unwrap(api.GET("/v1/workforce/adherence/live", { signal: AbortSignal.timeout(TIMEOUT_MS) })),
-    enabled: useCan("workforce:read"),
-    staleTime: 0,
-    refetchInterval: REFRESH_MS,
-  });
+  const { data, error } = useWatchedQuery(source, { enabled: useCan("workforce:read") });
   const { rows, pager } = usePager(data?.deviations ?? [], 6);
   if (!data || data.on_shift + data.deviations.length === 0) return null;
   const { adherent, on_shift: total } = data;

@@ -1,6 +1,5 @@
-import { useQuery } from "@tanstack/react-query";
 import { MessagesSquare } from "lucide-react";
-import { customerName } from "@/data";
+import { customerName, useWatchedQuery } from "@/data";
 import { describePreview } from "@/data/callMarker";
 import { t } from "@/i18n";
 import {
@@ -30,7 +29,7 @@ interface AgentSheetProps {
 
 /** An agent's status and open conversations. */
 export function AgentSheet({ agent, now, onOpen, onClose }: AgentSheetProps) {
-  const { data, error, refetch } = useQuery({ ...agentConversations(agent.id), refetchInterval: 3000 });
+  const { data, error, refetch } = useWatchedQuery(agentConversations(agent.id));
   return (
     <Sheet isOpen title={agent.name} className={styles.sheet} onOpenChange={onClose}>
       <div className={styles.summary}>

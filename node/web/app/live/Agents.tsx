@@ -1,7 +1,7 @@
 import { ArrowDown, ArrowUp, Users } from "lucide-react";
-import { useMemo, useState } from "react";
+import { useState } from "react";
 import { useFilter } from "react-aria-components";
-import { useDirectory } from "@/data";
+import { useDirectory, useNames } from "@/data";
 import { t } from "@/i18n";
 import { Avatar, EmptyState, formatDuration, formatNumber, Panel, SearchField, Select, Table, usePager } from "@/ui";
 import styles from "./Live.module.css";
@@ -40,10 +40,10 @@ export function AgentTable({ board, onOpen }: { board: Wallboard; onOpen?: (agen
   const [order, setOrder] = useState<keyof typeof ORDERS>("name");
   const { contains } = useFilter({ sensitivity: "base" });
   const directory = useDirectory().data;
-  const members = useMemo(() => new Map(directory?.agents.map((member) => [member.agent, member])), [directory]);
+  const { member } = useNames();
 
   const matches = board.agents.filter(
-    ({ id, name }) => (team === ALL_TEAMS || members.get(id)?.teams.includes(team)) && contains(name, text.trim()),
+    ({ id, name }) => (team === ALL_TEAMS || member(id)?.teams.includes(team)) && contains(name, text.trim()),
   );
   const groups = { online: matches.filter(isOnline), ...Object.groupBy(matches, stateOf) };
   const sorted = (groups[state] ?? []).toSorted((a, b) => ORDERS[order](a, b) || byName(a, b));
@@ -121,7 +121,7 @@ export function AgentTable({ board, onOpen }: { board: Wallboard; onOpen?: (agen
               <tr key={agent.id}>
                 <th scope="row">
                   <span className={styles.name}>
-                    <Avatar name={agent.name} size="sm" kind={members.get(agent.id)?.bot ? "bot" : "person"} />
+                    <Avatar name={agent.name} size="sm" kind={member(agent.id)?.bot ? "bot" : "person"} />
                     <button type="button" className={styles.link} disabled={!onOpen} onClick={() => onOpen?.(agent.id)}>
                       {agent.name}
                     </button>

@@ -1,7 +1,7 @@
 import type { Conversation, Schemas } from "@kaiwa/sdk";
 import { queryOptions, useMutation, useQuery } from "@tanstack/react-query";
 import { ArrowUpToLine, ChevronDown } from "lucide-react";
-import { useState } from "react";
+import { useEffect, useState } from "react";
 import { STATUS_DOTS, statusName, statusOf } from "@/agent/status";
 import { pathOf } from "@/conversation/queries";
 import {
@@ -9,6 +9,7 @@ import {
   conversationQuery,
   customerName,
   errorMessage,
+  getConnection,
   keys,
   refresh,
   serverNow,
@@ -16,10 +17,12 @@ import {
   useCan,
   useDirectory,
   useNames,
+  usePresence,
 } from "@/data";
 import { describePreview } from "@/data/callMarker";
 import { t } from "@/i18n";
 import { explain } from "@/panel/explanation";
+import { useExplanationUpdates } from "@/panel/useExplanationUpdates";
 import {
   Avatar,
   Banner,
@@ -45,8 +48,6 @@ import { MonitorButton } from "./Monitor";
 import { byName } from "./model";
 import { agentReasons, waitReasons } from "./reasons";
 
-const REFRESH_MS = 3000;
-
 const isQueued = ({ phase }: Conversation) => phase === "waiting" || phase === "offered";
 
 const explanationQuery = (conversation: Conversation, agent?: string) =>
@@ -59,7 +60,6 @@ const explanationQuery = (conversation: Conversation, agent?: string) =>
         }),
       ),
     staleTime: 0,
-    refetchInterval: isQueued(conversation) && REFRESH_MS,
   });
 
 /** Runs a change to a conversation's routing, reports its result, and reloads the explanation. */
@@ -77,7 +77,8 @@ function useIntervention({ conversation }: Conversation) {
 
 /** Explains why a conversation waits or how it was routed, and offers a supervisor's actions. */
 export function ConversationSheet({ id, note, onClose }: { id: string; note?: string; onClose: () => void }) {
-  const { data, error, refetch } = useQuery({ ...conversationQuery(id), staleTime: 0, refetchInterval: REFRESH_MS });
+  const { data, error, refetch } = useQuery({ ...conversationQuery(id), staleTime: 0 });
+  useEffect(() => getConnection().transcripts.follow(id), [id]);
   const title = data ? `${customerName(data)} · #${data.number}` : t("live.customer");
   return (
     <Sheet isOpen title={title} className={styles.sheet} onOpenChange={onClose}>
@@ -167,6 +168,7 @@ function Summary({ conversation }: { conversation: Conversation }) {
 function Reasons({ conversation, note }: { conversation: Conversation; note?: string }) {
   const names = useNames();
   const { data, error, refetch } = useQuery(explanationQuery(conversation));
+  useExplanationUpdates(conversation.conversation, isQueued(conversation));
   if (!data) return error ? <ErrorState compact error={error} onRetry={refetch} /> : <SkeletonRows count={2} />;
   const context = { ...names, queue: names.queueName(conversation.queue), now: serverNow() };
   const steps = data.wait ? waitReasons(data, context) : explain(conversation, data, names);
@@ -194,30 +196,39 @@ function Reasons({ conversation, note }: { conversation: Conversation; note?: st
 
 function AgentCheck({ conversation }: { conversation: Conversation }) {
   const [chosen, setChosen] = useState<string>();
+  const [isOpen, setOpen] = useState(false);
+  const presenceOf = usePresence(isOpen);
   const others =
     useDirectory().data?.agents.filter(({ agent, disabled }) => !disabled && agent !== conversation.assignee) ?? [];
   const current = others.find(({ agent }) => agent === chosen);
   const canAssign = useCan("conversations:manage") && isQueued(conversation);
   const { data, error } = useQuery({ ...explanationQuery(conversation, chosen), enabled: Boolean(current) });
   const { mutate, isPending } = useIntervention(conversation);
-  const assign = ({ agent, name }: Schemas["DirectoryAgent"]) =>
+  const assign = ({ agent, name }: Schemas["DirectoryName"]) =>
     mutate({
       message: t("live.assigned", { name }),
       send: () =>
         unwrap(api.POST("/v1/conversations/{conversation}/assign", { params: pathOf(conversation), body: { agent } })),
     });
   const items = others
+    .map((member) => ({ ...member, presence: presenceOf(member.agent) }))
     .sort((a, b) => Number(b.presence === "available") - Number(a.presence === "available") || byName(a, b))
     .map(({ agent, name, presence }) => ({
       id: agent,
       label: name,
-      trailing: statusName(statusOf(presence)),
-      leading: <Avatar name={name} size="xs" presence={STATUS_DOTS[statusOf(presence).state]} />,
+      trailing: presence && statusName(statusOf(presence)),
+      leading: <Avatar name={name} size="xs" presence={presence && STATUS_DOTS[statusOf(presence).state]} />,
     }));
   return (
     <Section title={t(canAssign ? "live.check.orAssign" : "live.check.title")}>
       <div className={styles.check}>
-        <Picker label={t("live.check.choose")} items={items} selected={chosen ? [chosen] : []} onSelect={setChosen}>
+        <Picker
+          label={t("live.check.choose")}
+          items={items}
+          selected={chosen ? [chosen] : []}
+          onSelect={setChosen}
+          onOpenChange={setOpen}
+        >
           <Button iconEnd={ChevronDown}>{current?.name ?? t("live.check.choose")}</Button>
         </Picker>
         {current && !data && (error ? <ErrorState compact error={error} /> : <Skeleton height={40} />)}

@@ -1,21 +1,19 @@
 import type { Conversation } from "@kaiwa/sdk";
-import { queryOptions, useMutation } from "@tanstack/react-query";
+import { useMutation } from "@tanstack/react-query";
 import { useNavigate } from "@tanstack/react-router";
 import { Eye } from "lucide-react";
 import { accessTo } from "@/conversation/access";
 import { attempt, supervise } from "@/conversation/operations";
-import { api, getSession, queryClient, unwrap, useSession } from "@/data";
+import { getSession, pageSource, useSession } from "@/data";
 import { t } from "@/i18n";
 import { Button } from "@/ui";
 import type { Agent } from "./model";
 
 /** The open conversations in which an agent has any role. */
-export const agentConversations = (agent: string) =>
-  queryOptions({
-    queryKey: ["agent-conversations", agent],
-    queryFn: () => unwrap(api.GET("/v1/conversations", { params: { query: { agent, sort: "updated" } } })),
-    staleTime: 0,
-  });
+export const agentConversations = (agent: string) => ({
+  queryKey: ["agent-conversations", agent],
+  ...pageSource({ agent, sort: "updated" }),
+});
 
 const canMonitor = (conversation: Conversation) =>
   conversation.phase === "assigned" && accessTo(conversation, getSession()).canSupervise;
@@ -46,7 +44,7 @@ export function MonitorButton({ conversation }: { conversation: Conversation }) 
 export function MonitorAgentButton({ agent, onNothingLive }: { agent: Agent; onNothingLive: () => void }) {
   const { agent: me, permissions } = useSession();
   async function find() {
-    const { conversations } = await queryClient.fetchQuery(agentConversations(agent.id));
+    const { conversations } = await agentConversations(agent.id).fetch();
     const found = conversations.find((one) => one.live && one.assignee === agent.id && canMonitor(one));
     if (!found) onNothingLive();
     return found;

@@ -1,10 +1,9 @@
-import { useQuery } from "@tanstack/react-query";
 import { useNavigate, useSearch } from "@tanstack/react-router";
 import { Maximize2, Minimize2 } from "lucide-react";
-import { useCallback } from "react";
+import { useCallback, useEffect, useState } from "react";
 import * as Aria from "react-aria-components";
 import { Stat, Stats } from "@/charts";
-import { api, unwrap, useCan, useNames } from "@/data";
+import { useCan, useNames, useWallboard } from "@/data";
 import { t } from "@/i18n";
 import { Banner, Button, ErrorState, formatNumber, formatTime, PageHeader, Skeleton } from "@/ui";
 import { Adherence } from "./Adherence";
@@ -17,9 +16,18 @@ import { LongestWaits } from "./LongestWaits";
 import { duration, isOverTarget, percent, type Wallboard } from "./model";
 import { Queues } from "./Queues";
 
-const REFRESH_MS = 1000;
-/** After this long without a response, the page says that its numbers are out of date. */
-const TIMEOUT_MS = 5000;
+/** After this long without an update, the page says that its numbers are out of date. */
+const STALE_AFTER_MS = 5000;
+
+/** Returns whether `version` has not changed for `STALE_AFTER_MS`. */
+function useIsStale(version?: number): boolean {
+  const [stale, setStale] = useState<number>();
+  useEffect(() => {
+    const timer = setTimeout(setStale, STALE_AFTER_MS, version);
+    return () => clearTimeout(timer);
+  }, [version]);
+  return version !== undefined && stale === version;
+}
 
 function useShow() {
   const navigate = useNavigate({ from: "/live" });
@@ -71,16 +79,8 @@ function Board({ isTv }: { isTv: boolean }) {
   const show = useShow();
   const canRead = useCan("conversations:read");
   const { queueName } = useNames();
-  const {
-    data: board,
-    error,
-    refetch,
-  } = useQuery({
-    queryKey: ["wallboard"],
-    queryFn: () => unwrap(api.GET("/v1/reports/wallboard", { signal: AbortSignal.timeout(TIMEOUT_MS) })),
-    staleTime: 0,
-    refetchInterval: useCan("reports:read") && REFRESH_MS,
-  });
+  const { data: board, error, refetch } = useWallboard();
+  const isStale = useIsStale(board?.at_ms);
   if (!board) return error ? <ErrorState error={error} onRetry={refetch} /> : <Skeleton height={180} />;
 
   const openConversation = canRead ? (conversation: string) => show({ conversation, agent: undefined }) : undefined;
@@ -93,7 +93,7 @@ function Board({ isTv }: { isTv: boolean }) {
   }));
   return (
     <>
-      {error && <Banner tone="danger">{t("live.stale", { time: formatTime(board.at_ms) })}</Banner>}
+      {(error || isStale) && <Banner tone="danger">{t("live.stale", { time: formatTime(board.at_ms) })}</Banner>}
       <Totals board={board} />
       <div className={styles.board}>
         <Queues queues={board.queues} isTv={isTv} onOpen={openConversation} />

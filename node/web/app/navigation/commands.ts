@@ -32,6 +32,9 @@ const OVERLAY = "[role=dialog], [role=alertdialog]:not([aria-modal=false]), [rol
 const owners = new Map<string, Command[]>();
 const useRegistry = create<{ commands: Command[] }>(() => ({ commands: [] }));
 
+/** Whether the command menu is open. Commands that depend on data which is costly to keep current need it only then. */
+export const useCommandMenuOpen = create(() => false);
+
 function publish() {
   const byId = new Map([...owners.values()].flat().map((command) => [command.id, command]));
   useRegistry.setState({ commands: [...byId.values()] });

@@ -1,14 +1,15 @@
-import type { Conversation } from "@kaiwa/sdk";
+import type { Conversation, TranscriptEntry } from "@kaiwa/sdk";
 import { keepPreviousData, useQuery } from "@tanstack/react-query";
 import type { JSONContent } from "@tiptap/core";
-import { FileText } from "lucide-react";
+import { FileText, RotateCw } from "lucide-react";
 import { useState } from "react";
 import { insertIntoDraft } from "@/conversation/drafts/drafts";
 import { api, keys, unwrap, useCan, useTranscripts } from "@/data";
 import { language, t } from "@/i18n";
 import { Isolated } from "@/navigation/Isolated";
 import { lazyPage } from "@/navigation/lazyPage";
-import { Badge, ErrorState, SearchField, Section, Skeleton } from "@/ui";
+import { Badge, ErrorState, IconButton, SearchField, Section, Skeleton } from "@/ui";
+import { LOOKUP } from "./lookups";
 import styles from "./Panel.module.css";
 
 const ArticleReader = lazyPage(() => import("@/knowledge/ArticleReader"), "ArticleReader");
@@ -19,18 +20,16 @@ async function findArticles(conversation: string, text: string) {
   return (await unwrap(api.GET("/v1/conversations/{conversation}/suggestion", { params }))).sources;
 }
 
-function Results({ id, onInsert }: { id: string; onInsert?: () => void }) {
+function Results({ id, question, onInsert }: { id: string; question?: number; onInsert?: () => void }) {
   const [text, setText] = useState("");
   const [opened, setOpened] = useState<string[]>([]);
   const canWrite = useCan("conversations:handle", "conversations:write");
-  const lastQuestion = useTranscripts(
-    (all) =>
-      all[id]?.entries.findLast(({ content }) => content.kind === "message" && content.author.role === "customer")?.seq,
-  );
   const { data, isPending, isError, refetch } = useQuery({
-    queryKey: ["articles", id, text || lastQuestion],
+    queryKey: ["articles", id, text || question],
     queryFn: () => findArticles(id, text),
     placeholderData: keepPreviousData,
+    enabled: Boolean(text) || question !== undefined,
+    ...LOOKUP,
   });
   function insert(content: JSONContent[]) {
     insertIntoDraft(id, content);
@@ -75,7 +74,19 @@ function Results({ id, onInsert }: { id: string; onInsert?: () => void }) {
   );
 }
 
-/** Articles that match the customer's last message or a search. Hidden in a workspace without articles. */
+/** Returns the sequence number of the customer's last message, 0 if there is none, or `undefined` while it loads. */
+function useLastQuestion(id: string): number | undefined {
+  return useTranscripts((all) => {
+    const isQuestion = ({ content }: TranscriptEntry) =>
+      content.kind === "message" && content.author.role === "customer";
+    return all[id] && (all[id].entries.findLast(isQuestion)?.seq ?? 0);
+  });
+}
+
+/**
+ * Articles that match a search, or the customer's last message when the panel opened. A later message offers a refresh,
+ * because a search for every message would cost more than the message. Hidden in a workspace without articles.
+ */
 export function Articles({ conversation, onInsert }: { conversation: Conversation; onInsert?: () => void }) {
   const { data, isError } = useQuery({
     queryKey: [...keys.settings, "first-article"],
@@ -83,10 +94,21 @@ export function Articles({ conversation, onInsert }: { conversation: Conversatio
       unwrap(api.GET("/v1/resources/{kind}", { params: { path: { kind: "article" }, query: { limit: 1 } } })),
     staleTime: Infinity,
   });
+  const lastQuestion = useLastQuestion(conversation.conversation);
+  const [question, setQuestion] = useState(lastQuestion);
+  if (!question && question !== lastQuestion) setQuestion(lastQuestion);
   if (!isError && !data?.resources.length) return null;
+  const action = question !== lastQuestion && (
+    <IconButton
+      icon={RotateCw}
+      size="sm"
+      label={t("panel.articles.refresh")}
+      onPress={() => setQuestion(lastQuestion)}
+    />
+  );
   return (
-    <Section title={t("panel.articles.title")} collapsible>
-      <Results id={conversation.conversation} onInsert={onInsert} />
+    <Section title={t("panel.articles.title")} collapsible action={action}>
+      <Results id={conversation.conversation} question={question} onInsert={onInsert} />
     </Section>
   );
 }

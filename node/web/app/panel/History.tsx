@@ -3,7 +3,7 @@ import { useQuery } from "@tanstack/react-query";
 import { Link } from "@tanstack/react-router";
 import { Suspense } from "react";
 import { CallerHistory } from "@/calls/lazy";
-import { ApiError, api, referenceOf, unwrap } from "@/data";
+import { ApiError, api, keys, referenceOf, unwrap } from "@/data";
 import { describePreview } from "@/data/callMarker";
 import { t } from "@/i18n";
 import {
@@ -17,6 +17,7 @@ import {
   StatusBadge,
   statusLabel,
 } from "@/ui";
+import { LOOKUP } from "./lookups";
 import styles from "./Panel.module.css";
 
 const SHOWN_MAX = 5;
@@ -49,7 +50,7 @@ export function History({
   conversation: Conversation;
 }) {
   const { data, error, isPending, refetch } = useQuery({
-    queryKey: ["history", customer, merged],
+    queryKey: [...keys.history, id, customer, merged],
     // One more for the open conversation, and one to learn whether there are others.
     queryFn: () =>
       unwrap(
@@ -57,7 +58,7 @@ export function History({
           params: { path: { customer }, query: { limit: SHOWN_MAX + 2, previews: true } },
         }),
       ),
-    staleTime: 0,
+    ...LOOKUP,
   });
   const others = data?.conversations.filter(({ conversation }) => conversation !== id) ?? [];
   function content() {

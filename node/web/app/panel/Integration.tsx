@@ -6,6 +6,7 @@ import { api, errorMessage, unwrap } from "@/data";
 import { t } from "@/i18n";
 import { Banner, Form, humanize, IconButton, Section, Skeleton, TextField, toast } from "@/ui";
 import { isWebUrl, visibleAttributes } from "./attributes";
+import { LOOKUP } from "./lookups";
 import styles from "./Panel.module.css";
 
 function NoteForm({ conversation, integration }: { conversation: string; integration: string }) {
@@ -65,7 +66,7 @@ export function Integration({ name, conversation }: { name: string; conversation
           params: { path: { conversation: id }, query: { name } },
         }),
       ),
-    staleTime: 60_000,
+    ...LOOKUP,
   });
   const title = humanize(name);
   return (

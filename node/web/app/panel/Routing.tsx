@@ -5,9 +5,7 @@ import { t } from "@/i18n";
 import { ErrorState, Section, Skeleton } from "@/ui";
 import { explain } from "./explanation";
 import styles from "./Panel.module.css";
-
-/** The reasons for a wait depend on other agents and conversations, whose changes are not pushed. */
-const WAITING_REFRESH_MS = 5000;
+import { useExplanationUpdates } from "./useExplanationUpdates";
 
 function Steps({ conversation }: { conversation: Conversation }) {
   const { conversation: id, phase, queue, agent } = conversation;
@@ -16,8 +14,9 @@ function Steps({ conversation }: { conversation: Conversation }) {
     queryKey: ["explanation", id, phase, queue, agent],
     queryFn: () =>
       unwrap(api.GET("/v1/conversations/{conversation}/explanation", { params: { path: { conversation: id } } })),
-    refetchInterval: phase === "waiting" && WAITING_REFRESH_MS,
+    refetchOnWindowFocus: phase === "waiting",
   });
+  useExplanationUpdates(id, phase === "waiting");
   if (!data)
     return error ? (
       <ErrorState compact title={t("explanation.routing.error")} error={error} onRetry={refetch} />

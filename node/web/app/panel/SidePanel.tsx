@@ -10,6 +10,7 @@ import { Context, Summary } from "./Context";
 import { Details } from "./Details";
 import { History } from "./History";
 import { Integration } from "./Integration";
+import { LOOKUP } from "./lookups";
 import { Routing } from "./Routing";
 import { Sla } from "./Sla";
 
@@ -30,7 +31,7 @@ export function SidePanel({ conversation, onInsert }: { conversation: Conversati
   }, []);
   const lookups = [
     canReadContacts && <ContactCard key="contact" customer={conversation.customer} />,
-    canReadContacts && <RiskSection key="risk" hidesLow customer={conversation.customer} />,
+    canReadContacts && <RiskSection key="risk" hidesLow customer={conversation.customer} caching={LOOKUP} />,
     <Context key="context" conversation={conversation} />,
     ...integrations.map(({ name }) => (
       <Integration key={`integration ${name}`} name={name} conversation={conversation} />

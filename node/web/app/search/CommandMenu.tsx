@@ -4,7 +4,7 @@ import { useEffect, useState } from "react";
 import * as Aria from "react-aria-components";
 import { customerName, getConversation, referenceOf, useAgentState } from "@/data";
 import { t } from "@/i18n";
-import { type Command, useCommandList, useCommands } from "@/navigation/commands";
+import { type Command, useCommandList, useCommandMenuOpen, useCommands } from "@/navigation/commands";
 import { ConfirmDialog, Kbd, MenuItem, MenuSection, Modal } from "@/ui";
 import styles from "./CommandMenu.module.css";
 
@@ -84,7 +84,8 @@ function CommandList({ onChoose }: { onChoose: (command: Command) => void }) {
 
 /** Runs any registered command by name. A destructive one must be confirmed, with the focus on Cancel. */
 export function CommandMenu() {
-  const [isOpen, setOpen] = useState(false);
+  const isOpen = useCommandMenuOpen();
+  const setOpen = (open: boolean) => useCommandMenuOpen.setState(open, true);
   const [chosen, setChosen] = useState<Command>();
   const [confirming, setConfirming] = useState<Command>();
   useCommands([

@@ -74,3 +74,24 @@ export async function unreliableNetwork(page: Page) {
   });
   return network;
 }
+
+/** Proxies a page's WebSocket, so that a test can refuse new watches, and see or repeat their updates. */
+export async function interceptWatches(page: Page) {
+  const watches = { refuse: false, updates: [] as string[], send: (_frame: string) => {} };
+  // After a slow handshake, the page would fall back to HTTP and bypass this socket.
+  await page.route("**/v1/connections", (route) => route.abort());
+  await page.routeWebSocket(/\/v1\/ws/, (socket) => {
+    const server = socket.connectToServer();
+    watches.send = (frame) => socket.send(frame);
+    socket.onMessage((text) => {
+      const { type, id } = JSON.parse(String(text));
+      if (type !== "watch" || !watches.refuse) return server.send(text);
+      socket.send(JSON.stringify({ v: 1, type: "error", id, code: "too_many_watches", detail: "refused by the test" }));
+    });
+    server.onMessage((text) => {
+      if (JSON.parse(String(text)).type === "watch_update") watches.updates.push(String(text));
+      socket.send(text);
+    });
+  });
+  return watches;
+}

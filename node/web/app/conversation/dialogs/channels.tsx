@@ -180,7 +180,7 @@ export function EmailTranscriptDialog({ conversation, onClose }: ConversationDia
 
 /** Shows whether each channel account is delivering messages. */
 export function HealthDialog({ onClose }: ConversationDialogProps) {
-  const { data } = useChannelAccounts();
+  const { data } = useChannelAccounts(0);
   return (
     <Dialog isOpen title={t("conversation.action.health")} onOpenChange={onClose}>
       {data?.map((account) => (

@@ -1,7 +1,7 @@
 import type { ConversationUpdate, Schemas } from "@kaiwa/sdk";
 import { useQuery } from "@tanstack/react-query";
 import { Layers, UsersRound } from "lucide-react";
-import { command, errorMessage, findTargets, serverNow, useDirectory, useSession } from "@/data";
+import { command, errorMessage, findTargets, serverNow, useDirectory, usePresence, useSession } from "@/data";
 import { t } from "@/i18n";
 import { Banner, Dialog, formatDuration, type PickerItem, PickerList, toast } from "@/ui";
 import { accessTo } from "../access";
@@ -48,6 +48,7 @@ function describeDepth({ waiting, oldest_since_ms }: Schemas["QueueTarget"]): st
 export function TransferDialog({ conversation: current, onClose }: ConversationDialogProps) {
   const { isMine } = accessTo(current, useSession());
   const { agents = [], teams = [], queues = [] } = useDirectory().data ?? {};
+  const presenceOf = usePresence();
   const targets = useQuery({
     queryKey: ["transfer-targets"],
     queryFn: () => findTargets({ available: true, limit: 100 }),
@@ -80,9 +81,9 @@ export function TransferDialog({ conversation: current, onClose }: ConversationD
     ...agents
       .filter(({ agent, disabled }) => !disabled && agent !== current.assignee)
       .map((member) => ({
-        ...agentItem(member),
+        ...agentItem(member, presenceOf(member.agent)),
         section: t("conversation.transfer.agents"),
-        isDisabled: Boolean(live) && member.presence === "offline",
+        isDisabled: Boolean(live) && presenceOf(member.agent) === "offline",
         run: () => transfer(member.name, { assignee: member.agent }, { kind: "agent", agent: member.agent }),
       })),
     // Teams do not affect routing, so they cannot take a live conversation.
@@ -103,11 +104,12 @@ export function InviteDialog({
   kind,
   onClose,
 }: ConversationDialogProps & { kind: Schemas["InviteRole"] }) {
+  const presenceOf = usePresence();
   const choices = (useDirectory().data?.agents ?? [])
     .filter(({ agent, bot, disabled }) => !disabled && agent !== assignee && !bot)
     .map((member) => ({
-      ...agentItem(member),
-      isDisabled: member.presence === "offline",
+      ...agentItem(member, presenceOf(member.agent)),
+      isDisabled: presenceOf(member.agent) === "offline",
       run: () => command({ type: "invite", conversation, epoch, agent: member.agent, role: kind }),
     }))
     .sort((a, b) => Number(a.isDisabled) - Number(b.isDisabled));

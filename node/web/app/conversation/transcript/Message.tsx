@@ -11,7 +11,6 @@ import {
   type UnsentMessage,
   useCan,
   useConversation,
-  useDirectory,
   useNames,
   useSession,
 } from "@/data";
@@ -216,8 +215,8 @@ export function Message({ row, author, tone, customer, channel, receipt, transla
     email,
   } = row;
   const failure = row.failures?.at(-1);
-  const name = authorName(row, useNames(), { customer, channel });
-  const agents = useDirectory().data?.agents;
+  const names = useNames();
+  const name = authorName(row, names, { customer, channel });
   if (email)
     return (
       <article className={styles.email} data-kind={tone} data-email={email.of} aria-label={name}>
@@ -233,8 +232,7 @@ export function Message({ row, author, tone, customer, channel, receipt, transla
         </ErrorBoundary>
       </article>
     );
-  const isBot =
-    author.role === "system" || ("agent" in author && agents?.some(({ agent, bot }) => bot && agent === author.agent));
+  const isBot = author.role === "system" || ("agent" in author && names.member(author.agent)?.bot);
   const footer =
     failure === undefined ? (
       receipt && <ReceiptMark receipt={receipt} storedAt={at_ms} />

@@ -11,7 +11,7 @@ import type { Selection } from "../bulk/useSelection";
 import type { Filter } from "../filters/filter";
 import { ConversationRow } from "./ConversationRow";
 import styles from "./List.module.css";
-import { trimList, type useConversationList } from "./queries";
+import type { useConversationList } from "./queries";
 import { usePreload } from "./usePreload";
 
 const ROW_HEIGHT_PX = 81;
@@ -37,15 +37,12 @@ export function ConversationList({ viewId, filter, rows, query, current, selecti
     overscan: 2,
   });
   const items = virtualizer.getVirtualItems();
-  const { hasNextPage, isError, fetchNextPage } = query;
+  const { hasNextPage, isError, isLoadingMore } = query;
   const needsMore = hasNextPage && !isError && (items.at(-1)?.index ?? 0) >= rows.length - LOAD_AHEAD_ROWS;
-  const isLoadingMore = query.isFetchingNextPage;
+  const loadMore = useEffectEvent(query.loadMore);
   useEffect(() => {
-    // This cancels a background refresh. Waiting for one could take forever in a busy inbox.
-    if (needsMore && !isLoadingMore) void fetchNextPage();
-  }, [needsMore, isLoadingMore, fetchNextPage]);
-  const trim = useEffectEvent(() => trimList(filter));
-  useEffect(() => () => trim(), []);
+    if (needsMore && !isLoadingMore) loadMore();
+  }, [needsMore, isLoadingMore]);
 
   const navigate = useNavigate();
   const preload = usePreload();

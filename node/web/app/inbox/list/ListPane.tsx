@@ -34,7 +34,7 @@ export function ListPane({ view, overrides, current, onOverridesChange, onEditVi
   const { sort, order, ...conditions } = overrides;
   const isFiltered = Object.keys(conditions).length > 0;
   const listKey = hashKey([view.id, filter]);
-  const { query, rows } = useConversationList(filter, view.id === "mine" && !isFiltered);
+  const { query, rows } = useConversationList(filter, listKey, view.id === "mine" && !isFiltered);
   const selection = useSelection(rows, listKey);
   const count = selection.selected.size;
   const canSelect = useCan("conversations:handle", "conversations:manage", "conversations:write");
@@ -141,12 +141,12 @@ export function ListPane({ view, overrides, current, onOverridesChange, onEditVi
           {t("inbox.list.outdated")}
         </Banner>
       )}
-      {query.data?.pages[0]?.too_many_contacts && (
+      {query.pages[0]?.too_many_contacts && (
         <Banner tone="info" className={styles.banner}>
           {t("search.tooManyContacts")}
         </Banner>
       )}
-      {query.data?.pages.some((page) => page.incomplete) && (
+      {query.pages.some((page) => page.incomplete) && (
         <Banner tone="warning" className={styles.banner}>
           {t("search.incomplete")}
         </Banner>

@@ -33,7 +33,7 @@ function WrapUp({ conversation: { conversation, epoch, deadline_ms } }: { conver
 export function Notices({ conversation }: { conversation: Conversation }) {
   const { isWrappingUp } = accessTo(conversation, useSession());
   const { snoozed_until_ms, merged_into, callback, quarantine } = conversation;
-  const failing = useChannelAccounts().data?.find(
+  const failing = useChannelAccounts(conversation.channel === "web_chat" ? undefined : 60_000).data?.find(
     ({ channel, state }) => channel === conversation.channel && state !== "running" && state !== "no_agents",
   );
   return (

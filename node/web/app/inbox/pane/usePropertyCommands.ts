@@ -2,9 +2,9 @@ import type { Conversation, ConversationUpdate } from "@kaiwa/sdk";
 import { Flag, TagIcon, UserRound, UsersRound } from "lucide-react";
 import { accessTo } from "@/conversation/access";
 import { applyUpdate, attempt } from "@/conversation/operations";
-import { useDirectory, useResources, useSession } from "@/data";
+import { useDirectory, usePresence, useResources, useSession } from "@/data";
 import { t } from "@/i18n";
-import { type Command, useCommands } from "@/navigation/commands";
+import { type Command, useCommandMenuOpen, useCommands } from "@/navigation/commands";
 import { PRIORITIES, priorityLabel, toast } from "@/ui";
 
 const ICONS = {
@@ -22,6 +22,7 @@ export function usePropertyCommands(current: Conversation, isActive: boolean): v
   const allTags = useResources("tag").data ?? [];
   const { canUpdate } = accessTo(current, useSession());
   const { assignee, live, number, tags = [] } = current;
+  const presenceOf = usePresence(useCommandMenuOpen() && isActive && canUpdate && Boolean(live));
   const command = (kind: keyof typeof ICONS, name: string, update: ConversationUpdate): Command => ({
     id: `conversation.${kind}.${update.assignee ?? name}`,
     label: t(`conversation.command.${kind}`, { name }),
@@ -37,7 +38,7 @@ export function usePropertyCommands(current: Conversation, isActive: boolean): v
   useCommands(
     [
       ...agents
-        .filter(({ agent, disabled, presence }) => !disabled && agent !== assignee && !(live && presence === "offline"))
+        .filter(({ agent, disabled }) => !disabled && agent !== assignee && !(live && presenceOf(agent) === "offline"))
         .map(({ agent, name }) => command("assign", name, { assignee: agent, if_unassigned: !assignee })),
       ...(assignee ? [command("unassign", "", { assignee: null })] : []),
       ...PRIORITIES.map((priority) => command("priority", priorityLabel(priority), { priority })),

@@ -1,5 +1,4 @@
-import { useQuery } from "@tanstack/react-query";
-import { api, keys, queryClient, refresh, unwrap } from "@/data";
+import { api, keys, queryClient, refresh, unwrap, useWatchedQuery, type WatchSource } from "@/data";
 import { isMessageKey, t } from "@/i18n";
 import { channelLabel } from "@/ui";
 
@@ -7,9 +6,18 @@ const fetchViews = async () => (await unwrap(api.GET("/v1/views"))).views;
 
 export type View = Awaited<ReturnType<typeof fetchViews>>[number];
 
+const source: WatchSource<View[]> = {
+  queryKey: keys.views,
+  topic: "views",
+  isUrgent: true,
+  fetch: fetchViews,
+  read: (items) =>
+    (items.get("views") as View[]).map((view) => ({ ...view, count: items.get(view.id) as number | undefined })),
+};
+
 /** Returns the user's views with live counts. */
 export function useViews() {
-  return useQuery({ queryKey: keys.views, queryFn: fetchViews });
+  return useWatchedQuery(source);
 }
 
 export function viewName({ id, kind, name, filter }: View): string {
@@ -19,7 +27,7 @@ export function viewName({ id, kind, name, filter }: View): string {
 }
 
 async function updateCache(change: (views: View[]) => View[]) {
-  // A response that is in flight predates the change.
+  // A response or an update that is in flight predates the change.
   await queryClient.cancelQueries({ queryKey: keys.views });
   queryClient.setQueryData<View[]>(keys.views, (views = []) => change(views));
   refresh({ queryKey: keys.views });

@@ -1,6 +1,5 @@
-import { useQuery } from "@tanstack/react-query";
 import { CalendarClock, Check, Code, ExternalLink, Mail, MessageCircle, Timer, UserPlus, Zap } from "lucide-react";
-import { api, unwrap, useCan, useSession } from "@/data";
+import { useCan, useSession, useWallboard } from "@/data";
 import { editPath, Hint, type Item, Loaded, SettingsPage } from "@/forms";
 import { t } from "@/i18n";
 import { Banner, LinkButton, Progress, Switch } from "@/ui";
@@ -21,12 +20,7 @@ const ICONS = {
 
 /** Says why a test chat would not ring. */
 function ChatStatus() {
-  const { data } = useQuery({
-    queryKey: ["setup-availability"],
-    queryFn: () => unwrap(api.GET("/v1/reports/wallboard")),
-    enabled: useCan("reports:read"),
-    refetchInterval: 2000,
-  });
+  const { data } = useWallboard(useCan("reports:read"));
   if (!data) return null;
   const open = data.queues.filter((queue) => queue.open);
   const staffing = open.some(({ now }) => now.available) ? "ready" : "offline";

@@ -1,5 +1,17 @@
 import { useQuery } from "@tanstack/react-query";
-import { api, getSession, keys, unwrap, useCan, useDirectory } from "@/data";
+import {
+  api,
+  type ConversationPage,
+  getSession,
+  keys,
+  pageSource,
+  queryClient,
+  unwrap,
+  useCan,
+  useDirectory,
+  useWatchedQuery,
+  type WatchSource,
+} from "@/data";
 import { fetchResourceList } from "@/forms/resources";
 import { websitesOf } from "../widgets/links";
 
@@ -16,22 +28,23 @@ async function fetchSetup() {
   return { policy, mailboxes, widgets, rules };
 }
 
-async function hasHandledChat() {
-  const { conversations } = await unwrap(
-    api.GET("/v1/conversations", { params: { query: { channel: "web_chat", limit: 50 } } }),
-  );
-  return conversations.some(({ assignee, preview }) => assignee || preview?.from === "staff");
-}
+const chats = pageSource({ channel: "web_chat", limit: "50", count: "false" });
+const hasHandled = ({ conversations }: ConversationPage) =>
+  conversations.some(({ assignee, preview }) => assignee || preview?.from === "staff");
+
+const handledChat: WatchSource<boolean> = {
+  ...chats,
+  queryKey: [...keys.lists, "setup"],
+  isUrgent: true,
+  read: (items) => hasHandled(chats.read(items)),
+  fetch: () => chats.fetch().then(hasHandled),
+};
 
 /** Derives the checklist from the workspace's actual state, so that it is the same in every browser. */
 export function useProgress() {
   const query = useQuery({ queryKey: [...keys.settings, "setup"], queryFn: fetchSetup, staleTime: 0 });
   const canRead = useCan("conversations:read", "conversations:handle");
-  const chat = useQuery({
-    queryKey: [...keys.lists, "setup"],
-    queryFn: hasHandledChat,
-    enabled: ({ state }) => canRead && !state.data,
-  });
+  const chat = useWatchedQuery(handledChat, { enabled: canRead && !queryClient.getQueryData(handledChat.queryKey) });
   const agents = useDirectory().data?.agents ?? [];
   if (!query.data || chat.isLoading) return { ...query, data: undefined };
   const { policy, mailboxes, widgets, rules } = query.data;

@@ -11,11 +11,12 @@ import { changesAnyone } from "./history";
 import { InviteDialog } from "./InviteDialog";
 import { PersonEditor } from "./PersonEditor";
 import { PersonLabel, PersonStatus, personStatus } from "./PersonLabel";
-import { isBot, type Person, personPath, usePeople } from "./queries";
+import { isBot, type Person, personPath, usePeople, useWithPresence } from "./queries";
 
 function PeopleTable({ people }: { people: Person[] }) {
   const { title } = usePageLocation();
   const { queueName } = useNames();
+  const withPresence = useWithPresence();
   const roleOf = ({ settings }: Person) => (isBot(settings) ? t("people.bot") : roleName(settings.role));
   const queuesOf = ({ settings }: Person) => settings.queues?.map(queueName).sort().join(", ");
   function searchText(person: Person) {
@@ -33,7 +34,7 @@ function PeopleTable({ people }: { people: Person[] }) {
   return (
     <ItemTable
       label={title}
-      items={people}
+      items={people.map(withPresence)}
       rowKey={({ id }) => id}
       href={({ id }) => personPath(id)}
       searchText={searchText}

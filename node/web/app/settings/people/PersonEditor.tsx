@@ -26,7 +26,7 @@ import type { AuditRecord } from "../privacy/auditEvents";
 import { AccountCard } from "./AccountCard";
 import { RoleField } from "./access";
 import { changesPerson, undoOf } from "./history";
-import { PersonStatus } from "./PersonLabel";
+import { LivePersonStatus } from "./PersonLabel";
 import { PublicProfileCard } from "./PublicProfileCard";
 import { AGENT, type AgentSettings, isBot, type Person, personPath } from "./queries";
 import { CapacityFields, DEFAULT_CAPACITY, MembershipFields, SkillFields } from "./RoutingFields";
@@ -166,7 +166,7 @@ export function PersonEditor({ person }: { person?: Person }) {
   const isBotAgent = person && isBot(person.settings);
   const actions = person && (
     <>
-      <PersonStatus person={person} />
+      <LivePersonStatus person={person} />
       {canAudit && (
         <LinkButton variant="ghost" href={`/settings/audit?person=${id}`}>
           {t("people.activity")}

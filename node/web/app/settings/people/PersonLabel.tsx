@@ -2,7 +2,7 @@ import { statusName, statusOf } from "@/agent/status";
 import { t } from "@/i18n";
 import { Avatar, Badge } from "@/ui";
 import styles from "./People.module.css";
-import { isBot, type Person } from "./queries";
+import { isBot, type Person, useWithPresence } from "./queries";
 
 export function PersonLabel({ person: { settings, account } }: { person: Person }) {
   return (
@@ -31,4 +31,9 @@ export function personStatus({ account, presence }: Person): {
 export function PersonStatus({ person }: { person: Person }) {
   const { text, tone } = personStatus(person);
   return <Badge tone={tone}>{text}</Badge>;
+}
+
+/** Like `PersonStatus`, and follows the person's presence. */
+export function LivePersonStatus({ person }: { person: Person }) {
+  return <PersonStatus person={useWithPresence()(person)} />;
 }

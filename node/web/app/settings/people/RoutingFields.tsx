@@ -95,7 +95,7 @@ export function MembershipFields({ form }: { form: Scope<AgentSettings> }) {
 
 export function SkillFields({ form }: { form: Scope<AgentSettings> }) {
   const { data: defined } = useQuery({
-    queryKey: [...keys.settings, "skill-names"],
+    queryKey: [...keys.members, "skill-names"],
     queryFn: async () => Object.keys((await unwrap(api.GET("/v1/policy"))).policy.skills ?? {}),
     enabled: useCan("settings:read"),
   });

@@ -1,6 +1,6 @@
 import type { Schemas } from "@kaiwa/sdk";
 import { useQuery } from "@tanstack/react-query";
-import { api, keys, unwrap, useCan } from "@/data";
+import { api, keys, unwrap, useCan, usePresence } from "@/data";
 import { fetchAgents, inWorkspace } from "@/forms";
 
 export const AGENT = "/v1/admin/tenants/{tenant}/agents/{agent}";
@@ -29,7 +29,13 @@ async function fetchPeople() {
 
 /** Returns all agents with their accounts, ordered by name. */
 export function usePeople() {
-  return useQuery({ queryKey: [...keys.settings, "people"], queryFn: fetchPeople, staleTime: 0 });
+  return useQuery({ queryKey: [...keys.members, "people"], queryFn: fetchPeople, staleTime: 0 });
+}
+
+/** Returns a function that gives a person their current presence. */
+export function useWithPresence(): (person: Person) => Person {
+  const presenceOf = usePresence();
+  return (person) => ({ ...person, presence: presenceOf(person.id) ?? person.presence });
 }
 
 /** Returns the built-in and the custom roles. */

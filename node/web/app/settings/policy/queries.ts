@@ -49,7 +49,7 @@ export const findingsQuery = queryOptions({
 /** Returns all agents, or `undefined` while they load or if the user may not see them. */
 export function useAgents() {
   return useQuery({
-    queryKey: [...keys.settings, "policy-agents"],
+    queryKey: [...keys.members, "policy-agents"],
     queryFn: fetchAgents,
     enabled: useCan("members:read"),
   }).data;

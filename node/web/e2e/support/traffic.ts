@@ -1,0 +1,71 @@
+import type { Page } from "@playwright/test";
+import { waitFor } from "./wait";
+
+/** Longer than any delay between a user's action and its last request. */
+const QUIET_MS = 1500;
+
+const PLACEHOLDERS: [RegExp, string][] = [
+  [/\bconv_\w+/g, "{conversation}"],
+  [/\bagt_\w+/g, "{agent}"],
+  [/\bten_\w+/g, "{tenant}"],
+  [/(?<=\/contacts\/)[^/?]+/g, "{customer}"],
+  [/(?<=\bnumber=)\d+/g, "{number}"],
+  [/http:\/\/127\.0\.0\.1:\d+/g, "https://shop.example"],
+];
+
+function describe(name: string, parameters: Iterable<[string, string]>): string {
+  const query = [...parameters].map(([key, value]) => `${key}=${value}`).sort();
+  const text = query.length ? `${name}?${query.join("&")}` : name;
+  return PLACEHOLDERS.reduce((result, [pattern, placeholder]) => result.replace(pattern, placeholder), text);
+}
+
+/**
+ * Records a page's API requests as `GET /v1/path?query`, and the frames that it sends as `frame type`. It leaves out
+ * heartbeats and the repetitions of `viewing`. Call it before the page loads.
+ *
+ * The page's wall clock stands still, so that caches expire and the session is renewed only in `passMinute`.
+ */
+export async function recordTraffic(page: Page) {
+  const actions: string[] = [];
+  const viewing = new Map<string, string>();
+  let lastAt = 0;
+  function add(action: string) {
+    actions.push(action);
+    lastAt = Date.now();
+  }
+  page.on("request", (request) => {
+    const { pathname, searchParams } = new URL(request.url());
+    if (pathname.startsWith("/v1/")) add(describe(`${request.method()} ${pathname}`, searchParams));
+  });
+  page.on("websocket", (socket) =>
+    socket.on("framesent", ({ payload }) => {
+      const { type, topic, params = {}, conversation, activity } = JSON.parse(String(payload));
+      if (type === "ping" || type === "pong" || (type === "viewing" && viewing.get(conversation) === activity)) return;
+      if (type === "viewing") viewing.set(conversation, activity);
+      add(type === "watch" ? describe(`frame watch ${topic}`, Object.entries(params)) : `frame ${type}`);
+    }),
+  );
+  let now = Date.now();
+  await page.clock.setFixedTime(now);
+
+  /** Waits until the page has stopped sending. Returns what it has sent since the last call, sorted. */
+  async function take(): Promise<string[]> {
+    lastAt = Date.now();
+    await waitFor("the page to stop sending", () => Date.now() - lastAt > QUIET_MS);
+    return actions.splice(0).sort();
+  }
+  return {
+    /** What the page has sent since the last `take`, in order. */
+    actions,
+    take,
+    /** Lets a minute pass for a staff member's page, and discards the renewal of the session that follows. */
+    async passMinute() {
+      const renewed = page.waitForResponse("**/v1/session/token");
+      now += 61_000;
+      await page.clock.setFixedTime(now);
+      await renewed;
+      const others = actions.filter((action) => !action.includes("/v1/session"));
+      actions.splice(0, actions.length, ...others);
+    },
+  };
+}

@@ -40,3 +40,20 @@ test("views and counts stay exact with a backlog of thousands", async ({ cluster
   await page.getByRole("toolbar", { name: "Bulk actions" }).getByRole("button", { name: "Spam" }).click();
   await expect.poll(counts).toMatchObject({ Mine: 1, Unassigned: BACKLOG - 50, All: BACKLOG - 49 });
 });
+
+test("a list continues after the 500 rows that are watched, without a gap", async ({ workspace, sue, open }) => {
+  const start = (n: number) =>
+    workspace.customer(`customer-${n}`).post("/v1/conversations", { channel: "email", message: { text: `Q ${n}.` } });
+  for (let first = 0; first < 560; first += 40) {
+    await Promise.all(Array.from({ length: 40 }, (_, offset) => start(first + offset)));
+  }
+  const page = await open(sue, "/inbox/all");
+  const last = page.getByRole("list", { name: "Conversations", exact: true }).getByRole("listitem").last();
+  await agentInbox(page).rows.first().hover();
+  await expect(async () => {
+    await page.mouse.wheel(0, 50_000);
+    await expect(last).toHaveAttribute("aria-setsize", "560", { timeout: 300 });
+  }).toPass();
+  await start(560);
+  await expect(last).toHaveAttribute("aria-setsize", "561");
+});

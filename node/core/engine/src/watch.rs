@@ -31,7 +31,7 @@ use tokio::time::{Instant, sleep};
 pub use self::hub::settings_version;
 use self::hub::{Due, Hub, Registration};
 pub use self::items::Items;
-pub use self::topic::{Interest, Loaded, Others, Periodic, Source, Topic, WatchRequest};
+pub use self::topic::{Handler, Interest, Loaded, Others, Periodic, Source, Topic, WatchRequest};
 use crate::freshness;
 use crate::service::AppState;
 

@@ -131,28 +131,6 @@ pub(super) fn closed_at_ms(view: &ConversationView) -> Option<Millis> {
     }
 }
 
-/// Returns a hash of everything in a conversation's document that a query without text can depend on, except for the
-/// time of the last change.
-pub(super) fn metadata_hash(view: &ConversationView) -> u64 {
-    let routed = (
-        view.phase,
-        view.assignee,
-        involved(view),
-        view.queue,
-        view.priority,
-        &view.channel,
-    );
-    let described = (
-        &view.customer,
-        &view.features.tags,
-        &*view.attributes,
-        properties::all(view),
-        view.rating,
-        view.facts().sla,
-    );
-    xxh3_64(&codec::encode(&(routed, described)))
-}
-
 /// Returns a hash of what a conversation contributes to the document of its contact.
 pub(super) fn contact_hash(view: &ConversationView) -> u64 {
     xxh3_64(&codec::encode(&(

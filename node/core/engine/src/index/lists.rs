@@ -50,7 +50,10 @@ pub(super) struct Wanted<'a> {
 
 /// The tables of this node's tenants. Clones share them.
 #[derive(Clone, Default)]
-pub(super) struct Lists(Arc<Mutex<BTreeMap<TenantId, (Arc<Mutex<Table>>, Instant)>>>);
+pub(super) struct Lists(Arc<Mutex<BTreeMap<TenantId, TableInUse>>>);
+
+/// A table and the time of its last use.
+type TableInUse = (Arc<Mutex<Table>>, Instant);
 
 impl Lists {
     /// Calls `read` with a table that reflects everything that the replica has applied. It can block.

@@ -28,35 +28,21 @@ const GATHER_MAX: usize = 1_000;
 pub(super) struct Coverage {
     /// For queries of closed conversations.
     pub closed: u64,
-    /// For all conversation queries that new messages cannot affect. It has every new or reassigned chat indexed.
-    pub metadata: u64,
     /// For contact queries.
     pub contacts: u64,
 }
 
 impl Coverage {
     pub(super) fn includes(self, other: Self) -> bool {
-        self.closed >= other.closed && self.metadata >= other.metadata && self.contacts >= other.contacts
+        self.closed >= other.closed && self.contacts >= other.contacts
     }
 
     pub(super) fn union(self, other: Self) -> Self {
         Self {
             closed: self.closed.max(other.closed),
-            metadata: self.metadata.max(other.metadata),
             contacts: self.contacts.max(other.contacts),
         }
     }
-}
-
-/// How a conversation differs from its document.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Difference {
-    /// Only in its text.
-    Text,
-    /// In something that can be filtered by, or it has no document.
-    Metadata,
-    /// In a way that is not deferred: it is closed, erased or redacted, or its document is unknown.
-    Final,
 }
 
 /// What the index holds about an open conversation.
@@ -73,11 +59,12 @@ pub(super) struct Known {
 pub(super) struct DirtyConversation {
     /// The number of the first feed event that is not indexed.
     pub first: u64,
-    /// The number of the first event since `difference` was determined.
+    /// The number of the first event since the conversation was last looked at.
     pub unchecked: Option<u64>,
     /// The number of the event from which the conversation is due, or `None` while it is deferred.
     pub due: Option<u64>,
-    pub difference: Difference,
+    /// Whether the change is not deferred: the conversation is closed, erased or redacted, or its document is unknown.
+    pub is_final: bool,
     /// Whether text was erased or redacted.
     pub erases: bool,
     /// The last transcript entry that an event has reported.
@@ -93,7 +80,7 @@ pub(super) struct DirtyConversation {
 impl DirtyConversation {
     /// Stops deferring the conversation because of feed event `number`.
     pub(super) fn make_final(&mut self, number: u64) {
-        (self.difference, self.tokens) = (Difference::Final, None);
+        (self.is_final, self.tokens) = (true, None);
         self.due = Some(self.due.map_or(number, |due| due.min(number)));
     }
 
@@ -115,14 +102,9 @@ impl DirtyConversation {
         (self.last_seen + QUIET).min(self.first_seen + DEFERRAL_MAX)
     }
 
-    /// Returns the first event that each kind of query misses, for `closed` and for `metadata`.
-    fn missed(&self) -> [Option<u64>; 2] {
-        match self.difference {
-            _ if self.retry_at.is_some() => [None, None],
-            Difference::Text => [None, None],
-            Difference::Metadata => [None, Some(self.first)],
-            Difference::Final => [self.due, Some(self.first)],
-        }
+    /// Returns the first event that a query of closed conversations misses.
+    fn missed(&self) -> Option<u64> {
+        self.due.filter(|_| self.is_final && self.retry_at.is_none())
     }
 
     fn is_ready(&self, now: Instant) -> bool {
@@ -176,7 +158,7 @@ impl Pending {
             first: number,
             unchecked: None,
             due: None,
-            difference: Difference::Text,
+            is_final: false,
             erases: false,
             last_seq: 0,
             tokens: self.known.contains_key(&id).then(Tokens::default),
@@ -239,11 +221,8 @@ impl Pending {
     /// Returns the conversations that `wanted` requires, with the oldest changes first.
     pub(super) fn wanted_conversations(&self, wanted: Coverage) -> Vec<ConversationId> {
         // The contact of a final conversation is only determined with its document.
-        let positions = [wanted.closed.max(wanted.contacts), wanted.metadata];
-        self.oldest_first(|dirty| {
-            let mut missed = dirty.missed().into_iter().zip(positions);
-            missed.any(|(missed, wanted)| missed.is_some_and(|number| number <= wanted))
-        })
+        let position = wanted.closed.max(wanted.contacts);
+        self.oldest_first(|dirty| dirty.missed().is_some_and(|number| number <= position))
     }
 
     /// Returns whether `wanted` requires a contact.
@@ -305,10 +284,9 @@ impl Pending {
 
     /// Returns the positions that queries can rely on. They do not wait for data that cannot be read.
     pub(super) fn coverage(&self) -> Coverage {
-        let closed = self.before(|dirty| dirty.missed()[0], |_| false);
+        let closed = self.before(DirtyConversation::missed, |_| false);
         Coverage {
             closed,
-            metadata: self.before(|dirty| dirty.missed()[1], |_| false),
             contacts: closed.min(self.before(|_| None, |dirty| dirty.retry_at.is_none())),
         }
     }

@@ -8,7 +8,7 @@ use search::text::ClauseMatcher;
 use search::{Filter, Query};
 
 use super::memory::{CHUNK, matches, named_conversations};
-use super::pending::{Difference, Pending};
+use super::pending::Pending;
 use crate::query::Replica;
 
 /// A request that the index answer one query as if everything up to a feed position were indexed.
@@ -71,7 +71,7 @@ impl Probe {
                 continue;
             }
             let document = pending.known.get(id).and_then(|known| known.document.as_deref());
-            match dirty.difference == Difference::Final || document.is_some_and(|view| matches(&self.filter, view)) {
+            match dirty.is_final || document.is_some_and(|view| matches(&self.filter, view)) {
                 true => outdated.push(*id),
                 false => candidates.push(*id),
             }

@@ -15,7 +15,7 @@ use tokio::time::Instant;
 
 use super::batch::Batch;
 use super::documents;
-use super::pending::{Coverage, Difference, DirtyConversation, Known, Pending};
+use super::pending::{Coverage, DirtyConversation, Known, Pending};
 use super::probe::Probe;
 use super::rebuild::{Advance, Rebuild};
 use super::retention::Retention;
@@ -377,7 +377,7 @@ impl Tracker {
                 continue;
             };
             let view = replica.with_tenant(|tenant| tenant.conversation(*id))?;
-            let open = view.filter(|view| view.phase != Phase::Closed && dirty.difference != Difference::Final);
+            let open = view.filter(|view| view.phase != Phase::Closed && !dirty.is_final);
             // A search joins contacts through a conversation's current customer, which must be that of its document.
             let can_wait = |(view, known): &(ConversationView, &mut Known)| {
                 known.document.as_ref().is_none_or(|old| old.customer == view.customer)
@@ -550,7 +550,7 @@ impl Tracker {
     }
 }
 
-/// Brings the difference and the tokens of an open conversation up to date. `document` is the view that was indexed.
+/// Brings the tokens of an open conversation up to date. `document` is the view that was indexed.
 fn defer(
     replica: &Replica<'_>,
     dirty: &mut DirtyConversation,
@@ -558,10 +558,6 @@ fn defer(
     document: Option<&ConversationView>,
     token_bytes: &mut usize,
 ) {
-    let is_same = |old| documents::metadata_hash(old) == documents::metadata_hash(view);
-    if dirty.difference == Difference::Text && !document.is_some_and(is_same) {
-        dirty.difference = Difference::Metadata;
-    }
     let last_seq = dirty.last_seq.max(document.map_or(0, |old| old.last_seq));
     dirty.update_tokens(token_bytes, |tokens| {
         if let Some(old) = document.filter(|_| !tokens.has_fields()) {

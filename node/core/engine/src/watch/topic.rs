@@ -13,6 +13,9 @@ use super::items::Items;
 use crate::query::{Impact, SearchScope};
 use crate::service::AppState;
 
+/// A function that answers a [`WatchRequest`].
+pub type Handler<T> = fn(&WatchRequest) -> BoxFuture<'_, Result<T, Problem>>;
+
 /// Something that staff can watch. See [`crate::Feature::topics`].
 #[derive(Clone, Copy)]
 pub struct Topic {
@@ -22,7 +25,7 @@ pub struct Topic {
     pub requirement: Requirement,
     /// Checks the parameters and prepares a watch. It is called again after every change of settings, so the source
     /// can keep what it derives from them.
-    pub open: fn(&WatchRequest) -> BoxFuture<'_, Result<Box<dyn Source>, Problem>>,
+    pub open: Handler<Box<dyn Source>>,
 }
 
 /// Who watches a topic, and with which parameters.
@@ -97,7 +100,7 @@ pub struct Periodic {
     /// The time between loads.
     pub interval: Option<Duration>,
     /// Returns the items.
-    pub load: fn(&WatchRequest) -> BoxFuture<'_, Result<Arc<Items>, Problem>>,
+    pub load: Handler<Arc<Items>>,
 }
 
 impl Periodic {

@@ -98,6 +98,7 @@ fn sample(schema: &Value, rng: &mut SmallRng) -> Value {
             }
             Value::Object(object)
         }
+        None if *schema == json!({}) => json!({"any": ["value"]}),
         _ => panic!("cannot generate a sample of {schema}"),
     }
 }

@@ -209,14 +209,9 @@ async fn update_has_only_what_changed() {
     );
     assert_eq!(views.settle().await, [""; 0]);
 
-    rig.call(
-        "PUT",
-        &format!("{path}/read"),
-        &aiko,
-        json!({"seq": sent["receipt"]["seq"]}),
-    )
-    .await
-    .ok();
+    rig.call("PUT", &format!("{path}/read"), &aiko, json!({"seq": sent["seq"]}))
+        .await
+        .ok();
     assert_eq!(mine.settle().await, [second.as_str()]);
     assert_eq!(mine.items[&second]["unread"], false);
 

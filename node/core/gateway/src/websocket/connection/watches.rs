@@ -40,11 +40,14 @@ impl Drop for Job {
     }
 }
 
+/// The frames of an update, or the error that ends the watch.
+type Frames = Result<Vec<String>, Problem>;
+
 /// The result of a watch's job.
 pub struct WatchEvent {
     round: u64,
     /// The watch and its next frames, or `None` if it was ended or replaced.
-    next: Option<(Box<Watch>, Result<Vec<String>, Problem>)>,
+    next: Option<(Box<Watch>, Frames)>,
 }
 
 impl Connection {

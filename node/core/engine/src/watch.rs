@@ -61,7 +61,7 @@ impl Watches {
 
 /// One client's watch of a topic. Dropping it ends the watch.
 pub struct Watch {
-    number: u16,
+    number: u32,
     topic: Topic,
     request: WatchRequest,
     registration: Registration,
@@ -80,7 +80,7 @@ impl Watch {
     pub fn new(
         state: &AppState,
         identity: Identity,
-        number: u16,
+        number: u32,
         topic: &str,
         params: BTreeMap<String, String>,
     ) -> Result<Self, Problem> {

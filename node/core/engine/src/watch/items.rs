@@ -23,7 +23,7 @@ impl Items {
     }
 
     /// Returns the `watch_update` frames that turn `before` into these items. With `None`, they replace all items.
-    pub(super) fn update_frames(&self, watch: u16, before: Option<&Self>) -> Vec<String> {
+    pub(super) fn update_frames(&self, watch: u32, before: Option<&Self>) -> Vec<String> {
         let mut parts = vec![Part::default()];
         let mut add = |key: &str, value: Option<&str>| {
             if parts
@@ -77,7 +77,7 @@ impl Part {
     }
 
     /// Serializes a `ServerFrame::WatchUpdate` without parsing the items again.
-    fn frame(&self, watch: u16, reset: bool, more: bool) -> String {
+    fn frame(&self, watch: u32, reset: bool, more: bool) -> String {
         let mut text = format!(r#"{{"v":{VERSION},"type":"watch_update","watch":{watch}"#);
         text.extend(reset.then_some(r#","reset":true"#));
         if !self.set.is_empty() {

@@ -133,7 +133,7 @@ pub trait GatewayBackend: CommandExecutor {
     ///
     /// # Errors
     /// Returns `unknown_topic` if there is no such topic.
-    fn watch(&self, _: Identity, _number: u16, _topic: &str, _: BTreeMap<String, String>) -> Result<Watch, Problem> {
+    fn watch(&self, _: Identity, _number: u32, _topic: &str, _: BTreeMap<String, String>) -> Result<Watch, Problem> {
         Err(Problem::bad_request("unknown_topic", "this node has no topics"))
     }
     /// Returns whether this node is draining and therefore rejects new connections.

@@ -284,7 +284,7 @@ impl GatewayBackend for NodeBackend {
     fn watch(
         &self,
         identity: protocol::access::Identity,
-        number: u16,
+        number: u32,
         topic: &str,
         params: BTreeMap<String, String>,
     ) -> Result<Watch, Problem> {

@@ -315,7 +315,17 @@ fn read_only_person_can_only_read() {
     let names: Vec<_> = frames.map(|(name, _)| *name).collect();
     assert_eq!(
         names,
-        ["hello", "follow", "unfollow", "viewing", "watch_inbox", "ping", "pong"]
+        [
+            "hello",
+            "follow",
+            "unfollow",
+            "viewing",
+            "watch_inbox",
+            "watch",
+            "unwatch",
+            "ping",
+            "pong"
+        ]
     );
 }
 

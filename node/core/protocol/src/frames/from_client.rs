@@ -155,7 +155,7 @@ pub enum ClientFrame {
     /// of the topic's items, and then by one for each change.
     Watch {
         /// A client-chosen number that identifies the watch on this connection. Using it again replaces the watch.
-        watch: u16,
+        watch: u32,
         /// The topic: `views`, `conversations`, `presence`, `settings`, `wallboard` or `adherence`.
         topic: String,
         /// The topic's parameters.
@@ -165,7 +165,7 @@ pub enum ClientFrame {
     /// Ends a watch. It is acknowledged even if there is no such watch.
     Unwatch {
         /// The number of the watch.
-        watch: u16,
+        watch: u32,
     },
     /// Relays call signaling or co-browsing data between the customer and the assignee. It is neither stored nor
     /// acknowledged.

@@ -77,7 +77,7 @@ pub enum ServerFrame {
     /// The items of a watched topic that have changed.
     WatchUpdate {
         /// The number of the watch.
-        watch: u16,
+        watch: u32,
         /// Whether to discard all earlier items first. It is set in the first frame of a watch.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         reset: bool,
@@ -95,7 +95,7 @@ pub enum ServerFrame {
     /// end a watch.
     WatchEnded {
         /// The number of the watch.
-        watch: u16,
+        watch: u32,
         /// The error code that the equivalent REST request would return.
         code: String,
         /// A human-readable description of the error.

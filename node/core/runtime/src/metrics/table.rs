@@ -1124,7 +1124,6 @@ pub const INITIAL_COUNTERS: &[(&str, &[(&str, &str)])] = &[
     ("kaiwa_inbox_notifications_total", &[]),
     ("kaiwa_inbox_scans_total", &[("built", "table")]),
     ("kaiwa_inbox_scans_total", &[("built", "selection")]),
-    ("kaiwa_watches", &[]),
     ("kaiwa_watch_loads_total", &[("topic", "views")]),
     ("kaiwa_watch_bytes_total", &[("topic", "views")]),
     ("kaiwa_signal_bytes_total", &[("outcome", "delivered")]),

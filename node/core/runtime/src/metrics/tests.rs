@@ -141,6 +141,9 @@ fn report_everything() {
     index_query("conversations", ms);
     inbox::queried("memory");
     inbox::notified();
+    inbox::scanned("table");
+    inbox::watches_changed(1);
+    inbox::watch_loaded("views", 1);
     inbox::bulk_updated(true);
     signals::delivered(100);
     signals::dropped(100);

@@ -15,7 +15,7 @@ const WATCHES_MAX: usize = 16;
 
 /// A watch and the request that started it.
 pub(super) struct Watched {
-    number: u16,
+    number: u32,
     topic: String,
     params: BTreeMap<String, String>,
     stage: Stage,
@@ -54,7 +54,7 @@ impl Connection {
     pub(super) fn watch(
         &mut self,
         id: u64,
-        number: u16,
+        number: u32,
         topic: String,
         params: BTreeMap<String, String>,
         out: &mut OutboundQueue,
@@ -81,7 +81,7 @@ impl Connection {
         }
     }
 
-    pub(super) fn unwatch(&mut self, id: u64, number: u16, out: &mut OutboundQueue) {
+    pub(super) fn unwatch(&mut self, id: u64, number: u32, out: &mut OutboundQueue) {
         self.watches.retain(|watched| watched.number != number);
         out.push(&ServerFrame::Ack(Ack { id, ..self.ack_now() }));
     }

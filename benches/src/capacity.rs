@@ -9,7 +9,7 @@ mod load;
 mod metrics;
 mod mix;
 mod report;
-mod requests;
+pub(crate) mod requests;
 mod soak;
 mod tenant;
 #[cfg(test)]

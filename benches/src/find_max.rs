@@ -51,7 +51,8 @@ pub(crate) struct FindMaxArgs {
 struct Slo(Vec<Limit>);
 
 fn parse_slo(text: &str) -> Result<Slo, String> {
-    let measures: Vec<&'static str> = run::record::MEASURES.iter().map(|(_, name, _)| *name).collect();
+    let of_scenarios = &run::record::MEASURES[..run::record::Measure::List as usize];
+    let measures: Vec<&'static str> = of_scenarios.iter().map(|(_, name, _)| *name).collect();
     let limits = text.split(',').map(|part| slo::parse(part, "message_ack", &measures));
     limits.collect::<Result<_, _>>().map(Slo)
 }

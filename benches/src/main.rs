@@ -19,6 +19,7 @@
 //! `chaos-tests`. Microbenchmarks are separate `cargo bench` targets, not subcommands.
 
 mod access;
+mod agents;
 mod capacity;
 mod compare;
 mod find_max;
@@ -64,6 +65,11 @@ enum Command {
     Compare(compare::CompareArgs),
     /// Find the highest mixed load that a cluster sustains within a latency objective, and its bottleneck
     Capacity(capacity::CapacityArgs),
+    /// Measure how many agents a core serves when agents, customers and supervisors use the web application
+    Agents(agents::AgentsArgs),
+    /// Simulate some of the teams of `agents`, which starts this command as a subprocess (internal)
+    #[command(hide = true)]
+    AgentsGenerator,
     /// Find the highest rate at which a scenario meets its service level objectives
     FindMax(find_max::FindMaxArgs),
     /// Measure WebSocket messaging between customers and agents on a local three-node cluster
@@ -92,6 +98,8 @@ fn main() -> ExitCode {
         Command::Generate(args) => run::fleet::generate(&args),
         Command::Compare(args) => compare::run(&args),
         Command::Capacity(args) => capacity::run(&args),
+        Command::Agents(args) => agents::run(&args),
+        Command::AgentsGenerator => agents::generator::run(),
         Command::FindMax(args) => find_max::run(&args),
         Command::Messages(args) => messages::run(&args).map(code),
         Command::Automation(args) => messages::automation::run(&args).map(code),

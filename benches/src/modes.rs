@@ -12,7 +12,7 @@ mod fault;
 pub(crate) mod history;
 mod page;
 mod pairs;
-mod raw;
+pub(crate) mod raw;
 pub(crate) mod series;
 mod slow_consumers;
 mod soak;

@@ -12,6 +12,7 @@ mod erasure;
 mod failing_actors;
 mod feeds;
 mod first_chat;
+mod flat_traffic;
 mod frozen_format;
 mod hardening;
 mod import;

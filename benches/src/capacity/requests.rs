@@ -31,7 +31,7 @@ const ATTEMPTS_MIN: usize = 4;
 
 /// A failed request.
 #[derive(Debug)]
-pub(super) struct Failure {
+pub(crate) struct Failure {
     /// The API's error code, or the kind of transport error.
     pub code: String,
     detail: String,
@@ -68,7 +68,7 @@ impl From<reqwest::Error> for Failure {
 }
 
 /// Sends a request once, and returns the body of a successful response.
-pub(super) async fn send(request: RequestBuilder) -> Result<Bytes, Failure> {
+pub(crate) async fn send(request: RequestBuilder) -> Result<Bytes, Failure> {
     let response = request.send().await?;
     let status = response.status();
     let body = response.bytes().await?;
@@ -84,13 +84,13 @@ pub(super) async fn send(request: RequestBuilder) -> Result<Bytes, Failure> {
 }
 
 /// Like [`send`], but parses the body.
-pub(super) async fn send_json(request: RequestBuilder) -> Result<Value, Failure> {
+pub(crate) async fn send_json(request: RequestBuilder) -> Result<Value, Failure> {
     let body = send(request).await?;
     serde_json::from_slice(&body).map_err(|error| Failure::new("invalid_response", error, false))
 }
 
 /// Repeats a request that is not measured, for up to [`RECOVERY_TIMEOUT`]. `request` receives the attempt's index.
-pub(super) async fn retry<T, F>(request: impl Fn(usize) -> F) -> Result<T, Failure>
+pub(crate) async fn retry<T, F>(request: impl Fn(usize) -> F) -> Result<T, Failure>
 where
     F: Future<Output = Result<T, Failure>>,
 {

@@ -31,12 +31,12 @@ pub(super) struct ConnectOptions<'a> {
 }
 
 /// Returns the loopback source address with the given index. Index 0 is 127.0.0.2.
-pub(super) fn source(number: usize) -> Ipv4Addr {
+pub(crate) fn source(number: usize) -> Ipv4Addr {
     Ipv4Addr::from_bits(Ipv4Addr::new(127, 0, 0, 2).to_bits() + number as u32)
 }
 
 /// Returns a short description of a WebSocket error, suitable for grouping failures.
-pub(super) fn reason(error: &Error) -> String {
+pub(crate) fn reason(error: &Error) -> String {
     match error {
         Error::Io(error) => error.kind().to_string(),
         Error::Http(response) => format!("http {}", response.status().as_u16()),

@@ -9,7 +9,8 @@ use plotters::prelude::*;
 use super::Report;
 use crate::run::record::{Interval, Summary};
 
-const SIZE: (u32, u32) = (760, 300);
+/// The width and height of a plot, in pixels.
+pub(crate) const SIZE: (u32, u32) = (760, 300);
 const COLOURS: [RGBColor; 6] = [
     RGBColor(31, 119, 180),
     RGBColor(214, 93, 14),

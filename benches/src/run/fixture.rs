@@ -245,8 +245,16 @@ impl RunFixture {
         self.put(node, &format!("{base}/keys/{kid}"), &key)
             .await
             .context("failed to add the tenant's signing key")?;
+        let mut resources: Vec<_> = made.resources.iter().collect();
+        // Other resources refer to secrets, and agents refer to teams.
+        resources.sort_by_key(|(resource, _)| resource.kind != "secret");
+        for (resource, body) in resources {
+            let path = format!("{base}/resources/{}/{}", resource.kind, resource.name);
+            self.put(node, &path, body).await?;
+        }
         let agents = futures::stream::iter(&made.agents).map(|(agent, settings)| {
-            let (path, body) = (format!("{base}/agents/{agent}"), json!(AgentBody::from(settings)));
+            let path = format!("{base}/agents/{agent}?force=true");
+            let body = json!(AgentBody::from(settings));
             async move { self.put(node, &path, &body).await.context("failed to create an agent") }
         });
         agents

@@ -43,10 +43,19 @@ pub(crate) enum Measure {
     /// How late a timer fired on the load generator's Tokio runtime. High values mean that the generator is short of
     /// CPU.
     Runtime,
+    /// The time until a conversation list or the views' counts arrive, as a response or as a watch's first update. This
+    /// and the following metrics are recorded only by `kaiwa-bench agents`.
+    List,
+    /// The time from a message's intended send time until the assignee's watched list shows it.
+    ListUpdate,
+    /// The time until the results of a search arrive.
+    Search,
+    /// The time until any other HTTP request is answered, or any other watch has its first update.
+    Request,
 }
 
 /// Each latency metric with its JSON key and display label, in the order of the [`Measure`] variants.
-pub(crate) const MEASURES: [(Measure, &str, &str); 9] = [
+pub(crate) const MEASURES: [(Measure, &str, &str); 13] = [
     (Measure::MessageAck, "message_ack", "message acknowledgment"),
     (Measure::MessageDelivery, "message_delivery", "message delivery"),
     (Measure::StartAck, "start_ack", "conversation start acknowledgment"),
@@ -60,6 +69,10 @@ pub(crate) const MEASURES: [(Measure, &str, &str); 9] = [
     (Measure::Reconnect, "reconnect", "time to reconnect"),
     (Measure::Lag, "schedule_lag", "generator schedule lag"),
     (Measure::Runtime, "runtime_lag", "generator timer lag"),
+    (Measure::List, "list", "list"),
+    (Measure::ListUpdate, "list_update", "message to watched list"),
+    (Measure::Search, "search", "search"),
+    (Measure::Request, "request", "other request"),
 ];
 
 /// A kind of event that is counted per interval.

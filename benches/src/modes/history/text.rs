@@ -217,7 +217,7 @@ impl Transcript {
     }
 }
 
-pub(super) fn is_customer_turn(turn: u64) -> bool {
+pub(crate) fn is_customer_turn(turn: u64) -> bool {
     turn.is_multiple_of(2)
 }
 

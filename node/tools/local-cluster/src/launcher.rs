@@ -48,6 +48,8 @@ pub struct LocalOptions {
     pub log: String,
     /// TOML that is appended to every node's configuration.
     pub more: String,
+    /// Whether the public API uses HTTPS. Clients must then trust [`LocalCluster::authority_file`].
+    pub https: bool,
     /// Per-node overrides keyed by node ID, for example to use a network namespace or another disk.
     pub places: BTreeMap<u64, NodeSetup>,
 }
@@ -63,6 +65,7 @@ impl LocalOptions {
             shards: 1,
             log: DEFAULT_LOG_FILTER.to_owned(),
             more: String::new(),
+            https: false,
             places: BTreeMap::new(),
         }
     }
@@ -147,7 +150,7 @@ impl LocalCluster {
             nodes: BTreeMap::new(),
             http,
         };
-        if !cluster.certificates().join("ca.pem").exists() {
+        if !cluster.authority_file().exists() {
             certificates::make_authority(&cluster.certificates()).context("cannot create the certificate authority")?;
         }
         for id in 1..=nodes {
@@ -263,6 +266,14 @@ impl LocalCluster {
             true => "",
             false => "[abuse]\nexempt = [\"127.0.0.0/8\", \"::1\"]\n\n",
         };
+        let (certificate, private) = (
+            dir.join(format!("certs/node-{id}.pem")),
+            dir.join(format!("certs/node-{id}.key")),
+        );
+        let https = match self.options.https {
+            true => format!("api_tls_cert_file = {certificate:?}\napi_tls_key_file = {private:?}\n"),
+            false => String::new(),
+        };
         format!(
             r#"# Generated for a local cluster. Run `kaiwa config default` to list all settings.
 [cluster]
@@ -275,7 +286,7 @@ cluster_listen = "{address}:{cluster}"
 api_listen = "{address}:{api}"
 admin_listen = "{address}:{admin}"
 drain_timeout_s = 6
-
+{https}
 [tls]
 ca_file = {authority:?}
 cert_file = {certificate:?}
@@ -297,8 +308,6 @@ filter = "{log}"
 "#,
             encryption_key = dir.join(ENCRYPTION_KEY_FILE),
             authority = dir.join("certs/ca.pem"),
-            certificate = dir.join(format!("certs/node-{id}.pem")),
-            private = dir.join(format!("certs/node-{id}.key")),
         )
     }
 
@@ -438,16 +447,22 @@ filter = "{log}"
     ///
     /// Fails if the node is unknown.
     pub fn api_url(&self, id: u64) -> Result<String> {
-        let node = self.node(id)?;
-        Ok(format!("http://{}:{}", node.place.address, node.ports.api))
+        Ok(self.api_url_of(self.node(id)?))
     }
 
     /// Returns the base URLs of the public APIs of all prepared nodes.
     pub fn api_urls(&self) -> Vec<String> {
-        self.nodes
-            .values()
-            .map(|node| format!("http://{}:{}", node.place.address, node.ports.api))
-            .collect()
+        self.nodes.values().map(|node| self.api_url_of(node)).collect()
+    }
+
+    fn api_url_of(&self, node: &LocalNode) -> String {
+        let scheme = if self.options.https { "https" } else { "http" };
+        format!("{scheme}://{}:{}", node.place.address, node.ports.api)
+    }
+
+    /// Returns the path of the PEM certificate of the authority that issued the nodes' certificates.
+    pub fn authority_file(&self) -> PathBuf {
+        self.certificates().join("ca.pem")
     }
 
     /// Returns the base URL of a node's admin API.

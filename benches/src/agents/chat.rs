@@ -184,6 +184,8 @@ impl Chat {
 pub(super) struct Queue {
     /// The chats by customer ID.
     chats: RefCell<HashMap<String, Rc<Chat>>>,
+    /// The free slots minus the waiting customers, not counting those that are paired.
+    balance: Cell<isize>,
     /// One timer for each pair of a waiting customer and a free slot, oldest first. The node decides who is paired, so
     /// the team's next offer finishes the first.
     expected_offers: RefCell<VecDeque<Timer>>,
@@ -224,7 +226,23 @@ impl Queue {
             .all(|chat| chat.is_settled() || !is_assigned(chat))
     }
 
-    pub(super) fn expect_offer(&self, recorder: &Recorder, intended: Instant) {
+    /// Records that a customer starts a chat at `intended`. An offer is due if a slot is free.
+    pub(super) fn customer_starts(&self, recorder: &Recorder, intended: Instant) {
+        if self.balance.replace(self.balance.get() - 1) > 0 {
+            self.expect_offer(recorder, intended);
+        }
+    }
+
+    /// Records that an agent frees a slot at `intended`. Returns whether a customer is waiting, whose offer is then due.
+    pub(super) fn slot_frees(&self, recorder: &Recorder, intended: Instant) -> bool {
+        let is_awaited = self.balance.replace(self.balance.get() + 1) < 0;
+        if is_awaited {
+            self.expect_offer(recorder, intended);
+        }
+        is_awaited
+    }
+
+    fn expect_offer(&self, recorder: &Recorder, intended: Instant) {
         let timer = recorder.begin(Measure::StartOffer, intended);
         self.expected_offers.borrow_mut().push_back(timer);
     }
@@ -264,6 +282,21 @@ mod tests {
         assert_eq!((chat.faults(), chat.is_settled()), (Faults::default(), true));
         assert!(!chat.received(&recorder, Some(7), &chat.texts[0], 2, 70));
         assert_eq!(chat.faults().duplicated, 1);
+    }
+
+    #[test]
+    fn an_offer_is_due_only_when_a_customer_and_a_slot_are_both_there() {
+        let recorder = Recorder::new(windows([Period::Steady].into_iter(), 0, 600_000));
+        let (queue, now) = (Queue::default(), Instant::now());
+        assert!(!queue.slot_frees(&recorder, now));
+        assert!(recorder.is_idle());
+        // A customer of a surge takes the slot from the one who was on the way to it.
+        (0..2).for_each(|_| queue.customer_starts(&recorder, now));
+        assert!(!recorder.is_idle());
+        queue.offered(&recorder);
+        assert!(recorder.is_idle());
+        assert!(queue.slot_frees(&recorder, now));
+        assert!(!recorder.is_idle());
     }
 
     #[test]

@@ -227,7 +227,6 @@ async fn measure_in(options: &RunOptions, dir: PathBuf) -> Result<Run> {
         let assignment = Assignment {
             tenant: site.tenant.clone(),
             nodes: site.cluster.ids().into_iter().map(address).collect::<Result<_>>()?,
-            authority: site.cluster.authority_file(),
             has_watches,
             teams,
             windows: options.windows.clone(),

@@ -69,7 +69,7 @@ async fn generate() -> Result<()> {
     let input = &mut BufReader::new(tokio::io::stdin()).lines();
     let assignment: Rc<Assignment> = Rc::new(read(input).await?);
     let recorder = Rc::new(Recorder::new(assignment.windows.clone()));
-    let network = Network::new(assignment.nodes.clone(), &assignment.authority, Rc::clone(&recorder))?;
+    let network = Network::new(assignment.nodes.clone(), Rc::clone(&recorder))?;
     let workspace = Rc::new(Workspace {
         network: Rc::new(network),
         tenant: assignment.tenant.id,

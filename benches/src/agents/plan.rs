@@ -1,7 +1,6 @@
 //! Who takes part in a run, in which process, and when it is measured.
 
 use std::net::SocketAddr;
-use std::path::PathBuf;
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
@@ -174,8 +173,6 @@ pub(super) struct Assignment {
     pub tenant: Tenant,
     /// The addresses of the nodes' public listeners.
     pub nodes: Vec<SocketAddr>,
-    /// The PEM file of the authority that issued the nodes' certificates.
-    pub authority: PathBuf,
     /// Whether the nodes know the `watch` frame. Otherwise the clients send the requests of 1.0.
     pub has_watches: bool,
     pub teams: Vec<TeamPlan>,

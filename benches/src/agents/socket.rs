@@ -103,6 +103,7 @@ impl Socket {
 
     pub(super) fn close(&self) {
         self.state.set(State::Closed);
+        self.pending.take();
         self.wake.notify_one();
     }
 

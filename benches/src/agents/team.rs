@@ -75,7 +75,7 @@ pub(super) struct Visit {
     turn: usize,
 }
 
-/// A team's people. Every free slot of an available agent has exactly one customer who is about to take it.
+/// A team's people. Every free slot of an available agent has a customer who is about to take it.
 pub(super) struct Team {
     workspace: Rc<Workspace>,
     assignment: Rc<Assignment>,
@@ -84,8 +84,6 @@ pub(super) struct Team {
     agents: Vec<Agent>,
     supervisors: Vec<(Rc<Person>, Phase)>,
     customers: Cell<u64>,
-    /// The number of waiting customers for whom no slot is free.
-    backlog: Cell<usize>,
     rng: RefCell<ChaCha8Rng>,
 }
 
@@ -136,7 +134,6 @@ impl Team {
             agents,
             supervisors,
             customers: Cell::new(count),
-            backlog: Cell::default(),
             rng: RefCell::new(rng),
         }))
     }
@@ -312,7 +309,7 @@ impl Team {
         }
         if let Some((from, window)) = self.recorder().window(Period::Surge) {
             for _ in 0..self.plan.surge {
-                self.arrive(from + window.ramp().mul_f64(rng.random()), false);
+                self.arrive(from + window.ramp().mul_f64(rng.random()));
             }
         }
     }
@@ -383,19 +380,19 @@ impl Team {
         }
     }
 
-    /// Lets a customer open the widget at `at`. `has_slot` says whether an agent is free for them.
-    fn arrive(self: &Rc<Self>, at: Instant, has_slot: bool) {
+    /// Lets a customer open the widget at `at`.
+    fn arrive(self: &Rc<Self>, at: Instant) {
         let team = Rc::clone(self);
         spawn_local(async move {
             team.recorder().until(at).await;
             match team.new_visit() {
-                Ok(visit) => Box::pin(team.visit(visit, at, has_slot)).await,
+                Ok(visit) => Box::pin(team.visit(visit, at)).await,
                 Err(error) => team.recorder().failure(&error.to_string()),
             }
         });
     }
 
-    async fn visit(self: Rc<Self>, visit: Visit, at: Instant, has_slot: bool) {
+    async fn visit(self: Rc<Self>, visit: Visit, at: Instant) {
         let (recorder, chat, customer) = (self.recorder(), &visit.chat, &visit.customer);
         let proceed = |needs, intended| {
             let actions = customer.actions(Phase::StartChat).iter();
@@ -408,9 +405,7 @@ impl Team {
         let due = at + REACTION;
         recorder.until(due).await;
         let timer = recorder.begin(Measure::StartAck, due);
-        if has_slot {
-            self.queue.expect_offer(recorder, due);
-        }
+        self.queue.customer_starts(recorder, due);
         let has_started = self.start(&visit).await;
         recorder.end_timer(timer, has_started);
         if !has_started {
@@ -418,7 +413,6 @@ impl Team {
             return customer.socket.close();
         }
         recorder.count(Count::Acknowledged);
-        self.backlog.update(|backlog| backlog + usize::from(!has_slot));
         proceed(Needs::Conversation, Instant::now());
         // A browser would keep these connections for a minute, which a surge has no files for.
         customer.loaded().await;
@@ -505,12 +499,12 @@ impl Team {
     /// Makes `count` slots free by awaiting `change`, which returns whether it succeeded. Waiting customers take them,
     /// or else new ones.
     async fn free_slots(self: &Rc<Self>, count: usize, due: Instant, change: impl Future<Output = bool>) -> bool {
-        let waiting = count.min(self.backlog.get());
-        self.backlog.update(|backlog| backlog - waiting);
-        (0..waiting).for_each(|_| self.queue.expect_offer(self.recorder(), due));
+        let vacant = (0..count)
+            .filter(|_| !self.queue.slot_frees(self.recorder(), due))
+            .count();
         let has_changed = change.await;
         if has_changed {
-            (waiting..count).for_each(|_| self.arrive(Instant::now(), true));
+            (0..vacant).for_each(|_| self.arrive(Instant::now()));
         }
         has_changed
     }

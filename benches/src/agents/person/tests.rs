@@ -1,6 +1,5 @@
 //! Feeds an agent the frames of watches. Their socket never connects.
 
-use cluster::transport::certificates::make_authority;
 use futures::FutureExt;
 use protocol::frames::{Party, Text};
 use serde_json::{Value, json};
@@ -13,11 +12,9 @@ const CONVERSATION: ConversationId = ConversationId(7);
 
 /// Calls `test` with an agent who watches what an open inbox does, and whose watches have no items yet.
 fn with_agent(test: impl FnOnce(Rc<Person>)) {
-    let dir = tempfile::tempdir().unwrap();
-    make_authority(dir.path()).unwrap();
     let recorder = Rc::new(Recorder::new(windows([Period::Steady].into_iter(), 0, 600_000)));
     recorder.start_at(Instant::now());
-    let network = Network::new(vec![([127, 0, 0, 1], 9).into()], &dir.path().join("ca.pem"), recorder).unwrap();
+    let network = Network::new(vec![([127, 0, 0, 1], 9).into()], recorder).unwrap();
     let workspace = Rc::new(Workspace {
         network: Rc::new(network),
         tenant: TenantId(1),

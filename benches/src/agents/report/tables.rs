@@ -21,6 +21,7 @@ const LATENCIES: [(Measure, &str); 10] = [
     (Measure::Lag, "Generator's lag"),
 ];
 
+type TrafficPart = fn(Traffic) -> u64;
 type Column<'a> = (&'a Run, &'a Measurement);
 
 pub(super) struct Table {
@@ -152,7 +153,7 @@ fn traffic(columns: &[Column<'_>]) -> Table {
     let mut rows = Builder::new("Traffic", columns);
     let bytes = |m: &Measurement, role| m.tally.bytes.get(&role).copied().unwrap_or_default();
     let total = |traffic: Traffic| (traffic.socket.total() + traffic.http.total()) as f64;
-    let parts: [(&str, fn(Traffic) -> u64); 4] = [
+    let parts: [(&str, TrafficPart); 4] = [
         ("Agent receives by WebSocket, B/s", |traffic| traffic.socket.received),
         ("Agent sends by WebSocket, B/s", |traffic| traffic.socket.sent),
         ("Agent receives by HTTP, B/s", |traffic| traffic.http.received),

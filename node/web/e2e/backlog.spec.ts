@@ -25,7 +25,7 @@ test("views and counts stay exact with a backlog of thousands", async ({ cluster
     .poll(counts, { timeout: 120_000 })
     .toMatchObject({ Mine: 0, Unassigned: BACKLOG, Billing: BACKLOG / 10 });
   const metrics = await cluster.adminOf(cluster.running).get<string>("/metrics");
-  expect(metrics).toMatch(/^kaiwa_inbox_queries_total\{.*"index".*\} 0$/m);
+  expect(metrics).toMatch(/^kaiwa_inbox_scans_total\{.*"table".*\} 1$/m);
 
   const page = await open(sue, "/inbox/unassigned");
   const { rows } = agentInbox(page);

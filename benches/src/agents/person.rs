@@ -75,8 +75,8 @@ struct Page {
     /// Whether the next handshake asks for the transcripts from their start.
     is_reloading: bool,
     /// The watches by number, which increases.
-    watches: BTreeMap<u16, ActiveWatch>,
-    last_watch: u16,
+    watches: BTreeMap<u32, ActiveWatch>,
+    last_watch: u32,
     watches_inbox: bool,
 }
 
@@ -97,7 +97,7 @@ pub(super) struct Person {
 /// The parts of a `watch_update` frame that matter. The items are skipped without being copied.
 #[derive(Deserialize)]
 struct UpdateHead {
-    watch: u16,
+    watch: u32,
     #[serde(default)]
     reset: bool,
     #[serde(default)]
@@ -365,7 +365,7 @@ impl Person {
         });
     }
 
-    fn end_watch(&self, number: u16) {
+    fn end_watch(&self, number: u32) {
         let ended = self.page.borrow_mut().watches.remove(&number);
         let loading = ended.into_iter().flat_map(|active| active.loading);
         loading.for_each(|timer| self.recorder().cancel(timer));

@@ -34,7 +34,7 @@ fn with_agent(test: impl FnOnce(Rc<Person>)) {
 }
 
 /// Returns the number of each topic's watch.
-fn watches(agent: &Person) -> BTreeMap<String, u16> {
+fn watches(agent: &Person) -> BTreeMap<String, u32> {
     let page = agent.page.borrow();
     page.watches
         .iter()
@@ -42,7 +42,7 @@ fn watches(agent: &Person) -> BTreeMap<String, u16> {
         .collect()
 }
 
-fn update(agent: &Rc<Person>, watch: u16, mut fields: Value) {
+fn update(agent: &Rc<Person>, watch: u32, mut fields: Value) {
     fields["watch"] = watch.into();
     agent.receive("watch_update", &fields.to_string());
 }

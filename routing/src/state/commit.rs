@@ -17,6 +17,7 @@ use super::rows::tenant::Tenant;
 use crate::command::{Due, Timer};
 use crate::event::{ConversationChange, ConversationView, Event};
 use crate::ids::{AgentId, ConversationId, Millis, QueueId};
+use crate::platform::contacts::ContactUpdate;
 use crate::view::QueueRates;
 
 impl Tenant {
@@ -171,10 +172,14 @@ impl Tenant {
 
     fn record_contact_changes(&mut self, events: &[Event]) {
         for event in events {
-            if let Event::Customer(record) = event {
-                for id in Vec::from_iter(self.conversations_of_customer(&record.customer)) {
-                    self.record_change(Change::ContactOf(id));
-                }
+            let Event::Customer(record) = event else { continue };
+            let merged = match &record.update {
+                ContactUpdate::Merge { other, .. } => Some(other),
+                _ => None,
+            };
+            let customers = [&record.customer].into_iter().chain(merged);
+            for id in Vec::from_iter(customers.flat_map(|customer| self.conversations_of_customer(customer))) {
+                self.record_change(Change::ContactOf(id));
             }
         }
     }

@@ -202,12 +202,23 @@ fn expected_bytes(shared: &Shared) -> io::Result<u64> {
     Ok(db.base_bytes().saturating_sub(db.hidden_bytes()) + db.recent_bytes()? / 4)
 }
 
-/// Fails if writing `bytes` would leave less than twice the space at which the node gives up its leadership.
-fn ensure_space(shared: &Shared, bytes: u64) -> io::Result<()> {
+/// Returns the free disk space and the part of it that is reserved, in bytes. The reserve is twice the space at which
+/// the node gives up its leadership.
+fn disk_space(shared: &Shared) -> io::Result<(u64, u64)> {
     let disk = rustix::fs::statvfs(shared.folder.as_path())?;
     let low = limits::disk_low_bytes(disk.f_blocks.saturating_mul(disk.f_frsize));
-    let needed = bytes + 2 * low;
-    let free = disk.f_bavail.saturating_mul(disk.f_frsize);
+    Ok((disk.f_bavail.saturating_mul(disk.f_frsize), 2 * low))
+}
+
+/// Returns how many bytes can be written without using the reserve.
+fn spare_bytes(shared: &Shared) -> io::Result<u64> {
+    disk_space(shared).map(|(free, reserved)| free.saturating_sub(reserved))
+}
+
+/// Fails if writing `bytes` would use the reserve.
+fn ensure_space(shared: &Shared, bytes: u64) -> io::Result<()> {
+    let (free, reserved) = disk_space(shared)?;
+    let needed = bytes + reserved;
     if free < needed || is_set(NO_SPACE) {
         let reason = format!("the copy needs at least {needed} bytes of free disk space, but there are {free}");
         return Err(io::Error::new(io::ErrorKind::StorageFull, reason));
@@ -266,7 +277,8 @@ fn close(db: Arc<Database>) {
 fn write_base(shared: &Shared, old: &Database, new: &Database, on_step: OnStep<'_>) -> io::Result<()> {
     let path = database::directory(&shared.folder, new.generation);
     let mut base = BaseWriter::create(&path.join(BASE_FILE), ZSTD_LEVEL)?;
-    copy(shared, old.range(&[], None), &mut base, &|| on_step(COPYING))?;
+    let report = || merging::remove_obsolete_of_both(shared, new).and_then(|()| on_step(COPYING));
+    copy(shared, old.range(&[], None), &mut base, &report)?;
     base.finish()?;
     sync_dir(&path)?;
     new.open_base()?;

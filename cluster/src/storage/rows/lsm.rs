@@ -241,10 +241,11 @@ impl Lsm {
         write().inspect_err(|_| _ = fs::remove_file(&path))
     }
 
-    /// Returns the files that are due to be merged, newest first, and their size. There may be none.
-    pub(super) fn due_for_merge(&self) -> (Vec<SortedFile>, u64) {
+    /// Returns the files that are due to be merged, newest first, and their size, which is at most `bytes_max`. There
+    /// may be none.
+    pub(super) fn due_for_merge(&self, bytes_max: u64) -> (Vec<SortedFile>, u64) {
         let mut sorted = self.layers.read().sorted.clone();
-        sorted.truncate(merge_count(sorted.iter().map(|file| file.bytes)));
+        sorted.truncate(merge_count(sorted.iter().map(|file| file.bytes), bytes_max));
         let bytes = sorted.iter().map(|file| file.bytes).sum();
         (sorted, bytes)
     }
@@ -281,10 +282,11 @@ fn open_sorted(folder: &Path, number: u64) -> io::Result<SortedFile> {
 }
 
 /// Returns how many of the newest files to merge, given the sizes of all files, newest first (size-tiered compaction).
-fn merge_count(sizes: impl Iterator<Item = u64>) -> usize {
+/// They have at most `bytes_max` together, so that a merge that does not fit on the disk does not hold up smaller ones.
+fn merge_count(sizes: impl Iterator<Item = u64>, bytes_max: u64) -> usize {
     let (mut newer, mut count) = (0, 0);
     for (position, bytes) in sizes.enumerate() {
-        if position > 0 && newer >= bytes * MERGE_RATIO {
+        if position > 0 && newer >= bytes * MERGE_RATIO && newer + bytes <= bytes_max {
             count = position + 1;
         }
         newer += bytes;
@@ -297,11 +299,17 @@ mod tests {
     use super::*;
 
     #[test]
+    fn small_files_are_merged_when_large_ones_do_not_fit() {
+        let count = |bytes_max| merge_count([1, 1, 1, 1, 4, 4, 4].into_iter(), bytes_max);
+        assert_eq!([16, 15, 3].map(count), [7, 4, 0]);
+    }
+
+    #[test]
     fn files_and_rewrites_grow_with_the_logarithm_of_the_size() {
         let (mut sizes, mut rewritten, mut most_files) = (Vec::<u64>::new(), 0, 0);
         for _ in 0..4_096 {
             sizes.insert(0, 1);
-            let merged: u64 = sizes.drain(..merge_count(sizes.iter().copied())).sum();
+            let merged: u64 = sizes.drain(..merge_count(sizes.iter().copied(), u64::MAX)).sum();
             if merged > 0 {
                 sizes.insert(0, merged);
             }

@@ -144,6 +144,16 @@ pub(crate) async fn enforce(
     request: Request,
     next: Next,
 ) -> Response {
+    // Other requests may write on another task and read the result, so each of their queries has its own barrier.
+    let (is_read, serve) = (request.method().is_safe(), admit_and_run(rules, state, request, next));
+    if is_read {
+        freshness::as_of_now(serve).await
+    } else {
+        serve.await
+    }
+}
+
+async fn admit_and_run(rules: Arc<AccessRules>, state: AppState, request: Request, next: Next) -> Response {
     // Without a matching route, only the fallback can run.
     let Some(route) = request.extensions().get::<MatchedPath>().cloned() else {
         return next.run(request).await;
@@ -161,8 +171,6 @@ pub(crate) async fn enforce(
         Port::Public => admit(&mut parts, &state, route.as_str(), requirement).await,
     };
     match admitted {
-        Ok(()) if parts.method.is_safe() => freshness::as_of_now(next.run(Request::from_parts(parts, body))).await,
-        // These requests may write on other tasks, and read the result afterward.
         Ok(()) => next.run(Request::from_parts(parts, body)).await,
         Err(problem) => problem.into_response(),
     }

@@ -75,6 +75,8 @@ use crate::traffic::Traffic;
 /// The delay between retries of a query or command. A command is retried only if it never reached the log or has an
 /// idempotency key.
 const RETRY_DELAY: Duration = Duration::from_millis(20);
+/// How long one attempt of a query waits for the local replica to catch up.
+const BARRIER_TIMEOUT: Duration = Duration::from_secs(2);
 /// The minimum interval between refreshes of the cluster metadata. A failed lookup triggers a refresh, so this limits
 /// the load that invalid requests can cause.
 const METADATA_READ_DELAY: Duration = Duration::from_millis(25);
@@ -632,16 +634,29 @@ impl Engine {
 
     /// Passes a read barrier, unless the current request has one that it can share. See [`freshness`].
     async fn query_barrier(&self, shard: ShardId) -> Result<(), EngineError> {
-        match self.inner.barriers.is_fresh(shard) {
-            true => Ok(()),
-            false => self.barrier(shard).await,
-        }
+        let Some(state) = self
+            .inner
+            .replicas
+            .state(shard)
+            .filter(|_| self.inner.barriers.is_fresh(shard))
+        else {
+            return self.barrier(shard).await;
+        };
+        // The caller may have seen a change in the state whose rows are not readable yet.
+        let index = state.read().index();
+        let applied = tokio::time::timeout(BARRIER_TIMEOUT, self.inner.shards.wait_until_applied(shard, index));
+        Box::pin(applied)
+            .await
+            .ok()
+            .flatten()
+            .map(drop)
+            .ok_or(EngineError::NoLeader)
     }
 
     async fn barrier(&self, shard: ShardId) -> Result<(), EngineError> {
         metrics::read_barrier();
         let started = tokio::time::Instant::now();
-        match Box::pin(self.inner.shards.read_barrier(shard, Duration::from_secs(2))).await {
+        match Box::pin(self.inner.shards.read_barrier(shard, BARRIER_TIMEOUT)).await {
             Ok(_) => {
                 self.inner.barriers.completed(shard, started);
                 Ok(())

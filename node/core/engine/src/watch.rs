@@ -26,7 +26,7 @@ use protocol::access::Identity;
 use rand::Rng;
 use runtime::metrics;
 use runtime::problem::Problem;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, sleep_until};
 
 pub use self::hub::settings_version;
 use self::hub::{Due, Hub, Registration};
@@ -37,6 +37,11 @@ use crate::service::AppState;
 
 /// The first and the longest delay before a watch is loaded again after an outage.
 const RETRY_DELAYS: (Duration, Duration) = (Duration::from_millis(200), Duration::from_secs(5));
+
+/// A watch rests this many times as long as its last load took, including the wait for its turn. Expensive watches and
+/// an overloaded node therefore slow the updates down, instead of building a queue.
+const REST_FACTOR: u32 = 2;
+const REST_MAX: Duration = Duration::from_secs(5);
 
 /// The topics of all features, and the node's open watches. [`crate::feature::install_all`] installs it.
 #[derive(Clone)]
@@ -70,6 +75,7 @@ pub struct Watch {
     sent: Option<Arc<Items>>,
     reload_at: Option<Instant>,
     loaded_at: Instant,
+    rests_until: Instant,
 }
 
 impl Watch {
@@ -103,6 +109,7 @@ impl Watch {
             sent: None,
             reload_at: None,
             loaded_at: Instant::now(),
+            rests_until: Instant::now(),
         })
     }
 
@@ -115,7 +122,9 @@ impl Watch {
     /// Returns the error of the topic's REST route, unless it is temporary. The watch is then over.
     pub async fn next(&mut self) -> Result<Vec<String>, Problem> {
         loop {
-            if self.registration.due(self.loaded_at, self.reload_at).await == Due::Reopen {
+            sleep_until(self.rests_until).await;
+            let due = self.registration.due(self.loaded_at, self.reload_at).await;
+            if matches!(due, Due::Reopen | Due::PacedReopen) {
                 self.source = None;
             }
             let items = self.load_until_available().await?;
@@ -131,6 +140,7 @@ impl Watch {
     async fn load_until_available(&mut self) -> Result<Arc<Items>, Problem> {
         let mut delay = RETRY_DELAYS.0;
         loop {
+            let started = Instant::now();
             // Later loads are caused by what this node has already applied.
             let loaded = match self.sent.is_some() {
                 true => freshness::recent(self.load()).await,
@@ -139,6 +149,7 @@ impl Watch {
             match loaded {
                 Ok(Loaded { items, reload_after }) => {
                     self.loaded_at = Instant::now();
+                    self.rests_until = self.loaded_at + (REST_FACTOR * (self.loaded_at - started)).min(REST_MAX);
                     self.reload_at = reload_after.map(|after| self.loaded_at + after);
                     return Ok(items);
                 }

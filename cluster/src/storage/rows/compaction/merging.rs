@@ -3,15 +3,16 @@
 use std::{fs, io, thread};
 
 use super::super::Shared;
-use super::super::database;
+use super::super::database::{self, Database};
+use super::super::lsm::Lsm;
 use super::super::pairs::Merged;
-use super::{MERGING, OnStep, POLL_INTERVAL, copy, ensure_space};
+use super::{MERGING, OnStep, POLL_INTERVAL, copy, ensure_space, spare_bytes};
 
 /// Performs the merge that is due, if any. It must not overlap with a compaction.
 pub(super) fn merge(shared: &Shared, on_step: OnStep<'_>) -> io::Result<()> {
     let db = shared.database();
     let Some(lsm) = db.lsm() else { return Ok(()) };
-    let (inputs, bytes) = lsm.due_for_merge();
+    let (inputs, bytes) = lsm.due_for_merge(spare_bytes(shared)?);
     if inputs.is_empty() {
         return Ok(());
     }
@@ -51,4 +52,12 @@ pub(super) fn remove_obsolete(shared: &Shared) -> io::Result<()> {
         fs::remove_file(path)?;
     }
     Ok(())
+}
+
+/// Deletes the journals that flushes have replaced during a compaction, which writes every row to both generations.
+pub(super) fn remove_obsolete_of_both(shared: &Shared, next: &Database) -> io::Result<()> {
+    // A crash discards the next generation, and the switch makes its newest manifest durable.
+    let obsolete = next.lsm().map(Lsm::take_obsolete).unwrap_or_default();
+    obsolete.into_iter().try_for_each(fs::remove_file)?;
+    remove_obsolete(shared)
 }

@@ -16,6 +16,10 @@ use super::{View, ViewSearch, count, searches_of, views_of};
 /// The counts that need the search index cost far more than the others, so they are loaded this many times less often.
 const INDEX_PACES: u32 = 6;
 
+/// The interval at which views with `text` or `company` are counted again. A message or a contact can change them
+/// without moving a conversation between other lists.
+const RECOUNT_INTERVAL: Duration = Duration::from_secs(60);
+
 /// The views as a topic. Each count is an item, so an update has only the counts that changed.
 pub(crate) const TOPIC: Topic = Topic {
     name: "views",
@@ -39,12 +43,17 @@ fn without_counts(views: &[View]) -> Items {
     items
 }
 
+/// Returns whether a view's count needs the index, which also finds the members of a company.
+fn uses_index((_, (text, criteria)): &ViewSearch) -> bool {
+    criteria.count_needs_index(text) || criteria.customers.is_some()
+}
+
 async fn open(request: &WatchRequest) -> Result<Box<dyn Source>, Problem> {
     request.without_params()?;
     let WatchRequest { state, identity, .. } = request;
     let views = views_of(state, identity).await?;
     let searches = searches_of(state, identity, &views).await?.into_iter();
-    let (in_index, in_memory) = searches.partition(|(_, (text, criteria))| criteria.count_needs_index(text));
+    let (in_index, in_memory) = searches.partition(uses_index);
     let interest = Interest {
         impact: Impact::Membership,
         agent: identity.agent(),
@@ -72,17 +81,28 @@ impl Counts {
         items
     }
 
-    /// Loads the counts from the index if it is their turn. Otherwise returns the time until then.
+    /// Loads the counts from the index if it is their turn. Returns the time after which they must be loaded anyway.
     async fn load_from_index(&mut self, request: &WatchRequest, pace: Duration) -> Result<Option<Duration>, Problem> {
-        let interval = INDEX_PACES * pace;
+        let (WatchRequest { state, identity, .. }, interval) = (request, INDEX_PACES * pace);
         let left = self.indexed_at.and_then(|at| interval.checked_sub(at.elapsed()));
         if self.in_index.is_empty() || left.is_some_and(|left| !left.is_zero()) {
             return Ok(left);
         }
-        let counts = count(&request.state, &request.identity, &self.in_index).await?;
+        let has_company = self
+            .in_index
+            .iter()
+            .any(|(_, (_, criteria))| criteria.customers.is_some());
+        if has_company && self.indexed_at.is_some() {
+            self.in_index = searches_of(state, identity, &self.views).await?;
+            self.in_index.retain(uses_index);
+        }
+        let counts = count(state, identity, &self.in_index).await?;
         self.base = self.with(without_counts(&self.views), &counts);
         self.indexed_at = Some(Instant::now());
-        Ok(None)
+        let has_text = self.in_index.iter().any(|(_, (text, _))| !text.is_empty());
+        // A count is absent while the index is down.
+        let may_be_outdated = has_company || has_text || counts.len() < self.in_index.len();
+        Ok(may_be_outdated.then_some(RECOUNT_INTERVAL))
     }
 }
 

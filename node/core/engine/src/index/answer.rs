@@ -56,8 +56,7 @@ impl Indexer {
             return counts.map(CountConversations::wrap_output);
         }
         if let Some(&Activity { after }) = Activity::from_any(query) {
-            let lists = self.lists.clone();
-            let report = source.read(tenant, move |replica| {
+            let report = self.lists.in_turn(source, tenant, move |replica, lists| {
                 lists.read(replica, |table| Ok(table.activity(after)))
             });
             return report.await.map(Activity::wrap_output);

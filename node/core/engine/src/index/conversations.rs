@@ -116,8 +116,8 @@ impl Indexer {
         tenant: TenantId,
         request: Arc<Search>,
     ) -> Result<FoundConversations, EngineError> {
-        let (shared, lists) = (Arc::clone(&request), self.lists.clone());
-        let prepared = source.read(tenant, move |replica| {
+        let shared = Arc::clone(&request);
+        let prepared = self.lists.in_turn(source, tenant, move |replica, lists| {
             let filter = filter::conversations(replica, &shared.criteria)?;
             let mut all = vec![filter.clone()];
             all.extend(shared.scope.iter().map(filter::readable));
@@ -128,7 +128,7 @@ impl Indexer {
                 (shared.cursor.clone(), shared.limit),
             );
             query.count = shared.count;
-            let found = from_memory(replica, &lists, &shared, filter, &mut query)?;
+            let found = from_memory(replica, lists, &shared, filter, &mut query)?;
             // Read last, so that the index has every conversation that closed before memory was read.
             Ok((found, replica.with_tenant(Tenant::feed)?.1, query))
         });

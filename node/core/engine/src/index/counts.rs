@@ -83,11 +83,11 @@ impl Indexer {
         tenant: TenantId,
         request: Arc<CountConversations>,
     ) -> Result<Vec<Option<u64>>, EngineError> {
-        let (reads_contacts, lists) = (request.reads_contacts, self.lists.clone());
-        let prepared = source.read(tenant, move |replica| {
+        let reads_contacts = request.reads_contacts;
+        let prepared = self.lists.in_turn(source, tenant, move |replica, lists| {
             Ok((
                 replica.with_tenant(Tenant::feed)?.1,
-                from_memory(replica, &lists, &request)?,
+                from_memory(replica, lists, &request)?,
             ))
         });
         let (feed, (mut counts, queries)) = prepared.await?;

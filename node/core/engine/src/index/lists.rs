@@ -30,12 +30,17 @@ pub(super) use self::selections::Member;
 use self::selections::Selections;
 use super::memory::{self, CHUNK};
 use super::properties;
-use crate::query::{ActivityPosition, ActivityReport, Audience, Replica, SearchScope, involved_agents};
+use super::source::ReplicaSource;
+use crate::query::{ActivityPosition, ActivityReport, Audience, FairLimit, Replica, SearchScope, involved_agents};
 
 /// How long a table or a selection is kept after its last use.
 const IDLE_MAX: Duration = Duration::from_secs(120);
 /// The number of readable conversations up to which applying a filter to each costs less than keeping a selection.
 const FEW: usize = 64;
+/// The most agents in a filter whose conversations are matched apart from its selection. A team has more.
+const AGENTS_APART_MAX: usize = 8;
+/// The number of reads that have a thread at once, on a node and for one tenant. They take turns at their table.
+const READS_MAX: (usize, usize) = (32, 4);
 
 /// The conversations that a list or count consists of.
 #[derive(Clone, Copy)]
@@ -49,13 +54,41 @@ pub(super) struct Wanted<'a> {
 }
 
 /// The tables of this node's tenants. Clones share them.
-#[derive(Clone, Default)]
-pub(super) struct Lists(Arc<Mutex<BTreeMap<TenantId, TableInUse>>>);
+#[derive(Clone)]
+pub(super) struct Lists {
+    tables: Arc<Mutex<BTreeMap<TenantId, TableInUse>>>,
+    reads: Arc<FairLimit>,
+}
+
+impl Default for Lists {
+    fn default() -> Self {
+        Self {
+            tables: Arc::default(),
+            reads: Arc::new(FairLimit::new(READS_MAX)),
+        }
+    }
+}
 
 /// A table and the time of its last use.
 type TableInUse = (Arc<Mutex<Table>>, Instant);
 
 impl Lists {
+    /// Calls `read` on a blocking thread once it is the tenant's turn, so that one tenant cannot take all threads.
+    pub(super) async fn in_turn<T: Send + 'static>(
+        &self,
+        source: &impl ReplicaSource,
+        tenant: TenantId,
+        read: impl FnOnce(&Replica<'_>, &Self) -> Result<T, EngineError> + Send + 'static,
+    ) -> Result<T, EngineError> {
+        let (permits, lists) = (self.reads.acquire(tenant).await?, self.clone());
+        let read = source.read(tenant, move |replica| {
+            // The permits stay with the thread, which runs on if the caller goes away.
+            let _permits = permits;
+            read(replica, &lists)
+        });
+        read.await
+    }
+
     /// Calls `read` with a table that reflects everything that the replica has applied. It can block.
     pub(super) fn read<T>(
         &self,
@@ -63,7 +96,7 @@ impl Lists {
         read: impl FnOnce(&mut Table) -> Result<T, EngineError>,
     ) -> Result<T, EngineError> {
         let table = {
-            let mut tables = self.0.lock();
+            let mut tables = self.tables.lock();
             let (table, used) = tables
                 .entry(replica.tenant_id())
                 .or_insert_with(|| (Arc::default(), Instant::now()));
@@ -77,7 +110,7 @@ impl Lists {
 
     /// Drops the tables and selections that are no longer used. A table keeps erased data until it is read or dropped.
     pub(super) fn expire(&self) {
-        let mut tables = self.0.lock();
+        let mut tables = self.tables.lock();
         tables.retain(|_, (_, used)| used.elapsed() < IDLE_MAX);
         for mut table in tables.values().filter_map(|(table, _)| table.try_lock()) {
             table.selections.expire(IDLE_MAX);
@@ -97,16 +130,36 @@ pub(super) struct Table {
     activity: ActivityLog,
 }
 
-/// The matches of a [`Wanted`], in disjoint parts.
+/// The matches of a [`Wanted`].
 #[derive(Default)]
 struct Matches<'a> {
+    /// The readable parts of a selection.
     shared: Vec<&'a BTreeSet<Member>>,
+    /// The members of `shared` that do not count, because `own` decides on them.
+    overruled: BTreeSet<Member>,
     own: Vec<Member>,
 }
 
 impl Matches<'_> {
     fn len(&self) -> u64 {
-        (self.shared.iter().map(|members| members.len()).sum::<usize>() + self.own.len()) as u64
+        let shared: usize = self.shared.iter().map(|members| members.len()).sum();
+        (shared - self.overruled.len() + self.own.len()) as u64
+    }
+}
+
+/// Returns the filter that `filter` amounts to for conversations in which none of the agents that it names is involved,
+/// and adds those to `agents`.
+fn without_agents(filter: &Filter, agents: &mut BTreeSet<AgentId>) -> Filter {
+    let mut each = |parts: &[Filter]| parts.iter().map(|part| without_agents(part, agents)).collect();
+    match filter {
+        Filter::And(all) => Filter::And(each(all)),
+        Filter::Or(any) => Filter::Or(each(any)),
+        Filter::Not(excluded) => Filter::Not(Box::new(without_agents(excluded, agents))),
+        Filter::Assignee(agent) | Filter::Involved(agent) => {
+            agents.insert(*agent);
+            Filter::Or(Vec::new())
+        }
+        other => other.clone(),
     }
 }
 
@@ -238,33 +291,44 @@ impl Table {
             Some(agent) => Some(tenant.conversations_of_agent(agent).collect()),
             None => self.named_by(tenant, wanted.filter),
         })?;
-        let only = |own| {
-            Ok(Matches {
-                own,
-                shared: Vec::new(),
-            })
-        };
-        if let Some(ids) = named {
-            return only(self.matching(ids, wanted, key));
-        }
         let is_readable = |audience: &Audience| audience.is_in(wanted.scope);
-        let involved = wanted.scope.and_then(|scope| scope.agent).into_iter();
-        let involved = involved.flat_map(|agent| self.of_agent(agent));
-        let mut ids: Vec<_> = involved
-            .filter(|id| !is_readable(&Audience::of(&self.views[id])))
-            .collect();
         let readable = || self.by_audience.iter().filter(|(audience, _)| is_readable(audience));
-        if readable().map(|(_, ids)| ids.len()).sum::<usize>() <= FEW {
-            ids.extend(readable().flat_map(|(_, ids)| ids));
-            return only(self.matching(ids, wanted, key));
+        let caller = wanted.scope.and_then(|scope| scope.agent);
+        let few = || {
+            let own = caller.into_iter().flat_map(|agent| self.of_agent(agent));
+            let is_few = readable().map(|(_, ids)| ids.len()).sum::<usize>() <= FEW;
+            is_few.then(|| own.chain(readable().flat_map(|(_, ids)| ids).copied()).collect())
+        };
+        if let Some(ids) = named.or_else(few) {
+            let own = self.matching(ids, wanted, key);
+            return Ok(Matches {
+                own,
+                ..Matches::default()
+            });
         }
-        let own = self.matching(ids, wanted, key);
+        // A shared view with `me` in its conditions is then one selection, instead of one per agent.
+        let mut agents = BTreeSet::new();
+        let mut filter = without_agents(wanted.filter, &mut agents);
+        if agents.len() > AGENTS_APART_MAX {
+            (filter, agents) = (wanted.filter.clone(), BTreeSet::new());
+        }
+        let apart = agents.into_iter().chain(caller).flat_map(|agent| self.of_agent(agent));
+        let apart: Vec<_> = apart.collect();
+        let own = self.matching(apart.clone(), wanted, key);
         let selection = self
             .selections
-            .get(wanted.filter, key, self.views.values().map(|view| &**view));
+            .get(filter, key, self.views.values().map(|view| &**view));
+        let overruled = apart.iter().filter_map(|id| {
+            let view = self.views.get(id)?;
+            let (audience, member) = (Audience::of(view), (memory::sort_value(key, view), *id));
+            (is_readable(&audience) && selection.get(&audience)?.contains(&member)).then_some(member)
+        });
         let shared = selection.iter().filter(|(audience, _)| is_readable(audience));
-        let shared = shared.map(|(_, members)| members).collect();
-        Ok(Matches { shared, own })
+        Ok(Matches {
+            shared: shared.map(|(_, members)| members).collect(),
+            overruled: overruled.collect(),
+            own,
+        })
     }
 
     /// Returns the number of matches.
@@ -285,10 +349,13 @@ impl Table {
         let (after, limit) = (after.map_or(Unbounded, Excluded), query.limit + 1);
         let matches = self.find(replica, wanted, query.sort.key)?;
         let (total, mut candidates) = (matches.len(), matches.own);
+        let counts = |member: &&Member| !matches.overruled.contains(member);
         for members in matches.shared {
             match query.sort.direction {
-                Direction::Ascending => candidates.extend(members.range((after, Unbounded)).take(limit)),
-                Direction::Descending => candidates.extend(members.range((Unbounded, after)).rev().take(limit)),
+                Direction::Ascending => candidates.extend(members.range((after, Unbounded)).filter(counts).take(limit)),
+                Direction::Descending => {
+                    candidates.extend(members.range((Unbounded, after)).rev().filter(counts).take(limit));
+                }
             }
         }
         Ok((candidates, total))

@@ -351,13 +351,24 @@ async fn pages_of_lists_agree_with_a_scan() {
         mentioned: Some(node::COLLEAGUE),
         ..SearchCriteria::default()
     };
+    let with_conditions = |conditions: serde_json::Value| SearchCriteria {
+        statuses: vec![routing::helpdesk::ConversationStatus::Open],
+        conditions: Some(serde_json::from_value(conditions).unwrap()),
+        ..SearchCriteria::default()
+    };
+    let assignee = |operator| serde_json::json!({"field": "assignee", "operator": operator, "values": [AGENT]});
+    let unassigned = serde_json::json!({"field": "assignee", "operator": "is_not_set"});
+    let naming_an_agent = [
+        with_conditions(serde_json::json!({"any": [assignee("is"), unassigned]})),
+        with_conditions(serde_json::json!({"all": [assignee("is_not")]})),
+    ];
     let orders = [
         (SortKey::Started, Direction::Descending, false),
         (SortKey::Started, Direction::Ascending, true),
         (SortKey::Updated, Direction::Descending, true),
     ];
     let mut listed = 0;
-    for criteria in views().into_iter().chain([mentions]) {
+    for criteria in views().into_iter().chain([mentions]).chain(naming_an_agent) {
         for scope in [None, Some(scope_of(AGENT)), Some(scope_of(node::COLLEAGUE))] {
             for (key, direction, count) in orders {
                 let mut expected: Vec<_> = node.read_now(|replica| {

@@ -35,6 +35,8 @@ const PACE_MAX: Duration = Duration::from_secs(5);
 pub(super) enum Due {
     No,
     Paced,
+    /// At the pace, and with a new source.
+    PacedReopen,
     Now,
     /// At once, and with a new source.
     Reopen,
@@ -116,7 +118,7 @@ impl TenantWatches {
                     watcher.is_queued = true;
                     self.reopening.push_back(*id);
                 }
-                News::Unavailable if watcher.interest.is_some() => watcher.raise(Due::Paced),
+                News::Unavailable if watcher.interest.is_some() => watcher.raise(Due::PacedReopen),
                 _ => {}
             }
         }
@@ -280,7 +282,7 @@ impl Registration {
         loop {
             let paced_at = match self.with(|watcher| watcher.due) {
                 Due::Now | Due::Reopen => break,
-                Due::Paced => Some(loaded_at + self.pace()),
+                Due::Paced | Due::PacedReopen => Some(loaded_at + self.pace()),
                 Due::No => None,
             };
             match paced_at.into_iter().chain(reload_at).min() {

@@ -36,7 +36,16 @@ fn files(dir: &Path, extension: &str) -> Vec<PathBuf> {
 
 /// Changes the store until a merge is due, and leaves some rows in the journal.
 fn change_until_merge_is_due(rows: &SledRows, model: &mut Model) {
-    let is_due = || !rows.shared.database().lsm().unwrap().due_for_merge().0.is_empty();
+    let is_due = || {
+        !rows
+            .shared
+            .database()
+            .lsm()
+            .unwrap()
+            .due_for_merge(u64::MAX)
+            .0
+            .is_empty()
+    };
     model.change(rows);
     while !is_due() {
         model.change(rows);
@@ -76,7 +85,7 @@ fn the_store_matches_a_model_across_an_upgrade_merges_compactions_and_restarts()
                 model.borrow_mut().change(&rows);
                 Ok(())
             };
-            let was_due = rows.shared.database().lsm().map(|lsm| lsm.due_for_merge().1) > Some(0);
+            let was_due = rows.shared.database().lsm().map(|lsm| lsm.due_for_merge(u64::MAX).1) > Some(0);
             merge(&rows.shared, &on_step).unwrap();
             remove_obsolete(&rows.shared).unwrap();
             merges += usize::from(was_due);

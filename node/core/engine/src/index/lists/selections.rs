@@ -54,15 +54,15 @@ impl Selections {
     /// Returns the matches of `filter`. They are selected from `all` if the filter is new.
     pub(super) fn get<'a>(
         &mut self,
-        filter: &Filter,
+        filter: Filter,
         key: SortKey,
         all: impl Iterator<Item = &'a ConversationView>,
     ) -> &Members {
-        let id = (filter.clone(), key);
+        let id = (filter, key);
         if !self.0.contains_key(&id) {
             self.make_room();
         }
-        let selection = self.0.entry(id).or_insert_with(|| {
+        let selection = self.0.entry(id).or_insert_with_key(|(filter, _)| {
             metrics::inbox::scanned("selection");
             let mut selection = Selection {
                 members: Members::new(),

@@ -1,10 +1,11 @@
 import { hashKey } from "@tanstack/react-query";
 import { CheckCheck } from "lucide-react";
+import { Suspense } from "react";
 import { useCan } from "@/data";
 import { t } from "@/i18n";
 import { useCommands } from "@/navigation/commands";
+import { lazyPage } from "@/navigation/lazyPage";
 import { Banner, Button, Checkbox, ErrorState, SkeletonRows } from "@/ui";
-import { BulkBar } from "../bulk/BulkBar";
 import { BulkStatus } from "../bulk/BulkStatus";
 import { SelectionSummary } from "../bulk/SelectionSummary";
 import { useSelection } from "../bulk/useSelection";
@@ -18,6 +19,8 @@ import { ConversationList } from "./ConversationList";
 import { EmptyList } from "./EmptyList";
 import styles from "./List.module.css";
 import { useConversationList } from "./queries";
+
+const BulkBar = lazyPage(() => import("../bulk/BulkBar"), "BulkBar");
 
 interface ListPaneProps {
   view: View;
@@ -152,7 +155,9 @@ export function ListPane({ view, overrides, current, onOverridesChange, onEditVi
         </Banner>
       )}
       {content()}
-      {count > 0 && <BulkBar conversations={[...selection.selected.values()]} onStart={selection.clear} />}
+      <Suspense>
+        {count > 0 && <BulkBar conversations={[...selection.selected.values()]} onStart={selection.clear} />}
+      </Suspense>
       <BulkStatus />
     </>
   );

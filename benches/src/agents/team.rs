@@ -530,7 +530,7 @@ impl Team {
         }
     }
 
-    /// Opens an agent's page anew, and changes their presence as a sign-in does. They keep their chats.
+    /// Reloads an agent's page, and changes their presence as a sign-in does. They keep their chats.
     async fn sign_in_again(self: Rc<Self>, index: usize, due: Instant) {
         self.recorder().until(due).await;
         let (agent, timer) = (&self.agents[index], self.recorder().begin(Measure::Reconnect, due));

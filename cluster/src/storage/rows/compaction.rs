@@ -1,4 +1,4 @@
-//! The thread that folds sled's content and the LSM tree into a new base file, and starts both anew. Between such
+//! The thread that folds sled's content and the LSM tree into a new base file, and empties both. Between such
 //! compactions, it merges the tree's files.
 //!
 //! sled reuses the space of removed rows but rarely returns it, stores a row in two to three times its size, and keeps

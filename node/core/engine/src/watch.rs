@@ -176,7 +176,7 @@ impl Watch {
     }
 }
 
-/// Returns whether an error passes by itself. A replica that is being restored lacks its tenants for a moment, and the
+/// Returns whether an error is temporary. A replica that is being restored lacks its tenants for a moment, and the
 /// connections of a deleted tenant are closed anyway.
 fn is_temporary(problem: &Problem) -> bool {
     problem.retry_after_ms.is_some() || problem.code == "unknown_tenant"

@@ -76,7 +76,7 @@ class Feed<Data = unknown> {
     return this.#unwatch !== undefined;
   }
 
-  /** Starts the watch anew, so that its next update includes every change that has been acknowledged. */
+  /** Restarts the watch, so that its next update includes every change that has been acknowledged. */
   start(): void {
     // Mounting starts the watch and then loads the query.
     if (this.#isNew && this.isRunning) return;

@@ -34,7 +34,7 @@ pub(crate) struct FeedChange {
 }
 
 impl FeedChange {
-    /// Returns the transcript entry that the item added, if it is at hand. A later item may have redacted it.
+    /// Returns the transcript entry that the item added, if it is in memory. A later item may have redacted it.
     pub(crate) fn entry(&self) -> Option<&Entry> {
         let (batch, place) = self.applied.as_ref()?;
         match &batch.events[*place].event {

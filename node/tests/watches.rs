@@ -45,6 +45,9 @@ impl Watcher {
                     .is_some_and(|keys| keys.contains(&json!(key)))
             });
             items.extend(frame["set"].as_object().cloned().unwrap_or_default());
+            for (key, patch) in frame["patch"].as_object().cloned().unwrap_or_default() {
+                protocol::merge_patch::apply(&mut items[&key], patch);
+            }
         }
         if frame["type"] != "ping" {
             self.received.push(frame.clone());

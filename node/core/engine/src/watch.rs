@@ -154,7 +154,7 @@ impl Watch {
                     return Ok(items);
                 }
                 Err(problem) if !is_temporary(&problem) => return Err(problem),
-                Err(problem) => tracing::debug!(topic = self.topic.name, code = problem.code, "failed to load a watch"),
+                Err(problem) => metrics::inbox::watch_retried(problem.code),
             }
             let pause = delay.mul_f32(rand::rng().random_range(0.5..1.0));
             sleep(pause).await;

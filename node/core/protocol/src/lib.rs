@@ -33,6 +33,7 @@ pub mod json_pointer;
 pub mod limits;
 pub mod login;
 pub mod mailbox;
+pub mod merge_patch;
 pub mod messaging;
 pub mod sla;
 pub mod status;

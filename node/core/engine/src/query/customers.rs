@@ -373,6 +373,20 @@ impl CustomerRows<'_> {
         Ok(primary)
     }
 
+    /// Returns the field `name` of the contact that a customer ID belongs to. It takes one scan unless the ID is merged.
+    pub(super) fn saved_name(&self, customer: &CustomerId) -> io::Result<Option<String>> {
+        let ContactFacts {
+            mut fields,
+            others,
+            part_of,
+            ..
+        } = self.facts(customer)?;
+        if part_of.is_some() || !others.is_empty() {
+            fields = self.profile(customer)?.map(|all| all.fields).unwrap_or_default();
+        }
+        Ok(text(&fields, NAME).map(str::to_owned))
+    }
+
     /// Returns the contact that a customer ID belongs to, with the data of all merged IDs. The primary ID's fields take
     /// precedence.
     pub(crate) fn profile(&self, customer: &CustomerId) -> io::Result<Option<Profile>> {

@@ -2,6 +2,8 @@
 //!
 //! They are read with the conversation and never stored, so redaction and erasure apply to them at once.
 
+use std::io;
+
 use protocol::access::{Identity, Permission};
 use protocol::inbox::{MessagePreview, PreviewSource};
 use routing::command::{Author, Body, Reader, Value};
@@ -19,8 +21,8 @@ use super::replica::{Replica, internal};
 use crate::message_text::text_and_choices;
 
 const PREVIEW_CHARS: usize = 160;
-/// The lengths of the transcript's end in which to look for a message. The first is almost always enough.
-const TAIL_ENTRIES: [usize; 2] = [6, 64];
+/// The lengths of the transcript's end in which to look for a message. In an ongoing chat, the first is enough.
+const TAIL_ENTRIES: [usize; 3] = [1, 6, 64];
 
 /// The member of staff or API key for whom a list is built.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
@@ -80,40 +82,64 @@ impl Replica<'_> {
                 entries => entries?,
             };
             preview = latest_preview(&tail);
-            if after == 0 || preview.as_ref().is_some_and(|(_, is_file)| !is_file) {
+            // `unread` depends on the customer's latest message, which a note or a bot's reply can follow.
+            let may_hide_question = length == 1 && view.awaiting_reply && !tail.iter().any(is_from_customer);
+            if after == 0 || (!may_hide_question && preview.as_ref().is_some_and(|(_, is_file)| !is_file)) {
                 break;
             }
         }
-        let profile = match reader.reads_contacts {
-            true => self.contacts().profile(&view.customer).map_err(internal)?,
-            false => None,
-        };
         Ok(RowSummary {
-            contact_name: contact_name(view, profile.as_ref()).map(one_line),
+            contact_name: match reader.reads_contacts {
+                true => self.contact_name(view).map_err(internal)?,
+                false => given_name(view),
+            },
             preview: preview.map(|(preview, _)| preview),
             unread: reader.agent.is_some_and(|agent| is_unread(view, &tail, agent)),
         })
+    }
+
+    fn contact_name(&self, view: &ConversationView) -> io::Result<Option<String>> {
+        // A whole profile takes several scans, and most rows do not need it.
+        let saved = self.contacts().saved_name(&view.customer)?;
+        match first_not_blank([saved.as_deref()]).or_else(|| stated_name(view)) {
+            Some(name) => Ok(Some(name)),
+            None => Ok(other_name(view, self.contacts().profile(&view.customer)?.as_ref())),
+        }
     }
 }
 
 /// Returns the name or address that the customer gave in a conversation, without reading their contact.
 pub(super) fn given_name(view: &ConversationView) -> Option<String> {
-    contact_name(view, None).map(one_line)
+    stated_name(view).or_else(|| other_name(view, None))
 }
 
-fn contact_name<'a>(view: &'a ConversationView, profile: Option<&'a Profile>) -> Option<&'a str> {
-    let attribute = |name: &str| match view.attributes.get(name) {
-        Some(Value::Text(text)) => Some(text.as_str()),
+/// Returns the first candidate that is not blank.
+fn first_not_blank<'a>(candidates: impl IntoIterator<Item = Option<&'a str>>) -> Option<String> {
+    let mut names = candidates.into_iter().flatten();
+    names.find(|name| !name.trim().is_empty()).map(one_line)
+}
+
+fn text_attribute<'a>(view: &'a ConversationView, name: &str) -> Option<&'a str> {
+    match view.attributes.get(name) {
+        Some(Value::Text(text)) => Some(text),
         _ => None,
-    };
+    }
+}
+
+/// Returns the name in a conversation's token or attributes.
+fn stated_name(view: &ConversationView) -> Option<String> {
+    // Channels fill in the address if a message carries no name.
     let address = view.customer.address_on(&view.channel.0);
-    let candidates = [
-        profile.and_then(|profile| profile.text(NAME)),
-        attribute("token.name"),
-        // Channels fill in the address if a message carries no name.
-        attribute(NAME).filter(|name| Some(*name) != address),
+    let name = text_attribute(view, NAME).filter(|name| Some(*name) != address);
+    first_not_blank([text_attribute(view, "token.name"), name])
+}
+
+/// Returns what to call a customer who has neither a saved nor a stated name.
+fn other_name(view: &ConversationView, profile: Option<&Profile>) -> Option<String> {
+    let attribute = |name| text_attribute(view, name);
+    first_not_blank([
         profile.and_then(Profile::name),
-        address,
+        view.customer.address_on(&view.channel.0),
         attribute("token.email"),
         attribute("email"),
         attribute("phone"),
@@ -121,14 +147,16 @@ fn contact_name<'a>(view: &'a ConversationView, profile: Option<&'a Profile>) ->
             .and_then(|profile| profile.addresses.keys().next())
             .map(|(_, address)| address.as_str()),
         view.callback.as_deref(),
-    ];
-    candidates.into_iter().flatten().find(|name| !name.trim().is_empty())
+    ])
+}
+
+fn is_from_customer(entry: &Entry) -> bool {
+    source(entry) == Some(PreviewSource::Customer)
 }
 
 fn is_unread(view: &ConversationView, tail: &[Entry], agent: AgentId) -> bool {
     let read = view.read.iter().find(|(reader, _)| *reader == Reader::Agent(agent));
-    let is_from_customer = |entry: &&Entry| source(entry) == Some(PreviewSource::Customer);
-    let latest = match tail.iter().rev().find(is_from_customer) {
+    let latest = match tail.iter().rev().find(|entry| is_from_customer(entry)) {
         Some(entry) => entry.seq,
         None => view.last_seq.saturating_sub(tail.len() as u64),
     };

@@ -10,6 +10,7 @@ use protocol::access::Identity;
 use routing::ids::{AgentId, TenantId};
 use runtime::error::EngineError;
 use runtime::metrics;
+use runtime::problem::Problem;
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep, timeout_at};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
@@ -173,7 +174,10 @@ impl Hub {
                 Ok(news) => news,
                 Err(EngineError::NotSwitchedOn { .. }) => News::Unavailable,
                 // The next attempt starts at the same position, so no change is missed.
-                Err(_) => News::None,
+                Err(error) => {
+                    metrics::inbox::watch_retried(Problem::from(error).code);
+                    News::None
+                }
             };
             let is_busy = {
                 let mut watches = watches.lock();

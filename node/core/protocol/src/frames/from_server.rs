@@ -81,9 +81,12 @@ pub enum ServerFrame {
         /// Whether to discard all earlier items first. It is set in the first frame of a watch.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         reset: bool,
-        /// The new values of the items that were added or changed, by key.
+        /// The new values of the items that were added or replaced, by key.
         #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
         set: BTreeMap<String, serde_json::Value>,
+        /// The changes of existing items, by key. Each is a JSON merge patch (RFC 7396).
+        #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+        patch: BTreeMap<String, serde_json::Value>,
         /// The keys of the items that were removed.
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         remove: Vec<String>,

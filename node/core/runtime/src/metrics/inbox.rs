@@ -28,6 +28,11 @@ pub fn watch_loaded(topic: &'static str, bytes: usize) {
     counter!("kaiwa_watch_bytes_total", "topic" => topic).increment(bytes as u64);
 }
 
+/// Counts a failed attempt to load a watch, or to find out which watches a change affects. Both are retried.
+pub fn watch_retried(code: &'static str) {
+    counter!("kaiwa_watch_retries_total", "code" => code).increment(1);
+}
+
 /// Counts one conversation of a bulk update.
 pub fn bulk_updated(is_ok: bool) {
     counter!("kaiwa_bulk_updates_total", "outcome" => if is_ok { "ok" } else { "failed" }).increment(1);

@@ -708,6 +708,10 @@ pub const METRICS: &[Metric] = &[
     ),
     counter("kaiwa_watch_bytes_total", "Bytes of `watch_update` frames, by topic."),
     counter(
+        "kaiwa_watch_retries_total",
+        "Failed attempts to update watches, by error code. While it rises, lists and wallboards are out of date.",
+    ),
+    counter(
         "kaiwa_signal_bytes_total",
         "Bytes of co-browsing and call signaling for this node's clients, by outcome: delivered, dropped.",
     ),
@@ -1126,6 +1130,7 @@ pub const INITIAL_COUNTERS: &[(&str, &[(&str, &str)])] = &[
     ("kaiwa_inbox_scans_total", &[("built", "selection")]),
     ("kaiwa_watch_loads_total", &[("topic", "views")]),
     ("kaiwa_watch_bytes_total", &[("topic", "views")]),
+    ("kaiwa_watch_retries_total", &[("code", "no_leader")]),
     ("kaiwa_signal_bytes_total", &[("outcome", "delivered")]),
     ("kaiwa_signal_bytes_total", &[("outcome", "dropped")]),
     ("kaiwa_bulk_updates_total", &[("outcome", "ok")]),

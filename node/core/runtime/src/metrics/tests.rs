@@ -144,6 +144,7 @@ fn report_everything() {
     inbox::scanned("table");
     inbox::watches_changed(1);
     inbox::watch_loaded("views", 1);
+    inbox::watch_retried("no_leader");
     inbox::bulk_updated(true);
     signals::delivered(100);
     signals::dropped(100);

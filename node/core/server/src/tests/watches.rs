@@ -43,12 +43,15 @@ impl Client {
     fn apply(&mut self, frames: Vec<String>) -> Vec<String> {
         let mut changed = Vec::new();
         for text in frames {
-            let Ok(ServerFrame::WatchUpdate { set, remove, .. }) = ServerFrame::parse(&text) else {
+            let Ok(ServerFrame::WatchUpdate { set, patch, remove, .. }) = ServerFrame::parse(&text) else {
                 panic!("not an update: {text}");
             };
             self.items.retain(|key, _| !remove.contains(key));
-            changed.extend(set.keys().cloned().chain(remove));
+            changed.extend(set.keys().chain(patch.keys()).cloned().chain(remove));
             self.items.extend(set);
+            for (key, patch) in patch {
+                protocol::merge_patch::apply(self.items.get_mut(&key).unwrap(), patch);
+            }
         }
         changed
     }
@@ -212,7 +215,9 @@ async fn update_has_only_what_changed() {
     rig.call("PUT", &format!("{path}/read"), &aiko, json!({"seq": sent["seq"]}))
         .await
         .ok();
-    assert_eq!(mine.settle().await, [second.as_str()]);
+    let frames = mine.watch.next().await.unwrap();
+    assert!(frames[0].len() < 250, "the row is patched: {frames:?}");
+    assert_eq!(mine.apply(frames), [second.as_str()]);
     assert_eq!(mine.items[&second]["unread"], false);
 
     rig.call(

@@ -1,7 +1,7 @@
 //! General-purpose building blocks that know nothing about conversations: encodings, collections and numbers.
 
 pub(crate) mod binary_encoding;
-pub(crate) mod chunked_map;
+pub mod chunked_map;
 pub mod decimal;
 pub mod json_encoding;
 pub(crate) mod known_bugs;

@@ -13,7 +13,7 @@ type Chunk<K, V> = Vec<(K, Arc<V>)>;
 
 /// A sorted copy-on-write map. Chunk boundaries depend on the order of past operations, but are not visible to readers.
 #[derive(Debug)]
-pub(crate) struct ChunkedMap<K, V> {
+pub struct ChunkedMap<K, V> {
     /// The chunks of rows. Each chunk's key is less than or equal to every row key in that chunk.
     chunks: BTreeMap<K, Arc<Chunk<K, V>>>,
     len: usize,
@@ -60,7 +60,8 @@ impl<K: Ord + Clone, V> ChunkedMap<K, V> {
         self.len
     }
 
-    pub(crate) fn get(&self, key: &K) -> Option<&Arc<V>> {
+    /// Returns the row with this key.
+    pub fn get(&self, key: &K) -> Option<&Arc<V>> {
         let (_, chunk) = self.chunks.range(..=key).next_back()?;
         let at = chunk.binary_search_by(|(k, _)| k.cmp(key)).ok()?;
         Some(&chunk[at].1)
@@ -94,7 +95,7 @@ impl<K: Ord + Clone, V> ChunkedMap<K, V> {
     }
 
     /// Inserts or replaces a row, and returns the previous one.
-    pub(crate) fn put(&mut self, key: K, row: Arc<V>) -> Option<Arc<V>> {
+    pub fn put(&mut self, key: K, row: Arc<V>) -> Option<Arc<V>> {
         let bound = match self.chunks.range(..=&key).next_back() {
             Some((bound, _)) => bound.clone(),
             None => {
@@ -124,7 +125,8 @@ impl<K: Ord + Clone, V> ChunkedMap<K, V> {
         None
     }
 
-    pub(crate) fn remove(&mut self, key: &K) -> Option<Arc<V>> {
+    /// Removes a row, and returns it.
+    pub fn remove(&mut self, key: &K) -> Option<Arc<V>> {
         let (bound, chunk) = self.chunks.range_mut(..=key).next_back()?;
         let at = chunk.binary_search_by(|(k, _)| k.cmp(key)).ok()?;
         let bound = bound.clone();
@@ -161,7 +163,8 @@ impl<K: Ord + Clone, V> ChunkedMap<K, V> {
         }
     }
 
-    pub(crate) fn iter(&self) -> impl Iterator<Item = (&K, &Arc<V>)> {
+    /// Returns all rows in ascending order of key.
+    pub fn iter(&self) -> impl Iterator<Item = (&K, &Arc<V>)> {
         self.chunks
             .values()
             .flat_map(|chunk| chunk.iter())
@@ -181,7 +184,7 @@ impl<K: Ord + Clone, V> ChunkedMap<K, V> {
     }
 
     /// Returns the rows with keys greater than or equal to `key`, in ascending order.
-    pub(crate) fn iter_from(&self, key: K) -> impl Iterator<Item = (&K, &Arc<V>)> {
+    pub fn iter_from(&self, key: K) -> impl Iterator<Item = (&K, &Arc<V>)> {
         let bound = self
             .chunks
             .range(..=&key)

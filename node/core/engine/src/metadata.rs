@@ -8,6 +8,7 @@ mod balancing;
 mod growth;
 pub(crate) mod moves;
 mod sso;
+mod staff;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Read, Write};
@@ -33,6 +34,7 @@ pub use self::balancing::{BalancerSettings, BalancerUpdate, PlacementMode};
 pub use self::growth::{Growth, PendingShards, SHARDS_MAX};
 pub use self::moves::{MoveChange, MovePhase, TenantMove};
 pub use self::sso::SsoConfig;
+pub use self::staff::{Member, Staff};
 
 /// The ID under which [`ClusterMetadata::data_keys`] holds the cluster's own key, for data that belongs to no tenant. It
 /// is wrapped and rotated like the others. No tenant can have this ID.
@@ -107,16 +109,6 @@ pub struct Placement {
 }
 
 type Logins = BTreeMap<TenantId, SsoConfig>;
-type Staff = BTreeMap<(TenantId, AgentId), Member>;
-
-/// An agent's provisioning data, as set through SCIM or by an administrator.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Member {
-    /// Whether the agent is denied all access.
-    pub disabled: bool,
-    /// The agent's ID in the external identity provider, if any.
-    pub external_id: Option<String>,
-}
 
 /// An idempotent change to the cluster metadata.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -465,13 +457,14 @@ impl ClusterMetadata {
                 if disabled == Some(true) {
                     self.accounts.end_sessions(tenant, agent);
                 }
-                let member = self.staff.entry((tenant, agent)).or_default();
+                let staff = self.staff.make_mut();
+                let member = staff.entry((tenant, agent)).or_default();
                 member.disabled = disabled.unwrap_or(member.disabled);
                 if let Some(external_id) = external_id {
                     member.external_id = external_id;
                 }
                 if *member == Member::default() {
-                    self.staff.remove(&(tenant, agent));
+                    staff.remove(&(tenant, agent));
                 }
                 MetadataReply::Done
             }
@@ -500,7 +493,7 @@ impl ClusterMetadata {
         self.keys.retain(|(id, _), _| keep(*id));
         self.data_keys.retain(|id, _| keep(*id));
         self.logins.retain(|id, _| keep(*id));
-        self.staff.retain(|(id, _), _| keep(*id));
+        self.staff.make_mut().retain(|(id, _), _| keep(*id));
         self.accounts.retain_tenants(keep);
     }
 

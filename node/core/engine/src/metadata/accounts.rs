@@ -6,10 +6,11 @@
 mod account;
 mod api_key;
 mod session;
+mod table;
 #[cfg(test)]
 mod tests;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use routing::ids::{AgentId, ApiKeyId, Millis, SessionId, TenantId};
@@ -19,6 +20,7 @@ use serde::{Deserialize, Serialize};
 pub use self::account::{Account, OneTimeToken, Passkey, SsoBinding, TokenHash, TokenPurpose};
 pub use self::api_key::ApiKey;
 pub use self::session::{Session, SignInMethod};
+use self::table::{Indexed, Table, Term};
 
 /// The maximum number of sessions per person. Another sign-in ends the oldest one.
 pub const SESSIONS_PER_AGENT_MAX: usize = 20;
@@ -86,7 +88,7 @@ pub enum AccountCommand {
     },
 }
 
-/// The accounts, sessions and API keys of all tenants. A change copies only the affected tenant's indexes.
+/// The accounts, sessions and API keys of all tenants. Signing in reads only the person's own rows.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Accounts {
     tenants: BTreeMap<TenantId, Arc<TenantAccounts>>,
@@ -95,8 +97,8 @@ pub struct Accounts {
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 struct TenantAccounts {
-    accounts: BTreeMap<AgentId, Arc<StoredAccount>>,
-    sessions: BTreeMap<SessionId, Arc<Session>>,
+    accounts: Table<StoredAccount>,
+    sessions: Table<Session>,
     api_keys: BTreeMap<ApiKeyId, Arc<ApiKey>>,
     /// The last revision given to any account, so that a recreated account never repeats one.
     revision: u64,
@@ -108,46 +110,96 @@ struct StoredAccount {
     recent_writes: Vec<u64>,
 }
 
+fn email_term(email: &str) -> Term {
+    Term::of(email.to_ascii_lowercase().as_bytes())
+}
+
+fn binding_term(binding: &SsoBinding) -> Term {
+    Term::of(binding.subject.as_bytes())
+}
+
+fn agent_term(AgentId(number): AgentId) -> Term {
+    Term::of(&number.to_le_bytes())
+}
+
+/// Returns the terms of the values that must be unique within a tenant.
+fn unique_terms(account: &Account) -> Vec<Term> {
+    let email = account.email.as_deref().map(email_term);
+    email
+        .into_iter()
+        .chain(account.sso.as_ref().map(binding_term))
+        .collect()
+}
+
+impl Indexed for StoredAccount {
+    fn terms(&self) -> Vec<Term> {
+        let mut terms = unique_terms(&self.account);
+        for token in &self.account.tokens {
+            terms.push(Term::of(token.hash.as_bytes()));
+        }
+        for passkey in &self.account.passkeys {
+            terms.push(Term::of(passkey.id.as_bytes()));
+        }
+        terms
+    }
+}
+
+impl Indexed for Session {
+    fn terms(&self) -> Vec<Term> {
+        vec![agent_term(self.agent), Term::Expiry(self.expires_at_ms)]
+    }
+}
+
 impl Accounts {
     /// Returns an agent's account.
     pub fn account(&self, tenant: TenantId, agent: AgentId) -> Option<&Account> {
-        Some(&self.tenants.get(&tenant)?.accounts.get(&agent)?.account)
+        Some(&self.tenants.get(&tenant)?.accounts.get(agent.0)?.account)
     }
 
-    /// Returns all accounts of a tenant.
-    pub fn accounts(&self, tenant: TenantId) -> impl Iterator<Item = (AgentId, &Account)> {
-        let all = self.tenants.get(&tenant).into_iter().flat_map(|own| &own.accounts);
-        all.map(|(agent, stored)| (*agent, &stored.account))
+    /// Returns the accounts that may have the value from which `term` was made, in ascending order of ID.
+    fn candidates(&self, tenant: TenantId, term: Term) -> impl Iterator<Item = (AgentId, &Account)> {
+        let own = self.tenants.get(&tenant).into_iter();
+        own.flat_map(move |own| own.accounts.find(term..=term))
+            .map(|(agent, stored)| (AgentId(agent), &stored.account))
     }
 
     /// Returns the account with this email address, ignoring case.
     pub fn by_email(&self, tenant: TenantId, email: &str) -> Option<(AgentId, &Account)> {
-        self.accounts(tenant).find(|(_, account)| account.has_email(email))
+        self.candidates(tenant, email_term(email))
+            .find(|(_, account)| account.has_email(email))
     }
 
     /// Returns the account that is bound to this single sign-on identity.
     pub fn by_binding(&self, tenant: TenantId, binding: &SsoBinding) -> Option<(AgentId, &Account)> {
-        self.accounts(tenant)
+        self.candidates(tenant, binding_term(binding))
             .find(|(_, account)| account.sso.as_ref() == Some(binding))
     }
 
     /// Returns the account that holds a one-time token with this hash. The token may have expired or have any purpose:
     /// use [`Account::take_token`] to redeem it.
     pub fn by_token(&self, tenant: TenantId, hash: &TokenHash) -> Option<(AgentId, &Account)> {
-        self.accounts(tenant)
+        self.candidates(tenant, Term::of(hash.as_bytes()))
             .find(|(_, account)| account.tokens.iter().any(|token| token.hash == *hash))
+    }
+
+    /// Returns the people who have registered a passkey with this credential ID.
+    pub fn passkey_owners(&self, tenant: TenantId, id: &str) -> Vec<AgentId> {
+        self.candidates(tenant, Term::of(id.as_bytes()))
+            .filter(|(_, account)| account.passkeys.iter().any(|passkey| passkey.id == id))
+            .map(|(agent, _)| agent)
+            .collect()
     }
 
     /// Returns a session, which may have expired.
     pub fn session(&self, tenant: TenantId, id: SessionId) -> Option<&Arc<Session>> {
-        self.tenants.get(&tenant)?.sessions.get(&id)
+        self.tenants.get(&tenant)?.sessions.get(id.0)
     }
 
     /// Returns a person's unexpired sessions.
     pub fn sessions(&self, tenant: TenantId, agent: AgentId, now_ms: Millis) -> impl Iterator<Item = &Arc<Session>> {
         let own = self.tenants.get(&tenant).into_iter();
-        own.flat_map(|own| own.sessions.values())
-            .filter(move |session| session.agent == agent && now_ms < session.expires_at_ms)
+        own.flat_map(move |own| own.sessions_of(agent))
+            .filter(move |session| now_ms < session.expires_at_ms)
     }
 
     /// Returns an API key, which may have expired.
@@ -182,7 +234,7 @@ impl Accounts {
     /// Ends the sessions of all tenants.
     pub fn end_all_sessions(&mut self) {
         for own in self.tenants.values_mut() {
-            Arc::make_mut(own).sessions.clear();
+            Arc::make_mut(own).sessions = Table::default();
         }
         self.revocations += 1;
     }
@@ -190,7 +242,7 @@ impl Accounts {
     /// Ends a person's sessions.
     pub(super) fn end_sessions(&mut self, tenant: TenantId, agent: AgentId) {
         if let Some(own) = self.tenants.get_mut(&tenant) {
-            let ended = Arc::make_mut(own).end_sessions(|session| session.agent == agent);
+            let ended = Arc::make_mut(own).end_sessions(agent, None);
             self.revocations += u64::from(ended);
         }
     }
@@ -212,15 +264,18 @@ impl TenantAccounts {
                 write_id,
             } => self.put_account(agent, account, write_id).map(|()| false),
             AccountCommand::RemoveAccount { agent } => {
-                self.accounts.remove(&agent);
-                Ok(self.end_sessions(|session| session.agent == agent))
+                self.accounts.remove(agent.0);
+                Ok(self.end_sessions(agent, None))
             }
             AccountCommand::StartSession(session) => Ok(self.start_session(session)),
-            AccountCommand::EndSession(id) => Ok(self.sessions.remove(&id).is_some()),
-            AccountCommand::EndSessions { agent, except } => {
-                Ok(self.end_sessions(|session| session.agent == agent && Some(session.id) != except))
+            AccountCommand::EndSession(id) => Ok(self.sessions.remove(id.0)),
+            AccountCommand::EndSessions { agent, except } => Ok(self.end_sessions(agent, except)),
+            AccountCommand::EndSessionsByMethod(method) => {
+                let all = Term::Expiry(0)..=Term::Expiry(Millis::MAX);
+                Ok(self
+                    .sessions
+                    .remove_where(all, &|session: &Session| session.method == method))
             }
-            AccountCommand::EndSessionsByMethod(method) => Ok(self.end_sessions(|session| session.method == method)),
             AccountCommand::CreateApiKey(key) => self.create_api_key(key).map(|()| false),
             AccountCommand::RotateApiKey {
                 id,
@@ -257,7 +312,7 @@ impl TenantAccounts {
     }
 
     fn put_account(&mut self, agent: AgentId, mut account: Account, write_id: u64) -> Result<(), Rejection> {
-        let stored = self.accounts.get(&agent);
+        let stored = self.accounts.get(agent.0);
         let mut recent_writes = stored.map(|stored| stored.recent_writes.clone()).unwrap_or_default();
         if recent_writes.contains(&write_id) {
             return Ok(());
@@ -270,7 +325,13 @@ impl TenantAccounts {
                 current,
             });
         }
-        for (_, other) in self.accounts.iter().filter(|(other, _)| **other != agent) {
+        // Of two conflicts, every release must report the one with the lower ID, because replies enter the digest.
+        let mut others = BTreeSet::new();
+        for term in unique_terms(&account) {
+            others.extend(self.accounts.find(term..=term).map(|(other, _)| AgentId(other)));
+        }
+        others.remove(&agent);
+        for other in others.into_iter().filter_map(|AgentId(other)| self.accounts.get(other)) {
             let other = &other.account;
             if account.email.as_ref().is_some_and(|email| other.has_email(email)) {
                 let what = "an account with this email address".into();
@@ -285,33 +346,42 @@ impl TenantAccounts {
         account.revision = self.revision;
         recent_writes.insert(0, write_id);
         recent_writes.truncate(RECENT_WRITES_MAX);
-        self.accounts
-            .insert(agent, Arc::new(StoredAccount { account, recent_writes }));
+        self.accounts.insert(agent.0, StoredAccount { account, recent_writes });
         Ok(())
+    }
+
+    /// Returns a person's sessions in ascending order of ID, including expired ones.
+    fn sessions_of(&self, agent: AgentId) -> impl Iterator<Item = &Arc<Session>> {
+        let term = agent_term(agent);
+        let candidates = self.sessions.find(term..=term).map(|(_, session)| session);
+        candidates.filter(move |session| session.agent == agent)
     }
 
     /// Adds a session, and returns whether it displaced another one.
     fn start_session(&mut self, session: Session) -> bool {
-        if self.sessions.contains_key(&session.id) {
+        let (id, agent) = (session.id.0, session.agent);
+        if self.sessions.get(id).is_some() {
             return false;
         }
-        self.sessions
-            .retain(|_, other| session.created_at_ms < other.expires_at_ms);
-        let own = self.sessions.values().filter(|other| other.agent == session.agent);
-        let is_full = own.clone().count() >= SESSIONS_PER_AGENT_MAX;
-        let oldest = own.min_by_key(|other| other.created_at_ms).map(|other| other.id);
+        let expired = Term::Expiry(0)..=Term::Expiry(session.created_at_ms);
+        self.sessions.remove_where(expired, &|_: &Session| true);
+        let is_full = self.sessions_of(agent).count() >= SESSIONS_PER_AGENT_MAX;
+        let oldest = self
+            .sessions_of(agent)
+            .min_by_key(|other| other.created_at_ms)
+            .map(|other| other.id);
         if is_full && let Some(oldest) = oldest {
-            self.sessions.remove(&oldest);
+            self.sessions.remove(oldest.0);
         }
-        self.sessions.insert(session.id, Arc::new(session));
+        self.sessions.insert(id, session);
         is_full
     }
 
-    /// Ends the selected sessions, and returns whether there were any.
-    fn end_sessions(&mut self, is_selected: impl Fn(&Session) -> bool) -> bool {
-        let before = self.sessions.len();
-        self.sessions.retain(|_, session| !is_selected(session));
-        self.sessions.len() < before
+    /// Ends a person's sessions other than `except`, and returns whether there were any.
+    fn end_sessions(&mut self, agent: AgentId, except: Option<SessionId>) -> bool {
+        let term = agent_term(agent);
+        let is_selected = |session: &Session| session.agent == agent && Some(session.id) != except;
+        self.sessions.remove_where(term..=term, &is_selected)
     }
 
     fn create_api_key(&mut self, key: ApiKey) -> Result<(), Rejection> {

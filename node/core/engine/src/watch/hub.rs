@@ -239,12 +239,7 @@ fn with_accounts(backend: &dyn Backend, tenant: TenantId, mut version: SettingsV
     if let Some(record) = metadata.tenants.get(&tenant) {
         version.configuration = xxh3_64_with_seed(record.name.as_bytes(), version.configuration);
     }
-    let staff = metadata
-        .staff
-        .range((tenant, AgentId(0))..=(tenant, AgentId(u128::MAX)));
-    for ((_, agent), _) in staff.filter(|(_, member)| member.disabled) {
-        version.members = xxh3_64_with_seed(&agent.0.to_le_bytes(), version.members);
-    }
+    version.members ^= metadata.staff.disabled_hash(tenant);
     version
 }
 

@@ -359,8 +359,8 @@ fn open_ceremony(state: &AppState, token: &str) -> Result<Ceremony, Problem> {
 fn owner_of(state: &AppState, handle: Uuid, id: &str) -> Option<Person> {
     let metadata = state.backend.metadata();
     for &tenant in metadata.tenants.keys() {
-        for (agent, account) in metadata.accounts.accounts(tenant) {
-            if account.passkeys.iter().any(|passkey| passkey.id == id) && user_handle((tenant, agent)) == handle {
+        for agent in metadata.accounts.passkey_owners(tenant, id) {
+            if user_handle((tenant, agent)) == handle {
                 return (!metadata.is_disabled(tenant, agent)).then_some((tenant, agent));
             }
         }

@@ -123,6 +123,52 @@ fn signing_in_prunes_expired_sessions_and_revokes_only_beyond_the_limit() {
 }
 
 #[test]
+fn signing_in_neither_copies_nor_reads_all_sessions() {
+    let mut accounts = Accounts::default();
+    for n in 0..2_000 {
+        accounts.apply(TENANT, start(2 * n, AgentId(n), 0)).unwrap();
+    }
+    let before = accounts.clone();
+    accounts.apply(TENANT, start(1_001, ANN, 0)).unwrap();
+    let references = |n: u128| Arc::strong_count(before.session(TENANT, SessionId(2 * n)).unwrap());
+    let copied = (0..2_000).filter(|n| references(*n) > 1).count();
+    assert!(copied <= 64, "{copied} sessions were copied");
+    let term = agent_term(ANN);
+    assert_eq!(accounts.tenants[&TENANT].sessions.find(term..=term).count(), 2);
+}
+
+#[test]
+fn indexes_equal_those_rebuilt_from_a_snapshot() {
+    let mut accounts = Accounts::default();
+    let commands = [
+        put(ANN, 0, "ann@example.org", 1),
+        put(ANN, 1, "new@example.org", 2),
+        put(BOB, 0, "ann@example.org", 3),
+        start(1, ANN, 0),
+        start(2, BOB, 500),
+        start(3, ANN, 1_000),
+        start(4, ANN, 1_001),
+        AccountCommand::EndSessions {
+            agent: ANN,
+            except: Some(SessionId(4)),
+        },
+        AccountCommand::RemoveAccount { agent: BOB },
+        AccountCommand::EndSessionsByMethod(SignInMethod::Sso),
+    ];
+    for command in commands {
+        accounts.apply(TENANT, command).unwrap();
+        let restored: Accounts = cluster::codec::decode(&cluster::codec::encode(&accounts), 1 << 20).unwrap();
+        assert_eq!(restored, accounts);
+    }
+    let remaining = [1, 2, 3, 4].map(|id| accounts.session(TENANT, SessionId(id)).is_some());
+    assert_eq!(remaining, [false, false, false, true]);
+    assert!(accounts.by_email(TENANT, "ann@example.org").is_none());
+    let end = AccountCommand::EndSessionsByMethod(SignInMethod::Password);
+    accounts.apply(TENANT, end).unwrap();
+    assert_eq!(accounts.sessions(TENANT, ANN, 0).count(), 0);
+}
+
+#[test]
 fn a_rotated_secret_is_valid_until_the_end_of_its_grace_period() {
     let mut accounts = Accounts::default();
     accounts.apply(TENANT, create_key(1, None)).unwrap();

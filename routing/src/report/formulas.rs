@@ -1,6 +1,6 @@
 //! The formulas that derive KPIs from the counters, as exact ratios.
 
-use super::Metrics;
+use super::{AgentTime, Metrics};
 
 /// The fixed-point scale of [`super::Work::attention`]. This value represents one millisecond of an agent's undivided
 /// attention.
@@ -35,6 +35,16 @@ impl Ratio {
     pub fn mean(self) -> Option<u64> {
         let rounded = self.of.saturating_add(self.all / 2).checked_div(self.all)?;
         Some(u64::try_from(rounded).unwrap_or(u64::MAX))
+    }
+}
+
+impl AgentTime {
+    /// Returns the occupancy: handling time / (handling time + idle time).
+    pub fn occupancy(&self) -> Ratio {
+        Ratio::new(
+            self.handling_ms,
+            u128::from(self.handling_ms) + u128::from(self.idle_ms),
+        )
     }
 }
 
@@ -117,8 +127,7 @@ impl Metrics {
 
     /// Returns agent occupancy: handling time / (handling time + idle time).
     pub fn occupancy(&self) -> Ratio {
-        let t = &self.time;
-        Ratio::new(t.handling_ms, u128::from(t.handling_ms) + u128::from(t.idle_ms))
+        self.time.occupancy()
     }
 
     /// Returns the share of the agents' capacity that was in use, weighted by time.

@@ -23,7 +23,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use protocol::access::QueueScope;
 use routing::ids::{AgentId, Millis, QueueId};
-use routing::report::{Metrics, QUARTER_HOUR_MS, Ratio, Subject, jain_index, quarter_hour_of};
+use routing::report::{AgentTime, Metrics, QUARTER_HOUR_MS, Ratio, Subject, jain_index, quarter_hour_of};
 use routing::state::{AgentView, Tenant};
 use routing::view::{Presence, QueueRates};
 use serde::{Deserialize, Serialize};
@@ -33,20 +33,13 @@ pub(crate) use self::builder::{Directory, ReportBuilder};
 pub use self::request::{Grouping, Intervals, LineKey, ReportLine, ReportQuery};
 pub(crate) use self::rollup::changed_days;
 
-/// Returns the members of the scope's queues, or `None` if the scope is unlimited.
-fn agents_in(tenant: &Tenant, scope: &QueueScope) -> Option<BTreeSet<AgentId>> {
-    match scope {
-        QueueScope::All => None,
-        QueueScope::Only(queues) => Some(queues.iter().flat_map(|queue| tenant.agents_of_queue(*queue)).collect()),
-    }
-}
-
 /// Returns the agents of a scope in ascending order of ID, without looking at any others.
 fn agent_views(tenant: &Tenant, scope: &QueueScope) -> Vec<AgentView> {
-    match agents_in(tenant, scope) {
-        None => tenant.agents().collect(),
-        Some(agents) => agents.into_iter().filter_map(|agent| tenant.agent(agent)).collect(),
-    }
+    let QueueScope::Only(queues) = scope else {
+        return tenant.agents().collect();
+    };
+    let agents: BTreeSet<AgentId> = queues.iter().flat_map(|queue| tenant.agents_of_queue(*queue)).collect();
+    agents.into_iter().filter_map(|agent| tenant.agent(agent)).collect()
 }
 
 /// A tenant's current backlog and recent KPIs. The KPIs cover the current 15-minute interval and the four before it.
@@ -87,6 +80,11 @@ pub struct LiveQueue {
 
 /// Builds the live report from a tenant's state as of `at_ms`, for the queues in `scope` and their agents.
 pub fn live(tenant: &Tenant, at_ms: Millis, scope: &QueueScope) -> LiveReport {
+    live_of(tenant, at_ms, scope, &agent_views(tenant, scope))
+}
+
+/// Like [`live`], with the scope's [`agent_views`].
+fn live_of(tenant: &Tenant, at_ms: Millis, scope: &QueueScope, views: &[AgentView]) -> LiveReport {
     let from_ms = quarter_hour_of(at_ms).saturating_sub(routing::limits::RETAINED_REPORT_INTERVALS * QUARTER_HOUR_MS);
     let mut all = Metrics::default();
     let mut by_queue: BTreeMap<QueueId, Metrics> = BTreeMap::new();
@@ -107,29 +105,20 @@ pub fn live(tenant: &Tenant, at_ms: Millis, scope: &QueueScope) -> LiveReport {
             by_queue.entry(queue).or_default().add(row);
         }
     }
-    let times: BTreeMap<AgentId, Metrics> = tenant
-        .agents_time(from_ms, at_ms, agents_in(tenant, scope).as_ref())
-        .into_iter()
-        .map(|(agent, time)| {
-            let metrics = Metrics {
-                time,
-                ..Metrics::default()
-            };
-            (agent, metrics)
-        })
-        .collect();
-    times.values().for_each(|metrics| all.add(metrics));
+    let only: Option<BTreeSet<AgentId>> = (!scope.is_all()).then(|| views.iter().map(|view| view.agent).collect());
+    let times = tenant.agents_time(from_ms, at_ms, only.as_ref());
+    times.values().for_each(|time| all.time.add(time));
     let fairness = |ratios: Vec<Ratio>| jain_index(ratios).per_mille();
     let mut agents = [0; 5];
     let mut occupancies: BTreeMap<QueueId, Vec<Ratio>> = BTreeMap::new();
-    for view in agent_views(tenant, scope) {
+    for view in views {
         agents[place(&view.presence)] += 1;
-        let Some(metrics) = times.get(&view.agent) else {
+        let Some(time) = times.get(&view.agent) else {
             continue;
         };
         for queue in view.settings.queues.keys() {
-            by_queue.entry(*queue).or_default().add(metrics);
-            occupancies.entry(*queue).or_default().push(metrics.occupancy());
+            by_queue.entry(*queue).or_default().time.add(time);
+            occupancies.entry(*queue).or_default().push(time.occupancy());
         }
     }
     let mut waiting: BTreeMap<QueueId, Vec<(u8, u32, u64)>> = BTreeMap::new();
@@ -152,7 +141,7 @@ pub fn live(tenant: &Tenant, at_ms: Millis, scope: &QueueScope) -> LiveReport {
     LiveReport {
         at_ms,
         from_ms,
-        occupancy_jain_per_mille: fairness(times.values().map(Metrics::occupancy).collect()),
+        occupancy_jain_per_mille: fairness(times.values().map(AgentTime::occupancy).collect()),
         agents,
         queues: queues.collect(),
         all,

@@ -11,7 +11,7 @@ use runtime::limits::{WALLBOARD_AGENTS_MAX, WALLBOARD_LONGEST_WAITS};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::{LiveReport, agent_views, live};
+use super::{LiveReport, agent_views, live_of};
 
 /// A snapshot of a tenant's queues, agents and longest waits for the wallboard.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -90,10 +90,11 @@ pub struct BoardWaiting {
 
 /// Builds the wallboard from a tenant's state as of `at_ms`, for the queues in `scope` and their agents.
 pub fn build_wallboard(tenant: &Tenant, at_ms: Millis, scope: &QueueScope) -> WallboardSnapshot {
-    let live = live(tenant, at_ms, scope);
+    let views = agent_views(tenant, scope);
+    let live = live_of(tenant, at_ms, scope, &views);
     let mut available: BTreeMap<QueueId, u32> = BTreeMap::new();
-    let mut agents = Vec::new();
-    for view in agent_views(tenant, scope) {
+    let mut agents = Vec::with_capacity(views.len());
+    for view in views {
         for queue in view.settings.queues.keys() {
             *available.entry(*queue).or_default() += u32::from(view.presence == Presence::Available);
         }

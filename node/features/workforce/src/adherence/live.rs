@@ -41,24 +41,45 @@ pub(crate) const TOPIC: Topic = Topic {
     },
 };
 
-/// The items of [`TOPIC`], which all watches of a scope share.
+/// The shifts within [`NEARBY_MS`] of now, by agent ID and ordered by their start.
+type NearbyShifts = BTreeMap<String, Vec<Shift>>;
+
+/// The data that the watches of [`TOPIC`] share.
 #[derive(Clone)]
-pub(crate) struct LiveCache(TtlCache<(TenantId, QueueScope), Arc<Items>>);
+pub(crate) struct LiveCache {
+    items: TtlCache<(TenantId, QueueScope), Arc<Items>>,
+    /// Shared by all scopes, so that each team does not scan the tenant's schedule.
+    shifts: TtlCache<TenantId, Arc<NearbyShifts>>,
+}
 
 impl Default for LiveCache {
     fn default() -> Self {
-        Self(TtlCache::new(INTERVAL))
+        Self {
+            items: TtlCache::new(INTERVAL),
+            shifts: TtlCache::new(INTERVAL),
+        }
     }
 }
 
 async fn items(WatchRequest { state, identity, .. }: &WatchRequest) -> Result<Arc<Items>, Problem> {
+    let (cache, tenant) = (state.extension::<LiveCache>(), identity.tenant);
     let build = async {
+        let shifts = cache.shifts.get_or_load(tenant, nearby_shifts(state, tenant)).await?;
         let mut items = Items::default();
-        items.insert("adherence", &load(state, identity).await?);
+        items.insert("adherence", &load(state, identity, &shifts).await?);
         Ok(Arc::new(items))
     };
-    let key = (identity.tenant, identity.queues.clone());
-    state.extension::<LiveCache>().0.get_or_load(key, build).await
+    cache.items.get_or_load((tenant, identity.queues.clone()), build).await
+}
+
+async fn nearby_shifts(state: &AppState, tenant: TenantId) -> Result<Arc<NearbyShifts>, Problem> {
+    let at_ms = now_ms();
+    let shifts = published::shifts(state, tenant, at_ms.saturating_sub(NEARBY_MS), at_ms + NEARBY_MS).await?;
+    let mut by_agent = NearbyShifts::new();
+    for shift in shifts {
+        by_agent.entry(shift.agent.clone()).or_default().push(shift);
+    }
+    Ok(Arc::new(by_agent))
 }
 
 /// The adherence of agents at one moment.
@@ -96,10 +117,11 @@ struct AdherenceDeviation {
     extensions(("x-permission" = json!("workforce:read")))
 )]
 pub(super) async fn live_adherence(State(state): State<AppState>, Caller(identity): Caller) -> Reply<LiveAdherence> {
-    load(&state, &identity).await.map(Json)
+    let shifts = nearby_shifts(&state, identity.tenant).await?;
+    load(&state, &identity, &shifts).await.map(Json)
 }
 
-async fn load(state: &AppState, identity: &Identity) -> Result<LiveAdherence, Problem> {
+async fn load(state: &AppState, identity: &Identity, by_agent: &NearbyShifts) -> Result<LiveAdherence, Problem> {
     let at_ms = now_ms();
     let mut live = LiveAdherence {
         at_ms,
@@ -107,19 +129,8 @@ async fn load(state: &AppState, identity: &Identity) -> Result<LiveAdherence, Pr
         adherent: 0,
         deviations: Vec::new(),
     };
-    let shifts = published::shifts(
-        state,
-        identity.tenant,
-        at_ms.saturating_sub(NEARBY_MS),
-        at_ms + NEARBY_MS,
-    )
-    .await?;
-    if shifts.is_empty() {
+    if by_agent.is_empty() {
         return Ok(live);
-    }
-    let mut by_agent = BTreeMap::<&str, Vec<&Shift>>::new();
-    for shift in &shifts {
-        by_agent.entry(&shift.agent).or_default().push(shift);
     }
     let board = query::Wallboard {
         now_ms: at_ms,
@@ -129,14 +140,15 @@ async fn load(state: &AppState, identity: &Identity) -> Result<LiveAdherence, Pr
         let Some(shifts) = by_agent.get(agent.id.to_string().as_str()) else {
             continue;
         };
-        let scheduled = ScheduledActivity::at(shifts, at_ms);
+        let shifts: Vec<&Shift> = shifts.iter().collect();
+        let scheduled = ScheduledActivity::at(&shifts, at_ms);
         let is_adherent = scheduled.is_met_by(&agent.presence);
         if scheduled != ScheduledActivity::Off {
             live.on_shift += 1;
             live.adherent += u32::from(is_adherent);
         }
         if !is_adherent {
-            let scheduled_since_ms = boundaries(shifts).range(..=at_ms).next_back().copied().unwrap_or(0);
+            let scheduled_since_ms = boundaries(&shifts).range(..=at_ms).next_back().copied().unwrap_or(0);
             live.deviations.push(AdherenceDeviation {
                 agent: agent.id,
                 name: agent.name,

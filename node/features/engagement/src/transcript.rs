@@ -113,8 +113,7 @@ impl Source {
             true => integrations::customer(state, tenant, &view).await?.0,
             false => serde_json::Value::Null,
         };
-        let settings = state.query(tenant, query::Settings).await?;
-        let tenant_time_zone = settings.policy.routing.time_zone.clone();
+        let tenant_time_zone = state.query(tenant, query::TimeZone).await?;
         Ok(Self {
             view,
             contact,

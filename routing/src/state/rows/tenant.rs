@@ -325,6 +325,11 @@ impl Tenant {
         self.stored.agents.iter().map(|(id, agent)| agent.view(*id))
     }
 
+    /// Returns the agents whose ID is greater than `after`, in ascending order of ID.
+    pub fn agents_after(&self, after: AgentId) -> impl Iterator<Item = AgentView> {
+        self.stored.agents.iter_after(after).map(|(id, agent)| agent.view(*id))
+    }
+
     /// Returns the members of a queue in ascending order of ID.
     pub fn agents_of_queue(&self, queue: QueueId) -> impl Iterator<Item = AgentId> {
         let range = (queue, AgentId(0))..=(queue, AgentId(u128::MAX));

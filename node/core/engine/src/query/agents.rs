@@ -113,9 +113,9 @@ impl SearchAgents {
     /// Returns the page of matching agents directly from a tenant's state, without a read barrier.
     pub fn read(&self, tenant: &Tenant) -> Vec<AgentRecord> {
         let after = self.after.unwrap_or(AgentId(0));
-        let matching = tenant.agents().filter(|view| {
+        let matching = tenant.agents_after(after).filter(|view| {
             let has_presence = !self.available || view.presence == Presence::Available;
-            view.agent > after && has_presence && matches_search(&self.name, &view.settings.name, view.agent)
+            has_presence && matches_search(&self.name, &view.settings.name, view.agent)
         });
         let records = matching.filter_map(|view| record(tenant, view.agent));
         page_of(records, self.limit.clamp(1, PAGE_MAX))

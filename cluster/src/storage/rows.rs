@@ -21,6 +21,8 @@
 //! changes. Rows from a snapshot or a backup bypass both where they can.
 
 mod base;
+mod block;
+mod cache;
 mod compaction;
 mod database;
 mod evict;

@@ -10,38 +10,38 @@
 //!   index    for each block: key length (4), first key, stored length (4), original length (4), checksum (8)
 //! ```
 //!
-//! Sizes are in bytes, and all numbers are big-endian. Only a few blocks and the index are kept in memory.
-//! The index takes about 0.3% of the size of the uncompressed rows.
+//! Sizes are in bytes, and all numbers are big-endian. The index stays in memory, and takes about 0.4% of the size of
+//! the uncompressed rows. Blocks are kept in a [`BlockCache`].
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io::{self, Write};
-use std::ops::{Bound, Range};
+use std::ops::Bound;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use parking_lot::{Mutex, RwLock};
+use parking_lot::RwLock;
 use sled::IVec;
 use xxhash_rust::xxh3::xxh3_64;
 use zstd::bulk::Compressor;
 
 use super::super::durable_file::{self, forget_cached};
 use super::super::rows_codec::damaged;
+use super::block::{Block, part_at, put_part};
+use super::cache::{BlockCache, Slot};
 use super::pairs::{Pair, Source};
 use crate::limits;
 
 /// The size at which a block is complete, before compression.
 const BLOCK_BYTES: usize = 32 << 10;
-const CACHED_BLOCKS: usize = 64;
+/// The number of blocks that one scan adds to the cache. A long scan would otherwise evict what short reads need.
+const SCAN_CACHED_BLOCKS: usize = 2;
 /// The compression level of base files and import files.
 pub(super) const ZSTD_LEVEL: i32 = 3;
 const TRAILER_BYTES: u64 = 24;
 /// The extension of a marker file that makes the next opening verify every block.
 const SUSPECT_EXTENSION: &str = "suspect";
-
-/// A cached block and its number.
-type CacheSlot = Mutex<Option<(usize, Arc<Block>)>>;
 
 /// An open base file, import file or sorted file. The key ranges of its blocks do not overlap.
 pub(super) struct BlockFile {
@@ -49,65 +49,18 @@ pub(super) struct BlockFile {
     file: File,
     /// The blocks by their first key.
     index: RwLock<Index>,
-    cache: Vec<CacheSlot>,
+    cache: Arc<BlockCache>,
 }
 
 type Index = BTreeMap<Box<[u8]>, BlockLocation>;
 
-#[derive(Clone, Copy)]
+#[derive(Clone)]
 struct BlockLocation {
-    /// The position among the file's blocks.
-    number: usize,
+    slot: Arc<Slot>,
     offset: u64,
     stored_len: u32,
     original_len: u32,
     checksum: u64,
-}
-
-struct Block {
-    bytes: Vec<u8>,
-    /// The positions of each key and its value in `bytes`.
-    pairs: Vec<(Range<usize>, Range<usize>)>,
-}
-
-impl Block {
-    fn parse(bytes: Vec<u8>) -> Option<Self> {
-        let (mut pairs, mut at) = (Vec::new(), 0);
-        while at < bytes.len() {
-            let key = part_at(&bytes, at)?;
-            let value = part_at(&bytes, key.end)?;
-            at = value.end;
-            pairs.push((key, value));
-        }
-        Some(Self { bytes, pairs })
-    }
-
-    /// Returns the number of keys that sort before `key`.
-    fn rank(&self, key: &[u8]) -> usize {
-        self.pairs.partition_point(|(at, _)| self.bytes[at.clone()] < *key)
-    }
-
-    fn last_key(&self) -> &[u8] {
-        self.pairs.last().map_or(&[], |(key, _)| &self.bytes[key.clone()])
-    }
-
-    fn pair(&self, position: usize) -> Option<Pair> {
-        let (key, value) = self.pairs.get(position)?.clone();
-        Some((IVec::from(&self.bytes[key]), IVec::from(&self.bytes[value])))
-    }
-}
-
-/// Returns the position of the bytes whose length is stored at `at`.
-pub(super) fn part_at(bytes: &[u8], at: usize) -> Option<Range<usize>> {
-    let (length, rest) = bytes.get(at..)?.split_first_chunk::<4>()?;
-    let length = u32::from_be_bytes(*length) as usize;
-    (length <= rest.len()).then_some(at + 4..at + 4 + length)
-}
-
-pub(super) fn put_part(bytes: &mut Vec<u8>, part: &[u8]) {
-    // Keys and values are far below 4 GiB.
-    bytes.extend_from_slice(&(part.len() as u32).to_be_bytes());
-    bytes.extend_from_slice(part);
 }
 
 /// Adds the index entries of consecutive blocks that start at `offset`. Returns the offset at which they end.
@@ -119,7 +72,7 @@ fn add_entries(index: &mut Index, mut offset: u64, mut bytes: &[u8]) -> Option<u
         let (checksum, rest) = rest.split_first_chunk::<8>()?;
         let stored_len = u32::from_be_bytes(*stored_len);
         let location = BlockLocation {
-            number: index.len(),
+            slot: Arc::default(),
             offset,
             stored_len,
             original_len: u32::from_be_bytes(*original_len),
@@ -146,7 +99,7 @@ pub(super) fn existing(path: &Path, opened: io::Result<File>) -> io::Result<File
 
 impl BlockFile {
     /// Opens a base file. Returns an `InvalidData` error if it is missing or damaged.
-    pub(super) fn open_base(path: &Path) -> io::Result<Self> {
+    pub(super) fn open_base(path: &Path, cache: &Arc<BlockCache>) -> io::Result<Self> {
         let file = existing(path, durable_file::open(path))?;
         let invalid = || damage_in(path, "has an invalid index");
         let bytes = file.metadata()?.len();
@@ -164,22 +117,27 @@ impl BlockFile {
         if xxh3_64(&index) != u64::from_be_bytes(checksum) {
             return Err(invalid());
         }
-        Self::new(path, file, [(0, index)])
+        Self::new(path, file, [(0, index)], cache)
     }
 
     /// Opens an import file. `entries` holds the offset and index entry of each block. Returns an `InvalidData` error
     /// if the file is missing or damaged.
-    pub(super) fn open_imports(path: &Path, entries: Vec<(u64, Vec<u8>)>) -> io::Result<Self> {
+    pub(super) fn open_imports(path: &Path, entries: Vec<(u64, Vec<u8>)>, cache: &Arc<BlockCache>) -> io::Result<Self> {
         let opened = durable_file::retry_on_fd_exhaustion(|| File::options().read(true).write(true).open(path));
-        Self::new(path, existing(path, opened)?, entries)
+        Self::new(path, existing(path, opened)?, entries, cache)
     }
 
-    fn new(path: &Path, file: File, entries: impl IntoIterator<Item = (u64, Vec<u8>)>) -> io::Result<Self> {
+    fn new(
+        path: &Path,
+        file: File,
+        entries: impl IntoIterator<Item = (u64, Vec<u8>)>,
+        cache: &Arc<BlockCache>,
+    ) -> io::Result<Self> {
         let opened = Self {
             path: path.to_owned(),
             file,
             index: RwLock::default(),
-            cache: (0..CACHED_BLOCKS).map(|_| Mutex::new(None)).collect(),
+            cache: cache.clone(),
         };
         opened.publish(entries)?;
         let marker = path.with_extension(SUSPECT_EXTENSION);
@@ -230,34 +188,40 @@ impl BlockFile {
             let what = format!("has an invalid checksum in the block at byte {}", location.offset);
             return Err(damage_in(&self.path, &what));
         }
-        let bytes = zstd::bulk::decompress(&stored, location.original_len as usize)?;
+        let bytes = self.cache.decompress(&stored, location.original_len as usize)?;
         Block::parse(bytes).ok_or_else(|| damage_in(&self.path, "has a truncated block"))
     }
 
-    fn block(&self, location: BlockLocation) -> io::Result<Arc<Block>> {
-        let number = location.number;
-        let slot = &self.cache[number % CACHED_BLOCKS];
-        let cached = slot.lock().clone().filter(|(cached, _)| *cached == number);
-        if let Some((_, block)) = cached {
+    fn block(&self, location: &BlockLocation, should_cache: bool) -> io::Result<Arc<Block>> {
+        if let Some(block) = location.slot.get() {
             return Ok(block);
         }
-        let block = Arc::new(self.read_block(&location)?);
-        *slot.lock() = Some((number, block.clone()));
+        let block = Arc::new(self.read_block(location)?);
+        if should_cache {
+            self.cache.insert(&location.slot, block.clone());
+        }
         Ok(block)
     }
 
     /// Returns the last block whose first key is within `end`.
     fn block_before(&self, end: Bound<&[u8]>) -> io::Result<Option<Arc<Block>>> {
         let range = (Bound::Unbounded, end);
-        let found = self.index.read().range::<[u8], _>(range).next_back().map(|(_, at)| *at);
-        found.map(|location| self.block(location)).transpose()
+        let found = self
+            .index
+            .read()
+            .range::<[u8], _>(range)
+            .next_back()
+            .map(|(_, at)| at.clone());
+        found.map(|location| self.block(&location, true)).transpose()
     }
 
-    /// Returns the first block whose first key sorts after `key`.
-    fn block_after(&self, key: &[u8]) -> io::Result<Option<Arc<Block>>> {
-        let range = (Bound::Excluded(key), Bound::Unbounded);
-        let found = self.index.read().range::<[u8], _>(range).next().map(|(_, at)| *at);
-        found.map(|location| self.block(location)).transpose()
+    /// Returns the first block whose first key sorts after `key`, if that is before `until`.
+    fn block_after(&self, key: &[u8], until: Option<&[u8]>) -> Option<BlockLocation> {
+        let index = self.index.read();
+        let (first, location) = index
+            .range::<[u8], _>((Bound::Excluded(key), Bound::Unbounded))
+            .next()?;
+        until.is_none_or(|until| **first < *until).then(|| location.clone())
     }
 
     /// Returns whether the key range of any block intersects `first..=last`.
@@ -272,12 +236,14 @@ impl BlockFile {
         Ok(block.and_then(|block| block.pair(block.rank(until).checked_sub(1)?)))
     }
 
-    /// Returns the pairs from the first key that does not sort before `from`.
-    pub(super) fn pairs_from(self: &Arc<Self>, from: &[u8]) -> Source {
+    /// Returns the pairs from `from` up to but not including `until`.
+    pub(super) fn range(self: &Arc<Self>, from: &[u8], until: Option<&IVec>) -> Source {
         let mut cursor = Cursor {
             file: self.clone(),
-            from: Some(IVec::from(from)),
+            from: IVec::from(from),
+            until: until.cloned(),
             current: None,
+            blocks: 0,
         };
         Box::new(std::iter::from_fn(move || {
             cursor.advance().map_err(sled::Error::Io).transpose()
@@ -288,30 +254,42 @@ impl BlockFile {
 /// Reads the pairs of a [`BlockFile`] in order.
 struct Cursor {
     file: Arc<BlockFile>,
-    /// The key to start at, until the first read.
-    from: Option<IVec>,
+    from: IVec,
+    until: Option<IVec>,
     /// The current block and the position of its next pair.
     current: Option<(Arc<Block>, usize)>,
+    /// The number of blocks that were looked up.
+    blocks: usize,
 }
 
 impl Cursor {
-    /// Returns the next pair, or `None` at the end of the file.
+    /// Returns the next pair, or `None` at the end of the range.
     fn advance(&mut self) -> io::Result<Option<Pair>> {
-        if let Some(from) = self.from.take() {
-            let block = match self.file.block_before(Bound::Included(&from))? {
-                Some(block) if *block.last_key() >= *from => Some(block),
-                _ => self.file.block_after(&from)?,
-            };
-            self.current = block.map(|block| (block.clone(), block.rank(&from)));
+        if self.blocks == 0 {
+            let block = self.file.block_before(Bound::Included(&self.from))?;
+            self.current = block.map(|block| (block.clone(), block.rank(&self.from)));
+            self.blocks = 1;
         }
-        while let Some((block, position)) = &mut self.current {
-            if let Some(pair) = block.pair(*position) {
-                *position += 1;
-                return Ok(Some(pair));
+        let until = self.until.as_deref();
+        loop {
+            let mut passed = &self.from[..];
+            if let Some((block, position)) = &mut self.current {
+                match block.key(*position) {
+                    Some(key) if until.is_some_and(|until| key >= until) => return Ok(None),
+                    Some(_) => {
+                        *position += 1;
+                        return Ok(block.pair(*position - 1));
+                    }
+                    // An import may have added a block before `from` since the first lookup.
+                    None => passed = passed.max(block.last_key()),
+                }
             }
-            self.current = self.file.block_after(block.last_key())?.map(|next| (next, 0));
+            let Some(next) = self.file.block_after(passed, until) else {
+                return Ok(None);
+            };
+            self.blocks += 1;
+            self.current = Some((self.file.block(&next, self.blocks <= SCAN_CACHED_BLOCKS)?, 0));
         }
-        Ok(None)
     }
 }
 

@@ -1,5 +1,5 @@
-//! The thread that folds sled's content and the LSM tree into a new base file, and empties both. Between such
-//! compactions, it merges the tree's files.
+//! The thread that folds sled's content and the LSM tree into a new base file, and empties both. Between and
+//! during such compactions, it merges the tree's files.
 //!
 //! sled reuses the space of removed rows but rarely returns it, stores a row in two to three times its size, and keeps
 //! a table of all its pages in memory. Compaction keeps these costs proportional to the recent changes.
@@ -14,6 +14,7 @@
 
 mod merging;
 
+use std::cell::Cell;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
@@ -146,12 +147,8 @@ pub(super) fn run(shared: &Shared) {
         instruments::compaction(is_pending, schedule.is_failing);
         instruments::sorted_files(shared.database().lsm().map_or(0, Lsm::sorted_files));
         if !should_start {
-            if started >= next_merge
-                && let Err(error) = merging::merge(shared, &|step| on_step(shared, step))
-                && !is_closing(shared)
-            {
-                tracing::warn!(%error, "failed to merge the row store's files; will retry");
-                next_merge = Instant::now() + MERGE_RETRY_DELAY.max(started.elapsed() * PAUSE_FACTOR);
+            if started >= next_merge {
+                next_merge = try_merge(shared, 0, 0, &|step| on_step(shared, step));
             }
             if let Err(error) = merging::remove_obsolete(shared) {
                 tracing::warn!(%error, "failed to delete files of the row store; the next compaction deletes them");
@@ -168,6 +165,21 @@ pub(super) fn run(shared: &Shared) {
             }
         }
     }
+}
+
+/// Performs the merge that is due, if any, and returns the earliest time of the next one. After a success, that is
+/// `pause_factor` times its duration from now.
+fn try_merge(shared: &Shared, spared: usize, pause_factor: u32, on_step: OnStep<'_>) -> Instant {
+    let started = Instant::now();
+    let pause = match merging::merge(shared, spared, on_step) {
+        Err(error) if !is_closing(shared) => {
+            tracing::warn!(%error, "failed to merge the row store's files; will retry");
+            MERGE_RETRY_DELAY.max(started.elapsed() * PAUSE_FACTOR)
+        }
+        Ok(true) => started.elapsed() * pause_factor,
+        _ => Duration::ZERO,
+    };
+    Instant::now() + pause
 }
 
 fn is_closing(shared: &Shared) -> bool {
@@ -277,8 +289,19 @@ fn close(db: Arc<Database>) {
 fn write_base(shared: &Shared, old: &Database, new: &Database, on_step: OnStep<'_>) -> io::Result<()> {
     let path = database::directory(&shared.folder, new.generation);
     let mut base = BaseWriter::create(&path.join(BASE_FILE), ZSTD_LEVEL)?;
-    let report = || merging::remove_obsolete_of_both(shared, new).and_then(|()| on_step(COPYING));
-    copy(shared, old.range(&[], None), &mut base, &report)?;
+    let pairs = old.range(&[], None);
+    // The scan reads at most the files that exist now.
+    let scanned = old.lsm().map_or(0, Lsm::sorted_files);
+    let next_merge = Cell::new(Instant::now());
+    let report = || {
+        if Instant::now() >= next_merge.get() {
+            // Merges get at most half of the time, so that the compaction ends however fast rows arrive.
+            next_merge.set(try_merge(shared, scanned, 1, on_step));
+        }
+        merging::remove_obsolete_of_both(shared, new)?;
+        on_step(COPYING)
+    };
+    copy(shared, pairs, &mut base, &report)?;
     base.finish()?;
     sync_dir(&path)?;
     new.open_base()?;

@@ -14,7 +14,7 @@ use std::ops::Bound;
 use std::os::unix::fs::MetadataExt;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::{Path, PathBuf};
-use std::sync::atomic::{self, AtomicU64};
+use std::sync::atomic::{self, AtomicBool, AtomicU64};
 use std::sync::{Arc, OnceLock};
 use std::thread;
 use std::time::{Duration, Instant};
@@ -24,8 +24,10 @@ use sled::IVec;
 use super::super::durable_file::{self, create_directory, forget_cached, sync_dir};
 use super::super::rows_codec;
 use super::base::{BlockFile, EncodedBlock};
+use super::cache::BlockCache;
 use super::lsm::{Lsm, Manifest};
 use super::pairs::{Merged, Pair, Source, last_of};
+use crate::state_machine::RUN_TABLES_FROM;
 use crate::{codec, limits};
 
 /// The directory of generation 0. Later generations append a hyphen and their number.
@@ -60,11 +62,14 @@ pub(super) struct Database {
     path: PathBuf,
     lsm: OnceLock<Lsm>,
     sled: sled::Db,
+    /// Whether sled may hold keys of append-only tables. It receives none once there is an LSM tree.
+    sled_has_runs: AtomicBool,
     /// A second descriptor for sled's data file, used for fdatasync.
     pub(super) file: File,
     base: OnceLock<Arc<BlockFile>>,
     imports: Arc<BlockFile>,
     import_index: sled::Tree,
+    pub(super) cache: Arc<BlockCache>,
     /// The uncompressed size of what was removed from the two files since the database was opened.
     hidden_bytes: AtomicU64,
     /// The number of sled batches that succeed before all others fail.
@@ -86,7 +91,7 @@ impl Database {
 
     /// Opens the generation's base file, which must be complete. Call this before the first read.
     pub(super) fn open_base(&self) -> io::Result<()> {
-        let base = BlockFile::open_base(&self.path.join(BASE_FILE))?;
+        let base = BlockFile::open_base(&self.path.join(BASE_FILE), &self.cache)?;
         self.base.get_or_init(|| Arc::new(base));
         Ok(())
     }
@@ -129,7 +134,8 @@ impl Database {
         let decoded = stored.and_then(|stored| codec::decode(&stored, limits::ROW_VALUE_MAX_BYTES).ok());
         let (manifest, is_partial): (Manifest, bool) =
             decoded.ok_or_else(|| rows_codec::damaged("the row store's manifest is missing or invalid"))?;
-        let (lsm, others) = Lsm::open(self.path.join(LSM_DIR), &manifest)?;
+        let (lsm, others) = Lsm::open(self.path.join(LSM_DIR), &manifest, &self.cache)?;
+        self.look_for_runs()?;
         let lsm = self.lsm.get_or_init(|| lsm);
         if !is_partial {
             return Ok(());
@@ -144,12 +150,36 @@ impl Database {
         if self.lsm().is_some() {
             return Ok(());
         }
-        let lsm = Lsm::create(self.path.join(LSM_DIR))?;
+        let lsm = Lsm::create(self.path.join(LSM_DIR), &self.cache)?;
+        self.look_for_runs()?;
         // An older build would miss the tree's rows, so the same batch makes it refuse the store. The log's version
         // does not suffice, because a power cut can take the entry that enabled it.
         let is_complete = self.sled.contains_key(rows_codec::SCHEMA_KEY)?;
         let schema = is_complete.then(|| schema_change(rows_codec::SCHEMA_WITH_LSM));
         self.commit(self.lsm.get_or_init(|| lsm), Vec::from_iter(schema))
+    }
+
+    /// Lets reads of append-only tables skip sled if it has no key of them. Takes one lookup for each shard.
+    fn look_for_runs(&self) -> sled::Result<()> {
+        let mut from = Vec::new();
+        while let Some((key, _)) = self.sled.range(from.as_slice()..).next().transpose()? {
+            from = match key.get(..4) {
+                _ if rows_codec::is_in_run(&key) => return Ok(()),
+                Some(shard) => [shard, &[RUN_TABLES_FROM]].concat(),
+                None => [&key[..], &[0]].concat(),
+            };
+        }
+        self.sled_has_runs.store(false, atomic::Ordering::Relaxed);
+        Ok(())
+    }
+
+    /// Returns the pairs that sled has from `from` up to but not including `until`, or `None` if it can have none.
+    fn in_sled(&self, from: &[u8], until: Option<&[u8]>) -> Option<sled::Iter> {
+        // Append-only tables come last in each shard.
+        let is_in_runs = rows_codec::is_in_run(from) && until.is_some_and(|until| until.starts_with(&from[..4]));
+        let end = until.map_or(Bound::Unbounded, Bound::Excluded);
+        let is_needed = !is_in_runs || self.sled_has_runs.load(atomic::Ordering::Relaxed);
+        is_needed.then(|| self.sled.range::<&[u8], _>((Bound::Included(from), end)))
     }
 
     pub(super) fn lsm(&self) -> Option<&Lsm> {
@@ -161,15 +191,18 @@ impl Database {
         let import_index = run_sled(|| sled.open_tree(IMPORT_INDEX_TREE))?;
         let decode = |(offset, entry): Pair| Ok((rows_codec::read_number(&offset)?, entry.to_vec()));
         let entries = run_sled(|| import_index.iter().map(|pair| pair.and_then(decode)).collect())?;
+        let cache = Arc::new(BlockCache::new(limits::ROWS_BLOCK_CACHE_BYTES));
         Ok(Self {
             generation,
             path: path.to_owned(),
             lsm: OnceLock::new(),
             sled,
+            sled_has_runs: AtomicBool::new(true),
             file: durable_file::open(&path.join(SLED_FILE))?,
             base: OnceLock::new(),
-            imports: Arc::new(BlockFile::open_imports(&path.join(IMPORT_FILE), entries)?),
+            imports: Arc::new(BlockFile::open_imports(&path.join(IMPORT_FILE), entries, &cache)?),
             import_index,
+            cache,
             hidden_bytes: AtomicU64::new(0),
             #[cfg(test)]
             batches_left: AtomicU64::new(u64::MAX),
@@ -228,22 +261,24 @@ impl Database {
     }
 
     /// Returns the layers above the two files, newest first, for a key range.
-    fn recent_sources(&self, from: &[u8], until: Option<&[u8]>) -> Vec<Source> {
+    fn recent_sources(&self, from: &[u8], until: Option<&IVec>) -> Vec<Source> {
         // Append-only tables come last in each shard.
         let ends_before_runs = until
             .is_some_and(|until| until.len() > 4 && from.starts_with(&until[..4]) && !rows_codec::is_in_run(until));
         let lsm = self.lsm().filter(|_| !ends_before_runs);
-        let mut sources = lsm.map_or_else(Vec::new, |lsm| lsm.sources(from));
-        let end = until.map_or(Bound::Unbounded, Bound::Excluded);
-        sources.push(Box::new(self.sled.range::<&[u8], _>((Bound::Included(from), end))));
+        let mut sources = lsm.map_or_else(Vec::new, |lsm| lsm.sources(from, until));
+        if let Some(pairs) = self.in_sled(from, until.map(|until| &until[..])) {
+            sources.push(Box::new(pairs));
+        }
         sources
     }
 
     /// Returns the pairs from `from` up to but not including `until`. Give a tight bound, because the iterator must
     /// step over every hidden key to find the next one.
     pub(super) fn range(&self, from: &[u8], until: Option<&[u8]>) -> impl Iterator<Item = sled::Result<Pair>> + use<> {
-        let mut sources = self.recent_sources(from, until);
-        sources.extend(self.files().map(|file| file.pairs_from(from)));
+        let until = until.map(IVec::from);
+        let mut sources = self.recent_sources(from, until.as_ref());
+        sources.extend(self.files().map(|file| file.range(from, until.as_ref())));
         Merged::new(sources, until).filter(|pair| !pair.as_ref().is_ok_and(|(_, value)| value.is_empty()))
     }
 
@@ -253,7 +288,8 @@ impl Database {
         let (table, mut until) = (&key[..5], [key, &[0]].concat());
         loop {
             let in_lsm = self.lsm().map_or(Ok(None), |lsm| lsm.before(&until))?;
-            let in_sled = self.sled.range(table..until.as_slice()).next_back().transpose()?;
+            let in_sled = self.in_sled(table, Some(&until));
+            let in_sled = in_sled.and_then(|mut pairs| pairs.next_back()).transpose()?;
             let last = last_of(last_of(in_lsm, in_sled), self.before_in_files(&until)?);
             match last.filter(|(first, _)| first.starts_with(table)) {
                 Some((first, run)) if !run.is_empty() => return Ok(Some(first)),
@@ -270,8 +306,8 @@ impl Database {
     /// survive a crash if any later change does. No change may be applied during the call.
     pub(super) fn ingest(&self, first: &[u8], last: &[u8], blocks: &[EncodedBlock]) -> sled::Result<bool> {
         // The range may look empty although it has hidden keys, or lies between two keys of a block.
-        let until = [last, &[0]].concat();
-        let mut recent = Merged::new(self.recent_sources(first, Some(&until)), Some(&until));
+        let until = IVec::from([last, &[0]].concat());
+        let mut recent = Merged::new(self.recent_sources(first, Some(&until)), Some(until.clone()));
         let is_used = recent.next().transpose()?.is_some()
             || self.range(first, Some(&until)).next().transpose()?.is_some()
             || self.imports.overlaps(first, last)?;

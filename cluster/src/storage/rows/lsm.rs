@@ -21,12 +21,14 @@ use std::{fs, io, mem};
 
 use parking_lot::{Mutex, RwLock};
 use serde::{Deserialize, Serialize};
+use sled::IVec;
 
 use self::journal::Journal;
 pub(super) use self::memtable::Memtable;
 use super::super::durable_file::{create_directory, sync_dir};
 use super::super::rows_codec;
 use super::base::{BaseWriter, BlockFile};
+use super::cache::BlockCache;
 use super::pairs::{Pair, Source, last_of};
 use crate::failpoints::is_set;
 use crate::limits;
@@ -61,9 +63,8 @@ pub(super) struct SortedFile {
 }
 
 impl SortedFile {
-    /// Returns the pairs from the first key that does not sort before `from`.
-    pub(super) fn pairs_from(&self, from: &[u8]) -> Source {
-        self.blocks.pairs_from(from)
+    pub(super) fn pairs(&self) -> Source {
+        self.blocks.range(&[], None)
     }
 
     /// Returns whether a tree or a reader still has the file.
@@ -91,13 +92,14 @@ struct Files {
 /// An open tree. Calls that change it must not overlap, and it must not be changed again after one has failed.
 pub(super) struct Lsm {
     folder: PathBuf,
+    cache: Arc<BlockCache>,
     layers: RwLock<Layers>,
     files: Mutex<Files>,
 }
 
 impl Lsm {
     /// Creates an empty tree. No manifest may refer to what is in `folder`.
-    pub(super) fn create(folder: PathBuf) -> io::Result<Self> {
+    pub(super) fn create(folder: PathBuf, cache: &Arc<BlockCache>) -> io::Result<Self> {
         create_directory(&folder)?;
         Journal::create(&path_of(&folder, 0, JOURNAL_EXTENSION))?;
         sync_dir(&folder)?;
@@ -108,12 +110,12 @@ impl Lsm {
             committed: 0,
             sorted: Vec::new(),
         };
-        Ok(Self::open(folder, &manifest)?.0)
+        Ok(Self::open(folder, &manifest, cache)?.0)
     }
 
     /// Opens a tree, and deletes the files that `manifest` does not name. Also returns the `others` of the last
     /// [`Self::append`]. Returns an `InvalidData` error if a file is missing or damaged.
-    pub(super) fn open(folder: PathBuf, manifest: &Manifest) -> io::Result<(Self, Vec<Pair>)> {
+    pub(super) fn open(folder: PathBuf, manifest: &Manifest, cache: &Arc<BlockCache>) -> io::Result<(Self, Vec<Pair>)> {
         let (memtable, mut others) = (Arc::new(Memtable::default()), Vec::new());
         let journal_path = path_of(&folder, manifest.journal, JOURNAL_EXTENSION);
         let journal = Journal::open(&journal_path, manifest.committed, |pairs| {
@@ -121,7 +123,10 @@ impl Lsm {
             (own, others) = pairs.into_iter().partition(|(key, _)| rows_codec::is_in_run(key));
             memtable.insert(&own);
         })?;
-        let sorted = manifest.sorted.iter().map(|number| open_sorted(&folder, *number));
+        let sorted = manifest
+            .sorted
+            .iter()
+            .map(|number| open_sorted(&folder, *number, cache));
         let sorted = sorted.collect::<io::Result<_>>()?;
         let named = |number: &u64| path_of(&folder, *number, SORTED_EXTENSION);
         let named: Vec<PathBuf> = manifest.sorted.iter().map(named).chain([journal_path]).collect();
@@ -139,6 +144,7 @@ impl Lsm {
         };
         let lsm = Self {
             folder,
+            cache: cache.clone(),
             layers: RwLock::new(Layers { memtable, sorted }),
             files: Mutex::new(files),
         };
@@ -168,11 +174,12 @@ impl Lsm {
         self.layers.read().memtable.clone()
     }
 
-    /// Returns the layers, newest first, from the first key that does not sort before `from`.
-    pub(super) fn sources(&self, from: &[u8]) -> Vec<Source> {
+    /// Returns the layers, newest first, from the first key that does not sort before `from`. They may end at
+    /// `until`.
+    pub(super) fn sources(&self, from: &[u8], until: Option<&IVec>) -> Vec<Source> {
         let Layers { memtable, sorted } = self.layers.read().clone();
         let newest: Source = Box::new(memtable.pairs_from(from).map(Ok));
-        let older = sorted.iter().map(|file| file.pairs_from(from));
+        let older = sorted.iter().map(|file| file.blocks.range(from, until));
         [newest].into_iter().chain(older).collect()
     }
 
@@ -235,16 +242,17 @@ impl Lsm {
             fill(&mut writer)?;
             writer.finish()?;
             sync_dir(&self.folder)?;
-            open_sorted(&self.folder, number)
+            open_sorted(&self.folder, number, &self.cache)
         };
         // The next opening removes the file if this does not.
         write().inspect_err(|_| _ = fs::remove_file(&path))
     }
 
     /// Returns the files that are due to be merged, newest first, and their size, which is at most `bytes_max`. There
-    /// may be none.
-    pub(super) fn due_for_merge(&self, bytes_max: u64) -> (Vec<SortedFile>, u64) {
+    /// may be none. The `spared` oldest files are left out.
+    pub(super) fn due_for_merge(&self, bytes_max: u64, spared: usize) -> (Vec<SortedFile>, u64) {
         let mut sorted = self.layers.read().sorted.clone();
+        sorted.truncate(sorted.len().saturating_sub(spared));
         sorted.truncate(merge_count(sorted.iter().map(|file| file.bytes), bytes_max));
         let bytes = sorted.iter().map(|file| file.bytes).sum();
         (sorted, bytes)
@@ -272,8 +280,8 @@ fn path_of(folder: &Path, number: u64, extension: &str) -> PathBuf {
     folder.join(format!("{number:010}.{extension}"))
 }
 
-fn open_sorted(folder: &Path, number: u64) -> io::Result<SortedFile> {
-    let blocks = BlockFile::open_base(&path_of(folder, number, SORTED_EXTENSION))?;
+fn open_sorted(folder: &Path, number: u64, cache: &Arc<BlockCache>) -> io::Result<SortedFile> {
+    let blocks = BlockFile::open_base(&path_of(folder, number, SORTED_EXTENSION), cache)?;
     Ok(SortedFile {
         number,
         bytes: blocks.bytes()?,

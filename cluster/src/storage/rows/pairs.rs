@@ -18,11 +18,11 @@ pub(super) struct Merged {
 
 impl Merged {
     /// Merges `sources`, which are ordered newest first, up to but not including the key `until`.
-    pub(super) fn new(sources: Vec<Source>, until: Option<&[u8]>) -> Self {
+    pub(super) fn new(sources: Vec<Source>, until: Option<IVec>) -> Self {
         Self {
             heads: vec![None; sources.len()],
             sources: sources.into_iter().map(Some).collect(),
-            until: until.map(IVec::from),
+            until,
         }
     }
 

@@ -103,7 +103,8 @@ impl WriteBatch {
 
     /// Returns the sled keys and values in order, starting with the one that may contain the row `key`.
     pub(super) fn reaching<'a>(&'a self, key: &'a [u8]) -> impl Iterator<Item = (&'a [u8], &'a [u8])> {
-        let first = self.before(key).map_or(key, |(first, _)| first);
+        let run = rows_codec::is_in_run(key).then(|| self.before(key)).flatten();
+        let first = run.map_or(key, |(first, _)| first);
         let rest = self.places.range::<[u8], _>((Bound::Included(first), Bound::Unbounded));
         rest.map(|(key, &place)| (&key[..], &self.values[place].kept[..]))
     }

@@ -4,21 +4,22 @@ use std::{fs, io, thread};
 
 use super::super::Shared;
 use super::super::database::{self, Database};
-use super::super::lsm::Lsm;
+use super::super::lsm::{Lsm, SortedFile};
 use super::super::pairs::Merged;
 use super::{MERGING, OnStep, POLL_INTERVAL, copy, ensure_space, spare_bytes};
 
-/// Performs the merge that is due, if any. It must not overlap with a compaction.
-pub(super) fn merge(shared: &Shared, on_step: OnStep<'_>) -> io::Result<()> {
+/// Performs the merge that is due, and returns whether there was one. It waits until nothing reads the merged files, so
+/// the `spared` oldest ones must include all that the caller is reading. The generation must not be switched meanwhile.
+pub(super) fn merge(shared: &Shared, spared: usize, on_step: OnStep<'_>) -> io::Result<bool> {
     let db = shared.database();
-    let Some(lsm) = db.lsm() else { return Ok(()) };
-    let (inputs, bytes) = lsm.due_for_merge(spare_bytes(shared)?);
+    let Some(lsm) = db.lsm() else { return Ok(false) };
+    let (inputs, bytes) = lsm.due_for_merge(spare_bytes(shared)?, spared);
     if inputs.is_empty() {
-        return Ok(());
+        return Ok(false);
     }
     ensure_space(shared, bytes)?;
     // Empty values stay, because they may hide keys of older layers.
-    let pairs = Merged::new(inputs.iter().map(|file| file.pairs_from(&[])).collect(), None);
+    let pairs = Merged::new(inputs.iter().map(SortedFile::pairs).collect(), None);
     let merged = lsm.write_sorted(|writer| copy(shared, pairs, writer, &|| on_step(MERGING)))?;
     {
         let _writing = shared.writing.lock();
@@ -31,7 +32,7 @@ pub(super) fn merge(shared: &Shared, on_step: OnStep<'_>) -> io::Result<()> {
     while inputs.iter().any(|file| file.is_shared()) {
         thread::sleep(POLL_INTERVAL);
     }
-    Ok(())
+    Ok(true)
 }
 
 /// Deletes the files that flushes and merges have replaced.
@@ -54,7 +55,7 @@ pub(super) fn remove_obsolete(shared: &Shared) -> io::Result<()> {
     Ok(())
 }
 
-/// Deletes the journals that flushes have replaced during a compaction, which writes every row to both generations.
+/// Deletes the files that were replaced during a compaction, which writes every row to both generations.
 pub(super) fn remove_obsolete_of_both(shared: &Shared, next: &Database) -> io::Result<()> {
     // A crash discards the next generation, and the switch makes its newest manifest durable.
     let obsolete = next.lsm().map(Lsm::take_obsolete).unwrap_or_default();

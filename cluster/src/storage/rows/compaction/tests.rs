@@ -1,4 +1,5 @@
 mod lsm;
+mod reads;
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;

@@ -21,7 +21,8 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::super::super::durable_file::{forget_cached, retry_on_fd_exhaustion};
 use super::super::super::instruments;
-use super::super::base::{damage_in, existing, part_at, put_part};
+use super::super::base::{damage_in, existing};
+use super::super::block::{part_at, put_part};
 use super::super::pairs::Pair;
 
 const HEADER_BYTES: usize = 16;

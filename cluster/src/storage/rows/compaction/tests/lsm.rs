@@ -18,7 +18,7 @@ pub(super) fn flush(rows: &SledRows) -> io::Result<()> {
 }
 
 fn merge_and_remove(rows: &SledRows) {
-    merge(&rows.shared, &|_| Ok(())).unwrap();
+    merge(&rows.shared, 0, &|_| Ok(())).unwrap();
     remove_obsolete(&rows.shared).unwrap();
 }
 
@@ -28,7 +28,10 @@ fn sorted_files(rows: &SledRows) -> usize {
 
 /// Returns the tree's files with the given extension.
 fn files(dir: &Path, extension: &str) -> Vec<PathBuf> {
-    let generation = database::read_current(dir).unwrap().unwrap();
+    files_of(dir, database::read_current(dir).unwrap().unwrap(), extension)
+}
+
+fn files_of(dir: &Path, generation: u64, extension: &str) -> Vec<PathBuf> {
     let entries = fs::read_dir(database::directory(dir, generation).join(database::LSM_DIR));
     let paths = entries.into_iter().flatten().map(|entry| entry.unwrap().path());
     paths.filter(|path| path.extension().unwrap() == extension).collect()
@@ -42,7 +45,7 @@ fn change_until_merge_is_due(rows: &SledRows, model: &mut Model) {
             .database()
             .lsm()
             .unwrap()
-            .due_for_merge(u64::MAX)
+            .due_for_merge(u64::MAX, 0)
             .0
             .is_empty()
     };
@@ -85,8 +88,8 @@ fn the_store_matches_a_model_across_an_upgrade_merges_compactions_and_restarts()
                 model.borrow_mut().change(&rows);
                 Ok(())
             };
-            let was_due = rows.shared.database().lsm().map(|lsm| lsm.due_for_merge(u64::MAX).1) > Some(0);
-            merge(&rows.shared, &on_step).unwrap();
+            let was_due = rows.shared.database().lsm().map(|lsm| lsm.due_for_merge(u64::MAX, 0).1) > Some(0);
+            merge(&rows.shared, 0, &on_step).unwrap();
             remove_obsolete(&rows.shared).unwrap();
             merges += usize::from(was_due);
             assert_eq!(files(dir.path(), "sorted").len(), sorted_files(&rows));
@@ -162,7 +165,7 @@ fn a_crash_between_any_two_sled_batches_keeps_all_of_an_entry_or_nothing() {
 
 #[test]
 fn a_crash_before_sled_has_a_flush_or_a_merge_loses_nothing() {
-    let steps: [fn(&SledRows) -> io::Result<()>; 2] = [flush, |rows| merge(&rows.shared, &|_| Ok(()))];
+    let steps: [fn(&SledRows) -> io::Result<()>; 2] = [flush, |rows| merge(&rows.shared, 0, &|_| Ok(())).map(drop)];
     for step in steps {
         let dir = tempfile::tempdir().unwrap();
         let (rows, mut model) = (open(dir.path()), Model::new(2));
@@ -184,11 +187,60 @@ fn a_merge_that_cannot_write_leaves_the_store_usable() {
     let (rows, mut model) = (open(dir.path()), Model::new(3));
     change_until_merge_is_due(&rows, &mut model);
     let before = sorted_files(&rows);
-    merge(&rows.shared, &|_| Err(io::ErrorKind::StorageFull.into())).unwrap_err();
+    merge(&rows.shared, 0, &|_| Err(io::ErrorKind::StorageFull.into())).unwrap_err();
     assert_eq!(files(dir.path(), "sorted").len(), before);
     merge_and_remove(&rows);
     assert!(files(dir.path(), "sorted").len() < before);
     model.check(&rows);
+}
+
+#[test]
+fn a_compaction_merges_new_files_and_deletes_replaced_ones_as_it_goes() {
+    let dir = tempfile::tempdir().unwrap();
+    let (rows, model) = (open(dir.path()), RefCell::new(Model::new(7)));
+    // These rows make the compaction report several times.
+    let (filler, value) = (ShardId(0), Some(Bytes::from(vec![1; 100_000])));
+    let large = (0..50).map(|number| Row {
+        value: value.clone(),
+        ..row(RUNS, number, 1)
+    });
+    rows.write(filler, 1, large.collect()).unwrap();
+    change_until_merge_is_due(&rows, &mut model.borrow_mut());
+    let (scanned, counts) = (files(dir.path(), "sorted"), RefCell::new(Vec::new()));
+    let on_step = |step: &'static str| {
+        if step != COPYING {
+            return Ok(());
+        }
+        let journals = [0, 1].map(|generation| files_of(dir.path(), generation, "journal").len());
+        assert_eq!(journals, [1, 1]);
+        assert_eq!(files(dir.path(), "sorted").len(), sorted_files(&rows));
+        assert!(scanned.iter().all(|file| file.exists()));
+        let image = tempfile::tempdir()?;
+        copy_directory(dir.path(), image.path())?;
+        model.borrow_mut().check(&open(image.path()));
+
+        counts.borrow_mut().push(sorted_files(&rows) - scanned.len());
+        while rows
+            .shared
+            .database()
+            .lsm()
+            .unwrap()
+            .due_for_merge(u64::MAX, scanned.len())
+            .1
+            == 0
+        {
+            model.borrow_mut().change(&rows);
+        }
+        counts.borrow_mut().push(sorted_files(&rows) - scanned.len());
+        Ok(())
+    };
+    compact(&rows.shared, &on_step).unwrap();
+    let counts = counts.into_inner();
+    assert!(counts[2] < counts[1], "{counts:?}");
+    drop(rows);
+    let rows = open(dir.path());
+    model.borrow_mut().check(&rows);
+    assert_eq!(rows.scan(filler, RUNS, &[], &[0xff], usize::MAX).unwrap().len(), 50);
 }
 
 fn edit(file: &Path, change: impl FnOnce(&mut Vec<u8>)) {

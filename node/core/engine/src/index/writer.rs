@@ -26,6 +26,9 @@ const BUSY_PAUSE: Duration = Duration::from_millis(5);
 const FLUSH_PAUSE_FACTOR: u32 = 3;
 const FLUSH_PAUSE_MIN: Duration = Duration::from_millis(250);
 const FLUSH_PAUSE_MAX: Duration = Duration::from_secs(1);
+/// How much idle time counts toward later pauses. One search can need three flushes in a row: for contacts, for its
+/// text, and for the conversations of the contacts that it found.
+const FLUSH_CREDIT_MAX: Duration = Duration::from_millis(750);
 /// How often the position is written while no document changes.
 const POSITION_INTERVAL: Duration = Duration::from_secs(60);
 
@@ -293,8 +296,7 @@ impl TenantIndex {
             |demand: &Demand| progress.covered.includes(demand.coverage) && demand.open_probes().count() == 0;
         let finished = writer.flush.take_if(|flush| is_served(&flush.demand));
         if let Some(flush) = finished.filter(|flush| flush.has_written) {
-            let pause = (flush.started.elapsed() * FLUSH_PAUSE_FACTOR).clamp(FLUSH_PAUSE_MIN, FLUSH_PAUSE_MAX);
-            writer.next_flush = Some(Instant::now() + pause);
+            writer.next_flush = Some(next_flush(writer.next_flush, flush.started.elapsed(), Instant::now()));
         }
         // A flush that cannot finish is given up. The queries that still wait ask for another one.
         writer
@@ -309,6 +311,13 @@ impl TenantIndex {
     }
 }
 
+/// Returns when the next flush may start, after one that was allowed from `allowed`, lasted for `took` and ended `now`.
+fn next_flush(allowed: Option<Instant>, took: Duration, now: Instant) -> Instant {
+    let idle = allowed.map_or(FLUSH_CREDIT_MAX, |at| now.saturating_duration_since(at + took));
+    let next = now + (took * FLUSH_PAUSE_FACTOR).clamp(FLUSH_PAUSE_MIN, FLUSH_PAUSE_MAX);
+    next.checked_sub(idle.min(FLUSH_CREDIT_MAX)).unwrap_or(next)
+}
+
 async fn prepare(
     source: &impl ReplicaSource,
     tenant: TenantId,
@@ -320,4 +329,27 @@ async fn prepare(
         Ok((tracker, prepared))
     });
     prepared.await
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn flushes_pause_only_after_a_burst() {
+        let took = Duration::from_millis(10);
+        let (mut now, mut allowed) = (Instant::now(), None);
+        // The second round follows an idle period.
+        for _ in 0..2 {
+            let mut pauses = Vec::new();
+            for _ in 0..6 {
+                now += took;
+                let next = next_flush(allowed, took, now);
+                pauses.push(next.saturating_duration_since(now).as_millis());
+                (now, allowed) = (now.max(next), Some(next));
+            }
+            assert_eq!(pauses, [0, 0, 0, 250, 250, 250]);
+            now += Duration::from_secs(60);
+        }
+    }
 }

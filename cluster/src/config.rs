@@ -91,6 +91,9 @@ pub struct Config {
     pub erasure_deadline: Option<Duration>,
     /// This node's site, if the cluster has or will have a [standby site](crate::sites).
     pub site: Option<SiteConfig>,
+    /// Whether this node joins every shard as a learner and is never promoted. It then serves reads, but counts toward
+    /// no quorum. The value cannot change once the node has joined.
+    pub non_voting: bool,
     /// The size in bytes up to which a log keeps entries that are not [archived](crate::log_archive) yet. `None` means
     /// that the log is not archived.
     pub log_archive_hold_bytes: Option<u64>,

@@ -71,6 +71,9 @@ pub enum InitError {
     /// The given node runs a build with a different data format. Also holds the error message.
     #[error("node {0} runs an incompatible build: {1}")]
     Incompatible(NodeId, String),
+    /// The given node is non-voting, so it can only join an existing cluster.
+    #[error("node {0} is non-voting: initialize the cluster with the voting nodes, and then add it")]
+    NonVoting(NodeId),
     /// The cluster was created, but a shard has no leader yet. Calling `init` again resumes the initialization.
     #[error("shard {0} has no leader yet; try again")]
     NoLeader(ShardId),
@@ -181,6 +184,12 @@ pub enum MembershipError {
         /// A message that names the node and the versions that it supports.
         reason: String,
     },
+    /// The given node is non-voting, and the cluster has not enabled the log format version that this requires.
+    #[error("node {0} is non-voting, which requires log format version 2: finalize the cluster upgrade first")]
+    NonVotingNotEnabled(NodeId),
+    /// The given node is non-voting, so it cannot lead.
+    #[error("node {0} is non-voting, so it cannot lead a shard")]
+    NonVoting(NodeId),
     /// The node belongs to another cluster.
     #[error("node {0} belongs to another cluster")]
     OtherCluster(NodeId),

@@ -102,12 +102,14 @@ impl Replica {
     /// Updates a member's address. `shards/maintenance/address_change.rs` has already verified the node's identity at
     /// that address.
     async fn relocate(&self, moved: NodeId, address: &PeerAddress) -> ChangeResponse {
-        match self.members().get(&moved) {
-            None => return ChangeResponse::Unknown,
-            Some(known) if known == address => return ChangeResponse::Done,
-            Some(_) => {}
+        let Some(known) = self.members().remove(&moved) else {
+            return ChangeResponse::Unknown;
+        };
+        let address = address.clone().with_non_voting(known.is_non_voting());
+        if known == address {
+            return ChangeResponse::Done;
         }
-        let change = ChangeMembers::SetNodes(BTreeMap::from([(moved.0, node_at(address))]));
+        let change = ChangeMembers::SetNodes(BTreeMap::from([(moved.0, node_at(&address))]));
         done(self.raft.change_membership(change, true).await.map(drop))
     }
 
@@ -118,6 +120,10 @@ impl Replica {
         }
         if !members.contains(&learner.0) {
             return ChangeResponse::Unknown;
+        }
+        // The node may have become a member since the caller's check.
+        if self.members().get(&learner).is_some_and(PeerAddress::is_non_voting) {
+            return ChangeResponse::Done;
         }
         let lag = {
             let metrics = self.raft.metrics();

@@ -59,11 +59,22 @@ pub(crate) type SnapshotMeta = openraft::SnapshotMeta<CommittedLeaderId, u64, op
 pub(crate) type Snapshot = openraft::Snapshot<CommittedLeaderId, u64, openraft::BasicNode, machine::SnapshotFile>;
 pub(crate) type Raft = openraft::Raft<TypeConfig, machine::Machine>;
 
+/// Follows the address in the record of a non-voting node.
+const NON_VOTING_SUFFIX: &str = " non-voting";
+
 /// Converts a peer address to openraft's node record.
 pub(crate) fn node_at(address: &PeerAddress) -> BasicNode {
+    let suffix = if address.is_non_voting() { NON_VOTING_SUFFIX } else { "" };
     BasicNode {
-        addr: address.to_string(),
+        addr: format!("{address}{suffix}"),
     }
+}
+
+/// Reverses [`node_at`]. Returns `None` if the record is malformed.
+pub(crate) fn address_of(node: &BasicNode) -> Option<PeerAddress> {
+    let marked = node.addr.strip_suffix(NON_VOTING_SUFFIX);
+    let address: PeerAddress = marked.unwrap_or(&node.addr).parse().ok()?;
+    Some(address.with_non_voting(marked.is_some()))
 }
 
 /// Converts a map of peer addresses to openraft's node records, keyed by node ID.

@@ -28,7 +28,7 @@ use crate::raft::log_growth::LogGrowth;
 use crate::raft::machine::{AppliedMark, Machine, Stores};
 use crate::raft::network::Links;
 use crate::raft::network::transfer::Receiver;
-use crate::raft::{Raft, StoredMembership};
+use crate::raft::{Raft, StoredMembership, address_of};
 use crate::read_rounds::Rounds;
 use crate::state_machine::{ShardId, StateMachine, Validator};
 use crate::status::{CatchUpProgress, Leadership, PeerProgress, Role, ShardStatus};
@@ -456,7 +456,7 @@ impl Replica {
         let metrics = metrics.borrow_watched();
         let nodes = metrics.membership_config.nodes();
         nodes
-            .filter_map(|(&node, at)| Some((NodeId(node), at.addr.parse().ok()?)))
+            .filter_map(|(&node, at)| Some((NodeId(node), address_of(at)?)))
             .collect()
     }
 

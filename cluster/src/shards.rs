@@ -10,6 +10,7 @@ mod gauges;
 mod growth;
 mod health;
 mod maintenance;
+mod non_voting;
 mod read_index;
 mod router;
 mod sites;
@@ -171,6 +172,7 @@ pub trait CatchUp: Send + Sync {
 ///     consistency_check_interval: None,
 ///     erasure_deadline: None,
 ///     site: None,
+///     non_voting: false,
 ///     log_archive_hold_bytes: None,
 /// };
 /// let shards = Shards::start(config, Arc::new(|_| Box::new(Counter::default())), Arc::new(Nothing)).await?;
@@ -209,6 +211,8 @@ pub(crate) struct Inner {
     silences: failure_detector::FailureDetector,
     /// See [`Config::format`].
     format: u16,
+    /// See [`Config::non_voting`].
+    non_voting: bool,
     versions: KnownVersions,
     /// See [`Config::consistency_check_interval`].
     consistency_check_interval: Option<Duration>,
@@ -467,6 +471,9 @@ impl Shards {
                     "this node is configured as node {node}, but the data directory belongs to node {disk}"
                 )));
             }
+            if let Some(known) = &known {
+                non_voting::check_role(&config, known)?;
+            }
             identity.check_logs(config.node)?;
             let router = Arc::new(Router::default());
             let links = (environment.connect)(router.clone())?;
@@ -502,6 +509,7 @@ impl Shards {
                 catch_up_reports: Default::default(),
                 silences: Default::default(),
                 format: config.format,
+                non_voting: config.non_voting,
                 versions: KnownVersions::new(config.reads, config.auto_upgrade_after),
                 consistency_check_interval: config.consistency_check_interval,
                 broken: watch::channel(None).0,
@@ -572,9 +580,9 @@ impl Shards {
     ///
     /// # Errors
     ///
-    /// Returns an error if this node is not in `nodes`, or if a node is unreachable, runs an incompatible build or
-    /// already belongs to a different cluster. Also fails if a replica cannot be opened or a shard does not elect a
-    /// leader within 30 seconds.
+    /// Returns an error if this node is not in `nodes`, or if a node is unreachable, is non-voting, runs an
+    /// incompatible build or already belongs to a different cluster. Also fails if a replica cannot be opened or a shard
+    /// does not elect a leader within 30 seconds.
     pub fn init(
         &self,
         nodes: BTreeMap<NodeId, PeerAddress>,
@@ -920,7 +928,7 @@ impl Shards {
     /// Adds `node` as a voter of every shard, one shard at a time. It joins as a learner and is promoted once it has
     /// caught up. This may take any time, as long as the learner makes progress, which [`Self::status`] reports.
     ///
-    /// A node at another site than the voters stays a learner.
+    /// A [non-voting](Config::non_voting) node, or one at another site than the voters, stays a learner.
     ///
     /// Any member can call this method. The new node must be running, with a data directory that is empty or belongs to
     /// this cluster.
@@ -929,12 +937,13 @@ impl Shards {
     ///
     /// Returns an error if the new node is unreachable, runs an incompatible or outdated build, or belongs to another
     /// cluster. Also fails if a shard has no leader, a step times out, or this node is stopping or is not in a cluster.
+    /// Returns [`MembershipError::NonVotingNotEnabled`] for a non-voting node before log format version 2.
     pub fn add_node(&self, node: NodeId, address: PeerAddress) -> BoxFuture<'_, Result<(), MembershipError>> {
         Box::pin(async move { self.inner.add_node(node, address, |_| true).await })
     }
 
     /// Adds `node` to the cluster as a voter of the metadata shard (shard 0) only. Use this when a [`Placer`] assigns
-    /// the other shards to nodes.
+    /// the other shards to nodes. A non-voting node joins every shard regardless.
     ///
     /// # Errors
     ///
@@ -970,7 +979,12 @@ impl Shards {
     /// Returns an error if `to` is not a voter or does not take over in time, if the shard has no leader, or if this
     /// node is stopping.
     pub fn transfer_leader(&self, shard: ShardId, to: NodeId) -> BoxFuture<'_, Result<(), MembershipError>> {
-        Box::pin(async move { self.inner.change(shard, ChangeFrame::Transfer(to)).await })
+        Box::pin(async move {
+            if self.is_non_voting(to) {
+                return Err(MembershipError::NonVoting(to));
+            }
+            self.inner.change(shard, ChangeFrame::Transfer(to)).await
+        })
     }
 
     /// Delays rebalancing, draining and requested transfers of `shard` while a side effect is in progress. Returns

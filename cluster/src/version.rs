@@ -25,6 +25,9 @@ pub const FIRST: u16 = 1;
 /// The version from which the row store keeps the append-only tables in a journal and sorted files instead of sled.
 pub const ROW_JOURNAL: u16 = 2;
 
+/// The version from which a cluster can have [non-voting nodes](crate::config::Config::non_voting).
+pub const NON_VOTING_NODES: u16 = 2;
+
 /// The inclusive range of Raft log format versions that a build can read and write.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Versions {

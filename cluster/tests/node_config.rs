@@ -27,6 +27,7 @@ pub(crate) fn config(node: u64, data: &Path, address: SocketAddr) -> Config {
         consistency_check_interval: None,
         erasure_deadline: None,
         site: None,
+        non_voting: false,
         log_archive_hold_bytes: None,
     }
 }

@@ -12,6 +12,8 @@ pub(crate) mod harness;
 mod lost_files;
 #[path = "three_nodes/moved.rs"]
 mod moved;
+#[path = "three_nodes/non_voting.rs"]
+mod non_voting;
 #[path = "three_nodes/placing.rs"]
 mod placing;
 #[path = "three_nodes/slow_disk.rs"]

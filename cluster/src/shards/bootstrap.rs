@@ -8,6 +8,7 @@ use std::time::Duration;
 use rand::Rng;
 use tokio::time::Instant;
 
+use super::non_voting::REFUSES_TO_VOTE;
 use super::{CHANGE_TIMEOUT, Inner};
 use crate::error::{InitError, MembershipError, StartError};
 use crate::identity::Membership;
@@ -17,7 +18,7 @@ use crate::sites::state::SiteState;
 use crate::state_machine::ShardId;
 use crate::status::ClusterId;
 use crate::transport::{CallError, NodeId, PeerAddress, Purpose};
-use crate::version::FIRST;
+use crate::version::{FIRST, NON_VOTING_NODES};
 
 /// The time allowed for all nodes to respond and for every shard to elect a leader when a cluster is created.
 const BOOTSTRAP_TIMEOUT: Duration = Duration::from_secs(30);
@@ -72,10 +73,16 @@ impl Inner {
                 self.node
             ));
         }
+        if let Some(known) = known.as_ref().filter(|known| known.cluster != wanted.cluster) {
+            return OpenResponse::OtherCluster(known.cluster);
+        }
+        if wanted.nodes.get(&self.node).is_some_and(PeerAddress::is_non_voting) != self.non_voting {
+            return OpenResponse::Failed(match self.non_voting {
+                true => REFUSES_TO_VOTE.into(),
+                false => "it is a non-voting member, but runs without `node.non_voting`".into(),
+            });
+        }
         if let Some(known) = known {
-            if known.cluster != wanted.cluster {
-                return OpenResponse::OtherCluster(known.cluster);
-            }
             wanted.shards.extend(known.shards);
             wanted.remote_shards = known.remote_shards;
             for (node, address) in known.nodes {
@@ -124,6 +131,9 @@ impl Inner {
         if !nodes.contains_key(&self.node) {
             return Err(InitError::NotAmongNodes(self.node));
         }
+        if self.non_voting {
+            return Err(InitError::NonVoting(self.node));
+        }
         let shards: BTreeSet<ShardId> = (0..=shard_count).map(ShardId).collect();
         let deadline = Instant::now() + BOOTSTRAP_TIMEOUT;
         let known = match self.identity.get() {
@@ -161,6 +171,9 @@ impl Inner {
             match self.request_open(node, &frame, deadline).await {
                 Ok(OpenResponse::Open) => {}
                 Ok(OpenResponse::OtherCluster(_)) => return Err(InitError::AlreadyInCluster(node)),
+                Ok(OpenResponse::Failed(reason)) if reason == REFUSES_TO_VOTE => {
+                    return Err(InitError::NonVoting(node));
+                }
                 Ok(OpenResponse::Failed(reason)) | Err(PeerError::Unreachable(reason)) => {
                     return Err(InitError::Unreachable(node, reason));
                 }
@@ -345,7 +358,8 @@ impl Inner {
         }))
     }
 
-    /// Adds `node` as a voter of every shard that the predicate `of` selects.
+    /// Adds `node` as a voter of every shard that the predicate `of` selects, or as a learner of all shards if it is
+    /// non-voting.
     pub(super) async fn add_node(
         self: &Arc<Self>,
         node: NodeId,
@@ -355,7 +369,7 @@ impl Inner {
         let known = self.identity.get().ok_or(MembershipError::Stopped)?;
         self.joining.lock().insert(node, address.clone());
         self.refresh_peers();
-        let added = self.add_known_node(node, &address, known, of).await;
+        let added = self.add_known_node(node, address, known, of).await;
         self.joining.lock().remove(&node);
         self.refresh_peers();
         added
@@ -364,7 +378,7 @@ impl Inner {
     async fn add_known_node(
         &self,
         node: NodeId,
-        address: &PeerAddress,
+        address: PeerAddress,
         known: Membership,
         of: impl Fn(ShardId) -> bool,
     ) -> Result<(), MembershipError> {
@@ -377,12 +391,11 @@ impl Inner {
                 ));
             }
         }
-        let mut nodes = known.nodes;
-        nodes.insert(node, address.clone());
-        let frame = OpenFrame {
+        let mut address = address.with_non_voting(self.is_non_voting(node));
+        let mut frame = OpenFrame {
             cluster: known.cluster,
             shards: known.shards.iter().copied().collect(),
-            nodes,
+            nodes: known.nodes,
             has_sites: self.sites.config.is_some(),
             promotion: known.sites.plan,
             is_member: self
@@ -392,7 +405,18 @@ impl Inner {
         };
         let deadline = Instant::now() + OPEN_TIMEOUT;
         if node != self.node {
-            match self.request_open(node, &frame, deadline).await {
+            frame.nodes.insert(node, address.clone());
+            let mut response = self.request_open(node, &frame, deadline).await;
+            if matches!(&response, Ok(OpenResponse::Failed(reason)) if reason == REFUSES_TO_VOTE) && !frame.is_member {
+                // Release 1.0 cannot decode the role.
+                if self.version(ShardId(0)) < NON_VOTING_NODES {
+                    return Err(MembershipError::NonVotingNotEnabled(node));
+                }
+                address = address.with_non_voting(true);
+                frame.nodes.insert(node, address.clone());
+                response = self.request_open(node, &frame, deadline).await;
+            }
+            match response {
                 Ok(OpenResponse::Open) => {}
                 Ok(OpenResponse::OtherCluster(_)) => return Err(MembershipError::OtherCluster(node)),
                 Ok(OpenResponse::Failed(reason)) | Err(PeerError::Unreachable(reason)) => {
@@ -401,8 +425,12 @@ impl Inner {
                 Err(PeerError::Incompatible(reason)) => return Err(MembershipError::Incompatible(node, reason)),
             }
         }
-        for shard in known.shards.into_iter().filter(|shard| of(*shard)) {
-            self.add_member(shard, node, address).await?;
+        for shard in known
+            .shards
+            .into_iter()
+            .filter(|shard| address.is_non_voting() || of(*shard))
+        {
+            self.add_member(shard, node, &address).await?;
         }
         Ok(())
     }

@@ -170,7 +170,7 @@ impl SlowLinks {
     }
 }
 
-/// Returns the wall-clock time of each responding peer in Unix milliseconds, adjusted for network latency and the time
+/// Returns the wall-clock time of each responding voter in Unix milliseconds, adjusted for network latency and the time
 /// since it responded.
 async fn peer_clocks(inner: &Inner, slow_links: &mut SlowLinks) -> Vec<u64> {
     let peers = inner.identity.get().map(|known| known.nodes).unwrap_or_default();
@@ -194,6 +194,8 @@ async fn peer_clocks(inner: &Inner, slow_links: &mut SlowLinks) -> Vec<u64> {
     let now = Instant::now();
     answers
         .into_iter()
+        // Otherwise non-voting nodes with wrong clocks could outvote the leaders, and make them step down.
+        .filter(|(peer, ..)| !inner.is_non_voting(*peer))
         .map(|(_, _, there, at)| there + now.duration_since(at).as_millis() as u64)
         .collect()
 }

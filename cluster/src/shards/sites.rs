@@ -206,10 +206,10 @@ impl Inner {
         nodes.unwrap_or_default()
     }
 
-    /// Returns the nodes of each site. Those without a known site are under `None`.
+    /// Returns the nodes of each site, except non-voting ones. Those without a known site are under `None`.
     pub(super) fn nodes_by_site(&self) -> BTreeMap<Option<String>, BTreeSet<NodeId>> {
         let mut sites: BTreeMap<_, BTreeSet<NodeId>> = BTreeMap::new();
-        for node in self.all_nodes() {
+        for node in self.all_nodes().into_iter().filter(|&node| !self.is_non_voting(node)) {
             sites.entry(self.site_of(node)).or_default().insert(node);
         }
         sites

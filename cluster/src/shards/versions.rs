@@ -238,6 +238,8 @@ impl Inner {
             Some(versions) => Err(ChangeResponse::TooOld(format!(
                 "node {node} supports only {versions}, but log format version {on} is enabled: upgrade that node first"
             ))),
+            // As a member of shard 0, it has confirmed that shard's version. Its absence must not hold up a new shard.
+            None if self.is_non_voting(node) && on <= self.version(ShardId(0)) => Ok(()),
             None => Err(ChangeResponse::Failed(format!(
                 "node {node} did not report which log format versions it supports"
             ))),

@@ -97,6 +97,10 @@ impl Transport for EpochGate {
     }
 
     fn set_peers(&self, mut peers: BTreeMap<NodeId, PeerAddress>) {
+        // Learning a peer's role must not look like a new address, which would close its connections.
+        for address in peers.values_mut() {
+            *address = address.clone().endpoint();
+        }
         if let Some(witness) = &self.witness {
             peers.entry(witness.node).or_insert_with(|| witness.address.clone());
         }

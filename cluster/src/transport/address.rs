@@ -12,12 +12,42 @@ const NAME_MAX_BYTES: usize = 253;
 /// The address at which a peer listens, such as `10.0.0.1:7000` or `kaiwa-1.example:7000`.
 ///
 /// Host names are resolved on every connection attempt, so a node can restart with a different IP address.
+///
+/// In a list of members, the address also marks a [non-voting node](crate::config::Config::non_voting). The stored and
+/// transmitted lists have no room for another field. The mark is neither parsed nor displayed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum PeerAddress {
     /// An IP address and port.
     At(SocketAddr),
     /// A DNS host name and port.
     Named(String, u16),
+    /// The IP address and port of a non-voting node.
+    NonVotingAt(SocketAddr),
+    /// The DNS host name and port of a non-voting node.
+    NonVotingNamed(String, u16),
+}
+
+impl PeerAddress {
+    /// Returns whether the address marks its node as non-voting.
+    pub fn is_non_voting(&self) -> bool {
+        matches!(self, Self::NonVotingAt(_) | Self::NonVotingNamed(..))
+    }
+
+    /// Adds or removes the mark of a non-voting node.
+    pub(crate) fn with_non_voting(self, non_voting: bool) -> Self {
+        match self {
+            Self::At(address) if non_voting => Self::NonVotingAt(address),
+            Self::Named(host, port) if non_voting => Self::NonVotingNamed(host, port),
+            Self::NonVotingAt(address) if !non_voting => Self::At(address),
+            Self::NonVotingNamed(host, port) if !non_voting => Self::Named(host, port),
+            unchanged => unchanged,
+        }
+    }
+
+    /// Returns the address without the mark of a non-voting node.
+    pub(crate) fn endpoint(self) -> Self {
+        self.with_non_voting(false)
+    }
 }
 
 impl From<SocketAddr> for PeerAddress {
@@ -29,8 +59,8 @@ impl From<SocketAddr> for PeerAddress {
 impl fmt::Display for PeerAddress {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::At(address) => address.fmt(f),
-            Self::Named(host, port) => write!(f, "{host}:{port}"),
+            Self::At(address) | Self::NonVotingAt(address) => address.fmt(f),
+            Self::Named(host, port) | Self::NonVotingNamed(host, port) => write!(f, "{host}:{port}"),
         }
     }
 }

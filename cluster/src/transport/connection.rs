@@ -207,8 +207,10 @@ pub(super) async fn dial(
 /// Resolves `to` and connects to the first address that accepts. If none does, returns the last error.
 async fn connect(sockets: &dyn Sockets, to: &PeerAddress) -> std::io::Result<Box<dyn Socket>> {
     let addresses = match to {
-        PeerAddress::At(address) => vec![*address],
-        PeerAddress::Named(host, port) => sockets.look_up(host.clone(), *port).await?,
+        PeerAddress::At(address) | PeerAddress::NonVotingAt(address) => vec![*address],
+        PeerAddress::Named(host, port) | PeerAddress::NonVotingNamed(host, port) => {
+            sockets.look_up(host.clone(), *port).await?
+        }
     };
     let mut last = std::io::Error::from(ErrorKind::NotFound);
     for address in addresses {

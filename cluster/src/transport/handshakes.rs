@@ -58,8 +58,8 @@ impl Handshakes {
         known.nodes = peers.keys().copied().collect();
         // Members with a host name are recognized only by the addresses that they have connected from.
         let addresses = peers.values().filter_map(|peer| match peer {
-            PeerAddress::At(address) => Some(address.ip().to_canonical()),
-            PeerAddress::Named(..) => None,
+            PeerAddress::At(address) | PeerAddress::NonVotingAt(address) => Some(address.ip().to_canonical()),
+            PeerAddress::Named(..) | PeerAddress::NonVotingNamed(..) => None,
         });
         known.advertised = addresses.collect();
         known.seen.retain(|_, node| peers.contains_key(node));

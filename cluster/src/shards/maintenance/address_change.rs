@@ -111,7 +111,7 @@ impl Inner {
     fn known_as(&self) -> Option<PeerAddress> {
         let is_other = |known: &PeerAddress| *known != self.addresses.own;
         let mut replicas = self.replicas().into_iter();
-        replicas.find_map(|replica| replica.members().remove(&self.node).filter(is_other))
+        replicas.find_map(|replica| Some(replica.members().remove(&self.node)?.endpoint()).filter(is_other))
     }
 
     /// Announces this node's address to all peers, and learns the new addresses of other nodes from their responses.
@@ -162,7 +162,13 @@ impl Inner {
     async fn is_at(&self, node: NodeId, address: &PeerAddress) -> Result<bool, CallError> {
         let known = self.identity.get().and_then(|mut known| known.nodes.remove(&node));
         let known = known.ok_or_else(|| CallError::Unreachable(node, "not a cluster member".into()))?;
-        let now = self.addresses.moved.lock().get(&node).cloned().unwrap_or(known);
+        let now = self
+            .addresses
+            .moved
+            .lock()
+            .get(&node)
+            .cloned()
+            .unwrap_or(known.endpoint());
         if matches!((&now, address), (PeerAddress::Named(..), PeerAddress::At(_)))
             && self.transport.probe_at(node, &now).await.is_ok()
         {
@@ -184,7 +190,7 @@ impl Inner {
         for (node, address) in moved {
             let lacks = |replica: &Arc<crate::shard::Replica>| {
                 let known = replica.members().remove(&node);
-                known.is_some_and(|known| known != address)
+                known.is_some_and(|known| known.endpoint() != address)
             };
             let lacking: Vec<_> = self.replicas().into_iter().filter(lacks).collect();
             if lacking.is_empty() {

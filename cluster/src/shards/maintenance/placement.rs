@@ -1,6 +1,7 @@
 //! Decides which nodes hold which shards.
 //!
 //! Every node holds shard 0, which stores the cluster metadata. Each other shard is held by only some nodes, so adding nodes adds capacity.
+//! Non-voting nodes hold every shard, and are not counted.
 //!
 //! ```text
 //!   adding a replica:     state copied from the leader ──► open ──► learner ──► voter
@@ -78,8 +79,10 @@ impl Placer {
     pub fn step<'a>(&'a mut self, wanted: &'a PlacementPolicy) -> BoxFuture<'a, Result<Option<Step>, MembershipError>> {
         Box::pin(async move {
             let inner = &self.shards.inner;
-            let known = inner.identity.get().ok_or(MembershipError::Stopped)?;
-            let held = inner.all_hosted().await;
+            let mut known = inner.identity.get().ok_or(MembershipError::Stopped)?;
+            let mut held = inner.all_hosted().await;
+            known.nodes.retain(|_, address| !address.is_non_voting());
+            held.retain(|node, _| known.nodes.contains_key(node));
             self.silent
                 .retain(|node, _| known.nodes.contains_key(node) && !held.contains_key(node));
             for &silent in known.nodes.keys().filter(|node| !held.contains_key(node)) {

@@ -76,9 +76,12 @@ impl Inner {
             self.learn_plan(plan).await?;
         }
         let record = &heartbeat.record;
+        // A non-voting node does not make its site one that could be promoted.
+        let is_counted = !self.is_non_voting(peer);
         let saved = self.change_site_state(|state| {
             if record.epoch == state.epoch() {
-                state.is_sole_site &= record.is_sole_site && record.site.as_deref() == self.sites.name();
+                state.is_sole_site &=
+                    !is_counted || (record.is_sole_site && record.site.as_deref() == self.sites.name());
                 let used = heartbeat.applied.iter().filter(|(_, (_, at_ms))| *at_ms > 0);
                 state.used_shards.extend(used.map(|(shard, _)| *shard));
             }

@@ -192,7 +192,8 @@ impl Inner {
         for shard in known.held() {
             // Placement may have removed the replica meanwhile.
             if self.held_shards().contains(&shard) {
-                self.add_member(shard, self.node, &self.addresses.own).await?;
+                let address = self.addresses.own.clone().with_non_voting(self.non_voting);
+                self.add_member(shard, self.node, &address).await?;
             }
         }
         let done = |state: &mut SiteState| state.is_rejoining &= state.epoch() != known.sites.epoch();

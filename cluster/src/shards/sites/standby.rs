@@ -31,7 +31,7 @@ impl Shards {
             let promoted = state.newest_plan().map(|plan| plan.report.site.as_str());
             state.is_sole_site && state.closed().is_none() && promoted == inner.sites.name()
         });
-        !is_sole_site && inner.all_nodes().into_iter().any(|node| inner.sites.is_remote(node))
+        !is_sole_site && inner.all_nodes().into_iter().any(|node| inner.is_standby(node))
     }
 
     /// Waits until the shard's committed entry at `index` would survive any promotion. Returns `false` after
@@ -89,37 +89,40 @@ impl Inner {
         Ok(voters)
     }
 
-    /// Checks that a learner has caught up and is at the site of the voters. At another site, its addition is complete.
+    /// Checks that a learner has caught up and may become a voter. If it stays a learner, its addition is complete.
     pub(in crate::shards) async fn may_vote(&self, replica: &Replica, learner: NodeId) -> Result<(), ChangeResponse> {
-        if self.sites.config.is_none() {
-            return self.may_promote(replica, learner).await;
-        }
-        if self.exchange_heartbeats(learner).await.is_none() {
+        let has_sites = self.sites.config.is_some();
+        if has_sites && self.exchange_heartbeats(learner).await.is_none() {
             return Err(ChangeResponse::Failed(format!(
                 "node {learner} did not report its site"
             )));
         }
         self.may_promote(replica, learner).await?;
-        if !replica.voter_sets().iter().all(|voters| voters.contains(&self.node)) {
+        if has_sites && !replica.voter_sets().iter().all(|voters| voters.contains(&self.node)) {
             return Err(ChangeResponse::Failed("a switchover is in progress".into()));
         }
-        match self.sites.is_remote(learner) && replica.members().contains_key(&learner) {
+        match self.stays_learner(replica, learner) {
             true => Err(ChangeResponse::Done),
             false => Ok(()),
         }
     }
 
-    /// Returns the replicas that are catching up. Standby replicas count only while they receive a snapshot.
+    /// Returns the replicas that are catching up. Those that stay learners count only while they receive a snapshot.
     pub(in crate::shards) fn catch_ups_of(&self, replica: &Replica) -> Vec<CatchUpProgress> {
         use CatchUpPhase::{Install, Rows, Snapshot};
         let mut all = replica.catch_ups();
-        all.retain(|it| !self.sites.is_remote(it.node) || matches!(it.phase, Rows | Snapshot | Install));
+        all.retain(|it| !self.stays_learner(replica, it.node) || matches!(it.phase, Rows | Snapshot | Install));
         all
+    }
+
+    /// Returns whether `node` is at another site, and can take part in a promotion of that site.
+    fn is_standby(&self, node: NodeId) -> bool {
+        self.sites.is_remote(node) && !self.is_non_voting(node)
     }
 
     fn standby_members(&self, replica: &Replica) -> BTreeSet<NodeId> {
         let members = replica.members().into_keys();
-        members.filter(|&node| self.sites.is_remote(node)).collect()
+        members.filter(|&node| self.is_standby(node)).collect()
     }
 
     pub(super) fn is_on_standby(&self, shard: ShardId, index: u64) -> bool {

@@ -375,6 +375,7 @@ mod tests {
             nodes: BTreeMap::new(),
             public_urls: BTreeMap::new(),
             draining: vec![],
+            non_voting: vec![],
             versions: BTreeMap::new(),
             upgrade: None,
             time_zones: None,

@@ -37,6 +37,8 @@ const _: () = assert!(
 /// What the open version adds to rows and peer frames, each with the reason why no node stores or sends it before that
 /// version is enabled. A released node could not decode it. Empty this list after freezing the version.
 const ADDED: &[(&str, &str)] = &[
+    ("cluster::PeerAddress.NonVotingAt", "`NON_VOTING_NODES`"),
+    ("cluster::PeerAddress.NonVotingNamed", "`NON_VOTING_NODES`"),
     ("engine::WireOutput.Activity", "answers a query that `since` gates"),
     ("engine::WireOutput.LogVersion", "answers a query that `since` gates"),
     (

@@ -156,9 +156,16 @@ async fn status(admin: &AdminArgs) -> Result<StatusBody, CliError> {
     admin.get("/v1/admin/cluster/status").await
 }
 
-/// A learner does not count, because its addition may have been interrupted.
+/// Unless the node is non-voting, a learner does not count, because its addition may have been interrupted.
 fn is_member(own: &StatusBody) -> bool {
-    let has_joined = |replica: &ShardBody| replica.closed.is_some() || replica.voters.contains(&own.node);
+    let has_joined = |replica: &ShardBody| {
+        let members = if own.non_voting.contains(&own.node) {
+            &replica.learners
+        } else {
+            &replica.voters
+        };
+        replica.closed.is_some() || members.contains(&own.node)
+    };
     !own.shards.is_empty() && own.shards.iter().all(has_joined)
 }
 
@@ -231,6 +238,18 @@ mod tests {
         let seeds = [1, 2, 3].map(|id| node(id, &[&[1, 2, 3], &[]]));
         assert!(!is_member(&seeds[0]));
         assert!(check_may_initialize(&seeds[0], &seeds).is_ok());
+    }
+
+    #[test]
+    fn a_learner_has_joined_only_if_it_is_non_voting() {
+        let mut own = node(4, &[&[1, 2, 3], &[1, 2, 3]]);
+        own.shards[0].learners = vec![4];
+        own.non_voting = vec![4];
+        assert!(!is_member(&own));
+        own.shards[1].learners = vec![4];
+        assert!(is_member(&own));
+        own.non_voting.clear();
+        assert!(!is_member(&own));
     }
 
     #[test]

@@ -137,8 +137,11 @@ pub(super) fn render(bodies: &[StatusBody]) -> String {
         }
     }
     if let Some(replicas) = first.replicas {
-        let held = if usize::from(replicas) < first.nodes.len() {
-            format!("{replicas} nodes")
+        let held = if usize::from(replicas) + first.non_voting.len() < first.nodes.len() {
+            match first.non_voting.is_empty() {
+                true => format!("{replicas} nodes"),
+                false => format!("{replicas} voters and every non-voting node"),
+            }
         } else {
             "every node".to_owned()
         };
@@ -209,7 +212,12 @@ fn node_rows(bodies: &[StatusBody]) -> Vec<Vec<String>> {
                 .unwrap_or_else(|| "–".to_owned());
             let zone = body.zones.get(&node.to_string()).map(|zone| format!("zone {zone}"));
             let drains = body.draining.contains(&node).then(|| "draining".to_owned());
-            let state = zone.into_iter().chain(drains).collect::<Vec<_>>().join(", ");
+            let role = body.non_voting.contains(&node).then(|| "non-voting".to_owned());
+            let state = [role, zone, drains]
+                .into_iter()
+                .flatten()
+                .collect::<Vec<_>>()
+                .join(", ");
             let reads = body.versions.get(&node.to_string());
             let reads = reads.map_or_else(|| "–".to_owned(), |reads| format!("{}–{}", reads.oldest, reads.newest));
             nodes.insert(node, [address.clone(), public, reads, state]);

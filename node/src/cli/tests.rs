@@ -80,6 +80,7 @@ fn body(node: u64, digest: &str, digest_index: u64) -> StatusBody {
             .into(),
         public_urls: BTreeMap::from([("1".to_owned(), "http://one".to_owned())]),
         draining: vec![2],
+        non_voting: Vec::new(),
         versions: BTreeMap::from([("1".to_owned(), VersionsBody { oldest: 1, newest: 2 })]),
         upgrade: Some(UpgradeBody {
             to: 2,

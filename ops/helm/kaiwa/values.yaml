@@ -5,6 +5,8 @@ publicUrl: http://localhost:8000
 
 # The number of nodes. Three tolerate one failure, and five tolerate two. Use 1 only for evaluation.
 replicas: 3
+# If set, the pods with higher numbers are non-voting nodes. A pod's role cannot change while it keeps its volume.
+voters: null
 
 image:
   repository: kaiwa

@@ -171,6 +171,12 @@ pub async fn probe(engine: &Engine) -> Readiness {
     if local.is_empty() && closed.is_empty() {
         reasons.push("the node has no shards; check that the cluster is initialized".to_owned());
     }
+    if shards.is_non_voting(shards.node()) {
+        // It would forward these shards' reads to the leader, which it is meant to relieve.
+        let mut missing = shards.status().remote_shards.into_iter();
+        let missing = missing.find(|shard| !metadata.growth.is_pending(shard.0));
+        reasons.extend(missing.map(|shard| format!("the node has not joined shard {shard} yet")));
+    }
     let asked = local.into_iter().map(|shard| async move {
         shards
             .read_barrier(shard, PROBE_TIMEOUT)

@@ -99,7 +99,8 @@ pub async fn empty(engine: &Engine, node: NodeId) -> Result<(), MembershipError>
     };
     // Mark the node first, so that no new replica is placed on it.
     set_leaving(engine, node, true).await?;
-    if usize::from(replicas) >= engine.shards().status().nodes.len() {
+    let nodes = engine.shards().status().nodes;
+    if usize::from(replicas) >= nodes.values().filter(|address| !address.is_non_voting()).count() {
         return Ok(());
     }
     let mut until = Instant::now() + LEAVE_TIMEOUT;

@@ -18,6 +18,9 @@ pub struct StatusBody {
     pub public_urls: BTreeMap<String, String>,
     /// The IDs of the nodes that are moving their work and clients to other nodes before they stop.
     pub draining: Vec<u64>,
+    /// The IDs of the non-voting nodes, which are permanent learners of every shard.
+    #[serde(default)]
+    pub non_voting: Vec<u64>,
     /// The Raft log format versions that each node's software supports, by node ID. Unreachable nodes are omitted.
     #[serde(default)]
     pub versions: BTreeMap<String, VersionsBody>,

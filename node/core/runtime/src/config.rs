@@ -82,6 +82,8 @@ pub struct NodeSettings {
     pub cluster_advertise: PeerAddress,
     /// The node's failure domain, such as a data center or rack. Empty if not set.
     pub zone: String,
+    /// Whether the node replicates every shard without voting. See [`cluster::config::Config::non_voting`].
+    pub non_voting: bool,
     /// Extra addresses for reaching other nodes, by node ID. They are tried in addition to the addresses stored in the
     /// cluster.
     pub cluster_peers: BTreeMap<NodeId, PeerAddress>,
@@ -424,6 +426,7 @@ impl NodeConfig {
             peer_addresses: self.node.cluster_peers.clone(),
             tls: self.tls.clone(),
             site: self.site.to_cluster_config(),
+            non_voting: self.node.non_voting,
             raft: self.cluster.raft.clone(),
             snapshot_entries: self.cluster.snapshot_entries,
             snapshot_log_bytes: self.cluster.snapshot_log_bytes,

@@ -239,6 +239,7 @@ impl From<InitError> for Problem {
             InitError::AlreadyInCluster(_) => (StatusCode::CONFLICT, "already_in_cluster"),
             InitError::Unreachable(..) => (StatusCode::BAD_GATEWAY, "node_unreachable"),
             InitError::Incompatible(..) => (StatusCode::CONFLICT, "incompatible_format"),
+            InitError::NonVoting(_) => (StatusCode::CONFLICT, "node_non_voting"),
             InitError::NoLeader(_) => (StatusCode::SERVICE_UNAVAILABLE, "no_leader"),
             InitError::Start(_) => (StatusCode::INTERNAL_SERVER_ERROR, "internal"),
         };
@@ -256,6 +257,8 @@ impl From<MembershipError> for Problem {
             MembershipError::QuorumAtRisk { .. } => (StatusCode::CONFLICT, "quorum_at_risk"),
             MembershipError::TooOld { .. } => (StatusCode::CONFLICT, "build_too_old"),
             MembershipError::Timeout(..) => (StatusCode::GATEWAY_TIMEOUT, "not_finished"),
+            MembershipError::NonVotingNotEnabled(_) => (StatusCode::CONFLICT, "feature_not_enabled"),
+            MembershipError::NonVoting(_) => (StatusCode::CONFLICT, "node_non_voting"),
             MembershipError::OtherCluster(_) => (StatusCode::CONFLICT, "cluster_mismatch"),
             MembershipError::Stopped => (StatusCode::SERVICE_UNAVAILABLE, "stopping"),
         };

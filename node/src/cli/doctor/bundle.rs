@@ -149,6 +149,7 @@ fn status(survey: &NodeSurvey) -> Value {
         "nodes": Vec::from_iter(status.nodes.keys()),
         "reachable": Vec::from_iter(status.versions.keys()),
         "draining": status.draining,
+        "non_voting": status.non_voting,
         "replicas": status.replicas,
         "remote_shards": status.remote_shards,
         "shards": Vec::from_iter(status.shards.iter().map(replica)),

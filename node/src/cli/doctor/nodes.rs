@@ -115,13 +115,14 @@ fn peers(status: &StatusBody, found: &mut CheckFindings) {
         if let Ok(peer) = peer.parse::<u64>()
             && !reaches(status, peer)
         {
-            found
-                .error(
-                    format!("node {} cannot reach node {peer}", status.node),
-                    "Run `kaiwa doctor` on that node. If it is up, check DNS and the firewall for its cluster port.",
-                )
-                .detail(address)
-                .runbook("KaiwaNodeDown");
+            let remedy =
+                "Run `kaiwa doctor` on that node. If it is up, check DNS and the firewall for its cluster port.";
+            let node = status.node;
+            let finding = match status.non_voting.contains(&peer) {
+                true => found.warning(format!("node {node} cannot reach the non-voting node {peer}"), remedy),
+                false => found.error(format!("node {node} cannot reach node {peer}"), remedy),
+            };
+            finding.detail(address).runbook("KaiwaNodeDown");
         }
     }
 }
@@ -148,7 +149,7 @@ fn quorum(status: &StatusBody, found: &mut CheckFindings) {
     if !at_risk.is_empty() {
         found.warning(
             format!("shards {at_risk:?} lose their quorum if one more node fails"),
-            "Run at least three nodes, and do not restart one while another is down.",
+            "Run at least three voting nodes, and do not restart one while another is down.",
         );
     }
 }

@@ -16,9 +16,16 @@ kaiwa cluster certs --dir "$issued" --node "$id"
 install -m 600 "$issued/ca.pem" "$issued/node-$id.pem" "$issued/node-$id.key" /etc/kaiwa
 rm -r "$issued"
 
+# Release 1.0 does not know this setting, so voters omit it.
+role=
+if [ "${POD_NAME##*-}" -gt "${VOTERS:-99}" ]; then
+  role="non_voting = true"
+fi
+
 cat > /etc/kaiwa/node.toml <<END
 [node]
 id = $id
+$role
 data_dir = "/var/lib/kaiwa/data"
 cluster_listen = "0.0.0.0:7000"
 api_listen = "0.0.0.0:8000"

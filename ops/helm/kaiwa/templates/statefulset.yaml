@@ -60,6 +60,10 @@ spec:
               valueFrom:
                 fieldRef:
                   fieldPath: metadata.name
+            {{- with .Values.voters }}
+            - name: VOTERS
+              value: {{ quote . }}
+            {{- end }}
           resources: {{- toYaml .Values.resources | nindent 12 }}
           volumeMounts:
             {{- include "kaiwa.nodeMounts" . | nindent 12 }}

@@ -81,7 +81,8 @@ pub struct InitClusterResponse {
 /// # Errors
 /// Returns `invalid` or `invalid_value` if the node list or shard count is invalid, and `node_not_listed` if the list
 /// omits the node that receives the request. Returns `already_in_cluster`, `node_unreachable` or `incompatible_format`
-/// if a node already belongs to a cluster, cannot be reached or uses a different data format.
+/// if a node already belongs to a cluster, cannot be reached or uses a different data format. Returns
+/// `node_non_voting` if a node is non-voting.
 #[utoipa::path(
     post, path = "/v1/admin/cluster/init", tag = "cluster", request_body = InitBody,
     responses((status = 200, body = InitClusterResponse)),
@@ -216,6 +217,10 @@ pub async fn status(State(state): State<AppState>, _: Administrator) -> Reply<St
             .map(|(node, url)| (node.to_string(), url.clone()))
             .collect(),
         draining: directory.draining.iter().copied().collect(),
+        non_voting: nodes
+            .iter()
+            .filter_map(|(node, peer)| peer.is_non_voting().then_some(node.0))
+            .collect(),
         versions: versions
             .iter()
             .map(|(node, Versions { oldest, newest })| {
@@ -249,12 +254,13 @@ pub async fn status(State(state): State<AppState>, _: Administrator) -> Reply<St
 ///
 /// The node must be running with an empty data directory. For each shard, it joins as a learner, catches up and is
 /// promoted to voter. The request lasts as long as the node makes progress, which the cluster status reports in
-/// `catching_up`. If the request is interrupted, repeat it.
+/// `catching_up`. If the request is interrupted, repeat it. A node with the setting `node.non_voting` stays a learner.
 ///
 /// # Errors
 /// Returns `node_id_in_use` if the ID belonged to a removed node, `node_unreachable` if the node cannot be reached, and
 /// `cluster_mismatch` if it belongs to another cluster. Returns `incompatible_format` or `build_too_old` if its build
-/// is incompatible, and `not_finished` if the change made no progress for two minutes.
+/// is incompatible, and `not_finished` if the change made no progress for two minutes. Returns `feature_not_enabled` for
+/// a non-voting node until log version 2 is enabled.
 #[utoipa::path(
     post, path = "/v1/admin/cluster/nodes", tag = "cluster", request_body = NodeBody,
     responses((status = 204)),
@@ -356,7 +362,7 @@ pub struct LeaderBody {
 ///
 /// # Errors
 /// Returns `unknown_node` if the node is not a voter of the shard, `no_leader` if the shard has no leader, and
-/// `not_finished` if the transfer timed out.
+/// `not_finished` if the transfer timed out. Returns `node_non_voting` for a non-voting node.
 #[utoipa::path(
     post, path = "/v1/admin/cluster/shards/{shard}/leader", tag = "cluster", request_body = LeaderBody,
     params(("shard" = u32, Path, description = "The ID of the shard. Shard 0 holds the cluster metadata.")),

@@ -119,7 +119,7 @@ impl Peers {
         source.is_some_and(|source| self.shards.is_here(ShardId(source)))
     }
 
-    /// Returns the reachable replicas of a tenant's shard at the standby site.
+    /// Returns the reachable replicas of a tenant's shard at the standby site, except non-voting nodes.
     pub(super) fn standbys(&self, tenant: TenantId) -> Vec<NodeId> {
         let Some(sites) = self.shards.site_status() else {
             return Vec::new();
@@ -129,7 +129,9 @@ impl Peers {
         let replica = replicas.find(|replica| Some(replica.shard) == shard);
         let learners = replica.map(|replica| replica.learners).unwrap_or_default();
         let standbys = crate::sites::nodes_with_role(&sites, cluster::sites::SiteRole::Standby);
-        standbys.filter(|node| learners.contains(node)).collect()
+        standbys
+            .filter(|node| learners.contains(node) && !self.shards.is_non_voting(*node))
+            .collect()
     }
 
     pub(super) fn other_voters(&self, tenant: TenantId) -> Vec<NodeId> {

@@ -324,13 +324,13 @@ impl Backend for Engine {
             if placement.leaving.contains(&node.0) {
                 placement::set_leaving(self, node, false).await?;
             }
-            if placement.replicas.is_some() {
-                return self.shards().add_node_for_placement(node, address).await;
-            }
             // A shard that is added meanwhile may have been founded without the node.
             loop {
                 let shards = self.shards().all_shards();
-                self.shards().add_node(node, address.clone()).await?;
+                match placement.replicas {
+                    Some(_) => self.shards().add_node_for_placement(node, address.clone()).await?,
+                    None => self.shards().add_node(node, address.clone()).await?,
+                }
                 if shards == self.shards().all_shards() {
                     return Ok(());
                 }

@@ -254,6 +254,15 @@ pub const SETTINGS: &[Setting] = &[
     },
     Setting {
         section: "node",
+        key: "non_voting",
+        kind: Kind::Flag(|d, v| d.config.node.non_voting = v),
+        default: "false",
+        needed: false,
+        doc: "Makes the node replicate every shard and serve clients without voting or leading. It cannot be changed \
+              after the node has joined.",
+    },
+    Setting {
+        section: "node",
         key: "cluster_peers",
         kind: Kind::Peers(|d, v| d.config.node.cluster_peers = v),
         default: "[]",
@@ -1192,6 +1201,7 @@ pub fn blank() -> NodeConfig {
             cluster_listen: nowhere,
             cluster_advertise: nowhere.into(),
             zone: String::new(),
+            non_voting: false,
             cluster_peers: BTreeMap::new(),
             api_listen: nowhere,
             lmtp_listen: None,

@@ -122,6 +122,7 @@ const CODES: &[(&str, &[u16], Retry, &str)] = &[
     ("no_queue", &[422], No, "No routing rule matches the conversation, and there is no fallback queue."),
     ("no_translation", &[422], No, "The tenant has no assistant with `translation = true`."),
     ("node_id_in_use", &[409], No, "The node ID belonged to a removed node and cannot be reused."),
+    ("node_non_voting", &[409], No, "A non-voting node cannot be an initial member of a cluster or lead a shard."),
     ("node_not_listed", &[422], No, "The node that was asked to initialize the cluster is not in the list of nodes."),
     ("node_unreachable", &[502], Yes, "Another node did not respond."),
     ("not_a_participant", &[409], No, "The agent is not a participant in the conversation."),

@@ -41,7 +41,7 @@ pub(crate) struct AgentsArgs {
     #[arg(long, value_delimiter = ',', required_unless_present = "include")]
     #[arg(value_parser = clap::value_parser!(u64).range(1..=plan::AGENTS_MAX))]
     agents: Vec<u64>,
-    /// Numbers of nodes, such as 3,5,7. Every node is a replica
+    /// Numbers of nodes, such as 3,5,7. Every node is a replica. Only three vote, if the build has non-voting nodes
     #[arg(long, value_delimiter = ',', default_value = "3", value_parser = clap::value_parser!(u64).range(1..=15))]
     nodes: Vec<u64>,
     /// Duration of the measurement, and of each event

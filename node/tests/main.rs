@@ -18,6 +18,7 @@ mod hardening;
 mod import;
 mod log_encryption;
 mod messaging_delivery;
+mod non_voting;
 mod other_formats;
 mod outbound;
 mod permissions;

@@ -85,6 +85,9 @@ impl Generator {
     }
 }
 
+/// The most nodes that vote, if the build has non-voting nodes.
+const VOTERS: u64 = 3;
+
 /// A cluster with the tenant.
 struct Site {
     cluster: LocalCluster,
@@ -98,14 +101,25 @@ struct Site {
 
 impl Site {
     async fn start(options: &RunOptions, dir: PathBuf) -> Result<Self> {
-        let cluster = LocalCluster::start(LocalOptions {
+        let settings = Command::new(&options.binary)
+            .args(["config", "default"])
+            .output()
+            .await?;
+        let voters = match String::from_utf8_lossy(&settings.stdout).contains("non_voting") {
+            true => options.nodes.min(VOTERS),
+            false => options.nodes,
+        };
+        let mut cluster = LocalCluster::start(LocalOptions {
             shards: SHARDS,
             https: true,
             // The empty section keeps the default budgets, from which a local cluster otherwise exempts its clients.
             more: "[abuse]".to_owned(),
-            ..LocalOptions::new(&options.binary, dir, options.nodes)
+            ..LocalOptions::new(&options.binary, dir, voters)
         })
         .await?;
+        for id in voters + 1..=options.nodes {
+            cluster.add_non_voting(id).await?;
+        }
         let target = TargetCluster::Target {
             urls: cluster.api_urls(),
             admins: cluster

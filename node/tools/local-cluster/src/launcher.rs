@@ -164,6 +164,28 @@ impl LocalCluster {
         Ok(cluster)
     }
 
+    /// Starts a new non-voting node with the launch settings of node 1, adds it through that node, and waits until all
+    /// nodes are ready.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the node cannot start, is refused, or is not ready in time.
+    pub async fn add_non_voting(&mut self, id: u64) -> Result<()> {
+        let mut place = self.node(1)?.place.clone();
+        place.data = None;
+        place
+            .environment
+            .insert("KAIWA_NODE__NON_VOTING".to_owned(), "true".into());
+        self.set_place(id, place);
+        self.prepare(id)?;
+        self.start_node(id)?;
+        self.wait_live(Duration::from_secs(120)).await?;
+        let body = json!({"id": id, "address": self.cluster_address(id)?.to_string()});
+        self.admin(1, reqwest::Method::POST, "/v1/admin/cluster/nodes", Some(&body))
+            .await?;
+        self.wait_ready(Duration::from_secs(60)).await
+    }
+
     /// Assigns ports to a node and writes its certificate and configuration file, without starting it.
     ///
     /// # Errors

@@ -98,7 +98,9 @@ impl Inner {
         let Some(replica) = self.replica(shard) else {
             return ReadResponse::NotLeader(None);
         };
-        let answer = match promised {
+        // A learner's term confirms nothing, so its request shares a round with other reads.
+        let is_voter = || replica.voter_sets().iter().any(|set| set.contains(&follower));
+        let answer = match promised.filter(|_| is_voter()) {
             Some(term) => self.round(&replica, Some((follower, term))).await,
             None => self.read_once(self.node, &replica, deadline).await,
         };

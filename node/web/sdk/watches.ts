@@ -27,6 +27,21 @@ interface Watch {
   cancelRetry?: () => void;
 }
 
+const isObject = (value: unknown): value is object =>
+  typeof value === "object" && value !== null && !Array.isArray(value);
+
+/** Applies a JSON Merge Patch (RFC 7386) without changing `target`. */
+function mergePatch(target: unknown, patch: unknown): unknown {
+  if (!isObject(patch)) return patch;
+  // Customers choose the names of attributes, and assigning to `__proto__` would not create a property.
+  const merged = new Map(Object.entries(isObject(target) ? target : {}));
+  for (const [name, value] of Object.entries(patch)) {
+    if (value === null) merged.delete(name);
+    else merged.set(name, mergePatch(merged.get(name), value));
+  }
+  return Object.fromEntries(merged);
+}
+
 /** A connection that can also watch topics. It is a separate class so that the widget does not contain it. */
 export class WatchingConnection extends Connection {
   readonly #watches = new Map<number, Watch>();
@@ -113,9 +128,10 @@ export class WatchingConnection extends Connection {
     }
   }
 
-  #update(watch: Watch, { reset, set = {}, remove = [], more }: FrameOf<"watch_update">): void {
+  #update(watch: Watch, { reset, set = {}, patch = {}, remove = [], more }: FrameOf<"watch_update">): void {
     const items = reset ? new Map<string, unknown>() : (watch.partial ?? new Map(watch.result?.items));
     for (const [key, value] of Object.entries(set)) items.set(key, value);
+    for (const [key, change] of Object.entries(patch)) items.set(key, mergePatch(items.get(key), change));
     for (const key of remove) items.delete(key);
     watch.partial = more ? items : undefined;
     if (!more) this.#publish(watch, { items });

@@ -1,4 +1,4 @@
-import { afterEach, expect, test, vi } from "vitest";
+import { afterEach, describe, expect, test, vi } from "vitest";
 import { HttpClient, NodePool, StaffSession, type TokenSource, unwrap, upload } from "./index";
 import type { PlainRequest } from "./relay";
 
@@ -112,4 +112,45 @@ test("a session ends when another user's cookie replaces it", async () => {
   await session.renew();
   await expect(session.renew()).rejects.toMatchObject({ code: "user_changed" });
   expect(ended).toHaveBeenCalledOnce();
+});
+
+describe("a session that is kept fresh", () => {
+  const [USER, TOKEN] = ["/v1/session", "/v1/session/token"];
+
+  /** Starts a session, whose later requests get `responses`. `during` returns the paths that some minutes cause. */
+  async function keepFresh(responses: (Response | undefined)[]) {
+    vi.useFakeTimers();
+    const { nodes, requests } = setup([ok({ agent: "mia" }), ok({ token: "t" }), ...responses]);
+    const session = new StaffSession(nodes);
+    await session.renew();
+    session.keepFresh();
+    async function during(minutes: number) {
+      requests.length = 0;
+      await vi.advanceTimersByTimeAsync(minutes * 60_000);
+      return requests.map(({ url }) => new URL(url).pathname);
+    }
+    return { session, during };
+  }
+
+  test("replaces its token every 5 minutes, and loads the user every 15", async () => {
+    const { session, during } = await keepFresh([ok({ token: "u" }), ok(), ok({ agent: "mia" }), ok()]);
+    expect(await during(4.5)).toEqual([]);
+    expect([await during(1), session.token]).toEqual([[TOKEN], "u"]);
+    expect(await during(5)).toEqual([TOKEN]);
+    expect(await during(5)).toEqual([USER, TOKEN]);
+  });
+
+  test("notices another user's cookie", async () => {
+    const { session, during } = await keepFresh([problem(403, "csrf_token_invalid"), ok({ agent: "ken" })]);
+    const ended = vi.fn();
+    session.ended.subscribe(ended);
+    await during(5.5);
+    expect(ended.mock.calls).toMatchObject([[{ code: "user_changed" }]]);
+  });
+
+  test("soon repeats a check of the user that has failed", async () => {
+    const { session, during } = await keepFresh([DOWN, ok({ agent: "mia" }), ok({ token: "u" })]);
+    await expect(session.renew()).rejects.toMatchObject({ code: "network" });
+    expect(await during(1)).toEqual([USER, TOKEN]);
+  });
 });

@@ -5,13 +5,18 @@ import type { NodePool } from "./nodes";
 import { every } from "./timers";
 import type { Schemas, TokenSource } from "./types";
 
-/** A token lasts 15 minutes, and only the home node can replace it. Renewing early leaves 14 for an outage. */
-const RENEW_AFTER_MS = 60_000;
+/** A token lasts 15 minutes, and only the home node can replace it. Renewing early leaves 10 for an outage. */
+const RENEW_AFTER_MS = 5 * 60_000;
+/** The age at which the user is loaded again, in case the client has missed a change to their permissions. */
+const RELOAD_AFTER_MS = 15 * 60_000;
 const CHECK_INTERVAL_MS = 5000;
 const TIMEOUT_MS = 10_000;
 const JSON_TYPE = { "content-type": "application/json" };
 
 type User = Schemas["CurrentSession"];
+
+/** Uses the wall clock, which also runs during sleep. */
+const since = (at: number) => Math.abs(Date.now() - at);
 
 /** The credential of a staff member: the session cookie, or a fixed token that an embedding application signed. */
 export class StaffSession implements TokenSource {
@@ -19,13 +24,15 @@ export class StaffSession implements TokenSource {
   user: User | undefined;
   /** Whether the token is fixed. */
   readonly isEmbedded: boolean;
-  /** Emits the user after each renewal, with their current permissions. */
+  /** Emits the user whenever they have been loaded, with their current permissions. */
   readonly renewed = new Emitter<[User]>();
   /** Emits when the server refuses a session that was valid, or `user_changed`. An outage never ends a session. */
   readonly ended = new Emitter<[ApiError]>();
   readonly #nodes: NodePool;
   #renewal: Promise<void> | undefined;
   #renewedAt = 0;
+  /** When `user` was requested, or 0 if it must be loaded again. */
+  #loadedAt = 0;
 
   constructor(nodes: NodePool, embeddedToken?: string) {
     this.#nodes = nodes;
@@ -35,8 +42,14 @@ export class StaffSession implements TokenSource {
 
   /** Loads `user` and a new token. Concurrent calls share one attempt. Rejects with an `ApiError`. */
   renew(): Promise<void> {
+    this.#loadedAt = 0;
+    return this.#refresh();
+  }
+
+  #refresh(): Promise<void> {
     this.#renewal ??= this.#load()
       .catch((error) => {
+        this.#loadedAt = 0;
         if (this.user && isSessionRefusal(error)) this.ended.emit(error);
         throw error;
       })
@@ -46,14 +59,15 @@ export class StaffSession implements TokenSource {
     return this.#renewal;
   }
 
-  /** The time since the last renewal, in milliseconds. It uses the wall clock, which also runs during sleep. */
+  /** The time since the last renewal, in milliseconds. */
   get age(): number {
-    return Math.abs(Date.now() - this.#renewedAt);
+    return since(this.#renewedAt);
   }
 
   /** Renews in the background until the returned function is called. A failed renewal is repeated. */
   keepFresh(): () => void {
-    return every(CHECK_INTERVAL_MS, () => this.age >= RENEW_AFTER_MS && this.renew().catch(() => {}));
+    const isDue = () => this.age >= RENEW_AFTER_MS || !this.#loadedAt;
+    return every(CHECK_INTERVAL_MS, () => isDue() && this.#refresh().catch(() => {}));
   }
 
   /** Ends the session on all nodes. Throws an `ApiError` if it may still be valid. */
@@ -84,18 +98,29 @@ export class StaffSession implements TokenSource {
   }
 
   async #load(): Promise<void> {
+    if (this.user && !this.isEmbedded && since(this.#loadedAt) < RELOAD_AFTER_MS) {
+      try {
+        return await this.#issueToken(this.user);
+      } catch {
+        // The CSRF token is refused if the cookie belongs to another session. Only loading the user tells whose it is.
+      }
+    }
+    this.#loadedAt = Date.now();
     const response = await (this.isEmbedded ? this.#withToken("/v1/session") : this.#withCookie("/v1/session"));
     const user: User = await response.json();
     if (this.user && (this.user.tenant !== user.tenant || this.user.agent !== user.agent)) {
       throw new ApiError({ code: "user_changed", status: 401, detail: "someone else has signed in in another tab" });
     }
-    if (!this.isEmbedded) {
-      const issued: Schemas["SessionToken"] = await (await this.#withCookie("/v1/session/token", user)).json();
-      this.token = issued.token;
-    }
+    if (!this.isEmbedded) await this.#issueToken(user);
     this.user = user;
     this.#renewedAt = Date.now();
     this.renewed.emit(user);
+  }
+
+  async #issueToken(user: User): Promise<void> {
+    const issued: Schemas["SessionToken"] = await (await this.#withCookie("/v1/session/token", user)).json();
+    this.token = issued.token;
+    this.#renewedAt = Date.now();
   }
 
   #withToken(path: string, init?: RequestInit): Promise<Response> {

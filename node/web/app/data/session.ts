@@ -63,7 +63,7 @@ async function connect(): Promise<void> {
   otherTabs.onmessage = ({ data }) => data === signOutMessage() && leave("/sign-in?reason=signed_out");
   addEventListener("pageshow", ({ persisted }) => persisted && verify());
   watchSettings((isFirst) => {
-    // `keepFresh` finds a change in the moment between loading the session and connecting.
+    // `keepFresh` eventually finds a change in the moment between loading the session and connecting.
     if (!isFirst || credential.age > RECENT_MS) void verify();
     // A watch that was refused may now be allowed.
     if (!isFirst) refreshLists();

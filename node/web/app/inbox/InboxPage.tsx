@@ -3,6 +3,8 @@ import { BookmarkX, PanelLeft } from "lucide-react";
 import { useEffect, useState } from "react";
 import { t } from "@/i18n";
 import { useCommands } from "@/navigation/commands";
+import { Isolated } from "@/navigation/Isolated";
+import { lazyPage } from "@/navigation/lazyPage";
 import {
   EmptyState,
   ErrorBoundary,
@@ -21,9 +23,11 @@ import { ROOM_FOR, useLayout } from "./layout";
 import { ListPane } from "./list/ListPane";
 import { useViews, viewName } from "./views/queries";
 import { useViewCommands } from "./views/useViewCommands";
-import { ViewDialog, type ViewDraft } from "./views/ViewDialog";
+import type { ViewDraft } from "./views/ViewDialog";
 import { ViewMenu } from "./views/ViewMenu";
 import { ViewNav, ViewTabs } from "./views/ViewNav";
+
+const ViewDialog = lazyPage(() => import("./views/ViewDialog"), "ViewDialog");
 
 const NEW_VIEW: ViewDraft = { filter: { status: "open,pending", sort: "updated" } };
 
@@ -128,7 +132,11 @@ export function InboxPage() {
       <Sheet title={t("inbox.views.title")} side="left" isOpen={isSheetOpen && !viewsFit} onOpenChange={setSheetOpen}>
         <ViewNav onNavigate={() => setSheetOpen(false)} onCreate={createView} />
       </Sheet>
-      {draft && <ViewDialog draft={draft} onClose={() => setDraft(undefined)} />}
+      {draft && (
+        <Isolated onError={() => setDraft(undefined)}>
+          <ViewDialog draft={draft} onClose={() => setDraft(undefined)} />
+        </Isolated>
+      )}
     </div>
   );
 }

@@ -7,9 +7,7 @@ import { useCommands } from "@/navigation/commands";
 import { lazyPage } from "@/navigation/lazyPage";
 import { Banner, Button, Checkbox, ErrorState, SkeletonRows } from "@/ui";
 import { BulkStatus } from "../bulk/BulkStatus";
-import { SelectionSummary } from "../bulk/SelectionSummary";
 import { useSelection } from "../bulk/useSelection";
-import { FilterChips } from "../filters/FilterChips";
 import { FilterMenu } from "../filters/FilterMenu";
 import { applyOverrides, diffFilter, type Overrides } from "../filters/filter";
 import { SortMenu } from "../filters/SortMenu";
@@ -21,6 +19,8 @@ import styles from "./List.module.css";
 import { useConversationList } from "./queries";
 
 const BulkBar = lazyPage(() => import("../bulk/BulkBar"), "BulkBar");
+const SelectionSummary = lazyPage(() => import("../bulk/SelectionSummary"), "SelectionSummary");
+const FilterChips = lazyPage(() => import("../filters/FilterChips"), "FilterChips");
 
 interface ListPaneProps {
   view: View;
@@ -109,7 +109,9 @@ export function ListPane({ view, overrides, current, onOverridesChange, onEditVi
           />
         )}
         {count > 0 ? (
-          <SelectionSummary key={listKey} selection={selection} filter={filter} hasMore={query.hasNextPage} />
+          <Suspense>
+            <SelectionSummary key={listKey} selection={selection} filter={filter} hasMore={query.hasNextPage} />
+          </Suspense>
         ) : (
           <>
             <FilterMenu filter={conditions} viewConditions={filter.conditions} onChange={filterBy} />
@@ -120,7 +122,9 @@ export function ListPane({ view, overrides, current, onOverridesChange, onEditVi
       </div>
       {isFiltered && (
         <div className={styles.filters}>
-          <FilterChips filter={conditions} onChange={filterBy} />
+          <Suspense>
+            <FilterChips filter={conditions} onChange={filterBy} />
+          </Suspense>
           <div className={styles.filterActions}>
             <Button size="sm" variant="ghost" onPress={reset}>
               {t("common.clear")}

@@ -53,6 +53,12 @@ impl<'a> From<&'a Rc<Chat>> for Subject<'a> {
 struct Transcript {
     chat: Rc<Chat>,
     cursor: Seq,
+    /// Whether an agent has received the conversation's state. The node refuses `typing` until it has sent that.
+    is_loaded: bool,
+    /// Whether `follow` was sent on the current connection.
+    is_followed: bool,
+    /// Whether the page has lost what it fetched about the chat.
+    is_forgotten: bool,
 }
 
 struct ActiveWatch {
@@ -108,8 +114,11 @@ struct UpdateHead {
 struct ListUpdate<'a> {
     #[serde(default, borrow)]
     set: HashMap<Cow<'a, str>, ListItem>,
+    #[serde(default, borrow)]
+    patch: HashMap<Cow<'a, str>, ListItem>,
 }
 
+/// A row, or the fields of it that have changed.
 #[derive(Deserialize)]
 struct ListItem {
     preview: Option<Preview>,
@@ -117,7 +126,7 @@ struct ListItem {
 
 #[derive(Deserialize)]
 struct Preview {
-    at_ms: Millis,
+    at_ms: Option<Millis>,
 }
 
 impl Person {
@@ -168,8 +177,13 @@ impl Person {
     pub(super) fn add_chat(&self, chat: &Rc<Chat>) {
         let transcripts = &mut self.page.borrow_mut().transcripts;
         if !transcripts.iter().any(|own| Rc::ptr_eq(&own.chat, chat)) {
-            let chat = Rc::clone(chat);
-            transcripts.push(Transcript { chat, cursor: 0 });
+            transcripts.push(Transcript {
+                chat: Rc::clone(chat),
+                cursor: 0,
+                is_loaded: false,
+                is_followed: false,
+                is_forgotten: false,
+            });
         }
     }
 
@@ -197,6 +211,30 @@ impl Person {
         before.is_none_or(|before| !Rc::ptr_eq(&before, chat))
     }
 
+    /// Puts a chat on screen, with the requests and frames that this takes.
+    pub(super) fn switch_to(self: &Rc<Self>, chat: &Rc<Chat>, intended: Instant) {
+        let Some(conversation) = chat.id.get().filter(|_| self.select(chat)) else {
+            return;
+        };
+        // After a reload, a chat needs as much as a new one.
+        let phase = match self.with_transcript(conversation, |own| std::mem::take(&mut own.is_forgotten)) {
+            Some(true) => Phase::AcceptOffer,
+            _ => Phase::SwitchChat,
+        };
+        let is_followed = self.with_transcript(conversation, |own| own.is_followed);
+        if is_followed == Some(false) && !self.actions(phase).contains(&Action::Follow) {
+            drop(self.follow(conversation));
+        }
+        self.perform(phase, chat.into(), intended);
+    }
+
+    /// Sends a typing indicator, unless an agent's page does not have the conversation yet.
+    pub(super) fn set_typing(&self, conversation: ConversationId, typing: bool) {
+        if self.agent.is_none() || self.with_transcript(conversation, |own| own.is_loaded) == Some(true) {
+            self.socket.send(ClientFrame::Typing { conversation, typing });
+        }
+    }
+
     pub(super) fn selected(&self) -> Option<Rc<Chat>> {
         self.page.borrow().selected.clone()
     }
@@ -212,6 +250,9 @@ impl Person {
     pub(super) fn reload(&self) {
         let mut page = self.page.borrow_mut();
         (page.screen, page.selected, page.watches_inbox, page.is_reloading) = (None, None, false, true);
+        for own in &mut page.transcripts {
+            (own.is_loaded, own.is_forgotten) = (false, true);
+        }
         let loading = std::mem::take(&mut page.watches)
             .into_values()
             .flat_map(|active| active.loading);
@@ -237,18 +278,9 @@ impl Person {
 
     /// Sends what accompanies a phase, without waiting for the responses. Does nothing while the page is not open.
     pub(super) fn perform(self: &Rc<Self>, phase: Phase, subject: Subject<'_>, intended: Instant) {
-        let Some(screen) = self.screen() else { return };
-        for action in self.actions(phase) {
-            self.act(action, subject, intended);
-        }
-        // A person who has left their screen, for example to search, comes back to it.
-        if self.actions(phase).contains(&Action::Unwatch) {
-            let is_active = |watch| self.page.borrow().watches.values().any(|active| active.watch == watch);
-            for action in self.actions(screen) {
-                match action {
-                    Action::Watch(watch) if !is_active(watch) => self.watch(watch, intended),
-                    _ => {}
-                }
+        if self.screen().is_some() {
+            for action in self.actions(phase) {
+                self.act(action, subject, intended);
             }
         }
     }
@@ -259,7 +291,6 @@ impl Person {
         match (action, conversation) {
             (Action::Http(request), _) => self.fetch(request, subject, intended),
             (Action::Watch(watch), _) => self.watch(watch, intended),
-            (Action::Unwatch, _) => self.unwatch(),
             (Action::WatchInbox, _) => {
                 self.page.borrow_mut().watches_inbox = true;
                 drop(self.socket.request(ClientFrame::WatchInbox {}));
@@ -270,10 +301,7 @@ impl Person {
                     drop(self.socket.request(ClientFrame::Read { conversation, seq }));
                 }
             }
-            (Action::Typing, Some(conversation)) => {
-                let typing = false;
-                self.socket.send(ClientFrame::Typing { conversation, typing });
-            }
+            (Action::Typing, Some(conversation)) => self.set_typing(conversation, false),
             (Action::Viewing, Some(conversation)) => {
                 let activity = ViewerActivity::Viewing;
                 self.socket.send(ClientFrame::Viewing { conversation, activity });
@@ -326,16 +354,18 @@ impl Person {
         });
     }
 
+    fn with_transcript<T>(&self, conversation: ConversationId, access: impl FnOnce(&mut Transcript) -> T) -> Option<T> {
+        let mut page = self.page.borrow_mut();
+        let is_it = |own: &&mut Transcript| own.chat.id.get() == Some(conversation);
+        page.transcripts.iter_mut().find(is_it).map(access)
+    }
+
     fn cursor(&self, conversation: ConversationId) -> Seq {
-        let page = self.page.borrow();
-        let transcript = page
-            .transcripts
-            .iter()
-            .find(|own| own.chat.id.get() == Some(conversation));
-        transcript.map_or(0, |own| own.cursor)
+        self.with_transcript(conversation, |own| own.cursor).unwrap_or(0)
     }
 
     fn follow(&self, conversation: ConversationId) -> oneshot::Receiver<Ack> {
+        self.with_transcript(conversation, |own| own.is_followed = true);
         let cursor = self.cursor(conversation);
         self.socket.request(ClientFrame::Follow { conversation, cursor })
     }
@@ -372,27 +402,14 @@ impl Person {
         self.progress.notify_waiters();
     }
 
-    /// Ends the oldest watch of a list or of the views, which are those that depend on the screen.
-    fn unwatch(&self) {
-        let page = self.page.borrow();
-        let oldest = page
-            .watches
-            .iter()
-            .find(|(_, active)| active.watch.measure() == Measure::List);
-        let Some(watch) = oldest.map(|(number, _)| *number) else {
-            return;
-        };
-        drop(page);
-        self.end_watch(watch);
-        drop(self.socket.request(ClientFrame::Unwatch { watch }));
-    }
-
     fn on_update(&self, text: &str) -> serde_json::Result<()> {
         let head: UpdateHead = serde_json::from_str(text)?;
         let mut page = self.page.borrow_mut();
         let Some(active) = page.watches.get_mut(&head.watch) else {
             return Ok(());
         };
+        let kind = format!("watch_update {}", active.watch.topic);
+        self.recorder().received(self.role, &kind, text);
         active.is_resetting |= head.reset;
         if !head.more && std::mem::take(&mut active.is_resetting) {
             active.loading.drain(..).for_each(|timer| self.recorder().finish(timer));
@@ -401,9 +418,10 @@ impl Person {
         if self.agent.is_some() && active.watch.topic == "conversations" {
             let update: ListUpdate<'_> = serde_json::from_str(text)?;
             for Transcript { chat, .. } in &page.transcripts {
-                let item = chat.id.get().and_then(|id| update.set.get(id.to_string().as_str()));
-                if let Some(preview) = item.and_then(|item| item.preview.as_ref()) {
-                    chat.listed(self.recorder(), preview.at_ms);
+                let key = chat.id.get().map(|id| id.to_string()).unwrap_or_default();
+                let item = update.set.get(key.as_str()).or_else(|| update.patch.get(key.as_str()));
+                if let Some(at_ms) = item.and_then(|item| item.preview.as_ref()?.at_ms) {
+                    chat.listed(self.recorder(), at_ms);
                 }
             }
         }
@@ -459,9 +477,7 @@ impl Person {
     }
 
     fn chat(&self, conversation: ConversationId) -> Option<Rc<Chat>> {
-        let page = self.page.borrow();
-        let mut chats = page.transcripts.iter().map(|own| &own.chat);
-        chats.find(|chat| chat.id.get() == Some(conversation)).cloned()
+        self.with_transcript(conversation, |own| Rc::clone(&own.chat))
     }
 
     fn on_released(&self, conversation: ConversationId, at_ms: Millis) {
@@ -520,9 +536,10 @@ impl Person {
                 }
             }
             ServerFrame::Conversation(state) => {
-                if let Some(chat) = self.chat(state.conversation) {
-                    chat.number.set(state.number);
-                }
+                self.with_transcript(state.conversation, |own| {
+                    own.is_loaded = true;
+                    own.chat.number.set(state.number);
+                });
             }
             ServerFrame::InboxChanged {
                 conversations,
@@ -580,6 +597,7 @@ impl Listener for Person {
     fn connected(self: &Rc<Self>, welcome: Welcome, lost_at: Option<Instant>) {
         let mut page = self.page.borrow_mut();
         (page.subject, page.is_reloading) = (welcome.subject, false);
+        page.transcripts.iter_mut().for_each(|own| own.is_followed = false);
         if let Some(noticed_at) = lost_at {
             // Thousands of connections end at the kill, and the generator notices them one by one.
             let killed_at = self.recorder().window(Period::Failover).map(|(at, _)| at);
@@ -589,16 +607,10 @@ impl Listener for Person {
     }
 
     fn receive(self: &Rc<Self>, kind: &str, text: &str) {
-        let lacks_number = || {
-            self.page
-                .borrow()
-                .transcripts
-                .iter()
-                .any(|own| own.chat.number.get() == 0)
-        };
+        let are_loaded = || self.page.borrow().transcripts.iter().all(|own| own.is_loaded);
         let handled = match kind {
             "typing" | "read" | "viewing" | "waiting" => Ok(()),
-            "conversation" if self.agent.is_none() || !lacks_number() => Ok(()),
+            "conversation" if self.agent.is_none() || are_loaded() => Ok(()),
             "watch_update" => self.on_update(text),
             _ => ServerFrame::parse(text).map(|frame| self.on_frame(frame)),
         };

@@ -38,6 +38,9 @@ impl Transfer {
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(super) struct Tally {
     pub bytes: BTreeMap<Role, Traffic>,
+    /// The payload bytes that agents received, by frame type. Those of `watch_update` are also divided by topic.
+    #[serde(default)]
+    pub frame_bytes: BTreeMap<String, u64>,
     /// The HTTP requests by route, including retries.
     pub requests: BTreeMap<Role, BTreeMap<String, u64>>,
     /// The errors by code, including those that a retry overcame.
@@ -63,6 +66,7 @@ impl Tally {
         for (role, routes) in &other.requests {
             add(self.requests.entry(*role).or_default(), routes);
         }
+        add(&mut self.frame_bytes, &other.frame_bytes);
         add(&mut self.errors, &other.errors);
         self.operations += other.operations;
         self.failures += other.failures;
@@ -184,6 +188,17 @@ impl Recorder {
     pub(super) fn transferred(&self, role: Role, part: fn(&mut Traffic) -> &mut Transfer, bytes: Transfer) {
         self.within(Instant::now(), |_, tally, _| {
             part(tally.bytes.entry(role).or_default()).add(bytes);
+        });
+    }
+
+    /// Counts a frame if an agent received it.
+    pub(super) fn received(&self, role: Role, kind: &str, frame: &str) {
+        if role != Role::Agent {
+            return;
+        }
+        self.within(Instant::now(), |_, tally, _| match tally.frame_bytes.get_mut(kind) {
+            Some(bytes) => *bytes += frame.len() as u64,
+            None => drop(tally.frame_bytes.insert(kind.to_owned(), frame.len() as u64)),
         });
     }
 

@@ -26,6 +26,7 @@ pub(super) enum Phase {
     SendMessage,
     Resolve,
     Search,
+    RenewSession,
     StartChat,
     OpenWallboard,
     OpenAll,
@@ -105,7 +106,6 @@ impl Watch {
 pub(super) enum Action {
     Http(Request),
     Watch(Watch),
-    Unwatch,
     WatchInbox,
     Follow,
     Read,
@@ -135,7 +135,6 @@ impl Action {
             // Staff have signed tokens, which cannot be renewed. This request is about as large and as costly.
             ("POST", "/v1/session/token") => Self::Http(Request::new(Method::GET, "/v1/session", &[])),
             ("POST", "/v1/widgets/{tenant}/shop") => Self::Http(Request::new(Method::POST, name, &query)),
-            ("frame", "unwatch") => Self::Unwatch,
             ("frame", "watch_inbox") => Self::WatchInbox,
             ("frame", "follow") => Self::Follow,
             ("frame", "read") => Self::Read,
@@ -164,7 +163,7 @@ impl Action {
         match self {
             Self::Http(request) if has(request, &["{agent}"]) => Needs::Agent,
             Self::Http(request) if has(request, &["{conversation}", "{customer}", "{number}"]) => Needs::Conversation,
-            Self::Http(_) | Self::Watch(_) | Self::Unwatch | Self::WatchInbox => Needs::Nothing,
+            Self::Http(_) | Self::Watch(_) | Self::WatchInbox => Needs::Nothing,
             Self::Follow | Self::Read | Self::Typing | Self::Viewing => Needs::Conversation,
         }
     }
@@ -273,7 +272,8 @@ mod tests {
             (Role::Agent, InboxChangedSettings),
             (Role::Supervisor, EverySecond),
         ];
-        for (has_watches, mut expected) in [(true, always.clone()), (false, [&always[..], &polling[..]].concat())] {
+        for (has_watches, own) in [(true, &[(Role::Agent, RenewSession)][..]), (false, &polling[..])] {
+            let mut expected = [&always[..], own].concat();
             let requests = Requests::load(has_watches).unwrap();
             expected.sort();
             assert_eq!(Vec::from_iter(requests.0.keys().copied()), expected);

@@ -201,7 +201,12 @@ impl Socket {
                 () = self.wake.notified() => continue,
             };
             let Some(text) = text_of(message)? else { continue };
-            match &*type_of(&text) {
+            let kind = type_of(&text);
+            // Only the listener knows an update's topic.
+            if kind != "watch_update" {
+                self.host.network.recorder.received(self.host.role, &kind, &text);
+            }
+            match &*kind {
                 "ping" => self.outgoing.borrow_mut().push_back(Message::text(PONG)),
                 "ack" | "error" => self.answer(&text),
                 kind => listener.receive(kind, &text),

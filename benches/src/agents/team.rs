@@ -39,10 +39,13 @@ const REACTION: Duration = Duration::from_secs(2);
 /// How long a customer stays on the page after the chat.
 const LINGER: Duration = Duration::from_secs(5);
 const TYPING_PER_BYTE: Duration = Duration::from_millis(125);
-/// The application's intervals for repeating `typing` and `viewing`, and for renewing its session.
+/// The application's intervals for repeating `typing`, for replacing its token, and for loading the user again.
 const TYPING_REPEAT: Duration = Duration::from_secs(3);
-const VIEWING_REPEAT: Duration = Duration::from_secs(10);
-const SESSION_RENEWAL: Duration = Duration::from_secs(60);
+const TOKEN_RENEWAL: Duration = Duration::from_secs(300);
+const USER_RELOAD: Duration = Duration::from_secs(900);
+/// The intervals in which 1.0 repeats `viewing` although nobody else is there, and renews both the token and the user.
+const VIEWING_REPEAT_1_0: Duration = Duration::from_secs(10);
+const SESSION_RENEWAL_1_0: Duration = Duration::from_secs(60);
 /// The mean times between an agent's searches, between their breaks, and between openings of a person's list.
 const SEARCH_GAP: Duration = Duration::from_secs(600);
 const BREAK_GAP: Duration = Duration::from_secs(1_800);
@@ -267,6 +270,8 @@ impl Team {
         let mut visit = self.new_visit()?;
         ensure!(self.start(&visit).await, "a chat could not be started");
         let (agent, epoch) = self.assignee(&visit.chat, Duration::ZERO).await;
+        // The agent has had the chat on screen.
+        agent.person.act(&Action::Follow, (&visit.chat).into(), Instant::now());
         visit.turn = visit.rng.random_range(1..=MESSAGES);
         for turn in 1..visit.turn {
             let is_sent = match is_customer_turn(turn as u64) {
@@ -284,7 +289,7 @@ impl Team {
         person.perform(screen, Subject::default(), Instant::now());
         person.loaded().await;
         if let Some(chat) = person.assigned().first() {
-            switch_to(person, chat, Instant::now());
+            person.switch_to(chat, Instant::now());
             person.loaded().await;
         }
     }
@@ -339,12 +344,29 @@ impl Team {
         });
     }
 
+    /// Starts renewing a member's session.
+    fn keep_session(self: &Rc<Self>, person: &Rc<Person>, start: Instant) {
+        if !self.assignment.has_watches {
+            return self.repeat((start, SESSION_RENEWAL_1_0, true), person, |person, _, due| {
+                // The second request stands for `POST /v1/session/token`.
+                (0..2).for_each(|_| person.act(&SESSION, Subject::default(), due));
+            });
+        }
+        // Only an agent's renewal is recorded, and a supervisor's is the same.
+        let renewal = self.workspace.requests.of(Role::Agent, Phase::RenewSession);
+        self.repeat((start, TOKEN_RENEWAL, true), person, move |person, _, due| {
+            for action in renewal {
+                person.act(action, Subject::default(), due);
+            }
+        });
+        self.repeat((start, USER_RELOAD, true), person, |person, _, due| {
+            person.act(&SESSION, Subject::default(), due);
+        });
+    }
+
     /// Starts what a member and their page do apart from chatting.
     fn use_page(self: &Rc<Self>, person: &Rc<Person>, screen: Phase, start: Instant) {
-        self.repeat((start, SESSION_RENEWAL, true), person, |person, _, due| {
-            // The second request stands for `POST /v1/session/token`.
-            (0..2).for_each(|_| person.act(&SESSION, Subject::default(), due));
-        });
+        self.keep_session(person, start);
         self.repeat((start, LIST_GAP, false), person, move |person, _, due| {
             // If the page both fetches and watches its list, the watch comes last.
             if let Some(list) = person
@@ -365,12 +387,14 @@ impl Team {
                 }
             });
         }
-        if screen == Phase::OpenInbox {
-            self.repeat((start, VIEWING_REPEAT, true), person, |person, _, due| {
+        if screen == Phase::OpenInbox && !self.assignment.has_watches {
+            self.repeat((start, VIEWING_REPEAT_1_0, true), person, |person, _, due| {
                 if let Some(chat) = person.selected() {
                     person.act(&Action::Viewing, (&chat).into(), due);
                 }
             });
+        }
+        if screen == Phase::OpenInbox {
             let conversations = self.assignment.history.max(1);
             self.repeat((start, SEARCH_GAP, false), person, move |person, rng, due| {
                 let (selected, text) = (person.selected(), search_term(rng, conversations));
@@ -440,10 +464,9 @@ impl Team {
                 true => (&visit.customer, None),
                 false => (&agent.person, Some(epoch)),
             };
-            switch_to(author, chat, typing_at);
+            author.switch_to(chat, typing_at);
             while let Some(conversation) = chat.id.get().filter(|_| typing_at < due) {
-                let typing = true;
-                author.socket.send(ClientFrame::Typing { conversation, typing });
+                author.set_typing(conversation, true);
                 typing_at += TYPING_REPEAT;
                 self.recorder().until(typing_at.min(due)).await;
             }
@@ -545,12 +568,6 @@ impl Team {
         drop(on_break);
         Self::open_page(&agent.person, Phase::OpenInbox).await;
         self.recorder().finish(timer);
-    }
-}
-
-fn switch_to(person: &Rc<Person>, chat: &Rc<Chat>, intended: Instant) {
-    if person.select(chat) {
-        person.perform(Phase::SwitchChat, chat.into(), intended);
     }
 }
 

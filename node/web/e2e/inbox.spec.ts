@@ -1,5 +1,6 @@
 import type { Page } from "@playwright/test";
 import { checkScreen, DESKTOP, expect, PHONE, seedInbox, test, waitFor } from "./support";
+import { agentInbox } from "./support/inbox";
 import { interceptWatches } from "./support/network";
 
 const list = (page: Page) => page.getByRole("list", { name: "Conversations" });
@@ -218,6 +219,36 @@ test("a late update does not bring back a conversation that the user has resolve
   await expect(page.getByRole("menuitemradio", { name: "Tea", exact: true })).toBeVisible();
   await page.keyboard.press("Escape");
   expect(await rows(page).count()).toBe(1);
+});
+
+test("a late update does not bring back the user's own chat, whose watch continues", async ({
+  workspace,
+  mia,
+  open,
+  page,
+}) => {
+  const chat = await workspace.chat("Ann Lee", "Do you ship to Norway?");
+  await mia.accept(chat.id);
+  const watches = await interceptWatches(page);
+  await open(mia, `/inbox/mine/${chat.number}`, { page });
+  const ui = agentInbox(page);
+  await expect(ui.log).toContainText("Norway");
+  const listsChat = (frame: string) => frame.includes('"reset"') && frame.includes(chat.id);
+  const late = await waitFor("the list's first update", () => watches.updates.findLast(listsChat));
+
+  await ui.button("End chat").click();
+  await ui.submit("End chat");
+  const removesChat = (frame: string) => JSON.parse(frame).remove?.includes(chat.id);
+  const removal = await waitFor("the removal of the row", () => watches.updates.find(removesChat));
+  expect(JSON.parse(removal).watch).toBe(JSON.parse(late).watch);
+  await expect(ui.dialog).toHaveCount(0);
+  watches.send(late);
+  // Frames are handled in order, and a change of settings does not update the list.
+  await workspace.admin.put("/resources/agent_status/Tea", {});
+  await page.getByRole("button", { name: /^Your status/ }).click();
+  await expect(page.getByRole("menuitemradio", { name: "Tea", exact: true })).toBeVisible();
+  await page.keyboard.press("Escape");
+  expect(await rows(page).count()).toBe(0);
 });
 
 test("the inbox stays current on a node that refuses watches", async ({ workspace, mia, open, page }) => {

@@ -54,7 +54,7 @@ test("an idle agent sends nothing when a stranger writes or a colleague signs in
   await expect(rows).toHaveText([/Norway/]);
   await expect.poll(() => traffic.actions.filter((action) => action.startsWith("frame watch"))).toHaveLength(3);
   await traffic.take();
-  await traffic.passMinute();
+  await traffic.passMinutes(1);
 
   const stranger = await workspace.chat("Ben Ito", "Hello?");
   await stranger.send("Is anyone there?");
@@ -72,7 +72,7 @@ test("an idle agent sends nothing when a stranger writes or a colleague signs in
 
 test("an agent sends what the benchmark replays", async ({ workspace, mia, open, newPage }) => {
   const page = await newPage();
-  const { phase, take, passMinute, finish } = await recordPhases(page, "agent");
+  const { phase, take, passMinutes, finish } = await recordPhases(page, "agent");
   const ui = agentInbox(page);
   await phase("open_inbox", async () => {
     await open(mia, "/inbox/mine", { page, account: true });
@@ -87,14 +87,14 @@ test("an agent sends what the benchmark replays", async ({ workspace, mia, open,
   await expect(ui.panel.getByText("No other conversations")).toBeVisible();
   await take();
 
-  await passMinute();
+  await passMinutes(1);
   await phase("accept_offer", async () => {
     await workspace.chat("Ben Ito", "Which matcha is best for lattes?");
     await expect(ui.offers).toContainText("matcha");
     await ui.accept();
     await expect(ui.log).toContainText("matcha");
   });
-  await passMinute();
+  await passMinutes(1);
   await phase("switch_chat", async () => {
     await ui.select("Ann Lee");
     // A row that moves under the pointer is preloaded.
@@ -119,6 +119,15 @@ test("an agent sends what the benchmark replays", async ({ workspace, mia, open,
     await page.getByRole("searchbox", { name: "Search", exact: true }).fill("Iceland");
     await page.keyboard.press("Enter");
     await expect(page.getByRole("region", { name: "Conversations" })).toContainText("Ann Lee");
+    // The benchmark's agents return to their chats, whose list has been watched all along.
+    await page.getByRole("link", { name: "Inbox", exact: true }).click();
+    await page.mouse.move(0, 0);
+    await expect(ui.rows).toHaveText([/Ben Ito/]);
+  });
+  await phase("renew_session", async () => {
+    const renewed = page.waitForResponse("**/v1/session/token");
+    await passMinutes(3);
+    await renewed;
   });
   finish();
 });

@@ -181,6 +181,55 @@ test("evicts old transcripts, but not those that are assigned or in use", async 
   expect(socket.sent("unfollow")).toHaveLength(280);
 });
 
+describe("an assigned conversation", () => {
+  async function openAssigned() {
+    const [{ transcripts }, socket] = await connect();
+    socket.push({ type: "assigned", agent_seq: 1, conversation: "c" });
+    const release = transcripts.follow("c");
+    socket.push({ type: "ack", id: socket.sent("follow")[0]?.id });
+    await pass(0);
+    return { transcripts, socket, release };
+  }
+
+  test("is followed once per link, however often it is opened", async () => {
+    const { transcripts, socket, release } = await openAssigned();
+    release();
+    transcripts.follow("c")();
+    expect(socket.sent("follow")).toHaveLength(1);
+    const second = await failOver();
+    expect(transcripts.get("c").isFollowed).toBe(false);
+    transcripts.follow("c");
+    expect(second.sent("follow")).toHaveLength(1);
+  });
+
+  test.each([
+    [{ type: "unassigned", reason: "closed" }, 1],
+    [{ type: "wrap_up_ended" }, 1],
+    [{ type: "unassigned", reason: "transferred" }, 2],
+    [{ type: "left_as", why: "removed" }, 2],
+  ])("has been followed after %j %i times", async (frame, count) => {
+    const { socket } = await openAssigned();
+    socket.push({ ...frame, agent_seq: 2, conversation: "c" });
+    expect(socket.sent("follow")).toHaveLength(count);
+  });
+
+  test("is followed again when it is opened after its close", async () => {
+    const { transcripts, socket, release } = await openAssigned();
+    socket.push({ type: "unassigned", agent_seq: 2, conversation: "c", reason: "closed" });
+    release();
+    transcripts.follow("c");
+    expect(socket.sent("follow")).toHaveLength(2);
+  });
+
+  test("is followed again when access returns", async () => {
+    const { transcripts, socket } = await openAssigned();
+    socket.push({ type: "following_ended", conversation: "c" });
+    expect(transcripts.get("c").isFollowed).toBe(false);
+    socket.push({ type: "conversation", conversation: "c" });
+    expect(socket.sent("follow")).toHaveLength(2);
+  });
+});
+
 test("emits each notification once, and snapshots whole", async () => {
   const [connection, socket] = await connect();
   const seen: unknown[] = [];
@@ -384,6 +433,21 @@ describe("a watch", () => {
     update(1, { set: { b: 3 } });
     update(1, { reset: true });
     expect(results).toEqual([{ a: 1, b: 2 }, { b: 3 }, {}]);
+  });
+
+  test("merges patches into copies of its items", async () => {
+    const { results } = (await startWatching()).watch("conversations");
+    welcome();
+    const row = { tags: ["a", "b"], team: "x", preview: { text: "hi", at_ms: 1 }, sla: 0, fields: {} };
+    update(1, { reset: true, set: { row, other: {}, count: 1 } });
+    const fields = JSON.parse('{"__proto__":{"a":1}}');
+    const change = { tags: ["c"], team: null, preview: { at_ms: 2 }, sla: { due: 3, met: null }, fields };
+    update(1, { patch: { row: change, count: 2 } });
+    const [before, after] = results as Record<string, unknown>[];
+    expect(before).toEqual({ row, other: {}, count: 1 });
+    const merged = { tags: ["c"], preview: { text: "hi", at_ms: 2 }, sla: { due: 3 }, fields };
+    expect(JSON.stringify(after)).toBe(JSON.stringify({ row: merged, other: {}, count: 2 }));
+    expect(after?.other).toBe(before?.other);
   });
 
   test("is shared by equal subscribers, and ends with the last one", async () => {

@@ -73,6 +73,7 @@ export class Connection {
     this.statusChanged = this.#socket.statusChanged;
     this.statusChanged.subscribe((status, error) => {
       this.outbox.setOnline(status === "connected");
+      if (status !== "connected") this.transcripts.interrupt();
       if (status === "closed") this.#closed(error ?? new ApiError({ code: "connection_closed" }));
     });
   }

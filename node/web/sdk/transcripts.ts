@@ -10,6 +10,8 @@ export interface Transcript {
   entries: TranscriptEntry[];
   /** Whether the server has sent the first page of entries. */
   isLoaded: boolean;
+  /** Whether the server has accepted a `follow` frame on the current link, and still sends updates. */
+  isFollowed: boolean;
   /** Why no more updates arrive. */
   error?: ApiError;
 }
@@ -20,7 +22,7 @@ interface Subscription {
   isRequesting: boolean;
 }
 
-const EMPTY: Transcript = { entries: [], isLoaded: false };
+const EMPTY: Transcript = { entries: [], isLoaded: false, isFollowed: false };
 const cursorOf = ({ entries }: Transcript) => entries.at(-1)?.seq ?? 0;
 
 /** Removes what a person wrote from an action. A redaction does not say which parts of it remain. */
@@ -79,10 +81,17 @@ export class Transcripts {
     for (const conversation of [...this.#subscriptions.keys()]) this.#update(conversation, EMPTY);
   }
 
+  /** Records that the link has ended, and all subscriptions with it. */
+  interrupt(): void {
+    for (const conversation of [...this.#subscriptions.keys()]) this.#update(conversation, { isFollowed: false });
+  }
+
   /** Keeps a conversation up to date until the returned function is called. */
   follow(conversation: string): () => void {
     const subscription = this.#open(conversation);
-    if (subscription.users++ === 0) void this.resync(conversation);
+    // Any other conversation is followed again, because the audit log records who opens it.
+    const isCurrent = subscription.transcript.isFollowed && this.#assigned.has(conversation);
+    if (subscription.users++ === 0 && !isCurrent) void this.resync(conversation);
     return () => {
       subscription.users--;
       this.#subscriptions.delete(conversation);
@@ -106,8 +115,8 @@ export class Transcripts {
       // The cluster was restored from a backup.
       this.#update(conversation, EMPTY);
       await this.resync(conversation);
-    } else if (error) {
-      this.#update(conversation, { error });
+    } else {
+      this.#update(conversation, error ? { error, isFollowed: false } : { isFollowed: true });
     }
   }
 
@@ -120,12 +129,15 @@ export class Transcripts {
         for (const [conversation, { users }] of this.#subscriptions) if (users) void this.resync(conversation);
         break;
       case "conversation": {
-        const { isLoaded, error } = this.#open(frame.conversation).transcript;
+        const { transcript, users } = this.#open(frame.conversation);
+        const { isLoaded, isFollowed, error } = transcript;
         if (!isLoaded || error) this.#update(frame.conversation, { isLoaded: true, error: undefined });
+        // An assignment has restored access, but its subscription ends with it.
+        if (error && users && !isFollowed) void this.resync(frame.conversation);
         break;
       }
       case "following_ended":
-        this.#update(frame.conversation, { error: new ApiError({ code: "unknown_conversation" }) });
+        this.#update(frame.conversation, { error: new ApiError({ code: "unknown_conversation" }), isFollowed: false });
         break;
       case "snapshot": {
         const held = frame.conversations.filter(({ phase }) => ["assigned", "paused", "wrap_up"].includes(phase));
@@ -140,13 +152,17 @@ export class Transcripts {
       case "unassigned":
       case "left_as":
       case "wrap_up_ended":
-      case "invitation_ended":
+      case "invitation_ended": {
         if (frame.type === "left_as" && frame.why === "became the assignee") break;
         if (frame.type === "invitation_ended" && frame.outcome === "accepted") break;
         this.#assigned.delete(frame.conversation);
+        const isClosed = frame.type === "wrap_up_ended" || (frame.type === "unassigned" && frame.reason === "closed");
+        if (isClosed && this.get(frame.conversation).isFollowed) break;
         // The server may have ended the subscription without a `following_ended` frame.
+        this.#update(frame.conversation, { isFollowed: false });
         if (this.#subscriptions.get(frame.conversation)?.users) void this.resync(frame.conversation);
         break;
+      }
     }
     return true;
   }

@@ -74,44 +74,74 @@ fn a_watch_has_loaded_after_the_last_frame_of_its_reset() {
     });
 }
 
+/// Assigns a new chat to the agent.
+fn assign(agent: &Person) -> Rc<Chat> {
+    let chat = Rc::new(Chat::new(1, 1));
+    agent.queue.add(&chat);
+    agent.on_routed(&chat.customer, CONVERSATION, Epoch(1), Some(10));
+    chat
+}
+
 #[test]
 fn a_message_reaches_the_list_when_its_preview_does() {
+    for field in ["set", "patch"] {
+        with_agent(|agent| {
+            load(&agent);
+            let chat = assign(&agent);
+            chat.sent(0);
+            chat.time(agent.recorder(), 0, Instant::now(), agent.watches_list());
+            let entry = TranscriptEntry {
+                conversation: CONVERSATION,
+                seq: 1,
+                prev: 0,
+                at_ms: 50,
+                content: EntryContent::Message {
+                    author: Party::Customer,
+                    body: Text::plain(&chat.texts[0]),
+                },
+            };
+            agent.receive("entry", &ServerFrame::Entry(entry).to_text());
+            for preview in [
+                json!(null),
+                json!({"text": "Hi"}),
+                json!({"at_ms": 49}),
+                json!({"at_ms": 50}),
+            ] {
+                assert!(!agent.recorder().is_idle());
+                let items =
+                    json!({"page": {"conversations": [CONVERSATION]}, CONVERSATION.to_string(): {"preview": preview}});
+                update(&agent, watches(&agent)["conversations"], json!({ field: items }));
+            }
+            assert!(agent.recorder().is_idle());
+            assert_eq!(agent.recorder().close().windows[0].1.failures, 0);
+        });
+    }
+}
+
+#[test]
+fn the_bytes_of_updates_are_counted_by_topic() {
     with_agent(|agent| {
-        load(&agent);
-        let chat = Rc::new(Chat::new(1, 1));
-        agent.queue.add(&chat);
-        agent.on_routed(&chat.customer, CONVERSATION, Epoch(1), Some(10));
-        chat.sent(0);
-        chat.time(agent.recorder(), 0, Instant::now(), agent.watches_list());
-        let entry = TranscriptEntry {
-            conversation: CONVERSATION,
-            seq: 1,
-            prev: 0,
-            at_ms: 50,
-            content: EntryContent::Message {
-                author: Party::Customer,
-                body: Text::plain(&chat.texts[0]),
-            },
-        };
-        agent.receive("entry", &ServerFrame::Entry(entry).to_text());
-        for at_ms in [49, 50] {
-            assert!(!agent.recorder().is_idle());
-            let row = json!({"preview": {"text": "Hi", "from": "customer", "at_ms": at_ms}});
-            let set = json!({"page": {"conversations": [CONVERSATION]}, CONVERSATION.to_string(): row});
-            update(&agent, watches(&agent)["conversations"], json!({ "set": set }));
-        }
-        assert!(agent.recorder().is_idle());
+        let frame = json!({"watch": watches(&agent)["views"], "set": {"mine": 2}}).to_string();
+        (0..2).for_each(|_| agent.receive("watch_update", &frame));
+        let expected = [("watch_update views".to_owned(), 2 * frame.len() as u64)];
+        assert_eq!(agent.recorder().close().windows[0].1.frame_bytes, expected.into());
     });
 }
 
 #[test]
-fn no_phase_leaves_an_agent_with_fewer_watches() {
+fn a_switch_fetches_only_what_a_reload_has_discarded() {
     with_agent(|agent| {
-        let topics = || Vec::from_iter(watches(&agent).into_keys());
-        let opened = topics();
-        for phase in [Phase::AcceptOffer, Phase::SwitchChat, Phase::Resolve, Phase::Search] {
-            agent.perform(phase, Subject::default(), Instant::now());
-            assert_eq!(topics(), opened, "{phase:?}");
-        }
+        let chat = assign(&agent);
+        let switch = || {
+            let before = agent.requests_in_flight.get();
+            agent.page.borrow_mut().selected = None;
+            agent.switch_to(&chat, Instant::now());
+            agent.requests_in_flight.get() - before
+        };
+        assert_eq!(switch(), 0);
+        agent.reload();
+        agent.set_screen(Phase::OpenInbox);
+        assert!(switch() > 0);
+        assert_eq!(switch(), 0);
     });
 }

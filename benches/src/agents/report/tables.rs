@@ -153,16 +153,23 @@ fn traffic(columns: &[Column<'_>]) -> Table {
     let mut rows = Builder::new("Traffic", columns);
     let bytes = |m: &Measurement, role| m.tally.bytes.get(&role).copied().unwrap_or_default();
     let total = |traffic: Traffic| (traffic.socket.total() + traffic.http.total()) as f64;
-    let parts: [(&str, TrafficPart); 4] = [
-        ("Agent receives by WebSocket, B/s", |traffic| traffic.socket.received),
+    let per_second = |run: &Run, m: &Measurement, count: u64| count as f64 / run.agents as f64 / m.seconds;
+    rows.number("Agent receives by WebSocket, B/s", |run, m| {
+        Some(per_second(run, m, bytes(m, Role::Agent).socket.received))
+    });
+    let kinds = columns.iter().flat_map(|(_, m)| m.tally.frame_bytes.keys());
+    for kind in kinds.collect::<BTreeSet<_>>() {
+        rows.number(&format!("… {kind}"), |run, m| {
+            Some(per_second(run, m, *m.tally.frame_bytes.get(kind)?))
+        });
+    }
+    let parts: [(&str, TrafficPart); 3] = [
         ("Agent sends by WebSocket, B/s", |traffic| traffic.socket.sent),
         ("Agent receives by HTTP, B/s", |traffic| traffic.http.received),
         ("Agent sends by HTTP, B/s", |traffic| traffic.http.sent),
     ];
     for (name, part) in parts {
-        rows.number(name, |run, m| {
-            Some(part(bytes(m, Role::Agent)) as f64 / run.agents as f64 / m.seconds)
-        });
+        rows.number(name, |run, m| Some(per_second(run, m, part(bytes(m, Role::Agent)))));
     }
     rows.number("Customers, B/s per agent", |run, m| {
         Some(total(bytes(m, Role::Customer)) / run.agents as f64 / m.seconds)
@@ -170,7 +177,7 @@ fn traffic(columns: &[Column<'_>]) -> Table {
     rows.number("Supervisors, B/s per supervisor", |run, m| {
         Some(total(bytes(m, Role::Supervisor)) / run.supervisors as f64 / m.seconds)
     });
-    let per_minute = |run: &Run, m: &Measurement, count: u64| count as f64 * 60.0 / run.agents as f64 / m.seconds;
+    let per_minute = |run: &Run, m: &Measurement, count: u64| 60.0 * per_second(run, m, count);
     for (role, name) in [
         (Role::Supervisor, "supervisors"),
         (Role::Customer, "customers"),

@@ -4,11 +4,17 @@ import { t } from "@/i18n";
 import { Button } from "@/ui";
 import { contactDetail, contactName } from "./display";
 import styles from "./Profile.module.css";
-import { type Contact, useDuplicates } from "./queries";
+import { type BESIDE_CONVERSATION, type Contact, useDuplicates } from "./queries";
+
+interface DuplicatesProps {
+  contact: Contact;
+  caching?: typeof BESIDE_CONVERSATION;
+  onMerge: (other: Contact) => void;
+}
 
 /** The other contacts with the same address. Renders nothing if there are none. */
-export function Duplicates({ contact, onMerge }: { contact: Contact; onMerge: (other: Contact) => void }) {
-  const duplicates = useDuplicates(contact);
+export function Duplicates({ contact, caching, onMerge }: DuplicatesProps) {
+  const duplicates = useDuplicates(contact, caching);
   const canMerge = useCan("contacts:merge");
   if (duplicates.length === 0) return null;
   const title = t("contacts.duplicates", { count: duplicates.length });

@@ -1,4 +1,4 @@
-import type { Schemas } from "@kaiwa/sdk";
+import type { Conversation, Schemas } from "@kaiwa/sdk";
 import { keepPreviousData, skipToken, useInfiniteQuery, useQuery } from "@tanstack/react-query";
 import { useEffect, useState } from "react";
 import { api, keys, queryClient, refresh, refreshLists, unwrap } from "@/data";
@@ -14,6 +14,20 @@ export const paging = {
   initialPageParam: undefined as string | undefined,
   // The server does not announce changes to contacts, so a list is fetched whenever it is shown.
   staleTime: 0,
+};
+
+const SHOWN_AGAIN_MS = 15 * 60_000;
+const REFOCUSED_MS = 5 * 60_000;
+
+/**
+ * The options of a query about the contact of an open conversation. An agent switches between their chats all the time, so
+ * that repeats it only after longer than most chats last. A return to the tab repeats it sooner.
+ */
+export const BESIDE_CONVERSATION = {
+  staleTime: SHOWN_AGAIN_MS,
+  gcTime: SHOWN_AGAIN_MS,
+  refetchOnWindowFocus: ({ state }: { state: { dataUpdatedAt: number } }) =>
+    Date.now() - state.dataUpdatedAt > REFOCUSED_MS && ("always" as const),
 };
 
 /** Returns the parameters of a route under `/v1/contacts/{customer}`. */
@@ -34,11 +48,25 @@ function useSearchText(text: string) {
   return prefixQuery(settled);
 }
 
+const fetchContact = (customer: string) => unwrap(api.GET("/v1/contacts/{customer}", ofContact(customer)));
+
 export function useContact(customer: string | undefined) {
   return useQuery({
     queryKey: [ROOT, "record", "contact", customer],
-    queryFn: customer ? () => unwrap(api.GET("/v1/contacts/{customer}", ofContact(customer))) : skipToken,
+    queryFn: customer ? () => fetchContact(customer) : skipToken,
     refetchOnWindowFocus: false,
+  });
+}
+
+/** Returns a conversation's contact, and fetches it again when the conversation suggests that it has changed. */
+export function useContactOf({ conversation, customer, contact_name, channel, attributes }: Conversation) {
+  const addresses = Object.entries(attributes ?? {}).filter(([name]) => /(^|\.)(email|phone)$/.test(name));
+  const source = { conversation, contact_name, channel, addresses: Object.fromEntries(addresses) };
+  return useQuery({
+    queryKey: [ROOT, "record", "contact", customer, source],
+    queryFn: () => fetchContact(customer),
+    placeholderData: keepPreviousData,
+    ...BESIDE_CONVERSATION,
   });
 }
 
@@ -89,7 +117,7 @@ export function useCompanies({ text = "", limit = 40, enabled }: ListOptions) {
 }
 
 /** Returns the other contacts that have, or claim to have, one of this contact's addresses. */
-export function useDuplicates(contact: Contact): Contact[] {
+export function useDuplicates(contact: Contact, caching?: typeof BESIDE_CONVERSATION): Contact[] {
   const addressesOf = ({ addresses, provided }: Contact) =>
     [...addresses.map(({ address }) => address), provided.email?.value, provided.phone?.value].flatMap(
       (value) => value?.toLowerCase() ?? [],
@@ -103,6 +131,7 @@ export function useDuplicates(contact: Contact): Contact[] {
       const found = (await Promise.all(own.map(search))).flatMap((page) => page.customers);
       return [...new Map(found.map((other) => [other.customer, other])).values()];
     },
+    ...caching,
   });
   const ids = [contact.customer, ...contact.merged_ids];
   return data.filter(

@@ -39,7 +39,7 @@ export function statusSnapshot({ status, snoozed_until_ms, spam }: Conversation)
 export async function applyUpdate(shown: Conversation, update: ConversationUpdate) {
   const id = shown.conversation;
   const change = async () => ({ before: getConversation(id) ?? shown, after: await updateConversation(id, update) });
-  if (setsAside(update)) return setAside(shown, change);
+  if (setsAside(update)) return setAside(shown, change, ({ after }) => after.last_seq);
   // Taking a conversation back is a way to retry a failed reply.
   if (affectsReplies(update) && update.assignee !== getSession().agent) await waitForSends(shown);
   return change();

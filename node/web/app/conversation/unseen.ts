@@ -9,6 +9,9 @@ import { getDrafts, hasContent } from "./drafts/drafts";
 import { waitForSends } from "./drafts/pending";
 import { isInbound, isOriginalEmail } from "./transcript/rows";
 
+/** How long a followed transcript may take to show the user's own change, before the REST API is asked. */
+const CATCH_UP_MS = 2000;
+
 /** For each open transcript, the sequence number after which incoming messages are new to the user. */
 export const seenUntil = new Map<string, number>();
 
@@ -26,17 +29,45 @@ function hasReceived(id: string, seen: number): boolean {
   return entries.some((entry) => entry.seq > seen && isIncoming(entry));
 }
 
+/** Resolves to whether a conversation's transcript has the entries up to `seq`, or receives them soon. */
+function catchesUp(id: string, seq: number): Promise<boolean> {
+  const { transcripts } = getConnection();
+  return new Promise((resolve) => {
+    const unsubscribe = transcripts.changed.subscribe(check);
+    const timer = setTimeout(finish, CATCH_UP_MS, false);
+    function finish(isComplete: boolean) {
+      unsubscribe();
+      clearTimeout(timer);
+      resolve(isComplete);
+    }
+    function check() {
+      const { entries, isFollowed } = transcripts.get(id);
+      const isComplete = (entries.at(-1)?.seq ?? 0) >= seq;
+      if (isComplete || !isFollowed) finish(isComplete);
+    }
+    check();
+  });
+}
+
 async function hasStored(conversation: string, after: number): Promise<boolean> {
   const params = { path: { conversation }, query: { after } };
   const { entries, next_after } = await unwrap(api.GET("/v1/conversations/{conversation}/entries", { params }));
   return entries.map(checkEntry).some(isIncoming) || (next_after != null && hasStored(conversation, next_after));
 }
 
-/** Reopens a conversation that was just set aside, and says so, if it has a message after `seen`. Never rejects. */
-export async function reopenIfUnseen({ conversation, number, assignee }: Conversation, seen: number): Promise<void> {
+/**
+ * Reopens a conversation that was just set aside, and says so, if it has a message after `seen`. `lastSeq` is its last
+ * entry after that change, if it is known. Never rejects.
+ */
+export async function reopenIfUnseen(
+  { conversation, number, assignee }: Conversation,
+  seen: number,
+  lastSeq?: number,
+): Promise<void> {
   let isFound = false;
   try {
-    isFound = hasReceived(conversation, seen) || (await hasStored(conversation, seen));
+    const isComplete = lastSeq !== undefined && (await catchesUp(conversation, lastSeq));
+    isFound = hasReceived(conversation, seen) || (!isComplete && (await hasStored(conversation, seen)));
     if (!isFound) return;
     await updateConversation(conversation, { status: "open", ...(assignee && { assignee, if_unassigned: true }) });
     toast.error(t("conversation.unseen.reopened", { number }));
@@ -49,16 +80,21 @@ export async function reopenIfUnseen({ conversation, number, assignee }: Convers
 
 /**
  * Runs a change that resolves, snoozes or marks as pending, after the user's own messages. Throws `unsent_message` or
- * `unseen_message` instead of running it, and reverts it later if it has crossed a customer's message.
+ * `unseen_message` instead of running it, and reverts it later if it has crossed a customer's message. `lastSeqOf`
+ * returns the conversation's last entry after the change, which usually saves a request.
  */
-export async function setAside<T>(shown: Conversation, change: () => Promise<T>): Promise<T> {
+export async function setAside<T>(
+  shown: Conversation,
+  change: () => Promise<T>,
+  lastSeqOf?: (result: T) => number,
+): Promise<T> {
   const id = shown.conversation;
   const seen = seenUntil.get(id) ?? shown.last_seq;
   await waitForSends(shown);
   if (hasReceived(id, seen)) throw new ApiError({ code: "unseen_message", detail: `#${shown.number}` });
   const before = getConversation(id) ?? shown;
   const result = await change();
-  void reopenIfUnseen(before, seen);
+  void reopenIfUnseen(before, seen, lastSeqOf?.(result));
   // A reload during an upload turns a reply back into a draft, which the user may take for sent.
   if (hasContent(getDrafts(id).reply)) toast.error(t("conversation.draftNotSent", { number: shown.number }));
   return result;

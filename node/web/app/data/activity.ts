@@ -1,10 +1,13 @@
 // Typing indicators and collision detection. Both expire, because the frame that ends them can be lost.
+//
+// A user who is alone in a conversation announces only that they open it or start writing. A colleague who opens it later
+// does the same, and gets an answer. Every change and a periodic repetition are sent only while there are such colleagues.
 
 import type { FrameOf, Party } from "@kaiwa/sdk";
 import { useEffect } from "react";
 import { createStore, type ExtractState, useStore } from "zustand";
 import { useShallow } from "zustand/react/shallow";
-import { getConnection, onFrame, useConnectionState } from "./connection";
+import { getConnection, onFrame } from "./connection";
 import { partyKey } from "./conversations";
 import { useTranscripts } from "./transcripts";
 import { getSession } from "./user";
@@ -38,6 +41,8 @@ function expiringStore<Value>(ttlMs: number) {
 
 const typists = expiringStore<Party>(TYPING_TTL_MS);
 const viewers = expiringStore<Viewer>(VIEWING_TTL_MS);
+/** The conversations in which a colleague may still remember the user's last announcement. */
+const announced = expiringStore<true>(VIEWING_TTL_MS);
 const ownActivity = new Map<string, ViewerActivity>();
 let ownTyping: { conversation: string; sentAt: number } | undefined;
 
@@ -48,6 +53,9 @@ export function useTyping(conversation: string): Party[] {
 
 /** Shows or hides the user's typing indicator, which the customer sees. It is cheap to call on every keystroke. */
 export function setTyping(conversation: string, typing: boolean): void {
+  const { isLoaded, error } = getConnection().transcripts.get(conversation);
+  // The server would refuse the frame.
+  if (!isLoaded || error) return;
   const sentAt = ownTyping?.conversation === conversation ? ownTyping.sentAt : undefined;
   if (sentAt === undefined ? !typing : typing && performance.now() - sentAt < TYPING_REPEAT_MS) return;
   ownTyping = typing ? { conversation, sentAt: performance.now() } : undefined;
@@ -55,28 +63,41 @@ export function setTyping(conversation: string, typing: boolean): void {
 }
 
 function announce(conversation: string): void {
-  getConnection().send({ type: "viewing", conversation, activity: ownActivity.get(conversation) ?? "left" });
+  if (!getConnection().transcripts.get(conversation).isFollowed) return;
+  const activity = ownActivity.get(conversation);
+  announced.set(conversation, "", activity && true);
+  getConnection().send({ type: "viewing", conversation, activity: activity ?? "left" });
 }
+
+const hasViewers = (conversation: string) => viewers.valuesIn(conversation)(viewers.store.getState()).length > 0;
 
 /**
  * Returns the colleagues who have a followed conversation open. With `activity`, they also see the user. Only one
  * component per conversation should pass it.
  */
 export function useViewers(conversation: string, activity?: ViewerActivity): Viewer[] {
-  const isConnected = useConnectionState(({ status }) => status === "connected");
-  const isFollowed = useTranscripts((all) => Boolean(all[conversation]?.isLoaded && !all[conversation].error));
+  const isFollowed = useTranscripts((all) => Boolean(all[conversation]?.isFollowed));
+  const shown = isFollowed ? activity : undefined;
+  const isShown = shown !== undefined;
   useEffect(() => {
-    if (!activity || !isFollowed || !isConnected) return;
-    ownActivity.set(conversation, activity);
-    announce(conversation);
-    const timer = setInterval(() => document.hidden || announce(conversation), VIEWING_REPEAT_MS);
+    if (!shown) return;
+    const isOpening = !ownActivity.has(conversation);
+    ownActivity.set(conversation, shown);
+    // When writing starts, colleagues find each other even if an earlier frame was lost.
+    if (isOpening || shown !== "viewing" || hasViewers(conversation)) announce(conversation);
+  }, [conversation, shown]);
+  useEffect(() => {
+    if (!isShown) return;
+    const announceIfVisible = () => document.hidden || announce(conversation);
+    const timer = setInterval(() => hasViewers(conversation) && announceIfVisible(), VIEWING_REPEAT_MS);
+    document.addEventListener("visibilitychange", announceIfVisible);
     return () => {
       clearInterval(timer);
+      document.removeEventListener("visibilitychange", announceIfVisible);
       ownActivity.delete(conversation);
-      // A change of activity runs the effect again at once, and must not look like leaving.
-      queueMicrotask(() => ownActivity.has(conversation) || announce(conversation));
+      if (hasViewers(conversation)) announce(conversation);
     };
-  }, [conversation, activity, isFollowed, isConnected]);
+  }, [conversation, isShown]);
   return useStore(viewers.store, useShallow(viewers.valuesIn(conversation)));
 }
 
@@ -88,6 +109,9 @@ onFrame((frame) => {
   } else if (frame.type === "viewing" && frame.agent !== getSession().agent) {
     const { conversation, agent, activity } = frame;
     const wasKnown = viewers.set(conversation, agent, activity === "left" ? undefined : { agent, activity });
-    if (!wasKnown && activity !== "left" && ownActivity.has(conversation)) announce(conversation);
+    if (activity === "left") return;
+    // The colleague has not heard from the user yet, or has not heard that they left.
+    const needsAnswer = ownActivity.has(conversation) ? !wasKnown && !document.hidden : announced.set(conversation, "");
+    if (needsAnswer) announce(conversation);
   }
 });

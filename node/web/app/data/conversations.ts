@@ -7,13 +7,20 @@ import {
   type Schemas,
   unwrap,
 } from "@kaiwa/sdk";
-import { type InfiniteData, queryOptions, skipToken, useQuery } from "@tanstack/react-query";
+import {
+  type InfiniteData,
+  partialMatchKey,
+  type Query,
+  queryOptions,
+  skipToken,
+  useQuery,
+} from "@tanstack/react-query";
 import { t } from "@/i18n";
 import { api } from "./client";
 import { getConnection, onFrame } from "./connection";
 import { keys, queryClient, refresh, refreshLists, STALE_MS, whenVisible } from "./queries";
 import { getSession } from "./user";
-import { findWatched } from "./watches";
+import { findWatched, isWatched, rereadWatched } from "./watches";
 
 type Page = Partial<Schemas["ConversationPage"]>;
 
@@ -68,6 +75,12 @@ export function cacheRows(rows: Conversation[]): void {
   }
 }
 
+/** Returns a row with the changes that a response or a frame has reported since. */
+export function withLaterChanges(row: Conversation): Conversation {
+  const cached = getConversation(row.conversation);
+  return cached && (cached.updated_at_ms ?? 0) > (row.updated_at_ms ?? 0) ? withSummary(cached, row) : row;
+}
+
 /** Returns whether frames or a watched list keep a conversation current. Frames lack the fields of `withSummary`. */
 function isPushed(id: string, wasFetched: boolean): boolean {
   if (watchedRow(id)) return true;
@@ -83,7 +96,11 @@ async function latest(id: string, request: Promise<Conversation>): Promise<Conve
   });
   const response = await request.finally(unsubscribe);
   const cached = getConversation(id);
-  const isOvertaken = wasPushed && cached && (cached.updated_at_ms ?? 0) >= (response.updated_at_ms ?? 0);
+  const isOvertaken =
+    wasPushed &&
+    cached &&
+    (cached.updated_at_ms ?? 0) >= (response.updated_at_ms ?? 0) &&
+    cached.last_seq >= response.last_seq;
   return isOvertaken ? withSummary(cached, { ...cached, ...response }) : response;
 }
 
@@ -146,15 +163,29 @@ export function useConversationByNumber(reference: number | string | undefined) 
   return { data: conversation.data, error, isError, isPending, refetch: () => void refetch() };
 }
 
+/**
+ * Shows the user's change to their own conversation in the lists. Watches report such a change within half a second, so
+ * they are not started again.
+ */
+function showOwnChange(id: string): void {
+  const listsIt = ({ state }: Query) => (state.data as Page)?.conversations?.some((row) => row.conversation === id);
+  rereadWatched("conversations");
+  refreshLists((query) =>
+    partialMatchKey(query.queryKey, keys.history) ? Boolean(listsIt(query)) : !isWatched(query),
+  );
+}
+
 /** Changes a conversation atomically, and updates the cache and the lists. Throws an `ApiError`. */
 export async function updateConversation(id: string, update: ConversationUpdate): Promise<Conversation> {
+  const isOwn = getConversation(id)?.assignee === getSession().agent;
   const request = api.PATCH("/v1/conversations/{conversation}", {
     params: { path: { conversation: id } },
     body: update,
   });
   const conversation = await latest(id, unwrap(request));
   cacheConversation(conversation);
-  refreshLists();
+  if (isOwn) showOwnChange(id);
+  else refreshLists();
   return conversation;
 }
 
@@ -219,6 +250,8 @@ onFrame((frame) => {
     if (frame.content.kind === "channel_changed") refresh({ queryKey: keys.conversation(id) });
     else if (!watchedRow(id)) whenVisible(id, () => refresh({ queryKey: keys.conversation(id) }));
   } else if (frame.type === "following_ended" || frame.type === "unassigned" || frame.type === "left_as") {
+    // A close is followed by the new state, or by `following_ended`.
+    if (frame.type === "unassigned" && frame.reason === "closed") return;
     refresh({ queryKey: keys.conversation(frame.conversation) });
   }
 });

@@ -1,6 +1,6 @@
 import { type Conversation, type Schemas, unwrap, type WatchItems } from "@kaiwa/sdk";
 import { api } from "./client";
-import { cacheRows } from "./conversations";
+import { cacheRows, withLaterChanges } from "./conversations";
 
 export type ConversationPage = Schemas["ConversationPage"];
 
@@ -9,10 +9,16 @@ export function fetchPage(params: Record<string, string>): Promise<ConversationP
   return unwrap(api.GET("/v1/conversations", { querySerializer: () => new URLSearchParams(params).toString() }));
 }
 
-function readPage(items: WatchItems): ConversationPage {
+/** A row can be older than the response to the user's change, which it must not undo on screen. */
+function readPage(items: WatchItems, statuses?: string[]): ConversationPage {
   const page = items.get("page") as Omit<ConversationPage, "conversations"> & { conversations: string[] };
-  const conversations = page.conversations.flatMap((id) => (items.get(id) as Conversation | undefined) ?? []);
-  cacheRows(conversations);
+  const rows = page.conversations.flatMap((id) => (items.get(id) as Conversation | undefined) ?? []);
+  cacheRows(rows);
+  const conversations = rows.flatMap((row) => {
+    const current = withLaterChanges(row);
+    const hasLeft = statuses && current.status !== row.status && !statuses.includes(current.status ?? "");
+    return hasLeft ? [] : [current];
+  });
   return { ...page, conversations };
 }
 
@@ -20,6 +26,6 @@ function readPage(items: WatchItems): ConversationPage {
 export const pageSource = (params: Record<string, string>) => ({
   topic: "conversations",
   params,
-  read: readPage,
+  read: (items: WatchItems) => readPage(items, params.status?.split(",")),
   fetch: () => fetchPage(params),
 });

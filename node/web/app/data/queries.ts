@@ -1,5 +1,5 @@
 import { ApiError } from "@kaiwa/sdk";
-import { QueryClient } from "@tanstack/react-query";
+import { type Query, QueryClient } from "@tanstack/react-query";
 import { onFrame } from "./connection";
 import { createRefresher } from "./refresher";
 
@@ -41,10 +41,10 @@ export const queryClient = new QueryClient({
 export const refresh = createRefresher(queryClient);
 
 /** Brings conversation lists and view counts up to date after the user's own change, without waiting for a push. */
-export function refreshLists(): void {
-  refresh({ queryKey: keys.lists });
-  refresh({ queryKey: keys.views });
-  void queryClient.invalidateQueries({ queryKey: keys.history, refetchType: "none" });
+export function refreshLists(predicate?: (query: Query) => boolean): void {
+  refresh({ queryKey: keys.lists, predicate });
+  refresh({ queryKey: keys.views, predicate });
+  void queryClient.invalidateQueries({ queryKey: keys.history, predicate, refetchType: "none" });
 }
 
 const deferred = new Map<string, () => void>();

@@ -1,13 +1,15 @@
 // Keeps queries current with the server's watches. REST is used for the first paint, and when a watch cannot answer.
 
 import { ApiError, type WatchItems, type WatchResult } from "@kaiwa/sdk";
-import { hashKey, type QueryKey, queryOptions, useQuery } from "@tanstack/react-query";
+import { hashKey, type Query, type QueryKey, queryOptions, useQuery } from "@tanstack/react-query";
 import { useEffect, useEffectEvent } from "react";
 import { getConnection, useConnectionState } from "./connection";
 import { queryClient, refresh, STALE_MS } from "./queries";
 
 /** How long a hidden tab keeps its watches, so that a glance at another tab costs nothing. */
 const HIDDEN_GRACE_MS = 10_000;
+/** How long a watch with `lingers` outlasts its last user. */
+const LINGER_MS = 60_000;
 /** How long a query waits for a watch before it asks the REST API. */
 const PUSH_WAIT_MS = 3000;
 /** How often a query is fetched while its watch is refused, as it is by a 1.0 node during a rolling upgrade. */
@@ -26,6 +28,8 @@ export interface WatchSource<Data> {
   fetch: () => Promise<Data>;
   /** Whether a page is empty without the data. The first load then does not wait for the WebSocket. */
   isUrgent?: boolean;
+  /** Whether the watch outlasts a short visit to another page, unless that page watches the topic differently. */
+  lingers?: boolean;
 }
 
 /** Calls `start` now, and again when the tab returns after `stop` was called because it stayed hidden. */
@@ -63,6 +67,8 @@ class Feed<Data = unknown> {
   /** Whether the watch has failed, and has not delivered an update since. */
   isRefused = false;
   readonly source: WatchSource<Data>;
+  close: (() => void) | undefined;
+  lingerTimer: number | undefined;
   #isNew = false;
   #unwatch: (() => void) | undefined;
   #pollTimer: number | undefined;
@@ -133,7 +139,7 @@ class Feed<Data = unknown> {
 }
 
 /** By the hash of the query key. */
-const feeds = new Map<string, Feed & { close?: () => void }>();
+const feeds = new Map<string, Feed>();
 const feedOf = <Data>({ queryKey }: WatchSource<Data>) => feeds.get(hashKey(queryKey)) as Feed<Data> | undefined;
 
 useConnectionState.subscribe(({ status }) => {
@@ -145,6 +151,18 @@ export function findWatched(topic: string, key: string): unknown {
   for (const { source, latest } of feeds.values())
     if (source.topic === topic && latest?.items.has(key)) return latest.items.get(key);
   return undefined;
+}
+
+/** Returns whether a watch keeps a query current. */
+export const isWatched = ({ queryHash }: Query): boolean => feeds.get(queryHash)?.latest !== undefined;
+
+/** Converts the items of a topic's current watches again, after a change to other data that `read` uses. */
+export function rereadWatched(topic: string): void {
+  for (const { source, latest } of feeds.values()) {
+    if (source.topic !== topic || !latest) continue;
+    latest.data = source.read(latest.items);
+    queryClient.setQueryData(source.queryKey, latest.data);
+  }
 }
 
 /**
@@ -182,10 +200,23 @@ export function watchedQuery<Data>(source: WatchSource<Data>) {
   });
 }
 
+const subscriptionOf = ({ queryKey, params }: Pick<WatchSource<unknown>, "queryKey" | "params">) =>
+  hashKey([queryKey, params]);
+
+function discard(feed: Feed): void {
+  clearTimeout(feed.lingerTimer);
+  feed.close?.();
+  feeds.delete(hashKey(feed.source.queryKey));
+}
+
 function acquire(source: WatchSource<unknown>): () => void {
-  const hash = hashKey(source.queryKey);
-  const feed: Feed & { close?: () => void } = feeds.get(hash) ?? new Feed(source);
-  feeds.set(hash, feed);
+  for (const other of feeds.values()) {
+    const isLingering = other.users === 0 && other.source.topic === source.topic;
+    if (isLingering && subscriptionOf(other.source) !== subscriptionOf(source)) discard(other);
+  }
+  const feed = feedOf(source) ?? new Feed(source);
+  feeds.set(hashKey(source.queryKey), feed);
+  clearTimeout(feed.lingerTimer);
   feed.close ??= whileVisible(
     () => feed.start(),
     () => feed.stop(),
@@ -193,8 +224,8 @@ function acquire(source: WatchSource<unknown>): () => void {
   feed.users++;
   return () => {
     if (--feed.users > 0) return;
-    feed.close?.();
-    feeds.delete(hash);
+    if (source.lingers && feed.latest) feed.lingerTimer = window.setTimeout(discard, LINGER_MS, feed);
+    else discard(feed);
   };
 }
 
@@ -204,7 +235,7 @@ function acquire(source: WatchSource<unknown>): () => void {
  */
 export function useWatchedQuery<Data>(source: WatchSource<Data>, options: { enabled?: boolean; gcTime?: number } = {}) {
   const { enabled = true } = options;
-  const subscription = enabled && hashKey([source.queryKey, source.params]);
+  const subscription = enabled && subscriptionOf(source);
   const subscribe = useEffectEvent(() => acquire(source));
   // This comes first, so that the query finds the watch when it loads.
   useEffect(() => (subscription ? subscribe() : undefined), [subscription]);

@@ -3,6 +3,7 @@ import { useQuery } from "@tanstack/react-query";
 import { Link } from "@tanstack/react-router";
 import { Suspense } from "react";
 import { CallerHistory } from "@/calls/lazy";
+import { BESIDE_CONVERSATION } from "@/contacts/queries";
 import { ApiError, api, keys, referenceOf, unwrap } from "@/data";
 import { describePreview } from "@/data/callMarker";
 import { t } from "@/i18n";
@@ -17,7 +18,6 @@ import {
   StatusBadge,
   statusLabel,
 } from "@/ui";
-import { LOOKUP } from "./lookups";
 import styles from "./Panel.module.css";
 
 const SHOWN_MAX = 5;
@@ -58,7 +58,7 @@ export function History({
           params: { path: { customer }, query: { limit: SHOWN_MAX + 2, previews: true } },
         }),
       ),
-    ...LOOKUP,
+    ...BESIDE_CONVERSATION,
   });
   const others = data?.conversations.filter(({ conversation }) => conversation !== id) ?? [];
   function content() {

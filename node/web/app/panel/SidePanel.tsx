@@ -1,6 +1,7 @@
 import type { Conversation } from "@kaiwa/sdk";
 import { startTransition, useEffect, useState } from "react";
 import { AiPart } from "@/ai/lazy";
+import { BESIDE_CONVERSATION } from "@/contacts/queries";
 import { useCan, useResources } from "@/data";
 import { ContactCard } from "@/profile/ContactCard";
 import { RiskSection } from "@/reports/insights/RiskSection";
@@ -10,7 +11,6 @@ import { Context, Summary } from "./Context";
 import { Details } from "./Details";
 import { History } from "./History";
 import { Integration } from "./Integration";
-import { LOOKUP } from "./lookups";
 import { Routing } from "./Routing";
 import { Sla } from "./Sla";
 
@@ -30,8 +30,10 @@ export function SidePanel({ conversation, onInsert }: { conversation: Conversati
     return () => clearTimeout(timer);
   }, []);
   const lookups = [
-    canReadContacts && <ContactCard key="contact" customer={conversation.customer} />,
-    canReadContacts && <RiskSection key="risk" hidesLow customer={conversation.customer} caching={LOOKUP} />,
+    canReadContacts && <ContactCard key="contact" conversation={conversation} />,
+    canReadContacts && (
+      <RiskSection key="risk" hidesLow customer={conversation.customer} caching={BESIDE_CONVERSATION} />
+    ),
     <Context key="context" conversation={conversation} />,
     ...integrations.map(({ name }) => (
       <Integration key={`integration ${name}`} name={name} conversation={conversation} />

@@ -1,9 +1,10 @@
+import type { Conversation } from "@kaiwa/sdk";
 import { Pencil } from "lucide-react";
 import { lazy, useState } from "react";
 import { ContactHeading } from "@/contacts/ContactHeading";
 import { Duplicates } from "@/contacts/Duplicates";
 import styles from "@/contacts/Profile.module.css";
-import { type Contact, useContact } from "@/contacts/queries";
+import { BESIDE_CONVERSATION, type Contact, useContactOf } from "@/contacts/queries";
 import { ApiError, useCan } from "@/data";
 import { t } from "@/i18n";
 import { Isolated } from "@/navigation/Isolated";
@@ -13,15 +14,14 @@ import { ContactDetails } from "./ContactDetails";
 const ContactDialog = lazy(async () => ({ default: (await import("@/contacts/ContactDialog")).ContactDialog }));
 const MergeDialog = lazy(async () => ({ default: (await import("@/contacts/MergeDialog")).MergeDialog }));
 
-/** The editable contact of a customer ID, for the side panel. It has its own padding and bottom border. */
-export function ContactCard({ customer }: { customer: string }) {
-  const canRead = useCan("contacts:read");
-  const { data, error, refetch } = useContact(canRead ? customer : undefined);
-  if (!canRead || (error instanceof ApiError && error.status === 404)) return null;
+/** The editable contact of a conversation, for a user with `contacts:read`. It has its own padding and bottom border. */
+export function ContactCard({ conversation }: { conversation: Conversation }) {
+  const { data, error, refetch } = useContactOf(conversation);
+  if (error instanceof ApiError && error.status === 404) return null;
   return (
     <section aria-label={t("contacts.contact")} className={styles.card}>
       {data ? (
-        <Content key={customer} contact={data} />
+        <Content key={conversation.customer} contact={data} />
       ) : error ? (
         <ErrorState compact title={t("contacts.error.contacts")} error={error} onRetry={refetch} />
       ) : (
@@ -41,7 +41,7 @@ function Content({ contact }: { contact: Contact }) {
         {canEdit && <IconButton icon={Pencil} size="sm" label={t("contacts.edit")} onPress={() => setEditing(true)} />}
       </ContactHeading>
       <ContactDetails contact={contact} />
-      <Duplicates contact={contact} onMerge={setDuplicate} />
+      <Duplicates contact={contact} caching={BESIDE_CONVERSATION} onMerge={setDuplicate} />
       <Isolated>
         {isEditing && <ContactDialog contact={contact} onClose={() => setEditing(false)} />}
         {duplicate && <MergeDialog contact={contact} suggestion={duplicate} onClose={() => setDuplicate(undefined)} />}

@@ -21,13 +21,12 @@ function describe(name: string, parameters: Iterable<[string, string]>): string 
 
 /**
  * Records a page's API requests as `GET /v1/path?query`, and the frames that it sends as `frame type`. It leaves out
- * heartbeats and the repetitions of `viewing`. Call it before the page loads.
+ * heartbeats. Call it before the page loads.
  *
- * The page's wall clock stands still, so that caches expire and the session is renewed only in `passMinute`.
+ * The page's wall clock stands still, so that caches expire and the session is renewed only in `passMinutes`.
  */
 export async function recordTraffic(page: Page) {
   const actions: string[] = [];
-  const viewing = new Map<string, string>();
   let lastAt = 0;
   function add(action: string) {
     actions.push(action);
@@ -39,9 +38,8 @@ export async function recordTraffic(page: Page) {
   });
   page.on("websocket", (socket) =>
     socket.on("framesent", ({ payload }) => {
-      const { type, topic, params = {}, conversation, activity } = JSON.parse(String(payload));
-      if (type === "ping" || type === "pong" || (type === "viewing" && viewing.get(conversation) === activity)) return;
-      if (type === "viewing") viewing.set(conversation, activity);
+      const { type, topic, params = {} } = JSON.parse(String(payload));
+      if (type === "ping" || type === "pong") return;
       add(type === "watch" ? describe(`frame watch ${topic}`, Object.entries(params)) : `frame ${type}`);
     }),
   );
@@ -58,14 +56,10 @@ export async function recordTraffic(page: Page) {
     /** What the page has sent since the last `take`, in order. */
     actions,
     take,
-    /** Lets a minute pass for a staff member's page, and discards the renewal of the session that follows. */
-    async passMinute() {
-      const renewed = page.waitForResponse("**/v1/session/token");
-      now += 61_000;
+    /** Advances the page's wall clock. */
+    async passMinutes(minutes: number) {
+      now += minutes * 61_000;
       await page.clock.setFixedTime(now);
-      await renewed;
-      const others = actions.filter((action) => !action.includes("/v1/session"));
-      actions.splice(0, actions.length, ...others);
     },
   };
 }

@@ -39,6 +39,7 @@ function headSource(filter: Filter, limit: number): WatchSource<Head> {
     ...page,
     queryKey,
     isUrgent: true,
+    lingers: true,
     fetch: async () => ({ ...(await page.fetch()), limit }),
     read(items) {
       const [before, after] = [queryClient.getQueryData<Head>(queryKey), page.read(items)];

@@ -10,6 +10,7 @@ const source: WatchSource<View[]> = {
   queryKey: keys.views,
   topic: "views",
   isUrgent: true,
+  lingers: true,
   fetch: fetchViews,
   read: (items) =>
     (items.get("views") as View[]).map((view) => ({ ...view, count: items.get(view.id) as number | undefined })),

@@ -30,7 +30,7 @@ interface Watch {
 const isObject = (value: unknown): value is object =>
   typeof value === "object" && value !== null && !Array.isArray(value);
 
-/** Applies a JSON Merge Patch (RFC 7386) without changing `target`. */
+/** Applies a JSON Merge Patch (RFC 7396) without changing `target`. */
 function mergePatch(target: unknown, patch: unknown): unknown {
   if (!isObject(patch)) return patch;
   // Customers choose the names of attributes, and assigning to `__proto__` would not create a property.

@@ -45,7 +45,7 @@ export function ClusterPage() {
 }
 
 function Overview({ status }: { status: Status }) {
-  const { shards, upgrade, remote_shards: remote = [] } = status;
+  const { shards, upgrade, remote_shards: remote = [], non_voting: nonVoting = [] } = status;
   const tenants = useQuery(tenantsQuery).data;
   const backups = useQuery(backupsQuery).data?.backups;
   const backup = backups?.find(({ run }) => !run.error);
@@ -67,7 +67,7 @@ function Overview({ status }: { status: Status }) {
           detail={backups?.[0]?.run.error && t("system.backups.lastFailed")}
         />
       </Stats>
-      {nodes.length < 3 && <Banner tone="neutral">{t("system.noRedundancy")}</Banner>}
+      {nodes.length - nonVoting.length < 3 && <Banner tone="neutral">{t("system.noRedundancy")}</Banner>}
       {upgrade && <Banner>{t("system.upgrade", { version: upgrade.to })}</Banner>}
       {status.catching_up?.map(({ node, shard, lag, sent_bytes }) => (
         <Banner key={`${node}/${shard}`}>
@@ -98,7 +98,9 @@ function Overview({ status }: { status: Status }) {
             <td>{status.nodes[id]}</td>
             <td>{status.public_urls[id] ?? "–"}</td>
             <td>{status.zones?.[id] ?? "–"}</td>
-            <td>{shards.filter(({ leader }) => leader === id).length}</td>
+            <td>
+              {nonVoting.includes(id) ? t("system.nonVoting") : shards.filter(({ leader }) => leader === id).length}
+            </td>
           </tr>
         )}
       </List>

@@ -184,8 +184,12 @@ pub enum MembershipError {
         /// A message that names the node and the versions that it supports.
         reason: String,
     },
-    /// The given node is non-voting, and the cluster has not enabled the log format version that this requires.
-    #[error("node {0} is non-voting, which requires log format version 2: finalize the cluster upgrade first")]
+    /// The given node is non-voting, and the cluster has not enabled the log format version that this requires, or its
+    /// witness has not confirmed it.
+    #[error(
+        "node {0} is non-voting, which requires log format version 2: finalize the cluster upgrade first, and \
+         upgrade and start the witness if there is one"
+    )]
     NonVotingNotEnabled(NodeId),
     /// The given node is non-voting, so it cannot lead.
     #[error("node {0} is non-voting, so it cannot lead a shard")]

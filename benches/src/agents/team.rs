@@ -43,8 +43,9 @@ const TYPING_PER_BYTE: Duration = Duration::from_millis(125);
 const TYPING_REPEAT: Duration = Duration::from_secs(3);
 const TOKEN_RENEWAL: Duration = Duration::from_secs(300);
 const USER_RELOAD: Duration = Duration::from_secs(900);
-/// The intervals in which 1.0 repeats `viewing` although nobody else is there, and renews both the token and the user.
-const VIEWING_REPEAT_1_0: Duration = Duration::from_secs(10);
+/// The interval in which an agent who is alone repeats `viewing`: while they write, or always in 1.0.
+const VIEWING_REPEAT: Duration = Duration::from_secs(10);
+/// The interval in which 1.0 renews both the token and the user.
 const SESSION_RENEWAL_1_0: Duration = Duration::from_secs(60);
 /// The mean times between an agent's searches, between their breaks, and between openings of a person's list.
 const SEARCH_GAP: Duration = Duration::from_secs(600);
@@ -388,7 +389,7 @@ impl Team {
             });
         }
         if screen == Phase::OpenInbox && !self.assignment.has_watches {
-            self.repeat((start, VIEWING_REPEAT_1_0, true), person, |person, _, due| {
+            self.repeat((start, VIEWING_REPEAT, true), person, |person, _, due| {
                 if let Some(chat) = person.selected() {
                     person.act(&Action::Viewing, (&chat).into(), due);
                 }
@@ -465,8 +466,15 @@ impl Team {
                 false => (&agent.person, Some(epoch)),
             };
             author.switch_to(chat, typing_at);
+            let repeats_viewing = self.assignment.has_watches && author.screen() == Some(Phase::OpenInbox);
+            // The application's timer has any phase when writing starts.
+            let mut viewing_at = typing_at + VIEWING_REPEAT / 2;
             while let Some(conversation) = chat.id.get().filter(|_| typing_at < due) {
                 author.set_typing(conversation, true);
+                if repeats_viewing && viewing_at <= typing_at {
+                    author.act(&Action::Viewing, chat.into(), typing_at);
+                    viewing_at += VIEWING_REPEAT;
+                }
                 typing_at += TYPING_REPEAT;
                 self.recorder().until(typing_at.min(due)).await;
             }

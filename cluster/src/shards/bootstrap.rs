@@ -408,8 +408,8 @@ impl Inner {
             frame.nodes.insert(node, address.clone());
             let mut response = self.request_open(node, &frame, deadline).await;
             if matches!(&response, Ok(OpenResponse::Failed(reason)) if reason == REFUSES_TO_VOTE) && !frame.is_member {
-                // Release 1.0 cannot decode the role.
-                if self.version(ShardId(0)) < NON_VOTING_NODES {
+                // Release 1.0 cannot decode the role. As a witness, it would fail only in the middle of a promotion.
+                if self.version(ShardId(0)) < NON_VOTING_NODES || !self.witness_supports(NON_VOTING_NODES).await {
                     return Err(MembershipError::NonVotingNotEnabled(node));
                 }
                 address = address.with_non_voting(true);

@@ -11,7 +11,7 @@ use futures::future::BoxFuture;
 use parking_lot::RwLock;
 use tokio::sync::broadcast;
 
-use super::messages::{IN_EPOCH, SITE, WITNESS};
+use super::messages::{IN_EPOCH, SITE, WITNESS, WITNESS_VERSION};
 use super::plan::Epoch;
 use crate::config::WitnessConfig;
 use crate::known_bugs::is_injected;
@@ -59,7 +59,7 @@ impl EpochGate {
 
     fn wrap(&self, kind: u16, body: Bytes) -> (u16, Bytes) {
         let epoch = self.state.read().epoch.unwrap_or_default();
-        if epoch == Epoch::default() || matches!(kind, SITE | WITNESS) {
+        if epoch == Epoch::default() || matches!(kind, SITE | WITNESS | WITNESS_VERSION) {
             return (kind, body);
         }
         let mut wrapped = BytesMut::with_capacity(HEADER_BYTES + body.len());

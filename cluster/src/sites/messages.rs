@@ -22,6 +22,8 @@ pub(crate) const SITE: u16 = 130;
 pub(crate) const IN_EPOCH: u16 = 131;
 /// The frame kind of a [`WitnessRequest`].
 pub(crate) const WITNESS: u16 = 132;
+/// The frame kind that asks a witness for the newest log version whose plans it can store. Release 1.0 does not answer.
+pub(crate) const WITNESS_VERSION: u16 = 133;
 
 /// A request to a node.
 #[derive(Serialize, Deserialize)]

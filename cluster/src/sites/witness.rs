@@ -15,7 +15,7 @@ use parking_lot::Mutex;
 use rand::Rng;
 use serde::{Deserialize, Serialize};
 
-use super::messages::{WITNESS, WitnessRequest, WitnessResponse, decode};
+use super::messages::{WITNESS, WITNESS_VERSION, WitnessRequest, WitnessResponse, decode};
 use super::plan::{Epoch, Plan};
 use crate::codec;
 use crate::environment::IdentityFile;
@@ -27,6 +27,7 @@ use crate::status::ClusterId;
 use crate::transport::tcp::TcpTransport;
 use crate::transport::tls::{TlsError, TlsFiles};
 use crate::transport::{Caller, Handler, NodeId, Purpose, Reply};
+use crate::version::NON_VOTING_NODES;
 
 #[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 struct Record {
@@ -110,6 +111,9 @@ impl Witness {
 
 impl Handler for Witness {
     fn on_call(&self, _: Caller, _: Purpose, kind: u16, body: Bytes, reply: Reply) {
+        if kind == WITNESS_VERSION {
+            return reply.send(codec::encode(&NON_VOTING_NODES));
+        }
         // Blocking on the disk is intended: no lease may be granted while a promise is being saved.
         if kind == WITNESS
             && let Some(request) = decode::<WitnessRequest>(&body)

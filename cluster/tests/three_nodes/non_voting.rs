@@ -3,10 +3,11 @@
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
-use cluster::config::{Config, SiteConfig};
+use cluster::config::{Config, SiteConfig, WitnessConfig};
 use cluster::error::{InitError, MembershipError};
 use cluster::recovery::{force_new_cluster, set_aside_diverged};
 use cluster::shards::{Lane, PlacementPolicy, Placer};
+use cluster::sites::witness::WitnessServer;
 use cluster::sites::{PromoteOptions, SiteRole};
 use cluster::state_machine::ShardId;
 use cluster::status::Role;
@@ -256,4 +257,30 @@ async fn site_does_not_count_its_non_voting_nodes() {
     cluster.wait_until("node 5 to rejoin", has_rejoined).await;
     assert_members(&cluster, SHARD, &[4], &[1, 2, 3, 5, 6]).await;
     cluster.assert_equal(SHARD, &[4, 5], &["kept".to_owned()]).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn witness_must_confirm_that_it_knows_non_voting_nodes() {
+    let (directory, address) = (tempfile::tempdir().unwrap(), cluster::ports::reserve().unwrap());
+    let mut cluster = Cluster::start_changed(1, move |config| {
+        config.reads = Versions::up_to(2);
+        config.non_voting = config.node.0 == 5;
+        let witness = Some(WitnessConfig {
+            node: NodeId(99),
+            address: address.into(),
+            lease: Duration::from_secs(3),
+        });
+        let name = "east".to_owned();
+        config.site = Some(SiteConfig { name, witness });
+    })
+    .await;
+    let refused = add(&mut cluster, 5).await;
+    assert!(matches!(refused, Err(MembershipError::NonVotingNotEnabled(_))));
+    let format = config(&mut cluster, 1).format;
+    let _witness = WitnessServer::start(NodeId(99), format, address, None, directory.path()).unwrap();
+    let deadline = Instant::now() + DEADLINE;
+    while let Err(error) = add(&mut cluster, 5).await {
+        assert!(Instant::now() < deadline, "{error}");
+        tokio::time::sleep(Duration::from_millis(50)).await;
+    }
 }

@@ -76,8 +76,8 @@ impl Inner {
             self.learn_plan(plan).await?;
         }
         let record = &heartbeat.record;
-        // A non-voting node does not make its site one that could be promoted.
-        let is_counted = !self.is_non_voting(peer);
+        // A non-voting node does not make its site one that could be promoted, and an unlisted node may be one.
+        let is_counted = self.all_nodes().contains(&peer) && !self.is_non_voting(peer);
         let saved = self.change_site_state(|state| {
             if record.epoch == state.epoch() {
                 state.is_sole_site &=
@@ -131,6 +131,21 @@ impl Inner {
         }
         self.note_grant(witness, response.promised, (request.epoch, sent));
         Some(response.promised)
+    }
+
+    /// Returns whether the witness, if there is one, confirms that it can store a plan of this log version.
+    pub(in crate::shards) async fn witness_supports(&self, version: u16) -> bool {
+        let Some(witness) = &self.sites.gate.witness else {
+            return true;
+        };
+        let newest = messages::call(
+            &*self.transport,
+            witness.node,
+            messages::WITNESS_VERSION,
+            &(),
+            RPC_TIMEOUT,
+        );
+        newest.await >= Some(version)
     }
 
     fn note_committed(&self, epoch: Epoch, applied: impl Iterator<Item = (ShardId, u64)>) {

@@ -25,7 +25,7 @@ pub async fn may_delete_shared(engine: &Engine, tenant: TenantId) -> bool {
     if !status.is_serving || !shards.has_standby() {
         return status.is_serving;
     }
-    let is_reachable = nodes_with_role(&status, SiteRole::Standby).next().is_some();
+    let is_reachable = nodes_with_role(&status, SiteRole::Standby).any(|node| !shards.is_non_voting(node));
     // The deletion of a tenant is decided in the metadata.
     let shard = engine.metadata().shard_of(tenant).unwrap_or(METADATA_SHARD);
     let replica = shards.status().shards.into_iter().find(|it| it.shard == shard);

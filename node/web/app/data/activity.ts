@@ -1,7 +1,7 @@
 // Typing indicators and collision detection. Both expire, because the frame that ends them can be lost.
 //
 // A user who is alone in a conversation announces only that they open it or start writing. A colleague who opens it later
-// does the same, and gets an answer. Every change and a periodic repetition are sent only while there are such colleagues.
+// does the same, and gets an answer. Other changes are sent only to such colleagues, and repetitions also while writing.
 
 import type { FrameOf, Party } from "@kaiwa/sdk";
 import { useEffect } from "react";
@@ -89,7 +89,9 @@ export function useViewers(conversation: string, activity?: ViewerActivity): Vie
   useEffect(() => {
     if (!isShown) return;
     const announceIfVisible = () => document.hidden || announce(conversation);
-    const timer = setInterval(() => hasViewers(conversation) && announceIfVisible(), VIEWING_REPEAT_MS);
+    // Two people who write must find each other again after frames were lost for so long that both forgot.
+    const mustRepeat = () => hasViewers(conversation) || ownActivity.get(conversation) !== "viewing";
+    const timer = setInterval(() => mustRepeat() && announceIfVisible(), VIEWING_REPEAT_MS);
     document.addEventListener("visibilitychange", announceIfVisible);
     return () => {
       clearInterval(timer);

@@ -45,6 +45,12 @@ pub(super) const COUNTERS: &[(&str, &str, &str, Per)] = &[
         "store=\"sled\"",
         Per::Message,
     ),
+    (
+        "Resyncs per message",
+        "kaiwa_subscription_resyncs_total",
+        "",
+        Per::Message,
+    ),
     ("Watch loads per message", "kaiwa_watch_loads_total", "", Per::Message),
     (
         "Raft proposals per message",

@@ -325,7 +325,7 @@ impl Subscriptions {
         for key in left {
             // The previous shard may not have recorded the departure yet.
             if let Some(listening) = self.record_change(key, &mut followers) {
-                listening.added.insert(key);
+                listening.unsent.added.insert(key);
             }
         }
         let keys = followers.by_key.iter().filter(|(key, _)| key.0 == tenant);
@@ -384,7 +384,7 @@ impl Subscriptions {
             }
         }
         if let Some(listening) = self.record_change(key, &mut followers) {
-            listening.new.remove(&(key, number));
+            listening.unsent.new.remove(&(key, number));
             if was_customer {
                 listening.record_leave(key);
             }
@@ -396,7 +396,7 @@ impl Subscriptions {
         let here = followers.by_key.contains_key(&key);
         let new = !followers.shards.contains_key(&shard);
         let listening = followers.shards.entry(shard).or_default();
-        listening.changed.insert(key);
+        listening.unsent.changed.insert(key);
         if here {
             listening.all.insert(key);
         } else {
@@ -481,7 +481,7 @@ mod tests {
     /// `(customers, staff)`.
     fn reported_counts(subscriptions: &Subscriptions, key: Key) -> Vec<(u32, u32)> {
         let followers = subscriptions.inner.followers.lock();
-        let added = followers.shards[&ShardId(1)].added.clone();
+        let added = followers.shards[&ShardId(1)].unsent.added.clone();
         let changes = followers.changes(&key, &added);
         changes
             .map(|(_, _, listeners)| (listeners.customers, listeners.staff))
@@ -517,7 +517,7 @@ mod tests {
         assert_eq!(reported_counts(&subscriptions, key), [(1, 0), (0, 0)]);
         let mut followers = subscriptions.inner.followers.lock();
         let listening = followers.shards.get_mut(&ShardId(1)).unwrap();
-        listening.added.clear();
+        listening.unsent.added.clear();
         let left: Vec<Key> = listening.recently_left().collect();
         assert_eq!(left, [key], "only departed customers are reported to a new leader");
     }

@@ -276,6 +276,11 @@ pub fn read_barrier() {
     counter!("kaiwa_read_barriers_total").increment(1);
 }
 
+/// Counts followed conversations and agents whose sockets read them again, because updates may have been lost.
+pub fn subscriptions_resynced(count: usize) {
+    counter!("kaiwa_subscription_resyncs_total").increment(count as u64);
+}
+
 /// Counts a valid request that failed because of a server-side condition, such as a missing leader or a full disk.
 /// An exceeded quota has its own counter. Other errors are ignored.
 pub fn request_failed(error: &EngineError) {

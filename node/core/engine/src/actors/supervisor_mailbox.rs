@@ -59,6 +59,16 @@ pub struct Effect {
     pub(super) work: BoxFuture<'static, ()>,
 }
 
+/// Posts an indicator that clients repeat, unless the supervisor is busy. It would otherwise hold up the events, which
+/// wait for a mailbox that is at most half full.
+pub(crate) fn post_if_idle(to: &Mailbox<SupervisorMessage>, message: SupervisorMessage) {
+    if to.depth() < runtime::limits::MAILBOX_MAX / 4 {
+        let _ = to.post(message);
+    } else {
+        runtime::metrics::actor_mailbox_rejected("supervisor");
+    }
+}
+
 pub(super) async fn wait_for_capacity(to: &Mailbox<SupervisorMessage>) {
     while to.depth() >= runtime::limits::MAILBOX_MAX / 2 {
         tokio::time::sleep(Duration::from_millis(1)).await;

@@ -11,14 +11,15 @@ use cluster::state_machine::ShardId;
 use cluster::transport::NodeId;
 use routing::ids::TenantId;
 use runtime::limits::{LISTENER_HEARTBEAT, RECENTLY_LEFT_MAX, RECENTLY_LEFT_TTL};
+use runtime::metrics;
 use tokio::sync::Notify;
 
-use super::{Key, ListenAs, Subscriptions};
-use crate::rpc::{LISTEN, ListenCall, ListenReply, Listeners};
+use super::{Followers, Key, ListenAs, Subscriptions};
+use crate::rpc::{Followed, LISTEN, ListenCall, ListenReply, Listeners};
 
 /// The maximum number of subscription changes in one RPC to a shard's leader. Each change concerns one conversation or
-/// agent.
-const CHANGES_PER_CALL: usize = 2_000;
+/// agent, and can start an actor within the call's deadline.
+const CHANGES_PER_CALL: usize = 500;
 /// The timeout for one RPC that registers subscriptions with a shard's leader.
 const LISTEN_DEADLINE: Duration = Duration::from_millis(1_500);
 /// The delay between retries while a shard has no responsive leader.
@@ -28,27 +29,45 @@ const LISTEN_RETRY: Duration = Duration::from_millis(25);
 /// from that leader, to detect losses.
 #[derive(Default)]
 pub(super) struct ShardRegistration {
-    pub(super) changed: BTreeSet<Key>,
     pub(super) all: BTreeSet<Key>,
-    /// The subscriptions that the leader has not acknowledged yet, as
-    /// `(followed conversation or agent, subscription number)`.
-    pub(super) new: BTreeSet<(Key, u64)>,
-    /// The conversations whose customer has connected since this node last reported its subscribers to the shard's
-    /// leader.
-    pub(super) added: BTreeSet<Key>,
+    pub(super) unsent: Changes,
+    /// The changes that are being sent in parts. Later ones wait for them, so that none starves.
+    sending: Changes,
     /// The conversations whose customer recently disconnected. These disconnections are reported again after a failover
     /// or actor restart, in case the shard's leader lost them.
     left: VecDeque<(Instant, Key)>,
-    pub(super) received: (u64, u64),
+    pub(super) received: BatchId,
     pub(super) gap: bool,
+    awaited: Option<AwaitedBatch>,
     pub(super) wake: Arc<Notify>,
+}
+
+/// What a shard's leader has not been told yet.
+#[derive(Default)]
+pub(super) struct Changes {
+    /// The conversations and agents whose subscriber counts have changed. They include those of the other fields.
+    pub(super) changed: BTreeSet<Key>,
+    /// The subscriptions that must read once they are registered, each with its subscription number.
+    pub(super) new: BTreeSet<(Key, u64)>,
+    /// The conversations whose customer has connected.
+    pub(super) added: BTreeSet<Key>,
+}
+
+/// The leader's term, and the number of a batch of updates that it sent to this node.
+type BatchId = (u64, u64);
+
+/// A wait for batches that the leader has reported as sent.
+struct AwaitedBatch {
+    since: Instant,
+    /// The last batch that had arrived by then.
+    received: BatchId,
 }
 
 impl Subscriptions {
     /// Keeps this node's subscriptions registered with the shard's leader for the lifetime of the node.
     pub(super) async fn run_registration(self, shards: Shards, shard: ShardId, wake: Arc<Notify>) {
         let mut registered_with: Option<(NodeId, u64)> = None;
-        let mut sent_before: Option<(u64, u64)> = None;
+        let mut is_resetting = false;
         // A joining node opens its replicas one at a time.
         let mut leadership = loop {
             match shards.leadership(shard) {
@@ -58,30 +77,26 @@ impl Subscriptions {
         };
         loop {
             let now = *leadership.borrow_and_update();
-            let answered = match now.leader {
-                Some(leader) => {
-                    let reset = registered_with != Some((leader, now.term)) || self.take_gap(shard, sent_before);
-                    self.send_changes(&shards, shard, leader, reset).await
+            let mut reply = None;
+            if let Some(leader) = now.leader {
+                let reset = registered_with != Some((leader, now.term));
+                if reset && !std::mem::replace(&mut is_resetting, true) {
+                    self.inner.followers.lock().register_again(shard);
                 }
-                None => None,
-            };
-            match (answered, now.leader) {
-                (Some((term, sent)), Some(leader)) => {
-                    registered_with = Some((leader, now.term));
-                    sent_before = Some((term, sent));
-                }
-                _ => {
-                    registered_with = None;
-                    sent_before = None;
+                reply = self.send_changes(&shards, shard, leader, reset).await;
+                match reply {
+                    Some(ListenReply::Noted { .. }) => {
+                        (registered_with, is_resetting) = (Some((leader, now.term)), false)
+                    }
+                    Some(ListenReply::Unknown) => registered_with = None,
+                    // A slow leader still has the registration. Starting again would only make it slower.
+                    Some(ListenReply::NotLeader) | None => {}
                 }
             }
-            let pause = if registered_with.is_some() {
-                LISTENER_HEARTBEAT
-            } else {
-                LISTEN_RETRY
-            };
+            let is_noted = matches!(reply, Some(ListenReply::Noted { .. }));
+            let pause = if is_noted { LISTENER_HEARTBEAT } else { LISTEN_RETRY };
             let woken = async {
-                if registered_with.is_some() {
+                if is_noted {
                     wake.notified().await;
                 } else {
                     std::future::pending::<()>().await;
@@ -95,98 +110,147 @@ impl Subscriptions {
         }
     }
 
-    /// Returns whether any live updates from the shard's leader were lost. This is the case if a batch number was
-    /// skipped, or if a batch sent before the last heartbeat has not arrived.
-    fn take_gap(&self, shard: ShardId, sent_before: Option<(u64, u64)>) -> bool {
-        let mut followers = self.inner.followers.lock();
-        let Some(listening) = followers.shards.get_mut(&shard) else {
-            return false;
-        };
-        let behind = sent_before.is_some_and(|(term, sent)| sent > 0 && listening.received < (term, sent));
-        std::mem::take(&mut listening.gap) || behind
-    }
-
-    /// Sends the shard's leader the subscriber counts that have changed, or all counts if `reset` is `true`.
-    ///
-    /// Returns the leader's term and the number of the last batch of updates that it sent, or `None` if the call fails.
-    async fn send_changes(&self, shards: &Shards, shard: ShardId, leader: NodeId, reset: bool) -> Option<(u64, u64)> {
-        let (keys, added, new) = {
+    /// Sends the shard's leader some of the subscriber counts that have changed. With `reset`, it discards all others.
+    /// Returns `None` if there is no reply.
+    async fn send_changes(&self, shards: &Shards, shard: ShardId, leader: NodeId, reset: bool) -> Option<ListenReply> {
+        let (part, received, changes) = {
             let mut followers = self.inner.followers.lock();
             let listening = followers.shards.get_mut(&shard)?;
-            let changed = std::mem::take(&mut listening.changed);
-            let mut added = std::mem::take(&mut listening.added);
-            if reset {
-                added.extend(listening.recently_left());
-            }
-            let keys: Vec<Key> = if reset {
-                listening.all.union(&added).copied().collect()
-            } else {
-                changed.into_iter().collect()
+            let (part, received) = (listening.take_part(), listening.received);
+            let changes = part.changed.iter().flat_map(|key| followers.changes(key, &part.added));
+            let here = |(tenant, followed, listeners)| match self.shard_of(tenant) {
+                Some(other) if other != shard => (tenant, followed, Listeners::default()),
+                _ => (tenant, followed, listeners),
             };
-            (keys, added, std::mem::take(&mut listening.new))
+            let changes = changes.map(here).collect();
+            (part, received, changes)
         };
-        let mut parts = keys.chunks(CHANGES_PER_CALL);
-        let mut reset_now = reset;
-        let noted = loop {
-            let part = parts.next().unwrap_or_default();
-            let changes = {
-                let followers = self.inner.followers.lock();
-                let changes = part.iter().flat_map(|key| followers.changes(key, &added));
-                let here = |(tenant, followed, listeners)| match self.shard_of(tenant) {
-                    Some(other) if other != shard => (tenant, followed, Listeners::default()),
-                    _ => (tenant, followed, listeners),
-                };
-                changes.map(here).collect()
-            };
-            let call = ListenCall {
-                shard: shard.0,
-                incarnation: self.inner.incarnation,
-                reset: reset_now,
-                changes,
-            };
-            reset_now = false;
-            let reply = shards
-                .call(leader, LISTEN, codec::encode(&call), LISTEN_DEADLINE)
-                .await
-                .ok();
-            match reply.and_then(|bytes| codec::decode::<ListenReply>(&bytes, 64).ok()) {
-                Some(ListenReply::Noted { .. }) if parts.len() > 0 => {}
-                Some(ListenReply::Noted { term, sent }) => break (term, sent),
-                _ => {
-                    let mut followers = self.inner.followers.lock();
-                    if let Some(listening) = followers.shards.get_mut(&shard) {
-                        listening.changed.extend(keys);
-                        listening.added.extend(added);
-                    }
-                    return None;
-                }
-            }
+        let call = ListenCall {
+            shard: shard.0,
+            incarnation: self.inner.incarnation,
+            reset,
+            changes,
         };
+        let reply = shards.call(leader, LISTEN, codec::encode(&call), LISTEN_DEADLINE).await;
+        let reply = reply.ok().and_then(|bytes| codec::decode(&bytes, 64).ok());
         let mut followers = self.inner.followers.lock();
-        if reset && let Some(listening) = followers.shards.get_mut(&shard) {
-            listening.received = listening.received.max(noted);
+        let listening = followers.shards.get_mut(&shard)?;
+        let Some(ListenReply::Noted { term, sent }) = reply else {
+            listening.sending.put_back(part);
+            return reply;
+        };
+        if reset {
+            (listening.received, listening.gap) = (listening.received.max((term, sent)), false);
+            metrics::subscriptions_resynced(listening.all.len());
         }
-        // New followers now read what was appended before they were registered. After a reset, all followers do.
-        for key in &keys {
-            followers.resync(key, |number| reset || new.contains(&(*key, number)));
+        // A leader that has restarted its actors numbers its batches from the start, even in the same term.
+        if received.0 == term && received.1 > sent {
+            (listening.received, listening.gap) = ((term, sent), true);
         }
-        Some(noted)
+        listening.note_sent((term, sent), Instant::now());
+        if !(listening.sending.changed.is_empty() && listening.unsent.changed.is_empty()) {
+            listening.wake.notify_one();
+        }
+        if std::mem::take(&mut listening.gap) {
+            // The leader still has the registration, so only the sockets need to catch up.
+            let all = listening.all.clone();
+            metrics::subscriptions_resynced(all.len());
+            all.iter().for_each(|key| followers.resync(key, |_| true));
+        }
+        // New followers now read what was appended before they were registered.
+        for key in &part.changed {
+            followers.resync(key, |number| part.new.contains(&(*key, number)));
+        }
+        reply
+    }
+}
+
+impl Followers {
+    /// Marks all of a shard's subscriptions as new.
+    fn register_again(&mut self, shard: ShardId) {
+        let mut again = Changes::default();
+        for key in self.shards.get(&shard).into_iter().flat_map(|listening| &listening.all) {
+            again.changed.insert(*key);
+            for follower in self.of(key) {
+                again.new.insert((*key, follower.number));
+                // The customer may leave before this is sent.
+                again
+                    .added
+                    .extend((follower.listen_as == ListenAs::Customer).then_some(*key));
+            }
+        }
+        if let Some(listening) = self.shards.get_mut(&shard) {
+            again.added.extend(listening.recently_left());
+            again.changed.extend(&again.added);
+            listening.sending.put_back(again);
+        }
+    }
+}
+
+impl Changes {
+    fn put_back(&mut self, Self { changed, new, added }: Self) {
+        self.changed.extend(changed);
+        self.new.extend(new);
+        self.added.extend(added);
     }
 }
 
 impl ShardRegistration {
+    /// Removes the changes for one call. Agents come first, because they have the least time to reconnect.
+    fn take_part(&mut self) -> Changes {
+        let from = &mut self.sending;
+        if from.changed.is_empty() {
+            *from = std::mem::take(&mut self.unsent);
+        }
+        if from.changed.len() <= CHANGES_PER_CALL {
+            return std::mem::take(from);
+        }
+        let is_agent = |key: &Key| matches!(key.1, Followed::Agent(_));
+        let (agents, conversations): (Vec<Key>, Vec<Key>) = from.changed.iter().copied().partition(is_agent);
+        let mut part = Changes::default();
+        for key in agents.into_iter().chain(conversations).take(CHANGES_PER_CALL) {
+            part.changed.extend(from.changed.take(&key));
+            part.added.extend(from.added.take(&key));
+            while let Some(new) = from.new.range((key, 0)..=(key, u64::MAX)).next().copied() {
+                part.new.extend(from.new.take(&new));
+            }
+        }
+        part
+    }
+
+    /// Takes the leader's report that `sent` is its last batch, and records a gap if that batch was lost.
+    ///
+    /// A lost batch shows as a skipped number, unless it was the last one. The leader's report can overtake batches
+    /// that are on their way, so they count as lost only if none arrives for a whole heartbeat. A false alarm is
+    /// expensive, because every socket of the node then reads all that it follows.
+    fn note_sent(&mut self, sent: BatchId, now: Instant) {
+        let received = self.received;
+        let stalled = self.awaited.take().filter(|awaited| awaited.received == received);
+        if sent.1 == 0 || received >= sent {
+            return;
+        }
+        let awaited = stalled.unwrap_or(AwaitedBatch { since: now, received });
+        if now.duration_since(awaited.since) < LISTENER_HEARTBEAT {
+            self.awaited = Some(awaited);
+        } else {
+            (self.received, self.gap) = (sent, true);
+        }
+    }
+
     /// Withdraws a tenant's subscriptions, and returns its conversations whose customer recently disconnected.
     pub(super) fn withdraw(&mut self, tenant: TenantId) -> Vec<Key> {
-        self.changed.extend(self.all.iter().filter(|key| key.0 == tenant));
+        self.unsent
+            .changed
+            .extend(self.all.iter().filter(|key| key.0 == tenant));
         self.all.retain(|key| key.0 != tenant);
         self.wake.notify_one();
         self.recently_left().filter(|key| key.0 == tenant).collect()
     }
 
     pub(super) fn record_join(&mut self, key: Key, number: u64, listen_as: ListenAs) {
-        self.new.insert((key, number));
+        self.unsent.new.insert((key, number));
         if listen_as == ListenAs::Customer {
-            self.added.insert(key);
+            self.unsent.added.insert(key);
         }
     }
 
@@ -213,7 +277,44 @@ mod tests {
     use routing::ids::{ConversationId, TenantId};
 
     use super::*;
-    use crate::rpc::Followed;
+
+    #[test]
+    fn batch_is_lost_only_if_none_arrives_for_a_heartbeat() {
+        let (mut listening, start) = (ShardRegistration::default(), Instant::now());
+        let mut has_gap = |received, sent, heartbeats: f32| {
+            listening.received = (1, received);
+            listening.note_sent((1, sent), start + LISTENER_HEARTBEAT.mul_f32(heartbeats));
+            listening.gap
+        };
+        // A busy leader's reports are always ahead of its batches.
+        for round in 0..5 {
+            assert!(!has_gap(round, round + 2, 2.0 * round as f32));
+        }
+        assert!(!has_gap(6, 6, 10.0));
+        assert!(!has_gap(6, 7, 12.0));
+        assert!(!has_gap(6, 7, 12.5));
+        assert!(has_gap(6, 7, 13.1));
+    }
+
+    #[test]
+    fn large_registration_is_sent_in_parts_with_the_agents_first() {
+        let agent = (TenantId(2), Followed::Agent(routing::ids::AgentId(1)));
+        let chats =
+            (0..2 * CHANGES_PER_CALL as u128).map(|id| (TenantId(1), Followed::Conversation(ConversationId(id))));
+        let mut listening = ShardRegistration::default();
+        for key in chats.chain([agent]) {
+            listening.unsent.changed.insert(key);
+            listening.record_join(key, 7, ListenAs::Customer);
+        }
+        let failed = listening.take_part();
+        assert!(failed.changed.contains(&agent));
+        listening.sending.put_back(failed);
+        for size in [CHANGES_PER_CALL, CHANGES_PER_CALL, 1, 0] {
+            let part = listening.take_part();
+            assert_eq!((part.changed.len(), &part.added), (size, &part.changed));
+            assert!(part.new.iter().map(|(key, _)| key).eq(&part.changed));
+        }
+    }
 
     #[test]
     fn recently_left_list_is_bounded() {

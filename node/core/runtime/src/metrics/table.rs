@@ -589,6 +589,10 @@ pub const METRICS: &[Metric] = &[
         "kaiwa_read_barriers_total",
         "Read barriers that queries asked for. Each waits until the local replica has caught up with the leader.",
     ),
+    counter(
+        "kaiwa_subscription_resyncs_total",
+        "Followed conversations and agents that were read again after a change of leader or a lost update.",
+    ),
     counter("kaiwa_auth_failures_total", "Rejected tokens and API keys, by reason."),
     counter(
         "kaiwa_sign_in_attempts_total",
@@ -1071,6 +1075,7 @@ pub const INITIAL_COUNTERS: &[(&str, &[(&str, &str)])] = &[
     ("kaiwa_queue_position_lookups_total", &[("outcome", "failed")]),
     ("kaiwa_access_rechecks_total", &[]),
     ("kaiwa_read_barriers_total", &[]),
+    ("kaiwa_subscription_resyncs_total", &[]),
     ("kaiwa_slow_consumer_disconnects_total", &[("kind", "client")]),
     (
         "kaiwa_sign_in_attempts_total",

@@ -151,6 +151,7 @@ fn report_everything() {
     sockets::positions_requested(3, true);
     sockets::access_rechecked();
     read_barrier();
+    subscriptions_resynced(1);
     command_undecryptable();
     conversation_restored();
     conversation_restore_skipped();

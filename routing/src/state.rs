@@ -922,6 +922,9 @@ impl Tenant {
         for (id, row) in &stored.queues {
             index.queue(*id, None, Some(row));
         }
+        for (id, row) in stored.resources.iter() {
+            index.toggle_resource(id, row.version);
+        }
         Self {
             stored,
             index,

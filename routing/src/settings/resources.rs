@@ -16,6 +16,9 @@ pub const BOT_KIND: &str = "bot";
 /// The resource kind that defines a tag.
 pub const TAG_KIND: &str = "tag";
 
+/// The resource kind of an entry of the block list. Agents add entries as they work, so they do not count as settings.
+pub const BLOCKLIST_KIND: &str = "blocklist";
+
 /// The resource kind that holds a credential.
 pub const SECRET_KIND: &str = "secret";
 

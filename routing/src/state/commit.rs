@@ -102,6 +102,9 @@ impl Tenant {
             self.stored.resources_version += 1;
         }
         for (id, row) in changes.resources {
+            for row in self.stored.resources.get(&id).into_iter().chain(&row) {
+                self.index.toggle_resource(&id, row.version);
+            }
             match row {
                 Some(row) => _ = self.stored.resources.put(id, row),
                 None => _ = self.stored.resources.remove(&id),

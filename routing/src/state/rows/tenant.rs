@@ -425,6 +425,11 @@ impl Tenant {
         self.stored.resources_version
     }
 
+    /// Returns a hash of the resources' versions, without the block list. It is equal on all replicas.
+    pub fn resources_hash(&self) -> u64 {
+        self.index.resources_hash
+    }
+
     /// Returns the IDs and versions of the resources of one kind, in order of name, starting after the name `after`.
     /// Pass an empty string to list all of them.
     pub fn resources(&self, kind: &str, after: &str) -> impl Iterator<Item = (&ResourceId, u64)> {

@@ -26,7 +26,8 @@ pub struct TenantVersions {
 /// Hashes of a tenant's settings, which are equal on all replicas.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct SettingsVersion {
-    /// A hash of the tenant's name, its shared views and the versions of its resources and routing policy.
+    /// A hash of the tenant's name, its shared views and the versions of its resources and routing policy. It leaves
+    /// out the block list.
     pub configuration: u64,
     /// A hash of all agents' settings.
     pub members: u64,
@@ -36,7 +37,7 @@ impl Versions {
     pub(super) fn execute(self, replica: &Replica<'_>) -> Result<TenantVersions, EngineError> {
         replica.with_tenant(|tenant| {
             let shared_views: Vec<_> = tenant.saved_views(None).collect();
-            let versions = (tenant.resources_version(), tenant.policy_version());
+            let versions = (tenant.resources_hash(), tenant.policy_version());
             TenantVersions {
                 settings: SettingsVersion {
                     configuration: xxh3_64(&codec::encode(&(tenant.name(), shared_views, versions))),

@@ -38,7 +38,7 @@ pub struct BlocklistEntry {
 }
 
 impl Resource for BlocklistEntry {
-    const KIND: &'static str = "blocklist";
+    const KIND: &'static str = routing::settings::resources::BLOCKLIST_KIND;
     const WRITE_PERMISSION: Permission = Permission::BlocklistWrite;
 
     fn validation_error(&self) -> Option<(&'static str, String)> {

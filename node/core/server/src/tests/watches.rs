@@ -282,6 +282,11 @@ async fn settings_change_with_settings_and_not_with_presence() {
         json!({"presence": {"away": "Lunch"}, "status": "Lunch"})
     );
 
+    // Agents block senders all day, so it must not make everyone load their settings.
+    let spam = json!({"email": "spam.example"});
+    rig.resource("blocklist", "spam", spam).await.ok();
+    assert_eq!(settings.settle().await, [""; 0]);
+
     rig.resource("tag", "vip", json!({})).await.ok();
     assert_eq!(settings.settle().await, ["configuration"]);
     assert_eq!(names(("if-none-match", &etag)).await.status, 304);

@@ -16,6 +16,8 @@ use crate::query::Audience;
 const SELECTIONS_MAX: usize = 1_024;
 /// The most members of all of a tenant's selections, which take about 50 bytes each.
 const MEMBERS_MAX: usize = 1_000_000;
+/// The limit of a larger tenant, per conversation in memory. A fixed one would leave it too few selections.
+const MEMBERS_PER_CONVERSATION: usize = 64;
 
 /// A match of a filter: its sort value and its ID.
 pub(in crate::index) type Member = (u64, ConversationId);
@@ -56,11 +58,11 @@ impl Selections {
         &mut self,
         filter: Filter,
         key: SortKey,
-        all: impl Iterator<Item = &'a ConversationView>,
+        all: impl ExactSizeIterator<Item = &'a ConversationView>,
     ) -> &Members {
         let id = (filter, key);
         if !self.0.contains_key(&id) {
-            self.make_room();
+            self.make_room(MEMBERS_MAX.max(MEMBERS_PER_CONVERSATION * all.len()));
         }
         let selection = self.0.entry(id).or_insert_with_key(|(filter, _)| {
             metrics::inbox::scanned("selection");
@@ -78,8 +80,8 @@ impl Selections {
     }
 
     /// Drops the least recently used selections until the rest are within the limits.
-    fn make_room(&mut self) {
-        while self.0.len() >= SELECTIONS_MAX || self.0.values().map(Selection::len).sum::<usize>() > MEMBERS_MAX {
+    fn make_room(&mut self, members_max: usize) {
+        while self.0.len() >= SELECTIONS_MAX || self.0.values().map(Selection::len).sum::<usize>() > members_max {
             let oldest = self.0.values().map(|selection| selection.used).min();
             self.0.retain(|_, selection| Some(selection.used) != oldest);
         }

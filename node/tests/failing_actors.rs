@@ -4,10 +4,11 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use client::{Client, ClientEvent, ClientEvents};
-use protocol::frames::ServerFrame;
+use protocol::frames::{ClientFrame, ServerFrame};
 use protocol::token::Role;
 use reqwest::Method;
 use routing::ids::ConversationId;
+use routing::view::Presence;
 use serde_json::{Value, json};
 use tokio::time::timeout;
 
@@ -92,6 +93,20 @@ impl World {
     /// Returns how many times actors of type `actor_type` have restarted on `node`.
     async fn restarts(&self, node: u64, actor_type: &str) -> u64 {
         self.metric(node, "kaiwa_actor_restarts_total", actor_type).await
+    }
+
+    /// Returns how many times node 1 has logged `message`.
+    fn logged(&self, message: &str) -> usize {
+        let log = std::fs::read_to_string(self.nodes.cluster.log_file(1)).unwrap();
+        log.matches(message).count()
+    }
+
+    async fn wait_for_log(&self, message: &str, times: usize) {
+        let until = Instant::now() + TIMEOUT;
+        while self.logged(message) < times {
+            assert!(Instant::now() < until, "{message}\n{}", self.nodes.cluster.log_tail(1));
+            tokio::time::sleep(Duration::from_millis(50)).await;
+        }
     }
 
     async fn metric(&self, node: u64, name: &str, actor_type: &str) -> u64 {
@@ -392,5 +407,63 @@ async fn a_failing_agent_actor_loses_no_offer_and_disturbs_nothing_else() {
     }
     for actor_type in ["supervisor", "queue_manager", "conversation"] {
         assert_eq!(world.restarts(1, actor_type).await, 0, "{actor_type}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn queue_manager_that_falls_behind_restarts_alone() {
+    let mut world = World::start(1).await;
+    let (_ada, mut ada_events) = sign_in(&mut world, "ada").await;
+    world.fail(1, "actors::queue_manager_full", "1*return").await;
+    let chat = Chat::start(&mut world, "missed").await;
+    assert_eq!(next_offer(&mut ada_events).await, chat.conversation);
+    assert_eq!(world.restarts(1, "queue_manager").await, 1);
+    assert_eq!(world.logged("became leader; starting actors"), 1);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn people_who_return_while_their_absence_is_being_recorded_are_present() {
+    let log = ("KAIWA_LOG__FILTER", "warn,engine::actors::presence=debug");
+    let nodes = Nodes::with_tenant_in(1, POLICY, &[log]).await;
+    let mut world = World { nodes, clients: 0 };
+    let (ada, mut ada_events) = sign_in(&mut world, "ada").await;
+    let chat = Chat::start(&mut world, "cus").await;
+    let id = chat.conversation;
+    assert_eq!(next_offer(&mut ada_events).await, id);
+
+    world.fail(1, "actors::propose", "return").await;
+    ada.close();
+    chat.customer.close();
+    world.wait_for_log("recording a change of presence", 2).await;
+    let (_ada, mut ada_events) = world.client(Role::Agent, "ada");
+    let (customer, mut customer_events) = world.client(Role::Customer, "cus");
+    customer.say(ClientFrame::Follow {
+        conversation: id,
+        cursor: 0,
+    });
+    world.wait_for_log("waits for the previous one", 2).await;
+    next_frame(&mut ada_events, "the snapshot", |frame| {
+        matches!(frame, ServerFrame::Snapshot { .. }).then_some(())
+    })
+    .await;
+    let is_present = |frame| match frame {
+        ServerFrame::Conversation(view) => Some(view.customer_present),
+        _ => None,
+    };
+    assert!(next_frame(&mut customer_events, "the conversation", is_present).await);
+
+    world.fail(1, "actors::propose", "off").await;
+    for expected in [false, true] {
+        let found = |frame| is_present(frame).filter(|is_present| *is_present == expected);
+        next_frame(&mut customer_events, "the customer's presence", found).await;
+    }
+    for expected in [true, false] {
+        next_frame(&mut ada_events, "the agent's presence", |frame| match frame {
+            ServerFrame::Presence { presence, .. } => {
+                (matches!(presence, Presence::Disconnected { .. }) == expected).then_some(())
+            }
+            _ => None,
+        })
+        .await;
     }
 }

@@ -19,6 +19,7 @@
 //! | A worker, such as the consumer | It restarts with backoff from 100 ms to 10 s. After three consecutive failures, `/readyz` fails until it has run for 10 s. |
 //! | An agent actor, conversation actor or subscription | It restarts alone with the same backoff. Leadership does not move. |
 //! | A queue manager | It restarts from the state. After more than ten failures in a minute, the node transfers leadership. If it still leads 5 s later, it restarts the term's actors. |
+//! | A queue manager whose mailbox is full | It restarts from the state, without counting as a failure. |
 //! | A shard supervisor | Its children stop, and its own loop restarts it with the same limit (`actors/supervisor/restarts.rs`). |
 //!
 //! # Sinks
@@ -47,6 +48,7 @@ pub mod fan_out;
 pub mod feed_tail;
 pub mod leader_context;
 pub mod mailbox;
+mod presence;
 pub mod queue_manager;
 pub mod repeats;
 pub mod retention;

@@ -50,7 +50,7 @@ use self::agent_cache::{AgentCache, Agents};
 use self::leader::Leader;
 use self::redaction::RedactionCache;
 use crate::access_log::AccessLogDedup;
-use crate::actors::supervisor_mailbox::{SupervisorMessage, post_if_idle};
+use crate::actors::supervisor_mailbox::{SupervisorMessage, post_indicator};
 use crate::archive::Archive;
 use crate::freshness::{self, Barriers};
 use crate::index::Indexer;
@@ -1081,14 +1081,14 @@ impl Service for NodeService {
                 if let Ok(frame) = codec::decode::<ViewingFrame>(&body, 1024)
                     && let Some(supervisor) = self.replicas.supervisor(ShardId(frame.shard))
                 {
-                    post_if_idle(&supervisor, SupervisorMessage::Viewing(frame));
+                    post_indicator(&supervisor, SupervisorMessage::Viewing(frame));
                 }
             }
             TYPING => {
                 if let Ok(frame) = codec::decode::<TypingFrame>(&body, 1024)
                     && let Some(supervisor) = self.replicas.supervisor(ShardId(frame.shard))
                 {
-                    post_if_idle(&supervisor, SupervisorMessage::Typing(frame));
+                    post_indicator(&supervisor, SupervisorMessage::Typing(frame));
                 }
             }
             _ => tracing::warn!(%from, kind, "received a frame of an unknown kind"),

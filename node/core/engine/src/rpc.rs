@@ -122,11 +122,17 @@ pub struct ListenCall {
     pub shard: u32,
     /// The ID of the reporting process, which changes when the node restarts.
     pub incarnation: u64,
-    /// Whether the leader must first discard all subscriber counts that this node reported earlier. It is set on the
-    /// first call when the node registers all of its subscriptions.
+    /// Whether this is the first of the calls in which the node registers all of its subscriptions. After the last,
+    /// the leader discards the earlier counts that they did not repeat.
     pub reset: bool,
     /// The new subscriber counts of the conversations and agents whose counts have changed.
     pub changes: Vec<(TenantId, Followed, Listeners)>,
+}
+
+impl ListenCall {
+    /// The maximum number of conversations and agents in one call, each of which can start an actor within the call's
+    /// deadline. A call with fewer changes is the last of a registration.
+    pub const CHANGES_MAX: usize = 500;
 }
 
 /// The reply to a [`ListenCall`].

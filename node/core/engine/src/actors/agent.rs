@@ -17,6 +17,7 @@ use routing::view::Presence;
 
 use super::leader_context::LeaderContext;
 use super::mailbox::{Envelope, Mailbox};
+use super::presence::PresenceWriter;
 use super::supervisor_mailbox::SupervisorMessage;
 use crate::rpc::{WirePushKind, WirePushRef};
 
@@ -40,6 +41,10 @@ pub enum AgentMessage {
     /// The timer that waits for the agent to reconnect has expired. The number identifies the timer, so that a canceled
     /// or replaced one is ignored.
     GraceOver(u64),
+    /// The agent is connected, and may have to be marked as back.
+    Connected,
+    /// A change of the agent's presence has been applied.
+    PresenceRecorded,
 }
 
 /// The actor that tracks one agent's connections and sends notifications to them.
@@ -56,6 +61,9 @@ pub struct Agent {
 pub struct AgentState {
     nodes: BTreeMap<NodeId, u32>,
     graces: u64,
+    /// Whether the time to reconnect has run out.
+    has_left: bool,
+    presence: PresenceWriter<AgentMessage>,
 }
 
 impl Agent {
@@ -101,32 +109,45 @@ impl Agent {
         }
         if !state.nodes.is_empty() {
             state.graces += 1; // cancels a running grace period
-            if matches!(self.presence(), Presence::Disconnected { .. }) {
-                self.leader
-                    .propose(self.tenant, Command::ConnectionsBack { agent: self.agent });
-            }
+            state.has_left = false;
+            self.connected(myself, state);
         } else if before > 0 {
             self.start_grace(CONNECTION_GRACE, myself, state);
         }
     }
 
-    fn grace_over(&self, state: &AgentState) {
+    fn connected(&self, myself: &ActorRef<Envelope<AgentMessage>>, state: &mut AgentState) {
+        if state.presence.is_busy() {
+            state.presence.defer(AgentMessage::Connected);
+        } else if matches!(self.presence(), Presence::Disconnected { .. }) {
+            self.record(Command::ConnectionsBack { agent: self.agent }, myself, state);
+        }
+    }
+
+    fn grace_over(&self, myself: &ActorRef<Envelope<AgentMessage>>, state: &mut AgentState) {
+        state.has_left = true;
+        if state.presence.is_busy() {
+            return state.presence.defer(AgentMessage::GraceOver(state.graces));
+        }
         let is_hosted =
             (self.leader.state.read().tenant(self.tenant)).is_some_and(|tenant| tenant.is_hosted_bot(self.agent));
-        match self.presence() {
-            _ if is_hosted => {}
-            Presence::Offline => {}
-            Presence::Disconnected { .. } => {}
-            _ => self
-                .leader
-                .propose(self.tenant, Command::ConnectionsLost { agent: self.agent }),
+        if is_hosted || matches!(self.presence(), Presence::Offline | Presence::Disconnected { .. }) {
+            self.report_idle();
+        } else {
+            self.record(Command::ConnectionsLost { agent: self.agent }, myself, state);
         }
-        if state.nodes.is_empty() {
-            // If the mailbox is full, the actor is merely stopped later.
-            let _ = self
-                .supervisor
-                .post(SupervisorMessage::AgentIdle(self.tenant, self.agent));
-        }
+    }
+
+    fn record(&self, command: Command, myself: &ActorRef<Envelope<AgentMessage>>, state: &mut AgentState) {
+        let (to, done) = (Mailbox::new(myself.clone(), ACTOR_TYPE), AgentMessage::PresenceRecorded);
+        state.presence.start(&self.leader, self.tenant, command, to, done);
+    }
+
+    fn report_idle(&self) {
+        // If the mailbox is full, the actor is merely stopped later.
+        let _ = self
+            .supervisor
+            .post(SupervisorMessage::AgentIdle(self.tenant, self.agent));
     }
 }
 
@@ -161,7 +182,18 @@ impl Actor for Agent {
             }
             AgentMessage::GraceOver(number) => {
                 if number == state.graces && state.nodes.is_empty() {
-                    self.grace_over(state);
+                    self.grace_over(&myself, state);
+                }
+            }
+            AgentMessage::Connected => {
+                if !state.nodes.is_empty() {
+                    self.connected(&myself, state);
+                }
+            }
+            AgentMessage::PresenceRecorded => {
+                let decides_again = state.presence.finish(&Mailbox::new(myself, ACTOR_TYPE));
+                if state.has_left && !decides_again {
+                    self.report_idle();
                 }
             }
         }

@@ -21,6 +21,7 @@ use tokio_util::task::AbortOnDropHandle;
 
 use super::leader_context::LeaderContext;
 use super::mailbox::{Envelope, Mailbox};
+use super::presence::PresenceWriter;
 use super::supervisor_mailbox::{Effect, SupervisorMessage};
 use crate::rpc::{Listeners, WirePushKind, WirePushRef};
 
@@ -57,6 +58,8 @@ pub enum ConversationMessage {
     /// A disconnected customer's time to reconnect has run out. The value is a counter of connects and disconnects,
     /// used to ignore the message if the customer has since reconnected.
     CustomerGraceOver(u64),
+    /// A change of the customer's presence has been applied.
+    PresenceRecorded,
     /// A side effect to run, such as an outbound delivery.
     Effect(Effect),
     /// The side effect that was running for this destination, such as a webhook, has finished. The next one can start.
@@ -82,6 +85,7 @@ pub struct Conversation {
 pub struct ConversationState {
     nodes: BTreeMap<NodeId, Listeners>,
     absences: u64,
+    presence: PresenceWriter<ConversationMessage>,
     /// The queued side effects of each destination, such as a webhook. A destination has an entry only while one of its
     /// side effects is running.
     effects: BTreeMap<Arc<ResourceId>, VecDeque<Effect>>,
@@ -149,31 +153,28 @@ impl Conversation {
         });
     }
 
-    fn customer_reconnected(&self) {
-        let away = self
-            .leader
-            .state
-            .read()
-            .tenant(self.tenant)
-            .and_then(|t| t.conversation(self.conversation))
-            .is_some_and(|c| !c.customer_present);
-        if away {
-            self.leader.propose(
-                self.tenant,
-                Command::CustomerReturned {
-                    conversation: self.conversation,
-                },
-            );
-        }
-    }
-
-    fn customer_left(&self) {
-        let (state, conversation) = (self.leader.state.read(), self.conversation);
-        let view = state.tenant(self.tenant).and_then(|of| of.conversation(conversation));
-        // Most customers leave after the conversation has closed, when the command would change nothing.
-        if view.is_none_or(|view| view.phase != Phase::Closed) {
-            self.leader.propose(self.tenant, Command::CustomerLeft { conversation });
-        }
+    /// Records whether the customer is present, unless that would change nothing.
+    fn record_presence(
+        &self,
+        is_present: bool,
+        myself: &ActorRef<Envelope<ConversationMessage>>,
+        state: &mut ConversationState,
+    ) {
+        let conversation = self.conversation;
+        let view = (self.leader.state.read().tenant(self.tenant)).and_then(|of| of.conversation(conversation));
+        let command = match is_present {
+            true if view.as_ref().is_some_and(|view| !view.customer_present) => {
+                Command::CustomerReturned { conversation }
+            }
+            // Most customers leave after the conversation has closed.
+            false if view.is_none_or(|view| view.phase != Phase::Closed) => Command::CustomerLeft { conversation },
+            _ => return,
+        };
+        let (to, done) = (
+            Mailbox::new(myself.clone(), ACTOR_TYPE),
+            ConversationMessage::PresenceRecorded,
+        );
+        state.presence.start(&self.leader, self.tenant, command, to, done);
     }
 
     fn enqueue(effect: Effect, myself: &ActorRef<Envelope<ConversationMessage>>, state: &mut ConversationState) {
@@ -223,7 +224,8 @@ impl Conversation {
     /// customer to track.
     fn report_if_idle(&self, state: &ConversationState) {
         let has_effects = !state.effects.is_empty() || state.linger.is_some();
-        if !has_effects && state.nodes.is_empty() && !self.customer_seen.load(Ordering::Relaxed) {
+        let has_customer = self.customer_seen.load(Ordering::Relaxed) || state.presence.is_busy();
+        if !has_effects && state.nodes.is_empty() && !has_customer {
             // If the mailbox is full, the actor is merely stopped later.
             let _ = self
                 .supervisor
@@ -292,17 +294,23 @@ impl Actor for Conversation {
                     let _ = mailbox.post(later);
                 });
             }
-            ConversationMessage::CustomerConnected(absences) => {
-                if absences == state.absences && state.customers() > 0 {
-                    self.customer_reconnected();
-                }
+            // A later connect or disconnect has replaced it.
+            ConversationMessage::CustomerConnected(absences) | ConversationMessage::CustomerGraceOver(absences)
+                if absences != state.absences => {}
+            later @ (ConversationMessage::CustomerConnected(_) | ConversationMessage::CustomerGraceOver(_))
+                if state.presence.is_busy() =>
+            {
+                state.presence.defer(later);
             }
-            ConversationMessage::CustomerGraceOver(absence) => {
-                if absence == state.absences && state.customers() == 0 {
-                    self.customer_seen.store(false, Ordering::Relaxed);
-                    self.customer_left();
-                    self.report_if_idle(state);
-                }
+            ConversationMessage::CustomerConnected(_) => self.record_presence(true, &myself, state),
+            ConversationMessage::CustomerGraceOver(_) => {
+                self.customer_seen.store(false, Ordering::Relaxed);
+                self.record_presence(false, &myself, state);
+                self.report_if_idle(state);
+            }
+            ConversationMessage::PresenceRecorded => {
+                state.presence.finish(&Mailbox::new(myself, ACTOR_TYPE));
+                self.report_if_idle(state);
             }
         }
         Ok(())

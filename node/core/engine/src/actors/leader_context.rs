@@ -93,21 +93,26 @@ impl LeaderContext {
     /// Proposes a command in a background task, retrying until it is applied or rejected or the leadership term ends.
     pub fn propose(self: &Arc<Self>, tenant: TenantId, command: Command) {
         let leader = self.clone();
-        runtime::task::spawn(async move {
-            while !leader.ended.is_cancelled() {
-                match leader
-                    .try_propose(tenant, Lane::Decision, &command, Duration::from_secs(5))
+        runtime::task::spawn(async move { leader.propose_until_done(tenant, &command).await });
+    }
+
+    /// Proposes a command, retrying until it is applied or rejected or the leadership term ends.
+    pub(super) async fn propose_until_done(&self, tenant: TenantId, command: &Command) {
+        while !self.ended.is_cancelled() {
+            let attempt = async {
+                cluster::fail_point!("actors::propose", |_| Err(ProposeError::OutcomeUnknown));
+                self.try_propose(tenant, Lane::Decision, command, Duration::from_secs(5))
                     .await
-                {
-                    Ok(Ok(_)) => return,
-                    Ok(Err(why)) => {
-                        tracing::debug!(shard = %leader.shard, code = why.code(), "an actor's command was rejected");
-                        return;
-                    }
-                    Err(_) => tokio::time::sleep(Duration::from_millis(100)).await,
+            };
+            match attempt.await {
+                Ok(Ok(_)) => return,
+                Ok(Err(why)) => {
+                    tracing::debug!(shard = %self.shard, code = why.code(), "an actor's command was rejected");
+                    return;
                 }
+                Err(_) => tokio::time::sleep(Duration::from_millis(100)).await,
             }
-        });
+        }
     }
 
     /// Returns a decryptor of tenants' secrets.

@@ -25,13 +25,13 @@ use tokio::sync::{Notify, watch};
 use tokio_util::sync::CancellationToken;
 
 use self::restarts::Restarts;
-use self::shard_actors::{Child, ListeningNode, ShardActors};
+use self::shard_actors::{Child, ShardActors};
 use super::agent::Agent;
 use super::consumer::Consumer;
 use super::conversation::{Conversation, ConversationMessage};
 use super::fan_out::FanOut;
 use super::leader_context::LeaderContext;
-use super::mailbox::{Envelope, Mailbox};
+use super::mailbox::{Envelope, Mailbox, PostError};
 use super::queue_manager::{QueueManager, QueueManagerMessage};
 use super::sink::Sinks;
 use super::supervisor_mailbox::{SupervisorMessage, post_when_ready, wait_for_capacity};
@@ -159,9 +159,11 @@ impl ShardSupervisor {
         self.report(None);
     }
 
+    /// Starts a tenant's queue manager from the state, in place of any that is running.
     async fn start_queue_manager(&self, tenant: TenantId, state: &mut SupervisorState) {
         let supervisor = state.myself.actor().get_cell();
         let Some(actors) = &mut state.actors else { return };
+        actors.stop_queue_manager(tenant);
         match Actor::spawn_linked(None, QueueManager::new(actors.leader.clone(), tenant), (), supervisor).await {
             Ok((actor, _)) => {
                 actors.children.insert(actor.get_id(), Child::QueueManager(tenant));
@@ -256,9 +258,7 @@ impl ShardSupervisor {
     /// actors of its conversations and agents stay for as long as they have listeners.
     async fn tenant_moved(&self, tenant: TenantId, state: &mut SupervisorState) {
         let Some(actors) = &mut state.actors else { return };
-        if let Some(manager) = actors.queue_managers.remove(&tenant) {
-            manager.actor().stop(None);
-        }
+        actors.stop_queue_manager(tenant);
         let signed_in: Vec<Followed> = {
             let shared = self.state.read();
             let Some(served) = shared.tenant(tenant) else { return };
@@ -297,11 +297,13 @@ impl ShardSupervisor {
         let mut tenants: Vec<TenantId> = deciding.map(|e| e.tenant).chain(batch.mark).collect();
         tenants.sort_unstable();
         tenants.dedup();
-        let mut lost = false;
-        let mut unknown = Vec::new();
+        let (mut behind, mut unknown) = (Vec::new(), Vec::new());
         for tenant in tenants {
             match actors.queue_managers.get(&tenant) {
-                Some(manager) => lost |= manager.post(QueueManagerMessage::Events(batch.clone())).is_err(),
+                // A manager that has failed is about to be restarted anyway.
+                Some(manager) => {
+                    behind.extend((post_events(manager, &batch) == Err(PostError::Full)).then_some(tenant))
+                }
                 None if self.state.read().tenant(tenant).is_none() => {}
                 None => unknown.push(tenant),
             }
@@ -318,9 +320,11 @@ impl ShardSupervisor {
         for tenant in unknown {
             self.start_queue_manager(tenant, state).await;
         }
-        if lost {
-            // A queue manager that missed an event has stale indexes and must restart from the state.
-            Box::pin(self.fed(EventFeedUpdate::StartAgain, state)).await;
+        for tenant in behind {
+            // A queue manager that missed an event has stale indexes.
+            tracing::warn!(shard = %self.shard, %tenant, "a queue manager has fallen behind; restarting it from the state");
+            runtime::metrics::actor_restart(crate::actors::queue_manager::ACTOR_TYPE, "behind");
+            self.start_queue_manager(tenant, state).await;
         }
     }
 
@@ -329,16 +333,7 @@ impl ShardSupervisor {
             return ListenReply::NotLeader;
         };
         if call.reset {
-            actors.forget(node);
-            actors.nodes.insert(
-                node,
-                ListeningNode {
-                    incarnation: call.incarnation,
-                    heard_at: Instant::now(),
-                    stale: false,
-                    counts: Default::default(),
-                },
-            );
+            actors.begin_registration(node, call.incarnation);
         }
         let (sent, lost) = actors.leader.fan_out.sent_to(node);
         let term = actors.leader.term;
@@ -350,8 +345,12 @@ impl ShardSupervisor {
             }
             _ => return ListenReply::Unknown,
         }
+        let is_last_part = call.changes.len() < ListenCall::CHANGES_MAX;
         for (tenant, followed, listeners) in call.changes {
             self.changed(node, tenant, followed, listeners, state).await;
+        }
+        if is_last_part && let Some(actors) = &mut state.actors {
+            actors.end_registration(node);
         }
         ListenReply::Noted { term, sent }
     }
@@ -368,6 +367,7 @@ impl ShardSupervisor {
         let Some(listening) = actors.nodes.get_mut(&node) else {
             return;
         };
+        listening.unconfirmed.remove(&(tenant, followed));
         let listens = !listeners.none();
         let listened = if listens {
             listening.counts.insert((tenant, followed), listeners)
@@ -384,12 +384,13 @@ impl ShardSupervisor {
         }
     }
 
-    fn tick(&self, state: &mut SupervisorState) {
+    fn tick(&self, posted_at: Instant, state: &mut SupervisorState) {
         let Some(actors) = &mut state.actors else { return };
+        // Heartbeats may be waiting behind this tick, so a stall of the supervisor must not count as their absence.
         let silent: Vec<NodeId> = actors
             .nodes
             .iter()
-            .filter(|(_, listening)| listening.heard_at.elapsed() > LISTENER_TIMEOUT)
+            .filter(|(_, listening)| posted_at.saturating_duration_since(listening.heard_at) > LISTENER_TIMEOUT)
             .map(|(node, _)| *node)
             .collect();
         for node in silent {
@@ -440,22 +441,27 @@ impl ShardSupervisor {
     }
 }
 
+fn post_events(manager: &Mailbox<QueueManagerMessage>, batch: &Arc<EventBatch>) -> Result<(), PostError> {
+    cluster::fail_point!("actors::queue_manager_full", |_| Err(PostError::Full));
+    manager.post(QueueManagerMessage::Events(Arc::clone(batch)))
+}
+
 async fn post_ticks(to: Mailbox<SupervisorMessage>) {
     loop {
         tokio::time::sleep(TICK).await;
         // A tick that finds the mailbox full is replaced by the next.
-        let _ = to.post(SupervisorMessage::Tick);
+        let _ = to.post(SupervisorMessage::Tick(Instant::now()));
     }
 }
 
+/// Passes applied events to the supervisor. `to` must have no other sender, so that it cannot fill up.
 async fn pump_events(feed: EventFeed, to: Mailbox<SupervisorMessage>) {
     loop {
         // Waits first, so that a restart of this worker drops no events that it has taken.
         wait_for_capacity(&to).await;
         let fed = feed.take().await;
-        if to.post(SupervisorMessage::Feed(fed)).is_err() {
-            post_when_ready(&to, SupervisorMessage::Feed(EventFeedUpdate::StartAgain)).await;
-        }
+        // If the supervisor has failed, its replacement starts from the state.
+        let _ = to.post(SupervisorMessage::Feed(fed));
     }
 }
 
@@ -565,7 +571,7 @@ impl Actor for ShardSupervisor {
                     let _ = reply.send(actors.consumer.has_effects(tenant));
                 }
             }
-            SupervisorMessage::Tick => self.tick(state),
+            SupervisorMessage::Tick(posted_at) => self.tick(posted_at, state),
         }
         Ok(())
     }

@@ -1,7 +1,7 @@
 //! The messages that a shard's supervisor accepts, and how to post them with backpressure.
 
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use cluster::status::Leadership;
 use cluster::transport::NodeId;
@@ -45,8 +45,8 @@ pub enum SupervisorMessage {
     /// Asks whether any of a tenant's subscriptions or side effects is still running.
     HasEffects(TenantId, oneshot::Sender<bool>),
     /// A periodic timer that expires unresponsive nodes, updates metrics and checks a sample of the state for
-    /// consistency.
-    Tick,
+    /// consistency. It holds the time at which it was posted.
+    Tick(Instant),
 }
 
 /// A side effect, such as a webhook delivery, that is queued for a conversation's actor. If it is dropped before it
@@ -59,9 +59,9 @@ pub struct Effect {
     pub(super) work: BoxFuture<'static, ()>,
 }
 
-/// Posts an indicator that clients repeat, unless the supervisor is busy. It would otherwise hold up the events, which
-/// wait for a mailbox that is at most half full.
-pub(crate) fn post_if_idle(to: &Mailbox<SupervisorMessage>, message: SupervisorMessage) {
+/// Posts an indicator that clients repeat, or drops it if a quarter of the mailbox is in use. A flood of indicators
+/// then cannot displace the nodes' heartbeats.
+pub(crate) fn post_indicator(to: &Mailbox<SupervisorMessage>, message: SupervisorMessage) {
     if to.depth() < runtime::limits::MAILBOX_MAX / 4 {
         let _ = to.post(message);
     } else {

@@ -17,9 +17,6 @@ use tokio::sync::Notify;
 use super::{Followers, Key, ListenAs, Subscriptions};
 use crate::rpc::{Followed, LISTEN, ListenCall, ListenReply, Listeners};
 
-/// The maximum number of subscription changes in one RPC to a shard's leader. Each change concerns one conversation or
-/// agent, and can start an actor within the call's deadline.
-const CHANGES_PER_CALL: usize = 500;
 /// The timeout for one RPC that registers subscriptions with a shard's leader.
 const LISTEN_DEADLINE: Duration = Duration::from_millis(1_500);
 /// The delay between retries while a shard has no responsive leader.
@@ -202,13 +199,13 @@ impl ShardRegistration {
         if from.changed.is_empty() {
             *from = std::mem::take(&mut self.unsent);
         }
-        if from.changed.len() <= CHANGES_PER_CALL {
+        if from.changed.len() <= ListenCall::CHANGES_MAX {
             return std::mem::take(from);
         }
         let is_agent = |key: &Key| matches!(key.1, Followed::Agent(_));
         let (agents, conversations): (Vec<Key>, Vec<Key>) = from.changed.iter().copied().partition(is_agent);
         let mut part = Changes::default();
-        for key in agents.into_iter().chain(conversations).take(CHANGES_PER_CALL) {
+        for key in agents.into_iter().chain(conversations).take(ListenCall::CHANGES_MAX) {
             part.changed.extend(from.changed.take(&key));
             part.added.extend(from.added.take(&key));
             while let Some(new) = from.new.range((key, 0)..=(key, u64::MAX)).next().copied() {
@@ -299,8 +296,8 @@ mod tests {
     #[test]
     fn large_registration_is_sent_in_parts_with_the_agents_first() {
         let agent = (TenantId(2), Followed::Agent(routing::ids::AgentId(1)));
-        let chats =
-            (0..2 * CHANGES_PER_CALL as u128).map(|id| (TenantId(1), Followed::Conversation(ConversationId(id))));
+        let chats = (0..2 * ListenCall::CHANGES_MAX as u128)
+            .map(|id| (TenantId(1), Followed::Conversation(ConversationId(id))));
         let mut listening = ShardRegistration::default();
         for key in chats.chain([agent]) {
             listening.unsent.changed.insert(key);
@@ -309,7 +306,7 @@ mod tests {
         let failed = listening.take_part();
         assert!(failed.changed.contains(&agent));
         listening.sending.put_back(failed);
-        for size in [CHANGES_PER_CALL, CHANGES_PER_CALL, 1, 0] {
+        for size in [ListenCall::CHANGES_MAX, ListenCall::CHANGES_MAX, 1, 0] {
             let part = listening.take_part();
             assert_eq!((part.changed.len(), &part.added), (size, &part.changed));
             assert!(part.new.iter().map(|(key, _)| key).eq(&part.changed));

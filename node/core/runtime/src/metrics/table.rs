@@ -506,7 +506,7 @@ pub const METRICS: &[Metric] = &[
     counter("kaiwa_actor_restarts_total", "Actor restarts, by reason."),
     counter(
         "kaiwa_actor_mailbox_rejected_total",
-        "Messages rejected because the actor's mailbox was full.",
+        "Messages rejected because too many were waiting for the actor.",
     ),
     gauge(
         "kaiwa_effects_pending",
@@ -991,6 +991,10 @@ pub const INITIAL_COUNTERS: &[(&str, &[(&str, &str)])] = &[
     (
         "kaiwa_actor_restarts_total",
         &[("actor_type", "queue_manager"), ("reason", "failed")],
+    ),
+    (
+        "kaiwa_actor_restarts_total",
+        &[("actor_type", "queue_manager"), ("reason", "behind")],
     ),
     ("kaiwa_effects_skipped_total", &[("kind", "assistant")]),
     ("kaiwa_effects_skipped_total", &[("kind", "report_schedule")]),

@@ -48,7 +48,7 @@ impl ShardSupervisor {
                     let mailbox = Mailbox::new(actor, ACTOR_TYPE);
                     started(mailbox.clone());
                     let pumps = self.workers.child();
-                    let (feed, to) = (self.feed.clone(), mailbox.clone());
+                    let (feed, to) = (self.feed.clone(), Mailbox::new(mailbox.actor().clone(), ACTOR_TYPE));
                     pumps.spawn("shard_events", move || pump_events(feed.clone(), to.clone()));
                     let (shards, shard) = (self.shards.clone(), self.shard);
                     pumps.spawn("shard_leadership", move || {

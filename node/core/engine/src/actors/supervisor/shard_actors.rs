@@ -6,7 +6,7 @@ use std::sync::atomic::AtomicBool;
 use std::time::Instant;
 
 use cluster::transport::NodeId;
-use foldhash::HashMap;
+use foldhash::{HashMap, HashSet};
 use ractor::ActorId;
 use routing::event::{AgentItem, Event, TenantEvent};
 use routing::ids::{AgentId, ConversationId, TenantId};
@@ -36,6 +36,8 @@ pub(super) struct ListeningNode {
     /// live update to it is lost.
     pub(super) stale: bool,
     pub(super) counts: HashMap<(TenantId, Followed), Listeners>,
+    /// The keys of `counts` that the node has not repeated since it began to register again.
+    pub(super) unconfirmed: HashSet<(TenantId, Followed)>,
 }
 
 /// The actors that run while this node leads a shard. Dropping this value stops them.
@@ -85,6 +87,13 @@ impl ShardActors {
             nodes: BTreeMap::new(),
             listening: HashMap::default(),
             measures,
+        }
+    }
+
+    pub(super) fn stop_queue_manager(&mut self, tenant: TenantId) {
+        if let Some(manager) = self.queue_managers.remove(&tenant) {
+            self.children.remove(&manager.actor().get_id());
+            manager.actor().stop(None);
         }
     }
 
@@ -145,12 +154,41 @@ impl ShardActors {
         }
     }
 
-    /// Removes all subscriptions of a node that has timed out or is about to register them again.
-    pub(super) fn forget(&mut self, node: NodeId) {
-        let Some(listening) = self.nodes.remove(&node) else {
+    /// Begins a node's registration of all its subscriptions, which may take many calls. Its earlier ones count until
+    /// [`Self::end_registration`], so that nobody is taken for disconnected in the meantime.
+    pub(super) fn begin_registration(&mut self, node: NodeId, incarnation: u64) {
+        let counts = self.nodes.remove(&node).map(|known| known.counts).unwrap_or_default();
+        let listening = ListeningNode {
+            incarnation,
+            heard_at: Instant::now(),
+            stale: false,
+            unconfirmed: counts.keys().copied().collect(),
+            counts,
+        };
+        self.nodes.insert(node, listening);
+    }
+
+    /// Removes the subscriptions that a node has not repeated since [`Self::begin_registration`].
+    pub(super) fn end_registration(&mut self, node: NodeId) {
+        let Some(listening) = self.nodes.get_mut(&node) else {
             return;
         };
-        for (tenant, followed) in listening.counts.into_keys() {
+        let ended = std::mem::take(&mut listening.unconfirmed);
+        for key in &ended {
+            listening.counts.remove(key);
+        }
+        self.unsubscribe(node, ended);
+    }
+
+    /// Removes all subscriptions of a node that has timed out.
+    pub(super) fn forget(&mut self, node: NodeId) {
+        if let Some(listening) = self.nodes.remove(&node) {
+            self.unsubscribe(node, listening.counts.into_keys());
+        }
+    }
+
+    fn unsubscribe(&mut self, node: NodeId, keys: impl IntoIterator<Item = (TenantId, Followed)>) {
+        for (tenant, followed) in keys {
             self.record_listeners(tenant, followed, node, false);
             self.notify_listeners(tenant, followed, node, Listeners::default());
         }

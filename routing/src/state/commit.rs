@@ -175,14 +175,20 @@ impl Tenant {
 
     fn record_contact_changes(&mut self, events: &[Event]) {
         for event in events {
-            let Event::Customer(record) = event else { continue };
-            let merged = match &record.update {
-                ContactUpdate::Merge { other, .. } => Some(other),
-                _ => None,
+            let (Event::Customer(record) | Event::ContactImported(record)) = event else {
+                continue;
             };
-            let customers = [&record.customer].into_iter().chain(merged);
-            for id in Vec::from_iter(customers.flat_map(|customer| self.conversations_of_customer(customer))) {
-                self.record_change(Change::ContactOf(id));
+            let merged = match &record.update {
+                ContactUpdate::Feedback(feedback) => {
+                    self.record_change(Change::FeedbackOn(feedback.conversation));
+                    continue;
+                }
+                ContactUpdate::Merge { other, .. } => Some(other),
+                ContactUpdate::Fields(_) | ContactUpdate::Address { .. } => None,
+            };
+            for customer in [&record.customer].into_iter().chain(merged) {
+                let number = self.stored.keys.customer(customer);
+                self.record_change(Change::Contact(number));
             }
         }
     }

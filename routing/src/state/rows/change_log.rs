@@ -7,6 +7,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use crate::ids::{AgentId, ConversationId};
+use crate::platform::keys::CustomerNumber;
 
 /// The number of changes that are kept in addition to one per conversation. A reader that is further behind can read
 /// all conversations just as quickly.
@@ -17,8 +18,10 @@ const KEPT_MIN: usize = 1_024;
 pub enum Change {
     /// A conversation was added to memory, changed or removed from it.
     Conversation(ConversationId),
-    /// The contact of a conversation that is in memory was updated.
-    ContactOf(ConversationId),
+    /// A contact or company was updated, merged or split. Only the stored rows know the IDs that are merged with it.
+    Contact(CustomerNumber),
+    /// Feedback on a conversation was recorded.
+    FeedbackOn(ConversationId),
     /// An agent saved or deleted a view.
     ViewsOf(AgentId),
     /// Conversations that are not in memory were imported, redacted or erased.

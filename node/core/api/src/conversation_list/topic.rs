@@ -48,7 +48,8 @@ async fn open(request: &WatchRequest) -> Result<Box<dyn Source>, Problem> {
             scope: open_scope(identity),
             queue: criteria.queue,
         }),
-        uses_index: criteria.list_needs_index(&text),
+        // The index also finds the members of a company.
+        uses_index: criteria.list_needs_index(&text) || criteria.customers.is_some(),
     };
     Ok(Box::new(List { params, interest }))
 }

@@ -19,7 +19,7 @@ use std::time::{Duration, Instant};
 use foldhash::HashMap;
 use parking_lot::Mutex;
 use routing::event::ConversationView;
-use routing::ids::{AgentId, ConversationId, TenantId};
+use routing::ids::{AgentId, ConversationId, CustomerId, TenantId};
 use routing::state::{Change, ChangeCursor, Tenant};
 use runtime::error::EngineError;
 use runtime::metrics;
@@ -32,6 +32,7 @@ use super::memory::{self, CHUNK};
 use super::properties;
 use super::source::ReplicaSource;
 use crate::query::{ActivityPosition, ActivityReport, Audience, FairLimit, Replica, SearchScope, involved_agents};
+use crate::store::provided_details::provided_in;
 
 /// How long a table or a selection is kept after its last use.
 const IDLE_MAX: Duration = Duration::from_secs(120);
@@ -198,11 +199,12 @@ impl Table {
     fn apply(&mut self, replica: &Replica<'_>, mut changes: Vec<Change>) -> Result<(), EngineError> {
         changes.sort_unstable();
         changes.dedup();
-        let mut changed = Vec::new();
+        let (mut changed, mut contacts, mut customers) = (Vec::new(), Vec::new(), BTreeSet::new());
         for change in changes {
             match change {
                 Change::Conversation(id) => changed.push(id),
-                Change::ContactOf(id) => self.views.get(&id).into_iter().for_each(|view| self.activity.row(view)),
+                Change::Contact(number) => contacts.push(number),
+                Change::FeedbackOn(id) => self.views.get(&id).into_iter().for_each(|view| self.activity.row(view)),
                 Change::ViewsOf(agent) => self.activity.views_of(agent),
                 Change::History => self.activity.history(),
             }
@@ -210,7 +212,48 @@ impl Table {
         for ids in changed.chunks(CHUNK) {
             let views: Vec<_> =
                 replica.with_tenant(|tenant| ids.iter().map(|id| tenant.conversation(*id)).collect())?;
-            ids.iter().zip(views).for_each(|(id, view)| self.replace(*id, view));
+            for (id, view) in ids.iter().zip(views) {
+                if let Some(view) = view.as_ref().filter(|view| self.provides_details(view)) {
+                    customers.insert(view.customer.clone());
+                }
+                self.replace(*id, view);
+            }
+        }
+        if !contacts.is_empty() {
+            // The state has applied the change, but contacts are read from rows.
+            replica.wait_for_applied_rows()?;
+        }
+        for number in contacts {
+            customers.extend(replica.customer_with_number(number)?);
+        }
+        for customer in &customers {
+            self.record_contact(replica, customer)?;
+        }
+        Ok(())
+    }
+
+    /// Returns whether this version of a conversation gives its contact another name or address than the table's does.
+    fn provides_details(&self, after: &ConversationView) -> bool {
+        match self.views.get(&after.conversation) {
+            Some(before) => before.attributes != after.attributes && provided_in(before) != provided_in(after),
+            None => !provided_in(after).is_empty(),
+        }
+    }
+
+    /// Records a change of a contact, which the conversations of all its merged IDs show and are found by.
+    fn record_contact(&mut self, replica: &Replica<'_>, customer: &CustomerId) -> Result<(), EngineError> {
+        let customers = replica.merged_customers(customer)?;
+        let in_memory: Vec<ConversationId> = replica.with_tenant(|tenant| {
+            let ids = customers.iter().flat_map(|one| tenant.conversations_of_customer(one));
+            ids.collect()
+        })?;
+        for view in in_memory.iter().filter_map(|id| self.views.get(id)) {
+            self.activity.row(view);
+        }
+        let latest = replica.latest_conversations(&customers, in_memory.len() + 1)?;
+        // A company has no conversations, but its domains decide whose conversations are listed under it.
+        if customer.is_company() || latest.iter().any(|id| !self.views.contains_key(id)) {
+            self.activity.history();
         }
         Ok(())
     }

@@ -78,7 +78,7 @@ pub struct ActivityReport {
     pub audiences: Vec<(Audience, Impact)>,
     /// The agents who saved or deleted a view, in ascending order.
     pub views_of: Vec<AgentId>,
-    /// Whether conversations that are not in memory have changed.
+    /// Whether a company has changed, or a conversation that is not in memory or its contact.
     pub history: bool,
 }
 

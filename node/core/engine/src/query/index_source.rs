@@ -36,6 +36,18 @@ impl Replica<'_> {
         }
     }
 
+    /// Returns the customer ID with this number, or `None` if the customer was erased.
+    pub(crate) fn customer_with_number(&self, number: CustomerNumber) -> Result<Option<CustomerId>, EngineError> {
+        self.contacts().whose(number).map_err(internal)
+    }
+
+    /// Returns all IDs of the contact that `customer` belongs to.
+    pub(crate) fn merged_customers(&self, customer: &CustomerId) -> Result<Vec<CustomerId>, EngineError> {
+        let contacts = self.contacts();
+        let primary = contacts.primary(customer).map_err(internal)?;
+        contacts.all_ids(primary).map_err(internal)
+    }
+
     /// Returns the customer ID with this number, and every ID that was ever merged with it or split from it.
     pub(crate) fn related_customers(&self, number: CustomerNumber) -> Result<Vec<CustomerId>, EngineError> {
         let contacts = self.contacts();

@@ -24,7 +24,7 @@ async fn close(rig: &TestNode, id: ConversationId) {
     rig.post(&path, &customer("ann"), json!({})).await.ok();
 }
 
-fn evict_after(rig: &TestNode, conversation: ConversationId, after_ms: u64) {
+pub(super) fn evict_after(rig: &TestNode, conversation: ConversationId, after_ms: u64) {
     rig.node.began_ms.fetch_add(after_ms, Ordering::Relaxed);
     let timer = Timer::Archive { conversation };
     rig.run(OWN_TENANT, Command::Fire { timer });

@@ -5,15 +5,18 @@ use std::time::Duration;
 
 use engine::watch::{Watch, Watches};
 use gateway::websocket::node::authenticate_caller;
+use protocol::access::{Permission, Permissions};
 use protocol::frames::ServerFrame;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
 use rand::{Rng, SeedableRng};
+use routing::limits::EVICT_AFTER_MS;
 use runtime::problem::Problem;
 use serde_json::{Value, json};
 use testing::{AIKO, BERT, QUEUE, TestNode, agent, customer, supervisor};
 use tokio::time::timeout;
 
+use super::eviction::evict_after;
 use super::inbox::{numbers, staffed_rig, start, update};
 
 /// A time without updates after which a watch has caught up. The clock is paused, so waiting costs nothing.
@@ -246,6 +249,80 @@ async fn update_has_only_what_changed() {
     assert_eq!(views.items[saved["id"].as_str().unwrap()], 3);
 }
 
+async fn rename(rig: &TestNode, contact: &str, name: &str) {
+    let (path, body) = (format!("/v1/contacts/{contact}"), json!({"fields": {"name": name}}));
+    rig.call("PATCH", &path, &supervisor(), body).await.ok();
+}
+
+#[tokio::test(start_paused = true)]
+async fn rows_follow_the_contact_that_their_customer_is_merged_into() {
+    let (rig, sue) = (staffed_rig().await, supervisor());
+    start(&rig, "ann").await;
+    start(&rig, "bob").await;
+    let id = start(&rig, "cy").await;
+    update(&rig, &id, json!({"assignee": AIKO})).await;
+    let mine = Client::open(&rig, &agent("aiko"), "conversations", "status=open&assignee=me").await;
+    let mut mine = mine.unwrap();
+    for (path, merged) in [("/v1/contacts/bob/merge", "cy"), ("/v1/contacts/ann/merge", "bob")] {
+        rig.post(path, &sue, json!({"merged_id": merged})).await.ok();
+    }
+    mine.settle().await;
+
+    rename(&rig, "ann", "Ann Lee").await;
+    mine.settle().await;
+    assert_eq!(mine.items[&id]["contact_name"], "Ann Lee");
+
+    let bob = json!({"merged_id": "bob"});
+    rig.post("/v1/contacts/ann/unmerge", &sue, bob).await.ok();
+    mine.settle().await;
+    assert_eq!(mine.items[&id]["contact_name"], "Dr. cy");
+}
+
+#[tokio::test(start_paused = true)]
+async fn row_shows_the_name_that_its_customer_gives_in_another_chat() {
+    let rig = staffed_rig().await;
+    let id = rig.waiting_conversation().await;
+    update(&rig, &id, json!({"assignee": AIKO})).await;
+    let mine = Client::open(&rig, &agent("aiko"), "conversations", "status=open&assignee=me").await;
+    let mut mine = mine.unwrap();
+    mine.settle().await;
+    start(&rig, "ann").await;
+    mine.settle().await;
+    assert_eq!(mine.items[&id]["contact_name"], "Dr. ann");
+}
+
+#[tokio::test(start_paused = true)]
+async fn search_follows_the_contact_of_an_evicted_conversation() {
+    let rig = staffed_rig().await;
+    let id = start(&rig, "ann").await;
+    rename(&rig, "ann", "Quokka").await;
+    let close = format!("/v1/conversations/{id}/close");
+    rig.post(&close, &customer("ann"), json!({})).await.ok();
+    evict_after(&rig, id.parse().unwrap(), EVICT_AFTER_MS);
+    let found = Client::open(&rig, &supervisor(), "conversations", "text=quokka").await;
+    let mut found = found.unwrap();
+    found.settle().await;
+    assert_eq!(found.page()["total"], 1);
+    rename(&rig, "ann", "Wombat").await;
+    found.settle().await;
+    assert_eq!(found.page()["total"], 0);
+}
+
+#[tokio::test(start_paused = true)]
+async fn watch_of_a_company_ends_with_it() {
+    let (rig, sue) = (staffed_rig().await, supervisor());
+    let created = rig.post("/v1/companies", &sue, json!({"name": "Acme"})).await.ok();
+    let company = created["company"].as_str().unwrap();
+    let list = Client::open(&rig, &sue, "conversations", &format!("status=open&company={company}")).await;
+    let mut list = list.unwrap();
+    list.settle().await;
+    let path = format!("/v1/companies/{company}");
+    let key = rig.api_key(&[Permission::ContactsRead, Permission::DataErase]).await;
+    rig.call("DELETE", &path, &key, json!({})).await.ok();
+    let ended = timeout(QUIET, list.watch.next()).await.unwrap();
+    assert_eq!(ended.unwrap_err().code, "unknown_company");
+}
+
 #[tokio::test(start_paused = true)]
 async fn settings_change_with_settings_and_not_with_presence() {
     let (rig, aiko) = (crate::tests::rig().await, agent("aiko"));
@@ -310,7 +387,7 @@ async fn topic_needs_the_permission_of_its_route() {
         ("wallboard", "/v1/reports/wallboard"),
     ]);
     let mut tokens = vec![agent("aiko"), supervisor()];
-    for permission in protocol::access::Permissions::ALL.iter() {
+    for permission in Permissions::ALL.iter() {
         tokens.push(rig.api_key(&[permission]).await);
     }
     for topic in rig.state.extension::<Watches>().topics() {

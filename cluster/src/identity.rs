@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
+use tokio::sync::Notify;
 
 use crate::codec;
 use crate::environment::IdentityFile;
@@ -41,6 +42,7 @@ impl Membership {
 pub(crate) struct Identity {
     file: Arc<dyn IdentityFile>,
     known: Mutex<Option<Membership>>,
+    nodes_changed: Notify,
 }
 
 impl Identity {
@@ -62,6 +64,7 @@ impl Identity {
         Ok(Self {
             file,
             known: Mutex::new(known),
+            nodes_changed: Notify::new(),
         })
     }
 
@@ -98,6 +101,11 @@ impl Identity {
         read(self.known.lock().as_ref())
     }
 
+    /// Waits until the nodes have changed since the previous call returned. Only one task may use it.
+    pub(crate) async fn nodes_changed(&self) {
+        self.nodes_changed.notified().await;
+    }
+
     /// Saves `wanted` to the identity file and then updates the cached copy. Does nothing if the content is unchanged.
     ///
     /// Within a cluster, the site state is kept, so that a stale copy cannot take back a promise.
@@ -131,7 +139,11 @@ impl Identity {
             bytes.extend_from_slice(&crc32fast::hash(&content).to_le_bytes());
             bytes.extend_from_slice(&content);
             self.file.save(&bytes)?;
+            let has_other_nodes = known.as_ref().is_none_or(|known| known.nodes != wanted.nodes);
             *known = Some(wanted);
+            if has_other_nodes {
+                self.nodes_changed.notify_one();
+            }
         }
         Ok(())
     }
@@ -152,6 +164,8 @@ fn checked(bytes: &[u8]) -> Result<&[u8], String> {
 mod tests {
     use std::fs;
     use std::path::Path;
+
+    use futures::FutureExt;
 
     use super::*;
     use crate::environment::disk::IdentityOnDisk;
@@ -192,6 +206,19 @@ mod tests {
         let again = Identity::load(file).unwrap().get().unwrap();
         assert_eq!(again.held().collect::<Vec<_>>(), [ShardId(0)]);
         assert_eq!(Some(again), identity.get());
+    }
+
+    #[test]
+    fn only_a_change_of_nodes_is_announced() {
+        let identity = Identity::load(Arc::new(InMemory::default())).unwrap();
+        let is_announced = || identity.nodes_changed().now_or_never().is_some();
+        identity.set(membership()).unwrap();
+        assert!(is_announced());
+        identity.change(|known| known.remote_shards.insert(ShardId(1))).unwrap();
+        assert!(!is_announced());
+        let address: PeerAddress = "10.0.0.2:7000".parse().unwrap();
+        identity.change(|known| known.nodes.insert(NodeId(2), address)).unwrap();
+        assert!(is_announced());
     }
 
     fn on_disk(data: &Path) -> Identity {

@@ -103,7 +103,8 @@ pub(super) async fn watch(inner: Arc<Inner>) {
         } else {
             UNREACHABLE_POLL_INTERVAL
         };
-        tokio::time::sleep(pause).await;
+        // A node counts as unreachable until it has answered, so a new one is asked at once.
+        let _ = tokio::time::timeout(pause, inner.identity.nodes_changed()).await;
     }
 }
 

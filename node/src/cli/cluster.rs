@@ -9,7 +9,7 @@ use clap::{Args, Subcommand};
 use reqwest::Method;
 use serde_json::json;
 
-use super::admin::{Admin, AdminArgs};
+use super::admin::{Admin, AdminArgs, read};
 use super::catch_up::call_with_progress;
 use super::{CliError, balance, block_on, drain, print_line, sharding, status};
 use runtime::config::NodeConfig;
@@ -208,13 +208,12 @@ async fn change(command: ClusterCommand) -> Result<(), CliError> {
             Ok(())
         }
         ClusterCommand::Replicas { replicas, admin } => {
-            let body = json!({ "replicas": replicas.0 });
-            Admin::new(&admin)?
+            let (admin, body) = (Admin::new(&admin)?, json!({ "replicas": replicas.0 }));
+            let answer = admin.call(Method::GET, "/v1/admin/cluster/status", None).await?;
+            let held = status::placement(&read(answer)?, replicas.0);
+            admin
                 .call(Method::PUT, "/v1/admin/cluster/replicas", Some(&body))
                 .await?;
-            let held = replicas
-                .0
-                .map_or_else(|| "every node".to_owned(), |count| format!("{count} nodes"));
             print_line(&format!(
                 "each shard will be replicated on {held}; run `kaiwa cluster status` to see the placement"
             ));

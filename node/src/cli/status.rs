@@ -137,14 +137,7 @@ pub(super) fn render(bodies: &[StatusBody]) -> String {
         }
     }
     if let Some(replicas) = first.replicas {
-        let held = if usize::from(replicas) + first.non_voting.len() < first.nodes.len() {
-            match first.non_voting.is_empty() {
-                true => format!("{replicas} nodes"),
-                false => format!("{replicas} voters and every non-voting node"),
-            }
-        } else {
-            "every node".to_owned()
-        };
+        let held = placement(first, Some(replicas));
         let _ = write!(text, "\ntarget placement: each shard is replicated on {held}\n");
     }
     let shown: BTreeSet<u32> = bodies
@@ -178,6 +171,19 @@ pub(super) fn render(bodies: &[StatusBody]) -> String {
         text.push_str("\nreplica digests match at equal log indexes\n");
     }
     text.trim_end().to_owned()
+}
+
+/// Describes the nodes that hold each shard with this number of `replicas`, or with no limit.
+pub(super) fn placement(body: &StatusBody, replicas: Option<u16>) -> String {
+    let voters = body.nodes.len().saturating_sub(body.non_voting.len());
+    match (replicas, body.non_voting.is_empty()) {
+        (Some(count), true) if usize::from(count) < voters => format!("{count} nodes"),
+        (Some(count), false) if usize::from(count) < voters => format!("{count} voters and every non-voting node"),
+        (Some(count), _) if usize::from(count) > voters => {
+            format!("every node, because only voters count toward the {count} replicas and the cluster has {voters}")
+        }
+        _ => "every node".to_owned(),
+    }
 }
 
 /// Returns a message for each node whose build is too old for a log version that a shard has enabled.

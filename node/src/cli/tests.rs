@@ -116,6 +116,23 @@ replica digests match at equal log indexes";
 }
 
 #[test]
+fn only_voters_count_as_replicas() {
+    let mut status = body(1, "aa", 10);
+    status.nodes = (1..=5).map(|node| (node.to_string(), String::new())).collect();
+    assert_eq!(status::placement(&status, Some(4)), "4 nodes");
+    status.non_voting = vec![5];
+    assert_eq!(
+        [Some(3), Some(4), Some(5), None].map(|replicas| status::placement(&status, replicas)),
+        [
+            "3 voters and every non-voting node",
+            "every node",
+            "every node, because only voters count toward the 5 replicas and the cluster has 4",
+            "every node",
+        ]
+    );
+}
+
+#[test]
 fn digests_are_compared_only_at_the_same_index() {
     assert_eq!(status::differing(&[body(1, "aa", 10), body(2, "bb", 9)]), None);
     let words = status::differing(&[body(1, "aa", 10), body(2, "bb", 10)]).unwrap();

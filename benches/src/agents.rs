@@ -119,6 +119,9 @@ pub(crate) fn run(args: &AgentsArgs) -> Result<ExitCode> {
         !args.kill_leader || args.nodes.iter().all(|nodes| *nodes >= 3),
         "--kill-leader needs at least three nodes"
     );
+    if let Some(out) = &args.out {
+        check_writable(out).with_context(|| format!("cannot write to {}", out.display()))?;
+    }
     let mut runs: Vec<Run> = Vec::new();
     for file in &args.include {
         runs.extend(read(file).with_context(|| format!("cannot read the report {}", file.display()))?);
@@ -143,11 +146,16 @@ fn read(file: &Path) -> Result<Vec<Run>> {
     Ok(serde_json::from_slice(&std::fs::read(file)?)?)
 }
 
+/// Creates the directory `out` and checks that it accepts files, so that no run is lost at its end.
+fn check_writable(out: &Path) -> std::io::Result<()> {
+    std::fs::create_dir_all(out)?;
+    tempfile::tempfile_in(out).map(drop)
+}
+
 fn save(out: Option<&Path>, runs: &[Run]) -> Result<()> {
     let Some(out) = out.filter(|_| !runs.is_empty()) else {
         return Ok(());
     };
-    std::fs::create_dir_all(out).with_context(|| format!("cannot create {}", out.display()))?;
     std::fs::write(out.join("report.json"), serde_json::to_vec(runs)?)?;
     std::fs::write(out.join("report.html"), report::page(runs)?)?;
     std::fs::write(out.join("agents.svg"), report::image(runs)?)?;

@@ -21,7 +21,7 @@ use tokio::time::{Instant, sleep_until, timeout};
 use super::generator;
 use super::plan::{self, Assignment, Period, TeamPlan, Window};
 use super::recorder::Outcome;
-use super::results::{Measurement, Run};
+use super::results::{Measurement, Run, counted};
 use super::tenant::{self, History};
 use super::usage::{Sample, Usage};
 use super::webhook::Receiver;
@@ -208,10 +208,13 @@ impl Site {
 ///
 /// Fails if the cluster or the chats cannot be set up, or a process exits. The cluster's directory is then kept.
 pub(super) async fn measure(options: &RunOptions) -> Result<Run> {
-    std::fs::create_dir_all(&options.dir)?;
-    let dir = tempfile::Builder::new()
-        .prefix("kaiwa-agents-")
-        .tempdir_in(&options.dir)?;
+    let dir = std::fs::create_dir_all(&options.dir)
+        .and_then(|()| {
+            tempfile::Builder::new()
+                .prefix("kaiwa-agents-")
+                .tempdir_in(&options.dir)
+        })
+        .with_context(|| format!("cannot write to {}", options.dir.display()))?;
     match measure_in(options, dir.path().to_owned()).await {
         Ok(run) => Ok(run),
         Err(error) => Err(error.context(format!(
@@ -224,9 +227,10 @@ pub(super) async fn measure(options: &RunOptions) -> Result<Run> {
 async fn measure_in(options: &RunOptions, dir: PathBuf) -> Result<Run> {
     let (began, load_before) = (Instant::now(), load_average());
     let agents = options.teams.iter().map(|team| team.agents.len() as u64).sum();
+    let size = format!("{}, {}", counted(agents, "agent"), counted(options.nodes, "node"));
     let progress = |what: &str| {
         let seconds = began.elapsed().as_secs();
-        eprintln!("{agents} agents, {} nodes, {seconds:>3} s: {what}", options.nodes);
+        eprintln!("{size}, {seconds:>3} s: {what}");
     };
     let shares = plan::divide(&options.teams, files_max())?;
     progress("creating the tenant and its history");

@@ -11,7 +11,7 @@ use anyhow::Result;
 pub(super) use self::plots::image;
 use self::tables::Table;
 use super::plan::Period;
-use super::results::{self, Measurement, Run};
+use super::results::{self, Measurement, Run, counted};
 use crate::report::Verdict;
 use crate::report::html::{begin, escaped, figure, table};
 
@@ -39,17 +39,17 @@ fn headlines(runs: &[Run]) -> Vec<String> {
     }
     let headline = |((label, nodes), sizes): ((&str, u64), BTreeMap<u64, Vec<&Measurement>>)| {
         let passed = |all: &[&Measurement]| all.iter().all(|steady| steady.verdict == Verdict::Pass);
+        let nodes = counted(nodes, "node");
         match sizes.iter().rfind(|(_, all)| passed(all)) {
             Some((agents, all)) => {
                 let per_core = all
                     .iter()
                     .map(|steady| steady.agents_per_core)
                     .fold(f64::INFINITY, f64::min);
-                format!(
-                    "{label} on {nodes} nodes met the objective with {agents} agents, at {per_core:.0} agents per core."
-                )
+                let agents = counted(*agents, "agent");
+                format!("{label} on {nodes} met the objective with {agents}, at {per_core:.0} agents per core.")
             }
-            None => format!("{label} on {nodes} nodes did not meet the objective at any size."),
+            None => format!("{label} on {nodes} did not meet the objective at any size."),
         }
     };
     series.into_iter().map(headline).collect()

@@ -14,11 +14,11 @@ use crate::run::record::{COUNTS, Count, Interval, MEASURES, Measure, PackedRecor
 use crate::run::sampler::Sample;
 use crate::run::verdict;
 
-/// The limits on the p99 latency, in milliseconds.
-pub(super) const OBJECTIVE: [(Measure, f64); 3] = [
-    (Measure::MessageDelivery, 100.0),
-    (Measure::StartOffer, 100.0),
-    (Measure::List, 300.0),
+/// The names of the judged latencies in the report, and the limits on their p99 in milliseconds.
+pub(super) const OBJECTIVE: [(Measure, &str, f64); 3] = [
+    (Measure::MessageDelivery, "Delivery", 100.0),
+    (Measure::StartOffer, "Offer", 100.0),
+    (Measure::List, "List", 300.0),
 ];
 /// The time within which every client must be served again after the leader was killed.
 const RECOVERY_MAX_MS: f64 = 3_000.0;
@@ -170,10 +170,9 @@ impl Measurement {
             return (Vec::from_iter((ms > RECOVERY_MAX_MS).then_some(miss)), None);
         }
         let (mut misses, mut slowest) = (Vec::new(), None::<Summary>);
-        for (measure, limit_ms) in OBJECTIVE {
-            let name = MEASURES[measure as usize].2;
+        for (measure, name, limit_ms) in OBJECTIVE {
             match self.latency(measure) {
-                None => invalid.push(format!("no {name} was measured")),
+                None => invalid.push(format!("{name}: no samples")),
                 Some(summary) if summary.p99_ms >= limit_ms => {
                     misses.push(format!("{name}: p99 {:.0} ms (limit {limit_ms} ms)", summary.p99_ms));
                     slowest = slowest.filter(|other| other.p99_ms > summary.p99_ms).or(Some(summary));
@@ -195,6 +194,11 @@ impl Measurement {
         let lag = self.latency(Measure::Lag).unwrap_or_default();
         verdict::limits(lag, Summary::default(), measured, 0, &[&sample], cores)
     }
+}
+
+/// Returns a count with its noun, such as `1 agent` or `2 agents`.
+pub(super) fn counted(count: u64, noun: &str) -> String {
+    format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
 }
 
 /// Returns the worst verdict of the runs, or `None` if there are none.

@@ -29,6 +29,8 @@ const LEVEL_POINTS: usize = 60;
 pub(crate) struct Line {
     pub name: String,
     pub points: Vec<(f64, f64)>,
+    /// Those of `points` that are marked with a hollow circle.
+    pub hollow: Vec<(f64, f64)>,
     pub theory: bool,
 }
 
@@ -38,6 +40,7 @@ impl Line {
         Self {
             name: name.into(),
             points: points.into_iter().collect(),
+            hollow: Vec::new(),
             theory: false,
         }
     }
@@ -220,6 +223,7 @@ fn queue(report: &Report) -> Vec<Line> {
         lines.push(Line {
             name: "predicted".to_owned(),
             points,
+            hollow: Vec::new(),
             theory: true,
         });
     }
@@ -248,6 +252,7 @@ fn levels(report: &Report) -> Vec<Line> {
         lines.push(Line {
             name: "predicted".to_owned(),
             points,
+            hollow: Vec::new(),
             theory: true,
         });
     }
@@ -416,6 +421,40 @@ where
                 .map(|point| Circle::new(*point, 3_i32, style.filled()));
             chart.draw_series(dots).map_err(failed)?;
         }
+        // The white disk covers the line and the dot.
+        for style in [WHITE.filled(), style] {
+            let circles = line.hollow.iter().map(|point| Circle::new(*point, 5_i32, style));
+            chart.draw_series(circles).map_err(failed)?;
+        }
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_hollow_points_get_a_ring() {
+        let line = Line {
+            hollow: vec![(2.0, 3.0)],
+            ..Line::of("build", [(1.0, 5.0), (2.0, 3.0)])
+        };
+        let plot = Plot {
+            title: "Agents per core",
+            y: "agents",
+            log: false,
+            y_max: None,
+            lines: vec![line],
+        };
+        let axis = Axis {
+            label: "agents",
+            until: 3.0,
+            shaded_until: 0.0,
+            dots: true,
+        };
+        let svg = render(&plot, &axis).unwrap().svg;
+        let is_ring = |element: &&str| element.starts_with("circle") && element.contains("fill=\"none\"");
+        assert_eq!(svg.split('<').filter(is_ring).count(), 1, "{svg}");
+    }
 }

@@ -8,8 +8,9 @@ use anyhow::Result;
 use super::measured;
 use super::tables::{busiest_per_agent, cpu_per_agent};
 use crate::agents::plan::Period;
-use crate::agents::results::{Measurement, OBJECTIVE, Run};
+use crate::agents::results::{Measurement, OBJECTIVE, Run, counted};
 use crate::modes::series::median;
+use crate::report::Verdict;
 use crate::report::html::escaped;
 use crate::report::plots::{Axis, Chart, Line, Plot, SIZE, render};
 use crate::run::record::{Interval, MEASURES, Measure};
@@ -20,20 +21,27 @@ const CAPTION_HEIGHT: u32 = 50;
 /// Names the series of a run, and returns its horizontal position.
 type Placement = fn(&Run) -> (String, u64);
 
-/// Returns a line for each series. Runs at the same position are shown as their median.
+/// The values at each position of a series, and whether a run there did not pass.
+type Series = BTreeMap<u64, (Vec<f64>, bool)>;
+
+/// Returns a line for each series. Runs at the same position are shown as their median, which is hollow unless all passed.
 fn lines(runs: &[Run], place: Placement, value: impl Fn(&Run, &Measurement) -> Option<f64>) -> Vec<Line> {
-    let mut series: BTreeMap<String, BTreeMap<u64, Vec<f64>>> = BTreeMap::new();
+    let mut series: BTreeMap<String, Series> = BTreeMap::new();
     for (run, steady) in measured(runs, Period::Steady) {
         let (name, x) = place(run);
-        series
-            .entry(name)
-            .or_default()
-            .entry(x)
-            .or_default()
-            .extend(value(run, steady));
+        let (values, is_hollow) = series.entry(name).or_default().entry(x).or_default();
+        values.extend(value(run, steady));
+        *is_hollow |= steady.verdict != Verdict::Pass;
     }
-    let point = |(x, values): (u64, Vec<f64>)| Some((x as f64, median(&values)?));
-    let line = |(name, points): (String, BTreeMap<u64, Vec<f64>>)| Line::of(name, points.into_iter().filter_map(point));
+    let line = |(name, positions): (String, Series)| {
+        let mut line = Line::of(name, []);
+        for (x, (values, is_hollow)) in positions {
+            let point = median(&values).map(|y| (x as f64, y));
+            line.points.extend(point);
+            line.hollow.extend(point.filter(|_| is_hollow));
+        }
+        line
+    };
     series.into_iter().map(line).collect()
 }
 
@@ -76,7 +84,7 @@ fn charts(plots: impl IntoIterator<Item = Plot>, axis: &Axis) -> Result<Vec<Char
 
 /// Plots the steady load against the number of agents, and against the number of nodes if that varies.
 pub(super) fn by_size(runs: &[Run]) -> Result<Vec<Chart>> {
-    let by_agents: Placement = |run| (format!("{}, {} nodes", run.label, run.nodes), run.agents);
+    let by_agents: Placement = |run| (format!("{}, {}", run.label, counted(run.nodes, "node")), run.agents);
     let until = runs.iter().map(|run| run.agents).max().unwrap_or(1) as f64 * 1.05;
     let of = |value: fn(&Run, &Measurement) -> f64| lines(runs, by_agents, |run, steady| Some(value(run, steady)));
     let mut plots = vec![
@@ -99,18 +107,26 @@ pub(super) fn by_size(runs: &[Run]) -> Result<Vec<Chart>> {
             of(|_, steady| steady.bytes_per_agent_s),
         ),
     ];
-    for ((measure, limit_ms), title) in OBJECTIVE.into_iter().zip(["Delivery, p99", "Offer, p99", "List, p99"]) {
+    for ((measure, _, limit_ms), title) in OBJECTIVE.into_iter().zip(["Delivery, p99", "Offer, p99", "List, p99"]) {
         let mut lines = lines(runs, by_agents, |_, steady| Some(steady.latency(measure)?.p99_ms));
         lines.push(limit(limit_ms, until));
         plots.push(plot(title, "ms (logarithmic)", true, lines));
     }
-    let mut all = charts(plots, &axis("agents", until, true))?;
+    let is_passed = |(_, steady): &(&Run, &Measurement)| steady.verdict == Verdict::Pass;
+    let (agents_label, nodes_label) = match measured(runs, Period::Steady).iter().all(is_passed) {
+        true => ("agents", "nodes"),
+        false => (
+            "agents (hollow points: a run failed or was invalid)",
+            "nodes (hollow points: a run failed or was invalid)",
+        ),
+    };
+    let mut all = charts(plots, &axis(agents_label, until, true))?;
     let nodes: BTreeSet<u64> = runs.iter().map(|run| run.nodes).collect();
     if let Some(most) = nodes.last().filter(|_| nodes.len() > 1) {
-        let by_nodes: Placement = |run| (format!("{}, {} agents", run.label, run.agents), run.nodes);
+        let by_nodes: Placement = |run| (format!("{}, {}", run.label, counted(run.agents, "agent")), run.nodes);
         let lines = lines(runs, by_nodes, |run, steady| Some(busiest_per_agent(run, steady)));
         let busiest = plot("CPU time per agent, busiest node", "µs/s", false, lines);
-        all.extend(charts([busiest], &axis("nodes", (most + 1) as f64, true))?);
+        all.extend(charts([busiest], &axis(nodes_label, (most + 1) as f64, true))?);
     }
     Ok(all)
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use crate::agents::plan::Role;
 use crate::agents::recorder::Traffic;
-use crate::agents::results::{Measurement, Run};
+use crate::agents::results::{Measurement, Run, counted};
 use crate::agents::usage::{COUNTERS, Per};
 use crate::run::record::Measure;
 
@@ -66,7 +66,8 @@ impl<'a> Builder<'a> {
 
 /// Names a run in a column's head.
 pub(super) fn title(run: &Run) -> String {
-    format!("{}: {} agents, {} nodes", run.label, run.agents, run.nodes)
+    let (agents, nodes) = (counted(run.agents, "agent"), counted(run.nodes, "node"));
+    format!("{}: {agents}, {nodes}", run.label)
 }
 
 /// Formats a number with about three significant digits.

@@ -42,6 +42,9 @@ role = "supervisor"
 channels = { web_chat = { concurrent_max = 1 } }
 "#;
 
+/// The environment variable that makes nodes log each change of presence.
+const PRESENCE_LOG: (&str, &str) = ("KAIWA_LOG__FILTER", "warn,engine::actors::presence=debug");
+
 struct World {
     nodes: Nodes,
     clients: u64,
@@ -95,10 +98,15 @@ impl World {
         self.metric(node, "kaiwa_actor_restarts_total", actor_type).await
     }
 
-    /// Returns how many times node 1 has logged `message`.
+    /// Returns how many times the nodes have logged `message`.
     fn logged(&self, message: &str) -> usize {
-        let log = std::fs::read_to_string(self.nodes.cluster.log_file(1)).unwrap();
-        log.matches(message).count()
+        let cluster = &self.nodes.cluster;
+        let log = |node| std::fs::read_to_string(cluster.log_file(node)).unwrap();
+        cluster
+            .ids()
+            .into_iter()
+            .map(|node| log(node).matches(message).count())
+            .sum()
     }
 
     async fn wait_for_log(&self, message: &str, times: usize) {
@@ -423,18 +431,19 @@ async fn queue_manager_that_falls_behind_restarts_alone() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn people_who_return_while_their_absence_is_being_recorded_are_present() {
-    let log = ("KAIWA_LOG__FILTER", "warn,engine::actors::presence=debug");
-    let nodes = Nodes::with_tenant_in(1, POLICY, &[log]).await;
+    let nodes = Nodes::with_tenant_in(1, POLICY, &[PRESENCE_LOG]).await;
     let mut world = World { nodes, clients: 0 };
     let (ada, mut ada_events) = sign_in(&mut world, "ada").await;
     let chat = Chat::start(&mut world, "cus").await;
     let id = chat.conversation;
     assert_eq!(next_offer(&mut ada_events).await, id);
+    // The first change is the customer's connection.
+    world.wait_for_log("recorded a change of presence", 1).await;
 
     world.fail(1, "actors::propose", "return").await;
     ada.close();
     chat.customer.close();
-    world.wait_for_log("recording a change of presence", 2).await;
+    world.wait_for_log("recording a change of presence", 3).await;
     let (_ada, mut ada_events) = world.client(Role::Agent, "ada");
     let (customer, mut customer_events) = world.client(Role::Customer, "cus");
     customer.say(ClientFrame::Follow {
@@ -466,4 +475,46 @@ async fn people_who_return_while_their_absence_is_being_recorded_are_present() {
         })
         .await;
     }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn only_customers_whose_connections_ended_with_the_leader_become_absent() {
+    let nodes = Nodes::with_tenant_in(3, POLICY, &[PRESENCE_LOG]).await;
+    let mut world = World { nodes, clients: 0 };
+    let (rest, start) = (token("k", Role::Customer, "rest"), json!({"channel": "web_chat"}));
+    let (_, begun) = world
+        .nodes
+        .call(Method::POST, "conversations", &rest, Some(&start))
+        .await;
+    let never_connected = begun["receipt"]["conversation"].as_str().unwrap();
+    let leader = world.nodes.leader(1).await;
+    let survivor = leader % 3 + 1;
+    let (mut clients, mut ids) = (Vec::new(), Vec::new());
+    for (node, subject) in [(survivor, "stays"), (leader, "lost")] {
+        let urls = vec![world.nodes.cluster.api_url(node).unwrap()];
+        let (customer, events) = Client::connect(urls, token("k", Role::Customer, subject), node);
+        let begun = customer.start(BTreeMap::new(), Some("hello")).await.unwrap();
+        ids.push(begun.conversation.unwrap().to_string());
+        clients.push((customer, events));
+    }
+    let (stays, lost) = (ids[0].as_str(), ids[1].as_str());
+    world.wait_for_log("recorded a change of presence", 2).await;
+
+    world.nodes.cluster.kill(leader).unwrap();
+    let url = world.nodes.cluster.api_url(survivor).unwrap();
+    let boss = token("k", Role::Supervisor, "boss");
+    // Returns `None` while the shard has no leader.
+    let is_present = async |id: &str| {
+        let request = world.nodes.http.get(format!("{url}/v1/conversations/{id}"));
+        let response = request.bearer_auth(&boss).send().await.unwrap();
+        let view: Value = response.json().await.unwrap();
+        view["customer_present"].as_bool()
+    };
+    let until = Instant::now() + TIMEOUT;
+    while is_present(lost).await != Some(false) {
+        assert!(Instant::now() < until, "{}", world.nodes.cluster.log_tail(survivor));
+        tokio::time::sleep(Duration::from_millis(100)).await;
+    }
+    assert_eq!(is_present(stays).await, Some(true));
+    assert_eq!(is_present(never_connected).await, Some(true));
 }

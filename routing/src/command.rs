@@ -55,7 +55,7 @@ pub const FORMAT: u16 = 15;
 /// | Version | Release | Adds |
 /// |---|---|---|
 /// | 1 | 1.0 | |
-/// | 2 | 1.1 | [`Transaction`], with the records of conversations and the entries and events of features |
+/// | 2 | 1.1 | [`Transaction`], with the records of conversations and the entries and events of features; [`Command::CustomerConnected`] |
 pub const VERSION: u16 = 2;
 
 /// The log version that introduced [`Transaction`].
@@ -1134,6 +1134,12 @@ pub enum Command {
     // ---- log version 2
     /// Applies a command together with a feature's records, transcript entries and events.
     Transaction(Box<Transaction>),
+    /// Works like [`Self::CustomerReturned`], and also records that the customer's presence depends on a connection. A
+    /// new leader that finds no such connection proposes [`Self::CustomerLeft`].
+    CustomerConnected {
+        /// The conversation whose customer connected.
+        conversation: ConversationId,
+    },
 }
 
 impl Command {
@@ -1149,6 +1155,7 @@ impl Command {
             Self::WriteRecords(write) if write.changes.iter().any(|(id, _)| id.is_of_conversation()) => {
                 TRANSACTIONS_VERSION
             }
+            Self::CustomerConnected { .. } => 2,
             _ => 1,
         }
     }

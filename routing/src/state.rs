@@ -513,6 +513,7 @@ fn execute(d: &mut Draft<'_>, command: &Command) -> Result<Receipt, Rejection> {
         Command::SkipRestore { conversation } => Ok(eviction::skip_restore(d, *conversation)),
         Command::CustomerLeft { conversation } => start::customer_left(d, *conversation),
         Command::CustomerReturned { conversation } => start::customer_returned(d, *conversation),
+        Command::CustomerConnected { conversation } => start::customer_connected(d, *conversation),
         Command::OverrideConversation {
             conversation,
             by,

@@ -330,6 +330,7 @@ pub(crate) fn user_text(command: &mut Command) -> Vec<UserText<'_>> {
         | Command::Reopen { .. }
         | Command::CustomerLeft { .. }
         | Command::CustomerReturned { .. }
+        | Command::CustomerConnected { .. }
         | Command::OverrideConversation { .. }
         | Command::Transfer { .. }
         | Command::Pull { .. }

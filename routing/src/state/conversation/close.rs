@@ -463,6 +463,8 @@ pub(crate) fn reset(d: &mut Draft<'_>, id: ConversationId) -> Result<(), Rejecti
     row.since_ms = at_ms;
     row.arrival = arrival;
     row.waiting_since_ms = at_ms;
+    // The end of a connection is not recorded while the conversation is closed. The leader records a live one again.
+    row.left_at_ms = row.absent_since_ms();
     row.answered = false;
     row.customer_spoke = false;
     row.service.answered_at_ms = None;

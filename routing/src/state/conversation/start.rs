@@ -18,7 +18,7 @@ use crate::state::config::business_hours;
 use crate::state::draft::Draft;
 use crate::state::platform::features;
 use crate::state::rows::agent::Agent;
-use crate::state::rows::conversation::{Alarm, Conversation, RoutingRequirements, Stage, Tracking};
+use crate::state::rows::conversation::{Alarm, Conversation, RoutingRequirements, STILL_CONNECTED, Stage, Tracking};
 use crate::state::rows::sparse_box::SparseBox;
 use crate::state::validate;
 use crate::util::known_bugs;
@@ -708,6 +708,15 @@ fn keep_if_unanswered(d: &mut Draft<'_>, id: ConversationId) -> Result<(), Rejec
 
 pub(crate) fn customer_returned(d: &mut Draft<'_>, id: ConversationId) -> Result<Receipt, Rejection> {
     is_present(d, id)?;
+    Ok(d.receipt_for(id))
+}
+
+pub(crate) fn customer_connected(d: &mut Draft<'_>, id: ConversationId) -> Result<Receipt, Rejection> {
+    is_present(d, id)?;
+    let row = d.conversation_mut(id)?;
+    if row.open() {
+        row.left_at_ms = STILL_CONNECTED;
+    }
     Ok(d.receipt_for(id))
 }
 

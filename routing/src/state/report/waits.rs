@@ -149,7 +149,7 @@ impl Conversation {
     /// Returns how long the customer waited before abandoning, in milliseconds. The wait normally ends at `at_ms`. It
     /// ends earlier if the queue closed, or if the customer disconnected and the conversation was put on hold.
     fn wait_until_abandoned_ms(&self, began: WaitMark, at_ms: Millis, closed_since_ms: Option<Millis>) -> u64 {
-        let gave_up_ms = self.left_at_ms.filter(|_| self.held()).unwrap_or(at_ms);
+        let gave_up_ms = self.absent_since_ms().filter(|_| self.held()).unwrap_or(at_ms);
         let closed_ms = closed_since_ms.filter(|_| self.in_queue()).unwrap_or(at_ms);
         began.until(self, gave_up_ms.min(closed_ms))
     }

@@ -191,6 +191,10 @@ impl Stage {
     }
 }
 
+/// The value of [`Conversation::left_at_ms`] while the customer's presence depends on a connection. The row's format is
+/// frozen, so this cannot be a field of its own. Only a command of log version 2 stores it.
+pub(crate) const STILL_CONNECTED: Option<Millis> = Some(Millis::MAX);
+
 /// A conversation's row in the state.
 ///
 /// The layout is optimized for waiting conversations, which are the most numerous. Fields that they do not need are in
@@ -205,7 +209,8 @@ pub(crate) struct Conversation {
     pub epoch: Epoch,
     pub priority: u8,
     pub expedited: bool,
-    /// The time at which the customer's last connection closed, or `None` while they are present.
+    /// The time at which the customer's last connection closed. While they are present, it is [`STILL_CONNECTED`] or
+    /// `None`. Read it through [`Self::absent_since_ms`].
     pub left_at_ms: Option<Millis>,
     /// Whether the customer's latest message is still unanswered.
     pub awaiting_reply: bool,
@@ -380,8 +385,18 @@ impl Conversation {
         matches!(self.stage, Stage::Waiting | Stage::Offered { .. })
     }
 
+    /// Returns the time at which the customer left, or `None` while they are present.
+    pub(crate) fn absent_since_ms(&self) -> Option<Millis> {
+        self.left_at_ms.filter(|_| self.left_at_ms != STILL_CONNECTED)
+    }
+
     pub(crate) fn customer_present(&self) -> bool {
-        self.left_at_ms.is_none()
+        self.absent_since_ms().is_none()
+    }
+
+    /// Returns whether the conversation is open and its customer's presence depends on a connection.
+    pub(crate) fn customer_connected(&self) -> bool {
+        self.open() && self.left_at_ms == STILL_CONNECTED
     }
 
     /// Returns whether the conversation is a phone call, in which a lack of messages does not mean inactivity.
@@ -589,7 +604,7 @@ impl Conversation {
             || self.queue != before.queue
             || self.priority != before.priority
             || self.epoch != before.epoch
-            || self.left_at_ms != before.left_at_ms
+            || self.absent_since_ms() != before.absent_since_ms()
             || self.since_ms != before.since_ms
             || self.notes.disposition != before.notes.disposition
             || self.offers.also_offered != before.offers.also_offered

@@ -279,6 +279,21 @@ impl Tenant {
         rows.iter_after(after).map(|(_, row)| row.view())
     }
 
+    /// Returns whether a conversation is open and its customer's presence depends on a connection. See
+    /// [`Command::CustomerConnected`](crate::command::Command::CustomerConnected).
+    pub fn is_customer_connected(&self, id: ConversationId) -> bool {
+        self.stored
+            .conversations
+            .get(&id)
+            .is_some_and(|row| row.customer_connected())
+    }
+
+    /// Returns the conversations for which [`Self::is_customer_connected`] holds. This scans all that are in memory.
+    pub fn conversations_with_connected_customer(&self) -> impl Iterator<Item = ConversationId> {
+        let rows = self.stored.conversations.iter();
+        rows.filter(|(_, row)| row.customer_connected()).map(|(id, _)| *id)
+    }
+
     /// Returns the IDs of a customer's in-memory conversations, in ascending order.
     pub fn conversations_of_customer(&self, customer: &CustomerId) -> impl Iterator<Item = ConversationId> {
         let customer = Arc::new(customer.clone());

@@ -58,6 +58,10 @@ pub enum ConversationMessage {
     /// A disconnected customer's time to reconnect has run out. The value is a counter of connects and disconnects,
     /// used to ignore the message if the customer has since reconnected.
     CustomerGraceOver(u64),
+    /// The customer was connected under an earlier leader, and has not been reported to this one in time.
+    CustomerMissing,
+    /// The conversation was reopened, so the customer's connection must be recorded again.
+    Reopened,
     /// A change of the customer's presence has been applied.
     PresenceRecorded,
     /// A side effect to run, such as an outbound delivery.
@@ -153,6 +157,39 @@ impl Conversation {
         });
     }
 
+    /// Returns the command that records whether the customer is present, or `None` if it would change nothing.
+    fn presence_command(&self, is_present: bool) -> Option<Command> {
+        let conversation = self.conversation;
+        let shared = self.leader.state.read();
+        let tenant = shared.tenant(self.tenant);
+        if is_present && tenant.is_some_and(|of| of.is_customer_connected(conversation)) {
+            return None;
+        }
+        let view = tenant.and_then(|of| of.conversation(conversation));
+        if !is_present {
+            // Most customers leave after the conversation has closed.
+            let is_closed = view.is_some_and(|view| view.phase == Phase::Closed);
+            return (!is_closed).then_some(Command::CustomerLeft { conversation });
+        }
+        let (view, connected) = (view?, Command::CustomerConnected { conversation });
+        if connected.since() <= shared.version() {
+            (!matches!(view.phase, Phase::WrapUp | Phase::Closed)).then_some(connected)
+        } else {
+            (!view.customer_present).then_some(Command::CustomerReturned { conversation })
+        }
+    }
+
+    /// Records that the customer has left if the state counts on a connection that no node has reported.
+    fn customer_missing(&self, myself: &ActorRef<Envelope<ConversationMessage>>, state: &mut ConversationState) {
+        let is_tracked = self.customer_seen.load(Ordering::Relaxed) || state.presence.is_busy();
+        let is_expected = (self.leader.state.read().tenant(self.tenant))
+            .is_some_and(|of| of.is_customer_connected(self.conversation));
+        if is_expected && !is_tracked {
+            self.record_presence(false, myself, state);
+        }
+        self.report_if_idle(state);
+    }
+
     /// Records whether the customer is present, unless that would change nothing.
     fn record_presence(
         &self,
@@ -160,15 +197,8 @@ impl Conversation {
         myself: &ActorRef<Envelope<ConversationMessage>>,
         state: &mut ConversationState,
     ) {
-        let conversation = self.conversation;
-        let view = (self.leader.state.read().tenant(self.tenant)).and_then(|of| of.conversation(conversation));
-        let command = match is_present {
-            true if view.as_ref().is_some_and(|view| !view.customer_present) => {
-                Command::CustomerReturned { conversation }
-            }
-            // Most customers leave after the conversation has closed.
-            false if view.is_none_or(|view| view.phase != Phase::Closed) => Command::CustomerLeft { conversation },
-            _ => return,
+        let Some(command) = self.presence_command(is_present) else {
+            return;
         };
         let (to, done) = (
             Mailbox::new(myself.clone(), ACTOR_TYPE),
@@ -307,6 +337,12 @@ impl Actor for Conversation {
                 self.customer_seen.store(false, Ordering::Relaxed);
                 self.record_presence(false, &myself, state);
                 self.report_if_idle(state);
+            }
+            ConversationMessage::CustomerMissing => self.customer_missing(&myself, state),
+            ConversationMessage::Reopened if state.customers() == 0 => {}
+            ConversationMessage::Reopened => {
+                let connected = ConversationMessage::CustomerConnected(state.absences);
+                let _ = Mailbox::new(myself, ACTOR_TYPE).post(connected);
             }
             ConversationMessage::PresenceRecorded => {
                 state.presence.finish(&Mailbox::new(myself, ACTOR_TYPE));

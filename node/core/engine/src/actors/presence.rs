@@ -62,6 +62,7 @@ impl<M: Send + 'static> PresenceWriter<M> {
 
     /// Ends the command in flight, and posts the deferred message to the actor again. Returns whether there was one.
     pub(super) fn finish(&mut self, to: &Mailbox<M>) -> bool {
+        tracing::debug!("recorded a change of presence");
         self.is_busy = false;
         self.deferred.take().is_some_and(|message| to.post(message).is_ok())
     }

@@ -3,6 +3,7 @@
 
 mod agents;
 mod conversations;
+mod missing_customers;
 mod restarts;
 mod shard_actors;
 
@@ -14,7 +15,7 @@ use cluster::state_machine::ShardId;
 use cluster::status::Leadership;
 use cluster::transport::NodeId;
 use ractor::{Actor, ActorProcessingErr, ActorRef, SupervisionEvent};
-use routing::event::Event;
+use routing::event::{EntryKind, Event};
 use routing::ids::{AgentId, ConversationId, TenantId};
 use routing::invariants;
 use routing::view::Presence;
@@ -144,11 +145,16 @@ impl ShardSupervisor {
             state.myself.clone(),
         );
         state.actors = Some(ShardActors::new(leader, consumer, measures));
-        for tenant in tenants {
+        for &tenant in &tenants {
             self.start_queue_manager(tenant, state).await;
         }
         for (tenant, agent) in signed_in {
             self.start_followed(tenant, Followed::Agent(agent), state).await;
+        }
+        // Nodes cannot register until now, so the customers' time to reconnect begins last.
+        let Some(actors) = &mut state.actors else { return };
+        for tenant in tenants {
+            actors.missing_customers.schedule(tenant, Instant::now());
         }
     }
 
@@ -277,6 +283,7 @@ impl ShardSupervisor {
                 actors.notify_listeners(tenant, agent, node, listeners);
             }
         }
+        actors.missing_customers.schedule(tenant, Instant::now());
         actors.leader.tenant_added.notify_one();
         self.start_queue_manager(tenant, state).await;
         for agent in missing {
@@ -311,6 +318,13 @@ impl ShardSupervisor {
         for event in &batch.events {
             if let Event::Agent(item) = &event.event {
                 actors.notify_agent(event.tenant, item);
+            }
+            if let Event::Entry(entry) = &event.event
+                && matches!(entry.kind, EntryKind::Reopened)
+                && let Some(actor) = actors.conversations.get(&(event.tenant, entry.conversation))
+            {
+                // An actor that has failed records the connection when it restarts.
+                let _ = actor.post(ConversationMessage::Reopened);
             }
             actors.measures.count(event, || actors.leader.tenant_name(event.tenant));
         }
@@ -349,8 +363,10 @@ impl ShardSupervisor {
         for (tenant, followed, listeners) in call.changes {
             self.changed(node, tenant, followed, listeners, state).await;
         }
-        if is_last_part && let Some(actors) = &mut state.actors {
-            actors.end_registration(node);
+        match &mut state.actors {
+            Some(actors) if is_last_part => actors.end_registration(node),
+            Some(actors) => actors.missing_customers.pause(Instant::now()),
+            None => {}
         }
         ListenReply::Noted { term, sent }
     }
@@ -571,7 +587,10 @@ impl Actor for ShardSupervisor {
                     let _ = reply.send(actors.consumer.has_effects(tenant));
                 }
             }
-            SupervisorMessage::Tick(posted_at) => self.tick(posted_at, state),
+            SupervisorMessage::Tick(posted_at) => {
+                self.tick(posted_at, state);
+                Box::pin(self.sweep_missing_customers(posted_at, state)).await;
+            }
         }
         Ok(())
     }

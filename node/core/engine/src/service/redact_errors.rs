@@ -119,6 +119,7 @@ pub fn named(command: &Command) -> Option<ConversationId> {
         | Command::Reroute { conversation, .. }
         | Command::CustomerLeft { conversation }
         | Command::CustomerReturned { conversation }
+        | Command::CustomerConnected { conversation }
         | Command::OverrideConversation { conversation, .. }
         | Command::Transfer { conversation, .. }
         | Command::Pull { conversation, .. }

@@ -22,6 +22,31 @@ impl ShardSupervisor {
         effect: Effect,
         state: &mut SupervisorState,
     ) {
+        // The sink notices a dropped effect and submits it again.
+        self.deliver(tenant, id, ConversationMessage::Effect(effect), state)
+            .await;
+    }
+
+    /// Has the next few customers whose connections ended with an earlier leader recorded as gone.
+    pub(super) async fn sweep_missing_customers(&self, now: Instant, state: &mut SupervisorState) {
+        let Some(actors) = &mut state.actors else { return };
+        let seen = &actors.customers_seen;
+        let is_reported = |key: (TenantId, ConversationId)| seen.get(&key).is_some_and(|is| is.load(Ordering::Relaxed));
+        let missing = actors.missing_customers.advance(now, &self.state.read(), is_reported);
+        for (tenant, id) in missing {
+            self.deliver(tenant, id, ConversationMessage::CustomerMissing, state)
+                .await;
+        }
+    }
+
+    /// Posts a message to a conversation's actor, starting the actor if necessary. A full mailbox drops the message.
+    async fn deliver(
+        &self,
+        tenant: TenantId,
+        id: ConversationId,
+        message: ConversationMessage,
+        state: &mut SupervisorState,
+    ) {
         let followed = Followed::Conversation(id);
         if state
             .actors
@@ -35,8 +60,7 @@ impl ShardSupervisor {
             .as_ref()
             .and_then(|actors| actors.conversations.get(&(tenant, id)))
         {
-            // The sink notices a dropped effect and submits it again.
-            let _ = actor.post(ConversationMessage::Effect(effect));
+            let _ = actor.post(message);
         }
     }
 

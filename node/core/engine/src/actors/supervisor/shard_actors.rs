@@ -12,6 +12,7 @@ use routing::event::{AgentItem, Event, TenantEvent};
 use routing::ids::{AgentId, ConversationId, TenantId};
 use runtime::workers::RestartPolicy;
 
+use super::missing_customers::MissingCustomers;
 use crate::actors::agent::AgentMessage;
 use crate::actors::consumer::Consumer;
 use crate::actors::conversation::ConversationMessage;
@@ -48,6 +49,7 @@ pub(super) struct ShardActors {
     pub(super) conversations: HashMap<(TenantId, ConversationId), Mailbox<ConversationMessage>>,
     /// For each conversation with an actor, whether a customer has connected and has not been reported as gone.
     pub(super) customers_seen: HashMap<(TenantId, ConversationId), Arc<AtomicBool>>,
+    pub(super) missing_customers: MissingCustomers,
     /// For conversations whose actor has failed: the backoff, and the time of the last restart.
     pub(super) conversation_backoffs: HashMap<(TenantId, ConversationId), (RestartPolicy, Instant)>,
     pub(super) agents: HashMap<(TenantId, AgentId), Mailbox<AgentMessage>>,
@@ -80,6 +82,7 @@ impl ShardActors {
             queue_managers: BTreeMap::new(),
             conversations: HashMap::default(),
             customers_seen: HashMap::default(),
+            missing_customers: MissingCustomers::default(),
             conversation_backoffs: HashMap::default(),
             agents: HashMap::default(),
             agent_histories: HashMap::default(),

@@ -2,6 +2,7 @@
 //! binary.
 
 mod batch;
+mod customer_connections;
 mod digests;
 mod estimates;
 mod feature_state;

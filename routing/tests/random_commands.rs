@@ -264,7 +264,8 @@ fn of_conversation() -> impl Strategy<Value = Command> {
             1 => (c(), proptest::option::of(classification()))
                 .prop_map(|(conversation, classification)| Command::Reroute { conversation, classification }),
             2 => c().prop_map(|conversation| Command::CustomerLeft { conversation }),
-            2 => c().prop_map(|conversation| Command::CustomerReturned { conversation }),
+            1 => c().prop_map(|conversation| Command::CustomerReturned { conversation }),
+            2 => c().prop_map(|conversation| Command::CustomerConnected { conversation }),
             2 => (c(), principal(), queue(), 0u8..10, 0..3).prop_map(|(conversation, by, to, priority, which)| {
                 let change = [Override::Priority(priority), Override::Expedite, Override::Move(to)][which as usize].clone();
                 Command::OverrideConversation { conversation, by, change }

@@ -496,6 +496,9 @@ impl Act {
             Self::Left(c) => Command::CustomerLeft {
                 conversation: pick(tenant, *c, &[])?.conversation,
             },
+            Self::Returned(c @ 128..) => Command::CustomerConnected {
+                conversation: pick(tenant, *c, &[])?.conversation,
+            },
             Self::Returned(c) => Command::CustomerReturned {
                 conversation: pick(tenant, *c, &[])?.conversation,
             },

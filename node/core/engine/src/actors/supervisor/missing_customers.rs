@@ -1,7 +1,7 @@
 //! Marks customers as gone whose connections ended together with an earlier leader.
 //!
 //! The state records which customers are present because of a connection. When this node begins to serve a tenant, it
-//! gives nodes and clients time to report their connections, and then sweeps the tenant once for those that are missing.
+//! gives nodes and clients time to report their connections, and then sweeps the tenant once for the missing ones.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::{Duration, Instant};

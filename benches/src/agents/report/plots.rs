@@ -24,7 +24,7 @@ type Placement = fn(&Run) -> (String, u64);
 /// The values at each position of a series, and whether a run there did not pass.
 type Series = BTreeMap<u64, (Vec<f64>, bool)>;
 
-/// Returns a line for each series. Runs at the same position are shown as their median, which is hollow unless all passed.
+/// Returns a line for each series. Runs at one position are shown as their median, which is hollow unless all passed.
 fn lines(runs: &[Run], place: Placement, value: impl Fn(&Run, &Measurement) -> Option<f64>) -> Vec<Line> {
     let mut series: BTreeMap<String, Series> = BTreeMap::new();
     for (run, steady) in measured(runs, Period::Steady) {

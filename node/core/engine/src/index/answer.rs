@@ -56,9 +56,9 @@ impl Indexer {
             return counts.map(CountConversations::wrap_output);
         }
         if let Some(&Activity { after }) = Activity::from_any(query) {
-            let report = self.lists.in_turn(source, tenant, move |replica, lists| {
-                lists.read(replica, |table| Ok(table.activity(after)))
-            });
+            let report = self
+                .lists
+                .in_turn(source, tenant, move |replica, lists| lists.activity(replica, after));
             return report.await.map(Activity::wrap_output);
         }
         if let Some(request) = SearchContacts::from_any(query) {

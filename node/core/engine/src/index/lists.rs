@@ -19,7 +19,8 @@ use std::time::{Duration, Instant};
 use foldhash::HashMap;
 use parking_lot::Mutex;
 use routing::event::ConversationView;
-use routing::ids::{AgentId, ConversationId, CustomerId, TenantId};
+use routing::ids::{AgentId, ConversationId, TenantId};
+use routing::platform::keys::CustomerNumber;
 use routing::state::{Change, ChangeCursor, Tenant};
 use runtime::error::EngineError;
 use runtime::metrics;
@@ -42,6 +43,8 @@ const FEW: usize = 64;
 const AGENTS_APART_MAX: usize = 8;
 /// The number of reads that have a thread at once, on a node and for one tenant. They take turns at their table.
 const READS_MAX: (usize, usize) = (32, 4);
+/// The most changed contacts that wait for a report. With more, the next report says that anything may have changed.
+const CONTACTS_MAX: usize = 4_096;
 
 /// The conversations that a list or count consists of.
 #[derive(Clone, Copy)]
@@ -109,6 +112,38 @@ impl Lists {
         read(&mut table)
     }
 
+    /// Returns whose conversations have changed since `after`. It reads contacts without the table's lock, so that no
+    /// list waits for the row store.
+    pub(super) fn activity(
+        &self,
+        replica: &Replica<'_>,
+        after: Option<ActivityPosition>,
+    ) -> Result<ActivityReport, EngineError> {
+        let lookup = self.read(replica, |table| Ok(Arc::clone(&table.lookup)))?;
+        let _turn = lookup.lock();
+        let contacts = self.read(replica, |table| Ok(std::mem::take(&mut table.contacts)))?;
+        let found = conversations_of(replica, &contacts);
+        self.read(replica, |table| {
+            if found.is_err() {
+                for (number, is_edited) in contacts {
+                    table.note_contact(number, is_edited);
+                }
+            }
+            let (ids, has_company) = found?;
+            for id in ids {
+                match table.views.get(&id) {
+                    Some(view) => table.activity.row(view),
+                    None => table.activity.history(),
+                }
+            }
+            // A company has no conversations, but its domains decide whose conversations are listed under it.
+            if has_company {
+                table.activity.history();
+            }
+            Ok(table.activity.since(after))
+        })
+    }
+
     /// Drops the tables and selections that are no longer used. A table keeps erased data until it is read or dropped.
     pub(super) fn expire(&self) {
         let mut tables = self.tables.lock();
@@ -117,6 +152,35 @@ impl Lists {
             table.selections.expire(IDLE_MAX);
         }
     }
+}
+
+/// Returns the conversations in memory of all merged IDs of these contacts, and whether one of them is a company. For
+/// an edited contact, it also returns an evicted conversation if there is one.
+fn conversations_of(
+    replica: &Replica<'_>,
+    contacts: &BTreeMap<CustomerNumber, bool>,
+) -> Result<(Vec<ConversationId>, bool), EngineError> {
+    if !contacts.is_empty() {
+        // The state has applied the change, but contacts are read from rows.
+        replica.wait_for_applied_rows()?;
+    }
+    let (mut ids, mut has_company) = (Vec::new(), false);
+    for (&number, &is_edited) in contacts {
+        let Some(customer) = replica.customer_with_number(number)? else {
+            continue;
+        };
+        has_company |= customer.is_company();
+        let customers = replica.merged_customers(&customer)?;
+        let in_memory: Vec<ConversationId> = replica.with_tenant(|tenant| {
+            let all = customers.iter().flat_map(|one| tenant.conversations_of_customer(one));
+            all.collect()
+        })?;
+        if is_edited {
+            ids.extend(replica.latest_conversations(&customers, in_memory.len() + 1)?);
+        }
+        ids.extend(in_memory);
+    }
+    Ok((ids, has_company))
 }
 
 /// A copy of one tenant's conversations that are in memory.
@@ -129,6 +193,10 @@ pub(super) struct Table {
     by_audience: BTreeMap<Audience, BTreeSet<ConversationId>>,
     selections: Selections,
     activity: ActivityLog,
+    /// The changed contacts that `activity` lacks, and whether each was edited and not only named in a conversation.
+    contacts: BTreeMap<CustomerNumber, bool>,
+    /// Held while `contacts` are looked up, so that a concurrent report does not leave them out.
+    lookup: Arc<Mutex<()>>,
 }
 
 /// The matches of a [`Wanted`].
@@ -199,11 +267,11 @@ impl Table {
     fn apply(&mut self, replica: &Replica<'_>, mut changes: Vec<Change>) -> Result<(), EngineError> {
         changes.sort_unstable();
         changes.dedup();
-        let (mut changed, mut contacts, mut customers) = (Vec::new(), Vec::new(), BTreeSet::new());
+        let mut changed = Vec::new();
         for change in changes {
             match change {
                 Change::Conversation(id) => changed.push(id),
-                Change::Contact(number) => contacts.push(number),
+                Change::Contact(number) => self.note_contact(number, true),
                 Change::FeedbackOn(id) => self.views.get(&id).into_iter().for_each(|view| self.activity.row(view)),
                 Change::ViewsOf(agent) => self.activity.views_of(agent),
                 Change::History => self.activity.history(),
@@ -214,20 +282,10 @@ impl Table {
                 replica.with_tenant(|tenant| ids.iter().map(|id| tenant.conversation(*id)).collect())?;
             for (id, view) in ids.iter().zip(views) {
                 if let Some(view) = view.as_ref().filter(|view| self.provides_details(view)) {
-                    customers.insert(view.customer.clone());
+                    self.note_contact(replica.contact_key(&view.customer), false);
                 }
                 self.replace(*id, view);
             }
-        }
-        if !contacts.is_empty() {
-            // The state has applied the change, but contacts are read from rows.
-            replica.wait_for_applied_rows()?;
-        }
-        for number in contacts {
-            customers.extend(replica.customer_with_number(number)?);
-        }
-        for customer in &customers {
-            self.record_contact(replica, customer)?;
         }
         Ok(())
     }
@@ -240,22 +298,13 @@ impl Table {
         }
     }
 
-    /// Records a change of a contact, which the conversations of all its merged IDs show and are found by.
-    fn record_contact(&mut self, replica: &Replica<'_>, customer: &CustomerId) -> Result<(), EngineError> {
-        let customers = replica.merged_customers(customer)?;
-        let in_memory: Vec<ConversationId> = replica.with_tenant(|tenant| {
-            let ids = customers.iter().flat_map(|one| tenant.conversations_of_customer(one));
-            ids.collect()
-        })?;
-        for view in in_memory.iter().filter_map(|id| self.views.get(id)) {
-            self.activity.row(view);
+    /// Remembers a change of a contact for the next report.
+    fn note_contact(&mut self, number: CustomerNumber, is_edited: bool) {
+        if self.contacts.len() >= CONTACTS_MAX {
+            self.contacts.clear();
+            self.activity = ActivityLog::default();
         }
-        let latest = replica.latest_conversations(&customers, in_memory.len() + 1)?;
-        // A company has no conversations, but its domains decide whose conversations are listed under it.
-        if customer.is_company() || latest.iter().any(|id| !self.views.contains_key(id)) {
-            self.activity.history();
-        }
-        Ok(())
+        *self.contacts.entry(number).or_default() |= is_edited;
     }
 
     fn replace(&mut self, id: ConversationId, after: Option<ConversationView>) {
@@ -402,10 +451,5 @@ impl Table {
             }
         }
         Ok((candidates, total))
-    }
-
-    /// Returns whose conversations have changed since `after`.
-    pub(super) fn activity(&mut self, after: Option<ActivityPosition>) -> ActivityReport {
-        self.activity.since(after)
     }
 }

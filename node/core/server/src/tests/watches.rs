@@ -10,10 +10,12 @@ use protocol::frames::ServerFrame;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
 use rand::{Rng, SeedableRng};
+use routing::command::Command;
 use routing::limits::EVICT_AFTER_MS;
+use routing::settings::RoutingSettings;
 use runtime::problem::Problem;
 use serde_json::{Value, json};
-use testing::{AIKO, BERT, QUEUE, TestNode, agent, customer, supervisor};
+use testing::{AIKO, BERT, OWN_TENANT, QUEUE, TestNode, agent, customer, supervisor};
 use tokio::time::timeout;
 
 use super::eviction::evict_after;
@@ -281,6 +283,11 @@ async fn rows_follow_the_contact_that_their_customer_is_merged_into() {
 #[tokio::test(start_paused = true)]
 async fn row_shows_the_name_that_its_customer_gives_in_another_chat() {
     let rig = staffed_rig().await;
+    let settings = RoutingSettings {
+        open_per_channel: 2,
+        ..RoutingSettings::default()
+    };
+    rig.run(OWN_TENANT, Command::PutRouting { settings });
     let id = rig.waiting_conversation().await;
     update(&rig, &id, json!({"assignee": AIKO})).await;
     let mine = Client::open(&rig, &agent("aiko"), "conversations", "status=open&assignee=me").await;

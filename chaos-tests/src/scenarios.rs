@@ -254,6 +254,7 @@ pub const ALL: &[Scenario] = &[
             ("slow-device", 2),
             ("fsync-fails-log", 2),
             ("fsync-fails-rows", 2),
+            ("fsync-fails-journal", 2),
         ],
     },
     Scenario {
@@ -320,6 +321,8 @@ pub const ALL: &[Scenario] = &[
         faults: archive_faults![
             ("kill-in-compaction", 2),
             ("power-in-compaction", 2),
+            ("kill-in-merge", 1),
+            ("power-in-merge", 1),
             ("segment-corrupt", 1),
             ("segment-deleted", 1),
             ("index-deleted", 1),
@@ -373,6 +376,7 @@ pub const ALL: &[Scenario] = &[
             ("slow-device", 1),
             ("fsync-fails-log", 1),
             ("fsync-fails-rows", 1),
+            ("fsync-fails-journal", 1),
             ("partition-lonely", 2),
             ("partition-gone", 1),
             ("partition-one-way", 2),

@@ -3,7 +3,8 @@
 //! The node must not retry the fsync or acknowledge further writes to that log. Healing repairs the disk and restarts
 //! the node, as an operator would.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Result;
@@ -26,19 +27,30 @@ pub(super) const KINDS: &[Kind] = &[
     },
     Kind {
         name: "fsync-fails-rows",
-        about: "an fsync of the row store fails with EIO, and the unsynced data is lost",
+        about: "an fsync of the row store's sled database fails with EIO, and the unsynced data is lost",
         holds: "AHK",
         takes: Impact::Node,
         lasts_ms: (8_000, 14_000),
         alone: false,
         make: || Box::new(FsyncFailure::new(SyncTarget::Rows)),
     },
+    Kind {
+        name: "fsync-fails-journal",
+        about: "an fsync of the row store's journal fails with EIO, and the unsynced data is lost",
+        holds: "AHK",
+        takes: Impact::Node,
+        lasts_ms: (4000, 8000),
+        alone: false,
+        make: || Box::new(FsyncFailure::new(SyncTarget::RowJournal)),
+    },
 ];
 
 #[derive(Clone, Copy)]
 enum SyncTarget {
     Log,
+    /// sled's file alone. The journal is synced before it, and would otherwise always fail first.
     Rows,
+    RowJournal,
 }
 
 struct FsyncFailure {
@@ -51,12 +63,20 @@ impl FsyncFailure {
         Self { place, armed: None }
     }
 
+    /// Returns the directory in which no fsync may follow a failed one, and the paths in it whose fsyncs fail.
     fn paths(&self) -> (PathBuf, PathMatch) {
+        let is_target: fn(&Path) -> bool = match self.place {
+            SyncTarget::Log => |_| true,
+            SyncTarget::Rows => |path| path.ends_with("db"),
+            SyncTarget::RowJournal => |path| path.extension().is_some_and(|extension| extension == "journal"),
+        };
         let dir = PathBuf::from(match self.place {
             SyncTarget::Log => format!("data/shards/{SHARD}/log"),
-            SyncTarget::Rows => "data/rows".to_owned(),
+            SyncTarget::Rows | SyncTarget::RowJournal => "data/rows".to_owned(),
         });
-        (dir.clone(), faulty_fs::under(dir))
+        let is_inside = faulty_fs::under(dir.clone());
+        let paths: PathMatch = Arc::new(move |path: &Path| is_inside(path) && is_target(path));
+        (dir, paths)
     }
 }
 

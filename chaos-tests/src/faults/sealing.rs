@@ -1,5 +1,5 @@
-//! Crashes at each step of sealing, rewriting and deleting a segment and of compacting the row store, and erasure
-//! during a rewrite.
+//! Crashes at each step of sealing, rewriting and deleting a segment and of compacting the row store or merging its
+//! files, and erasure during a rewrite.
 
 use std::fs::File;
 use std::io::{Read, Seek, SeekFrom};
@@ -68,6 +68,24 @@ pub(super) const KINDS: &[Kind] = kinds! {
         make: || Box::new(CrashAtStep::new(Step::Compaction, true)),
     },
     Kind {
+        name: "kill-in-merge",
+        about: "kill -9 of a node while its row store merges sorted files",
+        holds: "AHR",
+        takes: Impact::Node,
+        lasts_ms: (300, 2000),
+        alone: true,
+        make: || Box::new(CrashAtStep::new(Step::Merge, false)),
+    },
+    Kind {
+        name: "power-in-merge",
+        about: "one node or all nodes lose power while the row store merges sorted files",
+        holds: "AHR",
+        takes: Impact::Service,
+        lasts_ms: (300, 2000),
+        alone: true,
+        make: || Box::new(CrashAtStep::new(Step::Merge, true)),
+    },
+    Kind {
         name: "erase-during-rewrite",
         about: "conversations are erased and redacted while their segments are rewritten slowly",
         holds: "R",
@@ -107,13 +125,30 @@ pub(super) fn has_logged((mut log, start): (&File, u64), text: &str) -> bool {
 const COMPACTION_STEPS: [&str; 4] = ["rows::copying", "rows::copied", "rows::switching", "rows::switched"];
 /// The failpoint that starts a compaction although none is due.
 const COMPACT_ALWAYS: &str = "rows::compact_always";
+/// The failpoint that pauses a merge of the row store's sorted files.
+const MERGING: &str = "rows::merging";
+/// The failpoint that makes every write a sorted file. A run writes too little to get any otherwise.
+const FLUSH_ALWAYS: &str = "rows::flush_always";
 
-#[derive(Clone, Copy, PartialEq)]
+#[derive(Clone, Copy)]
 enum Step {
     /// The step of the archiver with this failpoint.
     Archive(&'static str),
     /// One of [`COMPACTION_STEPS`].
     Compaction,
+    /// The step [`MERGING`].
+    Merge,
+}
+
+impl Step {
+    /// Returns the failpoint without which a node would not reach the step.
+    const fn trigger(self) -> Option<&'static str> {
+        match self {
+            Self::Archive(_) => None,
+            Self::Compaction => Some(COMPACT_ALWAYS),
+            Self::Merge => Some(FLUSH_ALWAYS),
+        }
+    }
 }
 
 struct CrashAtStep {
@@ -145,6 +180,7 @@ impl Fault for CrashAtStep {
                 let failpoint = COMPACTION_STEPS[dice.random_range(0..COMPACTION_STEPS.len())];
                 (failpoint, "return", format!("paused at failpoint {failpoint}"))
             }
+            Step::Merge => (MERGING, "return", format!("paused at failpoint {MERGING}")),
         };
         let mut logs = Vec::new();
         for node in testbed.awake() {
@@ -152,8 +188,8 @@ impl Fault for CrashAtStep {
             logs.push((node, log.metadata()?.len(), log));
         }
         set_failpoint(testbed, failpoint, action).await?;
-        if self.step == Step::Compaction {
-            set_failpoint(testbed, COMPACT_ALWAYS, "return").await?;
+        if let Some(trigger) = self.step.trigger() {
+            set_failpoint(testbed, trigger, "return").await?;
         }
         let stopped = || logs.iter().find(|(_, start, log)| has_logged((log, *start), &message));
         let is_stopped = async |_: &mut Testbed| stopped().is_some();
@@ -175,8 +211,8 @@ impl Fault for CrashAtStep {
                 Some("killed".to_owned())
             }
         };
-        if self.step == Step::Compaction {
-            set_failpoint(testbed, COMPACT_ALWAYS, "off").await?;
+        if let Some(trigger) = self.step.trigger() {
+            set_failpoint(testbed, trigger, "off").await?;
         }
         set_failpoint(testbed, failpoint, "off").await?;
         Ok(self

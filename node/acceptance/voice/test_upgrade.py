@@ -121,3 +121,9 @@ def test_upgrade_roll_back_upgrade_and_finalize(stack):
 
     note(f"the replicas agree: {until('the digests agree', digests, 60)}")
     assert [divergences(node) for node in nodes] == [0, 0, 0]
+
+    # Log version 2 has moved new messages from sled to the journal. A restart must find those in both.
+    for node in nodes:
+        assert list(node.data.glob("rows/sled*/lsm/*.journal")), f"node {node.number} has no journal"
+        stack.replace(node, stack.current, crash=True)
+    stop_and_verify(chats)

@@ -1,5 +1,6 @@
 import { checkScreen, expect, test } from "./support";
 import { conversationPane } from "./support/conversation";
+import { interceptWatches } from "./support/network";
 
 test("task 13: transfer a chat to a queue whose depth is shown", async ({ workspace, mia, sue, open }) => {
   const chat = await workspace.chat("Ann Lee", "My parcel is torn.");
@@ -36,6 +37,16 @@ test("task 13: transfer an email to an offline agent, undo, and give it to a tea
   await ui.option("Finance").click();
   await expect(ui.log).toContainText("set the team to Finance");
   await expect(ui.button("Assign to me")).toBeVisible();
+});
+
+test("a chat cannot be transferred to an agent whose presence is unknown", async ({ workspace, mia, open, page }) => {
+  const chat = await workspace.chat("Ann Lee", "My parcel is torn.");
+  await mia.accept(chat.id);
+  (await interceptWatches(page)).refuse = true;
+  await page.route("**/v1/directory", (route) => route.abort());
+  const ui = conversationPane(await open(mia, chat.path, { page }));
+  await ui.act("Transfer");
+  await expect(ui.option("Ken Sato")).toBeDisabled();
 });
 
 test("an agent who is offline picks a waiting chat by replying", async ({ workspace, mia, open }) => {

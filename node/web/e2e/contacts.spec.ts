@@ -1,5 +1,6 @@
 import type { Page } from "@playwright/test";
 import { checkScreen, expect, test } from "./support";
+import { unreliableNetwork } from "./support/network";
 
 test.use({ tenantExtra: '[[customer_field]]\nname = "plan"\nchoices = ["Free", "Gold"]' });
 
@@ -94,6 +95,18 @@ test("task 25: duplicate contacts are merged with a preview, and unmerged", asyn
   await page.reload();
   await button(page, "Unmerge").click();
   await expect(timeline(page)).toHaveCount(1);
+});
+
+test("the timeline shows a conversation that started before its watch", async ({ workspace, sue, open, page }) => {
+  const { id } = await workspace.email({ subject: "Wholesale prices", text: "Do you have a price list?" });
+  const { customer } = await sue.conversation(id);
+  const network = await unreliableNetwork(page);
+  network.state = "down";
+  await open(sue, `/contacts/${encodeURIComponent(customer)}`, { page });
+  await expect(timeline(page)).toHaveCount(1);
+  await workspace.email({ subject: "Spring order", text: "Twelve tins, please." });
+  network.state = "up";
+  await expect(timeline(page)).toHaveCount(2);
 });
 
 test("a company gathers contacts, and is renamed and deleted", async ({ workspace, sue, open }) => {

@@ -159,13 +159,17 @@ test.describe("three nodes", () => {
       await node.start("/livez");
     }
     await workspace.leader();
-    // The list must now come from the new node too.
+    // REST requests must now go to the new node too.
     for (const node of originals) await page.route(`${node.url}/v1/**`, (route) => route.abort());
     await agent.editor.press("Enter");
     await expect(customer.transcript).toContainText("Half a reply");
     await customer.input.press("Enter");
     await expect(agent.transcript).toContainText("Half a question");
     await expect(page.getByRole("list", { name: "Conversations", exact: true })).toContainText("Half a question");
+    // The list is pushed, but this section is fetched when it is opened.
+    const routing = page.getByRole("region", { name: "Why this routing?", exact: true });
+    await routing.getByRole("button").click();
+    await expect(routing.getByRole("listitem").first()).toBeVisible();
     expect(await connections(joined)).toBe(2);
   });
 });

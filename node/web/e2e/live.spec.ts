@@ -99,6 +99,10 @@ test("task 28: a supervisor sees why a customer waits, and steps in", async ({ w
   await expect(why).toContainText("1 customer is ahead in line.");
   await press(page, "Move to front");
   await expect(why).toContainText("This customer is next in line.");
+  await mia.put("/v1/me/presence", { presence: { state: "away", reason: "Lunch" } });
+  await expect(why).toContainText("1 agent is offline or away.");
+  await mia.goOnline();
+  await expect(why).toContainText("1 agent is at capacity.");
 
   await press(page, "Choose an agent");
   await page.getByRole("option", { name: "Ken Sato" }).click();

@@ -96,3 +96,25 @@ test("an agent sees countdowns, warnings and breaches, and the customer sees non
   expect(await chat.person.conversation(chat.id)).not.toHaveProperty("sla");
   expect((await chat.person.entries(chat.id)).map(({ content }) => content.kind)).not.toContain("sla");
 });
+
+test("the countdown stops when a reply removes the conversation from the list", async ({ workspace, mia, open }) => {
+  await workspace.load(`
+    [[sla]]
+    name = "Standard"
+    first_response = "8h"
+    next_response = "5m"
+    resolution = "8h"
+    warning_percent = 1
+  `);
+  const chat = await workspace.chat("Ann Lee", "I was charged twice");
+  await mia.accept(chat.id);
+  await mia.send(chat.id, "Let me check.");
+  await chat.send("Any news?");
+  const ui = agentInbox(await open(mia, "/inbox/sla-at-risk"));
+  await ui.select("Ann Lee");
+  const header = ui.pane.locator("header").first();
+  await expect(header).toContainText("Next response");
+  await ui.send("Almost done.");
+  await expect(ui.rows).toHaveCount(0);
+  await expect(header).toContainText("Resolution");
+});

@@ -25,12 +25,13 @@ const monthFormat = new Intl.DateTimeFormat(locale, { year: "numeric", month: "l
 /** The conversations of a contact or company on all channels, newest first. */
 export function Timeline({ of }: { of: { customer: string } | { company: string } }) {
   const queryKey = [...keys.lists, "timeline", of];
-  // The conversation that was updated last shows that the timeline has changed.
-  const latest = useRef<{ key: string; row: string }>(undefined);
+  // The conversation that was updated last shows that the timeline has changed. The first update counts as a
+  // change, because it can be newer than the response.
+  const latest = useRef("");
   useWatch("conversations", { ...of, sort: "updated", order: "desc", limit: "1", count: "false" }, (items) => {
-    const [key, row] = [JSON.stringify(of), JSON.stringify([...items])];
-    if (latest.current?.key === key && latest.current.row !== row) refresh({ queryKey }, true);
-    latest.current = { key, row };
+    const current = JSON.stringify([of, ...items]);
+    if (latest.current !== current) refresh({ queryKey }, true);
+    latest.current = current;
   });
   const query = useInfiniteQuery({
     ...paging,

@@ -20,7 +20,7 @@ import { api } from "./client";
 import { getConnection, onFrame } from "./connection";
 import { keys, queryClient, refresh, refreshLists, STALE_MS, whenVisible } from "./queries";
 import { getSession } from "./user";
-import { findWatched, isWatched, rereadWatched } from "./watches";
+import { findWatched, isWatched, rereadWatched, watchChanged } from "./watches";
 
 type Page = Partial<Schemas["ConversationPage"]>;
 
@@ -235,6 +235,21 @@ function movesSlaClock({ conversation, content }: FrameOf<"entry">): boolean {
   return isMessage && Boolean(targets?.some(({ metric }) => metric === "next_response"));
 }
 
+/** The sequence number that each cached conversation must reach to have its current SLA clock. */
+const awaitedSeqs = new Map<string, number>();
+
+/** Fetches the conversations that are behind, unless a watched row will bring the clock. A row can leave without it. */
+function catchUp(): void {
+  for (const [id, seq] of awaitedSeqs) {
+    const isBehind = (getConversation(id)?.last_seq ?? seq) < seq;
+    if (isBehind && watchedRow(id)) continue;
+    awaitedSeqs.delete(id);
+    if (isBehind) whenVisible(id, () => refresh({ queryKey: keys.conversation(id) }));
+  }
+}
+
+watchChanged.subscribe(catchUp);
+
 onFrame((frame) => {
   if (frame.type === "conversation") {
     const { type: _type, v: _version, ...conversation } = frame;
@@ -244,11 +259,12 @@ onFrame((frame) => {
   } else if (frame.type === "read") {
     const cached = getConversation(frame.conversation);
     if (cached) write(withReceipt(cached, frame));
-  } else if (frame.type === "entry" && (frame.content.kind === "channel_changed" || movesSlaClock(frame))) {
-    // No `conversation` frame follows if the channel or that clock is all that has changed. A row has the clock.
-    const id = frame.conversation;
-    if (frame.content.kind === "channel_changed") refresh({ queryKey: keys.conversation(id) });
-    else if (!watchedRow(id)) whenVisible(id, () => refresh({ queryKey: keys.conversation(id) }));
+  } else if (frame.type === "entry" && frame.content.kind === "channel_changed") {
+    // No `conversation` frame follows if the channel is all that has changed.
+    refresh({ queryKey: keys.conversation(frame.conversation) });
+  } else if (frame.type === "entry" && movesSlaClock(frame)) {
+    awaitedSeqs.set(frame.conversation, frame.seq);
+    catchUp();
   } else if (frame.type === "following_ended" || frame.type === "unassigned" || frame.type === "left_as") {
     // A close is followed by the new state, or by `following_ended`.
     if (frame.type === "unassigned" && frame.reason === "closed") return;

@@ -7,11 +7,12 @@ import { keys, queryClient, refresh, STALE_MS, whenVisible } from "./queries";
 
 const isConfiguration = ({ queryKey }: Query) =>
   !partialMatchKey(queryKey, keys.directory) && !partialMatchKey(queryKey, keys.members);
+const usesMembers = ({ queryKey, meta }: Query) => partialMatchKey(queryKey, keys.members) || !!meta?.usesMembers;
 
 /** The queries that each version of the `settings` topic covers. */
 const COVERED = {
   names: { queryKey: keys.directory },
-  members: { queryKey: keys.members },
+  members: { predicate: usesMembers },
   configuration: { queryKey: keys.settings, predicate: isConfiguration },
 };
 

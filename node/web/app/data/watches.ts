@@ -1,6 +1,6 @@
 // Keeps queries current with the server's watches. REST is used for the first paint, and when a watch cannot answer.
 
-import { ApiError, type WatchItems, type WatchResult } from "@kaiwa/sdk";
+import { ApiError, Emitter, type WatchItems, type WatchResult } from "@kaiwa/sdk";
 import { hashKey, type Query, type QueryKey, queryOptions, useQuery } from "@tanstack/react-query";
 import { useEffect, useEffectEvent } from "react";
 import { getConnection, useConnectionState } from "./connection";
@@ -59,6 +59,9 @@ function whileVisible(start: () => void, stop: () => void): () => void {
   };
 }
 
+/** Emits after the watch of any query has delivered, failed or stopped. */
+export const watchChanged = new Emitter();
+
 /** The watch behind one query. It writes each update to the cache. */
 class Feed<Data = unknown> {
   users = 0;
@@ -101,6 +104,7 @@ class Feed<Data = unknown> {
     this.#unwatch = this.latest = undefined;
     clearTimeout(this.#pollTimer);
     this.#wake?.();
+    watchChanged.emit();
   }
 
   /** Resolves when the watch has delivered, failed or stopped, or has taken too long. */
@@ -119,6 +123,7 @@ class Feed<Data = unknown> {
     this.latest = items && { items, data: read(items) };
     clearTimeout(this.#pollTimer);
     this.#wake?.();
+    watchChanged.emit();
     if (this.latest) return void queryClient.setQueryData(queryKey, this.latest.data);
     // The response has the data, or the error to show.
     const isFetching = queryClient.getQueryState(queryKey)?.fetchStatus === "fetching";

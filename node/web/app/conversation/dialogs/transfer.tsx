@@ -1,4 +1,4 @@
-import type { ConversationUpdate, Schemas } from "@kaiwa/sdk";
+import type { ConversationUpdate, Presence, Schemas } from "@kaiwa/sdk";
 import { useQuery } from "@tanstack/react-query";
 import { Layers, UsersRound } from "lucide-react";
 import { command, errorMessage, findTargets, serverNow, useDirectory, usePresence, useSession } from "@/data";
@@ -13,6 +13,9 @@ import type { ConversationDialogProps } from "./FormDialog";
 import { useSubmission } from "./useSubmission";
 
 type Choice = PickerItem & { run: () => Promise<unknown> };
+
+/** Presence is unknown until its watch has delivered. */
+const mayBeOffline = (presence?: Presence) => !presence || presence === "offline";
 
 function ChoiceDialog({
   title,
@@ -83,7 +86,7 @@ export function TransferDialog({ conversation: current, onClose }: ConversationD
       .map((member) => ({
         ...agentItem(member, presenceOf(member.agent)),
         section: t("conversation.transfer.agents"),
-        isDisabled: Boolean(live) && presenceOf(member.agent) === "offline",
+        isDisabled: Boolean(live) && mayBeOffline(presenceOf(member.agent)),
         run: () => transfer(member.name, { assignee: member.agent }, { kind: "agent", agent: member.agent }),
       })),
     // Teams do not affect routing, so they cannot take a live conversation.
@@ -109,7 +112,7 @@ export function InviteDialog({
     .filter(({ agent, bot, disabled }) => !disabled && agent !== assignee && !bot)
     .map((member) => ({
       ...agentItem(member, presenceOf(member.agent)),
-      isDisabled: presenceOf(member.agent) === "offline",
+      isDisabled: mayBeOffline(presenceOf(member.agent)),
       run: () => command({ type: "invite", conversation, epoch, agent: member.agent, role: kind }),
     }))
     .sort((a, b) => Number(a.isDisabled) - Number(b.isDisabled));

@@ -43,6 +43,7 @@ export function putPolicy(
 /** The linter's findings for the published policy. */
 export const findingsQuery = queryOptions({
   queryKey: [...keys.settings, "policy-findings"],
+  meta: { usesMembers: true },
   queryFn: async () => (await unwrap(api.GET(`${TENANT}/policy/lint`, inWorkspace()))).findings,
 });
 

@@ -23,6 +23,7 @@ mod webhook;
 
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
+use std::time::Duration;
 
 use anyhow::{Context, Result};
 use clap::Args;
@@ -56,6 +57,9 @@ pub(crate) struct AgentsArgs {
     /// Event: this many more customers arrive within a minute, and wait
     #[arg(long, value_name = "CUSTOMERS", value_parser = clap::value_parser!(u64).range(1..))]
     surge: Option<u64>,
+    /// Time within which the surge arrives instead. Its measurement is longer by this time
+    #[arg(long, value_name = "TIME", requires = "surge", value_parser = run::time)]
+    surge_within: Option<u64>,
     /// Event: the leader of the tenant's shard is killed with SIGKILL
     #[arg(long)]
     kill_leader: bool,
@@ -95,13 +99,17 @@ impl AgentsArgs {
             self.surge.map(|_| Period::Surge),
             self.kill_leader.then_some(Period::Failover),
         ];
+        let mut windows = plan::windows(periods.into_iter().flatten(), self.warm_up, self.length_ms);
+        if let Some(ramp_ms) = self.surge_within {
+            plan::spread_surge(&mut windows, Duration::from_millis(ramp_ms));
+        }
         Ok(RunOptions {
             label: self.label.clone().unwrap_or(file_name),
             binary,
             dir: self.dir.clone().unwrap_or_else(std::env::temp_dir),
             nodes,
             teams: plan::teams(agents, self.surge.unwrap_or(0)),
-            windows: plan::windows(periods.into_iter().flatten(), self.warm_up, self.length_ms),
+            windows,
             history: self.history * agents,
             seed: self.seed,
         })

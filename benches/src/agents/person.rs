@@ -530,6 +530,15 @@ impl Person {
             ServerFrame::Snapshot {
                 conversations, at_ms, ..
             } => {
+                let is_held = |chat: &Chat| {
+                    conversations
+                        .iter()
+                        .any(|held| Some(held.conversation) == chat.id.get())
+                };
+                for own in self.page.borrow().transcripts.iter().filter(|own| !is_held(&own.chat)) {
+                    // The time is unknown. With 0, it cannot count as a double assignment.
+                    self.agent.into_iter().for_each(|agent| own.chat.released(agent, 0));
+                }
                 for held in conversations {
                     let at_ms = (held.phase != event::Phase::Offered).then_some(at_ms);
                     self.on_routed(&held.customer, held.conversation, held.epoch.unwrap_or_default(), at_ms);

@@ -23,7 +23,7 @@ const SPARE_FILES: u64 = 1_000;
 /// The time between two windows, so that an event does not delay the last operations of the previous one.
 const PAUSE: Duration = Duration::from_secs(5);
 const FAILOVER_LENGTH_MAX: Duration = Duration::from_secs(30);
-/// The time within which the people of an event arrive.
+/// The time within which the people of an event arrive by default.
 const RAMP_MAX: Duration = Duration::from_secs(60);
 
 /// A kind of user.
@@ -62,16 +62,13 @@ pub(super) struct Window {
     pub period: Period,
     pub from: Duration,
     pub length: Duration,
+    /// The time within which the people of this event arrive.
+    pub ramp: Duration,
 }
 
 impl Window {
     pub(super) fn until(&self) -> Duration {
         self.from + self.length
-    }
-
-    /// Returns the time within which the people of this event arrive.
-    pub(super) fn ramp(&self) -> Duration {
-        self.length.min(RAMP_MAX)
     }
 }
 
@@ -83,11 +80,25 @@ pub(super) fn windows(periods: impl Iterator<Item = Period>, warm_up_ms: u64, le
             Period::Failover => length.min(FAILOVER_LENGTH_MAX),
             _ => length,
         };
-        let window = Window { period, from, length };
+        let window = Window {
+            period,
+            from,
+            length,
+            ramp: length.min(RAMP_MAX),
+        };
         from = window.until() + PAUSE;
         window
     };
     periods.map(window).collect()
+}
+
+/// Lets the surge's customers arrive within `ramp`, and then wait for the former length of its window.
+pub(super) fn spread_surge(windows: &mut [Window], ramp: Duration) {
+    let mut from_surge = windows.iter_mut().skip_while(|window| window.period != Period::Surge);
+    if let Some(surge) = from_surge.next() {
+        (surge.ramp, surge.length) = (ramp, surge.length + ramp);
+    }
+    from_surge.for_each(|later| later.from += ramp);
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -185,6 +196,16 @@ pub(super) struct Assignment {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_slow_surge_delays_the_next_event() {
+        let periods = [Period::Steady, Period::Surge, Period::Failover];
+        let mut windows = windows(periods.into_iter(), 0, 20_000);
+        spread_surge(&mut windows, Duration::from_secs(300));
+        let seconds = |window: &Window| [window.from, window.ramp, window.length].map(|time| time.as_secs());
+        let expected = [[0, 20, 20], [25, 300, 320], [350, 20, 20]];
+        assert_eq!(Vec::from_iter(windows.iter().map(seconds)), expected);
+    }
 
     #[test]
     fn the_tenant_grows_by_teams() {

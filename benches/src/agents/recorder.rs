@@ -2,6 +2,7 @@
 
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, HashMap};
+use std::time::Duration;
 
 use local_cluster::ledger::Faults;
 use serde::{Deserialize, Serialize};
@@ -132,6 +133,14 @@ impl Recorder {
         }
     }
 
+    /// Waits until `delay` after the end of the run. Never returns if the run has not started.
+    pub(super) async fn after_end(&self, delay: Duration) {
+        match self.end() {
+            Some(end) => tokio::time::sleep_until(end + delay).await,
+            None => std::future::pending().await,
+        }
+    }
+
     /// Calls `record` with the measurements of the window that contains `at`, and the microseconds since it began.
     fn within(&self, at: Instant, record: impl FnOnce(&mut Record, &mut Tally, u64)) {
         let Some(elapsed) = self.start.get().and_then(|start| at.checked_duration_since(start)) else {
@@ -257,8 +266,6 @@ impl Recorder {
 
 #[cfg(test)]
 mod tests {
-    use std::time::Duration;
-
     use super::*;
     use crate::agents::plan::windows;
 

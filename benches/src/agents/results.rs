@@ -264,6 +264,7 @@ mod tests {
             period: case.period,
             from: Duration::ZERO,
             length: Duration::from_secs(10),
+            ramp: Duration::ZERO,
         };
         Measurement::new(
             &window,

@@ -38,6 +38,8 @@ const MESSAGE_GAP_MIN: Duration = Duration::from_secs(2);
 const REACTION: Duration = Duration::from_secs(2);
 /// How long a customer stays on the page after the chat.
 const LINGER: Duration = Duration::from_secs(5);
+/// How long after the run's end a customer still tries to start a chat.
+const PATIENCE: Duration = Duration::from_secs(5);
 const TYPING_PER_BYTE: Duration = Duration::from_millis(125);
 /// The application's intervals for repeating `typing`, for replacing its token, and for loading the user again.
 const TYPING_REPEAT: Duration = Duration::from_secs(3);
@@ -310,12 +312,12 @@ impl Team {
         let mut rng = self.new_rng();
         if let Some((from, window)) = self.recorder().window(Period::SignIn) {
             for agent in 0..self.agents.len() {
-                spawn_local(Rc::clone(self).sign_in_again(agent, from + window.ramp().mul_f64(rng.random())));
+                spawn_local(Rc::clone(self).sign_in_again(agent, from + window.ramp.mul_f64(rng.random())));
             }
         }
         if let Some((from, window)) = self.recorder().window(Period::Surge) {
             for _ in 0..self.plan.surge {
-                self.arrive(from + window.ramp().mul_f64(rng.random()));
+                self.arrive(from + window.ramp.mul_f64(rng.random()));
             }
         }
     }
@@ -431,7 +433,11 @@ impl Team {
         recorder.until(due).await;
         let timer = recorder.begin(Measure::StartAck, due);
         self.queue.customer_starts(recorder, due);
-        let has_started = self.start(&visit).await;
+        let has_started = tokio::select! {
+            has_started = self.start(&visit) => has_started,
+            // An overloaded cluster can then deliver what it has acknowledged. The start counts as unanswered.
+            () = recorder.after_end(PATIENCE) => return customer.socket.close(),
+        };
         recorder.end_timer(timer, has_started);
         if !has_started {
             self.queue.remove(recorder, chat);

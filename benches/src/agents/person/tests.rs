@@ -83,6 +83,23 @@ fn assign(agent: &Person) -> Rc<Chat> {
 }
 
 #[test]
+fn a_chat_that_a_snapshot_lacks_is_not_assigned_twice() {
+    with_agent(|agent| {
+        let chat = assign(&agent);
+        agent.on_frame(ServerFrame::Snapshot {
+            agent_seq: 9,
+            at_ms: 90,
+            presence: routing::view::Presence::Offline,
+            conversations: Vec::new(),
+        });
+        assert!(agent.assigned().is_empty());
+        chat.assigned(1, Epoch(2), 50);
+        agent.queue.close(agent.recorder());
+        assert_eq!(agent.recorder().close().faults, Faults::default());
+    });
+}
+
+#[test]
 fn a_message_reaches_the_list_when_its_preview_does() {
     for field in ["set", "patch"] {
         with_agent(|agent| {

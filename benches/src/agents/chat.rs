@@ -4,12 +4,12 @@ use std::cell::{Cell, RefCell};
 use std::collections::{HashMap, VecDeque};
 use std::rc::Rc;
 
-use local_cluster::ledger::{DeliveryLedger, Faults, Side, Stream};
+use local_cluster::ledger::{DeliveryLedger, Faults, Side, Stream, Unseen};
 use routing::ids::{ConversationId, Epoch, Millis, Seq};
 use tokio::sync::{Mutex, watch};
 use tokio::time::Instant;
 
-use super::recorder::{Recorder, Timer};
+use super::recorder::{MissingMessage, Recorder, Timer};
 use crate::modes::history::text::{Transcript, is_customer_turn};
 use crate::run::record::Measure;
 
@@ -168,14 +168,39 @@ impl Chat {
         self.ledger.borrow().open() == 0
     }
 
-    /// Returns the violations of the delivery guarantees. A chat that is waiting has no agent who could miss a message.
+    /// Returns the messages that are lost so far. A chat that is waiting has no agent who could miss one.
+    fn missing(&self) -> Vec<MissingMessage> {
+        let (ledger, is_assigned) = (
+            self.ledger.borrow(),
+            matches!(*self.stage.borrow(), Stage::Assigned { .. }),
+        );
+        let lost = ledger.lost().filter(|unseen| is_assigned || unseen.by != Side::Agent);
+        lost.map(
+            |Unseen {
+                 message: (stream, number),
+                 seq,
+                 ..
+             }| MissingMessage {
+                customer: self.customer.clone(),
+                conversation: self.id.get().unwrap_or(ConversationId(0)),
+                seq,
+                text: self.texts[number as usize * 2 + usize::from(stream.side() == Side::Agent)].clone(),
+            },
+        )
+        .collect()
+    }
+
+    /// Returns the violations of the delivery guarantees.
     fn faults(&self) -> Faults {
-        let ledger = self.ledger.borrow();
-        let mut faults = ledger.close();
-        if !matches!(*self.stage.borrow(), Stage::Assigned { .. }) {
-            faults.lost -= ledger.lost().filter(|unseen| unseen.by == Side::Agent).count() as u64;
+        Faults {
+            lost: self.missing().len() as u64,
+            ..self.ledger.borrow().close()
         }
-        faults
+    }
+
+    fn report_faults(&self, recorder: &Recorder) {
+        recorder.add_faults(&self.faults());
+        recorder.add_missing(self.missing());
     }
 }
 
@@ -203,7 +228,7 @@ impl Queue {
     /// Forgets a chat that has ended, and reports its faults.
     pub(super) fn remove(&self, recorder: &Recorder, chat: &Chat) {
         self.chats.borrow_mut().remove(&chat.customer);
-        recorder.add_faults(&chat.faults());
+        chat.report_faults(recorder);
         for progress in chat.progress.take() {
             // The conversation has left the list.
             progress.listing.into_iter().for_each(|timer| recorder.cancel(timer));
@@ -213,7 +238,7 @@ impl Queue {
     /// Reports the faults of the chats that are still open.
     pub(super) fn close(&self, recorder: &Recorder) {
         for chat in self.chats.take().values() {
-            recorder.add_faults(&chat.faults());
+            chat.report_faults(recorder);
         }
     }
 
@@ -278,6 +303,8 @@ mod tests {
         assert_eq!(chat.faults(), Faults::default());
         chat.assigned(7, Epoch(1), 60);
         assert_eq!((chat.faults().lost, chat.is_settled()), (1, false));
+        let missing = &chat.missing()[0];
+        assert_eq!((missing.seq, &missing.text), (1, &chat.texts[0]));
         assert!(chat.received(&recorder, Some(7), &chat.texts[0], 1, 50));
         assert_eq!((chat.faults(), chat.is_settled()), (Faults::default(), true));
         assert!(!chat.received(&recorder, Some(7), &chat.texts[0], 2, 70));

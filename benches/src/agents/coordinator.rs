@@ -9,6 +9,7 @@ use anyhow::{Context, Result, ensure};
 use futures::future::try_join_all;
 use local_cluster::ledger::Faults;
 use local_cluster::{LocalCluster, LocalOptions};
+use protocol::conversation::{EntryContent, EntryPage};
 use protocol::token::Role;
 use reqwest::Method;
 use routing::ids::TenantId;
@@ -20,7 +21,7 @@ use tokio::time::{Instant, sleep_until, timeout};
 
 use super::generator;
 use super::plan::{self, Assignment, Period, TeamPlan, Window};
-use super::recorder::Outcome;
+use super::recorder::{MissingMessage, Outcome};
 use super::results::{Measurement, Run, counted};
 use super::tenant::{self, History};
 use super::usage::{Sample, Usage};
@@ -182,6 +183,28 @@ impl Site {
         Ok(())
     }
 
+    /// Returns whether the stored transcript has a message where its acknowledgment said.
+    async fn has_stored(&self, message: &MissingMessage) -> Result<bool> {
+        let (urls, token) = (
+            self.cluster.api_urls(),
+            self.tenant.token(Role::Customer, &message.customer)?,
+        );
+        let (conversation, after) = (message.conversation, message.seq.saturating_sub(1));
+        let page = retry(|attempt| {
+            let node = &urls[attempt % urls.len()];
+            let url = format!("{node}/v1/conversations/{conversation}/entries?after={after}&limit=1");
+            send(self.https.get(url).bearer_auth(&token))
+        });
+        let page = page
+            .await
+            .with_context(|| format!("cannot read the conversation {conversation}, which may be lost"))?;
+        let page: EntryPage = serde_json::from_slice(&page)?;
+        Ok(page.entries.iter().any(|entry| {
+            entry.seq == message.seq
+                && matches!(&entry.content, EntryContent::Message { body, .. } if body.text == message.text)
+        }))
+    }
+
     /// Samples a window that begins at `from`, and kills the leader then if the window calls for it.
     async fn observe(&mut self, window: &Window, from: Instant, generators: &[u32]) -> Result<Usage> {
         if window.period == Period::Failover {
@@ -270,7 +293,15 @@ async fn measure_in(options: &RunOptions, dir: PathBuf) -> Result<Run> {
     for window in &options.windows {
         usages.push(site.observe(window, start + window.from, &pids).await?);
     }
-    let outcomes: Vec<Outcome> = try_join_all(generators.iter_mut().map(Generator::answer)).await?;
+    let mut outcomes: Vec<Outcome> = try_join_all(generators.iter_mut().map(Generator::answer)).await?;
+    // Without the generators, even an overloaded cluster can tell a late message from a lost one.
+    let generators = std::mem::take(&mut generators).len();
+    for Outcome { faults, missing, .. } in &mut outcomes {
+        for message in missing {
+            let stored = u64::from(site.has_stored(message).await?);
+            (faults.lost, faults.undelivered) = (faults.lost - stored, faults.undelivered + stored);
+        }
+    }
 
     let (faults, measurements) = merge(&options.windows, agents, outcomes, usages)?;
     Ok(Run {
@@ -279,7 +310,7 @@ async fn measure_in(options: &RunOptions, dir: PathBuf) -> Result<Run> {
         supervisors: options.teams.iter().map(|team| team.supervisors.len() as u64).sum(),
         nodes: options.nodes,
         has_watches,
-        generators: generators.len(),
+        generators,
         setup_s: (start - began).as_secs_f64(),
         environment: environment::describe(Some(&options.binary), Some(&dir), site.cluster.api_urls(), load_before),
         faults,

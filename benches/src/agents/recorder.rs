@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, HashMap};
 use std::time::Duration;
 
 use local_cluster::ledger::Faults;
+use routing::ids::{ConversationId, Seq};
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
@@ -79,6 +80,17 @@ impl Tally {
 pub(super) struct Outcome {
     pub windows: Vec<(PackedRecord, Tally)>,
     pub faults: Faults,
+    /// The messages that `faults` counts as lost.
+    pub missing: Vec<MissingMessage>,
+}
+
+/// An acknowledged message that has not reached both sides.
+#[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct MissingMessage {
+    pub customer: String,
+    pub conversation: ConversationId,
+    pub seq: Seq,
+    pub text: String,
 }
 
 /// An operation in progress. Unless it is finished or canceled, it counts as unanswered at the end of the run.
@@ -95,6 +107,7 @@ pub(super) struct Recorder {
     running: RefCell<HashMap<u64, (Measure, Instant)>>,
     timers: Cell<u64>,
     faults: RefCell<Faults>,
+    missing: RefCell<Vec<MissingMessage>>,
 }
 
 impl Recorder {
@@ -107,6 +120,7 @@ impl Recorder {
             running: RefCell::default(),
             timers: Cell::default(),
             faults: RefCell::default(),
+            missing: RefCell::default(),
         }
     }
 
@@ -247,6 +261,10 @@ impl Recorder {
         self.faults.borrow_mut().add(faults);
     }
 
+    pub(super) fn add_missing(&self, messages: Vec<MissingMessage>) {
+        self.missing.borrow_mut().extend(messages);
+    }
+
     /// Ends the measurement. An unanswered operation counts with the time that it has taken so far, so that leaving it
     /// out cannot improve a percentile.
     pub(super) fn close(&self) -> Outcome {
@@ -260,6 +278,7 @@ impl Recorder {
         Outcome {
             windows: windows.map(|(record, tally)| (record.pack(), tally)).collect(),
             faults: self.faults.take(),
+            missing: self.missing.take(),
         }
     }
 }

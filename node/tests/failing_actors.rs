@@ -12,7 +12,7 @@ use routing::view::Presence;
 use serde_json::{Value, json};
 use tokio::time::timeout;
 
-use super::real_nodes::{NO_BACKTRACES, Nodes, TIMEOUT, token};
+use super::real_nodes::{NO_BACKTRACES, Nodes, Socket, TIMEOUT, token};
 
 const POLICY: &str = r#"
 [tenant]
@@ -489,15 +489,21 @@ async fn only_customers_whose_connections_ended_with_the_leader_become_absent() 
     let never_connected = begun["receipt"]["conversation"].as_str().unwrap();
     let leader = world.nodes.leader(1).await;
     let survivor = leader % 3 + 1;
-    let (mut clients, mut ids) = (Vec::new(), Vec::new());
-    for (node, subject) in [(survivor, "stays"), (leader, "lost")] {
-        let urls = vec![world.nodes.cluster.api_url(node).unwrap()];
-        let (customer, events) = Client::connect(urls, token("k", Role::Customer, subject), node);
-        let begun = customer.start(BTreeMap::new(), Some("hello")).await.unwrap();
-        ids.push(begun.conversation.unwrap().to_string());
-        clients.push((customer, events));
-    }
-    let (stays, lost) = (ids[0].as_str(), ids[1].as_str());
+    let urls = vec![world.nodes.cluster.api_url(survivor).unwrap()];
+    let (customer, _events) = Client::connect(urls, token("k", Role::Customer, "stays"), 1);
+    let begun = customer.start(BTreeMap::new(), Some("hello")).await.unwrap();
+    let stays = &begun.conversation.unwrap().to_string();
+    // A `Client` would discover the other nodes, and reconnect.
+    let mut socket = Socket::greeted(&world.nodes.cluster, leader, &token("k", Role::Customer, "lost")).await;
+    let start = json!({"v": 1, "type": "start", "id": 1, "number": 1, "message": {"text": "hello"}});
+    socket.send(&start).await;
+    let ack = loop {
+        let frame = socket.frame().await;
+        if frame["type"] == "ack" {
+            break frame;
+        }
+    };
+    let lost = ack["conversation"].as_str().unwrap();
     world.wait_for_log("recorded a change of presence", 2).await;
 
     world.nodes.cluster.kill(leader).unwrap();

@@ -6,7 +6,8 @@ use std::process::Stdio;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use anyhow::{Context, Result, ensure};
-use futures::future::try_join_all;
+use futures::future::{ready, try_join_all};
+use futures::{StreamExt, stream};
 use local_cluster::ledger::Faults;
 use local_cluster::{LocalCluster, LocalOptions};
 use protocol::conversation::{EntryContent, EntryPage};
@@ -17,7 +18,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader, Lines};
 use tokio::process::{Child, ChildStdin, ChildStdout, Command};
-use tokio::time::{Instant, sleep_until, timeout};
+use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use super::generator;
 use super::plan::{self, Assignment, Period, TeamPlan, Window};
@@ -38,6 +39,9 @@ const STAGE_TIMEOUT: Duration = Duration::from_secs(900);
 const START_DELAY: Duration = Duration::from_millis(500);
 /// The generators count the recovery from the planned time of the kill.
 const KILL_DELAY_MAX: Duration = Duration::from_millis(500);
+/// The time for looking up all messages that the clients have missed.
+const LOOKUP_TIMEOUT: Duration = Duration::from_secs(300);
+const LOOKUPS_AT_ONCE: usize = 16;
 
 pub(super) struct RunOptions {
     pub label: String,
@@ -205,6 +209,19 @@ impl Site {
         }))
     }
 
+    /// Counts the messages that are stored. One that cannot be read in time does not count.
+    async fn count_stored(&self, messages: impl Iterator<Item = &MissingMessage>) -> u64 {
+        let lookups = stream::iter(messages).map(|message| self.has_stored(message));
+        let found = lookups
+            .buffer_unordered(LOOKUPS_AT_ONCE)
+            .take_until(sleep(LOOKUP_TIMEOUT));
+        let add = |count, found: Result<bool>| {
+            let is_stored = found.inspect_err(|error| eprintln!("{error:#}")).unwrap_or(false);
+            ready(count + u64::from(is_stored))
+        };
+        found.fold(0, add).await
+    }
+
     /// Samples a window that begins at `from`, and kills the leader then if the window calls for it.
     async fn observe(&mut self, window: &Window, from: Instant, generators: &[u32]) -> Result<Usage> {
         if window.period == Period::Failover {
@@ -293,17 +310,14 @@ async fn measure_in(options: &RunOptions, dir: PathBuf) -> Result<Run> {
     for window in &options.windows {
         usages.push(site.observe(window, start + window.from, &pids).await?);
     }
-    let mut outcomes: Vec<Outcome> = try_join_all(generators.iter_mut().map(Generator::answer)).await?;
+    let outcomes: Vec<Outcome> = try_join_all(generators.iter_mut().map(Generator::answer)).await?;
     // Without the generators, even an overloaded cluster can tell a late message from a lost one.
     let generators = std::mem::take(&mut generators).len();
-    for Outcome { faults, missing, .. } in &mut outcomes {
-        for message in missing {
-            let stored = u64::from(site.has_stored(message).await?);
-            (faults.lost, faults.undelivered) = (faults.lost - stored, faults.undelivered + stored);
-        }
-    }
+    let undelivered = site
+        .count_stored(outcomes.iter().flat_map(|outcome| &outcome.missing))
+        .await;
 
-    let (faults, measurements) = merge(&options.windows, agents, outcomes, usages)?;
+    let (faults, measurements) = merge(&options.windows, agents, outcomes, usages, undelivered)?;
     Ok(Run {
         label: options.label.clone(),
         agents,
@@ -314,6 +328,7 @@ async fn measure_in(options: &RunOptions, dir: PathBuf) -> Result<Run> {
         setup_s: (start - began).as_secs_f64(),
         environment: environment::describe(Some(&options.binary), Some(&dir), site.cluster.api_urls(), load_before),
         faults,
+        undelivered,
         measurements,
     })
 }
@@ -323,12 +338,15 @@ fn merge(
     agents: u64,
     mut outcomes: Vec<Outcome>,
     usages: Vec<Usage>,
+    undelivered: u64,
 ) -> Result<(Faults, Vec<Measurement>)> {
     let mut faults = Faults::default();
     outcomes.iter().for_each(|outcome| faults.add(&outcome.faults));
+    faults.lost -= undelivered;
+    let counts = [&faults.all()[..], &[("undelivered", undelivered)]].concat();
     let measurements = windows.iter().zip(usages).map(|(window, usage)| {
         let parts = outcomes.iter_mut().map(|outcome| outcome.windows.remove(0)).collect();
-        Measurement::new(window, agents, parts, usage, &faults)
+        Measurement::new(window, agents, parts, usage, &counts)
     });
     let measurements = measurements.collect::<Result<_>>()?;
     Ok((faults, measurements))

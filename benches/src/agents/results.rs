@@ -41,6 +41,9 @@ pub(super) struct Run {
     pub environment: Environment,
     /// The violations of the delivery guarantees during the whole run.
     pub faults: Faults,
+    /// The acknowledged messages that were stored, but had not reached both sides after the run. `faults` has the others.
+    #[serde(default)]
+    pub undelivered: u64,
     /// The steady load, followed by the events.
     pub measurements: Vec<Measurement>,
 }
@@ -87,7 +90,7 @@ impl Measurement {
         agents: u64,
         parts: Vec<(PackedRecord, Tally)>,
         usage: Usage,
-        faults: &Faults,
+        faults: &[(&str, u64)],
     ) -> Result<Self> {
         let (records, tallies): (Vec<_>, Vec<_>) = parts.into_iter().unzip();
         let record = Record::new(0, window.length.as_micros() as u64).merge(&records)?;
@@ -126,8 +129,8 @@ impl Measurement {
         self.latencies.get(MEASURES[measure as usize].1).copied()
     }
 
-    fn judge(&mut self, faults: &Faults) {
-        let faults = faults.all().into_iter().filter(|(_, count)| *count > 0);
+    fn judge(&mut self, faults: &[(&str, u64)]) {
+        let faults = faults.iter().filter(|(_, count)| *count > 0);
         let mut failures: Vec<String> = faults
             .map(|(name, count)| format!("{count} {name} during the run"))
             .collect();
@@ -271,7 +274,7 @@ mod tests {
             100,
             vec![(record.pack(), case.tally)],
             case.usage,
-            &case.faults,
+            &case.faults.all(),
         )
         .unwrap()
     }

@@ -380,9 +380,7 @@ fn processes_of(live: &Live) -> Table<'static> {
 }
 
 fn faults_of(live: &Live) -> Table<'static> {
-    // Only `kaiwa-bench agents` looks up missing messages.
-    let counted = live.faults.all().into_iter().filter(|(name, _)| *name != "undelivered");
-    let all = counted.chain([("rejected", live.refused)]);
+    let all = live.faults.all().into_iter().chain([("rejected", live.refused)]);
     let any = live.faults.count() > 0;
     let rows = all.map(|(name, count)| {
         let text = count.to_string();

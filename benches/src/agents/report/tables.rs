@@ -103,8 +103,11 @@ fn summary(columns: &[Column<'_>]) -> Table {
     let mut rows = Builder::new("Result", columns);
     rows.text("Verdict", |_, m| Some(m.verdict.word().to_owned()));
     rows.number("Served again after, ms", |_, m| m.recovery_ms);
-    rows.text("Lost / duplicated", |run, _| {
-        Some(format!("{} / {}", run.faults.lost, run.faults.duplicated))
+    rows.text("Lost / undelivered / duplicated", |run, _| {
+        Some(format!(
+            "{} / {} / {}",
+            run.faults.lost, run.undelivered, run.faults.duplicated
+        ))
     });
     rows.number("Agents per core", |_, m| Some(m.agents_per_core));
     rows.number("CPU time per agent, µs/s", |_, m| Some(cpu_per_agent(m)));

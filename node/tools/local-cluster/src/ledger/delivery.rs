@@ -87,10 +87,6 @@ pub struct Unseen {
 pub struct Faults {
     /// The number of acknowledged messages that did not reach both the customer and an agent.
     pub lost: u64,
-    /// The number of messages that would count as lost, but were found in the stored transcript. The caller must look
-    /// them up.
-    #[serde(default)]
-    pub undelivered: u64,
     /// The number of times that a client received a message that it already had.
     pub duplicated: u64,
     /// The number of messages that arrived out of order or had inconsistent transcript positions. A position is
@@ -110,10 +106,9 @@ pub struct Faults {
 
 impl Faults {
     /// Returns each count with its label.
-    pub fn all(&self) -> [(&'static str, u64); 8] {
+    pub fn all(&self) -> [(&'static str, u64); 7] {
         [
             ("lost", self.lost),
-            ("undelivered", self.undelivered),
             ("duplicated", self.duplicated),
             ("misordered", self.misordered),
             ("doubly assigned", self.doubly_assigned),
@@ -131,7 +126,6 @@ impl Faults {
     /// Adds the counts of `other`.
     pub fn add(&mut self, other: &Self) {
         self.lost += other.lost;
-        self.undelivered += other.undelivered;
         self.duplicated += other.duplicated;
         self.misordered += other.misordered;
         self.doubly_assigned += other.doubly_assigned;

@@ -41,6 +41,7 @@
 //!
 //! | Topic | Files |
 //! |---|---|
+//! | Threads | `commit_thread.rs`, `socket_threads.rs` |
 //! | Batching and forwarding of commands | `proposer.rs`, `shards/bundles.rs` |
 //! | Reads and time | `shards/read_index.rs`, `clock.rs` |
 //! | Failover | `shards/failover.rs`, `shards/maintenance/failure_detector.rs`, `raft.rs` |
@@ -64,6 +65,7 @@ compile_error!("build with --cfg tokio_unstable: .cargo/config.toml sets it for 
 pub mod backup;
 mod clock;
 pub mod codec;
+mod commit_thread;
 pub mod config;
 pub mod descriptors;
 pub mod environment;
@@ -97,5 +99,6 @@ pub mod state_machine;
 pub mod status;
 pub mod storage;
 pub mod task;
+pub mod ticks;
 pub mod transport;
 pub mod version;

@@ -6,10 +6,10 @@ use std::time::Duration;
 pub const BATCH_MAX_COMMANDS: usize = 256;
 /// Maximum total size of the commands in one log entry, in bytes.
 pub const BATCH_MAX_BYTES: usize = 256 << 10;
-/// Minimum number of queued commands needed to propose another batch. Element `n` applies while `n` batches are in
-/// flight.
+/// Minimum number of queued commands needed to propose another batch. Element `n` applies while `n` batches are
+/// being replicated.
 ///
-/// The array's length is the maximum number of batches in flight. Waiting for larger batches saves work, because every
+/// The array's length is the maximum number of such batches. Waiting for larger batches saves work, because every
 /// batch costs one log entry, two appends and three flushes regardless of its size.
 pub const BATCH_MIN_COMMANDS: [usize; 8] = [1, 4, 32, 64, 128, 128, 256, 256];
 /// Maximum number of commands queued on a shard's leader. Further commands are rejected as overloaded.
@@ -45,11 +45,10 @@ pub const READ_MAX_BYTES: usize = 1 << 20;
 pub const PROPOSER_QUEUE_BYTES: usize = 64 << 20;
 /// Maximum number of AppendEntries requests in flight to one follower of a shard.
 pub const APPENDS_IN_FLIGHT: usize = 32;
-/// How long a busy leader may postpone telling a follower about a commit. The delay lets the notification travel with
-/// the next log entries.
-pub const COMMIT_NOTIFY_DELAY: Duration = Duration::from_millis(10);
-/// Capacity of a follower's queue of AppendEntries requests, per shard and leader.
-pub const APPEND_LANE: usize = 128;
+/// How long a [deferred](crate::shards::Lane::Deferred) command waits for another one.
+pub const DEFER_MAX: Duration = Duration::from_millis(250);
+/// Size in bytes from which a log entry is applied on a thread of its own, in parallel with Raft and other shards.
+pub const APPLY_INLINE_MAX_BYTES: usize = 32 << 10;
 /// Size of one chunk of a snapshot transfer, in bytes.
 pub const SNAPSHOT_CHUNK_BYTES: usize = 1 << 20;
 /// Maximum number of unacknowledged chunks in a snapshot transfer.
@@ -196,7 +195,6 @@ const _: () = assert!(2 * ROWS_BATCH_MAX_BYTES <= ROWS_PENDING_MAX_BYTES);
 const _: () = assert!(COMMAND_MAX_BYTES <= BATCH_MAX_BYTES);
 const _: () = assert!(BATCH_MAX_BYTES * 4 < FRAME_MAX_BYTES);
 const _: () = assert!(READ_MAX_BYTES + 2 * BATCH_MAX_BYTES < FRAME_MAX_BYTES);
-const _: () = assert!(APPENDS_IN_FLIGHT < APPEND_LANE);
 const _: () = assert!(SNAPSHOT_CHUNK_BYTES * 2 < FRAME_MAX_BYTES);
 const _: () = assert!(FRAME_MAX_BYTES <= LINK_QUEUE_BYTES && FRAME_MAX_BYTES <= LINK_CALLS_MAX_BYTES);
 const _: () = assert!(2 * SNAPSHOT_CHUNK_BYTES * SNAPSHOT_CHUNKS_IN_FLIGHT <= LINK_CALLS_MAX_BYTES);

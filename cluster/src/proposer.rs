@@ -5,19 +5,19 @@
 //! - Routing decisions and timers have priority, but leave half of each batch to waiting clients.
 //! - Client groups are served round-robin, so none can starve another.
 //! - The queue is bounded, and a rejected caller receives a retry delay.
+//!
+//! There is no task. Whoever adds commands proposes the next batch, and so does the Raft core as it commits the previous
+//! one. The new entry then tells the followers of that commit, which saves them a frame.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use futures::StreamExt;
-use futures::stream::FuturesUnordered;
 use openraft::errors::ClientWriteError;
 use openraft::impls::ProgressResponder;
-use parking_lot::Mutex;
-use tokio::sync::{Notify, oneshot, watch};
+use parking_lot::{Mutex, MutexGuard};
+use tokio::sync::watch;
 use tokio::time::Instant;
-use tokio_util::sync::CancellationToken;
 
 use crate::clock::ShardClock;
 use crate::limits::{
@@ -26,11 +26,11 @@ use crate::limits::{
 };
 use crate::raft::Raft;
 use crate::raft::entry::CommandBatch;
-use crate::raft::frames::{Lane, ProposeResponse, Proposed, pack};
+use crate::raft::frames::{Lane, ProposeResponse, Proposed};
 use crate::raft::machine::AppliedMark;
-use crate::scheduling::yield_now;
 use crate::state_machine::ShardId;
-use crate::transport::{NodeId, Reply};
+use crate::task::run_inline;
+use crate::transport::NodeId;
 
 /// The retry delay suggested to callers when the queue is full.
 const RETRY_AFTER_MS: u64 = 100;
@@ -41,58 +41,39 @@ struct Waiting {
     answer: Answer,
 }
 
-/// Where to send the response to a proposed command. If this is dropped without a response, the caller is told that the
-/// outcome is unknown.
-pub(crate) enum Answer {
-    /// A channel to a caller on this node.
-    Here(oneshot::Sender<ProposeResponse>),
-    /// A position in the combined response to a bundle of commands that another node forwarded. Holds the shared list
-    /// of responses and this command's index in it. The forwarding node enforces the deadline.
-    InBundle(Arc<BundleReplies>, usize),
+/// A callback that receives the responses to a bundle of commands, in their order.
+pub(crate) type Respond = Box<dyn FnOnce(Vec<ProposeResponse>) + Send + Sync>;
+
+/// A command's position in the response to its bundle. If this is dropped without a response, the caller is told that
+/// the outcome is unknown. The bundle's sender enforces the deadline.
+pub(crate) struct Answer(Arc<BundleResponses>, usize);
+
+/// Collects the responses to a bundle. They are sent when this is dropped, which happens once no command is pending.
+struct BundleResponses {
+    responses: Mutex<Vec<ProposeResponse>>,
+    respond: Option<Respond>,
 }
 
-/// Collects the responses to a bundle of commands that another node forwarded. They are sent as one message when this
-/// is dropped, which happens once no command is pending.
-pub(crate) struct BundleReplies {
-    shard: ShardId,
-    answers: Mutex<Vec<ProposeResponse>>,
-    reply: Option<Reply>,
-}
-
-impl Drop for BundleReplies {
+impl Drop for BundleResponses {
     fn drop(&mut self) {
-        if let Some(reply) = self.reply.take() {
-            reply.send(pack(self.shard, self.answers.get_mut()));
+        if let Some(respond) = self.respond.take() {
+            respond(std::mem::take(self.responses.get_mut()));
         }
-    }
-}
-
-/// Waits for the response to a command that was proposed on this node (see [`Answer::Here`]). Returns `Unknown` if the
-/// deadline passes or the sender is dropped.
-pub(crate) async fn answer_within(deadline: Instant, answered: oneshot::Receiver<ProposeResponse>) -> ProposeResponse {
-    match tokio::time::timeout_at(deadline, answered).await {
-        Ok(Ok(answer)) => answer,
-        Ok(Err(_)) | Err(_) => ProposeResponse::Unknown,
     }
 }
 
 impl Answer {
-    /// Returns one response destination for each command in a bundle that another node forwarded.
-    pub(crate) fn of_bundle(shard: ShardId, commands: usize, reply: Reply) -> impl Iterator<Item = Self> {
-        let all = Arc::new(BundleReplies {
-            shard,
-            answers: Mutex::new(vec![ProposeResponse::Unknown; commands]),
-            reply: Some(reply),
+    /// Returns one response destination for each command in a bundle.
+    pub(crate) fn of_bundle(commands: usize, respond: Respond) -> impl Iterator<Item = Self> {
+        let all = Arc::new(BundleResponses {
+            responses: Mutex::new(vec![ProposeResponse::Unknown; commands]),
+            respond: Some(respond),
         });
-        (0..commands).map(move |place| Self::InBundle(all.clone(), place))
+        (0..commands).map(move |place| Self(all.clone(), place))
     }
 
-    pub(crate) fn send(self, answer: ProposeResponse) {
-        match self {
-            // The caller may have stopped waiting.
-            Self::Here(to) => _ = to.send(answer),
-            Self::InBundle(all, place) => all.answers.lock()[place] = answer,
-        }
+    pub(crate) fn send(self, response: ProposeResponse) {
+        self.0.responses.lock()[self.1] = response;
     }
 }
 
@@ -105,15 +86,50 @@ struct Queues {
     commands: usize,
     bytes: usize,
     closed: bool,
+    /// The number of proposed batches that are not committed yet.
+    uncommitted: usize,
+    /// The number of proposed batches that are not applied yet.
+    unapplied: usize,
+    /// Whether a thread is proposing batches. There is only one, so that they stay in order.
+    is_proposing: bool,
 }
 
 impl Queues {
+    /// Queues a command, or responds at once if the queue is full.
+    fn offer(&mut self, group: u64, lane: Lane, waiting: Waiting) {
+        let most = match lane {
+            Lane::Client | Lane::Deferred => PROPOSER_QUEUE - PROPOSER_RESERVED,
+            Lane::Decision => PROPOSER_QUEUE,
+        };
+        let refused = if waiting.command.len() > COMMAND_MAX_BYTES {
+            ProposeResponse::TooLarge
+        } else if self.closed {
+            ProposeResponse::NotLeader(None)
+        } else if self.commands >= most || self.bytes + waiting.command.len() > PROPOSER_QUEUE_BYTES {
+            ProposeResponse::Overloaded {
+                retry_after_ms: RETRY_AFTER_MS,
+            }
+        } else {
+            return self.push(group, lane, waiting);
+        };
+        waiting.answer.send(refused);
+    }
+
+    /// Returns whether enough commands are queued to propose another batch. One batch may be applied while the next is
+    /// replicated, but more count as in flight, so that a slow state machine fills the queue instead of the log.
+    fn may_propose(&self) -> bool {
+        let in_flight = self.uncommitted.max(self.unapplied.saturating_sub(1));
+        BATCH_MIN_COMMANDS
+            .get(in_flight)
+            .is_some_and(|&least| self.commands >= least)
+    }
+
     fn push(&mut self, group: u64, lane: Lane, waiting: Waiting) {
         self.commands += 1;
         self.bytes += waiting.command.len();
         match lane {
             Lane::Decision => self.decisions.push_back(waiting),
-            Lane::Client => {
+            Lane::Client | Lane::Deferred => {
                 let queue = self.groups.entry(group).or_default();
                 if queue.is_empty() {
                     self.turns.push_back(group);
@@ -185,50 +201,33 @@ impl Queues {
 
 /// Queues commands on a shard's leader and proposes them in batches.
 pub(crate) struct Proposer {
-    shard: ShardId,
     queues: Mutex<Queues>,
-    arrived: Notify,
+    raft: Raft,
+    clock: Arc<ShardClock>,
+    mark: watch::Receiver<AppliedMark>,
+    instruments: Instruments,
 }
 
 impl Proposer {
-    pub(crate) fn new(shard: ShardId) -> Self {
+    pub(crate) fn new(shard: ShardId, raft: Raft, clock: Arc<ShardClock>, mark: watch::Receiver<AppliedMark>) -> Self {
         Self {
-            shard,
             queues: Mutex::default(),
-            arrived: Notify::new(),
+            raft,
+            clock,
+            mark,
+            instruments: Instruments::new(shard),
         }
     }
 
-    /// Queues a command. `answer` receives the response when the command is applied or rejected, or immediately if the
-    /// queue is full.
+    /// Queues a command for the next call of [`Self::propose`]. `answer` receives the response when the command is
+    /// applied or rejected, or immediately if the queue is full.
     pub(crate) fn offer(&self, group: u64, lane: Lane, command: Bytes, deadline: Instant, answer: Answer) {
-        if command.len() > COMMAND_MAX_BYTES {
-            return answer.send(ProposeResponse::TooLarge);
-        }
-        let mut queues = self.queues.lock();
-        let most = match lane {
-            Lane::Client => PROPOSER_QUEUE - PROPOSER_RESERVED,
-            Lane::Decision => PROPOSER_QUEUE,
+        let waiting = Waiting {
+            command,
+            deadline,
+            answer,
         };
-        let refused = if queues.closed {
-            ProposeResponse::NotLeader(None)
-        } else if queues.commands >= most || queues.bytes + command.len() > PROPOSER_QUEUE_BYTES {
-            ProposeResponse::Overloaded {
-                retry_after_ms: RETRY_AFTER_MS,
-            }
-        } else {
-            let waiting = Waiting {
-                command,
-                deadline,
-                answer,
-            };
-            queues.push(group, lane, waiting);
-            drop(queues);
-            self.arrived.notify_one();
-            return;
-        };
-        drop(queues);
-        answer.send(refused);
+        self.queues.lock().offer(group, lane, waiting);
     }
 
     /// Returns the number of queued commands.
@@ -244,42 +243,50 @@ impl Proposer {
         }
     }
 
-    /// Proposes queued commands until `stop` is canceled.
-    pub(crate) async fn run(
-        self: Arc<Self>,
-        raft: Raft,
-        clock: Arc<ShardClock>,
-        mark: watch::Receiver<AppliedMark>,
-        stop: CancellationToken,
-    ) {
-        let instruments = Instruments::new(self.shard);
-        let mut in_flight = FuturesUnordered::new();
-        loop {
-            while self.may_propose(in_flight.len()) {
-                let batch = self.queues.lock().take_batch(Instant::now());
-                if batch.is_empty() {
-                    break;
-                }
-                let stamp = (mark.borrow().version, clock.now_ms());
-                in_flight.push(propose(&raft, stamp, batch, &instruments).await);
-            }
-            tokio::select! {
-                biased;
-                () = stop.cancelled() => break,
-                Some(_) = in_flight.next() => {}
-                () = self.arrived.notified(), if in_flight.len() < BATCH_MIN_COMMANDS.len() => yield_now().await,
-            }
-        }
+    /// Rejects all queued and future commands.
+    pub(crate) fn close(&self) {
         self.queues.lock().closed = true;
         self.refuse_all(None);
-        // Batches in flight are dropped, so their callers see an unknown outcome.
     }
 
-    /// Returns whether enough commands are queued to propose another batch while `in_flight` batches are pending.
-    fn may_propose(&self, in_flight: usize) -> bool {
-        BATCH_MIN_COMMANDS
-            .get(in_flight)
-            .is_some_and(|&least| self.pending() >= least)
+    /// Proposes the batches that are due.
+    pub(crate) fn propose(self: &Arc<Self>) {
+        self.propose_after(|_| {});
+    }
+
+    fn propose_after(self: &Arc<Self>, change: fn(&mut Queues)) {
+        let mut queues = self.queues.lock();
+        change(&mut queues);
+        if std::mem::replace(&mut queues.is_proposing, true) {
+            return;
+        }
+        while queues.may_propose() {
+            let batch = queues.take_batch(Instant::now());
+            if batch.is_empty() {
+                break;
+            }
+            queues.uncommitted += 1;
+            queues.unapplied += 1;
+            MutexGuard::unlocked(&mut queues, || run_inline(self.clone().replicate(batch)));
+        }
+        queues.is_proposing = false;
+    }
+
+    /// Submits a batch to openraft, waits for the outcome and responds to every caller.
+    async fn replicate(self: Arc<Self>, batch: Vec<Waiting>) {
+        let (version, commands) = (self.mark.borrow().version, batch.iter().map(|waiting| &waiting.command));
+        let entry = CommandBatch::new(version, self.clock.now_ms(), commands);
+        self.instruments.commands.record(batch.len() as f64);
+        let started = Instant::now();
+        let (responder, committed, applied) = ProgressResponder::new();
+        // After any failure the responder is dropped, which ends both waits.
+        let _ = self.raft.client_write_ff(entry, Some(responder)).await;
+        let _ = committed.await;
+        self.propose_after(|queues| queues.uncommitted -= 1);
+        let result = answer_all(batch, applied.await.ok());
+        self.instruments.results[result].increment(1);
+        self.instruments.seconds.record(started.elapsed().as_secs_f64());
+        self.propose_after(|queues| queues.unapplied -= 1);
     }
 }
 
@@ -298,29 +305,6 @@ impl Instruments {
             seconds: metrics::histogram!("kaiwa_raft_commit_duration_seconds", "shard" => shard()),
             results: RESULTS.map(|result| (result, counter(result))).into(),
         }
-    }
-}
-
-/// Submits a batch of commands to openraft with the given log format version and timestamp. The returned future waits
-/// for the outcome and responds to every caller.
-async fn propose(
-    raft: &Raft,
-    (version, at_ms): (u16, u64),
-    batch: Vec<Waiting>,
-    instruments: &Instruments,
-) -> impl Future<Output = ()> {
-    let entry = CommandBatch::new(version, at_ms, batch.iter().map(|waiting| &waiting.command));
-    instruments.commands.record(batch.len() as f64);
-    let started = Instant::now();
-    let (responder, outcome) = ProgressResponder::complete_only();
-    let sent = raft.client_write_ff(entry, Some(responder)).await;
-    async move {
-        let outcome = match sent {
-            Ok(()) => outcome.await.ok(),
-            Err(_) => None,
-        };
-        instruments.results[answer_all(batch, outcome)].increment(1);
-        instruments.seconds.record(started.elapsed().as_secs_f64());
     }
 }
 
@@ -352,59 +336,56 @@ fn answer_all(batch: Vec<Waiting>, outcome: Option<Outcome>) -> &'static str {
 
 #[cfg(test)]
 mod tests {
+    use tokio::sync::oneshot;
+
     use super::*;
 
-    type Answers = Vec<oneshot::Receiver<ProposeResponse>>;
+    type Responses = oneshot::Receiver<Vec<ProposeResponse>>;
 
-    fn filled(commands: &[(u64, Lane, &'static [u8])]) -> (Proposer, Answers) {
-        let proposer = Proposer::new(ShardId(1));
-        let later = Instant::now() + std::time::Duration::from_secs(60);
-        let offer = |&(group, lane, bytes): &(u64, Lane, &'static [u8])| offer(&proposer, group, lane, bytes, later);
-        let answers = commands.iter().map(offer).collect();
-        (proposer, answers)
+    fn filled(commands: &[(u64, Lane, &'static [u8])]) -> Queues {
+        let (mut queues, later) = (Queues::default(), Instant::now() + std::time::Duration::from_secs(60));
+        for &(group, lane, command) in commands {
+            offer(&mut queues, group, lane, command, later);
+        }
+        queues
     }
 
-    fn offer(
-        proposer: &Proposer,
-        group: u64,
-        lane: Lane,
-        command: &'static [u8],
-        deadline: Instant,
-    ) -> oneshot::Receiver<ProposeResponse> {
-        let (answer, answered) = oneshot::channel();
-        proposer.offer(group, lane, Bytes::from_static(command), deadline, Answer::Here(answer));
-        answered
+    fn offer(queues: &mut Queues, group: u64, lane: Lane, command: &'static [u8], deadline: Instant) -> Responses {
+        let (respond, responses) = oneshot::channel();
+        let answer = Answer::of_bundle(1, Box::new(|all| drop(respond.send(all)))).next();
+        let waiting = Waiting {
+            command: Bytes::from_static(command),
+            deadline,
+            answer: answer.unwrap(),
+        };
+        queues.offer(group, lane, waiting);
+        responses
     }
 
-    fn batch(proposer: &Proposer) -> Vec<Bytes> {
-        proposer
-            .queues
-            .lock()
-            .take_batch(Instant::now())
-            .into_iter()
-            .map(|waiting| waiting.command)
-            .collect()
+    fn batch(queues: &mut Queues) -> Vec<Bytes> {
+        let batch = queues.take_batch(Instant::now());
+        batch.into_iter().map(|waiting| waiting.command).collect()
     }
 
     #[tokio::test]
     async fn groups_take_turns_and_decisions_go_first() {
-        let (proposer, _answers) = filled(&[
+        let mut queues = filled(&[
             (7, Lane::Client, b"a1"),
             (7, Lane::Client, b"a2"),
             (7, Lane::Client, b"a3"),
             (9, Lane::Client, b"b1"),
             (0, Lane::Decision, b"d"),
         ]);
-        assert_eq!(batch(&proposer), ["d", "a1", "b1", "a2", "a3"]);
-        assert_eq!(proposer.pending(), 0);
+        assert_eq!(batch(&mut queues), ["d", "a1", "b1", "a2", "a3"]);
+        assert_eq!(queues.commands, 0);
     }
 
     #[tokio::test]
     async fn decisions_leave_clients_half_of_a_batch() {
         let mut commands = vec![(0, Lane::Decision, &b"d"[..]); 1000];
         commands.extend(vec![(1, Lane::Client, &b"c"[..]); 1000]);
-        let (proposer, _answers) = filled(&commands);
-        let batch = batch(&proposer);
+        let mut queues = filled(&commands);
+        let batch = batch(&mut queues);
         assert_eq!(batch.len(), BATCH_MAX_COMMANDS);
         assert_eq!(
             batch.iter().filter(|command| &command[..] == b"c").count(),
@@ -415,10 +396,10 @@ mod tests {
     #[tokio::test]
     async fn full_client_queue_still_accepts_decisions() {
         let commands = vec![(1, Lane::Client, &b"c"[..]); PROPOSER_QUEUE - PROPOSER_RESERVED];
-        let (proposer, _answers) = filled(&commands);
+        let mut queues = filled(&commands);
         let later = Instant::now() + std::time::Duration::from_secs(60);
-        let refused = |lane| offer(&proposer, 2, lane, b"x", later).try_recv().ok();
-        let overloaded = Some(ProposeResponse::Overloaded { retry_after_ms: 100 });
+        let mut refused = |lane| offer(&mut queues, 2, lane, b"x", later).try_recv().ok();
+        let overloaded = Some(vec![ProposeResponse::Overloaded { retry_after_ms: 100 }]);
         assert_eq!(refused(Lane::Client), overloaded);
         for _ in 0..PROPOSER_RESERVED {
             // The command is queued, so there is no response yet. Dropping the receiver is harmless.
@@ -429,38 +410,42 @@ mod tests {
 
     #[tokio::test]
     async fn small_batches_wait_while_others_are_in_flight() {
-        let (proposer, _answers) = filled(&[(1, Lane::Client, &b"c"[..]); 10]);
-        let may: Vec<_> = (0..10).map(|in_flight| proposer.may_propose(in_flight)).collect();
-        assert_eq!(
-            may,
-            [true, true, false, false, false, false, false, false, false, false]
-        );
-        let (proposer, _answers) = filled(&[(1, Lane::Client, &b"c"[..]); 256]);
-        assert!((0..BATCH_MIN_COMMANDS.len()).all(|in_flight| proposer.may_propose(in_flight)));
+        let may_propose = |commands, uncommitted, unapplied| {
+            let mut queues = filled(&vec![(1, Lane::Client, &b"c"[..]); commands]);
+            (queues.uncommitted, queues.unapplied) = (uncommitted, unapplied);
+            queues.may_propose()
+        };
+        assert!(may_propose(10, 0, 0) && may_propose(10, 1, 1) && !may_propose(10, 2, 2));
         assert!(
-            !proposer.may_propose(BATCH_MIN_COMMANDS.len()),
-            "the in-flight limit is reached"
+            may_propose(1, 0, 1) && !may_propose(1, 0, 2),
+            "one batch may be applied"
         );
-        assert!(!Proposer::new(ShardId(1)).may_propose(0), "the queue is empty");
+        let most = BATCH_MIN_COMMANDS.len();
+        assert!((0..most).all(|in_flight| may_propose(256, in_flight, in_flight)));
+        assert!(!may_propose(256, most, most) && !may_propose(256, 0, most + 1));
+        assert!(!may_propose(0, 0, 0), "the queue is empty");
     }
 
     #[tokio::test]
     async fn batch_and_command_size_limits_are_enforced() {
         let big: &'static [u8] = &[7; COMMAND_MAX_BYTES];
-        let (proposer, _answers) = filled(&[(1, Lane::Client, big), (1, Lane::Client, big), (1, Lane::Client, big)]);
-        let first: usize = batch(&proposer).iter().map(Bytes::len).sum();
+        let mut queues = filled(&[(1, Lane::Client, big), (1, Lane::Client, big), (1, Lane::Client, big)]);
+        let first: usize = batch(&mut queues).iter().map(Bytes::len).sum();
         assert!(first <= BATCH_MAX_BYTES);
         let later = Instant::now() + std::time::Duration::from_secs(60);
         let too_large: &'static [u8] = &[0; COMMAND_MAX_BYTES + 1];
-        let refused = offer(&proposer, 2, Lane::Client, too_large, later).await;
-        assert_eq!(refused, Ok(ProposeResponse::TooLarge));
+        let refused = offer(&mut queues, 2, Lane::Client, too_large, later).await;
+        assert_eq!(refused, Ok(vec![ProposeResponse::TooLarge]));
     }
 
     #[tokio::test]
     async fn expired_command_is_not_proposed() {
-        let proposer = Proposer::new(ShardId(1));
-        let answer = offer(&proposer, 1, Lane::Client, b"x", Instant::now());
-        assert!(batch(&proposer).is_empty());
-        assert!(matches!(answer.await, Ok(ProposeResponse::Overloaded { .. })));
+        let mut queues = Queues::default();
+        let answer = offer(&mut queues, 1, Lane::Client, b"x", Instant::now());
+        assert!(batch(&mut queues).is_empty());
+        assert!(matches!(
+            answer.await.unwrap()[..],
+            [ProposeResponse::Overloaded { .. }]
+        ));
     }
 }

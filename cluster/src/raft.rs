@@ -12,7 +12,6 @@
 //! acknowledged writes. `cluster/tests/known_bugs.rs` injects this and other bugs to prove that the simulation finds
 //! them.
 
-pub(crate) mod commits;
 pub(crate) mod digests;
 pub(crate) mod entry;
 pub(crate) mod failure;

@@ -3,8 +3,11 @@
 use std::task::Poll;
 use std::time::{Duration, Instant};
 
+use parking_lot::{RwLock, RwLockWriteGuard};
 use tokio::runtime::{Handle, RuntimeFlavor};
 
+/// How long waiting for a lock may delay the other tasks of a thread.
+pub(crate) const LOCK_WAIT_MAX: Duration = Duration::from_millis(1);
 /// How long a [`Pacer`] keeps the CPU before it lets other threads run.
 const PACER_SLICE: Duration = Duration::from_micros(200);
 
@@ -30,6 +33,25 @@ pub fn block_in_place<T>(work: impl FnOnce() -> T) -> T {
         Ok(RuntimeFlavor::MultiThread) => tokio::task::block_in_place(work),
         _ => work(),
     }
+}
+
+/// Calls `work` through [`block_in_place`] if it `may_be_long`, and otherwise directly, which saves waking a thread.
+pub fn block_in_place_if<T>(may_be_long: bool, work: impl FnOnce() -> T) -> T {
+    let (mut work, mut result) = (Some(work), None);
+    // Erasing the type compiles `work` and Tokio's code only once.
+    let run: &mut dyn FnMut() = &mut || result = work.take().map(|work| work());
+    if may_be_long {
+        block_in_place(run)
+    } else {
+        run()
+    }
+    result.expect("the work has run")
+}
+
+/// Locks `lock` for writing. If that takes more than a moment, waits through [`block_in_place`].
+pub fn write_lock<T>(lock: &RwLock<T>) -> RwLockWriteGuard<'_, T> {
+    let soon = lock.try_write().or_else(|| lock.try_write_for(LOCK_WAIT_MAX));
+    soon.unwrap_or_else(|| block_in_place(|| lock.write()))
 }
 
 /// Makes a long computation give way to other threads.

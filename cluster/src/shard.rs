@@ -7,7 +7,8 @@ use std::time::Duration;
 
 use openraft::ServerState;
 use openraft::async_runtime::WatchReceiver;
-use tokio::sync::{oneshot, watch};
+use tokio::runtime::Handle;
+use tokio::sync::watch;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
@@ -17,11 +18,11 @@ use crate::error::{InvalidCommand, StartError};
 use crate::handover::Handover;
 use crate::limits::COMMAND_MAX_BYTES;
 use crate::log_retention::{LogRetention, RetentionPolicy};
-use crate::proposer::{Answer, Proposer, answer_within};
+use crate::proposer::{Answer, Proposer};
 use crate::raft::digests::Digests;
 use crate::raft::failure::{FailureCause, FailureSlot};
 use crate::raft::followers::{Followers, Replication};
-use crate::raft::frames::{Lane, ProposeResponse};
+use crate::raft::frames::{Lane, ProposeFrame, ProposeResponse};
 use crate::raft::inbound::Inbound;
 use crate::raft::log::{LogStore, Promised};
 use crate::raft::log_growth::LogGrowth;
@@ -92,6 +93,8 @@ pub(crate) struct Parts {
     pub(crate) blocking: Blocking,
     pub(crate) streams: Arc<AtomicU64>,
     pub(crate) tasks: TaskTracker,
+    /// The runtime of the [commit thread](crate::commit_thread).
+    pub(crate) commit: Handle,
     pub(crate) stop: CancellationToken,
     /// The versions of the log format that this build supports.
     pub(crate) reads: Versions,
@@ -184,7 +187,8 @@ impl Replica {
             snapshots: parts.snapshots,
             blocking: parts.blocking,
             streams: parts.streams,
-            awaited: Default::default(),
+            mark: mark.subscribe(),
+            announced: Arc::default(),
             followers: Followers::new(shard),
         };
         let log_engine = Arc::downgrade(&parts.engine);
@@ -197,7 +201,7 @@ impl Replica {
         let promised = log.promised();
         let validator = parts.user.validator();
         let machine = Machine::new(stores, parts.user, mark.clone());
-        let raft = Raft::new(node.0, parts.settings, links.clone(), log, machine)
+        let raft = Raft::build(node.0, parts.settings, links.clone(), log, machine)
             .await
             .map_err(|fatal| match failure.cause() {
                 Some(FailureCause::Unreadable(unreadable)) => StartError::Unreadable(unreadable),
@@ -206,6 +210,10 @@ impl Replica {
                     reason: fatal.to_string(),
                 },
             })?;
+        {
+            let _commit_thread = parts.commit.enter();
+            raft.run();
+        }
         let receiver = Receiver::new(shard, links.rows.clone(), links.snapshots.clone(), links.blocking);
         let inbound = Inbound::new(shard, raft.clone(), receiver, parts.tasks.clone());
         let archived = watch::Sender::new(parts.retention.initially_archived());
@@ -226,13 +234,14 @@ impl Replica {
                 () = retention.run() => {}
             }
         });
+        let clock = Arc::new(ShardClock::new(parts.wall_clock));
         let replica = Arc::new(Self {
             shard,
             raft: raft.clone(),
             inbound,
-            proposer: Arc::new(Proposer::new(shard)),
+            proposer: Arc::new(Proposer::new(shard, raft, clock.clone(), mark.subscribe())),
             validator,
-            clock: Arc::new(ShardClock::new(parts.wall_clock)),
+            clock,
             leadership: parts.leadership,
             mark,
             campaigned_against: AtomicU64::new(0),
@@ -257,18 +266,12 @@ impl Replica {
             stop: parts.stop.clone(),
             node,
         });
-        let proposing = replica.proposer.clone().run(
-            raft,
-            replica.clock.clone(),
-            replica.mark.subscribe(),
-            parts.stop.clone(),
-        );
-        parts.tasks.spawn(proposing);
-        parts.tasks.spawn(
-            replica
-                .clone()
-                .follow(parts.serving, parts.members_changed, parts.ended, parts.stop),
-        );
+        parts.tasks.on(&parts.commit).spawn(replica.clone().follow(
+            parts.serving,
+            parts.members_changed,
+            parts.ended,
+            parts.stop,
+        ));
         Ok(replica)
     }
 
@@ -319,6 +322,7 @@ impl Replica {
                 changed = mark.changed(), if waits_for_first_entry => if changed.is_err() { break },
             }
         }
+        self.proposer.close();
         let by_itself = !stop.is_cancelled();
         if by_itself {
             // A storage error or a bug stopped Raft. `shards/maintenance/replica_recovery.rs` decides how to recover.
@@ -385,32 +389,23 @@ impl Replica {
         self.leadership.borrow().leader
     }
 
-    /// Proposes a command and waits for its response. This node must be the leader.
-    pub(crate) async fn propose(
-        &self,
-        group: u64,
-        lane: Lane,
-        command: bytes::Bytes,
-        deadline: Instant,
-    ) -> ProposeResponse {
-        let (answer, answered) = oneshot::channel();
-        self.offer(group, lane, command, deadline, Answer::Here(answer));
-        answer_within(deadline, answered).await
-    }
-
-    /// Validates and queues a command without waiting. The response is sent to `answer`.
-    pub(crate) fn offer(&self, group: u64, lane: Lane, command: bytes::Bytes, deadline: Instant, answer: Answer) {
-        let leader = self.leader();
-        if leader == Some(self.node) && lane == Lane::Client && self.refuses_clients.load(Ordering::Relaxed) {
-            answer.send(ProposeResponse::DiskFull);
-        } else if leader == Some(self.node) {
-            match self.validate(&command) {
-                Ok(()) => self.proposer.offer(group, lane, command, deadline, answer),
-                Err(why) => answer.send(ProposeResponse::Invalid(why)),
+    /// Validates and proposes a bundle of commands without waiting. Each response is sent to its [`Answer`].
+    pub(crate) fn offer(&self, commands: impl Iterator<Item = (Answer, ProposeFrame)>) {
+        let (now, leader) = (Instant::now(), self.leader());
+        for (answer, frame) in commands {
+            let deadline = now + Duration::from_millis(frame.deadline_ms);
+            if leader != Some(self.node) {
+                answer.send(ProposeResponse::NotLeader(leader));
+            } else if frame.lane != Lane::Decision && self.refuses_clients.load(Ordering::Relaxed) {
+                answer.send(ProposeResponse::DiskFull);
+            } else if let Err(why) = self.validate(&frame.command) {
+                answer.send(ProposeResponse::Invalid(why));
+            } else {
+                self.proposer
+                    .offer(frame.group, frame.lane, frame.command, deadline, answer);
             }
-        } else {
-            answer.send(ProposeResponse::NotLeader(leader));
         }
+        self.proposer.propose();
     }
 
     /// Checks a command before it is proposed. The command must be decodable and must not require a newer log format

@@ -41,13 +41,14 @@ use self::router::Router;
 use self::sites::Sites;
 use self::versions::KnownVersions;
 use crate::clock::NodeClock;
+use crate::commit_thread::CommitThread;
 use crate::config::Config;
 use crate::environment::{Blocking, Environment, Links, OpenLog, OpenSnapshots};
 use crate::error::{InitError, MembershipError, ProposeError, ReadError, StartError};
 use crate::identity::Identity;
-use crate::known_bugs::is_injected;
+use crate::limits::COMMAND_MAX_BYTES;
 use crate::log_retention::RetentionPolicy;
-use crate::raft::frames::{ChangeFrame, ChangeResponse, ProposeFrame, ProposeResponse, ReadResponse};
+use crate::raft::frames::{ChangeFrame, ChangeResponse, ReadResponse};
 pub use crate::raft::frames::{Lane, Proposed};
 use crate::raft::settings;
 use crate::shard::{Parts, Replica, TransferReason};
@@ -192,7 +193,11 @@ pub struct Shards {
 pub(crate) struct Inner {
     pub(crate) node: NodeId,
     pub(crate) transport: Arc<dyn Transport>,
+    /// Spawns on the runtime that started the node.
     pub(crate) tasks: TaskTracker,
+    /// The same tracker, which spawns on the commit thread.
+    commit_tasks: TaskTracker,
+    commit_thread: CommitThread,
     service: Arc<dyn Service>,
     links: Box<dyn Links>,
     identity: Identity,
@@ -258,8 +263,17 @@ impl Inner {
 
     /// Spawns a background task that is canceled when this node stops.
     fn spawn_maintenance(&self, task: impl Future<Output = ()> + Send + 'static) {
+        self.spawn_until_stopped(&self.tasks, task.boxed());
+    }
+
+    /// Works like [`Self::spawn_maintenance`] on the commit thread, for a task that never blocks.
+    fn spawn_on_commit_thread(&self, task: impl Future<Output = ()> + Send + 'static) {
+        self.spawn_until_stopped(&self.commit_tasks, task.boxed());
+    }
+
+    fn spawn_until_stopped(&self, tasks: &TaskTracker, task: BoxFuture<'static, ()>) {
         let stop = self.stop.child_token();
-        self.tasks.spawn(async move {
+        tasks.spawn(async move {
             tokio::select! {
                 biased;
                 () = stop.cancelled() => {}
@@ -344,6 +358,7 @@ impl Inner {
             blocking: self.blocking,
             streams: self.opening.streams.clone(),
             tasks: self.tasks.clone(),
+            commit: self.commit_thread.runtime.clone(),
             stop: self.stop.child_token(),
             reads: self.versions.reads,
             members_changed: self.opening.members_changed.clone(),
@@ -476,13 +491,19 @@ impl Shards {
             }
             identity.check_logs(config.node)?;
             let router = Arc::new(Router::default());
-            let links = (environment.connect)(router.clone())?;
+            let (tasks, commit_thread) = (TaskTracker::new(), CommitThread::start(environment.blocking)?);
+            let links = {
+                let _commit_thread = commit_thread.runtime.enter();
+                (environment.connect)(router.clone())?
+            };
             let sites = Sites::new(config.site.clone(), links.transport());
             let inner = Arc::new(Inner {
                 node: config.node,
                 transport: sites.gate.clone(),
                 sites,
-                tasks: TaskTracker::default(),
+                commit_tasks: tasks.on(&commit_thread.runtime),
+                tasks,
+                commit_thread,
                 service,
                 links,
                 identity,
@@ -533,7 +554,7 @@ impl Shards {
             }
             let inner = &shards.inner;
             inner
-                .tasks
+                .commit_tasks
                 .spawn(failover::watch(inner.clone(), link_events, inner.stop.child_token()));
             inner
                 .tasks
@@ -548,8 +569,8 @@ impl Shards {
             inner.spawn_maintenance(replica_recovery::follow_leaders(inner.clone()));
             inner.start_site_tasks();
             let heartbeat_interval = Duration::from_millis(config.raft.heartbeat_ms);
-            inner.spawn_maintenance(heartbeats::run(inner.clone(), heartbeat_interval));
-            inner.spawn_maintenance(failure_detector::watch(inner.clone(), config.raft));
+            inner.spawn_on_commit_thread(heartbeats::run(inner.clone(), heartbeat_interval));
+            inner.spawn_on_commit_thread(failure_detector::watch(inner.clone(), config.raft));
             inner
                 .tasks
                 .spawn(slow_disk::watch(inner.clone(), inner.stop.child_token()));
@@ -640,49 +661,13 @@ impl Shards {
         command: Bytes,
         deadline: Duration,
     ) -> Result<Proposed, ProposeError> {
-        let deadline = Instant::now() + deadline;
-        let mut hint = None;
-        for attempt in 0.. {
-            if self.inner.stop.is_cancelled() {
-                return Err(ProposeError::Stopped);
-            }
-            if Instant::now() >= deadline {
-                break;
-            }
-            let permit = self.inner.sites.permit();
-            let answer = match permit.and_then(|_| self.inner.ask(shard, hint, attempt)) {
-                Some(to) => {
-                    let frame = ProposeFrame {
-                        group,
-                        lane,
-                        command: command.clone(),
-                        deadline_ms: 0,
-                    };
-                    self.inner.propose_once(to, shard, frame, deadline).await
-                }
-                None => ProposeResponse::NotLeader(None),
-            };
-            match answer {
-                // Another site may have been promoted without the command.
-                ProposeResponse::Done(_) if self.inner.sites.permit() != permit => {
-                    return Err(ProposeError::OutcomeUnknown);
-                }
-                ProposeResponse::Done(proposed) => return Ok(proposed),
-                ProposeResponse::Overloaded { retry_after_ms } => {
-                    return Err(ProposeError::Overloaded { retry_after_ms });
-                }
-                ProposeResponse::Unknown if is_injected("cluster::unknown_called_failed") => break,
-                ProposeResponse::Unknown => return Err(ProposeError::OutcomeUnknown),
-                ProposeResponse::TooLarge => return Err(ProposeError::TooLarge),
-                ProposeResponse::DiskFull => return Err(ProposeError::DiskFull),
-                ProposeResponse::Invalid(why) => return Err(ProposeError::Invalid(why)),
-                // The command was definitely not proposed, so it is safe to retry.
-                ProposeResponse::NotLeader(leader) => hint = leader,
-            }
-            // Boxed because it is rarely needed and would otherwise enlarge the future of every proposal.
-            Box::pin(self.inner.wait_for_leader(shard, deadline)).await;
+        // Reject an oversized command here, so that it does not fail the other commands in its bundle.
+        if command.len() > COMMAND_MAX_BYTES {
+            return Err(ProposeError::TooLarge);
         }
-        Err(ProposeError::NoLeader(shard))
+        let deadline = Instant::now() + deadline;
+        let outcome = self.inner.add_to_bundle((shard, group, lane), command, deadline);
+        outcome.await.unwrap_or(Err(ProposeError::OutcomeUnknown))
     }
 
     /// Waits until the local replica has applied every command that was acknowledged before this call. Returns the log
@@ -707,6 +692,7 @@ impl Shards {
             if Instant::now() >= deadline {
                 break;
             }
+            let leadership = self.inner.watch_leader(shard);
             let answer = match self.inner.ask(shard, hint, attempt) {
                 Some(to) => self.inner.read_once(to, &replica, deadline).await,
                 None => ReadResponse::NotLeader(None),
@@ -718,7 +704,7 @@ impl Shards {
                 ReadResponse::Index(_) => return Err(ReadError::Lagging(shard)),
                 ReadResponse::NotLeader(leader) => hint = leader,
             }
-            self.inner.wait_for_leader(shard, deadline).await;
+            leadership.changed(deadline).await;
         }
         Err(ReadError::NoLeader(shard))
     }

@@ -19,6 +19,11 @@ pub fn seed_this_thread(seed: u64) {
     SEED.set(Some(seed));
 }
 
+/// Returns whether this thread runs a simulation.
+pub(crate) fn is_seeded() -> bool {
+    SEED.get().is_some()
+}
+
 /// A switch that pauses the Raft tasks of a simulated node, like `SIGSTOP`.
 ///
 /// Time keeps passing while the gate is shut, so timers may have expired when it opens. Clones share the same state.

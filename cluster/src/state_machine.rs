@@ -74,6 +74,9 @@ pub type Validator = Arc<dyn Fn(&[u8]) -> Result<u16, CodecError> + Send + Sync>
 ///
 /// The shard's apply task calls these methods one at a time. Implementations must be deterministic, so that the same
 /// batches always produce the same state.
+///
+/// All shards share the thread that calls them and the [`Validator`]. A method must wrap work that can take more than a
+/// few milliseconds in [`block_in_place`](crate::scheduling::block_in_place), except for applying a large batch.
 pub trait StateMachine: Send + 'static {
     /// Applies one committed batch.
     ///

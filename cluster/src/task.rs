@@ -5,9 +5,15 @@
 
 use std::any::Any;
 use std::ops::Deref;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::task::{Context, Wake, Waker};
 
 use futures::FutureExt;
+use futures::future::BoxFuture;
+use parking_lot::Mutex;
 use tokio::runtime::Handle;
+use tokio::task::coop::unconstrained;
 use tokio::task::{JoinError, JoinHandle};
 
 /// Spawns a task like [`tokio::spawn`].
@@ -35,23 +41,74 @@ fn downcast<T: 'static>(result: Result<Box<dyn Any + Send>, JoinError>) -> Resul
     Ok(*result?.downcast().expect("the task returns this type"))
 }
 
-/// A [`tokio_util::task::TaskTracker`] that boxes the futures that it spawns.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct TaskTracker(tokio_util::task::TaskTracker);
+/// Runs `future` without a task. It is polled before this returns, and again by whoever wakes it, on their thread.
+///
+/// Use it to attach a callback to an operation that only has an async interface. Calls start their operations in order,
+/// and each step saves a trip through the scheduler. The future must do little work, and must not take a lock that its
+/// waker may hold.
+pub(crate) fn run_inline(future: impl Future<Output = ()> + Send + 'static) {
+    let inline = Inline {
+        // The waking task's budget must not postpone a step.
+        future: Mutex::new(Some(unconstrained(future).boxed())),
+        wakeups: AtomicUsize::new(0),
+    };
+    Arc::new(inline).wake();
+}
+
+struct Inline {
+    future: Mutex<Option<BoxFuture<'static, ()>>>,
+    /// The wakeups that no finished poll has served. Whoever raises it from 0 polls until it is 0 again.
+    wakeups: AtomicUsize,
+}
+
+impl Wake for Inline {
+    fn wake(self: Arc<Self>) {
+        if self.wakeups.fetch_add(1, Ordering::AcqRel) > 0 {
+            return;
+        }
+        let (waker, mut served) = (Waker::from(self.clone()), 1);
+        while served > 0 {
+            let is_done =
+                |future: &mut BoxFuture<'_, ()>| future.poll_unpin(&mut Context::from_waker(&waker)).is_ready();
+            self.future.lock().take_if(is_done);
+            served = self.wakeups.fetch_sub(served, Ordering::AcqRel) - served;
+        }
+    }
+}
+
+/// A [`tokio_util::task::TaskTracker`] that boxes its futures, and spawns them on one runtime from any thread.
+#[derive(Clone, Debug)]
+pub(crate) struct TaskTracker {
+    tracker: tokio_util::task::TaskTracker,
+    runtime: Handle,
+}
 
 impl TaskTracker {
-    #[track_caller]
-    pub(crate) fn spawn<T: Send + 'static>(&self, future: impl Future<Output = T> + Send + 'static) -> JoinHandle<T> {
-        self.0.spawn(future.boxed())
+    /// Creates a tracker for the calling runtime.
+    pub(crate) fn new() -> Self {
+        Self {
+            tracker: tokio_util::task::TaskTracker::new(),
+            runtime: Handle::current(),
+        }
+    }
+
+    /// Returns a handle to the same tracker that spawns on `runtime`.
+    pub(crate) fn on(&self, runtime: &Handle) -> Self {
+        Self {
+            tracker: self.tracker.clone(),
+            runtime: runtime.clone(),
+        }
     }
 
     #[track_caller]
-    pub(crate) fn spawn_on(
-        &self,
-        future: impl Future<Output = ()> + Send + 'static,
-        runtime: &Handle,
-    ) -> JoinHandle<()> {
-        self.0.spawn_on(future.boxed(), runtime)
+    pub(crate) fn spawn<T: Send + 'static>(&self, future: impl Future<Output = T> + Send + 'static) -> JoinHandle<T> {
+        self.tracker.spawn_on(future.boxed(), &self.runtime)
+    }
+
+    /// Spawns a task on the calling runtime instead.
+    #[track_caller]
+    pub(crate) fn spawn_here(&self, future: impl Future<Output = ()> + Send + 'static) {
+        self.tracker.spawn_on(future.boxed(), &Handle::current());
     }
 }
 
@@ -59,6 +116,33 @@ impl Deref for TaskTracker {
     type Target = tokio_util::task::TaskTracker;
 
     fn deref(&self) -> &Self::Target {
-        &self.0
+        &self.tracker
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::sync::oneshot;
+
+    use super::*;
+
+    #[test]
+    fn inline_future_advances_in_its_waker() {
+        let ((first, first_sent), (second, second_sent)) = (oneshot::channel(), oneshot::channel::<()>());
+        let steps = Arc::new(AtomicUsize::new(0));
+        let counted = steps.clone();
+        run_inline(async move {
+            counted.fetch_add(1, Ordering::Relaxed);
+            let added = first_sent.await.unwrap();
+            // This wakes the future while it is being polled.
+            crate::scheduling::yield_now().await;
+            counted.fetch_add(added, Ordering::Relaxed);
+            second_sent.await.unwrap_err();
+        });
+        assert_eq!(steps.load(Ordering::Relaxed), 1);
+        first.send(2).unwrap();
+        assert_eq!((steps.load(Ordering::Relaxed), Arc::strong_count(&steps)), (3, 2));
+        drop(second);
+        assert_eq!(Arc::strong_count(&steps), 1, "a finished future is dropped");
     }
 }

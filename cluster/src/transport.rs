@@ -32,7 +32,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::FutureExt;
 use futures::future::BoxFuture;
-use tokio::sync::{broadcast, oneshot};
+use tokio::sync::broadcast;
 
 pub use address::{NoAddress, PeerAddress};
 #[cfg(feature = "fuzz")]
@@ -191,13 +191,29 @@ pub trait Transport: Send + Sync + 'static {
 }
 
 /// A handle for replying to a call from a peer. Dropping it without replying fails the call.
-pub struct Reply(pub oneshot::Sender<Bytes>);
+pub struct Reply(Option<Box<dyn FnOnce(Option<Bytes>) + Send + Sync>>);
 
 impl Reply {
+    /// Creates a handle that calls `respond` exactly once: with the reply, or with `None` if it is dropped.
+    pub fn new(respond: impl FnOnce(Option<Bytes>) + Send + Sync + 'static) -> Self {
+        Self(Some(Box::new(respond)))
+    }
+
     /// Sends `body` to the caller as the reply to its call.
-    pub fn send(self, body: Bytes) {
-        // The caller may have stopped waiting, which is not an error.
-        let _ = self.0.send(body);
+    pub fn send(mut self, body: Bytes) {
+        self.finish(Some(body));
+    }
+
+    fn finish(&mut self, body: Option<Bytes>) {
+        if let Some(respond) = self.0.take() {
+            respond(body);
+        }
+    }
+}
+
+impl Drop for Reply {
+    fn drop(&mut self) {
+        self.finish(None);
     }
 }
 

@@ -28,6 +28,9 @@ pub const ROW_JOURNAL: u16 = 2;
 /// The version from which a cluster can have [non-voting nodes](crate::config::Config::non_voting).
 pub const NON_VOTING_NODES: u16 = 2;
 
+/// The version from which a leader's commit notices get no response.
+pub const ONE_WAY_COMMITS: u16 = 2;
+
 /// The inclusive range of Raft log format versions that a build can read and write.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Versions {

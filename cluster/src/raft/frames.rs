@@ -31,6 +31,8 @@ pub(crate) mod kind {
     pub(crate) const HEARTBEAT: u16 = 5;
     /// One message of a chunked snapshot transfer.
     pub(crate) const SNAPSHOT: u16 = 6;
+    /// An AppendEntries request that only advances the commit index, sent one-way within the append stream.
+    pub(crate) const COMMIT: u16 = 7;
     /// A Raft ReadIndex request. The leader returns the log index that the sender must apply before serving a
     /// linearizable read.
     pub(crate) const READ_INDEX: u16 = 101;
@@ -111,6 +113,10 @@ pub enum Lane {
     Client,
     /// Routing decisions and timers. They have reserved queue capacity and are proposed before client commands.
     Decision,
+    /// Commands from clients that are not urgent, such as read receipts. They wait for up to
+    /// [`DEFER_MAX`](crate::limits::DEFER_MAX) to share a log entry with another command of their group, and reach the
+    /// leader as [`Self::Client`].
+    Deferred,
 }
 
 /// The result of a command that was committed and applied.

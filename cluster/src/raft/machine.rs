@@ -13,6 +13,7 @@ use std::io::{self, Read, Write};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::time::Duration;
 
 use bytes::Bytes;
 use futures::{Stream, TryStreamExt};
@@ -20,6 +21,7 @@ use openraft::storage::{EntryResponder, RaftSnapshotBuilder, RaftStateMachine};
 use openraft::{EntryPayload, OptionalSend};
 use parking_lot::Mutex;
 use tokio::sync::watch;
+use tokio::time::Instant;
 
 use super::digests::{self, DigestAt, Digests};
 use super::entry::{CommandBatch, Replies};
@@ -30,13 +32,15 @@ use crate::codec;
 use crate::environment::{Blocking, SnapshotFiles, Spool};
 use crate::known_bugs::is_injected;
 use crate::limits;
-use crate::scheduling::block_in_place;
+use crate::scheduling::{block_in_place, block_in_place_if};
 use crate::state_machine::{Batch, ShardId, SnapshotWriter, StateMachine};
 use crate::storage::{LogPosition, RowStore};
 use crate::version::{self, Unreadable, Versions};
 
 /// The maximum size of a snapshot header in bytes, which is ample for a membership of several hundred nodes.
 const HEAD_MAX_BYTES: usize = 256 << 10;
+/// How long a replica applies entries before it lets other tasks run.
+const APPLY_SLICE: Duration = Duration::from_millis(2);
 
 /// The header that precedes the application's data in a snapshot: the enabled log version, the Raft metadata and the
 /// last entry's timestamp in Unix milliseconds.
@@ -186,7 +190,8 @@ impl Machine {
         // Without `catch_unwind`, openraft would silently continue without its state machine. The state is never used
         // after a panic.
         let user = self.user.get_mut();
-        let applied = catch_unwind(AssertUnwindSafe(|| user.apply(batch))).map_err(|_| io::Error::other(Panicked))?;
+        let apply = || catch_unwind(AssertUnwindSafe(|| user.apply(batch))).map_err(|_| io::Error::other(Panicked));
+        let applied = block_in_place_if(bytes >= limits::APPLY_INLINE_MAX_BYTES, apply)?;
         let applied = applied.map_err(|error| Unreadable::Entry {
             index: id.index,
             reason: error.to_string(),
@@ -413,7 +418,13 @@ impl RaftStateMachine<TypeConfig> for Machine {
     where
         Strm: Stream<Item = Result<EntryResponder<TypeConfig>, io::Error>> + Unpin + OptionalSend,
     {
+        let mut yield_at = Instant::now() + APPLY_SLICE;
         while let Some((entry, responder)) = entries.try_next().await? {
+            // A replica that catches up must not keep the commit thread from its other work.
+            if Instant::now() >= yield_at {
+                tokio::task::yield_now().await;
+                yield_at = Instant::now() + APPLY_SLICE;
+            }
             let applied = self.apply_entry(entry);
             let replies = self.stores.failure.note(applied)?;
             if let Some(responder) = responder {
@@ -444,7 +455,7 @@ impl RaftStateMachine<TypeConfig> for Machine {
     }
 
     async fn get_current_snapshot(&mut self) -> Result<Option<Snapshot>, io::Error> {
-        let found = self.current_snapshot();
+        let found = block_in_place(|| self.current_snapshot());
         self.stores.failure.note(found)
     }
 }
@@ -467,7 +478,6 @@ impl Machine {
                 self.restore(meta, &mut content)
             }
             SnapshotFile::Received(mut spool) => {
-                // Restoring takes long, and this worker may have tasks of other shards.
                 block_in_place(|| self.restore(meta, &mut *spool.read()?))?;
                 let stores = self.stores.clone();
                 let (position, digest) = (position_of(meta), self.user.get_mut().digest());

@@ -19,17 +19,18 @@ use openraft::raft::{
 };
 use openraft::{BasicNode, OptionalSend};
 use serde::de::DeserializeOwned;
+use tokio::sync::watch;
 
-use super::commits::{Awaited, coalesced};
 use super::followers::Followers;
 use super::frames::{kind, pack, unpack};
-use super::machine::SnapshotFile;
-use super::{Snapshot, TypeConfig, Vote};
+use super::machine::{AppliedMark, SnapshotFile};
+use super::{LogId, Snapshot, TypeConfig, Vote};
 use crate::environment::{Blocking, SnapshotFiles};
 use crate::limits::APPENDS_IN_FLIGHT;
 use crate::state_machine::ShardId;
 use crate::storage::RowStore;
 use crate::transport::{CallError, NodeId, Purpose, Transport};
+use crate::version::ONE_WAY_COMMITS;
 
 /// A factory for one shard's Raft clients, with the stores that snapshot transfers need.
 #[derive(Clone)]
@@ -39,10 +40,12 @@ pub(crate) struct Links {
     pub(crate) rows: Arc<dyn RowStore>,
     pub(crate) snapshots: Arc<dyn SnapshotFiles>,
     pub(crate) blocking: Blocking,
-    /// A counter that gives each stream of AppendEntries requests a higher number. Followers use the number to discard
-    /// late requests from a stream that failed.
+    /// A counter that gives each stream of AppendEntries requests a higher number. Followers of release 1.0 use it to
+    /// discard late requests from a stream that failed.
     pub(crate) streams: Arc<AtomicU64>,
-    pub(crate) awaited: Awaited,
+    pub(crate) mark: watch::Receiver<AppliedMark>,
+    /// The highest commit index that has been sent to a follower, which may have applied it before the leader has.
+    pub(crate) announced: Arc<AtomicU64>,
     pub(crate) followers: Followers,
 }
 
@@ -173,6 +176,35 @@ fn append_deadline(option: &RPCOption) -> Duration {
     option.soft_ttl() * 4
 }
 
+/// Sends the commit notices in one stream of AppendEntries requests as one-way frames.
+///
+/// After each commit, openraft sends an empty request with the new commit index, unless new entries carry it. The
+/// follower needs it at once to deliver the entry, but its response would only repeat the previous one. openraft does
+/// not miss it, because it applies each response to all requests that end at or before the same entry. If a notice is
+/// lost, the next heartbeat replaces it.
+struct CommitNotices {
+    links: Links,
+    target: NodeId,
+    /// The entry at which the stream's previous request ended.
+    sent: Option<LogId>,
+}
+
+impl CommitNotices {
+    /// Sends `request` if it is a notice, and returns whether it was. Call it with every request of the stream.
+    fn send(&mut self, request: &AppendEntriesRequest<TypeConfig>) -> bool {
+        let committed = request.leader_commit.map_or(0, |id| id.index);
+        self.links.announced.fetch_max(committed, Ordering::SeqCst);
+        let last = request.entries.last().map(|entry| entry.log_id).or(request.prev_log_id);
+        let repeats = std::mem::replace(&mut self.sent, last) == last && last.is_some() && request.entries.is_empty();
+        if !repeats || self.links.mark.borrow().version < ONE_WAY_COMMITS {
+            return false;
+        }
+        let (transport, body) = (&self.links.transport, pack(self.links.shard, request));
+        // If the link is down, the request is sent as a call, whose failure openraft then sees.
+        transport.send(self.target, Purpose::Raft, kind::COMMIT, body).is_ok()
+    }
+}
+
 type Appended = Result<StreamAppendResult<TypeConfig>, RPCError<TypeConfig>>;
 
 impl RaftNetworkV2<TypeConfig> for Peer {
@@ -205,9 +237,15 @@ impl RaftNetworkV2<TypeConfig> for Peer {
             false => (kind::APPEND, append_deadline(&option)),
         };
         let heartbeat = self.heartbeat;
+        let mut notices = CommitNotices {
+            links: self.links.clone(),
+            target,
+            sent: None,
+        };
         // `call` queues each frame immediately, in request order, and `buffered` yields the responses in the same
         // order.
-        let answers = Box::pin(coalesced(input, target, &self.links.awaited))
+        let answers = input
+            .filter(move |request| std::future::ready(!notices.send(request)))
             .map(move |request| {
                 let body = if heartbeat {
                     pack(shard, &request)

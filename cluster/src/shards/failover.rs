@@ -73,7 +73,7 @@ pub(crate) async fn watch(inner: Arc<Inner>, mut events: broadcast::Receiver<Lin
                 ..
             }) if leads_any_shard(&inner, peer) => {
                 let (inner, peers) = (inner.clone(), peers.clone());
-                inner.tasks.clone().spawn(async move {
+                inner.commit_tasks.clone().spawn(async move {
                     let gone = match inner.transport.probe(peer).await {
                         Err(CallError::Refused(_)) => true,
                         Ok(incarnation) => peers.is_new(peer, incarnation),
@@ -114,7 +114,7 @@ fn leader_is_gone(inner: &Arc<Inner>, dead: NodeId) {
 pub(crate) fn campaign_against(inner: &Inner, replica: Arc<Replica>, dead: NodeId) {
     if replica.leader() == Some(dead) && replica.is_member() {
         let low = inner.disk_low.load(Ordering::Relaxed);
-        inner.tasks.spawn(campaign(replica, inner.node, dead, low));
+        inner.commit_tasks.spawn(campaign(replica, inner.node, dead, low));
     }
 }
 

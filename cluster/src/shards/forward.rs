@@ -1,18 +1,19 @@
 //! Forwards requests to a shard's leader in a single hop, and sends queries to individual peers.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use tokio::sync::watch;
 use tokio::time::Instant;
 
 use super::{Inner, RETRY};
 use crate::known_bugs::is_injected;
-use crate::limits::COMMAND_MAX_BYTES;
+use crate::proposer::{Answer, Respond};
 use crate::raft::frames::{ChangeFrame, ChangeResponse, ProposeFrame, ProposeResponse, kind, pack, unpack};
 use crate::state_machine::ShardId;
+use crate::status::Leadership;
 use crate::transport::{CallError, NodeId, Purpose};
 
 /// How long to keep waiting for a former leader's responses to forwarded requests after a new leader is known.
@@ -26,6 +27,20 @@ pub(super) fn not_answered(error: &CallError) -> ProposeResponse {
         CallError::Busy(_) => ProposeResponse::Overloaded { retry_after_ms: 100 },
         CallError::Refused(_) | CallError::Unreachable(..) | CallError::Incompatible(..) => {
             ProposeResponse::NotLeader(None)
+        }
+    }
+}
+
+/// The pause between two attempts to reach a shard's leader.
+pub(super) struct LeaderWatch(Option<watch::Receiver<Leadership>>);
+
+impl LeaderWatch {
+    /// Waits until the shard's leadership changes, the retry delay elapses or `deadline` passes.
+    pub(super) async fn changed(self, deadline: Instant) {
+        let until = deadline.min(Instant::now() + RETRY);
+        match self.0 {
+            Some(mut leadership) => _ = tokio::time::timeout_at(until, leadership.changed()).await,
+            None => tokio::time::sleep_until(until).await,
         }
     }
 }
@@ -67,36 +82,17 @@ impl Inner {
         Some(unpack::<T>(&answer.ok()?)?.1)
     }
 
-    /// Waits until the shard's leadership changes, the retry delay elapses or `deadline` passes.
-    pub(super) async fn wait_for_leader(&self, shard: ShardId, deadline: Instant) {
-        let until = deadline.min(Instant::now() + RETRY);
-        match self.replica(shard) {
-            Some(replica) => {
-                let mut leadership = replica.leadership.subscribe();
-                let _ = tokio::time::timeout_at(until, leadership.changed()).await;
-            }
-            None => tokio::time::sleep_until(until).await,
-        }
+    /// Starts watching the shard's leadership. Call it before an attempt, so that a change during it is not missed.
+    pub(super) fn watch_leader(&self, shard: ShardId) -> LeaderWatch {
+        LeaderWatch(self.replica(shard).map(|replica| replica.leadership.subscribe()))
     }
 
-    pub(super) async fn propose_once(
-        self: &Arc<Self>,
-        to: NodeId,
-        shard: ShardId,
-        frame: ProposeFrame,
-        deadline: Instant,
-    ) -> ProposeResponse {
-        if to == self.node {
-            return match self.replica(shard) {
-                Some(replica) => replica.propose(frame.group, frame.lane, frame.command, deadline).await,
-                None => ProposeResponse::NotLeader(None),
-            };
+    /// Proposes a bundle of commands if this node leads the shard.
+    pub(super) fn offer(&self, shard: ShardId, frames: Vec<ProposeFrame>, respond: Respond) {
+        match self.replica(shard) {
+            Some(replica) => replica.offer(Answer::of_bundle(frames.len(), respond).zip(frames)),
+            None => respond(vec![ProposeResponse::NotLeader(None); frames.len()]),
         }
-        // Reject an oversized command here, so that it does not fail the other commands in its bundle.
-        if frame.command.len() > COMMAND_MAX_BYTES {
-            return ProposeResponse::TooLarge;
-        }
-        self.propose_in_bundle(to, shard, frame, deadline).await
     }
 
     /// Sends a request to `to`, the presumed leader of `shard`. If another node becomes leader first, the call ends

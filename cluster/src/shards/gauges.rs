@@ -30,6 +30,7 @@ const SLOW_ROUND_TRIPS: u64 = 10;
 
 pub(super) fn report(inner: &Inner) {
     inner.report_site_metrics();
+    inner.commit_thread.report_metrics();
     let closed: Vec<_> = inner
         .closed
         .lock()

@@ -17,6 +17,7 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
@@ -50,7 +51,7 @@ impl Inner {
         let (answer, must_run) = if is_here { &replica.rounds } else { &replica.questions }.join();
         if must_run {
             let (inner, replica) = (self.clone(), replica.clone());
-            self.tasks.spawn(async move {
+            self.tasks.spawn_here(async move {
                 match is_here {
                     true => replica.rounds.run(|| inner.round(&replica, None)).await,
                     false => {
@@ -100,14 +101,10 @@ impl Inner {
         };
         // A learner's term confirms nothing, so its request shares a round with other reads.
         let is_voter = || replica.voter_sets().iter().any(|set| set.contains(&follower));
-        let answer = match promised.filter(|_| is_voter()) {
+        match promised.filter(|_| is_voter()) {
             Some(term) => self.round(&replica, Some((follower, term))).await,
             None => self.read_once(self.node, &replica, deadline).await,
-        };
-        if let ReadResponse::Index(index) = answer {
-            replica.links.awaited.note(follower, index);
         }
-        answer
     }
 
     /// Confirms with a quorum that this node is still the leader, and returns the log index that reads must wait for.
@@ -125,8 +122,10 @@ impl Inner {
         if !now.ready {
             return ReadResponse::NotLeader(None);
         }
-        // Every command that this leader acknowledged has been applied locally.
-        let index = replica.mark.borrow().index;
+        // Every command that this leader acknowledged has been applied locally. A follower may have shown later ones to
+        // its clients.
+        let announced = replica.links.announced.load(Ordering::SeqCst);
+        let index = replica.mark.borrow().index.max(announced);
         if is_injected("cluster::lease_read") || self.is_followed(replica, now.term, vouched).await {
             return ReadResponse::Index(index);
         }

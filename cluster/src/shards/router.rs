@@ -12,11 +12,10 @@ use tokio_util::sync::CancellationToken;
 
 use super::Inner;
 use crate::limits::READ_INDEX_TIMEOUT;
-use crate::proposer::Answer;
-use crate::raft::frames::{
-    ChangeFrame, OpenFrame, PlacementFrame, ProposeFrame, ProposeResponse, kind, pack, shard_of, unpack,
-};
+use crate::raft::frames::{ChangeFrame, OpenFrame, PlacementFrame, kind, pack, shard_of, unpack};
+use crate::shard::Replica;
 use crate::sites::messages::SITE;
+use crate::sites::plan::Epoch;
 use crate::state_machine::ShardId;
 use crate::transport::{Caller, Handler, NodeId, PeerAddress, Purpose, Reply};
 
@@ -35,6 +34,7 @@ impl Router {
     }
 }
 
+/// These methods run on the [commit thread](crate::commit_thread).
 impl Handler for Router {
     fn on_call(&self, from: Caller, purpose: Purpose, kind: u16, body: Bytes, reply: Reply) {
         let Some(inner) = self.inner() else {
@@ -59,18 +59,16 @@ impl Handler for Router {
                 }
             }
             1..100 => {
-                // The replica may have been reopened in a new epoch since the frame was admitted.
-                if let Some(replica) = shard_of(&body).and_then(|shard| inner.replica(shard))
-                    && inner.sites.gate.is_open_to(epoch)
+                if let Some(replica) = inner.replica_in(epoch, &body)
                     && !inner.is_stale_candidate(kind, &body)
                 {
-                    replica.inbound.take(from, kind, body, reply);
+                    replica.inbound.take(from.node, kind, body, reply);
                 }
             }
             // Proposals are by far the most frequent calls, so they are handled without spawning a task.
             kind::PROPOSE_MANY => {
-                if let Some((shard, frames)) = unpack::<Vec<ProposeFrame>>(&body) {
-                    propose(&inner, shard, Answer::of_bundle(shard, frames.len(), reply).zip(frames));
+                if let Some((shard, frames)) = unpack(&body) {
+                    inner.offer(shard, frames, Box::new(move |all| reply.send(pack(shard, &all))));
                 }
             }
             // This call accompanies every read round, so it is also handled inline.
@@ -87,7 +85,13 @@ impl Handler for Router {
             }
             _ => {
                 tracing::trace!(kind, ?purpose, from = %from.node, "call");
-                inner.tasks.clone().spawn(async move {
+                // Reads and failure detection are short and urgent. Other requests may wait for the disk.
+                let tasks = match kind {
+                    kind::READ_INDEX | kind::READ_INDEX_CONFIRMED | kind::SILENT | kind::TIME => &inner.commit_tasks,
+                    _ => &inner.tasks,
+                };
+                let inner = inner.clone();
+                tasks.spawn(async move {
                     if let Some(answer) = answer(&inner, from.node, kind, &body).await {
                         reply.send(answer);
                     }
@@ -97,35 +101,23 @@ impl Handler for Router {
     }
 
     fn on_send(&self, from: Caller, _purpose: Purpose, kind: u16, body: Bytes) {
-        if let Some(inner) = self.inner()
-            && let Some((_, kind @ kind::USER.., body)) = inner.sites.gate.admit(kind, body)
-        {
-            inner.service.deliver(from.node, kind, body);
-        }
-    }
-
-    fn on_disconnect(&self, from: Caller) {
-        if let Some(inner) = self.inner() {
-            for replica in inner.replicas() {
-                replica.inbound.disconnected(from);
+        let Some(inner) = self.inner() else {
+            return;
+        };
+        match inner.sites.gate.admit(kind, body) {
+            Some((epoch, kind::COMMIT, body)) => {
+                if let Some(replica) = inner.replica_in(epoch, &body) {
+                    replica.inbound.take_commit(&body);
+                }
             }
+            Some((_, kind @ kind::USER.., body)) => inner.service.deliver(from.node, kind, body),
+            _ => {}
         }
     }
 }
 
 fn packed<T: Serialize>(shard: ShardId, answer: T) -> Option<Bytes> {
     Some(pack(shard, &answer))
-}
-
-fn propose(inner: &Inner, shard: ShardId, commands: impl IntoIterator<Item = (Answer, ProposeFrame)>) {
-    let (now, replica) = (Instant::now(), inner.replica(shard));
-    for (answer, frame) in commands {
-        let deadline = now + Duration::from_millis(frame.deadline_ms);
-        match &replica {
-            Some(replica) => replica.offer(frame.group, frame.lane, frame.command, deadline, answer),
-            None => answer.send(ProposeResponse::NotLeader(None)),
-        }
-    }
 }
 
 async fn answer(inner: &Arc<Inner>, from: NodeId, kind: u16, body: &[u8]) -> Option<Bytes> {
@@ -219,6 +211,13 @@ async fn answer(inner: &Arc<Inner>, from: NodeId, kind: u16, body: &[u8]) -> Opt
 }
 
 impl Inner {
+    /// Returns the replica that a Raft frame is for, unless it has been reopened in a new epoch since the frame was
+    /// admitted.
+    fn replica_in(&self, epoch: Epoch, body: &[u8]) -> Option<Arc<Replica>> {
+        let replica = self.replica(shard_of(body)?)?;
+        self.sites.gate.is_open_to(epoch).then_some(replica)
+    }
+
     /// Returns the nodes that this node should be connected to, with their addresses. These are the members of every
     /// shard that it hosts.
     ///

@@ -26,9 +26,15 @@ use super::durable_file::{FailStop, create_directory, forget_cached, replace};
 use super::{LogEngine, LogPosition, LogState, OnFlushed, StorageError, instruments, is_full};
 use crate::known_bugs::is_injected;
 use crate::limits;
+use crate::scheduling::{LOCK_WAIT_MAX, block_in_place, block_in_place_if, write_lock};
 use crate::transport::NodeId;
 
 type RaftLog = raft_log::RaftLog<WalTypes>;
+
+/// An allowance for the framing of the records since the last flush, in bytes.
+const SEGMENT_MARGIN_BYTES: usize = 16 << 10;
+/// The number of newest entries that are assumed to be in memory.
+const CACHED_ENTRIES: u64 = 32;
 
 /// The write-ahead log that stores one shard's Raft entries and vote on disk.
 pub struct WalLog {
@@ -52,6 +58,18 @@ struct Inner {
     in_flight: bool,
     /// The offset of the segment that the last flush ended in, or `None` before the first flush.
     segment: Option<u64>,
+    /// An upper estimate of the offset at which the last change ends.
+    end: u64,
+}
+
+impl Inner {
+    /// Returns whether a change of this many bytes may fill the segment. `raft-log` then creates a file on the calling
+    /// thread.
+    fn may_start_segment(&self, bytes: usize) -> bool {
+        let end = self.end + (bytes + SEGMENT_MARGIN_BYTES) as u64;
+        self.segment
+            .is_none_or(|start| end >= start + limits::LOG_CHUNK_BYTES as u64)
+    }
 }
 
 struct Waiter {
@@ -163,6 +181,7 @@ impl Shared {
         }
         // An empty append only returns the position of the last record.
         done.end = log.append([])?.end().0;
+        inner.end = done.end;
         // `newest_segment` is too slow for every flush.
         if inner
             .segment
@@ -247,6 +266,7 @@ impl WalLog {
                 log: Some(log),
                 in_flight: false,
                 segment: None,
+                end: 0,
             }),
             waiting: Mutex::default(),
             fail_stop: FailStop::default(),
@@ -283,13 +303,15 @@ impl WalLog {
     ) -> io::Result<()> {
         let shared = &self.shared;
         let since = Instant::now();
-        let mut inner = shared.inner.write();
+        let mut inner = write_lock(&shared.inner);
         shared.fail_stop.check()?;
+        let may_wait = inner.may_start_segment(bytes);
+        inner.end += bytes as u64;
         let log = inner
             .log
             .as_mut()
             .ok_or_else(|| io::Error::other("the Raft log is closed"))?;
-        change(log).inspect_err(|error| self.stop_unless_refused(error))?;
+        block_in_place_if(may_wait, || change(log)).inspect_err(|error| self.stop_unless_refused(error))?;
         let flushed = super::early_if_bug_enabled(flushed);
         *shared.unflushed_bytes.lock() += bytes;
         shared.waiting.lock().push(Waiter {
@@ -299,7 +321,7 @@ impl WalLog {
             flushed,
         });
         if !inner.in_flight {
-            return shared.flush(&mut inner);
+            return block_in_place_if(inner.may_start_segment(0), || shared.flush(&mut inner));
         }
         // The log may have failed between the first check and the push, which would miss this waiter.
         if let Err(first) = shared.fail_stop.check() {
@@ -323,16 +345,17 @@ impl WalLog {
         let mut unflushed = self.shared.unflushed_bytes.lock();
         while *unflushed > limits::LOG_UNFLUSHED_MAX_BYTES {
             self.shared.fail_stop.check()?;
-            self.shared
-                .flushed_some
-                .wait_for(&mut unflushed, Duration::from_secs(1));
+            let flushed_some = &self.shared.flushed_some;
+            block_in_place(|| flushed_some.wait_for(&mut unflushed, Duration::from_secs(1)));
         }
         Ok(())
     }
 
     fn with_log<T>(&self, look: impl FnOnce(&RaftLog) -> io::Result<T>) -> io::Result<T> {
         self.shared.fail_stop.check()?;
-        let inner = self.shared.inner.read();
+        let lock = &self.shared.inner;
+        let inner = lock.try_read_for(LOCK_WAIT_MAX);
+        let inner = inner.unwrap_or_else(|| block_in_place(|| lock.read()));
         look(
             inner
                 .log
@@ -465,8 +488,9 @@ impl LogEngine for WalLog {
     /// so the saved position never points past the end of the log.
     fn save_committed(&self, position: Option<LogPosition>) -> io::Result<()> {
         let Some(position) = position else { return Ok(()) };
-        let mut inner = self.shared.inner.write();
+        let mut inner = write_lock(&self.shared.inner);
         self.shared.fail_stop.check()?;
+        let may_wait = inner.may_start_segment(0);
         let log = inner
             .log
             .as_mut()
@@ -478,7 +502,7 @@ impl LogEngine for WalLog {
         let is_held = state.purged().is_some_and(|purged| purged.0 == position)
             || position_at(log, position.index)? == Some(position);
         if is_held {
-            log.commit(WalPosition(position))
+            block_in_place_if(may_wait, || log.commit(WalPosition(position)))
                 .inspect_err(|error| self.stop_unless_refused(error))?;
         }
         Ok(())
@@ -486,10 +510,13 @@ impl LogEngine for WalLog {
 
     fn read(&self, from: u64, until: u64) -> io::Result<Vec<(LogPosition, Bytes)>> {
         let read = self.with_log(|log| {
-            let entries = log.read(from, until.max(from));
-            entries
-                .map(|entry| entry.map(|(position, entry)| (position.0, entry.0)))
-                .collect()
+            let last = log.log_state().last().map_or(0, |last| last.0.index);
+            block_in_place_if(from.saturating_add(CACHED_ENTRIES) < last, || {
+                let entries = log.read(from, until.max(from));
+                entries
+                    .map(|entry| entry.map(|(position, entry)| (position.0, entry.0)))
+                    .collect()
+            })
         });
         read.inspect_err(|error: &io::Error| {
             if matches!(error.kind(), io::ErrorKind::InvalidData | io::ErrorKind::UnexpectedEof) {

@@ -311,7 +311,7 @@ impl Shared {
         let mut queue = self.queue.lock();
         self.fail_stop.check()?;
         while queue.bytes > limits::ROWS_PENDING_MAX_BYTES {
-            // The caller may be applying an entry on a worker that also runs Raft's timers and other shards.
+            // The caller may be on the commit thread.
             block_in_place(|| self.written.wait(&mut queue));
             self.fail_stop.check()?;
         }
@@ -502,13 +502,17 @@ impl RowStore for SledRows {
     fn write(&self, shard: ShardId, index: u64, rows: Vec<Row>) -> io::Result<()> {
         rows.iter().try_for_each(rows_codec::check)?;
         let pins = self.shared.pins.read();
-        if pins.has(shard) {
-            for row in rows.iter().filter(|row| row.table < RUN_TABLES_FROM) {
-                let key = rows_codec::row_key(shard, row.table, &row.key);
-                if let Some(stored) = self.shared.stored(&key)? {
-                    pins.keep(shard, &key, index, &stored);
-                }
-            }
+        let mut mutable = rows.iter().filter(|row| row.table < RUN_TABLES_FROM).peekable();
+        if pins.has(shard) && mutable.peek().is_some() {
+            block_in_place(|| {
+                mutable.try_for_each(|row| {
+                    let key = rows_codec::row_key(shard, row.table, &row.key);
+                    if let Some(stored) = self.shared.stored(&key)? {
+                        pins.keep(shard, &key, index, &stored);
+                    }
+                    io::Result::Ok(())
+                })
+            })?;
         }
         self.shared.enqueue(shard, Some(index), |batch| {
             let mut key = Vec::new();

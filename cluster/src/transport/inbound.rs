@@ -2,30 +2,27 @@
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
-use std::pin::Pin;
+use std::pin::pin;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
-use std::task::{Context, Poll, ready};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures::StreamExt;
-use futures::stream::FuturesUnordered;
 use metrics::counter;
 use parking_lot::Mutex;
 use tokio::io::AsyncRead;
-use tokio::sync::oneshot;
-use tokio::time::{MissedTickBehavior, interval, timeout};
+use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 
 use super::connection::{ConnectError, Connection, Identity, LinkTimeouts, accept, byte_counter, refusal};
 use super::frame::{Frame, FrameReader, FrameType, HelloError, PURPOSE_PROBE, purpose_from_u8};
 use super::handshakes::Handshakes;
-use super::outbox::Outbox;
+use super::outbox::{NotQueued, Outbox};
 use super::sockets::{Listener, Socket};
 use crate::limits::{FRAME_MAX_BYTES, INBOUND_MAX, LINK_CALLS_MAX, LINK_CALLS_MAX_BYTES, LINK_QUEUE_BYTES};
 use crate::task::TaskTracker;
+use crate::ticks::ticks;
 use crate::transport::{Caller, NodeId, Purpose, Reply, SharedHandler};
 
 /// The delay before retrying a failed `accept`, for example when the process has run out of file descriptors.
@@ -160,14 +157,15 @@ impl Inbound {
             refused("connections");
             return;
         };
-        let mut serving = Serving::new(self, registered.caller, purpose);
-        let (queue, written) = (Arc::clone(&serving.outbox), byte_counter(purpose, "out"));
-        let mut write =
-            AbortOnDropHandle::new(crate::task::spawn(async move { queue.write_to(writer, written).await }));
+        let serving = Serving::new(self, registered.caller, purpose);
+        let (queue, written) = (Arc::clone(&serving.calls), byte_counter(purpose, "out"));
+        let mut write = AbortOnDropHandle::new(crate::task::spawn(async move {
+            queue.outbox.write_to(writer, written).await
+        }));
         let end = serving.run(&mut reader, &mut write, &cut).await;
         if let End::Broken(why) = end {
             tracing::info!(peer = %peer.node, purpose = purpose.name(), why, "closing an inbound peer connection");
-            serving.outbox.close_with(refusal(&why));
+            serving.calls.outbox.close_with(refusal(&why));
             // The writer may have finished already, and a finished task must not be polled again.
             if !write.is_finished() {
                 let _ = timeout(self.times.farewell, &mut write).await;
@@ -240,133 +238,20 @@ impl Drop for Registered<'_> {
     }
 }
 
-/// A future for a call that the handler has not answered yet.
-///
-/// Resolves to the call ID, the request's size in bytes and the reply, which is `None` if the handler dropped the call.
-struct Unanswered {
-    call: u64,
-    bytes: usize,
-    answer: oneshot::Receiver<Bytes>,
+/// The calls of an inbound connection that the handler has not answered yet, and the queue for their replies.
+struct Calls {
+    outbox: Outbox,
+    count: AtomicUsize,
+    /// The total size of the requests, in bytes.
+    bytes: AtomicUsize,
+    /// Set when a reply did not fit in the queue.
+    has_overflowed: AtomicBool,
 }
 
-impl Future for Unanswered {
-    type Output = (u64, usize, Option<Bytes>);
-
-    fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {
-        let answer = ready!(Pin::new(&mut self.answer).poll(context));
-        Poll::Ready((self.call, self.bytes, answer.ok()))
-    }
-}
-
-/// The state of an established inbound connection, including its unanswered calls.
-struct Serving<'a> {
-    inbound: &'a Inbound,
-    caller: Caller,
-    purpose: Purpose,
-    outbox: Arc<Outbox>,
-    unanswered: FuturesUnordered<Unanswered>,
-    unanswered_bytes: usize,
-}
-
-impl<'a> Serving<'a> {
-    fn new(inbound: &'a Inbound, caller: Caller, purpose: Purpose) -> Self {
-        // Space for a reply to every pending call and as many `Busy` frames. A peer that lets the queue fill up is
-        // disconnected.
-        let outbox = Arc::new(Outbox::new(2 * LINK_CALLS_MAX, LINK_QUEUE_BYTES));
-        Self {
-            inbound,
-            caller,
-            purpose,
-            outbox,
-            unanswered: FuturesUnordered::new(),
-            unanswered_bytes: 0,
-        }
-    }
-
-    async fn run<R: AsyncRead + Unpin>(
-        &mut self,
-        reader: &mut FrameReader<R>,
-        write: &mut AbortOnDropHandle<std::io::Result<()>>,
-        cut: &CancellationToken,
-    ) -> End {
-        let times = self.inbound.times;
-        let received = byte_counter(self.purpose, "in");
-        let mut tick = interval(times.tick);
-        tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        let mut silent_ticks = 0;
-        loop {
-            let ended = tokio::select! {
-                read = reader.fill() => match read {
-                    Ok(0) => Err(End::Closed),
-                    Err(error) => Err(End::Broken(error.to_string())),
-                    Ok(bytes) => {
-                        silent_ticks = 0;
-                        received.increment(bytes as u64);
-                        self.take_frames(reader)
-                    }
-                },
-                Some(answered) = self.unanswered.next() => self.dispatch(answered),
-                _ = tick.tick() => {
-                    // The connecting side sends pings, so a healthy connection is never idle for long.
-                    silent_ticks += 1;
-                    if silent_ticks > times.silent_ticks { Err(End::Broken("the peer stopped responding".into())) } else { Ok(()) }
-                }
-                _ = &mut *write => Err(End::Closed),
-                () = cut.cancelled() => Err(End::Broken("a newer connection replaced this one, or the peer is no longer a cluster member".into())),
-                () = self.inbound.stop.cancelled() => {
-                    self.outbox.close_with(Frame::control(FrameType::Goodbye, 0, Bytes::new()));
-                    let until_closed = async { while !matches!(reader.read_frame().await, Ok(None) | Err(_)) {} };
-                    let _ = timeout(times.farewell, until_closed).await;
-                    Err(End::Stopped)
-                }
-            };
-            if let Err(end) = ended {
-                return end;
-            }
-        }
-    }
-
-    /// Processes every complete frame in the read buffer.
-    fn take_frames<R: AsyncRead + Unpin>(&mut self, reader: &mut FrameReader<R>) -> Result<(), End> {
-        while let Some(frame) = reader.next_frame().map_err(|error| End::Broken(error.to_string()))? {
-            match frame.frame_type {
-                FrameType::Call => self.take_call(frame)?,
-                FrameType::Send => self
-                    .inbound
-                    .handler
-                    .on_send(self.caller, self.purpose, frame.kind, frame.body),
-                FrameType::Ping => self
-                    .outbox
-                    .push_urgent(Frame::control(FrameType::Pong, frame.call, Bytes::new())),
-                FrameType::Goodbye => return Err(End::Closed),
-                other => return Err(End::Broken(format!("received an unexpected {other:?} frame"))),
-            }
-        }
-        Ok(())
-    }
-
-    fn take_call(&mut self, frame: Frame) -> Result<(), End> {
-        let bytes = frame.body.len();
-        let full = self.unanswered.len() >= LINK_CALLS_MAX
-            || (self.unanswered_bytes + bytes > LINK_CALLS_MAX_BYTES && !self.unanswered.is_empty());
-        if full {
-            return self.reply(Frame::control(FrameType::Busy, frame.call, Bytes::new()));
-        }
-        let (reply, answer) = oneshot::channel();
-        self.unanswered_bytes += bytes;
-        self.unanswered.push(Unanswered {
-            call: frame.call,
-            bytes,
-            answer,
-        });
-        self.inbound
-            .handler
-            .on_call(self.caller, self.purpose, frame.kind, frame.body, Reply(reply));
-        Ok(())
-    }
-
-    fn dispatch(&mut self, (call, bytes, answer): (u64, usize, Option<Bytes>)) -> Result<(), End> {
-        self.unanswered_bytes -= bytes;
+impl Calls {
+    fn answer(&self, call: u64, bytes: usize, answer: Option<Bytes>) {
+        self.count.fetch_sub(1, Ordering::Relaxed);
+        self.bytes.fetch_sub(bytes, Ordering::Relaxed);
         self.reply(match answer {
             Some(body) if body.len() <= FRAME_MAX_BYTES => Frame::control(FrameType::Reply, call, body),
             Some(body) => Frame::control(
@@ -379,14 +264,127 @@ impl<'a> Serving<'a> {
                 call,
                 "the handler dropped the request without replying",
             ),
-        })
+        });
     }
 
-    fn reply(&self, frame: Frame) -> Result<(), End> {
-        // The error is always `Full`, because the outbox is closed only when this connection ends.
-        self.outbox
-            .push(frame)
-            .map_err(|_| End::Broken("the peer is not reading the replies to its requests".into()))
+    fn reply(&self, frame: Frame) {
+        if self.outbox.push(frame) == Err(NotQueued::Full) {
+            self.has_overflowed.store(true, Ordering::Relaxed);
+        }
+    }
+}
+
+/// The state of an established inbound connection.
+struct Serving<'a> {
+    inbound: &'a Inbound,
+    caller: Caller,
+    purpose: Purpose,
+    calls: Arc<Calls>,
+}
+
+impl Drop for Serving<'_> {
+    fn drop(&mut self) {
+        // Late replies must not pile up.
+        self.calls.outbox.discard();
+    }
+}
+
+impl<'a> Serving<'a> {
+    fn new(inbound: &'a Inbound, caller: Caller, purpose: Purpose) -> Self {
+        let calls = Arc::new(Calls {
+            // Space for a reply to every pending call and as many `Busy` frames. A peer that lets the queue fill up is
+            // disconnected.
+            outbox: Outbox::new(2 * LINK_CALLS_MAX, LINK_QUEUE_BYTES),
+            count: 0.into(),
+            bytes: 0.into(),
+            has_overflowed: false.into(),
+        });
+        Self {
+            inbound,
+            caller,
+            purpose,
+            calls,
+        }
+    }
+
+    async fn run<R: AsyncRead + Unpin>(
+        &self,
+        reader: &mut FrameReader<R>,
+        write: &mut AbortOnDropHandle<std::io::Result<()>>,
+        cut: &CancellationToken,
+    ) -> End {
+        let times = self.inbound.times;
+        let received = byte_counter(self.purpose, "in");
+        let (mut tick, mut silent_ticks) = (ticks(times.tick), 0);
+        let (mut replaced, mut stopped) = (pin!(cut.cancelled()), pin!(self.inbound.stop.cancelled()));
+        loop {
+            let ended = tokio::select! {
+                read = reader.fill() => match read {
+                    Ok(0) => Err(End::Closed),
+                    Err(error) => Err(End::Broken(error.to_string())),
+                    Ok(bytes) => {
+                        silent_ticks = 0;
+                        received.increment(bytes as u64);
+                        self.take_frames(reader)
+                    }
+                },
+                _ = tick.tick() => {
+                    // The connecting side sends pings, so a healthy connection is never idle for long.
+                    silent_ticks += 1;
+                    if silent_ticks > times.silent_ticks { Err(End::Broken("the peer stopped responding".into())) } else { Ok(()) }
+                }
+                _ = &mut *write => Err(End::Closed),
+                () = &mut replaced => Err(End::Broken("a newer connection replaced this one, or the peer is no longer a cluster member".into())),
+                () = &mut stopped => {
+                    self.calls.outbox.close_with(Frame::control(FrameType::Goodbye, 0, Bytes::new()));
+                    let until_closed = async { while !matches!(reader.read_frame().await, Ok(None) | Err(_)) {} };
+                    let _ = timeout(times.farewell, until_closed).await;
+                    Err(End::Stopped)
+                }
+            };
+            if let Err(end) = ended {
+                return end;
+            }
+            if self.calls.has_overflowed.load(Ordering::Relaxed) {
+                return End::Broken("the peer is not reading the replies to its requests".into());
+            }
+        }
+    }
+
+    /// Processes every complete frame in the read buffer.
+    fn take_frames<R: AsyncRead + Unpin>(&self, reader: &mut FrameReader<R>) -> Result<(), End> {
+        while let Some(frame) = reader.next_frame().map_err(|error| End::Broken(error.to_string()))? {
+            match frame.frame_type {
+                FrameType::Call => self.take_call(frame),
+                FrameType::Send => self
+                    .inbound
+                    .handler
+                    .on_send(self.caller, self.purpose, frame.kind, frame.body),
+                FrameType::Ping => {
+                    self.calls
+                        .outbox
+                        .push_urgent(Frame::control(FrameType::Pong, frame.call, Bytes::new()))
+                }
+                FrameType::Goodbye => return Err(End::Closed),
+                other => return Err(End::Broken(format!("received an unexpected {other:?} frame"))),
+            }
+        }
+        Ok(())
+    }
+
+    fn take_call(&self, frame: Frame) {
+        let (calls, call, bytes) = (Arc::clone(&self.calls), frame.call, frame.body.len());
+        let count = calls.count.load(Ordering::Relaxed);
+        let is_too_large = calls.bytes.load(Ordering::Relaxed) + bytes > LINK_CALLS_MAX_BYTES;
+        if count >= LINK_CALLS_MAX || (is_too_large && count > 0) {
+            return calls.reply(Frame::control(FrameType::Busy, call, Bytes::new()));
+        }
+        calls.count.fetch_add(1, Ordering::Relaxed);
+        calls.bytes.fetch_add(bytes, Ordering::Relaxed);
+        let reply = Reply::new(move |answer| calls.answer(call, bytes, answer));
+        self.inbound
+            .handler
+            .on_call(self.caller, self.purpose, frame.kind, frame.body, reply);
     }
 }
 

@@ -5,11 +5,12 @@
 //!   down(reason) ──connect──► up ──error, timeout, goodbye──► down ──backoff──► …
 //! ```
 
-use std::collections::HashMap;
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use foldhash::HashMap;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use metrics::{counter, histogram};
@@ -17,7 +18,7 @@ use parking_lot::Mutex;
 use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
 use tokio::sync::{broadcast, oneshot};
-use tokio::time::{Instant, MissedTickBehavior, interval, sleep, timeout, timeout_at};
+use tokio::time::{Instant, sleep, timeout, timeout_at};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 
@@ -26,6 +27,7 @@ use super::frame::{Frame, FrameReader, FrameType, HelloError};
 use super::outbox::{NotQueued, Outbox};
 use crate::limits::{FRAME_MAX_BYTES, LINK_CALLS_MAX, LINK_QUEUE, LINK_QUEUE_BYTES};
 use crate::simulation::next_seed;
+use crate::ticks::ticks;
 use crate::transport::{CallError, LinkEvent, NodeId, PeerAddress, Purpose};
 
 /// The upper bound on a call's timeout. Longer timeouts are clamped to this value.
@@ -189,7 +191,7 @@ impl Link {
         let cluster = connection.peer.cluster;
         *self.state.lock() = State::Up(Up {
             outbox: Arc::clone(&outbox),
-            open: HashMap::new(),
+            open: HashMap::default(),
             cluster,
             cut,
         });
@@ -338,9 +340,8 @@ impl Link {
             AbortOnDropHandle::new(crate::task::spawn(async move { queue.write_to(writer, written).await }));
         let mut writing = true;
         let mut pings = Pings::new(self.peer);
-        let mut tick = interval(times.tick);
-        tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        let mut silent_ticks = 0;
+        let (mut tick, mut silent_ticks) = (ticks(times.tick), 0);
+        let (mut foreign, mut released) = (pin!(cut.cancelled()), pin!(self.release.cancelled()));
         loop {
             tokio::select! {
                 read = reader.fill() => match read {
@@ -363,8 +364,8 @@ impl Link {
                 }
                 // A `Goodbye` frame may still be in flight, so keep reading until the next tick.
                 _ = &mut write, if writing => writing = false,
-                () = cut.cancelled() => return End::Broken("the nodes belong to different clusters".into()),
-                () = self.release.cancelled() => {
+                () = &mut foreign => return End::Broken("the nodes belong to different clusters".into()),
+                () = &mut released => {
                     outbox.close_with(Frame::control(FrameType::Goodbye, 0, Bytes::new()));
                     let until_closed = async { while !matches!(reader.read_frame().await, Ok(None) | Err(_)) {} };
                     let _ = timeout(times.farewell, until_closed).await;

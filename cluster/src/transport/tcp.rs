@@ -9,7 +9,6 @@ use bytes::Bytes;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use parking_lot::RwLock;
-use tokio::runtime::Handle;
 use tokio::sync::broadcast;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
@@ -91,7 +90,6 @@ pub struct TcpTransport {
     links: RwLock<BTreeMap<(NodeId, Purpose), Arc<Link>>>,
     stop: CancellationToken,
     tasks: TaskTracker,
-    runtime: Handle,
 }
 
 impl TcpTransport {
@@ -155,7 +153,7 @@ impl TcpTransport {
         let listener = identity.sockets.listen(listen).map_err(failed)?;
         let local_addr = listener.local_addr().map_err(failed)?;
         let identity = Arc::new(identity);
-        let (stop, tasks) = (CancellationToken::new(), TaskTracker::default());
+        let (stop, tasks) = (CancellationToken::new(), TaskTracker::new());
         let inbound = Arc::new(Inbound::new(
             Arc::clone(&identity),
             times,
@@ -173,7 +171,6 @@ impl TcpTransport {
             links: RwLock::default(),
             stop,
             tasks,
-            runtime: Handle::current(),
         }))
     }
 
@@ -279,7 +276,7 @@ impl Transport for TcpTransport {
                 links.entry((peer, purpose)).or_insert_with(|| {
                     let link = Link::new(peer, purpose, at.clone(), self.stop.child_token());
                     let run = Arc::clone(&link).run(Arc::clone(&self.identity), self.times, self.events.clone());
-                    self.tasks.spawn_on(run, &self.runtime);
+                    self.tasks.spawn(run);
                     link
                 });
             }

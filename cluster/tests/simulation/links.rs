@@ -401,7 +401,8 @@ impl Net {
                 None => handler.on_send(from, purpose, frame.kind, frame.body),
                 Some(back) => {
                     let (reply, answered) = oneshot::channel();
-                    handler.on_call(from, purpose, frame.kind, frame.body, Reply(reply));
+                    let reply = Reply::new(|body| drop(body.map(|body| reply.send(body))));
+                    handler.on_call(from, purpose, frame.kind, frame.body, reply);
                     tokio::spawn(self.clone().carry_back(way, answered, back));
                 }
             }
@@ -428,7 +429,7 @@ impl Net {
             net.while_held(caller.node, to).await;
             if let Some(handler) = net.handler(to).filter(|_| net.passes(caller.node, to)) {
                 net.oracle.fired("frame repeated");
-                handler.on_call(caller, purpose, kind, body, Reply(oneshot::channel().0));
+                handler.on_call(caller, purpose, kind, body, Reply::new(drop));
                 handler.on_disconnect(caller);
             }
         });

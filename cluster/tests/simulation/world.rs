@@ -32,6 +32,7 @@ use cluster::state_machine::{ShardId, StateMachine};
 use cluster::storage::LogEngine;
 use cluster::storage::simulated::{DiskBehavior, SimulatedDisk};
 use cluster::transport::{NodeId, PeerAddress};
+use cluster::version::{ONE_WAY_COMMITS, Versions};
 
 pub(super) const SHARD: ShardId = ShardId(0);
 
@@ -341,6 +342,7 @@ pub(super) fn config(node: u64) -> Config {
         advertise: address(node),
         snapshot_entries: 25,
         retained_log_entries: 10,
+        reads: Versions::up_to(ONE_WAY_COMMITS),
         ..crate::node_config::config(node, "unused".as_ref(), socket_address(node))
     }
 }

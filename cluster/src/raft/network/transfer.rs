@@ -43,6 +43,7 @@ use crate::raft::followers::Sending;
 use crate::raft::frames::{kind, pack, unpack};
 use crate::raft::machine::SnapshotFile;
 use crate::raft::{Snapshot, TypeConfig, Vote};
+use crate::scheduling::block_in_place;
 use crate::status::CatchUpPhase;
 use crate::storage::rows_newer_than;
 use crate::transport::{CallError, NodeId, Purpose};
@@ -144,7 +145,7 @@ async fn send_all(links: &Links, target: NodeId, kind: u16, vote: Vote, snapshot
         id,
     };
     // Open the file before sending the rows, so that it stays readable if a newer snapshot replaces it.
-    let content = links.snapshots.open(position).map_err(local_error)?;
+    let content = block_in_place(|| links.snapshots.open(position)).map_err(local_error)?;
     let begun = route.call(&TransferFrame::Begin { index }, MESSAGE_TIMEOUT);
     let TransferResponse::Resume { rows, state_bytes } = begun.await? else {
         return Err(NetworkError::from_string("unexpected response to the start of a snapshot transfer").into());

@@ -9,15 +9,16 @@
 //! within a term. One bad connection must not be enough. If the leader recovers at the last moment, a follower may
 //! already have dropped the lease, and will then vote for any candidate.
 //!
-//! Silence is measured in polls rather than in elapsed time, so a node that was itself paused does not suspect its
-//! peers.
+//! The second half of the silence is measured in polls rather than in elapsed time, so a node that was itself paused does
+//! not suspect its peers. While the leaders are heard from, there are no polls and no timer expires.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use tokio::time::{MissedTickBehavior, interval};
+use tokio::sync::Notify;
+use tokio::time::{Instant, timeout_at};
 
 use crate::config::RaftTimeouts;
 use crate::raft::frames::kind;
@@ -34,48 +35,86 @@ const SUSPECT_AFTER: u32 = CHECKS / 2;
 /// After this many liveness checks without a message from the leader, this node tells peers that ask that the leader is
 /// unresponsive. The value is below `CHECKS` because nodes do not check at the same moment.
 const CONFIRM_AFTER: u32 = CHECKS - 2;
+/// Frames that follow another one this closely do not restart the timer.
+const HEARD_PRECISION: Duration = Duration::from_millis(10);
 
-/// A detector of unresponsive leaders that counts the polls since each leader was last heard from.
+/// A detector of unresponsive leaders.
 #[derive(Default)]
-pub(crate) struct FailureDetector(Mutex<BTreeMap<NodeId, u32>>);
+pub(crate) struct FailureDetector {
+    silences: Mutex<BTreeMap<NodeId, Silence>>,
+    /// Makes [`watch`] set its timer again.
+    postponed: Notify,
+}
+
+#[derive(Clone, Copy)]
+struct Silence {
+    /// When the node was last heard from or checked.
+    since: Instant,
+    /// The number of liveness checks since then. The first [`SUSPECT_AFTER`] are counted without being made.
+    checks: u32,
+}
+
+impl Silence {
+    fn start(since: Instant) -> Self {
+        Self { since, checks: 0 }
+    }
+
+    fn is_new(self, now: Instant) -> bool {
+        self.checks == 0 && now < self.since + HEARD_PRECISION
+    }
+}
 
 impl FailureDetector {
     pub(crate) fn heard(&self, node: NodeId) {
-        self.0.lock().entry(node).and_modify(|looks| *looks = 0);
+        let now = Instant::now();
+        let mut silences = self.silences.lock();
+        // An unknown node may have become a leader.
+        if !silences.get(&node).is_some_and(|silence| silence.is_new(now)) {
+            silences.insert(node, Silence::start(now));
+            self.postponed.notify_one();
+        }
     }
 
     pub(crate) fn is_silent(&self, node: NodeId) -> bool {
-        self.0.lock().get(&node).is_some_and(|looks| *looks >= CONFIRM_AFTER)
+        let silences = self.silences.lock();
+        silences.get(&node).is_some_and(|of| of.checks >= CONFIRM_AFTER)
     }
 
-    /// Records one liveness check. Increments the missed-check count of each node in `leaders` and returns the counts.
-    /// Nodes that are not in `leaders` are no longer tracked.
-    fn check(&self, leaders: BTreeSet<NodeId>) -> BTreeMap<NodeId, u32> {
-        let mut all = self.0.lock();
-        let one_more = |leader| (leader, all.get(&leader).map_or(1, |looks| looks.saturating_add(1)));
-        *all = leaders.into_iter().map(one_more).collect();
-        all.clone()
+    /// Counts the liveness checks that are due, `interval` apart, and returns each leader's count if it has changed.
+    /// Also returns when the next check is due. Other nodes are forgotten.
+    fn check(&self, leaders: &BTreeSet<NodeId>, interval: Duration) -> (BTreeMap<NodeId, u32>, Instant) {
+        let (now, mut all, mut counts) = (Instant::now(), self.silences.lock(), BTreeMap::new());
+        let mut next = now + interval * CHECKS;
+        all.retain(|node, silence| leaders.contains(node) || silence.is_new(now));
+        for &leader in leaders {
+            let silence = all.entry(leader).or_insert(Silence::start(now));
+            let wait = |checks| interval * if checks == 0 { SUSPECT_AFTER } else { 1 };
+            if now >= silence.since + wait(silence.checks) {
+                (silence.since, silence.checks) = (now, silence.checks.saturating_add(1).max(SUSPECT_AFTER));
+                counts.insert(leader, silence.checks);
+            }
+            next = next.min(silence.since + wait(silence.checks));
+        }
+        (counts, next)
     }
 }
 
 /// Monitors the leaders of the local replicas and starts an election when a quorum finds one unresponsive.
 pub(crate) async fn watch(inner: Arc<Inner>, times: RaftTimeouts) {
     let patience = Duration::from_millis(times.election_min_ms);
-    let mut looks = interval(patience / CHECKS);
-    looks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
-        looks.tick().await;
         let led_by_another = |replica: Arc<Replica>| {
             let leader = replica.leader().filter(|&leader| leader != inner.node)?;
             Some((leader, replica))
         };
         let led: Vec<_> = inner.replicas().into_iter().filter_map(led_by_another).collect();
-        let silences = inner.silences.check(led.iter().map(|(leader, _)| *leader).collect());
+        let leaders = led.iter().map(|(leader, _)| *leader).collect();
+        let (silences, next) = inner.silences.check(&leaders, patience / CHECKS);
         let mut asked = BTreeSet::new();
         for (leader, replica) in led {
             let here = inner.clone();
-            match silences[&leader] {
-                SUSPECT_AFTER..CHECKS if asked.insert(leader) => inner.spawn_maintenance(async move {
+            match silences.get(&leader).copied().unwrap_or(0) {
+                SUSPECT_AFTER..CHECKS if asked.insert(leader) => inner.spawn_on_commit_thread(async move {
                     let time = here.ask_peer::<u64>(leader, replica.shard, kind::TIME, &(), patience);
                     if time.await.is_some() {
                         here.silences.heard(leader);
@@ -83,11 +122,12 @@ pub(crate) async fn watch(inner: Arc<Inner>, times: RaftTimeouts) {
                 }),
                 // Beyond this range, Raft's own election timeout takes over.
                 looks if (CHECKS..2 * CHECKS).contains(&looks) => {
-                    inner.spawn_maintenance(here.poll_peers(replica, leader))
+                    inner.spawn_on_commit_thread(here.poll_peers(replica, leader))
                 }
                 _ => {}
             }
         }
+        let _ = timeout_at(next, inner.silences.postponed.notified()).await;
     }
 }
 

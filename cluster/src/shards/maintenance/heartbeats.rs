@@ -17,15 +17,14 @@ use std::time::Duration;
 
 use futures::FutureExt;
 use tokio::task::coop::unconstrained;
-use tokio::time::{MissedTickBehavior, interval};
 
 use crate::shards::Inner;
+use crate::ticks::ticks;
 
 /// Once per `heartbeat_interval`, sends the heartbeats of all shards that this node leads, and pauses openraft's own
 /// timer on replicas that do not need it.
 pub(crate) async fn run(inner: Arc<Inner>, heartbeat_interval: Duration) {
-    let mut rounds = interval(heartbeat_interval);
-    rounds.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let mut rounds = ticks(heartbeat_interval);
     loop {
         rounds.tick().await;
         for replica in inner.replicas() {

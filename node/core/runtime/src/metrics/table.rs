@@ -776,6 +776,10 @@ pub const METRICS: &[Metric] = &[
         None,
         "Time to apply one log entry.",
     ),
+    counter(
+        "kaiwa_commit_thread_busy_seconds_total",
+        "Time that the thread for Raft, peer links and small log entries was busy, in whole seconds.",
+    ),
     histogram("kaiwa_raft_batch_entries", None, "Commands per batch, by stage."),
     expiring_gauge(
         "kaiwa_raft_replication_lag_entries",

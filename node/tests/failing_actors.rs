@@ -399,6 +399,10 @@ async fn a_failing_agent_actor_loses_no_offer_and_disturbs_nothing_else() {
     assert_eq!(next_offer(&mut ada_events).await, chat.conversation);
 
     world.fail(1, "actors::agent", "panic").await;
+    // The actor fails on the report of a new connection, which is repeated after each restart.
+    let _second_tab = world.client(Role::Agent, "ada");
+    chat.write_until("a restart", async || world.restarts(1, "agent").await >= 1)
+        .await;
     let mut waiting = Vec::new();
     for subject in ["first", "second", "third"] {
         let customer = Chat::start(&mut world, subject).await;
@@ -409,13 +413,31 @@ async fn a_failing_agent_actor_loses_no_offer_and_disturbs_nothing_else() {
         .await;
     chat.assert_all_delivered().await;
 
-    world.fail(1, "actors::agent", "off").await;
     for customer in &waiting {
         assert_eq!(next_offer(&mut ada_events).await, customer.conversation);
     }
+    world.fail(1, "actors::agent", "off").await;
     for actor_type in ["supervisor", "queue_manager", "conversation"] {
         assert_eq!(world.restarts(1, actor_type).await, 0, "{actor_type}");
     }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn messages_and_offers_that_the_leader_fails_to_push_still_arrive() {
+    // With log version 1, a node depends on the leader's pushes.
+    let environment = [NO_BACKTRACES, ("FAILPOINTS", "versions::enable=return")];
+    let nodes = Nodes::with_tenant_in(1, POLICY, &environment).await;
+    let mut world = World { nodes, clients: 0 };
+    let (_ada, mut ada_events) = sign_in(&mut world, "ada").await;
+    let mut chat = Chat::start(&mut world, "steady").await;
+    assert_eq!(next_offer(&mut ada_events).await, chat.conversation);
+
+    world.fail(1, "actors::fan_out", "1*panic").await;
+    chat.write_until("one message", async || true).await;
+    chat.assert_all_delivered().await;
+    let later = Chat::start(&mut world, "later").await;
+    assert_eq!(next_offer(&mut ada_events).await, later.conversation);
+    assert_eq!(world.restarts(1, "supervisor").await, 1);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -16,6 +16,7 @@ mod flat_traffic;
 mod frozen_format;
 mod hardening;
 mod import;
+mod local_delivery;
 mod log_encryption;
 mod messaging_delivery;
 mod non_voting;

@@ -7,6 +7,7 @@ use reqwest::Method;
 use serde_json::json;
 
 use super::api_parity::{TENANT, whole_conversation};
+use super::local_delivery::{relay, wait_for_source};
 use super::permissions::ends;
 use super::real_nodes::{Nodes, PLAIN, Socket, TIMEOUT, token};
 use super::watches::Watcher;
@@ -79,14 +80,11 @@ async fn inbox_is_live(nodes: &Nodes, conversation: &str) {
             }
         }
     }
-    for socket in [&mut watcher, &mut colleague] {
-        socket
-            .send(&json!({"v": 1, "type": "viewing", "conversation": conversation, "activity": "replying"}))
-            .await;
-    }
-    for socket in [&mut watcher, &mut colleague] {
-        while socket.frame().await["activity"] != "replying" {}
-    }
+    wait_for_source(nodes, 1, "leader").await;
+    wait_for_source(nodes, 2, "local").await;
+    let viewing = json!({"v": 1, "type": "viewing", "conversation": conversation, "activity": "replying"});
+    relay(&mut watcher, &mut colleague, &viewing).await;
+    relay(&mut colleague, &mut watcher, &viewing).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -33,16 +33,12 @@ const WARM_UP_WAVES: usize = 3;
 
 /// The stages of message processing that get their own instruction count, as `(label, function)`. A function's count
 /// includes its callees.
-const PARTS: [(&str, &str); 7] = [
+const PARTS: [(&str, &str); 6] = [
     ("read", "protocol::frames::from_client::ClientEnvelope::parse"),
     ("engine", "engine::service::commands::execute::{{closure}}"),
     ("apply", "cluster::raft::machine::Machine::apply_entry"),
     ("apply.state", "routing::state::State::apply"),
-    ("hub", "engine::actors::supervisor::shard_actors::ShardActors::push"),
-    (
-        "hub",
-        "<engine::actors::fan_out::PushBatch as core::ops::drop::Drop>::drop",
-    ),
+    ("hub", "engine::subscriptions::Subscriptions::deliver_applied"),
     ("write", "protocol::frames::from_server::ServerFrame::to_text"),
 ];
 

@@ -90,7 +90,9 @@ fn add_frames(all: &mut Description<'_>) {
     all.visit::<Option<engine::traffic::TenantLimits>>();
     all.visit::<engine::traffic::TrafficReport>();
     all.visit::<rpc::ListenCall>();
+    all.visit::<rpc::ListenCallV2>();
     all.visit::<rpc::ListenReply>();
+    all.visit::<rpc::ListenReplyV2>();
     all.visit::<rpc::PushHead>();
     all.visit::<engine::query::AnyQuery>();
     all.visit::<rpc::QueryCall>();
@@ -114,6 +116,7 @@ fn add_frames(all: &mut Description<'_>) {
         rpc::VIEWING,
         rpc::TRAFFIC,
         rpc::QUERY_STALE,
+        rpc::LISTEN_V2,
     ];
     for (position, kind) in kinds.iter().enumerate() {
         all.add(format!("frame kind {position:02}"), format!("{kind:?}"));

@@ -5,7 +5,7 @@
 //!   apply ──► feed ──► ShardSupervisor ─┬─► QueueManager, one per tenant ──► decisions into the log
 //!                      (one per shard)  ├─► Consumer ──► one Subscription per resource of a Sink ──► effects ─┐
 //!                                       ├─► Conversation, while it has listeners or effects ◄────────────────┘
-//!                                       └─► Agent, while signed in ──► notifications; presence lease
+//!                                       └─► Agent, while signed in ──► presence lease
 //! ```
 //!
 //! A shard's supervisor runs for the lifetime of the node. It starts its children when the node becomes the shard's

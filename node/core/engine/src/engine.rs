@@ -6,6 +6,7 @@
 pub mod agent_cache;
 mod backup;
 mod busy_shards;
+pub mod followed;
 pub mod growth;
 pub mod indexing;
 mod leader;
@@ -59,9 +60,9 @@ use crate::query::{self, AnyOutput, AnyQuery, LocalReader, Query, QueryClass, Re
 use crate::replicas::Replicas;
 use crate::restore::Restorer;
 use crate::rpc::{
-    ARCHIVE, GATEWAY, GatewayHandler, LISTEN, ListenCall, ListenReply, PUSHES, PermissionsVersion, QUERY,
-    QUERY_SETTINGS, QUERY_STALE, QueryCall, QueryReply, REDACTION_RULES, RIGHTS, SIGNAL, SignalFrame, TRAFFIC, TYPING,
-    TypingFrame, VIEWING, ViewingFrame, WAIT_FOR_FEED,
+    ARCHIVE, GATEWAY, GatewayHandler, LISTEN, LISTEN_V2, ListenCallV2, ListenReply, ListenReplyV2, PUSHES,
+    PermissionsVersion, QUERY, QUERY_SETTINGS, QUERY_STALE, QueryCall, QueryReply, REDACTION_RULES, RIGHTS, SIGNAL,
+    SignalFrame, TRAFFIC, TYPING, TypingFrame, VIEWING, ViewingFrame, WAIT_FOR_FEED,
 };
 use crate::store::log_codec;
 use crate::store::log_codec::invalid_command;
@@ -70,6 +71,7 @@ use crate::store::tables::{AUDIT, Cipher, FEED, FileRef, feed_key};
 use crate::store::tenant_rows;
 use crate::subscriptions::Subscriptions;
 use crate::subscriptions::positions::PositionFollowers;
+use crate::subscriptions::source::Source;
 use crate::traffic::Traffic;
 
 /// The delay between retries of a query or command. A command is retried only if it never reached the log or has an
@@ -510,11 +512,16 @@ impl Engine {
             let attempt = || async {
                 let shard = self.shard_of(tenant).await?;
                 // The leader is known even on a node without a replica.
-                let result = if for_leader || !self.inner.shards.is_here(shard) {
+                let is_forwarded = !for_leader && !self.can_read_locally(shard, &query);
+                let result = if for_leader || is_forwarded {
                     self.query_leader(tenant, shard, &query).await
                 } else {
                     self.query_locally(tenant, shard, query.clone()).await
                 };
+                // Sockets may be switching to the replica, and must not have seen a newer state than it has.
+                if is_forwarded && query.avoids_stalled_replica() && self.can_read_locally(shard, &query) {
+                    return Err(EngineError::NoLeader);
+                }
                 let has_moved = match &result {
                     Err(EngineError::UnknownTenant) => Box::pin(self.wait_for_move(tenant)).await,
                     Err(EngineError::SearchUnavailable) => self.metadata().shard_of(tenant) != Some(shard),
@@ -528,35 +535,11 @@ impl Engine {
         })
     }
 
-    /// Runs two short queries in order. A node with a replica catches up with the leader only once for both. Neither
-    /// query may be one that only the leader can answer.
-    ///
-    /// # Errors
-    /// Returns an error if the tenant is unknown, the shard has no leader within the deadline, or either query fails.
-    pub fn query_both_any(
-        &self,
-        tenant: TenantId,
-        [first, second]: [AnyQuery; 2],
-    ) -> BoxFuture<'_, Result<[AnyOutput; 2], EngineError>> {
-        Box::pin(async move {
-            let shard = self.shard_of(tenant).await?;
-            if self.inner.shards.is_here(shard)
-                && self.query_barrier(shard).await.is_ok()
-                && let Some(reader) = self.local_reader(shard)
-            {
-                let both = async {
-                    let first = reader.query_any(tenant, first.clone()).await?;
-                    Ok([first, reader.query_any(tenant, second.clone()).await?])
-                };
-                match both.await {
-                    // The tenant may be moving.
-                    Err(EngineError::UnknownTenant) => {}
-                    result => return result,
-                }
-            }
-            let first = self.query_any(tenant, first).await?;
-            Ok([first, self.query_any(tenant, second).await?])
-        })
+    /// Returns whether this node has a replica of the shard that can answer `query` in time.
+    fn can_read_locally(&self, shard: ShardId, query: &AnyQuery) -> bool {
+        let avoids_replica =
+            query.avoids_stalled_replica() && self.inner.subscriptions.source(shard) == Source::Stalled;
+        self.inner.shards.is_here(shard) && !avoids_replica
     }
 
     /// Runs a query on the local replica, after waiting for the replica to catch up with the shard's leader.
@@ -634,15 +617,16 @@ impl Engine {
 
     /// Passes a read barrier, unless the current request has one that it can share. See [`freshness`].
     async fn query_barrier(&self, shard: ShardId) -> Result<(), EngineError> {
-        let Some(state) = self
-            .inner
-            .replicas
-            .state(shard)
-            .filter(|_| self.inner.barriers.is_fresh(shard))
-        else {
-            return self.barrier(shard).await;
-        };
-        // The caller may have seen a change in the state whose rows are not readable yet.
+        match self.inner.barriers.is_fresh(shard) {
+            true => self.wait_for_rows(shard).await,
+            false => self.barrier(shard).await,
+        }
+    }
+
+    /// Waits until the rows of everything in the local state are readable. The caller may have seen a change in the
+    /// state, or its event, before that.
+    async fn wait_for_rows(&self, shard: ShardId) -> Result<(), EngineError> {
+        let state = self.inner.replicas.state(shard).ok_or(EngineError::NoLeader)?;
         let index = state.read().index();
         let applied = tokio::time::timeout(BARRIER_TIMEOUT, self.inner.shards.wait_until_applied(shard, index));
         Box::pin(applied)
@@ -986,18 +970,33 @@ pub struct NodeService {
 }
 
 impl NodeService {
-    async fn listen(&self, from: NodeId, body: &[u8]) -> ListenReply {
-        let Ok(call) = codec::decode::<ListenCall>(body, cluster::limits::FRAME_MAX_BYTES) else {
-            return ListenReply::NotLeader;
+    /// Answers a [`LISTEN`] or [`LISTEN_V2`] call.
+    async fn listen(&self, from: NodeId, kind: u16, body: &[u8]) -> Bytes {
+        let limit = cluster::limits::FRAME_MAX_BYTES;
+        let call = match kind {
+            LISTEN => codec::decode(body, limit).map(|call| ListenCallV2 { call, is_local: false }),
+            _ => codec::decode::<ListenCallV2>(body, limit),
         };
-        let Some(supervisor) = self.replicas.supervisor(ShardId(call.shard)) else {
-            return ListenReply::NotLeader;
+        let answer = match call.ok() {
+            Some(call) => self.register(from, call).await,
+            None => None,
         };
-        let (reply, answer) = oneshot::channel();
-        match supervisor.post(SupervisorMessage::Listen(from, call, reply)) {
-            Ok(()) => answer.await.unwrap_or(ListenReply::NotLeader),
-            Err(_) => ListenReply::NotLeader,
+        let (reply, applied) = answer.unwrap_or((ListenReply::NotLeader, 0));
+        match kind {
+            LISTEN => codec::encode(&reply),
+            _ => codec::encode(&ListenReplyV2 { reply, applied }),
         }
+    }
+
+    /// Passes a node's report to the shard's supervisor. Returns the reply and the local replica's applied index.
+    async fn register(&self, from: NodeId, call: ListenCallV2) -> Option<(ListenReply, u64)> {
+        let shard = ShardId(call.call.shard);
+        let (engine, supervisor) = (self.engine.get()?, self.replicas.supervisor(shard)?);
+        let (reply, answer) = oneshot::channel();
+        supervisor.post(SupervisorMessage::Listen(from, call, reply)).ok()?;
+        let reply = answer.await.ok()?;
+        let applied = engine.shards().wait_until_applied(shard, 0).await?;
+        Some((reply, applied))
     }
 
     async fn query(&self, body: &[u8]) -> QueryReply {
@@ -1021,7 +1020,7 @@ impl Service for NodeService {
     fn call(&self, from: NodeId, kind: u16, body: Bytes) -> BoxFuture<'_, Bytes> {
         Box::pin(async move {
             match kind {
-                LISTEN => codec::encode(&self.listen(from, &body).await),
+                LISTEN | LISTEN_V2 => self.listen(from, kind, &body).await,
                 QUERY => codec::encode(&self.query(&body).await),
                 QUERY_STALE => codec::encode(&match self.engine.get() {
                     Some(engine) => Box::pin(engine.answer_stale(&body)).await,

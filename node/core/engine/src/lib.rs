@@ -45,6 +45,7 @@
 //! | Records | `service/records.rs` |
 //! | Erasure and encryption | `store.rs` |
 //! | Search, lists and views | `index.rs` |
+//! | Delivering messages to sockets | `subscriptions.rs` |
 //! | Pushing changes to staff | `watch.rs` |
 //! | The numbers of reports | `measures.rs`, `reports.rs` |
 //! | Placement, new shards and tenant load | `placement.rs`, `engine/growth.rs`, `traffic.rs` |

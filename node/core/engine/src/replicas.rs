@@ -8,6 +8,7 @@ use cluster::state_machine::{ShardId, StateMachine, StateMachineFactory};
 use futures::future::BoxFuture;
 use parking_lot::RwLock;
 use protocol::access::RightsVersion;
+use routing::event::TenantEvent;
 use routing::state::State;
 use runtime::encryption::Keyring;
 use runtime::workers::Workers;
@@ -22,7 +23,7 @@ use crate::metadata::{METADATA_SHARD, MetadataStateMachine, SharedMetadata};
 use crate::query::ReadPool;
 use crate::store::applied_events::EventFeed;
 use crate::store::journal::Journals;
-use crate::store::state_machine::{ShardStateMachine, SharedState};
+use crate::store::state_machine::{ReplicaObserver, ShardStateMachine, SharedState};
 use crate::subscriptions::Subscriptions;
 
 /// The registry of this node's shard replicas. Cheap to clone.
@@ -39,6 +40,7 @@ struct Inner {
     reads: ReadPool,
     workers: Workers,
     metrics: ActorMetrics,
+    subscriptions: Subscriptions,
     parts: RwLock<BTreeMap<ShardId, Replica>>,
     opened: mpsc::UnboundedSender<ShardId>,
 }
@@ -51,6 +53,22 @@ struct Replica {
     supervisor: Option<Mailbox<SupervisorMessage>>,
 }
 
+/// Passes a replica's events to this node's sockets.
+struct LocalDelivery {
+    subscriptions: Subscriptions,
+    shard: ShardId,
+}
+
+impl ReplicaObserver for LocalDelivery {
+    fn applied(&self, events: &[TenantEvent]) {
+        self.subscriptions.deliver_applied(self.shard, events);
+    }
+
+    fn restored(&self) {
+        self.subscriptions.replica_restored(self.shard);
+    }
+}
+
 /// A stream of the tenant shards whose replicas were opened on this node. Each shard appears once.
 #[derive(Clone)]
 pub struct OpenedReplicas(Arc<Mutex<mpsc::UnboundedReceiver<ShardId>>>);
@@ -61,6 +79,7 @@ impl Replicas {
     pub fn new(directory: SharedMetadata) -> (Self, OpenedReplicas) {
         let (opened, receiver) = mpsc::unbounded_channel();
         let inner = Inner {
+            subscriptions: Subscriptions::new(rand::random(), directory.clone()),
             directory,
             metadata_changes: watch::Sender::new(()),
             rights: RightsVersion::default(),
@@ -100,21 +119,16 @@ impl Replicas {
             }
         });
         *replica.state.write() = State::new();
-        let rights = self.inner.rights.clone();
+        let (rights, subscriptions) = (self.inner.rights.clone(), self.inner.subscriptions.clone());
         Box::new(
             ShardStateMachine::new(replica.state.clone(), replica.feed.clone(), rights)
-                .with_journals(replica.journals.clone()),
+                .with_journals(replica.journals.clone())
+                .with_observer(Box::new(LocalDelivery { subscriptions, shard })),
         )
     }
 
     /// Starts a supervisor for each tenant shard when its replica opens. Runs until the future is dropped.
-    pub fn supervise(
-        self,
-        shards: Shards,
-        subscriptions: Subscriptions,
-        sinks: Sinks,
-        opened: OpenedReplicas,
-    ) -> BoxFuture<'static, ()> {
+    pub fn supervise(self, shards: Shards, sinks: Sinks, opened: OpenedReplicas) -> BoxFuture<'static, ()> {
         Box::pin(async move {
             for sink in sinks.iter() {
                 runtime::metrics::register_effects(sink.kind());
@@ -126,7 +140,7 @@ impl Replicas {
                 };
                 let supervisor = ShardSupervisor {
                     shards: shards.clone(),
-                    subscriptions: subscriptions.clone(),
+                    subscriptions: self.inner.subscriptions.clone(),
                     shard,
                     state: replica.state,
                     feed: replica.feed,
@@ -197,6 +211,11 @@ impl Replicas {
     /// Returns the resources that all reads on this node share.
     pub fn reads(&self) -> &ReadPool {
         &self.inner.reads
+    }
+
+    /// Returns the subscriptions of this node's clients, to which the replicas deliver their events.
+    pub fn subscriptions(&self) -> &Subscriptions {
+        &self.inner.subscriptions
     }
 
     /// Returns the node's background workers.

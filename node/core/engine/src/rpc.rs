@@ -9,7 +9,7 @@ use cluster::codec;
 use futures::future::BoxFuture;
 use protocol::inbox::ViewerActivity;
 use routing::command::Reader;
-use routing::event::{AgentItem, ConversationView, Entry};
+use routing::event::{AgentItem, ConversationView, Entry, Event, TenantEvent};
 use routing::ids::{AgentId, ConversationId, Seq, TenantId};
 use runtime::error::EngineError;
 use serde::{Deserialize, Serialize};
@@ -65,6 +65,11 @@ pub const TRAFFIC: u16 = 1012;
 pub const QUERY_STALE: u16 = 1013;
 /// The log version from which every node answers [`QUERY_STALE`].
 pub const QUERY_STALE_SINCE: u16 = 2;
+
+/// The RPC that replaces [`LISTEN`]. It takes a [`ListenCallV2`] and returns a [`ListenReplyV2`].
+pub const LISTEN_V2: u16 = 1014;
+/// The log version from which every node answers [`LISTEN_V2`].
+pub const LISTEN_V2_SINCE: u16 = 2;
 
 /// A function that answers [`GATEWAY`] calls.
 pub type GatewayHandler = Arc<dyn Fn(Bytes) -> BoxFuture<'static, Bytes> + Send + Sync>;
@@ -153,6 +158,26 @@ pub enum ListenReply {
     Unknown,
 }
 
+/// A [`ListenCall`] that also tells the leader which updates the node needs.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct ListenCallV2 {
+    /// The node's report.
+    pub call: ListenCall,
+    /// Whether the node takes [`durable_updates`] from its own replica, so that the leader must not send them. It can
+    /// change only in a call with `reset`.
+    pub is_local: bool,
+}
+
+/// The reply to a [`ListenCallV2`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ListenReplyV2 {
+    /// The result of the call.
+    pub reply: ListenReply,
+    /// The index of the last log entry that the leader has applied. The node uses it to detect that its replica has
+    /// stalled. It is valid only with [`ListenReply::Noted`].
+    pub applied: u64,
+}
+
 /// The header of a frame of live updates. It lets the receiver detect lost frames and frames from a former leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PushHead {
@@ -232,6 +257,40 @@ where
             Self::AgentItem(item) => Followed::Agent(item.agent),
         }
     }
+
+    /// Returns whether this is one of the [`durable_updates`], which every replica derives from the log.
+    pub fn is_durable(&self) -> bool {
+        !matches!(self, Self::Typing(..) | Self::Signal(..) | Self::Viewing(..))
+    }
+}
+
+/// Returns the live updates that the events of one log entry cause. Agents' notifications come last, because one can
+/// end a subscription that must first receive the conversation's entries and state.
+pub fn durable_updates(events: &[TenantEvent]) -> impl Iterator<Item = WirePushRef<'_>> {
+    let of_conversations = events.iter().filter_map(|one| {
+        let what = match &one.event {
+            Event::Entry(entry) => WirePushKind::Entry(entry),
+            Event::Conversation(view) => WirePushKind::Conversation(&**view),
+            Event::Read {
+                conversation,
+                reader,
+                seq,
+            } => WirePushKind::Read(*conversation, *reader, *seq),
+            _ => return None,
+        };
+        Some(WirePushRef {
+            tenant: one.tenant,
+            what,
+        })
+    });
+    let of_agents = events.iter().filter_map(|one| match &one.event {
+        Event::Agent(item) => Some(WirePushRef {
+            tenant: one.tenant,
+            what: WirePushKind::AgentItem(item),
+        }),
+        _ => None,
+    });
+    of_conversations.chain(of_agents)
 }
 
 /// A WebRTC signaling message for the other browser in a call. It is relayed without being written to the Raft log.

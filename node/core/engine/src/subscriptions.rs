@@ -1,7 +1,12 @@
 //! Delivers live updates to this node's sockets.
 //!
-//! A socket follows conversations and agents. The node registers them with the leader of the tenant's shard, and
-//! registers again whenever the leader or term changes. Each push is passed to every socket that follows its subject.
+//! A socket follows conversations and agents. **Durable updates** are entries, conversation states, read receipts and
+//! agents' notifications. For each shard, they come from exactly one source (`subscriptions/source.rs`). That is
+//! normally the node's own replica, whose `apply` puts them in the sockets' inboxes. Otherwise the leader pushes them.
+//!
+//! The node also registers its subscriptions with the shard's leader, and again whenever the leader or term changes
+//! (`subscriptions/registration.rs`). The leader needs them to track presence, and to relay typing indicators, viewers'
+//! activity and signals. Delivery from the local replica does not wait for that.
 //!
 //! Delivery is at most once. A socket detects gaps by comparing an entry's `prev` with the last `seq` that it has, then
 //! queries the missing entries and drops duplicates. It also reads from its cursor after every [`Push::Resync`].
@@ -9,6 +14,9 @@
 pub mod inbox;
 pub mod positions;
 mod registration;
+pub(crate) mod source;
+#[cfg(test)]
+mod tests;
 pub mod watchers;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -22,19 +30,21 @@ use foldhash::HashMap;
 use parking_lot::Mutex;
 use protocol::inbox::ViewerActivity;
 use routing::command::Reader;
-use routing::event::{AgentItem, ConversationView, Entry};
+use routing::event::{AgentItem, ConversationView, Entry, TenantEvent};
 use routing::ids::{AgentId, ConversationId, Seq, TenantId};
+use runtime::metrics;
 use runtime::workers::Workers;
 use serde::{Deserialize, Serialize};
 use tokio::sync::Notify;
 
 use self::inbox::Inbox;
 use self::registration::ShardRegistration;
+use self::source::Source;
 use crate::metadata::SharedMetadata;
 use crate::query::WaitStatus;
 use crate::rpc::{
     Followed, Listeners, PushHead, SIGNAL, SignalFrame, TYPING, TypingFrame, VIEWING, ViewingFrame, WirePush,
-    WirePushKind, open_pushes,
+    WirePushKind, durable_updates, open_pushes,
 };
 
 /// A live update or control message for a socket.
@@ -163,8 +173,9 @@ impl Subscriptions {
 
     /// Subscribes the inbox `to` to a conversation's live updates.
     ///
-    /// The inbox receives [`Push::Resync`] once the shard's leader has registered the subscription. Read the transcript
-    /// after that to avoid missing entries.
+    /// The inbox receives [`Push::Resync`] once it is certain to get all further durable updates, which is at once if
+    /// they come from the local replica. Then call `Engine::read_followed` for the earlier ones. Typing indicators may
+    /// begin a moment later.
     pub fn follow_conversation(
         &self,
         tenant: TenantId,
@@ -271,6 +282,42 @@ impl Subscriptions {
         }
     }
 
+    /// Returns where this node takes the shard's durable updates from.
+    pub(crate) fn source(&self, shard: ShardId) -> Source {
+        self.inner.followers.lock().source(shard)
+    }
+
+    /// Delivers the events that the shard's local replica has just applied, if that is the shard's source. The caller
+    /// must not hold the state's lock.
+    pub(crate) fn deliver_applied(&self, shard: ShardId, events: &[TenantEvent]) {
+        let followers = self.inner.followers.lock();
+        let listening = followers.shards.get(&shard);
+        if listening.is_none_or(|listening| listening.source != Source::Local || listening.all.is_empty()) {
+            return;
+        }
+        let metadata = self.inner.directory.read();
+        for push in durable_updates(events) {
+            // After a move, a lagging replica of the previous shard would deliver outdated states.
+            if let Some(to) = followers.by_key.get(&(push.tenant, push.what.followed()))
+                && metadata.shard_of(push.tenant) == Some(shard)
+            {
+                give(to, push.owned().what);
+            }
+        }
+    }
+
+    /// Stops delivering from the shard's local replica until it has caught up, because it has skipped events or is
+    /// about to replay old ones.
+    pub(crate) fn replica_restored(&self, shard: ShardId) {
+        let mut followers = self.inner.followers.lock();
+        if let Some(listening) = followers.shards.get_mut(&shard)
+            && !listening.source.is_pushed()
+        {
+            listening.source.set(shard, Source::Undecided);
+            listening.wake.notify_one();
+        }
+    }
+
     /// Decodes a batch of live updates from a shard's leader and delivers them to the subscribed sockets.
     pub fn deliver(&self, frame: &[u8]) {
         let Some((head, pushes)) = open_pushes(frame) else {
@@ -283,8 +330,8 @@ impl Subscriptions {
 
     /// Delivers a decoded batch of live updates to the subscribed sockets.
     ///
-    /// A `None` item is an update that could not be decoded. Such an item, or a skipped batch number in `head`, makes
-    /// the sockets fetch what they missed.
+    /// Durable updates are dropped unless the leader is the shard's source. If it is, a skipped batch number in `head`
+    /// makes the sockets fetch what they missed. So does a `None` item, which is an update that could not be decoded.
     pub fn take(&self, head: PushHead, pushes: impl IntoIterator<Item = Option<WirePush>>) {
         let mut followers = self.inner.followers.lock();
         if let Some(listening) = followers.shards.get_mut(&ShardId(head.shard)) {
@@ -300,9 +347,15 @@ impl Subscriptions {
                 listening.wake.notify_one();
             }
         }
+        let is_pushed = followers.source(ShardId(head.shard)).is_pushed();
         for push in pushes {
             match push {
-                Some(push) => followers.give(push),
+                Some(push) if push.what.is_durable() && !is_pushed => {}
+                Some(WirePush { tenant, what }) => {
+                    if let Some(to) = followers.by_key.get(&(tenant, what.followed())) {
+                        give(to, what);
+                    }
+                }
                 None => {
                     tracing::warn!("failed to decode a push");
                     if let Some(listening) = followers.shards.get_mut(&ShardId(head.shard)) {
@@ -331,9 +384,7 @@ impl Subscriptions {
         let keys = followers.by_key.iter().filter(|(key, _)| key.0 == tenant);
         let joined = keys.flat_map(|(key, all)| all.iter().map(|one| (*key, one.number, one.listen_as)));
         for (key, number, listen_as) in joined.collect::<Vec<_>>() {
-            if let Some(listening) = self.record_change(key, &mut followers) {
-                listening.record_join(key, number, listen_as);
-            }
+            self.join(key, number, listen_as, &mut followers);
         }
     }
 
@@ -353,14 +404,23 @@ impl Subscriptions {
             .entry(key)
             .or_default()
             .push(Follower { number, listen_as, to });
-        if let Some(listening) = self.record_change(key, &mut followers) {
-            listening.record_join(key, number, listen_as);
-        }
+        self.join(key, number, listen_as, &mut followers);
         drop(followers);
         Following {
             subscriptions: self.clone(),
             key: Some(key),
             number,
+        }
+    }
+
+    /// Adds a follower to its tenant's shard. It is told to read as soon as it can miss no further update.
+    fn join(&self, key: Key, number: u64, listen_as: ListenAs, followers: &mut Followers) {
+        let Some(listening) = self.record_change(key, followers) else {
+            return;
+        };
+        listening.record_join(key, number, listen_as);
+        if listening.source == Source::Local {
+            followers.resync(&key, |other| other == number);
         }
     }
 
@@ -415,16 +475,40 @@ impl Subscriptions {
     }
 }
 
+/// Puts an update in the inbox of each of `followers`.
+fn give(followers: &[Follower], what: WirePushKind) {
+    let push = match what {
+        WirePushKind::Entry(entry) => Push::Entry(entry),
+        WirePushKind::Conversation(view) => Push::Conversation(view),
+        WirePushKind::Read(id, reader, seq) => Push::Read(id, reader, seq),
+        WirePushKind::Typing(id, who, typing) => Push::Typing(id, who, typing),
+        WirePushKind::Signal(id, who, signal) => Push::Signal(id, who, signal),
+        WirePushKind::Viewing(id, agent, activity) => Push::Viewing(id, agent, activity),
+        WirePushKind::AgentItem(item) => Push::AgentItem(item),
+    };
+    followers.iter().for_each(|follower| follower.to.put(push.clone()));
+}
+
 impl Followers {
+    fn source(&self, shard: ShardId) -> Source {
+        self.shards
+            .get(&shard)
+            .map_or(Source::Undecided, |listening| listening.source)
+    }
+
     /// Returns the subscriber counts to report to the shard's leader for the conversation or agent `key`.
     ///
-    /// A customer may have connected and disconnected since the last report. In that case, an extra entry first reports
-    /// them as present, so that the leader notices the disconnection.
+    /// A customer or agent may have connected and disconnected since the last report. In that case, an extra entry first
+    /// reports them as present, so that the leader notices the disconnection.
     fn changes(&self, key: &Key, added: &BTreeSet<Key>) -> impl Iterator<Item = (TenantId, Followed, Listeners)> {
         let (tenant, followed) = *key;
         let now = self.listeners(key);
-        let was_here = (now.customers == 0 && added.contains(key)).then_some(Listeners { customers: 1, ..now });
+        let was_here = match followed {
+            Followed::Conversation(_) => (now.customers == 0).then_some(Listeners { customers: 1, ..now }),
+            Followed::Agent(_) => (now.staff == 0).then_some(Listeners { staff: 1, ..now }),
+        };
         was_here
+            .filter(|_| added.contains(key))
             .into_iter()
             .chain([now])
             .map(move |listeners| (tenant, followed, listeners))
@@ -441,20 +525,6 @@ impl Followers {
         listeners
     }
 
-    fn give(&self, WirePush { tenant, what }: WirePush) {
-        let key = (tenant, what.followed());
-        let push = match what {
-            WirePushKind::Entry(entry) => Push::Entry(entry),
-            WirePushKind::Conversation(view) => Push::Conversation(view),
-            WirePushKind::Read(id, reader, seq) => Push::Read(id, reader, seq),
-            WirePushKind::Typing(id, who, typing) => Push::Typing(id, who, typing),
-            WirePushKind::Signal(id, who, signal) => Push::Signal(id, who, signal),
-            WirePushKind::Viewing(id, agent, activity) => Push::Viewing(id, agent, activity),
-            WirePushKind::AgentItem(item) => Push::AgentItem(item),
-        };
-        self.of(&key).for_each(|follower| follower.to.put(push.clone()));
-    }
-
     /// Tells sockets that follow `key` to read any updates that they missed. `is_meant` selects the sockets by
     /// subscription number.
     fn resync(&self, key: &Key, is_meant: impl Fn(u64) -> bool) {
@@ -466,59 +536,16 @@ impl Followers {
         }
     }
 
+    /// Tells all sockets that follow something on the shard to read any updates that they missed.
+    fn resync_shard(&self, shard: ShardId) {
+        let Some(listening) = self.shards.get(&shard) else {
+            return;
+        };
+        metrics::subscriptions_resynced(listening.all.len());
+        listening.all.iter().for_each(|key| self.resync(key, |_| true));
+    }
+
     fn of(&self, key: &Key) -> impl Iterator<Item = &Follower> + use<'_> {
         self.by_key.get(key).into_iter().flatten()
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    const TENANT: TenantId = TenantId(1);
-
-    /// Returns the subscriber counts for `key` that the next report to the shard's leader would contain, as
-    /// `(customers, staff)`.
-    fn reported_counts(subscriptions: &Subscriptions, key: Key) -> Vec<(u32, u32)> {
-        let followers = subscriptions.inner.followers.lock();
-        let added = followers.shards[&ShardId(1)].unsent.added.clone();
-        let changes = followers.changes(&key, &added);
-        changes
-            .map(|(_, _, listeners)| (listeners.customers, listeners.staff))
-            .collect()
-    }
-
-    #[test]
-    fn brief_customer_connection_is_reported() {
-        let directory = SharedMetadata::default();
-        let place = crate::metadata::TenantRecord {
-            tenant: TENANT,
-            name: "ours".to_owned(),
-            shard: 1,
-            epoch: 1,
-        };
-        Arc::make_mut(&mut directory.write()).tenants.insert(TENANT, place);
-        let subscriptions = Subscriptions::new(1, directory);
-        let to = Inbox::default();
-        let id = ConversationId(7);
-        let key = (TENANT, Followed::Conversation(id));
-
-        let staff = subscriptions.follow_conversation(TENANT, id, ListenAs::Staff, to.clone());
-        assert_eq!(reported_counts(&subscriptions, key), [(0, 1)]);
-        let customer = subscriptions.follow_conversation(TENANT, id, ListenAs::Customer, to);
-        assert_eq!(reported_counts(&subscriptions, key), [(1, 1)]);
-        drop(customer);
-        assert_eq!(
-            reported_counts(&subscriptions, key),
-            [(1, 1), (0, 1)],
-            "connected, then disconnected"
-        );
-        drop(staff);
-        assert_eq!(reported_counts(&subscriptions, key), [(1, 0), (0, 0)]);
-        let mut followers = subscriptions.inner.followers.lock();
-        let listening = followers.shards.get_mut(&ShardId(1)).unwrap();
-        listening.unsent.added.clear();
-        let left: Vec<Key> = listening.recently_left().collect();
-        assert_eq!(left, [key], "only departed customers are reported to a new leader");
     }
 }

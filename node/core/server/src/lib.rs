@@ -62,7 +62,6 @@ use engine::metadata::SharedMetadata;
 use engine::replicas::{OpenedReplicas, Replicas};
 use engine::service::auth::{AdminKeys, Verifier};
 use engine::service::backend::NodeAuthenticator;
-use engine::subscriptions::Subscriptions;
 use engine::{AppState, Engine};
 use futures::future::{LocalBoxFuture, select_all};
 use gateway::cors::AllowedOrigins;
@@ -165,11 +164,11 @@ pub fn run(config: NodeConfig, file: PathBuf, until: StopCondition) -> LocalBoxF
         }
         let (state, public, admin) = routers(&config, &engine, &reloader, &features, extensions);
         let sinks: Sinks = features.iter().flat_map(|feature| feature.sinks(&state)).collect();
-        let (shards, subscriptions) = (engine.shards().clone(), engine.subscriptions().clone());
+        let shards = engine.shards().clone();
         engine.workers().spawn("replicas", move || {
             replicas
                 .clone()
-                .supervise(shards.clone(), subscriptions.clone(), sinks.clone(), opened.clone())
+                .supervise(shards.clone(), sinks.clone(), opened.clone())
         });
         let shutdown = Shutdown::default();
         let [public, admin] = [public, admin].map(|router| router.layer(Extension(shutdown.clone())));
@@ -290,7 +289,7 @@ async fn start_engine(config: &NodeConfig) -> Result<(Engine, Replicas, OpenedRe
             "no encryption key is configured, so anyone who can read the data directory or a backup can read tenants' secrets; set `encryption.keys`"
         );
     }
-    let subscriptions = Subscriptions::new(rand::random(), directory.clone());
+    let subscriptions = replicas.subscriptions().clone();
     let cell = Arc::new(OnceLock::new());
     let service = NodeService {
         replicas: replicas.clone(),

@@ -1,8 +1,5 @@
 //! The actor of a signed-in or connected agent. It tracks the agent's connections, and marks the agent as disconnected
-//! when none are left.
-//!
-//! It also sends the agent's notifications (offers, assignments, invitations and mentions) to those connections in
-//! order. Conversation messages do not pass through it.
+//! when none are left. The agent's notifications, such as offers, do not pass through it.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -11,7 +8,6 @@ use std::time::Duration;
 use cluster::transport::NodeId;
 use ractor::{Actor, ActorProcessingErr, ActorRef};
 use routing::command::Command;
-use routing::event::AgentItem;
 use routing::ids::{AgentId, TenantId};
 use routing::view::Presence;
 
@@ -19,7 +15,6 @@ use super::leader_context::LeaderContext;
 use super::mailbox::{Envelope, Mailbox};
 use super::presence::PresenceWriter;
 use super::supervisor_mailbox::SupervisorMessage;
-use crate::rpc::{WirePushKind, WirePushRef};
 
 /// The value of the `actor_type` metric label for agent actors.
 pub const ACTOR_TYPE: &str = "agent";
@@ -36,8 +31,6 @@ const NEW_TERM_GRACE: Duration = Duration::from_secs(6);
 pub enum AgentMessage {
     /// The number of connections that the agent now has on the given node.
     Connections(NodeId, u32),
-    /// A notification, such as an offer or an assignment, to push to all of the agent's connections.
-    Notify(Arc<AgentItem>),
     /// The timer that waits for the agent to reconnect has expired. The number identifies the timer, so that a canceled
     /// or replaced one is ignored.
     GraceOver(u64),
@@ -47,7 +40,7 @@ pub enum AgentMessage {
     PresenceRecorded,
 }
 
-/// The actor that tracks one agent's connections and sends notifications to them.
+/// The actor that tracks one agent's connections.
 pub struct Agent {
     leader: Arc<LeaderContext>,
     tenant: TenantId,
@@ -173,13 +166,6 @@ impl Actor for Agent {
         let (message, _handling) = message.open(ACTOR_TYPE);
         match message {
             AgentMessage::Connections(node, count) => self.connections(node, count, &myself, state),
-            AgentMessage::Notify(item) => {
-                let push = WirePushRef {
-                    tenant: self.tenant,
-                    what: WirePushKind::AgentItem(&*item),
-                };
-                self.leader.fan_out.gather().push(state.nodes.keys().copied(), &push);
-            }
             AgentMessage::GraceOver(number) => {
                 if number == state.graces && state.nodes.is_empty() {
                     self.grace_over(&myself, state);

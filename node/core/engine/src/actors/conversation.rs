@@ -1,6 +1,5 @@
 //! The actor of one conversation on any channel. It runs the conversation's side effects, tracks whether the customer
-//! is present, and relays typing and call signals. Transcript entries bypass it: the supervisor sends them directly to
-//! subscribed nodes.
+//! is present, and relays typing and call signals. Transcript entries bypass it (`subscriptions.rs`).
 //!
 //! The actor starts when a client subscribes or a side effect is submitted, and stops when it has neither. Its handler
 //! never waits for I/O: each side effect runs in a child task that reports back with a message.

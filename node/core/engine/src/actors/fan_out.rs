@@ -1,9 +1,9 @@
 //! Sends live updates (pushes) from a shard's leader to the nodes whose clients subscribe to a conversation or an
-//! agent.
+//! agent. A node that delivers from its own replica receives only typing indicators, viewers' activity and signals.
 //!
 //! Updates for a node are batched into numbered frames. A frame can be lost, but the node detects the loss from a gap
-//! in the numbers or from the count in a heartbeat reply. Its client connections then catch up from their last read
-//! position.
+//! in the numbers or from the count in a heartbeat reply. If it depends on the frames for durable updates, its client
+//! connections then catch up from their last read position.
 
 use std::collections::BTreeMap;
 

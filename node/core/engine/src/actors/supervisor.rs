@@ -38,7 +38,7 @@ use super::sink::Sinks;
 use super::supervisor_mailbox::{SupervisorMessage, post_when_ready, wait_for_capacity};
 use super::telemetry::{ActorMetrics, EventMetrics};
 use crate::metadata::SharedMetadata;
-use crate::rpc::{Followed, ListenCall, ListenReply, Listeners};
+use crate::rpc::{Followed, ListenCall, ListenCallV2, ListenReply, Listeners};
 use crate::store::applied_events::{EventBatch, EventFeed, EventFeedUpdate};
 use crate::store::state_machine::SharedState;
 use crate::subscriptions::Subscriptions;
@@ -247,11 +247,7 @@ impl ShardSupervisor {
             EventFeedUpdate::Batches(batches) => {
                 if let Some(actors) = &state.actors {
                     actors.consumer.offer(&batches);
-                    // Send all pushes in one batch.
-                    let mut gathering = actors.leader.fan_out.gather();
-                    for event in batches.iter().flat_map(|batch| &batch.events) {
-                        actors.push(event, &mut gathering);
-                    }
+                    actors.push(&batches);
                 }
                 for batch in batches {
                     self.batch(batch, state).await;
@@ -316,8 +312,8 @@ impl ShardSupervisor {
             }
         }
         for event in &batch.events {
-            if let Event::Agent(item) = &event.event {
-                actors.notify_agent(event.tenant, item);
+            if let Event::Entry(entry) = &event.event {
+                runtime::traces::committed(event.tenant, entry);
             }
             if let Event::Entry(entry) = &event.event
                 && matches!(entry.kind, EntryKind::Reopened)
@@ -342,18 +338,23 @@ impl ShardSupervisor {
         }
     }
 
-    async fn listen(&self, node: NodeId, call: ListenCall, state: &mut SupervisorState) -> ListenReply {
+    async fn listen(&self, node: NodeId, call: ListenCallV2, state: &mut SupervisorState) -> ListenReply {
+        let ListenCallV2 { call, is_local } = call;
         let Some(actors) = &mut state.actors else {
             return ListenReply::NotLeader;
         };
         if call.reset {
-            actors.begin_registration(node, call.incarnation);
+            actors.begin_registration(node, call.incarnation, is_local);
         }
         let (sent, lost) = actors.leader.fan_out.sent_to(node);
         let term = actors.leader.term;
+        let has_missed_updates = lost && !is_local && !call.reset;
         match actors.nodes.get_mut(&node) {
             Some(listening)
-                if listening.incarnation == call.incarnation && !listening.stale && (!lost || call.reset) =>
+                if listening.incarnation == call.incarnation
+                    && listening.is_local == is_local
+                    && !listening.stale
+                    && !has_missed_updates =>
             {
                 listening.heard_at = Instant::now();
             }

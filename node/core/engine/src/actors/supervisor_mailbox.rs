@@ -13,7 +13,7 @@ use tokio::sync::oneshot;
 
 use super::mailbox::Mailbox;
 use super::queue_manager::QueueManagerMessage;
-use crate::rpc::{ListenCall, ListenReply, SignalFrame, TypingFrame, ViewingFrame};
+use crate::rpc::{ListenCallV2, ListenReply, SignalFrame, TypingFrame, ViewingFrame};
 use crate::store::applied_events::EventFeedUpdate;
 
 /// A message to a shard's supervisor.
@@ -23,7 +23,7 @@ pub enum SupervisorMessage {
     /// The events of newly applied log entries, or a request to rebuild the actors from the replicated state.
     Feed(EventFeedUpdate),
     /// A node's report of the conversations and agents that its clients subscribe to.
-    Listen(NodeId, ListenCall, oneshot::Sender<ListenReply>),
+    Listen(NodeId, ListenCallV2, oneshot::Sender<ListenReply>),
     /// A typing indicator to relay to the clients that subscribe to a conversation.
     Typing(TypingFrame),
     /// A WebRTC signaling message to relay to the clients that subscribe to a conversation.

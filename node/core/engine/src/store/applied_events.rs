@@ -69,11 +69,17 @@ impl EventFeed {
     /// Queues the events of log entry `index` if the feed is open. Call this while holding the routing state's lock.
     ///
     /// If the queue is full, all pending batches are dropped and the reader receives [`EventFeedUpdate::StartAgain`].
-    pub fn publish(&self, index: u64, events: Vec<TenantEvent>, feed_ends: Vec<(TenantId, u64)>) {
+    /// Returns the batch, or `None` if there are no events.
+    pub fn publish(
+        &self,
+        index: u64,
+        events: Vec<TenantEvent>,
+        feed_ends: Vec<(TenantId, u64)>,
+    ) -> Option<Arc<EventBatch>> {
         let mut pending = self.inner.pending.lock();
         pending.last_index = index;
         if events.is_empty() {
-            return;
+            return None;
         }
         let batch = Arc::new(EventBatch {
             index,
@@ -84,17 +90,18 @@ impl EventFeed {
         });
         self.inner.tails.push(&batch);
         if !pending.open {
-            return;
+            return Some(batch);
         }
         if pending.batches.len() >= EVENTS_PENDING_MAX {
             pending.batches.clear();
             pending.start_again = true;
         }
         if !pending.start_again {
-            pending.batches.push_back(batch);
+            pending.batches.push_back(Arc::clone(&batch));
         }
         drop(pending);
         self.inner.arrived.notify_one();
+        Some(batch)
     }
 
     /// Returns a tail of the tenant's events from now on. It works whether or not the feed is open.

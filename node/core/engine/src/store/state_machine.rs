@@ -1,10 +1,11 @@
 //! Adapts the routing state to the cluster's state machine interface. Applying commands produces receipts, rows for the
-//! row store and events for the shard's supervisor.
+//! row store, and events for the shard's supervisor and this node's sockets.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::io::{self, Read};
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use cluster::codec::{self, CodecError};
@@ -46,6 +47,14 @@ use super::tenant_rows;
 /// A tenant shard's routing state, shared between the state machine and its readers.
 pub type SharedState = Arc<RwLock<State>>;
 
+/// A hook that the state machine calls on its own thread, without holding the state's lock. It must not block.
+pub(crate) trait ReplicaObserver: Send + Sync {
+    /// Receives the events of a log entry. The state already has the entry, but the row store does not.
+    fn applied(&self, events: &[TenantEvent]);
+    /// Learns that the state was replaced without events, because the replica was opened or installed a snapshot.
+    fn restored(&self);
+}
+
 /// The Raft state machine of one replica of a tenant shard.
 pub struct ShardStateMachine {
     state: SharedState,
@@ -55,6 +64,7 @@ pub struct ShardStateMachine {
     /// Only `apply` uses these, and it drops those of deleted tenants, so they always agree with the state.
     log_ciphers: LogCiphers,
     journals: Journals,
+    observer: Option<Box<dyn ReplicaObserver>>,
 }
 
 impl ShardStateMachine {
@@ -69,12 +79,18 @@ impl ShardStateMachine {
             encryptor,
             log_ciphers: LogCiphers::default(),
             journals: Journals::default(),
+            observer: None,
         }
     }
 
     /// Makes the state machine write to the open ones of `journals`.
     pub fn with_journals(self, journals: Journals) -> Self {
         Self { journals, ..self }
+    }
+
+    pub(crate) fn with_observer(mut self, observer: Box<dyn ReplicaObserver>) -> Self {
+        self.observer = Some(observer);
+        self
     }
 
     /// Appends the accepted commands and the rows of an entry to the journals of tenants that are being copied.
@@ -122,8 +138,20 @@ impl ShardStateMachine {
     }
 }
 
+/// Blocks like a hung disk while a test has set the failpoint `store::stall` to `return`.
+fn stall_if_injected() {
+    fn is_stalled() -> bool {
+        cluster::fail_point!("store::stall", |_| true);
+        false
+    }
+    while is_stalled() {
+        cluster::scheduling::block_in_place(|| std::thread::sleep(Duration::from_millis(50)));
+    }
+}
+
 impl StateMachine for ShardStateMachine {
     fn apply(&mut self, batch: Batch<'_>) -> Result<Applied, CodecError> {
+        stall_if_injected();
         let mut decoded = Vec::with_capacity(batch.commands.len());
         let mut move_steps = Vec::new();
         for (place, bytes) in batch.commands.iter().enumerate() {
@@ -191,7 +219,7 @@ impl StateMachine for ShardStateMachine {
         self.write_journals(&state, accepted, &rows);
         tenant_rows::relocate_all(&state, &mut rows);
         // Publish under the lock, so that a reader of the state at an index receives every later event.
-        self.feed.publish(batch.index, events, feed_ends);
+        let published = self.feed.publish(batch.index, events, feed_ends);
         if decoded
             .iter()
             .flatten()
@@ -205,6 +233,9 @@ impl StateMachine for ShardStateMachine {
         drop(state);
         if of_agents {
             self.rights.grow();
+        }
+        if let (Some(observer), Some(published)) = (&self.observer, published) {
+            observer.applied(&published.events);
         }
         let mut replies = codec::encode_each(&results);
         // Moves come last, so that a tenant is served either for all of the entry's commands or for none.
@@ -247,6 +278,9 @@ impl StateMachine for ShardStateMachine {
             journal.fail("the source replica was restarted or restored from a snapshot");
         }
         self.feed.restored_at(index);
+        if let Some(observer) = &self.observer {
+            observer.restored();
+        }
     }
 }
 

@@ -1,11 +1,12 @@
 //! Registers the subscriptions of this node's WebSockets with each shard's leader, and reports customers who recently
-//! disconnected.
+//! disconnected. The same task switches the shard's [`Source`], because the leader must learn of each switch.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use cluster::codec;
+use cluster::error::ReadError;
 use cluster::shards::Shards;
 use cluster::state_machine::ShardId;
 use cluster::transport::NodeId;
@@ -14,18 +15,25 @@ use runtime::limits::{LISTENER_HEARTBEAT, RECENTLY_LEFT_MAX, RECENTLY_LEFT_TTL};
 use runtime::metrics;
 use tokio::sync::Notify;
 
+use super::source::{STALL_TIMEOUT, Source, StallDetector};
 use super::{Followers, Key, ListenAs, Subscriptions};
-use crate::rpc::{Followed, LISTEN, ListenCall, ListenReply, Listeners};
+use crate::rpc::{
+    Followed, LISTEN, LISTEN_V2, LISTEN_V2_SINCE, ListenCall, ListenCallV2, ListenReply, ListenReplyV2, Listeners,
+};
 
 /// The timeout for one RPC that registers subscriptions with a shard's leader.
 const LISTEN_DEADLINE: Duration = Duration::from_millis(1_500);
 /// The delay between retries while a shard has no responsive leader.
 const LISTEN_RETRY: Duration = Duration::from_millis(25);
+/// The minimum interval between the calls of a node whose sockets do not wait for them, so that changes gather.
+const LISTEN_INTERVAL_MIN: Duration = Duration::from_millis(20);
 
 /// The subscriptions that this node registers with one shard's leader. Also tracks the last batch of updates received
 /// from that leader, to detect losses.
 #[derive(Default)]
 pub(super) struct ShardRegistration {
+    pub(super) source: Source,
+    stall: StallDetector,
     pub(super) all: BTreeSet<Key>,
     pub(super) unsent: Changes,
     /// The changes that are being sent in parts. Later ones wait for them, so that none starves.
@@ -46,7 +54,7 @@ pub(super) struct Changes {
     pub(super) changed: BTreeSet<Key>,
     /// The subscriptions that must read once they are registered, each with its subscription number.
     pub(super) new: BTreeSet<(Key, u64)>,
-    /// The conversations whose customer has connected.
+    /// The agents who have connected, and the conversations whose customer has.
     pub(super) added: BTreeSet<Key>,
 }
 
@@ -64,7 +72,7 @@ impl Subscriptions {
     /// Keeps this node's subscriptions registered with the shard's leader for the lifetime of the node.
     pub(super) async fn run_registration(self, shards: Shards, shard: ShardId, wake: Arc<Notify>) {
         let mut registered_with: Option<(NodeId, u64)> = None;
-        let mut is_resetting = false;
+        let (mut is_resetting, mut is_pushed) = (false, false);
         // A joining node opens its replicas one at a time.
         let mut leadership = loop {
             match shards.leadership(shard) {
@@ -74,13 +82,25 @@ impl Subscriptions {
         };
         loop {
             let now = *leadership.borrow_and_update();
-            let mut reply = None;
+            let (mut reply, next_call_at) = (None, tokio::time::Instant::now() + LISTEN_INTERVAL_MIN);
             if let Some(leader) = now.leader {
+                let has_replica = shards.is_here(shard) && shards.version(shard) >= LISTEN_V2_SINCE;
+                let source = self.choose_source(shard, has_replica);
+                if source.is_pushed() != is_pushed {
+                    (registered_with, is_resetting, is_pushed) = (None, false, source.is_pushed());
+                }
                 let reset = registered_with != Some((leader, now.term));
                 if reset && !std::mem::replace(&mut is_resetting, true) {
                     self.inner.followers.lock().register_again(shard);
                 }
-                reply = self.send_changes(&shards, shard, leader, reset).await;
+                let sent = self.send_changes(&shards, shard, leader, reset);
+                let caught_up = async {
+                    if source == Source::CatchingUp {
+                        let barrier = Box::pin(shards.read_barrier(shard, STALL_TIMEOUT)).await;
+                        self.end_catch_up(shard, barrier);
+                    }
+                };
+                reply = futures::future::join(sent, caught_up).await.0;
                 match reply {
                     Some(ListenReply::Noted { .. }) => {
                         (registered_with, is_resetting) = (Some((leader, now.term)), false)
@@ -98,6 +118,9 @@ impl Subscriptions {
                 } else {
                     std::future::pending::<()>().await;
                 }
+                if !is_pushed {
+                    tokio::time::sleep_until(next_call_at).await;
+                }
             };
             tokio::select! {
                 () = woken => {}
@@ -107,20 +130,49 @@ impl Subscriptions {
         }
     }
 
+    /// Switches the shard's source if necessary, and returns it. `has_replica` is whether the node may deliver from a
+    /// replica at all.
+    pub(super) fn choose_source(&self, shard: ShardId, has_replica: bool) -> Source {
+        let mut followers = self.inner.followers.lock();
+        let listening = followers.shards.entry(shard).or_default();
+        if !has_replica {
+            listening.stall = StallDetector::default();
+        }
+        let next = listening.source.next(has_replica, listening.stall.is_stalled());
+        listening.source.set(shard, next);
+        next
+    }
+
+    /// Takes the result of a read barrier that began in [`Source::CatchingUp`], and starts to deliver from the replica
+    /// if it has passed.
+    pub(super) fn end_catch_up(&self, shard: ShardId, barrier: Result<u64, ReadError>) {
+        let mut followers = self.inner.followers.lock();
+        let listening = followers.shards.entry(shard).or_default();
+        // A replica that was restored meanwhile needs another barrier.
+        if barrier.is_ok() && listening.source == Source::CatchingUp {
+            listening.source.set(shard, Source::Local);
+            return followers.resync_shard(shard);
+        }
+        if matches!(barrier, Err(ReadError::Lagging(_))) {
+            listening.stall.set_stalled(Instant::now());
+        }
+        listening.wake.notify_one();
+    }
+
     /// Sends the shard's leader some of the subscriber counts that have changed. With `reset`, it discards all others.
     /// Returns `None` if there is no reply.
     async fn send_changes(&self, shards: &Shards, shard: ShardId, leader: NodeId, reset: bool) -> Option<ListenReply> {
-        let (part, received, changes) = {
+        let (part, received, is_pushed, changes) = {
             let mut followers = self.inner.followers.lock();
             let listening = followers.shards.get_mut(&shard)?;
-            let (part, received) = (listening.take_part(), listening.received);
+            let (part, received, is_pushed) = (listening.take_part(), listening.received, listening.source.is_pushed());
             let changes = part.changed.iter().flat_map(|key| followers.changes(key, &part.added));
             let here = |(tenant, followed, listeners)| match self.shard_of(tenant) {
                 Some(other) if other != shard => (tenant, followed, Listeners::default()),
                 _ => (tenant, followed, listeners),
             };
             let changes = changes.map(here).collect();
-            (part, received, changes)
+            (part, received, is_pushed, changes)
         };
         let call = ListenCall {
             shard: shard.0,
@@ -128,14 +180,32 @@ impl Subscriptions {
             reset,
             changes,
         };
-        let reply = shards.call(leader, LISTEN, codec::encode(&call), LISTEN_DEADLINE).await;
-        let reply = reply.ok().and_then(|bytes| codec::decode(&bytes, 64).ok());
+        let is_local = !is_pushed;
+        let answer = call_leader(shards, leader, ListenCallV2 { call, is_local }).await;
+        let (reply, leader_applied) = (answer.map(|(reply, _)| reply), answer.and_then(|(_, applied)| applied));
+        let applied = shards.wait_until_applied(shard, 0).await;
         let mut followers = self.inner.followers.lock();
         let listening = followers.shards.get_mut(&shard)?;
         let Some(ListenReply::Noted { term, sent }) = reply else {
+            listening.stall.interrupt();
             listening.sending.put_back(part);
             return reply;
         };
+        if reset {
+            listening.stall.interrupt();
+        }
+        let was_stalled = listening.stall.is_stalled();
+        if let (Some(leader_applied), Some(applied)) = (leader_applied, applied) {
+            listening.stall.observe(leader_applied, applied, Instant::now());
+        }
+        let has_more = !(listening.sending.changed.is_empty() && listening.unsent.changed.is_empty());
+        if has_more || listening.stall.is_stalled() != was_stalled {
+            listening.wake.notify_one();
+        }
+        // The leader's frames then carry nothing that a socket could read again.
+        if is_local {
+            return reply;
+        }
         if reset {
             (listening.received, listening.gap) = (listening.received.max((term, sent)), false);
             metrics::subscriptions_resynced(listening.all.len());
@@ -145,14 +215,9 @@ impl Subscriptions {
             (listening.received, listening.gap) = ((term, sent), true);
         }
         listening.note_sent((term, sent), Instant::now());
-        if !(listening.sending.changed.is_empty() && listening.unsent.changed.is_empty()) {
-            listening.wake.notify_one();
-        }
         if std::mem::take(&mut listening.gap) {
             // The leader still has the registration, so only the sockets need to catch up.
-            let all = listening.all.clone();
-            metrics::subscriptions_resynced(all.len());
-            all.iter().for_each(|key| followers.resync(key, |_| true));
+            followers.resync_shard(shard);
         }
         // New followers now read what was appended before they were registered.
         for key in &part.changed {
@@ -160,6 +225,22 @@ impl Subscriptions {
         }
         reply
     }
+}
+
+/// Sends a report with the newest RPC that the leader is certain to know. Returns its reply, and from log version 2 its
+/// applied index.
+async fn call_leader(shards: &Shards, leader: NodeId, call: ListenCallV2) -> Option<(ListenReply, Option<u64>)> {
+    let is_v2 = call.is_local || shards.version(ShardId(call.call.shard)) >= LISTEN_V2_SINCE;
+    let (kind, body) = match is_v2 {
+        true => (LISTEN_V2, codec::encode(&call)),
+        false => (LISTEN, codec::encode(&call.call)),
+    };
+    let bytes = shards.call(leader, kind, body, LISTEN_DEADLINE).await.ok()?;
+    if !is_v2 {
+        return Some((codec::decode::<ListenReply>(&bytes, 64).ok()?, None));
+    }
+    let ListenReplyV2 { reply, applied } = codec::decode::<ListenReplyV2>(&bytes, 64).ok()?;
+    Some((reply, Some(applied)))
 }
 
 impl Followers {
@@ -245,8 +326,10 @@ impl ShardRegistration {
     }
 
     pub(super) fn record_join(&mut self, key: Key, number: u64, listen_as: ListenAs) {
-        self.unsent.new.insert((key, number));
-        if listen_as == ListenAs::Customer {
+        if self.source.is_pushed() {
+            self.unsent.new.insert((key, number));
+        }
+        if listen_as == ListenAs::Customer || matches!(key.1, Followed::Agent(_)) {
             self.unsent.added.insert(key);
         }
     }
@@ -298,7 +381,10 @@ mod tests {
         let agent = (TenantId(2), Followed::Agent(routing::ids::AgentId(1)));
         let chats = (0..2 * ListenCall::CHANGES_MAX as u128)
             .map(|id| (TenantId(1), Followed::Conversation(ConversationId(id))));
-        let mut listening = ShardRegistration::default();
+        let mut listening = ShardRegistration {
+            source: Source::Pushed,
+            ..ShardRegistration::default()
+        };
         for key in chats.chain([agent]) {
             listening.unsent.changed.insert(key);
             listening.record_join(key, 7, ListenAs::Customer);

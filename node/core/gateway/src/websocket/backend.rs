@@ -4,8 +4,9 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::Bytes;
+use engine::engine::followed::FollowedPage;
 use engine::executor::CommandExecutor;
-use engine::query::{AnyOutput, AnyQuery, Query};
+use engine::query::{Conversation, Entries, Query};
 use engine::rpc::GatewayHandler;
 use engine::service::auth::SignedBy;
 use engine::service::commands::Start;
@@ -90,20 +91,27 @@ pub trait GatewayBackend: CommandExecutor {
     /// Returns an error if the rules cannot be read or the conversation cannot be classified.
     fn classify<'a>(&'a self, tenant: TenantId, start: &'a mut Start)
     -> BoxFuture<'a, Result<Classification, Problem>>;
-    /// Runs two queries in order and returns both outputs. See [`engine::Engine::query_both_any`].
+    /// Reads a page of a followed conversation, and then its state if `with_view` is set. The result may lack what the
+    /// subscription is yet to deliver. See [`engine::Engine::read_followed`].
     ///
     /// # Errors
     /// Returns the error of the first query that fails.
-    fn query_both_any(
+    fn read_followed(
         &self,
         tenant: TenantId,
-        [first, second]: [AnyQuery; 2],
-    ) -> BoxFuture<'_, Result<[AnyOutput; 2], EngineError>> {
+        page: Entries,
+        with_view: bool,
+    ) -> BoxFuture<'_, Result<FollowedPage, EngineError>> {
         Box::pin(async move {
-            Ok([
-                self.query_any(tenant, first).await?,
-                self.query_any(tenant, second).await?,
-            ])
+            let view = Conversation(page.conversation);
+            let entries = Entries::unwrap_output(self.query_any(tenant, page.into()).await?)?;
+            match with_view {
+                true => Ok((
+                    entries,
+                    Conversation::unwrap_output(self.query_any(tenant, view.into()).await?)?,
+                )),
+                false => Ok((entries, None)),
+            }
         })
     }
     /// Sends a conversation's updates to the inbox `to` until the returned guard is dropped.
@@ -171,20 +179,5 @@ impl dyn GatewayBackend {
     /// Returns an error if the query fails or the cluster is unavailable. See [`engine::Engine::query`].
     pub async fn query<Q: Query>(&self, tenant: TenantId, query: Q) -> Result<Q::Output, EngineError> {
         Q::unwrap_output(self.query_any(tenant, query.into()).await?)
-    }
-
-    /// Runs two short queries in order and returns both outputs. Where possible, they share one read barrier (the check
-    /// that the replica is up to date).
-    ///
-    /// # Errors
-    /// Returns the error of the first query that fails.
-    pub async fn query_both<A: Query, B: Query>(
-        &self,
-        tenant: TenantId,
-        first: A,
-        second: B,
-    ) -> Result<(A::Output, B::Output), EngineError> {
-        let [first, second] = self.query_both_any(tenant, [first.into(), second.into()]).await?;
-        Ok((A::unwrap_output(first)?, B::unwrap_output(second)?))
     }
 }

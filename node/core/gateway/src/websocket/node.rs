@@ -7,10 +7,11 @@ use std::time::Duration;
 use bytes::Bytes;
 use cluster::transport::NodeId;
 use engine::access_log::AccessLogDedup;
+use engine::engine::followed::FollowedPage;
 use engine::executor::CommandExecutor;
 use engine::http::api_key::{api_key_identity, record_use};
 use engine::http::caller::{identify, session_identity, verify};
-use engine::query::{AnyOutput, AnyQuery};
+use engine::query::{AnyOutput, AnyQuery, Entries};
 use engine::rpc::{GATEWAY, GatewayHandler};
 use engine::service::abuse::Client;
 use engine::service::auth::SignedBy;
@@ -228,12 +229,13 @@ impl GatewayBackend for NodeBackend {
         Box::pin(async move { classify(&self.state, tenant, start, &RoutingOverrides::default()).await })
     }
 
-    fn query_both_any(
+    fn read_followed(
         &self,
         tenant: TenantId,
-        queries: [AnyQuery; 2],
-    ) -> BoxFuture<'_, Result<[AnyOutput; 2], EngineError>> {
-        self.engine.query_both_any(tenant, queries)
+        page: Entries,
+        with_view: bool,
+    ) -> BoxFuture<'_, Result<FollowedPage, EngineError>> {
+        self.engine.read_followed(tenant, page, with_view)
     }
 
     fn follow_conversation(

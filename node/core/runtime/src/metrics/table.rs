@@ -591,7 +591,11 @@ pub const METRICS: &[Metric] = &[
     ),
     counter(
         "kaiwa_subscription_resyncs_total",
-        "Followed conversations and agents that were read again after a change of leader or a lost update.",
+        "Followed conversations and agents that were read again because their source changed or an update was lost.",
+    ),
+    gauge(
+        "kaiwa_delivery_source",
+        "1 for the source of the shard's messages to this node's connections: local (its replica), leader (no replica, or log version 1), stalled (the leader, because the replica is behind), switching.",
     ),
     counter("kaiwa_auth_failures_total", "Rejected tokens and API keys, by reason."),
     counter(

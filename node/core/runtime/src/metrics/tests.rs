@@ -150,6 +150,7 @@ fn report_everything() {
     signals::dropped(100);
     sockets::positions_requested(3, true);
     sockets::access_rechecked();
+    sockets::delivery_source_changed(1, "switching", "local");
     read_barrier();
     subscriptions_resynced(1);
     command_undecryptable();

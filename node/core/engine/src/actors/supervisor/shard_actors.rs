@@ -8,7 +8,6 @@ use std::time::Instant;
 use cluster::transport::NodeId;
 use foldhash::{HashMap, HashSet};
 use ractor::ActorId;
-use routing::event::{AgentItem, Event, TenantEvent};
 use routing::ids::{AgentId, ConversationId, TenantId};
 use runtime::workers::RestartPolicy;
 
@@ -16,12 +15,12 @@ use super::missing_customers::MissingCustomers;
 use crate::actors::agent::AgentMessage;
 use crate::actors::consumer::Consumer;
 use crate::actors::conversation::ConversationMessage;
-use crate::actors::fan_out::PushBatch;
 use crate::actors::leader_context::LeaderContext;
 use crate::actors::mailbox::{Mailbox, PostError};
 use crate::actors::queue_manager::QueueManagerMessage;
 use crate::actors::telemetry::EventMetrics;
-use crate::rpc::{Followed, Listeners, WirePushKind, WirePushRef};
+use crate::rpc::{Followed, Listeners, durable_updates};
+use crate::store::applied_events::EventBatch;
 
 /// The identity of a child actor, used to restart it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -32,9 +31,11 @@ pub(super) enum Child {
 
 pub(super) struct ListeningNode {
     pub(super) incarnation: u64,
+    /// Whether the node delivers durable updates from its own replica.
+    pub(super) is_local: bool,
     pub(super) heard_at: Instant,
-    /// Whether the node must register all of its subscriptions again. Set when a subscriber count from the node or a
-    /// live update to it is lost.
+    /// Whether the node must register all of its subscriptions again. Set when a subscriber count from the node is
+    /// lost.
     pub(super) stale: bool,
     pub(super) counts: HashMap<(TenantId, Followed), Listeners>,
     /// The keys of `counts` that the node has not repeated since it began to register again.
@@ -159,10 +160,11 @@ impl ShardActors {
 
     /// Begins a node's registration of all its subscriptions, which may take many calls. Its earlier ones count until
     /// [`Self::end_registration`], so that nobody is taken for disconnected in the meantime.
-    pub(super) fn begin_registration(&mut self, node: NodeId, incarnation: u64) {
+    pub(super) fn begin_registration(&mut self, node: NodeId, incarnation: u64, is_local: bool) {
         let counts = self.nodes.remove(&node).map(|known| known.counts).unwrap_or_default();
         let listening = ListeningNode {
             incarnation,
+            is_local,
             heard_at: Instant::now(),
             stale: false,
             unconfirmed: counts.keys().copied().collect(),
@@ -211,25 +213,20 @@ impl ShardActors {
         }
     }
 
-    /// Adds an event to the batch of live updates, addressed to each node that subscribes to the event's conversation.
-    pub(super) fn push(&self, TenantEvent { tenant, event }: &TenantEvent, gathering: &mut PushBatch<'_>) {
+    /// Sends the durable updates of `batches` to the subscribed nodes that do not deliver from their own replica.
+    pub(super) fn push(&self, batches: &[Arc<EventBatch>]) {
         cluster::fail_point!("actors::fan_out");
-        let what = match event {
-            Event::Entry(entry) => {
-                runtime::traces::committed(*tenant, entry);
-                WirePushKind::Entry(entry)
+        if self.nodes.values().all(|node| node.is_local) {
+            return;
+        }
+        let is_pushed = |node: &NodeId| self.nodes.get(node).is_some_and(|node| !node.is_local);
+        let mut gathering = self.leader.fan_out.gather();
+        for batch in batches {
+            for push in durable_updates(&batch.events) {
+                if let Some(nodes) = self.listening.get(&(push.tenant, push.what.followed())) {
+                    gathering.push(nodes.iter().copied().filter(is_pushed), &push);
+                }
             }
-            Event::Conversation(view) => WirePushKind::Conversation(view.as_ref()),
-            Event::Read {
-                conversation,
-                reader,
-                seq,
-            } => WirePushKind::Read(*conversation, *reader, *seq),
-            _ => return,
-        };
-        if let Some(nodes) = self.listening.get(&(*tenant, what.followed())) {
-            let tenant = *tenant;
-            gathering.push(nodes.iter().copied(), &WirePushRef { tenant, what });
         }
     }
 }
@@ -239,5 +236,4 @@ impl ShardActors {
 pub(super) struct AgentHistory {
     pub(super) policy: RestartPolicy,
     pub(super) restarted_at: Option<Instant>,
-    pub(super) latest: Option<Arc<AgentItem>>,
 }

@@ -491,14 +491,7 @@ async fn read_page(
         after,
         limit: READ_PAGE,
     };
-    let (entries, view) = match with_view {
-        true => {
-            backend
-                .query_both(tenant, page, query::Conversation(conversation))
-                .await?
-        }
-        false => (backend.query(tenant, page).await?, None),
-    };
+    let (entries, view) = backend.read_followed(tenant, page, with_view).await?;
     Ok(PageRead {
         more: is_full(&entries, READ_PAGE),
         entries,

@@ -69,6 +69,14 @@ def steady(args, binary, seed):
     return {"CPU per message at 1,000/s, µs": cpu, **latencies}
 
 
+def idle(args, binary, _seed):
+    report = bench(args, binary, "idle-cpu")
+    return {
+        "CPU of an idle cluster, ms per second": report["cpu_ms_per_s"],
+        "Thread sleeps per second of an idle cluster": report["sleeps_per_s"],
+    }
+
+
 def failover(args, binary, seed):
     options = (
         f"--kind kill --times 1 --rate {args.failover_rate} --conversations 1200 --calm 1s --down 1s --seed {seed}"
@@ -88,7 +96,7 @@ def cell(values):
 
 
 def main():
-    tests = {test.__name__: test for test in (saturation, starts, steady, failover)}
+    tests = {test.__name__: test for test in (saturation, starts, steady, idle, failover)}
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("before", help="path of the baseline's `kaiwa`")
     parser.add_argument("after", help="path of the new `kaiwa`")

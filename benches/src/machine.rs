@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 use serde::{Deserialize, Serialize};
 
 /// The number of clock ticks per second (`USER_HZ`) in the CPU times that `/proc` reports.
@@ -86,6 +86,61 @@ fn name_and_time(stat: &str) -> Option<(String, f64)> {
     let mut next = || fields.next()?.parse::<f64>().ok();
     let (user, system) = (next()?, next()?);
     Some((name.to_owned(), (user + system) / TICKS_PER_SECOND))
+}
+
+/// What the scheduler has counted for some threads.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Usage {
+    /// The CPU time, in nanoseconds.
+    pub cpu_ns: u64,
+    /// The number of voluntary context switches.
+    pub sleeps: u64,
+}
+
+/// The cumulative [`Usage`] of each thread of some processes. Unlike [`CpuTimes`], it is not rounded to clock ticks.
+pub(crate) struct ThreadUsage(BTreeMap<PathBuf, Usage>);
+
+impl ThreadUsage {
+    /// Reads the current usage of all threads of the given processes.
+    ///
+    /// # Errors
+    ///
+    /// Fails if a process has exited, or the kernel has no `schedstat` files.
+    pub(crate) fn now(pids: &[u32]) -> Result<Self> {
+        let mut threads = BTreeMap::new();
+        for pid in pids {
+            let entries = fs::read_dir(format!("/proc/{pid}/task")).context("a monitored process has exited")?;
+            // A thread may have exited since the directory was listed.
+            let usage = |thread: PathBuf| usage_of(&thread).map(|usage| (thread, usage));
+            threads.extend(entries.flatten().map(|entry| entry.path()).filter_map(usage));
+        }
+        ensure!(!threads.is_empty(), "failed to read /proc/PID/task/*/schedstat");
+        Ok(Self(threads))
+    }
+
+    /// Returns the total usage between `earlier` and this sample. It leaves out threads that exited in between.
+    pub(crate) fn since(&self, earlier: &Self) -> Usage {
+        let mut total = Usage::default();
+        for (thread, now) in &self.0 {
+            let before = earlier.0.get(thread).copied().unwrap_or_default();
+            total.cpu_ns += now.cpu_ns.saturating_sub(before.cpu_ns);
+            total.sleeps += now.sleeps.saturating_sub(before.sleeps);
+        }
+        total
+    }
+}
+
+/// Reads the usage of the thread whose directory in `/proc` is `thread`.
+fn usage_of(thread: &Path) -> Option<Usage> {
+    let read = |file: &str| fs::read_to_string(thread.join(file)).ok();
+    let (schedstat, status) = (read("schedstat")?, read("status")?);
+    let sleeps = status
+        .lines()
+        .find_map(|line| line.strip_prefix("voluntary_ctxt_switches:"))?;
+    Some(Usage {
+        cpu_ns: schedstat.split(' ').next()?.parse().ok()?,
+        sleeps: sleeps.trim().parse().ok()?,
+    })
 }
 
 /// The memory use of a process, in KiB.
@@ -210,6 +265,14 @@ pub(crate) fn file_system(path: &Path) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn threads_that_exit_do_not_reduce_the_usage() {
+        let thread = |name: &str, cpu_ns, sleeps| (PathBuf::from(name), Usage { cpu_ns, sleeps });
+        let before = ThreadUsage([thread("stays", 10, 1), thread("exits", 500, 50)].into());
+        let after = ThreadUsage([thread("stays", 30, 3), thread("starts", 5, 1)].into());
+        assert_eq!(after.since(&before), Usage { cpu_ns: 25, sleeps: 3 });
+    }
 
     #[test]
     fn proc_files_are_parsed() {

@@ -78,6 +78,10 @@ enum Command {
     Automation(messages::automation::AutomationArgs),
     /// Count the CPU instructions that a node executes per message, using callgrind
     Instructions(messages::instructions::InstructionsArgs),
+    /// Count the task polls, allocations, thread sleeps and peer frames of a lone message on three nodes. Needs root
+    Counts(messages::counts::CountsArgs),
+    /// Measure the CPU time of an idle three-node cluster
+    IdleCpu(messages::idle_cpu::IdleCpuArgs),
     #[command(flatten)]
     Mode(modes::Mode),
     /// Simulate the routing core in virtual time and compare it with exact results from queueing theory
@@ -104,6 +108,8 @@ fn main() -> ExitCode {
         Command::Messages(args) => messages::run(&args).map(code),
         Command::Automation(args) => messages::automation::run(&args).map(code),
         Command::Instructions(args) => messages::instructions::run(&args).map(code),
+        Command::Counts(args) => messages::counts::run(&args).map(code),
+        Command::IdleCpu(args) => messages::idle_cpu::run(&args).map(|()| ExitCode::SUCCESS),
         Command::Mode(mode) => modes::run(&mode),
         Command::Sim(args) => sim::run(&args).map(code),
         Command::Plan(command) => plan::run(&command).map(code),

@@ -5,14 +5,18 @@
 
 pub(crate) mod automation;
 pub(crate) mod connection;
+pub(crate) mod counts;
 pub(crate) mod drive;
 pub(crate) mod fixture;
 mod idle;
+pub(crate) mod idle_cpu;
 pub(crate) mod instructions;
+mod limits;
 pub(crate) mod recorder;
 mod report;
 pub(crate) mod schedule;
 mod search;
+mod waves;
 
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
@@ -153,12 +157,7 @@ async fn measure(args: &MessagesArgs) -> Result<bool> {
     let stage = MessageFixture::set(options, args.population())
         .await
         .context("failed to set up the cluster")?;
-    let pids: Vec<u32> = stage
-        .cluster
-        .ids()
-        .into_iter()
-        .filter_map(|id| stage.cluster.pid(id))
-        .collect();
+    let pids = stage.pids();
     let mut out = io::stdout();
     let about = format!(
         "3 nodes (processes {pids:?}), {} conversations, {} customers and {} agents (one connection each), {} bytes per message, equal traffic in both directions\n\

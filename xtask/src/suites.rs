@@ -109,7 +109,7 @@ pub(crate) enum Suite {
     Fuzz,
     /// Test rolling upgrades, rollbacks and reading data stored in earlier formats
     Upgrade,
-    /// Check the release artifacts, install three hosts by the guide, and count a node's CPU instructions per message
+    /// Check the release artifacts, install three hosts by the guide, and count the work that a message causes
     Release,
     /// Run chat, email, search and reports for two hours. Needs a release build as `--binary`
     Soak,
@@ -822,9 +822,8 @@ impl Suites<'_> {
     }
 
     fn release(&self) -> Vec<Check> {
-        /// The maximum number of CPU instructions per message for each processing step in the debug build. Each limit
-        /// is 20% above the measured value, or 50% where the count depends on batch sizes.
-        const BOUNDS: &str = "read=48000,engine=134000,apply=185000,apply.state=42000,hub=8900,write=105000";
+        /// The most that a lone message may cost on three nodes.
+        const COUNTS_MAX: &str = "polls=55,allocations=300,sleeps=20,frames=10";
         let target = |path| self.workspace.target(path);
         let instructions = [
             // With debug information, valgrind takes longer to load the binary than a node may take to start.
@@ -832,18 +831,12 @@ impl Suites<'_> {
                 .path(target("debug/kaiwa-stripped"))
                 .path(target("debug/kaiwa")),
             Step::program(target("debug/kaiwa-bench"))
-                .args([
-                    "instructions",
-                    "--conversations",
-                    "2",
-                    "--waves",
-                    "15",
-                    "--at-most",
-                    BOUNDS,
-                    "--binary",
-                ])
+                .args("instructions --conversations 1 --baseline".split(' '))
+                .path(self.workspace.0.workspace_root.join("benches/instructions.txt").into())
+                .args(["--binary"])
                 .path(target("debug/kaiwa-stripped")),
         ];
+        let counts = Step::program(target("debug/kaiwa-bench")).args(["counts", "--at-most", COUNTS_MAX]);
         // No other build leaves out the feature `full`, as `cargo measure` does.
         let without_features = "cargo check --package kaiwa --package kaiwa-bench --no-default-features";
         let artifacts = target("test-artifacts");
@@ -863,6 +856,10 @@ impl Suites<'_> {
             Check::new("instructions", instructions)
                 .after(Step::new("cargo build --workspace --bin kaiwa --bin kaiwa-bench"))
                 .needs(&[Debian("valgrind", "valgrind binutils")])
+                .load(Load::Exclusive),
+            Check::new("counts", [counts])
+                .after(Step::new("cargo build --workspace --bin kaiwa --bin kaiwa-bench"))
+                .needs(&[Root, Debian("nm", "binutils")])
                 .load(Load::Exclusive),
             Check::new("measure-build", [Step::new(without_features)]).load(Load::Background),
         ]

@@ -105,8 +105,7 @@ async fn start(load: &MessagesArgs, dir: &Path, settings: &str) -> Result<Messag
 
 /// Waits for indexing and segment merges, which would otherwise be charged to the cluster that was filled last.
 async fn wait_until_idle(fixture: &MessageFixture) -> Result<()> {
-    let cluster = &fixture.cluster;
-    let pids: Vec<u32> = cluster.ids().into_iter().filter_map(|node| cluster.pid(node)).collect();
+    let pids = fixture.pids();
     let deadline = Instant::now() + IDLE_TIMEOUT;
     loop {
         let before = CpuTimes::now(&pids)?;

@@ -104,8 +104,7 @@ async fn scrape(stage: &MessageFixture) -> Result<Vec<Scrape>> {
 }
 
 fn pids(stage: &MessageFixture) -> Vec<u32> {
-    let nodes = stage.cluster.ids().into_iter().filter_map(|id| stage.cluster.pid(id));
-    [std::process::id()].into_iter().chain(nodes).collect()
+    [std::process::id()].into_iter().chain(stage.pids()).collect()
 }
 
 /// Sleeps until `at`, then returns the CPU times, the nodes' metrics and the time of the sample.

@@ -167,6 +167,15 @@ pub(super) struct Population {
     pub per_agent: usize,
 }
 
+impl Population {
+    /// One customer who talks to one agent.
+    pub(super) const ONE_CHAT: Self = Self {
+        conversations: 1,
+        per_customer: 1,
+        per_agent: 1,
+    };
+}
+
 /// A running cluster with connected clients and open conversations.
 pub(super) struct MessageFixture {
     /// The node processes.
@@ -211,14 +220,26 @@ impl MessageFixture {
 
     /// Connects the clients and opens their conversations.
     pub(super) async fn connect(&mut self, crowd: Population) -> Result<()> {
+        let urls = self.cluster.api_urls();
+        self.connect_to(&urls, crowd).await
+    }
+
+    /// Like [`Self::connect`], but uses only the nodes at `urls`. The first customer connects to the first of them, and
+    /// that customer's agent to the second.
+    pub(super) async fn connect_to(&mut self, urls: &[String], crowd: Population) -> Result<()> {
         let places = places(crowd.conversations, crowd.per_agent);
-        let pairs = tokio::time::timeout(CONNECT_TIMEOUT, self.open_conversations(&places, crowd.per_customer)).await;
+        let opening = self.open_conversations(urls, &places, crowd.per_customer);
+        let pairs = tokio::time::timeout(CONNECT_TIMEOUT, opening).await;
         self.pairs = Arc::new(pairs.context("timed out while opening the conversations")??);
         Ok(())
     }
 
-    async fn open_conversations(&mut self, places: &[Vec<usize>], per_customer: usize) -> Result<Vec<Pair>> {
-        let urls = self.cluster.api_urls();
+    async fn open_conversations(
+        &mut self,
+        urls: &[String],
+        places: &[Vec<usize>],
+        per_customer: usize,
+    ) -> Result<Vec<Pair>> {
         let mut agents: Vec<LoadConnection> = Vec::new();
         let mut pairs = Vec::new();
         for (group, places) in places.iter().enumerate() {
@@ -267,6 +288,12 @@ impl MessageFixture {
             }
         }
         Ok(pairs)
+    }
+
+    /// Returns the nodes' process IDs, ordered by node ID.
+    pub(super) fn pids(&self) -> Vec<u32> {
+        let nodes = self.cluster.ids();
+        nodes.into_iter().filter_map(|id| self.cluster.pid(id)).collect()
     }
 
     /// Returns the ID of the node that leads the tenant's shard.

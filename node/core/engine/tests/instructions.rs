@@ -1,8 +1,8 @@
 //! Counts the CPU instructions of a message and a conversation with Callgrind, and compares them with a baseline.
 //!
 //! The workload has one thread and no timers or I/O, so the counts do not depend on the machine's load. It leaves out
-//! sockets, Raft, the row store and the index. To record a new baseline, run
-//! `KAIWA_UPDATE=1 cargo xtask suite smoke instructions`.
+//! sockets, Raft, the row store and the index, which `kaiwa-bench instructions` counts on a running node. To record a
+//! new baseline, run `KAIWA_UPDATE=1 cargo xtask suite smoke instructions`.
 
 use std::hint::black_box;
 use std::{env, fs, process};

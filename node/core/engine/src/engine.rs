@@ -251,13 +251,17 @@ impl Engine {
         let restorer = Restorer::of(&command);
         // A new archive object is durable only on the voters of the shard that built it.
         let follows_moves = !matches!(*command, Command::UpdateArchive { .. });
+        let lane = match *command {
+            Command::MarkRead { .. } => Lane::Deferred,
+            _ => Lane::Client,
+        };
         let cipher = match log_encryption::is_confidential(&command) {
             true => Some(self.log_cipher(tenant, shard).await?),
             false => None,
         };
         let bytes = encoded_with(cipher.as_deref(), tenant, key, *command, version)?;
         let submit = || async {
-            match self.submit(tenant, shard, bytes.clone(), repeatable).await {
+            match self.submit(tenant, (shard, lane), bytes.clone(), repeatable).await {
                 Err(EngineError::Rejected(Rejection::UnknownTenant)) if follows_moves => {
                     Box::pin(self.submit_after_move(tenant, bytes.clone(), repeatable)).await
                 }
@@ -267,6 +271,8 @@ impl Engine {
         let proposed_at = tokio::time::Instant::now();
         let mut result = submit().await;
         if matches!(result, Ok(_) | Err(EngineError::Rejected(_))) {
+            // A deferred command's wait says nothing about the shard's load.
+            let proposed_at = (lane != Lane::Deferred).then_some(proposed_at);
             self.inner.traffic.record(tenant, proposed_at);
         }
         if restorer.is_needed(&result) {
@@ -284,11 +290,11 @@ impl Engine {
     async fn submit(
         &self,
         tenant: TenantId,
-        shard: ShardId,
+        way: (ShardId, Lane),
         bytes: Bytes,
         repeatable: bool,
     ) -> Result<Receipt, EngineError> {
-        let reply = self.propose(shard, tenant.0 as u64, bytes, repeatable).await?;
+        let reply = self.propose(way, tenant.0 as u64, bytes, repeatable).await?;
         let result: Result<Receipt, Rejection> = codec::decode(&reply, cluster::limits::FRAME_MAX_BYTES)
             .map_err(|e| EngineError::Internal(e.to_string()))?;
         result.map_err(EngineError::Rejected)
@@ -296,7 +302,13 @@ impl Engine {
 
     /// Proposes an encoded command to the shard, retrying until it is applied, it fails, or the deadline passes. If an
     /// attempt may already have been applied, it is retried only if `repeatable` is set.
-    async fn propose(&self, shard: ShardId, group: u64, bytes: Bytes, repeatable: bool) -> Result<Bytes, EngineError> {
+    async fn propose(
+        &self,
+        (shard, lane): (ShardId, Lane),
+        group: u64,
+        bytes: Bytes,
+        repeatable: bool,
+    ) -> Result<Bytes, EngineError> {
         let bytes = runtime::next_format::encode(bytes, || self.inner.shards.version(shard));
         let until = Instant::now() + COMMAND_DEADLINE;
         let left = || until.saturating_duration_since(Instant::now());
@@ -309,7 +321,7 @@ impl Engine {
             let proposed = self
                 .inner
                 .shards
-                .propose(shard, group, Lane::Client, bytes.clone(), timeout)
+                .propose(shard, group, lane, bytes.clone(), timeout)
                 .await;
             proposed.map(|proposed| proposed.reply).map_err(|error| match error {
                 ProposeError::OutcomeUnknown => EngineError::OutcomeUnknown,
@@ -908,7 +920,9 @@ impl Engine {
             if needs > on {
                 return Err(EngineError::NotSwitchedOn { needs, on });
             }
-            let reply = self.propose(METADATA_SHARD, 0, codec::encode(&command), true).await?;
+            let reply = self
+                .propose((METADATA_SHARD, Lane::Client), 0, codec::encode(&command), true)
+                .await?;
             match codec::decode(&reply, cluster::limits::FRAME_MAX_BYTES) {
                 Ok(MetadataReply::Refused(why)) => Err(EngineError::Rejected(why)),
                 Ok(_) => Ok(()),

@@ -155,15 +155,17 @@ impl Traffic {
         Some(turn - now)
     }
 
-    /// Counts a command that was proposed at `began` and has just completed.
-    pub(crate) fn record(&self, tenant: TenantId, began: Instant) {
+    /// Counts a command that was proposed at `began` and has just completed. Without `began`, the mean latency stays
+    /// the same.
+    pub(crate) fn record(&self, tenant: TenantId, began: Option<Instant>) {
         let now = Instant::now();
         let mut meters = self.meters.lock();
         let meter = meters.tenants.entry(tenant).or_default();
         meter.active_at_ms = (now - self.started).as_millis() as u64;
         meter.rate.record(meter.active_at_ms, 1);
+        let mean_us = meter.window.latency_us / meter.window.commands.max(1);
         meter.window.commands += 1;
-        meter.window.latency_us += (now - began).as_micros() as u64;
+        meter.window.latency_us += began.map_or(mean_us, |began| (now - began).as_micros() as u64);
     }
 
     /// Reports the current window. With `limits`, also replaces the limits and starts a new window.

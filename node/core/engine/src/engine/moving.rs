@@ -3,6 +3,7 @@
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use cluster::shards::Lane;
 use cluster::state_machine::ShardId;
 use routing::event::Receipt;
 use routing::ids::TenantId;
@@ -94,7 +95,10 @@ impl Engine {
                 return Err(reported(EngineError::NoLeader));
             }
             let shard = self.shard_of(tenant).await.map_err(reported)?;
-            match self.submit(tenant, shard, bytes.clone(), repeatable).await {
+            match self
+                .submit(tenant, (shard, Lane::Client), bytes.clone(), repeatable)
+                .await
+            {
                 Err(EngineError::Rejected(Rejection::UnknownTenant)) => {}
                 result => return result.map_err(reported),
             }

@@ -5,6 +5,7 @@
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
+use cluster::shards::Lane;
 use cluster::state_machine::ShardId;
 use futures::future::BoxFuture;
 use routing::command::Command;
@@ -91,7 +92,8 @@ impl Engine {
         for (shard, tenant, command) in self.due_commands(quotas) {
             let is_deletion = matches!(command, Command::DeleteTenant);
             let bytes = encoded(tenant, None, command, self.inner.shards.version(shard))?;
-            self.propose(shard, tenant.0 as u64, bytes, true).await?;
+            self.propose((shard, Lane::Client), tenant.0 as u64, bytes, true)
+                .await?;
             if is_deletion {
                 tracing::info!(%tenant, %shard, "removed a deleted tenant's state and keys from its shard");
             }

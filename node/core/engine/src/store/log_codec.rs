@@ -103,6 +103,12 @@ pub fn decode(bytes: &[u8]) -> Result<Envelope, CodecError> {
     }
 }
 
+/// Returns whether an encoded command may take long to decode or apply, however short it is. Settings are compressed and
+/// can affect every conversation, and a step of a move can affect a whole tenant.
+pub(super) fn may_be_slow(bytes: &[u8]) -> bool {
+    !matches!(bytes.first(), Some(2 | 4))
+}
+
 fn decode_json(bytes: &[u8]) -> Result<Envelope, CodecError> {
     let (_, tenant, key, packed): PackedCommand = codec::decode(bytes, COMMAND_MAX_BYTES)?;
     let command = json_encoding::read(&inflate(&packed, JSON_COMMAND_MAX_BYTES)?).map_err(malformed_json)?;

@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use cluster::codec::{self, CodecError};
+use cluster::scheduling::{block_in_place, block_in_place_if, write_lock};
 use cluster::state_machine::{Applied, Batch, Row, SnapshotWriter, StateMachine, Validator};
 use parking_lot::RwLock;
 use protocol::access::RightsVersion;
@@ -31,6 +32,7 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::applied_events::EventFeed;
 use super::journal::{Journals, Record};
+use super::log_codec;
 use super::log_encryption::{self, LogCiphers};
 use super::move_steps::MoveCommand;
 use super::provided_details::{detail_name, provided_in};
@@ -145,12 +147,12 @@ fn stall_if_injected() {
         false
     }
     while is_stalled() {
-        cluster::scheduling::block_in_place(|| std::thread::sleep(Duration::from_millis(50)));
+        block_in_place(|| std::thread::sleep(Duration::from_millis(50)));
     }
 }
 
-impl StateMachine for ShardStateMachine {
-    fn apply(&mut self, batch: Batch<'_>) -> Result<Applied, CodecError> {
+impl ShardStateMachine {
+    fn apply_batch(&mut self, batch: Batch<'_>) -> Result<Applied, CodecError> {
         stall_if_injected();
         let mut decoded = Vec::with_capacity(batch.commands.len());
         let mut move_steps = Vec::new();
@@ -170,7 +172,7 @@ impl StateMachine for ShardStateMachine {
         let mut results: Vec<Result<Receipt, Rejection>> = Vec::with_capacity(batch.commands.len());
         let mut commands: BTreeMap<TenantId, u64> = BTreeMap::new();
         let mut of_agents = false;
-        let mut state = self.state.write();
+        let mut state = write_lock(&self.state);
         state.enter(batch.version);
         for command in &mut decoded {
             let command = match command {
@@ -247,12 +249,21 @@ impl StateMachine for ShardStateMachine {
         }
         Ok(Applied { replies, rows })
     }
+}
+
+impl StateMachine for ShardStateMachine {
+    fn apply(&mut self, batch: Batch<'_>) -> Result<Applied, CodecError> {
+        let may_be_long = batch.commands.iter().any(|bytes| log_codec::may_be_slow(bytes));
+        block_in_place_if(may_be_long, || self.apply_batch(batch))
+    }
 
     fn validator(&self) -> Validator {
         let (state, ciphers) = (self.state.clone(), LogCiphers::default());
-        Arc::new(move |bytes| match MoveCommand::decode(bytes)? {
-            Some(_) => Ok(cluster::version::FIRST),
-            None => log_encryption::validate(bytes, |tenant| ciphers.get_or_load(tenant, &state)),
+        Arc::new(move |bytes| {
+            block_in_place_if(log_codec::may_be_slow(bytes), || match MoveCommand::decode(bytes)? {
+                Some(_) => Ok(cluster::version::FIRST),
+                None => log_encryption::validate(bytes, |tenant| ciphers.get_or_load(tenant, &state)),
+            })
         })
     }
 

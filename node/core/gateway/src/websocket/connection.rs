@@ -43,9 +43,23 @@ use self::watches::{WatchEvent, Watched};
 use super::backend::{Caller, GatewayBackend, SubscriptionGuard};
 use super::outbound::OutboundQueue;
 
-/// The key that determines command ordering: commands with the same key run one at a time. It is the command's
-/// conversation, or `None` if it has none.
-type Lane = Option<ConversationId>;
+/// The key that determines command ordering: commands with the same key run one at a time.
+#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+pub enum Lane {
+    /// The commands for a conversation, or those without one.
+    Commands(Option<ConversationId>),
+    /// A conversation's read receipts, which may wait for another command.
+    Receipts(ConversationId),
+}
+
+impl Lane {
+    fn of(frame: &ClientFrame) -> Self {
+        match frame {
+            ClientFrame::Read { conversation, .. } => Self::Receipts(*conversation),
+            other => Self::Commands(other.conversation()),
+        }
+    }
+}
 
 /// The result of a command or read that a connection started.
 pub enum JobResult {
@@ -53,7 +67,7 @@ pub enum JobResult {
     Command {
         /// The ID of the client's frame, which the response repeats.
         id: u64,
-        /// The conversation that the command applies to, if any.
+        /// The lane in which the command ran.
         lane: Lane,
         /// Whether the command was a request to start a conversation.
         started: bool,
@@ -260,7 +274,7 @@ impl Connection {
                     metrics::message("in", self.role());
                 }
                 self.commands += 1;
-                let lane = frame.conversation();
+                let lane = Lane::of(&frame);
                 match self.lanes.get_mut(&lane) {
                     Some(waiting) => waiting.push_back((id, frame)),
                     None => {
@@ -285,7 +299,8 @@ impl Connection {
     }
 
     fn execute(&mut self, id: u64, lane: Lane, frame: ClientFrame) {
-        let known = lane
+        let known = frame
+            .conversation()
             .and_then(|id| self.conversations.get(&id))
             .and_then(|followed| followed.view.clone());
         let started = matches!(frame, ClientFrame::Start { .. });
@@ -376,6 +391,9 @@ impl Connection {
                     metrics::messages_redelivered(1);
                 }
                 out.push(&ServerFrame::Ack(Ack::of(id, &receipt)));
+                if matches!(lane, Lane::Receipts(_)) {
+                    self.acknowledge_earlier_receipts(lane, &receipt, out);
+                }
             }
             Err(problem) => {
                 // Fail the queued commands too, so that they cannot overtake this one when the client retries it.
@@ -388,10 +406,34 @@ impl Connection {
                 fail(id, problem, out);
             }
         }
-        match self.lanes.get_mut(&lane).and_then(VecDeque::pop_front) {
+        let next = self.lanes.get_mut(&lane).and_then(|waiting| match lane {
+            Lane::Commands(_) => waiting.pop_front(),
+            // The latest receipt usually covers the others.
+            Lane::Receipts(_) => waiting.pop_back(),
+        });
+        match next {
             Some((id, frame)) => self.execute(id, lane, frame),
             None => drop(self.lanes.remove(&lane)),
         }
+    }
+
+    /// Acknowledges the waiting read receipts that a committed one covers, without a command of their own.
+    fn acknowledge_earlier_receipts(&mut self, lane: Lane, committed: &Receipt, out: &mut OutboundQueue) {
+        let Some(waiting) = self.lanes.get_mut(&lane) else {
+            return;
+        };
+        waiting.retain(|(id, frame)| match *frame {
+            ClientFrame::Read { seq, .. } if Some(seq) <= committed.seq => {
+                self.commands -= 1;
+                let seq = Some(seq);
+                out.push(&ServerFrame::Ack(Ack {
+                    seq,
+                    ..Ack::of(*id, committed)
+                }));
+                false
+            }
+            _ => true,
+        });
     }
 
     fn typing(&mut self, id: u64, conversation: ConversationId, typing: bool, out: &mut OutboundQueue) {

@@ -8,8 +8,10 @@ use client::{Client, ClientEvent, ClientEvents};
 use protocol::frames::{EntryContent, Party, ServerFrame};
 use routing::event::{EntryKind, Phase};
 use routing::ids::{ConversationId, Epoch, Seq};
+use serde_json::json;
 use tokio::time::timeout;
 
+use super::sockets::Raw;
 use super::world::{Wire, World, serve};
 use crate::websocket::GatewaySettings;
 
@@ -319,4 +321,40 @@ async fn draining_node_redirects_clients() {
     });
     assert_eq!(node.await, 2);
     drop(customer);
+}
+
+#[tokio::test]
+async fn only_the_latest_waiting_read_receipt_is_committed() {
+    let world = World::new(0);
+    let mut raw = Raw::greeted(serve(&world, 1, GatewaySettings::default()).await, "customer:ana", 1).await;
+    raw.send(json!({"v": 1, "type": "start", "id": 1, "number": 1})).await;
+    let conversation = raw.frame("ack").await["conversation"].clone();
+    let mut seqs = Vec::new();
+    for id in 2..8 {
+        let body = json!({"text": "hello"});
+        raw.send(
+            json!({"v": 1, "type": "message", "id": id, "number": id, "conversation": conversation, "body": body}),
+        )
+        .await;
+        seqs.push(raw.frame("ack").await["seq"].clone());
+    }
+    // The node shares this thread, so it finds all of these at once.
+    for (id, seq) in (10..).zip(&seqs) {
+        raw.send(json!({"v": 1, "type": "read", "id": id, "conversation": conversation, "seq": seq}))
+            .await;
+    }
+    let (mut acknowledged, mut committed) = (BTreeMap::new(), Vec::new());
+    while acknowledged.len() < seqs.len() || committed.last() != seqs.last() {
+        let frame = raw
+            .until(|frame| frame["type"] == "ack" || frame["type"] == "read")
+            .await
+            .pop()
+            .unwrap();
+        match frame["id"].as_u64() {
+            Some(id) => drop(acknowledged.insert(id, frame["seq"].clone())),
+            None => committed.push(frame["seq"].clone()),
+        }
+    }
+    assert_eq!(Vec::from_iter(acknowledged.into_values()), seqs);
+    assert!(committed.len() <= 3, "{committed:?}");
 }

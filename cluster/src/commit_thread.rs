@@ -40,6 +40,8 @@ impl CommitThread {
         let mut runtime = Handle::current();
         if blocking == Blocking::Threads {
             let mut builder = Builder::new_multi_thread();
+            // Running tasks in the order of their wakeups lets the frames of all shards share a write to each peer.
+            builder.disable_lifo_slot();
             let own = builder.worker_threads(1).thread_name("commit").enable_all().build()?;
             runtime = own.handle().clone();
             let own = Detached(Some(own));

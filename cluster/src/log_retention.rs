@@ -8,12 +8,14 @@ use std::time::Duration;
 
 use openraft::async_runtime::WatchReceiver;
 use tokio::sync::watch;
+use tokio::time::{Instant, timeout_at};
 
 use crate::config::Config;
 use crate::raft::followers::{Followers, Replication};
 use crate::raft::log_growth::LogGrowth;
 use crate::raft::{LogId, Raft};
 use crate::storage::LogEngine;
+use crate::ticks::next_tick;
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// The smallest number of entries that is worth a purge.
@@ -73,9 +75,9 @@ impl LogRetention {
     /// Runs until the Raft instance stops.
     pub(crate) async fn run(self) {
         let (mut previous, mut newest, mut requested) = (0, 0, 0);
-        let mut pause = CHECK_INTERVAL;
+        let mut next_check = next_tick(CHECK_INTERVAL);
         loop {
-            if tokio::time::timeout(pause, self.growth.built.notified()).await.is_ok() {
+            if timeout_at(next_check, self.growth.built.notified()).await.is_ok() {
                 // openraft learns of the snapshot a moment later.
                 let built = self.growth.built_index.load(Ordering::Relaxed);
                 let wait = self.raft.wait(Some(CHECK_INTERVAL));
@@ -96,14 +98,14 @@ impl LogRetention {
             let wanted = self.held_for_archive().map_or(wanted, |held| held.min(wanted));
             let wanted = self.held_for_standby().map_or(wanted, |held| held.min(wanted));
             let done = purged.max(requested);
-            pause = CHECK_INTERVAL;
+            next_check = next_tick(CHECK_INTERVAL);
             if wanted >= done + PURGE_MIN_ENTRIES {
                 requested = wanted.min(done + PURGE_MAX_ENTRIES);
                 if self.raft.trigger().purge_log(requested).await.is_err() {
                     return;
                 }
                 if requested < wanted {
-                    pause = PURGE_PAUSE;
+                    next_check = Instant::now() + PURGE_PAUSE;
                 }
             }
             let is_due = self.growth.bytes.load(Ordering::Relaxed) >= self.policy.snapshot_log_bytes;

@@ -110,7 +110,7 @@ pub(super) async fn watch_skew(inner: Arc<Inner>, stop: CancellationToken) {
         tokio::select! {
             biased;
             () = stop.cancelled() => return,
-            () = tokio::time::sleep(pause) => {}
+            () = crate::ticks::sleep_to_tick(pause) => {}
         }
     }
 }

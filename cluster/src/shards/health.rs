@@ -35,7 +35,7 @@ pub(super) async fn watch(shards: Shards) {
             true => CHECK_INTERVAL.max(CHECK_INTERVAL_PER_SHARD * shards.local_shards().len() as u32),
             false => RECHECK_DELAY,
         };
-        tokio::time::sleep(pause).await;
+        crate::ticks::sleep_to_tick(pause).await;
     }
 }
 

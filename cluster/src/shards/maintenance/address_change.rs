@@ -98,7 +98,7 @@ pub(crate) async fn watch(inner: Arc<Inner>, mut peer_addresses: BTreeMap<NodeId
             inner.announce_address().await;
         }
         inner.write_addresses().await;
-        tokio::time::sleep(pause).await;
+        crate::ticks::sleep_to_tick(pause).await;
         if known_as.is_some() || !peer_addresses.is_empty() {
             pause = (pause * 2).min(IDLE_CHECK_INTERVAL);
         }

@@ -36,7 +36,7 @@ struct CompactionState {
 pub(crate) async fn watch(inner: Arc<Inner>, within: Duration) {
     let mut all: BTreeMap<ShardId, CompactionState> = BTreeMap::new();
     loop {
-        tokio::time::sleep(PAUSE.min(within / 4)).await;
+        crate::ticks::sleep_to_tick(PAUSE.min(within / 4)).await;
         for replica in inner.replicas() {
             let now = Instant::now();
             // The last eighth of the deadline is left for the compaction itself.

@@ -52,7 +52,7 @@ struct CheckState {
 pub(crate) async fn watch(inner: Arc<Inner>) {
     let mut all: BTreeMap<ShardId, CheckState> = BTreeMap::new();
     loop {
-        tokio::time::sleep(DIGEST_CHECK_INTERVAL).await;
+        crate::ticks::sleep_to_tick(DIGEST_CHECK_INTERVAL).await;
         let led = inner.replicas().into_iter().filter(|replica| inner.leads(replica));
         // Drop the state of shards that this node no longer leads.
         let mut before = std::mem::take(&mut all);

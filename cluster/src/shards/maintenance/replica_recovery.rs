@@ -54,7 +54,7 @@ pub(crate) async fn recover_replicas(inner: Arc<Inner>, stop: CancellationToken)
             tokio::select! {
                 biased;
                 () = stop.cancelled() => return,
-                () = tokio::time::sleep(CHECK_INTERVAL) => {}
+                () = crate::ticks::sleep_to_tick(CHECK_INTERVAL) => {}
             }
             inner.learn_leaders().await;
             if inner.disk_low.load(Ordering::Relaxed) {
@@ -84,7 +84,7 @@ pub(crate) async fn recover_replicas(inner: Arc<Inner>, stop: CancellationToken)
 /// Periodically refreshes the known leaders of shards that are closed or not hosted on this node.
 pub(crate) async fn follow_leaders(inner: Arc<Inner>) {
     loop {
-        tokio::time::sleep(CHECK_INTERVAL).await;
+        crate::ticks::sleep_to_tick(CHECK_INTERVAL).await;
         if !inner.closed.lock().is_empty() {
             inner.learn_leaders().await;
         }

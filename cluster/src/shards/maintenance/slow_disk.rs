@@ -40,7 +40,7 @@ pub(crate) async fn watch(inner: Arc<Inner>, stop: CancellationToken) {
         tokio::select! {
             biased;
             () = stop.cancelled() => return,
-            () = tokio::time::sleep(DISK_CHECK_INTERVAL) => {}
+            () = crate::ticks::sleep_to_tick(DISK_CHECK_INTERVAL) => {}
         }
     }
 }

@@ -46,4 +46,4 @@ pub mod traces;
 pub mod workers;
 
 pub use cluster::scheduling::Pacer;
-pub use cluster::{fail_point, task};
+pub use cluster::{fail_point, task, ticks};

@@ -112,6 +112,6 @@ async fn track_time(engine: Engine, https: Option<TlsCertificateStore>) {
             for_clients.report_expiry(https.not_after_unix());
         }
         runtime::clock::agreed(engine.shards().cluster_time());
-        tokio::time::sleep(CLOCK_INTERVAL).await;
+        runtime::ticks::sleep_to_tick(CLOCK_INTERVAL).await;
     }
 }

@@ -36,7 +36,7 @@ struct Cleanup {
 pub async fn run(engine: Engine, files: Arc<FileService>) {
     let mut cleanups: HashMap<TenantId, Cleanup> = HashMap::new();
     loop {
-        tokio::time::sleep(CHECK_INTERVAL).await;
+        runtime::ticks::sleep_to_tick(CHECK_INTERVAL).await;
         let mut previous = std::mem::take(&mut cleanups);
         for (tenant, keys) in engine.led_tenant_keys() {
             let is_current =

@@ -319,7 +319,7 @@ impl Actor for QueueManager {
         let metrics = runtime::task::spawn(async move {
             loop {
                 let _ = mailbox.post(QueueManagerMessage::UpdateMetrics);
-                tokio::time::sleep(METRICS_INTERVAL).await;
+                runtime::ticks::sleep_to_tick(METRICS_INTERVAL).await;
             }
         });
         let mut state = QueueManagerState {

@@ -465,7 +465,7 @@ fn post_events(manager: &Mailbox<QueueManagerMessage>, batch: &Arc<EventBatch>) 
 
 async fn post_ticks(to: Mailbox<SupervisorMessage>) {
     loop {
-        tokio::time::sleep(TICK).await;
+        runtime::ticks::sleep_to_tick(TICK).await;
         // A tick that finds the mailbox full is replaced by the next.
         let _ = to.post(SupervisorMessage::Tick(Instant::now()));
     }

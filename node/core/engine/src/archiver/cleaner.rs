@@ -37,7 +37,7 @@ struct Cleanup {
 pub(super) async fn run(engine: Engine, settings: Settings) {
     let mut all: BTreeMap<TenantId, Cleanup> = BTreeMap::new();
     loop {
-        tokio::time::sleep(TICK).await;
+        runtime::ticks::sleep_to_tick(TICK).await;
         let metadata = engine.metadata();
         let local: BTreeMap<_, _> = engine
             .local_tenants()

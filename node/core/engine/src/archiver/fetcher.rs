@@ -42,7 +42,11 @@ pub(super) async fn run(engine: Engine) {
     report(&engine);
     loop {
         // A timeout is the regular tick.
-        let _ = tokio::time::timeout(TICK, engine.archive().fetch_wanted().notified()).await;
+        let _ = tokio::time::timeout_at(
+            runtime::ticks::next_tick(TICK),
+            engine.archive().fetch_wanted().notified(),
+        )
+        .await;
         let (mut previous, mut has_changed) = (std::mem::take(&mut checks), false);
         for tenant in engine.local_tenants() {
             let (last, suspicions) = (previous.remove(&tenant.id), engine.archive().inventory().suspicions());

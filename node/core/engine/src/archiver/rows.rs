@@ -41,7 +41,7 @@ struct Progress {
 pub(super) async fn run(engine: Engine, settings: Settings) {
     let mut all: BTreeMap<TenantId, Progress> = BTreeMap::new();
     loop {
-        tokio::time::sleep(TICK).await;
+        runtime::ticks::sleep_to_tick(TICK).await;
         let mut previous = std::mem::take(&mut all);
         for tenant in engine.local_tenants() {
             let now = Instant::now();

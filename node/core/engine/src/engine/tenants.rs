@@ -26,7 +26,7 @@ pub fn run(engine: Engine, quotas: QuotaEnforcer) -> BoxFuture<'static, ()> {
     Box::pin(async move {
         let (mut purged, mut purged_since) = (BTreeSet::new(), Instant::now());
         loop {
-            tokio::time::sleep(INTERVAL).await;
+            runtime::ticks::sleep_to_tick(INTERVAL).await;
             engine.report_data_keys();
             if let Err(error) = engine.update_shards(&quotas).await {
                 tracing::warn!(%error, "failed to apply a tenant's quotas or deletion; will retry");

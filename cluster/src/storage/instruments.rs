@@ -5,12 +5,17 @@ use std::time::Duration;
 
 /// Records the duration of an fsync. `kind` is `log`, `kv` or `snapshot`.
 pub(super) fn record_fsync(kind: &'static str, took: Duration) {
-    metrics::histogram!("kaiwa_storage_fsync_duration_seconds", "kind" => kind).record(took.as_secs_f64());
+    fsync_seconds(kind).record(took.as_secs_f64());
 }
 
-/// Records the latency of a log append, from the call until the entries are on disk.
-pub(super) fn record_append(took: Duration) {
-    metrics::histogram!("kaiwa_storage_append_duration_seconds").record(took.as_secs_f64());
+/// Returns the histogram of [`record_fsync`].
+pub(super) fn fsync_seconds(kind: &'static str) -> metrics::Histogram {
+    metrics::histogram!("kaiwa_storage_fsync_duration_seconds", "kind" => kind)
+}
+
+/// Returns the histogram of the latency of log appends, from the call until the entries are on disk.
+pub(super) fn append_seconds() -> metrics::Histogram {
+    metrics::histogram!("kaiwa_storage_append_duration_seconds")
 }
 
 /// Increments the storage error counter, labeled with the operation and the I/O error kind.

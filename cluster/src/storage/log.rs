@@ -50,6 +50,8 @@ struct Shared {
     /// The number of bytes passed to `append` that are not yet flushed to disk.
     unflushed_bytes: Mutex<usize>,
     flushed_some: Condvar,
+    fsync_seconds: metrics::Histogram,
+    append_seconds: metrics::Histogram,
 }
 
 struct Inner {
@@ -107,7 +109,7 @@ impl raft_log::Callback for FlushDone {
                 shared.start_next_flush();
             }
             Ok(()) => {
-                instruments::record_fsync("log", self.started.elapsed());
+                shared.fsync_seconds.record(self.started.elapsed());
                 shared.start_next_flush();
                 shared.settle(waiters, Ok(()));
             }
@@ -134,7 +136,7 @@ impl Shared {
         self.flushed_some.notify_all();
         for waiter in waiters {
             if waiter.is_append && result.is_ok() {
-                instruments::record_append(waiter.since.elapsed());
+                self.append_seconds.record(waiter.since.elapsed());
             }
             (waiter.flushed)(result.map_err(|error| io::Error::new(error.kind(), error.to_string())));
         }
@@ -272,6 +274,8 @@ impl WalLog {
             fail_stop: FailStop::default(),
             unflushed_bytes: Mutex::default(),
             flushed_some: Condvar::new(),
+            fsync_seconds: instruments::fsync_seconds("log"),
+            append_seconds: instruments::append_seconds(),
         };
         let engine = Self {
             shared: Arc::new(shared),

@@ -36,7 +36,7 @@ use crate::limits;
 const JOURNAL_EXTENSION: &str = "journal";
 const SORTED_EXTENSION: &str = "sorted";
 /// Sorted files are rewritten several times and hold mostly ciphertext, so they get zstd's fast mode.
-const ZSTD_LEVEL: i32 = -3;
+const ZSTD_LEVEL: i32 = -20;
 /// The approximate memory that a pair needs in addition to its key and value, in bytes.
 const PAIR_OVERHEAD_BYTES: u64 = 160;
 /// A file is merged with all newer ones once they have this many times its size. A row is then rewritten, and the

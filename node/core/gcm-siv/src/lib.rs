@@ -16,18 +16,19 @@
 //!
 //! The `engine` crate chooses keys and nonces.
 
-use aes_gcm_siv::Aes128GcmSiv;
+use aes::Aes128Enc;
+use aes_gcm_siv::AesGcmSiv;
 use aes_gcm_siv::aead::{AeadInPlace, Error, KeyInit};
 
-/// An expanded key.
+/// An expanded key. The mode never decrypts a block, so the key schedule for decryption is left out.
 #[derive(Clone)]
-pub struct Key(Aes128GcmSiv);
+pub struct Key(AesGcmSiv<Aes128Enc>);
 
 impl Key {
     /// Expands a 128-bit key.
     #[inline(never)]
     pub fn new(key: &[u8; 16]) -> Self {
-        Self(Aes128GcmSiv::new(key.into()))
+        Self(Aes128Enc::new(key.into()).into())
     }
 
     /// Encrypts `data` in place, and returns the tag that authenticates it and `aad`.

@@ -71,8 +71,10 @@ impl Journal {
     }
 
     /// Appends one record durably. The journal must not be used after an error.
-    pub(super) fn append<'a>(&mut self, pairs: impl Iterator<Item = &'a Pair>) -> io::Result<()> {
-        let mut record = vec![0; HEADER_BYTES];
+    pub(super) fn append<'a>(&mut self, pairs: impl Iterator<Item = &'a Pair> + Clone) -> io::Result<()> {
+        let bytes: usize = pairs.clone().map(|(key, value)| 8 + key.len() + value.len()).sum();
+        let mut record = Vec::with_capacity(HEADER_BYTES + bytes);
+        record.resize(HEADER_BYTES, 0);
         for (key, value) in pairs {
             put_part(&mut record, key);
             put_part(&mut record, value);

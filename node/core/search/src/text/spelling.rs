@@ -54,8 +54,11 @@ const SPELLINGS_MAX: usize = 8;
 /// Returns `false` if `text` certainly has no [`joined_codes`]. It is much cheaper than tokenizing.
 pub(crate) fn may_have_codes(text: &str) -> bool {
     let enough = *PHONE_DIGITS.start();
-    let digits = text.matches(char::is_numeric).take(enough).count();
-    digits == enough || (digits > 0 && text.contains(HYPHENS))
+    let digits = match text.is_ascii() {
+        true => text.bytes().filter(u8::is_ascii_digit).count().min(enough),
+        false => text.matches(char::is_numeric).take(enough).count(),
+    };
+    digits == enough || (digits > 0 && HYPHENS.iter().any(|hyphen| text.contains(*hyphen)))
 }
 
 /// Returns the codes and phone numbers in `text` that must also be indexed joined. `tokens` are those of `text`.

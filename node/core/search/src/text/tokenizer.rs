@@ -44,6 +44,29 @@ impl Token {
 /// without a dictionary. In other scripts, a token is a run of letters and digits. Sentence punctuation between two
 /// Han or kana characters is a token too, so that a word is not found across it.
 pub fn tokenize(text: &str) -> Vec<Token> {
+    if !text.is_ascii() {
+        return tokenize_unicode(text);
+    }
+    let token = |(word, range): (&str, _)| Token {
+        text: word.to_ascii_lowercase(),
+        range,
+    };
+    ascii_words(text).map(token).collect()
+}
+
+/// Returns each word of an ASCII text, truncated to the length of a token, and the range of the whole word. Every
+/// message is tokenized on every replica, and this is several times as fast as normalizing each character.
+fn ascii_words(text: &str) -> impl Iterator<Item = (&str, Range<usize>)> {
+    let (bytes, mut end) = (text.as_bytes(), 0);
+    std::iter::from_fn(move || {
+        let start = end + bytes[end..].iter().position(u8::is_ascii_alphanumeric)?;
+        let length = bytes[start..].iter().position(|byte| !byte.is_ascii_alphanumeric());
+        end = length.map_or(bytes.len(), |length| start + length);
+        Some((&text[start..end.min(start + TOKEN_MAX_BYTES)], start..end))
+    })
+}
+
+fn tokenize_unicode(text: &str) -> Vec<Token> {
     let mut builder = Builder::default();
     let mut chars = text.char_indices().peekable();
     while let Some((start, base)) = chars.next() {
@@ -75,11 +98,8 @@ pub(crate) fn joined_tokens(text: &str) -> String {
         joined.push_str(token);
     };
     if text.is_ascii() {
-        // Every message is indexed at least once, and this avoids an allocation for each word.
-        let words = text.split(|character: char| !character.is_ascii_alphanumeric());
-        for word in words.filter(|word| !word.is_empty()) {
-            add(&word[..word.len().min(TOKEN_MAX_BYTES)]);
-        }
+        // This avoids an allocation for each word.
+        ascii_words(text).for_each(|(word, _)| add(word));
         joined.make_ascii_lowercase();
     } else {
         for token in tokenize(text) {
@@ -289,5 +309,21 @@ mod tests {
     fn truncates_long_words() {
         let (text, range) = ("a".repeat(TOKEN_MAX_BYTES), 0..500);
         assert_eq!(tokenize(&"a".repeat(500)), [Token { text, range }]);
+    }
+
+    #[test]
+    fn ascii_text_has_the_same_tokens_on_both_paths() {
+        let all: String = (0..128_u8).map(char::from).collect();
+        for text in [
+            &all,
+            "",
+            " ",
+            "A-1042",
+            "it's 5 o'clock.",
+            &"Xy".repeat(40),
+            &format!("a {} b", "7".repeat(65)),
+        ] {
+            assert_eq!(tokenize(text), tokenize_unicode(text), "{text:?}");
+        }
     }
 }

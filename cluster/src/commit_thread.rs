@@ -56,6 +56,6 @@ impl CommitThread {
     /// Updates the counter of the time that the thread has been busy.
     pub(crate) fn report_metrics(&self) {
         let busy = self.runtime.metrics().worker_total_busy_duration(0);
-        metrics::counter!("kaiwa_commit_thread_busy_seconds_total").absolute(busy.as_secs());
+        metrics::counter!("kaiwa_raft_commit_thread_busy_seconds_total").absolute(busy.as_secs());
     }
 }

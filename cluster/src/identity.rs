@@ -93,12 +93,13 @@ impl Identity {
     }
 
     pub(crate) fn get(&self) -> Option<Membership> {
-        self.known.lock().clone()
+        self.read(|known| known.cloned())
     }
 
     /// Passes the identity to `read` without copying it. The identity is locked meanwhile.
     pub(crate) fn read<T>(&self, read: impl FnOnce(Option<&Membership>) -> T) -> T {
-        read(self.known.lock().as_ref())
+        // A writer holds the lock while it saves the file.
+        read(crate::scheduling::lock(&self.known).as_ref())
     }
 
     /// Waits until the nodes have changed since the previous call returned. Only one task may use it.

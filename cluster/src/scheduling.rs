@@ -3,11 +3,11 @@
 use std::task::Poll;
 use std::time::{Duration, Instant};
 
-use parking_lot::{RwLock, RwLockWriteGuard};
+use parking_lot::{Mutex, MutexGuard, RwLock, RwLockReadGuard, RwLockWriteGuard};
 use tokio::runtime::{Handle, RuntimeFlavor};
 
 /// How long waiting for a lock may delay the other tasks of a thread.
-pub(crate) const LOCK_WAIT_MAX: Duration = Duration::from_millis(1);
+const LOCK_WAIT_MAX: Duration = Duration::from_millis(1);
 /// How long a [`Pacer`] keeps the CPU before it lets other threads run.
 const PACER_SLICE: Duration = Duration::from_micros(200);
 
@@ -50,8 +50,20 @@ pub fn block_in_place_if<T>(may_be_long: bool, work: impl FnOnce() -> T) -> T {
 
 /// Locks `lock` for writing. If that takes more than a moment, waits through [`block_in_place`].
 pub fn write_lock<T>(lock: &RwLock<T>) -> RwLockWriteGuard<'_, T> {
-    let soon = lock.try_write().or_else(|| lock.try_write_for(LOCK_WAIT_MAX));
-    soon.unwrap_or_else(|| block_in_place(|| lock.write()))
+    let soon = lock.try_write_for(LOCK_WAIT_MAX);
+    soon.unwrap_or_else(|| block_in_place_if(true, || lock.write()))
+}
+
+/// Works like [`write_lock`] for reading.
+pub fn read_lock<T>(lock: &RwLock<T>) -> RwLockReadGuard<'_, T> {
+    let soon = lock.try_read_for(LOCK_WAIT_MAX);
+    soon.unwrap_or_else(|| block_in_place_if(true, || lock.read()))
+}
+
+/// Works like [`write_lock`] for a mutex.
+pub fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    let soon = mutex.try_lock_for(LOCK_WAIT_MAX);
+    soon.unwrap_or_else(|| block_in_place_if(true, || mutex.lock()))
 }
 
 /// Makes a long computation give way to other threads.

@@ -666,8 +666,7 @@ impl Shards {
             return Err(ProposeError::TooLarge);
         }
         let deadline = Instant::now() + deadline;
-        let outcome = self.inner.add_to_bundle((shard, group, lane), command, deadline);
-        outcome.await.unwrap_or(Err(ProposeError::OutcomeUnknown))
+        self.inner.propose((shard, group, lane), command, deadline).await
     }
 
     /// Waits until the local replica has applied every command that was acknowledged before this call. Returns the log

@@ -222,8 +222,7 @@ impl Drop for Reply {
 pub struct Caller {
     /// The sender's node ID. With TLS, it has been verified against the sender's certificate.
     pub node: NodeId,
-    /// A connection ID that is unique within this process. Handlers use it to preserve the order of frames per
-    /// connection.
+    /// A connection ID that is unique within this process.
     pub connection: u64,
 }
 
@@ -240,8 +239,6 @@ pub trait Handler: Send + Sync + 'static {
     ///
     /// The transport applies no backpressure to these frames, so the handler must drop them or use a bounded queue.
     fn on_send(&self, from: Caller, purpose: Purpose, kind: u16, body: Bytes);
-    /// Handles the end of an inbound connection. Does nothing by default.
-    fn on_disconnect(&self, _from: Caller) {}
 }
 
 /// A reference-counted [`Handler`].

@@ -37,6 +37,7 @@ const _: () = assert!(
 /// What the open version adds to rows and peer frames, each with the reason why no node stores or sends it before that
 /// version is enabled. A released node could not decode it. Empty this list after freezing the version.
 const ADDED: &[(&str, &str)] = &[
+    ("cluster::Lane.Deferred", "a bundle has the lane `Client` instead"),
     ("cluster::PeerAddress.NonVotingAt", "`NON_VOTING_NODES`"),
     ("cluster::PeerAddress.NonVotingNamed", "`NON_VOTING_NODES`"),
     ("engine::WireOutput.Activity", "answers a query that `since` gates"),
@@ -47,6 +48,7 @@ const ADDED: &[(&str, &str)] = &[
     ),
     ("engine::WireOutput.RecordsOf", "answers a query that `since` gates"),
     ("engine::WireOutput.Versions", "answers a query that `since` gates"),
+    ("engine::WirePushKind.SignalTo", "`LISTEN_V2_SINCE`"),
     ("engine::WireQuery.Activity", "`AnyQuery::since`"),
     ("engine::WireQuery.LogVersion", "`AnyQuery::since`"),
     ("engine::WireQuery.QueuePositions", "`AnyQuery::since`"),

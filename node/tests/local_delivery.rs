@@ -230,17 +230,20 @@ async fn chats_continue_on_a_node_whose_replica_has_stalled() {
         .unwrap();
     let (_, [node, _]) = roles(&nodes).await;
     let mut chat = Chat::start(&nodes, [node; 2], "eve").await;
+    let mut late = Socket::greeted(&nodes.cluster, node, &token("k", Role::Supervisor, "late")).await;
     wait_for_source(&nodes, node, "local").await;
 
     set_failpoint(&nodes, node, "store::stall", "return").await;
     chat.say("before the node notices").await;
     wait_for_source(&nodes, node, "stalled").await;
+    // The node might not know that a caller has lost access, so it admits no new subscription.
+    let follow = json!({"v": 1, "id": 1, "type": "follow", "conversation": chat.conversation, "cursor": 0});
+    late.send(&follow).await;
     chat.say("through the leader").await;
-    let mut unknown_to_the_replica = Chat::start(&nodes, [node; 2], "bob").await;
-    unknown_to_the_replica.say("through the leader").await;
+    let admitted = async { while late.frame().await["type"] != "entry" {} };
+    assert!(timeout(Duration::from_millis(500), admitted).await.is_err());
 
     set_failpoint(&nodes, node, "store::stall", "off").await;
     wait_for_source(&nodes, node, "local").await;
     chat.say("from the replica").await;
-    unknown_to_the_replica.say("from the replica").await;
 }

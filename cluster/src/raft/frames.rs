@@ -19,7 +19,7 @@ const SCHEMA: u16 = 1;
 
 /// The numeric kinds that identify frames on a peer connection. `sites/messages.rs` has 130 to 132.
 pub(crate) mod kind {
-    /// A Raft AppendEntries request, processed in order within the shard's append stream.
+    /// A Raft AppendEntries request of the leader's ordered append stream.
     pub(crate) const APPEND: u16 = 1;
     /// A Raft RequestVote request.
     pub(crate) const VOTE: u16 = 2;
@@ -27,7 +27,7 @@ pub(crate) mod kind {
     pub(crate) const PRE_VOTE: u16 = 3;
     /// A request to transfer leadership to another voter.
     pub(crate) const TRANSFER_LEADER: u16 = 4;
-    /// An AppendEntries request without entries, processed outside the ordered append stream.
+    /// An AppendEntries request without entries, sent outside that stream.
     pub(crate) const HEARTBEAT: u16 = 5;
     /// One message of a chunked snapshot transfer.
     pub(crate) const SNAPSHOT: u16 = 6;

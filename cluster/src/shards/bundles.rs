@@ -25,8 +25,8 @@ use crate::raft::frames::{Lane, ProposeFrame, ProposeResponse, Proposed, kind, p
 use crate::state_machine::ShardId;
 use crate::transport::NodeId;
 
-/// The key that decides which commands can share a bundle: shard, client group (typically a tenant) and priority.
-/// Commands with different keys are sent separately so that they cannot delay each other.
+/// A shard, a client group (typically a tenant) and a priority. Only commands for which all are equal share a bundle,
+/// so that others cannot delay them.
 type Way = (ShardId, u64, Lane);
 
 type Outcome = Result<Proposed, ProposeError>;
@@ -77,27 +77,31 @@ impl Drop for Claim {
 }
 
 impl Inner {
-    /// Adds a command to the next bundle for its shard. The receiver fails if the bundle's task is dropped.
-    pub(super) fn add_to_bundle(
-        self: &Arc<Self>,
-        (shard, group, lane): Way,
-        command: Bytes,
-        deadline: Instant,
-    ) -> oneshot::Receiver<Outcome> {
-        let is_deferred = lane == Lane::Deferred;
-        let way = (shard, group, if is_deferred { Lane::Client } else { lane });
+    /// Submits a command and waits for its outcome.
+    pub(super) async fn propose(self: &Arc<Self>, way: Way, command: Bytes, deadline: Instant) -> Outcome {
         let (caller, outcome) = oneshot::channel();
         let proposal = Proposal {
             command,
             deadline,
             caller: Some(caller),
         };
+        match way.2 {
+            // Decisions must reach the proposer in the order of their first polls, and bundles can overtake each other.
+            Lane::Decision => Box::pin(self.submit(way, vec![proposal])).await,
+            Lane::Client | Lane::Deferred => self.add_to_bundle(way, proposal),
+        }
+        // The channel fails if the bundle's task is dropped.
+        outcome.await.unwrap_or(Err(ProposeError::OutcomeUnknown))
+    }
+
+    fn add_to_bundle(self: &Arc<Self>, (shard, group, lane): Way, proposal: Proposal) {
+        let (way, is_deferred) = ((shard, group, Lane::Client), lane == Lane::Deferred);
         let joined = match self.bundles.0.lock().entry(way) {
             Entry::Occupied(mut open) => {
                 let open = open.get_mut();
                 open.proposals.push(proposal);
                 open.deferred.take_if(|_| !is_deferred);
-                return outcome;
+                return;
             }
             Entry::Vacant(none) => {
                 let (deferred, joined) = is_deferred.then(oneshot::channel).unzip();
@@ -121,12 +125,9 @@ impl Inner {
                 let (inner, full) = (claim.inner.clone(), std::mem::replace(&mut proposals, rest));
                 let submitted = async move { inner.submit(way, full).await };
                 claim.inner.tasks.spawn_here(submitted);
-                // Keeps the bundles in order.
-                crate::scheduling::yield_now().await;
             }
             claim.inner.submit(way, proposals).await;
         });
-        outcome
     }
 
     /// Offers a bundle to the shard's leader until every caller has an outcome.
@@ -137,7 +138,8 @@ impl Inner {
                 return finish_all(&mut proposals, None, &ProposeError::Stopped);
             }
             finish_all(&mut proposals, Some(Instant::now()), &ProposeError::NoLeader(shard));
-            proposals.retain(|proposal| proposal.caller.is_some());
+            let is_wanted = |caller: &oneshot::Sender<_>| attempt == 0 || !caller.is_closed();
+            proposals.retain(|proposal| proposal.caller.as_ref().is_some_and(is_wanted));
             let leadership = self.watch_leader(shard);
             let permit = self.sites.permit();
             let to = permit.and_then(|_| self.ask(shard, hint.take(), attempt));
@@ -152,8 +154,7 @@ impl Inner {
                     }
                 }
             }
-            // These commands were definitely not proposed, so it is safe to retry them.
-            proposals.retain(|proposal| proposal.caller.as_ref().is_some_and(|caller| !caller.is_closed()));
+            // The remaining commands were definitely not proposed, so it is safe to retry them.
             let Some(deadline) = first_deadline(&proposals) else {
                 return;
             };

@@ -26,7 +26,7 @@ use super::durable_file::{FailStop, create_directory, forget_cached, replace};
 use super::{LogEngine, LogPosition, LogState, OnFlushed, StorageError, instruments, is_full};
 use crate::known_bugs::is_injected;
 use crate::limits;
-use crate::scheduling::{LOCK_WAIT_MAX, block_in_place, block_in_place_if, write_lock};
+use crate::scheduling::{block_in_place, block_in_place_if, read_lock, write_lock};
 use crate::transport::NodeId;
 
 type RaftLog = raft_log::RaftLog<WalTypes>;
@@ -357,9 +357,7 @@ impl WalLog {
 
     fn with_log<T>(&self, look: impl FnOnce(&RaftLog) -> io::Result<T>) -> io::Result<T> {
         self.shared.fail_stop.check()?;
-        let lock = &self.shared.inner;
-        let inner = lock.try_read_for(LOCK_WAIT_MAX);
-        let inner = inner.unwrap_or_else(|| block_in_place(|| lock.read()));
+        let inner = read_lock(&self.shared.inner);
         look(
             inner
                 .log
@@ -372,14 +370,14 @@ impl WalLog {
 impl Drop for WalLog {
     /// Flushes pending writes and waits for them, so that the log can be reopened immediately.
     fn drop(&mut self) {
-        let mut inner = self.shared.inner.write();
+        let mut inner = write_lock(&self.shared.inner);
         if !self.shared.waiting.lock().is_empty() {
             let _ = self.shared.flush(&mut inner);
         }
         let log = inner.log.take();
         // The writer's last callbacks lock `inner`.
         drop(inner);
-        drop(log);
+        block_in_place(|| drop(log));
     }
 }
 

@@ -55,7 +55,7 @@ use super::pin::{Pins, RowPin};
 use super::rows_codec::{self, ExportPage};
 use super::{Eviction, RowStore, RowVersion, instruments};
 use crate::limits;
-use crate::scheduling::block_in_place;
+use crate::scheduling::{block_in_place, lock, read_lock};
 use crate::socket_threads;
 use crate::state_machine::{RUN_TABLES_FROM, Row, ShardId};
 use crate::version::ROW_JOURNAL;
@@ -308,7 +308,7 @@ impl Shared {
     /// Queues a write for the writer thread, blocking while the queue is full. Skips the write if the shard has already
     /// queued the log index `index` or a later one. Pass `None` for imported rows.
     fn enqueue(&self, shard: ShardId, index: Option<u64>, put: impl FnOnce(&mut WriteBatch)) -> io::Result<()> {
-        let mut queue = self.queue.lock();
+        let mut queue = lock(&self.queue);
         self.fail_stop.check()?;
         while queue.bytes > limits::ROWS_PENDING_MAX_BYTES {
             // The caller may be on the commit thread.
@@ -501,7 +501,7 @@ impl Shared {
 impl RowStore for SledRows {
     fn write(&self, shard: ShardId, index: u64, rows: Vec<Row>) -> io::Result<()> {
         rows.iter().try_for_each(rows_codec::check)?;
-        let pins = self.shared.pins.read();
+        let pins = read_lock(&self.shared.pins);
         let mut mutable = rows.iter().filter(|row| row.table < RUN_TABLES_FROM).peekable();
         if pins.has(shard) && mutable.peek().is_some() {
             block_in_place(|| {

@@ -44,7 +44,7 @@ pub(super) struct Inbound {
     pub handshakes: Arc<Handshakes>,
     next_connection: AtomicU64,
     open: Mutex<BTreeMap<(NodeId, Purpose), Open>>,
-    connections: AtomicUsize,
+    pub connections: AtomicUsize,
 }
 
 /// The reason an inbound connection ended.
@@ -234,7 +234,6 @@ impl Drop for Registered<'_> {
         }
         drop(open);
         self.inbound.connections.fetch_sub(1, Ordering::Relaxed);
-        self.inbound.handler.on_disconnect(self.caller);
     }
 }
 

@@ -69,12 +69,6 @@ impl Handler for LateHandler {
             handler.on_send(from, purpose, kind, body);
         }
     }
-
-    fn on_disconnect(&self, from: Caller) {
-        if let Some(handler) = self.0.get() {
-            handler.on_disconnect(from);
-        }
-    }
 }
 
 /// A [`Transport`] over TCP, with optional mutual TLS.
@@ -212,6 +206,11 @@ impl TcpTransport {
     /// Returns when this node's certificate expires, in seconds since the Unix epoch, or `None` without TLS.
     pub fn not_after_unix(&self) -> Option<i64> {
         self.identity.tls.as_ref().map(TlsContext::not_after_unix)
+    }
+
+    #[cfg(test)]
+    pub(super) fn inbound_connections(&self) -> usize {
+        self.inbound.connections.load(std::sync::atomic::Ordering::Relaxed)
     }
 
     /// Closes all connections gracefully and releases the listening port. Pending calls fail.

@@ -34,7 +34,6 @@ pub(super) const TWO: NodeId = NodeId(2);
 pub(super) struct Recorder {
     pub received: Mutex<Vec<(Caller, u16, Bytes)>>,
     pub held: Mutex<Vec<(Bytes, Reply)>>,
-    pub gone: Mutex<Vec<Caller>>,
 }
 
 impl Handler for Recorder {
@@ -49,10 +48,6 @@ impl Handler for Recorder {
 
     fn on_send(&self, from: Caller, _purpose: Purpose, kind: u16, body: Bytes) {
         self.received.lock().push((from, kind, body));
-    }
-
-    fn on_disconnect(&self, from: Caller) {
-        self.gone.lock().push(from);
     }
 }
 
@@ -317,7 +312,7 @@ async fn peer_crash_fails_pending_calls_and_restart_changes_the_incarnation() {
 
 #[tokio::test]
 async fn graceful_stop_sends_goodbye_and_notifies_the_peer() {
-    let ((one, handler_of_one), (two, handler_of_two)) = (start(ONE, None), start(TWO, None));
+    let ((one, _), (two, handler_of_two)) = (start(ONE, None), start(TWO, None));
     let mut events = connected(&one, &two).await;
     connected(&two, &one).await;
     let all_up = || {
@@ -328,6 +323,7 @@ async fn graceful_stop_sends_goodbye_and_notifies_the_peer() {
     until("all links are up", all_up).await;
     let call = one.call(TWO, Purpose::Commands, HOLD, body(1), TIMEOUT);
     until("the call is held", || handler_of_two.held.lock().len() == 1).await;
+    until("all connections are open", || one.inbound_connections() == 4).await;
     two.stop().await;
     assert!(matches!(call.await, Err(CallError::OutcomeUnknown(TWO, _))));
     let ended = event(&mut events, down).await;
@@ -339,11 +335,7 @@ async fn graceful_stop_sends_goodbye_and_notifies_the_peer() {
             goodbye: true
         }
     );
-    until("all four connections are gone", || {
-        handler_of_one.gone.lock().len() == 4
-    })
-    .await;
-    assert!(handler_of_one.gone.lock().iter().all(|caller| caller.node == TWO));
+    until("all connections are gone", || one.inbound_connections() == 0).await;
     // Poll, because another test may be using this port as its source port.
     until("the port is free", || {
         std::net::TcpListener::bind(two.local_addr()).is_ok()
@@ -369,7 +361,7 @@ async fn removed_peer_is_disconnected_without_an_event() {
     until("the call is held", || handler.held.lock().len() == 1).await;
     one.set_peers(BTreeMap::new());
     assert!(matches!(call.await, Err(CallError::OutcomeUnknown(TWO, _))));
-    until("all connections are gone", || handler.gone.lock().len() == 4).await;
+    until("all connections are gone", || two.inbound_connections() == 0).await;
     assert!(matches!(
         one.send(TWO, Purpose::Commands, 7, body(1)),
         Err(CallError::Unreachable(..))
@@ -451,7 +443,7 @@ async fn full_link_returns_busy_and_recovers() {
 
 #[tokio::test]
 async fn node_that_is_not_admitted_is_disconnected_and_rejected() {
-    let ((one, _), (two, handler)) = (start(ONE, None), start(TWO, None));
+    let ((one, _), (two, _)) = (start(ONE, None), start(TWO, None));
     let mut events = connected(&one, &two).await;
     two.set_admitted(Some([NodeId(3)].into()));
     event(&mut events, down).await;
@@ -460,7 +452,7 @@ async fn node_that_is_not_admitted_is_disconnected_and_rejected() {
         matches!(&probed, Err(CallError::Unreachable(_, why)) if why.contains("not a member")),
         "{probed:?}"
     );
-    until("all connections are gone", || !handler.gone.lock().is_empty()).await;
+    until("all connections are gone", || two.inbound_connections() == 0).await;
     two.set_admitted(Some([ONE].into()));
     event(&mut events, up).await;
     assert_eq!(one.probe(TWO).await, Ok(200));

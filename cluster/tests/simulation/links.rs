@@ -205,33 +205,15 @@ impl Net {
         state.forget_connections(|from, to| from == node || to == node);
     }
 
-    /// Breaks the connections between two nodes, which can reconnect immediately. If `lingers` is true, the receiving
-    /// handlers are not notified of the disconnect.
-    pub(super) fn reset(&self, one: NodeId, other: NodeId, lingers: bool) {
-        let mut to_notify = Vec::new();
-        {
-            let mut state = self.state.lock();
-            for (here, peer) in [(one, other), (other, one)] {
-                if let Some(endpoint) = state.endpoints.get(&here) {
-                    let _ = endpoint.events.send(down(peer));
-                }
-            }
-            let broken = state.forget_connections(|from, to| (from, to) == (one, other) || (from, to) == (other, one));
-            for (from, to, connection) in broken {
-                let caller = Caller { node: from, connection };
-                to_notify.extend(
-                    state
-                        .endpoints
-                        .get(&to)
-                        .map(|endpoint| (endpoint.handler.clone(), caller)),
-                );
+    /// Breaks the connections between two nodes, which can reconnect immediately.
+    pub(super) fn reset(&self, one: NodeId, other: NodeId) {
+        let mut state = self.state.lock();
+        for (here, peer) in [(one, other), (other, one)] {
+            if let Some(endpoint) = state.endpoints.get(&here) {
+                let _ = endpoint.events.send(down(peer));
             }
         }
-        if !lingers {
-            to_notify
-                .into_iter()
-                .for_each(|(handler, caller)| handler.on_disconnect(caller));
-        }
+        state.forget_connections(|from, to| (from, to) == (one, other) || (from, to) == (other, one));
     }
 
     /// Drops all frames from `from` to `to`. Each call must be undone by one call to [`Self::restore_link`].
@@ -430,7 +412,6 @@ impl Net {
             if let Some(handler) = net.handler(to).filter(|_| net.passes(caller.node, to)) {
                 net.oracle.fired("frame repeated");
                 handler.on_call(caller, purpose, kind, body, Reply::new(drop));
-                handler.on_disconnect(caller);
             }
         });
     }
@@ -494,15 +475,9 @@ impl State {
         })
     }
 
-    /// Breaks the connections selected by `which`, failing their pending calls. Returns `(from, to, connection ID)` for
-    /// each.
-    fn forget_connections(&mut self, which: impl Fn(NodeId, NodeId) -> bool) -> Vec<(NodeId, NodeId, u64)> {
+    /// Breaks the connections selected by `which`, failing their pending calls.
+    fn forget_connections(&mut self, which: impl Fn(NodeId, NodeId) -> bool) {
         let broken = self.connections.extract_if(.., |(from, to, _), _| which(*from, *to));
-        broken
-            .map(|((from, to, _), connection)| {
-                connection.broken.cancel();
-                (from, to, connection.number)
-            })
-            .collect()
+        broken.for_each(|(_, connection)| connection.broken.cancel());
     }
 }

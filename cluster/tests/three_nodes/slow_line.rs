@@ -117,10 +117,6 @@ impl Handler for Inbound {
     fn on_send(&self, from: Caller, purpose: Purpose, kind: u16, body: Bytes) {
         self.1.on_send(from, purpose, kind, body);
     }
-
-    fn on_disconnect(&self, from: Caller) {
-        self.1.on_disconnect(from);
-    }
 }
 
 struct Outbound(Line, Arc<dyn Transport>);

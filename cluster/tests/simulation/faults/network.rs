@@ -142,7 +142,7 @@ fn break_links(world: &World, random: &mut SmallRng) {
     world.oracle.fired("connection reset");
     let one = world.any_node(random, 0.6);
     let other = world.another_node(random, one);
-    world.net.reset(NodeId(one), NodeId(other), random.random_bool(0.5));
+    world.net.reset(NodeId(one), NodeId(other));
 }
 
 /// Makes a node's wall clock drift temporarily, or jump temporarily or permanently.

@@ -28,7 +28,7 @@ use bytes::Bytes;
 use cluster::codec;
 use cluster::error::{InvalidCommand, ProposeError, ReadError};
 use cluster::limits::COMMAND_MAX_BYTES;
-use cluster::shards::{CatchUp, Lane, Service, Shards};
+use cluster::shards::{CatchUp, Lane, Proposed, Service, Shards};
 use cluster::state_machine::ShardId;
 use cluster::transport::NodeId;
 use futures::future::BoxFuture;
@@ -71,7 +71,7 @@ use crate::store::tables::{AUDIT, Cipher, FEED, FileRef, feed_key};
 use crate::store::tenant_rows;
 use crate::subscriptions::Subscriptions;
 use crate::subscriptions::positions::PositionFollowers;
-use crate::subscriptions::source::Source;
+use crate::subscriptions::source::{STALL_TIMEOUT, Source};
 use crate::traffic::Traffic;
 
 /// The delay between retries of a query or command. A command is retried only if it never reached the log or has an
@@ -170,6 +170,38 @@ struct Inner {
     gateway: std::sync::OnceLock<GatewayHandler>,
 }
 
+/// How a command is proposed.
+#[derive(Clone, Copy)]
+struct Submission {
+    shard: ShardId,
+    lane: Lane,
+    /// Whether an attempt that may already have been applied can be retried.
+    repeatable: bool,
+    /// Whether the command may change who is assigned to a conversation or takes part in it.
+    may_change_view: bool,
+}
+
+impl Submission {
+    fn new(shard: ShardId, repeatable: bool) -> Self {
+        Self {
+            shard,
+            lane: Lane::Client,
+            repeatable,
+            may_change_view: false,
+        }
+    }
+
+    fn of(command: &Command, shard: ShardId, repeatable: bool) -> Self {
+        let mut submission = Self::new(shard, repeatable);
+        match command {
+            Command::PostMessage { .. } => {}
+            Command::MarkRead { .. } => submission.lane = Lane::Deferred,
+            _ => submission.may_change_view = true,
+        }
+        submission
+    }
+}
+
 /// The state that lets concurrent refreshes of the cluster metadata share one read barrier.
 #[derive(Default)]
 struct MetadataRefresh {
@@ -251,17 +283,14 @@ impl Engine {
         let restorer = Restorer::of(&command);
         // A new archive object is durable only on the voters of the shard that built it.
         let follows_moves = !matches!(*command, Command::UpdateArchive { .. });
-        let lane = match *command {
-            Command::MarkRead { .. } => Lane::Deferred,
-            _ => Lane::Client,
-        };
+        let submission = Submission::of(&command, shard, repeatable);
         let cipher = match log_encryption::is_confidential(&command) {
             true => Some(self.log_cipher(tenant, shard).await?),
             false => None,
         };
         let bytes = encoded_with(cipher.as_deref(), tenant, key, *command, version)?;
         let submit = || async {
-            match self.submit(tenant, (shard, lane), bytes.clone(), repeatable).await {
+            match self.submit(tenant, submission, bytes.clone()).await {
                 Err(EngineError::Rejected(Rejection::UnknownTenant)) if follows_moves => {
                     Box::pin(self.submit_after_move(tenant, bytes.clone(), repeatable)).await
                 }
@@ -272,7 +301,7 @@ impl Engine {
         let mut result = submit().await;
         if matches!(result, Ok(_) | Err(EngineError::Rejected(_))) {
             // A deferred command's wait says nothing about the shard's load.
-            let proposed_at = (lane != Lane::Deferred).then_some(proposed_at);
+            let proposed_at = (submission.lane != Lane::Deferred).then_some(proposed_at);
             self.inner.traffic.record(tenant, proposed_at);
         }
         if restorer.is_needed(&result) {
@@ -287,28 +316,27 @@ impl Engine {
         result
     }
 
-    async fn submit(
-        &self,
-        tenant: TenantId,
-        way: (ShardId, Lane),
-        bytes: Bytes,
-        repeatable: bool,
-    ) -> Result<Receipt, EngineError> {
-        let reply = self.propose(way, tenant.0 as u64, bytes, repeatable).await?;
+    async fn submit(&self, tenant: TenantId, submission: Submission, bytes: Bytes) -> Result<Receipt, EngineError> {
+        let Proposed { index, reply } = self.propose(submission, tenant.0 as u64, bytes).await?;
+        let shard = submission.shard;
+        if submission.may_change_view && self.inner.subscriptions.source(shard) == Source::Local {
+            // A connection authorizes its next command by the view that the replica has delivered.
+            let applied = self.inner.shards.wait_until_applied(shard, index);
+            let _ = Box::pin(tokio::time::timeout(STALL_TIMEOUT, applied)).await;
+        }
         let result: Result<Receipt, Rejection> = codec::decode(&reply, cluster::limits::FRAME_MAX_BYTES)
             .map_err(|e| EngineError::Internal(e.to_string()))?;
         result.map_err(EngineError::Rejected)
     }
 
-    /// Proposes an encoded command to the shard, retrying until it is applied, it fails, or the deadline passes. If an
-    /// attempt may already have been applied, it is retried only if `repeatable` is set.
-    async fn propose(
-        &self,
-        (shard, lane): (ShardId, Lane),
-        group: u64,
-        bytes: Bytes,
-        repeatable: bool,
-    ) -> Result<Bytes, EngineError> {
+    /// Proposes an encoded command, retrying until it is applied, it fails, or the deadline passes.
+    async fn propose(&self, submission: Submission, group: u64, bytes: Bytes) -> Result<Proposed, EngineError> {
+        let Submission {
+            shard,
+            lane,
+            repeatable,
+            ..
+        } = submission;
         let bytes = runtime::next_format::encode(bytes, || self.inner.shards.version(shard));
         let until = Instant::now() + COMMAND_DEADLINE;
         let left = || until.saturating_duration_since(Instant::now());
@@ -323,7 +351,7 @@ impl Engine {
                 .shards
                 .propose(shard, group, lane, bytes.clone(), timeout)
                 .await;
-            proposed.map(|proposed| proposed.reply).map_err(|error| match error {
+            proposed.map_err(|error| match error {
                 ProposeError::OutcomeUnknown => EngineError::OutcomeUnknown,
                 ProposeError::NoLeader(_) => EngineError::NoLeader,
                 ProposeError::Overloaded { retry_after_ms } => EngineError::Overloaded { retry_after_ms },
@@ -510,6 +538,18 @@ impl Engine {
     /// # Errors
     /// Returns an error if the tenant is unknown, the shard has no leader within the deadline, or the query fails.
     pub fn query_any(&self, tenant: TenantId, query: AnyQuery) -> BoxFuture<'_, Result<AnyOutput, EngineError>> {
+        let is_followed = query::AgentEvents::from_any(&query).is_some();
+        self.run_query(tenant, query, is_followed)
+    }
+
+    /// Runs a query. If it `is_followed`, which means that a subscription needs it, the leader answers while the local
+    /// replica is stalled. Other queries then fail, because this node may not know that their caller has lost access.
+    fn run_query(
+        &self,
+        tenant: TenantId,
+        query: AnyQuery,
+        is_followed: bool,
+    ) -> BoxFuture<'_, Result<AnyOutput, EngineError>> {
         Box::pin(async move {
             if query.since() > cluster::version::FIRST {
                 // Every node can decode the query once any shard has enabled its version.
@@ -524,14 +564,14 @@ impl Engine {
             let attempt = || async {
                 let shard = self.shard_of(tenant).await?;
                 // The leader is known even on a node without a replica.
-                let is_forwarded = !for_leader && !self.can_read_locally(shard, &query);
+                let is_forwarded = !for_leader && !self.can_read_locally(shard, is_followed);
                 let result = if for_leader || is_forwarded {
                     self.query_leader(tenant, shard, &query).await
                 } else {
                     self.query_locally(tenant, shard, query.clone()).await
                 };
                 // Sockets may be switching to the replica, and must not have seen a newer state than it has.
-                if is_forwarded && query.avoids_stalled_replica() && self.can_read_locally(shard, &query) {
+                if is_forwarded && is_followed && self.can_read_locally(shard, is_followed) {
                     return Err(EngineError::NoLeader);
                 }
                 let has_moved = match &result {
@@ -547,10 +587,8 @@ impl Engine {
         })
     }
 
-    /// Returns whether this node has a replica of the shard that can answer `query` in time.
-    fn can_read_locally(&self, shard: ShardId, query: &AnyQuery) -> bool {
-        let avoids_replica =
-            query.avoids_stalled_replica() && self.inner.subscriptions.source(shard) == Source::Stalled;
+    fn can_read_locally(&self, shard: ShardId, is_followed: bool) -> bool {
+        let avoids_replica = is_followed && self.inner.subscriptions.source(shard) == Source::Stalled;
         self.inner.shards.is_here(shard) && !avoids_replica
     }
 
@@ -920,9 +958,8 @@ impl Engine {
             if needs > on {
                 return Err(EngineError::NotSwitchedOn { needs, on });
             }
-            let reply = self
-                .propose((METADATA_SHARD, Lane::Client), 0, codec::encode(&command), true)
-                .await?;
+            let submission = Submission::new(METADATA_SHARD, true);
+            let reply = self.propose(submission, 0, codec::encode(&command)).await?.reply;
             match codec::decode(&reply, cluster::limits::FRAME_MAX_BYTES) {
                 Ok(MetadataReply::Refused(why)) => Err(EngineError::Rejected(why)),
                 Ok(_) => Ok(()),

@@ -617,8 +617,8 @@ impl MetadataStateMachine {
     }
 }
 
-impl StateMachine for MetadataStateMachine {
-    fn apply(&mut self, batch: Batch<'_>) -> Result<Applied, CodecError> {
+impl MetadataStateMachine {
+    fn apply_to_copy(&mut self, batch: Batch<'_>) -> Result<Applied, CodecError> {
         let mut next = ClusterMetadata::clone(&self.own);
         let mut applied = Applied::default();
         let decoded = batch.commands.iter().map(|bytes| MetadataCommand::decode(bytes));
@@ -632,6 +632,13 @@ impl StateMachine for MetadataStateMachine {
         }
         self.show(next);
         Ok(applied)
+    }
+}
+
+impl StateMachine for MetadataStateMachine {
+    fn apply(&mut self, batch: Batch<'_>) -> Result<Applied, CodecError> {
+        // The copy takes longer with every tenant.
+        cluster::scheduling::block_in_place(|| self.apply_to_copy(batch))
     }
 
     fn validator(&self) -> Validator {

@@ -152,11 +152,6 @@ impl AnyQuery {
         matches!(self.0, WireQuery::Versions(_) | WireQuery::Activity(_))
     }
 
-    /// Returns whether the leader answers the query while the local replica is stalled. Long queries would burden it.
-    pub(crate) fn avoids_stalled_replica(&self) -> bool {
-        matches!(self.class(), QueryClass::Plain | QueryClass::Settings) && !self.follows_changes()
-    }
-
     /// Returns whether the query may need the search engine itself. The indexer answers other lists from memory, which
     /// every replica can do even if the index is shared.
     pub(crate) fn needs_search_engine(&self) -> bool {

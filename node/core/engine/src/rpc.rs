@@ -216,6 +216,8 @@ pub enum WirePushKind<E = Arc<Entry>, V = Arc<ConversationView>, I = Arc<AgentIt
     Signal(ConversationId, Reader, Arc<str>),
     /// An agent has the conversation on screen. Only staff may receive this.
     Viewing(ConversationId, AgentId, ViewerActivity),
+    /// A [`Self::Signal`] with its sender and its recipient, because a node's replica may not know of a transfer yet.
+    SignalTo(ConversationId, Reader, Reader, Arc<str>),
 }
 
 /// A [`WirePush`] that borrows its content. Both have the same encoding.
@@ -232,6 +234,7 @@ impl WirePushRef<'_> {
             WirePushKind::Viewing(id, agent, activity) => WirePushKind::Viewing(id, agent, activity),
             WirePushKind::AgentItem(item) => WirePushKind::AgentItem(item.clone().into()),
             WirePushKind::Signal(id, who, ref signal) => WirePushKind::Signal(id, who, signal.clone()),
+            WirePushKind::SignalTo(id, who, to, ref signal) => WirePushKind::SignalTo(id, who, to, signal.clone()),
         };
         WirePush {
             tenant: self.tenant,
@@ -251,16 +254,21 @@ where
         match self {
             Self::Entry(entry) => Followed::Conversation(entry.conversation),
             Self::Conversation(view) => Followed::Conversation(view.conversation),
-            Self::Read(id, ..) | Self::Typing(id, ..) | Self::Signal(id, ..) | Self::Viewing(id, ..) => {
-                Followed::Conversation(*id)
-            }
+            Self::Read(id, ..)
+            | Self::Typing(id, ..)
+            | Self::Signal(id, ..)
+            | Self::SignalTo(id, ..)
+            | Self::Viewing(id, ..) => Followed::Conversation(*id),
             Self::AgentItem(item) => Followed::Agent(item.agent),
         }
     }
 
     /// Returns whether this is one of the [`durable_updates`], which every replica derives from the log.
     pub fn is_durable(&self) -> bool {
-        !matches!(self, Self::Typing(..) | Self::Signal(..) | Self::Viewing(..))
+        !matches!(
+            self,
+            Self::Typing(..) | Self::Signal(..) | Self::SignalTo(..) | Self::Viewing(..)
+        )
     }
 }
 

@@ -24,6 +24,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use cluster::codec;
+use cluster::scheduling::lock;
 use cluster::shards::Shards;
 use cluster::state_machine::ShardId;
 use foldhash::HashMap;
@@ -62,8 +63,8 @@ pub enum Push {
     Position(ConversationId, WaitStatus),
     /// The socket's access may have ended, or its site may have been promoted.
     CheckAccess,
-    /// A WebRTC signaling message from a participant. This is never stored.
-    Signal(ConversationId, Reader, Arc<str>),
+    /// A WebRTC signaling message with its sender and, from log version 2, its recipient. This is never stored.
+    Signal(ConversationId, Reader, Option<Reader>, Arc<str>),
     /// An agent has the conversation on screen. Only staff may receive this.
     Viewing(ConversationId, AgentId, ViewerActivity),
     /// The data behind the staff inbox may have changed.
@@ -290,7 +291,7 @@ impl Subscriptions {
     /// Delivers the events that the shard's local replica has just applied, if that is the shard's source. The caller
     /// must not hold the state's lock.
     pub(crate) fn deliver_applied(&self, shard: ShardId, events: &[TenantEvent]) {
-        let followers = self.inner.followers.lock();
+        let followers = lock(&self.inner.followers);
         let listening = followers.shards.get(&shard);
         if listening.is_none_or(|listening| listening.source != Source::Local || listening.all.is_empty()) {
             return;
@@ -333,7 +334,7 @@ impl Subscriptions {
     /// Durable updates are dropped unless the leader is the shard's source. If it is, a skipped batch number in `head`
     /// makes the sockets fetch what they missed. So does a `None` item, which is an update that could not be decoded.
     pub fn take(&self, head: PushHead, pushes: impl IntoIterator<Item = Option<WirePush>>) {
-        let mut followers = self.inner.followers.lock();
+        let mut followers = lock(&self.inner.followers);
         if let Some(listening) = followers.shards.get_mut(&ShardId(head.shard)) {
             let (term, number) = listening.received;
             if head.term < term {
@@ -482,7 +483,8 @@ fn give(followers: &[Follower], what: WirePushKind) {
         WirePushKind::Conversation(view) => Push::Conversation(view),
         WirePushKind::Read(id, reader, seq) => Push::Read(id, reader, seq),
         WirePushKind::Typing(id, who, typing) => Push::Typing(id, who, typing),
-        WirePushKind::Signal(id, who, signal) => Push::Signal(id, who, signal),
+        WirePushKind::Signal(id, who, signal) => Push::Signal(id, who, None, signal),
+        WirePushKind::SignalTo(id, who, to, signal) => Push::Signal(id, who, Some(to), signal),
         WirePushKind::Viewing(id, agent, activity) => Push::Viewing(id, agent, activity),
         WirePushKind::AgentItem(item) => Push::AgentItem(item),
     };

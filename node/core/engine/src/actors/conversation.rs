@@ -10,6 +10,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use cluster::transport::NodeId;
+use protocol::access::other_end;
 use protocol::inbox::ViewerActivity;
 use ractor::{Actor, ActorProcessingErr, ActorRef};
 use routing::command::{Command, Reader};
@@ -22,7 +23,7 @@ use super::leader_context::LeaderContext;
 use super::mailbox::{Envelope, Mailbox};
 use super::presence::PresenceWriter;
 use super::supervisor_mailbox::{Effect, SupervisorMessage};
-use crate::rpc::{Listeners, WirePushKind, WirePushRef};
+use crate::rpc::{LISTEN_V2_SINCE, Listeners, WirePushKind, WirePushRef};
 
 /// The value of the `actor_type` metric label for conversation actors.
 pub const ACTOR_TYPE: &str = "conversation";
@@ -206,6 +207,19 @@ impl Conversation {
         state.presence.start(&self.leader, self.tenant, command, to, done);
     }
 
+    fn relay_signal(&self, from: Reader, signal: Arc<str>, state: &ConversationState) {
+        let (tenant, id, shared) = (self.tenant, self.conversation, self.leader.state.read());
+        let view = shared.tenant(tenant).and_then(|of| of.conversation(id));
+        let what = match view.and_then(|view| other_end(from, &view)) {
+            None => return,
+            Some(to) if shared.version() >= LISTEN_V2_SINCE => WirePushKind::SignalTo(id, from, to, signal),
+            Some(_) => WirePushKind::Signal(id, from, signal),
+        };
+        drop(shared);
+        let nodes = state.nodes.keys().copied();
+        self.leader.fan_out.gather().push(nodes, &WirePushRef { tenant, what });
+    }
+
     fn enqueue(effect: Effect, myself: &ActorRef<Envelope<ConversationMessage>>, state: &mut ConversationState) {
         state.linger = None;
         match state.effects.get_mut(&effect.destination) {
@@ -307,11 +321,7 @@ impl Actor for Conversation {
                 let nodes = state.nodes.keys().copied();
                 self.leader.fan_out.gather().push(nodes, &WirePushRef { tenant, what });
             }
-            ConversationMessage::Signal(who, signal) => {
-                let (tenant, what) = (self.tenant, WirePushKind::Signal(self.conversation, who, signal));
-                let nodes = state.nodes.keys().copied();
-                self.leader.fan_out.gather().push(nodes, &WirePushRef { tenant, what });
-            }
+            ConversationMessage::Signal(who, signal) => self.relay_signal(who, signal, state),
             // A tenant that is moving cannot record the customer's presence now, but may be served here afterward.
             later @ (ConversationMessage::CustomerConnected(_) | ConversationMessage::CustomerGraceOver(_))
                 if self.leader.state.read().parked(self.tenant).is_some() =>

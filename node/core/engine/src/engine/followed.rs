@@ -6,7 +6,7 @@ use routing::ids::TenantId;
 use runtime::error::EngineError;
 
 use super::Engine;
-use crate::query::{Conversation, Entries, LocalReader};
+use crate::query::{Conversation, Entries, LocalReader, Query};
 use crate::subscriptions::source::Source;
 
 /// A page of a transcript, and the conversation's state if it was requested and exists.
@@ -43,11 +43,12 @@ impl Engine {
                     result => return result,
                 }
             }
-            let entries = self.query(tenant, page).await?;
-            match view {
-                Some(view) => Ok((entries, self.query(tenant, view).await?)),
-                None => Ok((entries, None)),
-            }
+            let entries = Entries::unwrap_output(self.run_query(tenant, page.into(), true).await?)?;
+            let view = match view {
+                Some(view) => Conversation::unwrap_output(self.run_query(tenant, view.into(), true).await?)?,
+                None => None,
+            };
+            Ok((entries, view))
         })
     }
 }

@@ -2,14 +2,13 @@
 
 use std::sync::Arc;
 
-use cluster::shards::Lane;
 use cluster::state_machine::ShardId;
 use routing::command::Command;
 use routing::ids::TenantId;
 use routing::rejection::Rejection;
 use runtime::error::EngineError;
 
-use super::{Engine, encoded};
+use super::{Engine, Submission, encoded};
 use crate::query;
 use crate::store::tables::Cipher;
 
@@ -32,7 +31,7 @@ impl Engine {
             // The tenant's creation is in progress or was interrupted. Its data must not enter the log unencrypted.
             let command = Command::InitializeKeys { seed: rand::random() };
             let bytes = encoded(tenant, None, command, self.inner.shards.version(shard))?;
-            match self.submit(tenant, (shard, Lane::Client), bytes, true).await {
+            match self.submit(tenant, Submission::new(shard, true), bytes).await {
                 Ok(_) | Err(EngineError::Rejected(Rejection::AlreadyExists { .. })) => {}
                 Err(error) => return Err(error),
             }

@@ -3,7 +3,6 @@
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use cluster::shards::Lane;
 use cluster::state_machine::ShardId;
 use routing::event::Receipt;
 use routing::ids::TenantId;
@@ -11,8 +10,8 @@ use routing::rejection::Rejection;
 use runtime::error::EngineError;
 use runtime::limits::COMMAND_DEADLINE;
 
-use super::Engine;
 use super::retry::error_after_move;
+use super::{Engine, Submission};
 use crate::metadata::moves::invalid;
 use crate::metadata::{MetadataCommand, MoveChange, TenantMove};
 
@@ -96,7 +95,7 @@ impl Engine {
             }
             let shard = self.shard_of(tenant).await.map_err(reported)?;
             match self
-                .submit(tenant, (shard, Lane::Client), bytes.clone(), repeatable)
+                .submit(tenant, Submission::new(shard, repeatable), bytes.clone())
                 .await
             {
                 Err(EngineError::Rejected(Rejection::UnknownTenant)) => {}

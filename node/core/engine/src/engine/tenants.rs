@@ -5,7 +5,6 @@
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
-use cluster::shards::Lane;
 use cluster::state_machine::ShardId;
 use futures::future::BoxFuture;
 use routing::command::Command;
@@ -14,7 +13,7 @@ use runtime::error::EngineError;
 use runtime::metrics;
 use runtime::quotas::QuotaEnforcer;
 
-use super::{Engine, encoded};
+use super::{Engine, Submission, encoded};
 use crate::metadata::METADATA_SHARD;
 
 const INTERVAL: Duration = Duration::from_secs(1);
@@ -92,7 +91,7 @@ impl Engine {
         for (shard, tenant, command) in self.due_commands(quotas) {
             let is_deletion = matches!(command, Command::DeleteTenant);
             let bytes = encoded(tenant, None, command, self.inner.shards.version(shard))?;
-            self.propose((shard, Lane::Client), tenant.0 as u64, bytes, true)
+            self.propose(Submission::new(shard, true), tenant.0 as u64, bytes)
                 .await?;
             if is_deletion {
                 tracing::info!(%tenant, %shard, "removed a deleted tenant's state and keys from its shard");

@@ -103,9 +103,9 @@ pub fn decode(bytes: &[u8]) -> Result<Envelope, CodecError> {
     }
 }
 
-/// Returns whether an encoded command may take long to decode or apply, however short it is. Settings are compressed and
-/// can affect every conversation, and a step of a move can affect a whole tenant.
-pub(super) fn may_be_slow(bytes: &[u8]) -> bool {
+/// Returns whether an encoded command holds settings or a step of a move, which may take long to decode however short
+/// it is.
+pub(super) fn is_packed(bytes: &[u8]) -> bool {
     !matches!(bytes.first(), Some(2 | 4))
 }
 

@@ -82,7 +82,7 @@ impl LogCiphers {
     /// keys.
     pub fn get_or_load(&self, tenant: TenantId, state: &RwLock<State>) -> Option<Arc<Cipher>> {
         self.get(tenant).or_else(|| {
-            let key = state.read().tenant(tenant)?.keys().log_key()?;
+            let key = cluster::scheduling::read_lock(state).tenant(tenant)?.keys().log_key()?;
             Some(self.insert(tenant, &key))
         })
     }

@@ -33,7 +33,7 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 use super::applied_events::EventFeed;
 use super::journal::{Journals, Record};
 use super::log_codec;
-use super::log_encryption::{self, LogCiphers};
+use super::log_encryption::{self, Decoded, LogCiphers};
 use super::move_steps::MoveCommand;
 use super::provided_details::{detail_name, provided_in};
 use super::report_rows::ReportBatches;
@@ -151,9 +151,30 @@ fn stall_if_injected() {
     }
 }
 
+/// Returns whether a command is frequent and takes little time however large the tenant is. Only these are applied
+/// without leaving the commit thread's other tasks to another thread.
+fn is_short(command: &Command) -> bool {
+    matches!(
+        command.inner(),
+        Command::PostMessage { .. }
+            | Command::MarkRead { .. }
+            | Command::StartConversation { .. }
+            | Command::CustomerConnected { .. }
+            | Command::CustomerLeft { .. }
+            | Command::Offer { .. }
+            | Command::AcceptOffer { .. }
+            | Command::Close { .. }
+            | Command::FinishWrapUp { .. }
+            | Command::Fire { .. }
+            | Command::Checkpoint { .. }
+    )
+}
+
+/// The commands of an entry, and the steps of moves among them with their positions.
+type DecodedBatch<'a> = (Vec<Result<Decoded<'a>, Rejection>>, Vec<(usize, MoveCommand)>);
+
 impl ShardStateMachine {
-    fn apply_batch(&mut self, batch: Batch<'_>) -> Result<Applied, CodecError> {
-        stall_if_injected();
+    fn decode<'a>(&self, batch: &Batch<'a>) -> Result<DecodedBatch<'a>, CodecError> {
         let mut decoded = Vec::with_capacity(batch.commands.len());
         let mut move_steps = Vec::new();
         for (place, bytes) in batch.commands.iter().enumerate() {
@@ -167,6 +188,10 @@ impl ShardStateMachine {
             let cipher_of = |tenant| self.log_ciphers.get_or_load(tenant, &self.state);
             decoded.push(log_encryption::decode(bytes, cipher_of)?);
         }
+        Ok((decoded, move_steps))
+    }
+
+    fn apply_decoded(&mut self, batch: &Batch<'_>, (mut decoded, move_steps): DecodedBatch<'_>) -> Applied {
         let mut contents = Vec::new();
         let mut events = Vec::with_capacity(batch.commands.len());
         let mut results: Vec<Result<Receipt, Rejection>> = Vec::with_capacity(batch.commands.len());
@@ -247,20 +272,24 @@ impl ShardStateMachine {
                 .record_move_step(batch.index, batch.at_ms, &batch.commands[place]);
             replies[place] = self.apply_move(step, &mut rows);
         }
-        Ok(Applied { replies, rows })
+        Applied { replies, rows }
     }
 }
 
 impl StateMachine for ShardStateMachine {
     fn apply(&mut self, batch: Batch<'_>) -> Result<Applied, CodecError> {
-        let may_be_long = batch.commands.iter().any(|bytes| log_codec::may_be_slow(bytes));
-        block_in_place_if(may_be_long, || self.apply_batch(batch))
+        stall_if_injected();
+        let is_packed = batch.commands.iter().any(|bytes| log_codec::is_packed(bytes));
+        let decoded = block_in_place_if(is_packed, || self.decode(&batch))?;
+        let mut commands = decoded.0.iter().flatten().map(|one| &one.envelope.command);
+        let may_be_long = is_packed || !commands.all(is_short);
+        Ok(block_in_place_if(may_be_long, || self.apply_decoded(&batch, decoded)))
     }
 
     fn validator(&self) -> Validator {
         let (state, ciphers) = (self.state.clone(), LogCiphers::default());
         Arc::new(move |bytes| {
-            block_in_place_if(log_codec::may_be_slow(bytes), || match MoveCommand::decode(bytes)? {
+            block_in_place_if(log_codec::is_packed(bytes), || match MoveCommand::decode(bytes)? {
                 Some(_) => Ok(cluster::version::FIRST),
                 None => log_encryption::validate(bytes, |tenant| ciphers.get_or_load(tenant, &state)),
             })

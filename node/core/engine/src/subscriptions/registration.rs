@@ -118,7 +118,8 @@ impl Subscriptions {
                 } else {
                     std::future::pending::<()>().await;
                 }
-                if !is_pushed {
+                // The further parts of a large registration must not wait, because presence depends on them.
+                if !is_pushed && !self.is_sending_parts(shard) {
                     tokio::time::sleep_until(next_call_at).await;
                 }
             };
@@ -128,6 +129,11 @@ impl Subscriptions {
                 () = tokio::time::sleep(pause) => {}
             }
         }
+    }
+
+    fn is_sending_parts(&self, shard: ShardId) -> bool {
+        let followers = self.inner.followers.lock();
+        (followers.shards.get(&shard)).is_some_and(|listening| !listening.sending.changed.is_empty())
     }
 
     /// Switches the shard's source if necessary, and returns it. `has_replica` is whether the node may deliver from a

@@ -17,7 +17,7 @@ use cluster::state_machine::ShardId;
 use runtime::metrics;
 
 /// How long a replica that is behind may apply nothing before it counts as stalled.
-pub(super) const STALL_TIMEOUT: Duration = Duration::from_secs(1);
+pub(crate) const STALL_TIMEOUT: Duration = Duration::from_secs(1);
 /// The lag at which a replica counts as stalled although it makes progress. It is long because every switch makes all
 /// sockets read again, which adds to an overload.
 const LAG_MAX: Duration = Duration::from_secs(5);
@@ -36,7 +36,7 @@ pub(crate) enum Source {
     Local,
     /// The leader, because the node has no replica or the shard has log version 1.
     Pushed,
-    /// The leader, because the node's replica has stalled. The leader then also answers short queries.
+    /// The leader, because the node's replica has stalled. The leader then also answers the subscriptions' reads.
     Stalled,
 }
 

@@ -781,7 +781,7 @@ pub const METRICS: &[Metric] = &[
         "Time to apply one log entry.",
     ),
     counter(
-        "kaiwa_commit_thread_busy_seconds_total",
+        "kaiwa_raft_commit_thread_busy_seconds_total",
         "Time that the thread for Raft, peer links and small log entries was busy, in whole seconds.",
     ),
     histogram("kaiwa_raft_batch_entries", None, "Commands per batch, by stage."),

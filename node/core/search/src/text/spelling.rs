@@ -58,7 +58,7 @@ pub(crate) fn may_have_codes(text: &str) -> bool {
         true => text.bytes().filter(u8::is_ascii_digit).count().min(enough),
         false => text.matches(char::is_numeric).take(enough).count(),
     };
-    digits == enough || (digits > 0 && HYPHENS.iter().any(|hyphen| text.contains(*hyphen)))
+    digits == enough || (digits > 0 && text.contains(HYPHENS))
 }
 
 /// Returns the codes and phone numbers in `text` that must also be indexed joined. `tokens` are those of `text`.

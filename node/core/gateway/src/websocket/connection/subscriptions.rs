@@ -306,7 +306,8 @@ impl Connection {
                 conversations,
                 settings,
             } => self.on_inbox_changed(conversations, settings, out),
-            Push::Signal(conversation, from, signal) => self.on_signal(conversation, from, &signal, out),
+            Push::Signal(_, _, Some(to), _) if self.caller.identity.reader() != Some(to) => {}
+            Push::Signal(conversation, from, _, signal) => self.on_signal(conversation, from, &signal, out),
             Push::AgentItem(item) => {
                 let items = self
                     .agent

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use client::{Client, ClientError, ClientEvent, ClientEvents};
 use protocol::frames::{ClientFrame, Conversation, EntryContent, Party, ServerFrame, Waiting};
-use routing::command::Role;
+use routing::command::{Reader, Role};
 use routing::event::EntryKind;
 use routing::ids::{AgentId, ConversationId, Epoch};
 
@@ -269,6 +269,13 @@ async fn signals_reach_only_customer_and_assignee() {
     assert_eq!(frame(&mut scene.chat, signalled).await, "ring");
     signal(&scene.customer, "offer");
     assert_eq!(frame(&mut scene.desk, signalled).await, "offer");
+    // The leader may know of a new assignee before this node's replica does.
+    for (to, signal) in [(2, "to the next assignee"), (1, "answer")] {
+        scene
+            .world
+            .relay(id, Reader::Customer, Reader::Agent(AgentId(to)), signal);
+    }
+    assert_eq!(frame(&mut scene.desk, signalled).await, "answer");
     let last = scene.owner.whisper(id, "done").await.unwrap().seq;
     frame(&mut guests, |frame| {
         assert_eq!(signalled(frame), None);

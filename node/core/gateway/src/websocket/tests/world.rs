@@ -238,6 +238,12 @@ impl World {
             .push_to_followers(what, &Push::Conversation(Arc::new(view)));
     }
 
+    /// Sends a signal to the conversation's subscribers, with the recipient that the leader chose.
+    pub(super) fn relay(&self, id: ConversationId, from: Reader, to: Reader, signal: &str) {
+        let push = Push::Signal(id, from, Some(to), signal.into());
+        self.inner.lock().push_to_followers(What::Conversation(id), &push);
+    }
+
     /// Returns the conversation with the given JSON-encoded ID.
     pub(super) fn view(&self, conversation: &serde_json::Value) -> ConversationView {
         let id = conversation.as_str().unwrap().parse().unwrap();
@@ -671,7 +677,7 @@ impl GatewayBackend for Node {
             .iter()
             .filter(|f| f.what == What::Conversation(conversation))
         {
-            follower.to.put(Push::Signal(conversation, who, signal.into()));
+            follower.to.put(Push::Signal(conversation, who, None, signal.into()));
         }
     }
 

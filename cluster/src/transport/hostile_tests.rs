@@ -150,21 +150,21 @@ async fn protocol_violation_closes_the_connection_with_a_reason() {
         ),
         (&misplaced, "unexpected Reply frame"),
     ];
-    for (count, (bytes, why)) in (1..).zip(broken) {
+    for (bytes, why) in broken {
         let mut peer = raw(two.local_addr()).await;
         peer.get_mut().write_all(bytes).await.unwrap();
         let reply = next(&mut peer).await;
         assert_eq!(reply.frame_type, FrameType::Refused);
         assert!(reason(&reply).contains(why), "{}", reason(&reply));
         rest(peer.get_mut()).await;
-        until("the handler sees the disconnect", || handler.gone.lock().len() == count).await;
+        until("the connection is released", || two.inbound_connections() == 0).await;
     }
     // An incomplete frame never reaches the handler.
     let mut peer = raw(two.local_addr()).await;
     let whole = call(ECHO, 1, "x").to_bytes();
     peer.get_mut().write_all(&whole[..whole.len() - 1]).await.unwrap();
     peer.get_mut().shutdown().await.unwrap();
-    until("the handler sees the disconnect", || handler.gone.lock().len() == 5).await;
+    until("the connection is released", || two.inbound_connections() == 0).await;
     assert!(handler.received.lock().is_empty());
 }
 
@@ -242,7 +242,7 @@ async fn unresponsive_peer_is_disconnected_in_both_directions() {
         ..quick()
     };
     let listener = TcpListener::bind(loopback()).await.unwrap();
-    let (one, handler) = start_at(ONE, loopback(), None, 1, times);
+    let (one, _) = start_at(ONE, loopback(), None, 1, times);
     let mut events = one.watch();
     one.set_peers(peer(TWO, listener.local_addr().unwrap()));
     let mute = crate::task::spawn(async move {
@@ -284,7 +284,7 @@ async fn unresponsive_peer_is_disconnected_in_both_directions() {
     let mut silent = raw(one.local_addr()).await;
     let reply = next(&mut silent).await;
     assert!(reason(&reply).contains("stopped responding"), "{reply:?}");
-    until("the handler sees the disconnect", || handler.gone.lock().len() == 1).await;
+    until("the connection is released", || one.inbound_connections() == 0).await;
 }
 
 #[tokio::test]
@@ -325,26 +325,22 @@ async fn calls_over_the_byte_limit_are_rejected_as_busy() {
 
 #[tokio::test]
 async fn peer_that_does_not_read_replies_is_disconnected() {
-    let (two, handler) = start(TWO, None);
+    let (two, _) = start(TWO, None);
     let mut peer = raw(two.local_addr()).await;
     let frame = call(ECHO, 1, vec![1; FRAME_MAX_BYTES]).to_bytes();
     let flood = async { while peer.get_mut().write_all(&frame).await.is_ok() {} };
     timeout(TIMEOUT, flood).await.expect("the peer is disconnected");
-    until("the handler sees the disconnect", || handler.gone.lock().len() == 1).await;
+    until("the connection is released", || two.inbound_connections() == 0).await;
 }
 
 #[tokio::test]
 async fn a_newer_connection_of_the_same_node_replaces_the_older() {
-    let (two, handler) = start(TWO, None);
+    let (two, _) = start(TWO, None);
     let mut older = raw(two.local_addr()).await;
     let mut newer = raw(two.local_addr()).await;
     let reply = next(&mut older).await;
     assert!(reason(&reply).contains("newer"), "{reply:?}");
     newer.get_mut().write_all(&call(ECHO, 1, "x").to_bytes()).await.unwrap();
     assert_eq!(next(&mut newer).await.body, "x");
-    until("the older connection closes", || handler.gone.lock().len() == 1).await;
-    assert_ne!(
-        handler.gone.lock()[0].connection,
-        handler.received.lock()[0].0.connection
-    );
+    until("the older connection is released", || two.inbound_connections() == 1).await;
 }

@@ -292,7 +292,7 @@ impl Engine {
         let submit = || async {
             match self.submit(tenant, submission, bytes.clone()).await {
                 Err(EngineError::Rejected(Rejection::UnknownTenant)) if follows_moves => {
-                    Box::pin(self.submit_after_move(tenant, bytes.clone(), repeatable)).await
+                    Box::pin(self.submit_after_move(tenant, submission, bytes.clone())).await
                 }
                 result => result,
             }

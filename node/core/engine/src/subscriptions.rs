@@ -291,9 +291,13 @@ impl Subscriptions {
     /// Delivers the events that the shard's local replica has just applied, if that is the shard's source. The caller
     /// must not hold the state's lock.
     pub(crate) fn deliver_applied(&self, shard: ShardId, events: &[TenantEvent]) {
-        let followers = lock(&self.inner.followers);
-        let listening = followers.shards.get(&shard);
-        if listening.is_none_or(|listening| listening.source != Source::Local || listening.all.is_empty()) {
+        let mut followers = lock(&self.inner.followers);
+        let Some(listening) = followers.shards.get_mut(&shard) else {
+            return;
+        };
+        // After a pause of the process, this can run before the task that talks to the leader.
+        listening.leave_replica_if_cut_off(shard);
+        if listening.source != Source::Local || listening.all.is_empty() {
             return;
         }
         let metadata = self.inner.directory.read();

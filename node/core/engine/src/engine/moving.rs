@@ -84,18 +84,18 @@ impl Engine {
     pub(super) async fn submit_after_move(
         &self,
         tenant: TenantId,
+        submission: Submission,
         bytes: Bytes,
-        repeatable: bool,
     ) -> Result<Receipt, EngineError> {
         let started = Instant::now();
-        let reported = |error| error_after_move(error, repeatable);
+        let reported = |error| error_after_move(error, submission.repeatable);
         while self.wait_for_move(tenant).await {
             if started.elapsed() > COMMAND_DEADLINE {
                 return Err(reported(EngineError::NoLeader));
             }
             let shard = self.shard_of(tenant).await.map_err(reported)?;
             match self
-                .submit(tenant, Submission::new(shard, repeatable), bytes.clone())
+                .submit(tenant, Submission { shard, ..submission }, bytes.clone())
                 .await
             {
                 Err(EngineError::Rejected(Rejection::UnknownTenant)) => {}

@@ -15,7 +15,7 @@ use runtime::limits::{LISTENER_HEARTBEAT, RECENTLY_LEFT_MAX, RECENTLY_LEFT_TTL};
 use runtime::metrics;
 use tokio::sync::Notify;
 
-use super::source::{STALL_TIMEOUT, Source, StallDetector};
+use super::source::{LAG_MAX, STALL_TIMEOUT, Source, StallDetector};
 use super::{Followers, Key, ListenAs, Subscriptions};
 use crate::rpc::{
     Followed, LISTEN, LISTEN_V2, LISTEN_V2_SINCE, ListenCall, ListenCallV2, ListenReply, ListenReplyV2, Listeners,
@@ -34,6 +34,8 @@ const LISTEN_INTERVAL_MIN: Duration = Duration::from_millis(20);
 pub(super) struct ShardRegistration {
     pub(super) source: Source,
     stall: StallDetector,
+    /// When the leader last answered this node.
+    pub(super) heard_at: Option<Instant>,
     pub(super) all: BTreeSet<Key>,
     pub(super) unsent: Changes,
     /// The changes that are being sent in parts. Later ones wait for them, so that none starves.
@@ -157,6 +159,7 @@ impl Subscriptions {
         // A replica that was restored meanwhile needs another barrier.
         if barrier.is_ok() && listening.source == Source::CatchingUp {
             listening.source.set(shard, Source::Local);
+            listening.heard_at = Some(Instant::now());
             return followers.resync_shard(shard);
         }
         if matches!(barrier, Err(ReadError::Lagging(_))) {
@@ -197,6 +200,8 @@ impl Subscriptions {
             listening.sending.put_back(part);
             return reply;
         };
+        listening.leave_replica_if_cut_off(shard);
+        listening.heard_at = Some(Instant::now());
         if reset {
             listening.stall.interrupt();
         }
@@ -280,6 +285,14 @@ impl Changes {
 }
 
 impl ShardRegistration {
+    /// Stops delivering from the local replica if the leader has not answered for [`LAG_MAX`].
+    pub(super) fn leave_replica_if_cut_off(&mut self, shard: ShardId) {
+        if self.source == Source::Local && self.heard_at.is_some_and(|at| at.elapsed() > LAG_MAX) {
+            self.source.set(shard, Source::Undecided);
+            self.wake.notify_one();
+        }
+    }
+
     /// Removes the changes for one call. Agents come first, because they have the least time to reconnect.
     fn take_part(&mut self) -> Changes {
         let from = &mut self.sending;

@@ -10,6 +10,9 @@
 //! The two sources never overlap, and the sockets read again after each switch. The read barrier ensures that the replica
 //! has everything that the leader has sent, so no socket gets an older state than it has had. Such a state could
 //! wrongly end a subscription. While no leader is known, the source stays as it is.
+//!
+//! A replica that has been cut off for longer than [`LAG_MAX`] needs a new barrier. The entries that it has missed may
+//! contain text that has been redacted or erased since.
 
 use std::time::{Duration, Instant};
 
@@ -20,7 +23,7 @@ use runtime::metrics;
 pub(crate) const STALL_TIMEOUT: Duration = Duration::from_secs(1);
 /// The lag at which a replica counts as stalled although it makes progress. It is long because every switch makes all
 /// sockets read again, which adds to an overload.
-const LAG_MAX: Duration = Duration::from_secs(5);
+pub(super) const LAG_MAX: Duration = Duration::from_secs(5);
 /// How long a stalled replica must lag by less than [`STALL_TIMEOUT`] before it is used again.
 const RECOVERY_TIME: Duration = Duration::from_secs(5);
 

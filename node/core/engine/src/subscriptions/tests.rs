@@ -121,6 +121,21 @@ fn barrier_does_not_count_for_a_replica_that_was_restored_meanwhile() {
 }
 
 #[test]
+fn replica_that_was_cut_off_does_not_deliver_its_backlog() {
+    let (subscriptions, inbox) = (subscriptions(), Inbox::default());
+    let _following = subscriptions.follow_conversation(TENANT, CHAT, ListenAs::Staff, inbox.clone());
+    catch_up(&subscriptions, SHARD);
+    let mut followers = subscriptions.inner.followers.lock();
+    let heard_at = &mut followers.shards.get_mut(&SHARD).unwrap().heard_at;
+    *heard_at = heard_at.map(|at| at - 2 * source::LAG_MAX);
+    drop(followers);
+    assert_eq!(offer_from_both(&subscriptions, &inbox), "resync typing");
+
+    catch_up(&subscriptions, SHARD);
+    assert_eq!(offer_from_both(&subscriptions, &inbox), "resync applied typing");
+}
+
+#[test]
 fn local_followers_read_at_once_and_get_notifications_last() {
     let (subscriptions, inbox) = (subscriptions(), Inbox::default());
     catch_up(&subscriptions, SHARD);

@@ -61,6 +61,27 @@ impl Lane {
     }
 }
 
+/// What a command does to its conversation.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum CommandEffect {
+    /// It starts one.
+    Starts,
+    /// It adds a message or a read receipt.
+    KeepsView,
+    /// It may change who is assigned or takes part.
+    MayChangeView,
+}
+
+impl CommandEffect {
+    fn of(frame: &ClientFrame) -> Self {
+        match frame {
+            ClientFrame::Start { .. } => Self::Starts,
+            ClientFrame::Message { .. } | ClientFrame::Read { .. } => Self::KeepsView,
+            _ => Self::MayChangeView,
+        }
+    }
+}
+
 /// The result of a command or read that a connection started.
 pub enum JobResult {
     /// A client's command completed.
@@ -69,8 +90,8 @@ pub enum JobResult {
         id: u64,
         /// The lane in which the command ran.
         lane: Lane,
-        /// Whether the command was a request to start a conversation.
-        started: bool,
+        /// What the command does.
+        effect: CommandEffect,
         /// The command's receipt, or the error to send to the client.
         result: Result<Receipt, Problem>,
     },
@@ -279,7 +300,7 @@ impl Connection {
                     Some(waiting) => waiting.push_back((id, frame)),
                     None => {
                         self.lanes.insert(lane, VecDeque::new());
-                        self.execute(id, lane, frame);
+                        self.execute(id, lane, frame, true);
                     }
                 }
             }
@@ -298,12 +319,14 @@ impl Connection {
         }
     }
 
-    fn execute(&mut self, id: u64, lane: Lane, frame: ClientFrame) {
+    /// Starts a command. Unless `has_current_view` is set, it is authorized by a new read of its conversation.
+    fn execute(&mut self, id: u64, lane: Lane, frame: ClientFrame, has_current_view: bool) {
         let known = frame
             .conversation()
+            .filter(|_| has_current_view)
             .and_then(|id| self.conversations.get(&id))
             .and_then(|followed| followed.view.clone());
-        let started = matches!(frame, ClientFrame::Start { .. });
+        let effect = CommandEffect::of(&frame);
         let asked = CommandRequest {
             frame,
             instance: self.instance,
@@ -321,15 +344,15 @@ impl Connection {
             };
             let result = match allowed {
                 Err(problem) => Err(*problem),
-                Ok(()) => match started {
-                    true => Box::pin(start(&*backend, &caller.identity, asked)).await,
-                    false => commands::execute(&*backend, &caller.identity, asked).await,
+                Ok(()) => match effect {
+                    CommandEffect::Starts => Box::pin(start(&*backend, &caller.identity, asked)).await,
+                    _ => commands::execute(&*backend, &caller.identity, asked).await,
                 },
             };
             JobResult::Command {
                 id,
                 lane,
-                started,
+                effect,
                 result,
             }
         };
@@ -345,9 +368,9 @@ impl Connection {
             JobResult::Command {
                 id,
                 lane,
-                started,
+                effect,
                 result,
-            } => self.command_done(id, lane, started, result, out),
+            } => self.command_done(id, lane, effect, result, out),
             JobResult::Follow {
                 id,
                 cursor,
@@ -376,7 +399,7 @@ impl Connection {
         &mut self,
         id: u64,
         lane: Lane,
-        started: bool,
+        effect: CommandEffect,
         result: Result<Receipt, Problem>,
         out: &mut OutboundQueue,
     ) {
@@ -384,7 +407,8 @@ impl Connection {
         match result {
             Ok(receipt) => {
                 // Anyone else must ask to follow, which checks their access.
-                if let (true, Some(conversation)) = (started && self.for_customer(), receipt.conversation) {
+                let is_own = effect == CommandEffect::Starts && self.for_customer();
+                if let Some(conversation) = receipt.conversation.filter(|_| is_own) {
                     self.follow(conversation, None, false, None);
                 }
                 if receipt.repeated {
@@ -412,7 +436,8 @@ impl Connection {
             Lane::Receipts(_) => waiting.pop_back(),
         });
         match next {
-            Some((id, frame)) => self.execute(id, lane, frame),
+            // The new view may still be in the inbox.
+            Some((id, frame)) => self.execute(id, lane, frame, effect != CommandEffect::MayChangeView),
             None => drop(self.lanes.remove(&lane)),
         }
     }

@@ -114,10 +114,14 @@ impl Connection {
         }
         let (backend, tenant) = (Arc::clone(&self.backend), self.caller.identity.tenant);
         self.jobs.push(Box::pin(async move {
-            let view = match backend.query(tenant, query::Conversation(conversation)).await {
-                Ok(view) => view.map(Box::new),
-                Err(_) => None,
+            // Unlike a query, this also works while the replica is stalled.
+            let page = query::Entries {
+                conversation,
+                after: 0,
+                limit: 1,
             };
+            let read = backend.read_followed(tenant, page, true).await;
+            let view = read.ok().and_then(|(_, view)| view).map(Box::new);
             JobResult::Checked { conversation, view }
         }));
     }

@@ -327,7 +327,7 @@ async fn new_node_votes_only_after_it_has_the_objects() {
     };
     let address = nodes.cluster.cluster_address(2).unwrap().to_string();
     let add = ["cluster", "add-node", "2", &address];
-    tokio::join!(nodes.cluster.kaiwa(1, &add), observe).0.unwrap();
+    tokio::join!(async { nodes.cluster.kaiwa(1, &add).await.unwrap() }, observe);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -230,7 +230,7 @@ async fn chats_continue_on_a_node_whose_replica_has_stalled() {
         .unwrap();
     let (_, [node, _]) = roles(&nodes).await;
     let mut chat = Chat::start(&nodes, [node; 2], "eve").await;
-    let mut late = Socket::greeted(&nodes.cluster, node, &token("k", Role::Supervisor, "late")).await;
+    let mut late = Socket::greeted(&nodes.cluster, node, &token("k", Role::Supervisor, "boss")).await;
     wait_for_source(&nodes, node, "local").await;
 
     set_failpoint(&nodes, node, "store::stall", "return").await;

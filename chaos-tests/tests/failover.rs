@@ -93,6 +93,7 @@ const NOT_EXERCISED: &[&str] = &[
     "kaiwa_tenant_move_pause_seconds",
     "kaiwa_tenant_throttle_limit",
     "kaiwa_voice_",
+    "kaiwa_watches",
     "kaiwa_webhook_lag_seconds",
     "kaiwa_workforce_job_duration_seconds",
 ];

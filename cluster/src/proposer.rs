@@ -6,7 +6,7 @@
 //! - Client groups are served round-robin, so none can starve another.
 //! - The queue is bounded, and a rejected caller receives a retry delay.
 //!
-//! There is no task. Whoever adds commands proposes the next batch, and so does the Raft core as it commits the previous
+//! There is no task. The next batch is proposed by a caller that adds commands, or by Raft as it commits the previous
 //! one. The new entry then tells the followers of that commit, which saves them a frame.
 
 use std::collections::{BTreeMap, VecDeque};
@@ -44,7 +44,7 @@ struct Waiting {
 /// A callback that receives the responses to a bundle of commands, in their order.
 pub(crate) type Respond = Box<dyn FnOnce(Vec<ProposeResponse>) + Send + Sync>;
 
-/// A command's position in the response to its bundle. If this is dropped without a response, the caller is told that
+/// A command's position in the response to its bundle. If this is dropped without a response, the caller learns that
 /// the outcome is unknown. The bundle's sender enforces the deadline.
 pub(crate) struct Answer(Arc<BundleResponses>, usize);
 

@@ -41,7 +41,7 @@ fn downcast<T: 'static>(result: Result<Box<dyn Any + Send>, JoinError>) -> Resul
     Ok(*result?.downcast().expect("the task returns this type"))
 }
 
-/// Runs `future` without a task. It is polled before this returns, and again by whoever wakes it, on their thread.
+/// Runs `future` without a task. It is polled before this returns, and again by each thread that wakes it.
 ///
 /// Use it to attach a callback to an operation that only has an async interface. Calls start their operations in order,
 /// and each step saves a trip through the scheduler. The future must do little work, and must not take a lock that its
@@ -57,7 +57,7 @@ pub(crate) fn run_inline(future: impl Future<Output = ()> + Send + 'static) {
 
 struct Inline {
     future: Mutex<Option<BoxFuture<'static, ()>>>,
-    /// The wakeups that no finished poll has served. Whoever raises it from 0 polls until it is 0 again.
+    /// The wakeups that no finished poll has served. The thread that raises it from 0 polls until it is 0 again.
     wakeups: AtomicUsize,
 }
 

@@ -164,7 +164,7 @@ impl Inner {
     }
 
     /// Sends a bundle to the node `to`, and returns the responses, or none if they are unknown. A caller whose deadline
-    /// passes in the meantime is told at once.
+    /// passes in the meantime gets an error at once.
     async fn await_responses(&self, to: NodeId, way: Way, proposals: &mut [Proposal]) -> Vec<ProposeResponse> {
         let ((shard, group, lane), now) = (way, Instant::now());
         let frame = |proposal: &Proposal| ProposeFrame {

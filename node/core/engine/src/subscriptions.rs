@@ -418,7 +418,7 @@ impl Subscriptions {
         }
     }
 
-    /// Adds a follower to its tenant's shard. It is told to read as soon as it can miss no further update.
+    /// Adds a follower to its tenant's shard. It gets a resync as soon as it can miss no further update.
     fn join(&self, key: Key, number: u64, listen_as: ListenAs, followers: &mut Followers) {
         let Some(listening) = self.record_change(key, followers) else {
             return;

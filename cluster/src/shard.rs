@@ -121,7 +121,7 @@ pub(crate) struct Replica {
     /// The term of the last leader that this replica found dead and tried to replace. It prevents starting a failover
     /// twice for the same term.
     pub(crate) campaigned_against: AtomicU64,
-    /// The first storage error that was reported to openraft.
+    /// The first failure of the storage or the state machine.
     pub(crate) failure: FailureSlot,
     /// Recent flush latencies of the log.
     pub(crate) flush_times: FlushTimes,
@@ -276,7 +276,7 @@ impl Replica {
     }
 
     /// Publishes changes of the shard's leader and term, and signals membership changes. Runs until `stop` is canceled
-    /// or the Raft instance stops.
+    /// or the replica fails.
     async fn follow(
         self: Arc<Self>,
         mut serving: watch::Receiver<bool>,
@@ -317,6 +317,8 @@ impl Replica {
             tokio::select! {
                 biased;
                 () = stop.cancelled() => break,
+                // openraft waits for no truncation or purge, so an idle instance would not notice that one has failed.
+                () = self.failure.failed() => break,
                 changed = server.changed() => if changed.is_err() { break },
                 changed = serving.changed() => if changed.is_err() { break },
                 changed = mark.changed(), if waits_for_first_entry => if changed.is_err() { break },
@@ -337,6 +339,7 @@ impl Replica {
         });
         if by_itself {
             ended.notify_one();
+            let _ = self.raft.shutdown().await;
         }
     }
 

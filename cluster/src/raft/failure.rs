@@ -2,16 +2,15 @@
 //! full disk from other failures.
 
 use std::io;
-use std::sync::Arc;
 
-use parking_lot::Mutex;
+use tokio::sync::watch;
 
 use crate::storage::is_full;
 use crate::version::Unreadable;
 
 /// A shared cell that records the first failure of a replica's storage or state machine.
 #[derive(Clone, Default)]
-pub(crate) struct FailureSlot(Arc<Mutex<Option<FailureCause>>>);
+pub(crate) struct FailureSlot(watch::Sender<Option<FailureCause>>);
 
 /// The kind of failure that stopped a replica.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -35,14 +34,20 @@ impl FailureSlot {
     /// Records the error in `result` unless an earlier failure is already recorded, and returns `result` unchanged.
     pub(crate) fn note<T>(&self, result: io::Result<T>) -> io::Result<T> {
         if let Err(error) = &result {
-            self.0.lock().get_or_insert_with(|| FailureCause::of(error));
+            self.0
+                .send_modify(|first| _ = first.get_or_insert_with(|| FailureCause::of(error)));
         }
         result
     }
 
     /// Returns the first recorded failure, or `None` if there was none.
     pub(crate) fn cause(&self) -> Option<FailureCause> {
-        self.0.lock().clone()
+        self.0.borrow().clone()
+    }
+
+    /// Waits until a failure is recorded.
+    pub(crate) async fn failed(&self) {
+        let _ = self.0.subscribe().wait_for(Option::is_some).await;
     }
 }
 

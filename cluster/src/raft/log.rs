@@ -168,11 +168,8 @@ fn unreadable(what: String) -> io::Error {
     )
 }
 
-/// Returns a flush callback for log operations that openraft does not wait for. The callback records and logs any
-/// error.
-///
-/// openraft still learns of the error from its next operation, because the log engine fails every operation after its
-/// first failure.
+/// Returns a flush callback for log operations that openraft does not wait for. The callback records any error, which
+/// stops the replica.
 fn unawaited(what: &'static str, failure: FailureSlot) -> OnFlushed {
     Box::new(move |result| {
         if let Err(error) = failure.note(result) {

@@ -113,9 +113,8 @@ async fn open_inbox(socket: &mut Socket, frames: &mut Vec<Value>) -> BTreeMap<St
 }
 
 /// Returns the bytes that one agent receives during a chat, by topic or request, while all others sign in and chat.
-async fn received(agents: usize) -> BTreeMap<String, usize> {
-    let nodes = Nodes::with_tenant(1, &tenant_file(agents)).await;
-    let (mut socket, chat) = sign_in_and_chat(&nodes, 0).await;
+async fn received(nodes: &Nodes, agents: usize) -> BTreeMap<String, usize> {
+    let (mut socket, chat) = sign_in_and_chat(nodes, 0).await;
     read_until(&mut socket, &mut Vec::new(), |frame| frame["type"] == "entry").await;
     let mut frames = Vec::new();
     let watches = open_inbox(&mut socket, &mut frames).await;
@@ -123,7 +122,7 @@ async fn received(agents: usize) -> BTreeMap<String, usize> {
     // The versions of the settings are opaque, so their length may vary.
     frames.retain(|frame| frame["watch"] == list || frame["watch"] == views);
 
-    let colleagues = stream::iter(1..agents).map(|agent| sign_in_and_chat(&nodes, agent));
+    let colleagues = stream::iter(1..agents).map(|agent| sign_in_and_chat(nodes, agent));
     tokio::select! {
         _ = colleagues.buffer_unordered(16).count() => {}
         () = read_until(&mut socket, &mut frames, |_| false) => {}
@@ -151,7 +150,7 @@ async fn received(agents: usize) -> BTreeMap<String, usize> {
         }
     }
     // The updates for the end of the chat include any change that was still waiting to be sent.
-    post(&nodes, &format!("conversations/{chat}/close"), &customer, json!({})).await;
+    post(nodes, &format!("conversations/{chat}/close"), &customer, json!({})).await;
     let counts = items(&frames, views);
     assert_eq!(
         (&counts["mine"], items(&frames, list).len()),
@@ -182,6 +181,9 @@ async fn received(agents: usize) -> BTreeMap<String, usize> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn bytes_per_agent_are_the_same_at_100_and_1000_agents() {
-    let (small, large) = tokio::join!(received(100), received(1_000));
+    // Loading a tenant and stopping a node block this thread, so neither may happen while a socket has a deadline.
+    let small = Nodes::with_tenant(1, &tenant_file(100)).await;
+    let large = Nodes::with_tenant(1, &tenant_file(1_000)).await;
+    let (small, large) = tokio::join!(received(&small, 100), received(&large, 1_000));
     assert_eq!(small, large);
 }

@@ -3,7 +3,7 @@
 //! Each [`Client`] runs as one Tokio task, so a process can host hundreds of them. When a connection ends, the client
 //! connects to the next node, resumes from its cursors and resends unacknowledged commands with their original numbers.
 //! Each command therefore takes effect exactly once. Commands for the same conversation are sent one at a time, in
-//! order.
+//! order. Read receipts neither wait for them nor delay them.
 //!
 //! # Example
 //!

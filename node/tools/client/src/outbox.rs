@@ -1,6 +1,6 @@
 //! The queue of outgoing commands, which decides when each is sent or retried.
 //!
-//! A command is numbered when it is first sent. At most one command per conversation is in flight, so retries cannot
+//! A command is numbered when it is first sent. At most one command per [`Lane`] is in flight, so retries cannot
 //! reorder them. The numbers of the commands in flight differ by at most [`SPAN_MAX`], so the cluster can still
 //! deduplicate every retry.
 
@@ -18,9 +18,24 @@ use protocol::frames::{Ack, ClientEnvelope, ClientFrame, ErrorFrame};
 pub(super) const SPAN_MAX: u64 = 48;
 const _: () = assert!((SPAN_MAX as usize) < routing::limits::IDEMPOTENCY_WINDOW);
 
-/// The ordering key of a command: its conversation ID, or `None` if it has no conversation. Commands with the same key
-/// are sent one at a time.
-type Lane = Option<ConversationId>;
+/// The ordering key of a command. Commands with the same key are sent one at a time.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+enum Lane {
+    /// The commands for a conversation, or those without one.
+    Commands(Option<ConversationId>),
+    /// A conversation's read receipts. The node defers them, so a message must not wait for one. A late retry does no
+    /// harm, because a read cursor never moves backward.
+    Receipts(ConversationId),
+}
+
+impl Lane {
+    fn of(frame: &ClientFrame) -> Self {
+        match frame {
+            ClientFrame::Read { conversation, .. } => Self::Receipts(*conversation),
+            other => Self::Commands(other.conversation()),
+        }
+    }
+}
 
 #[derive(Debug)]
 pub(super) struct Outbox {
@@ -78,7 +93,7 @@ impl Outbox {
         }
         let mut passed: HashSet<Lane> = HashSet::new();
         let at = self.waiting.iter().position(|(frame, _)| {
-            let lane = frame.conversation();
+            let lane = Lane::of(frame);
             !self.busy.contains(&lane) && passed.insert(lane)
         })?;
         let (mut frame, reply) = self.waiting.remove(at)?;
@@ -87,7 +102,7 @@ impl Outbox {
         if let Some(place) = frame.number_mut() {
             *place = number;
         }
-        self.busy.insert(frame.conversation());
+        self.busy.insert(Lane::of(&frame));
         self.out.insert(
             number,
             PendingCommand {
@@ -108,7 +123,7 @@ impl Outbox {
     /// the command's frame, or `None` if no such command is in flight.
     pub(super) fn acknowledged(&mut self, ack: Ack) -> Option<ClientFrame> {
         let out = self.out.remove(&ack.id)?;
-        self.busy.remove(&out.frame.conversation());
+        self.busy.remove(&Lane::of(&out.frame));
         out.reply.settle(Ok(ack));
         Some(out.frame)
     }
@@ -123,7 +138,7 @@ impl Outbox {
             return true;
         }
         let Some(out) = self.out.remove(&id) else { return false };
-        self.busy.remove(&out.frame.conversation());
+        self.busy.remove(&Lane::of(&out.frame));
         out.reply.settle(Err(ClientError::Refused {
             code: error.code.clone(),
             detail: error.detail.clone(),
@@ -140,14 +155,18 @@ mod tests {
     use protocol::frames::Text;
 
     fn push(outbox: &mut Outbox, conversation: u128) -> super::super::PendingAck {
-        let (to, receiver) = tokio::sync::oneshot::channel();
-        let waiting = Arc::new(std::sync::atomic::AtomicUsize::new(1));
         let frame = ClientFrame::Message {
             number: 0,
             conversation: ConversationId(conversation),
             body: Text::plain("x"),
             epoch: None,
         };
+        push_frame(outbox, frame)
+    }
+
+    fn push_frame(outbox: &mut Outbox, frame: ClientFrame) -> super::super::PendingAck {
+        let (to, receiver) = tokio::sync::oneshot::channel();
+        let waiting = Arc::new(std::sync::atomic::AtomicUsize::new(1));
         outbox.push(frame, Reply { to: Some(to), waiting });
         super::super::PendingAck(receiver)
     }
@@ -172,6 +191,29 @@ mod tests {
         assert!(outbox.acknowledged(ack(1)).is_some());
         assert_eq!(first.await.unwrap().id, 1);
         assert_eq!(sent(&mut outbox, now), [(3, 1)]);
+    }
+
+    #[tokio::test]
+    async fn read_receipts_and_messages_do_not_wait_for_each_other() {
+        let now = Instant::now();
+        let mut outbox = Outbox::new(1);
+        let conversation = ConversationId(1);
+        let _receipts = [5, 6].map(|seq| push_frame(&mut outbox, ClientFrame::Read { conversation, seq }));
+        let _messages = (push(&mut outbox, 1), push(&mut outbox, 1));
+        assert_eq!(sent(&mut outbox, now), [(1, 1), (2, 1)]);
+        // The second receipt passes both messages, which stay in order.
+        assert!(matches!(
+            outbox.acknowledged(ack(1)),
+            Some(ClientFrame::Read { seq: 5, .. })
+        ));
+        assert_eq!(sent(&mut outbox, now), [(3, 1)]);
+        assert!(matches!(
+            outbox.acknowledged(ack(3)),
+            Some(ClientFrame::Read { seq: 6, .. })
+        ));
+        assert_eq!(sent(&mut outbox, now), []);
+        outbox.acknowledged(ack(2));
+        assert_eq!(sent(&mut outbox, now), [(4, 1)]);
     }
 
     #[tokio::test]

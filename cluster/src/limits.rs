@@ -45,8 +45,8 @@ pub const READ_MAX_BYTES: usize = 1 << 20;
 pub const PROPOSER_QUEUE_BYTES: usize = 64 << 20;
 /// Maximum number of AppendEntries requests in flight to one follower of a shard.
 pub const APPENDS_IN_FLIGHT: usize = 32;
-/// How long a [deferred](crate::shards::Lane::Deferred) command waits for another one. It is short because clients
-/// send a conversation's next message only after the response to its read receipt.
+/// How long a [deferred](crate::shards::Lane::Deferred) command waits for another one. It is short because a client
+/// may wait for the response to its read receipt before it sends the next message.
 pub const DEFER_MAX: Duration = Duration::from_millis(50);
 /// Size in bytes from which a log entry is applied on a thread of its own, in parallel with Raft and other shards.
 pub const APPLY_INLINE_MAX_BYTES: usize = 32 << 10;

@@ -105,6 +105,14 @@ test("keeps a conversation's order through retries without blocking other conver
   expect(socket.sent("message")).toMatchObject([message("1"), message("other", "d"), message("1"), message("2")]);
 });
 
+test("read receipts and messages do not wait for each other", async () => {
+  const [connection, socket] = await connect();
+  void connection.request({ type: "read", conversation: "c", seq: 1 });
+  void connection.command(message("hi"));
+  void connection.request({ type: "read", conversation: "c", seq: 2 });
+  expect(socket.frames.slice(-3)).toMatchObject([{ seq: 1 }, message("hi"), { seq: 2 }]);
+});
+
 test("stays within the results that the cluster retains", async () => {
   const [connection, socket] = await connect();
   for (let id = 1; id <= 60; id++) void connection.command(message("hi", `c${id}`));

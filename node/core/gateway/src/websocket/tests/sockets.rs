@@ -41,6 +41,14 @@ impl Raw {
         self.0.send(Message::text(frame.to_string())).await.unwrap();
     }
 
+    /// Sends frames in one write, so that the node has them all before the first one completes.
+    pub(super) async fn send_together(&mut self, frames: &[Value]) {
+        for frame in frames {
+            self.0.feed(Message::text(frame.to_string())).await.unwrap();
+        }
+        self.0.flush().await.unwrap();
+    }
+
     /// Returns the next frame of type `kind`.
     pub(super) async fn frame(&mut self, kind: &str) -> Value {
         self.until(|frame| frame["type"] == kind).await.pop().unwrap()

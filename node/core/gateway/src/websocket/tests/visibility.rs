@@ -268,6 +268,26 @@ async fn stale_view_does_not_unsubscribe_assignee() {
     }
 }
 
+#[tokio::test]
+async fn pipelined_command_is_authorized_by_the_view_after_its_predecessor() {
+    let (world, node) = company(1).await;
+    let (_ann, conversation) = ann(node).await;
+    let mut owner = Person::connect(node, "agent:1").await;
+    owner.serves().await;
+    let mut boss = Person::connect(node, "supervisor:boss").await;
+    boss.does(json!({"type": "sign_in"})).await;
+    boss.follows(&conversation).await;
+
+    // In the cached view the supervisor has not joined, and may therefore write. A monitor may not.
+    world.lose_views();
+    let join = json!({"v": 1, "id": 2, "type": "join", "number": 2, "conversation": conversation, "role": "monitor"});
+    let body = json!({"text": "hello"});
+    let message = json!({"v": 1, "id": 3, "type": "message", "number": 3, "conversation": conversation, "body": body});
+    boss.raw.send_together(&[join, message]).await;
+    let got = boss.raw.until(|frame| frame["id"] == 3).await;
+    assert_eq!(got.last().unwrap()["code"], "not_permitted", "{got:#?}");
+}
+
 fn rendered_for(kind: EntryKind, viewer: Viewer) -> String {
     let entry = Entry {
         conversation: ConversationId(1),

@@ -518,13 +518,7 @@ async fn only_customers_whose_connections_ended_with_the_leader_become_absent() 
     // A `Client` would discover the other nodes, and reconnect.
     let mut socket = Socket::greeted(&world.nodes.cluster, leader, &token("k", Role::Customer, "lost")).await;
     let start = json!({"v": 1, "type": "start", "id": 1, "number": 1, "message": {"text": "hello"}});
-    socket.send(&start).await;
-    let ack = loop {
-        let frame = socket.frame().await;
-        if frame["type"] == "ack" {
-            break frame;
-        }
-    };
+    let ack = socket.request(&start).await;
     let lost = ack["conversation"].as_str().unwrap();
     world.wait_for_log("recorded a change of presence", 2).await;
 

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use protocol::token::Role;
 use reqwest::Method;
-use serde_json::{Value, json};
+use serde_json::json;
 
 use super::erasure::{disk, with};
 use super::real_nodes::{Nodes, PLAIN, Socket, TENANT, token};
@@ -27,17 +27,6 @@ send = { url = "'https://gateway.example/'", body = "{'to': to, 'text': text}" }
 "#;
 const WEBHOOK_SECRET: &str = "a-secret-for-tests-only";
 
-async fn acknowledged(socket: &mut Socket, frame: Value) -> Value {
-    socket.send(&frame).await;
-    loop {
-        let reply = socket.frame().await;
-        if reply["type"] == "ack" {
-            return reply;
-        }
-        assert_ne!(reply["type"], "error", "{reply}");
-    }
-}
-
 /// The search index holds the words of messages by design.
 fn is_search_index(path: &Path) -> bool {
     path.iter().any(|part| part == "index" || part == "search")
@@ -54,11 +43,11 @@ async fn acknowledged_messages_are_in_no_file_as_plaintext() {
     let mut socket = Socket::greeted(&nodes.cluster, 1, &hana).await;
     let first = json!({"text": text("first message")});
     let start = json!({"v": 1, "type": "start", "id": 1, "number": 1, "message": first});
-    let started = acknowledged(&mut socket, start).await;
+    let started = socket.request(&start).await;
     let chat = started["conversation"].as_str().unwrap();
     let body = json!({"text": text("chat")});
     let message = json!({"v": 1, "type": "message", "id": 2, "number": 2, "conversation": chat, "body": body});
-    acknowledged(&mut socket, message).await;
+    socket.request(&message).await;
 
     let upload = nodes
         .http

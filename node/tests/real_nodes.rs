@@ -204,6 +204,22 @@ impl Socket {
         self.0.send(Message::text(frame.to_string())).await.unwrap();
     }
 
+    /// Sends a frame and returns its acknowledgment, skipping other frames. Panics if an error arrives.
+    pub(crate) async fn request(&mut self, frame: &Value) -> Value {
+        self.send(frame).await;
+        let acknowledged = async {
+            loop {
+                let answer = self.frame().await;
+                assert_ne!(answer["type"], "error", "{answer}");
+                if answer["type"] == "ack" && answer["id"] == frame["id"] {
+                    return answer;
+                }
+            }
+        };
+        let ack = tokio::time::timeout(TIMEOUT, acknowledged).await;
+        ack.expect("the frame is acknowledged in time")
+    }
+
     pub(crate) async fn next(&mut self) -> Message {
         let next = tokio::time::timeout(TIMEOUT, self.0.next()).await;
         next.expect("a frame arrives in time")

@@ -17,17 +17,6 @@ const SUE: &str = "[[agent]]\nname = \"sue\"\nrole = \"supervisor\"\nqueues = []
 const CARD: &str = "5105 1051 0510 5100";
 const WIDE_CARD: &str = "５１０５ー１０５１ー０５１０ー５１００";
 
-async fn acknowledged(socket: &mut Socket, frame: Value) -> Value {
-    socket.send(&frame).await;
-    loop {
-        let answer = socket.frame().await;
-        if answer["id"] == frame["id"] {
-            assert_eq!(answer["type"], "ack", "{answer}");
-            return answer;
-        }
-    }
-}
-
 /// Appends the content of every file under `dir` to `found`.
 fn files(dir: &Path, found: &mut Vec<String>) {
     for entry in fs::read_dir(dir).unwrap().map(Result::unwrap) {
@@ -76,10 +65,10 @@ async fn redacted_text_is_never_written_to_disk() {
 
         let mut socket = Socket::greeted(&nodes.cluster, node, &token("ours", Role::Customer, &socket)).await;
         let start = json!({ "v": 1, "type": "start", "id": 1, "number": 1, "message": request, "attributes": { "card": CARD } });
-        let begun = acknowledged(&mut socket, start).await;
+        let begun = socket.request(&start).await;
         let id = begun["conversation"].as_str().unwrap().to_owned();
         let more = json!({ "v": 1, "type": "message", "id": 2, "number": 2, "conversation": id, "body": request });
-        acknowledged(&mut socket, more).await;
+        socket.request(&more).await;
         conversations.push((id, 2));
     }
     // Stored text is encrypted, so read it back. Without the rules, nothing can redact it on the way out.

@@ -13,6 +13,18 @@ use super::real_nodes::{Nodes, PLAIN, Socket, TIMEOUT, token};
 const NO_IDLE_TIMEOUT: (&str, &str) = ("KAIWA_LIMITS__IDLE_TIMEOUT_MS", "600000");
 /// The size of the messages that [`pushed_bytes`] sends, in total.
 const BURST_BYTES: usize = 32_000;
+/// Two agents to add to [`PLAIN`].
+const AGENTS: &str = r#"
+[[agent]]
+name = "ada"
+queues = ["general"]
+channels = { web_chat = { concurrent_max = 1 } }
+
+[[agent]]
+name = "bob"
+queues = ["general"]
+channels = { web_chat = { concurrent_max = 1 } }
+"#;
 
 /// Waits until `node` takes the tenant's messages from `source`.
 pub(super) async fn wait_for_source(nodes: &Nodes, node: u64, source: &str) {
@@ -89,18 +101,35 @@ async fn start(customer: &mut Socket) -> Value {
     timeout(TIMEOUT, started).await.expect("the conversation arrives")
 }
 
-/// Returns the text of the next message.
-async fn next_message(socket: &mut Socket) -> Value {
+/// Returns the next frame that is `wanted`.
+async fn next_frame(socket: &mut Socket, wanted: fn(&Value) -> bool) -> Value {
     let found = async {
         loop {
             let frame = socket.frame().await;
             assert_ne!(frame["type"], "error", "{frame}");
-            if frame["content"]["kind"] == "message" {
-                return frame["content"]["body"]["text"].clone();
+            if wanted(&frame) {
+                return frame;
             }
         }
     };
-    timeout(TIMEOUT, found).await.expect("a message arrives")
+    timeout(TIMEOUT, found).await.expect("the frame arrives")
+}
+
+/// Returns the text of the next message.
+async fn next_message(socket: &mut Socket) -> Value {
+    let entry = next_frame(socket, |frame| frame["content"]["kind"] == "message").await;
+    entry["content"]["body"]["text"].clone()
+}
+
+/// Accepts the next offer, and returns its epoch once the agent has received the first message.
+async fn accept_offer(agent: &mut Socket) -> Value {
+    let offer = next_frame(agent, |frame| frame["type"] == "offered").await;
+    let (conversation, epoch) = (&offer["conversation"], &offer["epoch"]);
+    let accept = json!({"v": 1, "id": 2, "type": "accept", "number": 2, "conversation": conversation, "epoch": epoch});
+    // Waiting for the acknowledgment would skip the entries that overtake it.
+    agent.send(&accept).await;
+    assert_eq!(next_message(agent).await, "hello");
+    epoch.clone()
 }
 
 /// A conversation that its customer and a supervisor follow.
@@ -221,16 +250,21 @@ async fn following_a_new_conversation_needs_no_read_barrier() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn chats_continue_on_a_node_whose_replica_has_stalled() {
-    let nodes = Nodes::with_tenant_in(3, PLAIN, &[NO_IDLE_TIMEOUT]).await;
+    let nodes = Nodes::with_tenant_in(3, &format!("{PLAIN}{AGENTS}"), &[NO_IDLE_TIMEOUT]).await;
     // The balancer must not make the stalled node the leader.
     nodes
         .cluster
         .kaiwa(1, &["cluster", "balance", "--disable"])
         .await
         .unwrap();
-    let (_, [node, _]) = roles(&nodes).await;
+    let (leader, [node, _]) = roles(&nodes).await;
     let mut chat = Chat::start(&nodes, [node; 2], "eve").await;
     let mut late = Socket::greeted(&nodes.cluster, node, &token("k", Role::Supervisor, "boss")).await;
+    let mut ada = Socket::greeted(&nodes.cluster, leader, &token("k", Role::Agent, "ada")).await;
+    let bob_token = token("k", Role::Agent, "bob");
+    let mut bob = Socket::greeted(&nodes.cluster, node, &bob_token).await;
+    let (_, me) = nodes.call(Method::GET, "me", &bob_token, None).await;
+    let to_bob = json!({"kind": "agent", "agent": me["agent"]["id"]});
     wait_for_source(&nodes, node, "local").await;
 
     set_failpoint(&nodes, node, "store::stall", "return").await;
@@ -243,7 +277,22 @@ async fn chats_continue_on_a_node_whose_replica_has_stalled() {
     let admitted = async { while late.frame().await["type"] != "entry" {} };
     assert!(timeout(Duration::from_millis(500), admitted).await.is_err());
 
+    // An assignment does start a subscription, although the replica knows nothing of it.
+    let sign_in = json!({"v": 1, "id": 1, "type": "sign_in", "number": 1});
+    ada.send(&sign_in).await;
+    let epoch = accept_offer(&mut ada).await;
+    bob.request(&sign_in).await;
+    let transfer = json!({"v": 1, "id": 3, "type": "transfer", "number": 3, "conversation": chat.conversation, "epoch": epoch, "to": to_bob});
+    ada.request(&transfer).await;
+    accept_offer(&mut bob).await;
+    for text in ["2 before the node notices", "3 through the leader"] {
+        assert_eq!(next_message(&mut bob).await, text);
+    }
+    chat.say("after the transfer").await;
+    assert_eq!(next_message(&mut bob).await, "4 after the transfer");
+
     set_failpoint(&nodes, node, "store::stall", "off").await;
     wait_for_source(&nodes, node, "local").await;
     chat.say("from the replica").await;
+    assert_eq!(next_message(&mut bob).await, "5 from the replica");
 }

@@ -12,8 +12,8 @@ use std::cell::Cell;
 
 use bincode::{DefaultOptions, Options, Serializer};
 use bytes::Bytes;
-use serde::Serialize;
 use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
 
 /// An error from decoding a value.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -61,21 +61,34 @@ pub fn encode<T: Serialize>(value: &T) -> Bytes {
 /// Panics in the same cases as [`encode`].
 pub fn encode_after<T: Serialize>(head: &[u8], value: &T) -> Bytes {
     // Computing the size first would compile a second serializer for every type.
-    let mut buffer = BUFFER.take();
-    buffer.extend_from_slice(head);
-    encode_into(&mut buffer, value);
-    take_bytes(buffer)
+    with_buffer(|buffer| {
+        buffer.extend_from_slice(head);
+        encode_into(buffer, value);
+        take_bytes(buffer)
+    })
 }
 
-/// Returns the contents of `buffer` without spare capacity, and keeps a small buffer for the thread's next use.
-fn take_bytes(mut buffer: Vec<u8>) -> Bytes {
-    if buffer.capacity() > BUFFER_RETAINED_BYTES {
-        return buffer.into_boxed_slice().into();
+/// Calls `work` with an empty buffer that the thread reuses, which saves an allocation.
+pub fn with_buffer<T>(work: impl FnOnce(&mut Vec<u8>) -> T) -> T {
+    let mut buffer = BUFFER.take();
+    let result = work(&mut buffer);
+    keep(buffer);
+    result
+}
+
+fn keep(mut buffer: Vec<u8>) {
+    if buffer.capacity() <= BUFFER_RETAINED_BYTES {
+        buffer.clear();
+        BUFFER.set(buffer);
     }
-    let bytes = Bytes::copy_from_slice(&buffer);
-    buffer.clear();
-    BUFFER.set(buffer);
-    bytes
+}
+
+/// Returns the contents of the buffer of [`with_buffer`], without spare capacity.
+pub fn take_bytes(buffer: &mut Vec<u8>) -> Bytes {
+    match buffer.capacity() > BUFFER_RETAINED_BYTES {
+        true => std::mem::take(buffer).into_boxed_slice().into(),
+        false => Bytes::copy_from_slice(buffer),
+    }
 }
 
 /// Encodes each value separately. The returned buffers share one allocation.
@@ -84,6 +97,9 @@ fn take_bytes(mut buffer: Vec<u8>) -> Bytes {
 ///
 /// Panics in the same cases as [`encode`].
 pub fn encode_each<T: Serialize>(values: &[T]) -> Vec<Bytes> {
+    if let [value] = values {
+        return vec![encode(value)];
+    }
     let mut all = Vec::with_capacity(size_of_val(values));
     let mut lengths = Vec::with_capacity(values.len());
     for value in values {
@@ -120,6 +136,11 @@ pub fn decode<T: DeserializeOwned>(bytes: &[u8], limit: usize) -> Result<T, Code
             limit,
         });
     }
+    decode_borrowed(bytes)
+}
+
+/// Works like [`decode`] for a value that refers to `bytes`, whose size the caller has limited.
+pub(crate) fn decode_borrowed<'a, T: Deserialize<'a>>(bytes: &'a [u8]) -> Result<T, CodecError> {
     options()
         .deserialize(bytes)
         .map_err(|error| CodecError::Malformed(error.to_string()))

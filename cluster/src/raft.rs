@@ -29,7 +29,8 @@ use std::io;
 use std::sync::Arc;
 
 use openraft::impls::leader_id_std;
-use openraft::{BasicNode, Config as RaftConfig, Membership, SnapshotPolicy, StepDownPolicy};
+use openraft::{Config as RaftConfig, Membership, SnapshotPolicy, StepDownPolicy};
+use serde::{Deserialize, Serialize};
 
 use crate::config::Config;
 use crate::error::StartError;
@@ -41,7 +42,7 @@ openraft::declare_raft_types!(
         D = entry::CommandBatch,
         R = entry::Replies,
         NodeId = u64,
-        Node = openraft::BasicNode,
+        Node = NodeRecord,
         Term = u64,
         LeaderId = leader_id_std::LeaderId<Self::Term, Self::NodeId>,
         AsyncRuntime = runtime::Runtime,
@@ -51,38 +52,45 @@ pub(crate) type LeaderId = leader_id_std::LeaderId<u64, u64>;
 pub(crate) type CommittedLeaderId = <LeaderId as openraft::vote::RaftLeaderId>::Committed;
 pub(crate) type LogId = openraft::LogId<CommittedLeaderId>;
 pub(crate) type Vote = openraft::Vote<LeaderId>;
-pub(crate) type Payload = openraft::EntryPayload<entry::CommandBatch, u64, openraft::BasicNode>;
+pub(crate) type Payload = openraft::EntryPayload<entry::CommandBatch, u64, NodeRecord>;
 pub(crate) type Entry = openraft::Entry<CommittedLeaderId, Payload>;
-pub(crate) type StoredMembership = openraft::StoredMembership<CommittedLeaderId, u64, openraft::BasicNode>;
-pub(crate) type SnapshotMeta = openraft::SnapshotMeta<CommittedLeaderId, u64, openraft::BasicNode>;
-pub(crate) type Snapshot = openraft::Snapshot<CommittedLeaderId, u64, openraft::BasicNode, machine::SnapshotFile>;
+pub(crate) type StoredMembership = openraft::StoredMembership<CommittedLeaderId, u64, NodeRecord>;
+pub(crate) type SnapshotMeta = openraft::SnapshotMeta<CommittedLeaderId, u64, NodeRecord>;
+pub(crate) type Snapshot = openraft::Snapshot<CommittedLeaderId, u64, NodeRecord, machine::SnapshotFile>;
 pub(crate) type Raft = openraft::Raft<TypeConfig, machine::Machine>;
+
+/// A member's entry in a Raft membership. It is encoded like openraft's `BasicNode`, but is cheap to clone, which a
+/// follower's Raft core does with its leader's record several times per entry.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct NodeRecord {
+    addr: Arc<str>,
+}
 
 /// Follows the address in the record of a non-voting node.
 const NON_VOTING_SUFFIX: &str = " non-voting";
 
-/// Converts a peer address to openraft's node record.
-pub(crate) fn node_at(address: &PeerAddress) -> BasicNode {
+/// Converts a peer address to a node record.
+pub(crate) fn node_at(address: &PeerAddress) -> NodeRecord {
     let suffix = if address.is_non_voting() { NON_VOTING_SUFFIX } else { "" };
-    BasicNode {
-        addr: format!("{address}{suffix}"),
+    NodeRecord {
+        addr: format!("{address}{suffix}").into(),
     }
 }
 
 /// Reverses [`node_at`]. Returns `None` if the record is malformed.
-pub(crate) fn address_of(node: &BasicNode) -> Option<PeerAddress> {
+pub(crate) fn address_of(node: &NodeRecord) -> Option<PeerAddress> {
     let marked = node.addr.strip_suffix(NON_VOTING_SUFFIX);
     let address: PeerAddress = marked.unwrap_or(&node.addr).parse().ok()?;
     Some(address.with_non_voting(marked.is_some()))
 }
 
-/// Converts a map of peer addresses to openraft's node records, keyed by node ID.
-pub(crate) fn members_at(nodes: &BTreeMap<NodeId, PeerAddress>) -> BTreeMap<u64, BasicNode> {
+/// Converts a map of peer addresses to node records, keyed by node ID.
+pub(crate) fn members_at(nodes: &BTreeMap<NodeId, PeerAddress>) -> BTreeMap<u64, NodeRecord> {
     nodes.iter().map(|(node, at)| (node.0, node_at(at))).collect()
 }
 
 /// Builds a Raft membership in which all of `nodes` are voters.
-pub(crate) fn all_voters(nodes: &BTreeMap<NodeId, PeerAddress>) -> io::Result<Membership<u64, BasicNode>> {
+pub(crate) fn all_voters(nodes: &BTreeMap<NodeId, PeerAddress>) -> io::Result<Membership<u64, NodeRecord>> {
     let voters = nodes.keys().map(|node| node.0).collect();
     Membership::new(vec![voters], members_at(nodes)).map_err(io::Error::other)
 }
@@ -121,4 +129,23 @@ pub(crate) fn settings(config: &Config, leader_restore: Option<bool>) -> Result<
         .validate()
         .map(Arc::new)
         .map_err(|error| StartError::Config(error.to_string()))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::net::SocketAddr;
+
+    use super::*;
+    use crate::codec;
+
+    /// Existing logs and snapshots, and peers of earlier releases, use `BasicNode`.
+    #[test]
+    fn node_record_is_encoded_like_basic_node() {
+        let address: PeerAddress = SocketAddr::from(([127, 0, 0, 1], 1)).into();
+        let record = node_at(&address);
+        let addr = address.to_string();
+        let basic = codec::encode(&openraft::BasicNode { addr });
+        assert_eq!(codec::encode(&record), basic);
+        assert_eq!(codec::decode::<NodeRecord>(&basic, basic.len()), Ok(record));
+    }
 }

@@ -21,6 +21,7 @@ use std::time::{Duration, Instant};
 
 use self::harness::catch_up::Interruption;
 use self::harness::faults::FAULTS;
+use self::harness::leader_crash::{Failover, LeaderCrash};
 use self::harness::run::{Report, Settings, run, run_all};
 use self::harness::sites::Scenario;
 use self::harness::sites::faults::STEPS;
@@ -28,6 +29,8 @@ use self::harness::stillness::Stillness;
 
 /// The default number of simulation runs. It is enough for every pair of fault types to overlap a few times.
 const SEEDS: u64 = 16;
+/// The time between the survivors' turns to campaign, as in `shards/failover.rs`.
+const RANK_DELAY: Duration = Duration::from_millis(25);
 
 /// Sends the nodes' logs to stderr if `RUST_LOG` is set. This is most useful with a single seed.
 fn log() {
@@ -135,6 +138,46 @@ fn stalled_leader_is_replaced_quickly_but_slow_leader_is_not() {
         "the leader's process still responds"
     );
     assert_eq!(replaced_after_ms(false, 1, 1_000), None, "only one link is stalled");
+}
+
+fn crash_leader(crash: LeaderCrash) -> Failover {
+    let report = run(Settings {
+        leader_crash: Some(crash),
+        faults_for: Duration::ZERO,
+        ..Settings::new(0)
+    });
+    assert!(report.violations.is_empty(), "{:#?}", report.violations);
+    report.failover.expect("the leader has crashed")
+}
+
+#[test]
+fn new_leader_commits_without_bisecting_a_long_log() {
+    // Bisection would take four requests of 64 entries each, or more of one entry each.
+    let failover = crash_leader(LeaderCrash {
+        entries: 1_000,
+        ..LeaderCrash::default()
+    });
+    assert!((1..=3).contains(&failover.appends), "{failover:?}");
+}
+
+#[test]
+fn survivor_with_the_shorter_log_passes_its_turn_and_catches_up() {
+    // With this many entries, the new leader asks whether the follower has its applied entry.
+    let failover = crash_leader(LeaderCrash {
+        entries: 40,
+        first_survivor_lags: true,
+        ..LeaderCrash::default()
+    });
+    assert!(failover.elected_after < RANK_DELAY, "{failover:?}");
+}
+
+#[test]
+fn reset_probe_does_not_delay_the_failover() {
+    let failover = crash_leader(LeaderCrash {
+        resets_probes: true,
+        ..LeaderCrash::default()
+    });
+    assert!(failover.elected_after < RANK_DELAY, "{failover:?}");
 }
 
 fn add_node_over_a_slow_link(interruption: Interruption) -> Report {

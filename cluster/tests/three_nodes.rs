@@ -416,6 +416,26 @@ async fn disk_failure_stops_the_node_without_a_retry() {
     }
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn failed_purge_stops_an_idle_replica() {
+    let mut cluster = Cluster::start(1, 20).await;
+    let disk = Disk::failing_with(std::io::ErrorKind::Other);
+    disk.hold_purges();
+    cluster.close(3).await;
+    cluster.open_with(3, |environment| disk.under(environment)).await;
+    cluster.propose_until_purged(SHARD, 0).await;
+    // No other operation fails, so openraft never sees an error.
+    disk.fail_held_purges();
+    let why = tokio::time::timeout(DEADLINE, cluster.shards(3).broken())
+        .await
+        .unwrap();
+    assert!(why.starts_with("shard "), "{why}");
+    assert_eq!(cluster.status(3, SHARD).role, cluster::status::Role::Stopped);
+    for node in 1..=3 {
+        cluster.close(node).await;
+    }
+}
+
 /// Spawns a task that proposes commands through `shards` until `stop` is set. The task returns the acknowledged
 /// commands.
 fn traffic(shards: Shards, stop: &Arc<AtomicBool>) -> tokio::task::JoinHandle<Vec<String>> {

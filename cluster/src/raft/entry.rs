@@ -66,6 +66,12 @@ impl CommandBatch {
     }
 }
 
+impl From<Bytes> for CommandBatch {
+    fn from(encoded: Bytes) -> Self {
+        Self(encoded)
+    }
+}
+
 impl std::fmt::Debug for CommandBatch {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(f, "CommandBatch({} bytes)", self.0.len())

@@ -5,9 +5,12 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 
 use bytes::Bytes;
 use openraft::raft::{AppendEntriesRequest, StreamAppendResult, TransferLeaderRequest, VoteRequest};
+use tokio::sync::watch;
+use tokio::time::Instant;
 
 use super::frames::{kind, pack, unpack};
 use super::network::transfer::Receiver;
@@ -24,6 +27,8 @@ pub(crate) struct Inbound {
     raft: Raft,
     pub(crate) snapshots: Arc<Receiver>,
     heartbeat_accepted: Arc<AtomicBool>,
+    /// When this replica last denied a pre-vote, unless that has been reported.
+    denied_at: watch::Sender<Option<Instant>>,
     tasks: TaskTracker,
 }
 
@@ -34,6 +39,7 @@ impl Inbound {
             raft,
             snapshots: Arc::new(snapshots),
             heartbeat_accepted: Arc::default(),
+            denied_at: watch::Sender::default(),
             tasks,
         }
     }
@@ -80,6 +86,13 @@ impl Inbound {
         self.heartbeat_accepted.swap(false, Ordering::Relaxed)
     }
 
+    /// Waits until this replica denies a pre-vote, or has done so `within` the given time. Each denial ends one wait.
+    pub(crate) async fn denied_pre_vote(&self, within: Duration) {
+        let is_recent = |at: &Option<Instant>| at.is_some_and(|at| at.elapsed() < within);
+        let _ = self.denied_at.subscribe().wait_for(is_recent).await;
+        self.denied_at.send_replace(None);
+    }
+
     /// Queues a request for the Raft core. `accepted` is set if it succeeds.
     fn append(&self, request: Append, reply: Option<Reply>, accepted: Option<Arc<AtomicBool>>) {
         let (shard, raft) = (self.shard, self.raft.clone());
@@ -100,7 +113,7 @@ impl Inbound {
         let Some((shard, request)) = unpack::<VoteRequest<TypeConfig>>(body) else {
             return;
         };
-        let raft = self.raft.clone();
+        let (raft, denied_at) = (self.raft.clone(), self.denied_at.clone());
         run_inline(async move {
             let response = if pre_vote {
                 raft.pre_vote(request).await
@@ -108,6 +121,9 @@ impl Inbound {
                 raft.vote(request).await
             };
             if let Ok(response) = response {
+                if pre_vote && !response.vote_granted {
+                    denied_at.send_replace(Some(Instant::now()));
+                }
                 reply.send(pack(shard, &response));
             }
         });

@@ -12,6 +12,7 @@ use openraft::{LogState, OptionalSend};
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
+use super::entry::CommandBatch;
 use super::failure::FailureSlot;
 use super::{CommittedLeaderId, Entry, LogId, Payload, TypeConfig, Vote};
 use crate::codec;
@@ -22,6 +23,8 @@ use crate::storage::{LogEngine, LogPosition, OnFlushed};
 
 /// The schema version of the entry payloads and votes stored in the log engine.
 const SCHEMA: u16 = 1;
+/// The number by which the encoding identifies [`Payload::Normal`].
+const BATCH_VARIANT: u32 = 1;
 /// The number of entries to read from the log engine at a time when filling an append request.
 const READ_STEP: u64 = 16;
 
@@ -52,6 +55,8 @@ pub(crate) struct LogStore {
     promised: Promised,
     failure: FailureSlot,
     times: FlushTimes,
+    /// The index after the last entry that this clone has read for a follower.
+    read_until: u64,
     /// See [`Stores::in_use`](super::machine::Stores::in_use). It must be dropped after `engine`, whose drop unlocks the log.
     _in_use: Arc<()>,
 }
@@ -75,6 +80,7 @@ impl LogStore {
             promised,
             failure,
             times,
+            read_until: 0,
             _in_use: in_use,
         })
     }
@@ -132,6 +138,13 @@ fn decode_vote(bytes: &[u8]) -> io::Result<Vote> {
 }
 
 pub(crate) fn decode_entry((position, bytes): (LogPosition, Bytes)) -> io::Result<Entry> {
+    // A batch, which nearly every entry is, shares the stored bytes instead of copying them.
+    if let Ok((SCHEMA, BATCH_VARIANT, batch)) = codec::decode_borrowed::<(u16, u32, &[u8])>(&bytes) {
+        return Ok(Entry {
+            log_id: log_id(position),
+            payload: Payload::Normal(CommandBatch::from(bytes.slice_ref(batch))),
+        });
+    }
     match codec::decode::<(u16, Payload)>(&bytes, FRAME_MAX_BYTES) {
         Ok((SCHEMA, payload)) => Ok(Entry {
             log_id: log_id(position),
@@ -203,6 +216,12 @@ impl RaftLogReader<TypeConfig> for LogStore {
     /// Reads the entries in `start..end`, stopping at about [`READ_MAX_BYTES`] so that an append always fits in a
     /// frame.
     async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> Result<Vec<Entry>, io::Error> {
+        // A read that does not continue the previous one is a probe, for which the follower needs no more than one entry.
+        let end = if start == self.read_until {
+            end
+        } else {
+            end.min(start + 1)
+        };
         let mut entries = Vec::new();
         let mut bytes = 0;
         let mut from = start;
@@ -217,6 +236,7 @@ impl RaftLogReader<TypeConfig> for LogStore {
             }
             from = until;
         }
+        self.read_until = start + entries.len() as u64;
         Ok(entries)
     }
 }
@@ -291,5 +311,47 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     async fn purge(&mut self, log_id: LogId) -> Result<(), io::Error> {
         let flushed = unawaited("purge", self.failure.clone());
         self.failure.note(self.engine.purge(position(log_id), flushed))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeMap;
+    use std::net::SocketAddr;
+
+    use super::*;
+    use crate::raft::all_voters;
+    use crate::transport::{NodeId, PeerAddress};
+
+    const POSITION: LogPosition = LogPosition {
+        term: 3,
+        leader: 0,
+        index: 7,
+    };
+
+    fn batch() -> Payload {
+        let commands = [Bytes::from_static(b"command")];
+        Payload::Normal(CommandBatch::new(1, 9, commands.iter()))
+    }
+
+    #[test]
+    fn every_kind_of_payload_round_trips() {
+        let address: PeerAddress = SocketAddr::from(([127, 0, 0, 1], 1)).into();
+        let members = all_voters(&BTreeMap::from([(NodeId(1), address)])).unwrap();
+        for payload in [Payload::Blank, batch(), Payload::Membership(members)] {
+            let entry = decode_entry((POSITION, entry_bytes(&payload))).unwrap();
+            assert_eq!(entry.log_id, log_id(POSITION));
+            assert_eq!(entry.payload, payload);
+        }
+    }
+
+    #[test]
+    fn decoded_batch_shares_the_stored_bytes() {
+        let stored = entry_bytes(&batch());
+        let Payload::Normal(decoded) = decode_entry((POSITION, stored.clone())).unwrap().payload else {
+            panic!("the entry is not a batch");
+        };
+        let (_, commands) = decoded.decode().unwrap();
+        assert!(stored.as_ptr_range().contains(&commands[0].as_ptr()));
     }
 }

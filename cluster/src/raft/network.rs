@@ -1,5 +1,7 @@
 //! Implements openraft's network traits on the peer transport, for the outgoing requests of one shard.
 
+#[cfg(test)]
+mod tests;
 pub(crate) mod transfer;
 
 use std::future::Future;
@@ -10,21 +12,21 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use futures::stream::{self, BoxStream};
-use futures::{FutureExt, Stream, StreamExt};
+use futures::{Stream, StreamExt};
+use openraft::OptionalSend;
 use openraft::errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Timeout, Unreachable};
 use openraft::network::{RPCOption, RPCTypes, RaftNetworkFactory, RaftNetworkV2};
 use openraft::raft::{
     AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendResult, TransferLeaderRequest,
     TransferLeaderResponse, VoteRequest, VoteResponse,
 };
-use openraft::{BasicNode, OptionalSend};
 use serde::de::DeserializeOwned;
 use tokio::sync::watch;
 
 use super::followers::Followers;
 use super::frames::{kind, pack, unpack};
 use super::machine::{AppliedMark, SnapshotFile};
-use super::{LogId, Snapshot, TypeConfig, Vote};
+use super::{CommittedLeaderId, LogId, NodeRecord, Snapshot, TypeConfig, Vote};
 use crate::environment::{Blocking, SnapshotFiles};
 use crate::limits::APPENDS_IN_FLIGHT;
 use crate::state_machine::ShardId;
@@ -52,19 +54,21 @@ pub(crate) struct Links {
 impl RaftNetworkFactory<TypeConfig> for Links {
     type Network = Peer;
 
-    async fn new_client(&mut self, target: u64, _node: &BasicNode) -> Peer {
+    async fn new_client(&mut self, target: u64, _node: &NodeRecord) -> Peer {
         Peer {
             links: self.clone(),
             target: NodeId(target),
             heartbeat: false,
+            search: Search::Starting,
         }
     }
 
-    async fn new_heartbeat_client(&mut self, target: u64, _node: &BasicNode) -> Peer {
+    async fn new_heartbeat_client(&mut self, target: u64, _node: &NodeRecord) -> Peer {
         Peer {
             links: self.clone(),
             target: NodeId(target),
             heartbeat: true,
+            search: Search::Over,
         }
     }
 }
@@ -74,9 +78,57 @@ pub(crate) struct Peer {
     links: Links,
     target: NodeId,
     heartbeat: bool,
+    search: Search,
+}
+
+/// The progress of a new leader's search for the end of a follower's log.
+///
+/// openraft bisects the whole log, with a round trip per step, and commits nothing until it is done. A follower nearly
+/// always has the last entry that the leader has applied. Once it has confirmed that, it also has every earlier entry
+/// (the Log Matching property), so the steps below it are answered here. openraft counts those answers as contact with
+/// the follower, which is harmless because no read relies on its lease.
+#[derive(Clone, Copy)]
+enum Search {
+    Starting,
+    /// The follower has confirmed that it has this committed entry.
+    Confirmed(LogId),
+    /// Every request goes to the follower, which may lose its log later.
+    Over,
 }
 
 impl Peer {
+    /// Returns the last entry of `request` if the follower is known to have it. See [`Search`].
+    async fn known_match(
+        &mut self,
+        request: &Append,
+        deadline: Duration,
+    ) -> Result<Option<LogId>, RPCError<TypeConfig>> {
+        let Some(last) = request.entries.last().map(|entry| entry.log_id) else {
+            return Ok(None);
+        };
+        let AppliedMark { index, term, .. } = *self.links.mark.borrow();
+        if matches!(self.search, Search::Starting) && last.index < index {
+            let leader_id = CommittedLeaderId::new(term);
+            let applied = LogId { leader_id, index };
+            let question = Append {
+                vote: request.vote,
+                prev_log_id: Some(applied),
+                entries: Vec::new(),
+                leader_commit: None,
+            };
+            let body = pack(self.links.shard, &question);
+            let answer: StreamAppendResult<TypeConfig> = self.unary(kind::HEARTBEAT, body, deadline).await?;
+            if answer.is_ok() {
+                self.search = Search::Confirmed(applied);
+            }
+        }
+        if matches!(self.search, Search::Confirmed(known) if last <= known) {
+            return Ok(Some(last));
+        }
+        self.search = Search::Over;
+        Ok(None)
+    }
+
     fn call(
         &self,
         purpose: Purpose,
@@ -191,7 +243,7 @@ struct CommitNotices {
 
 impl CommitNotices {
     /// Sends `request` if it is a notice, and returns whether it was. Call it with every request of the stream.
-    fn send(&mut self, request: &AppendEntriesRequest<TypeConfig>) -> bool {
+    fn send(&mut self, request: &Append) -> bool {
         let committed = request.leader_commit.map_or(0, |id| id.index);
         self.links.announced.fetch_max(committed, Ordering::SeqCst);
         let last = request.entries.last().map(|entry| entry.log_id).or(request.prev_log_id);
@@ -205,36 +257,22 @@ impl CommitNotices {
     }
 }
 
+type Append = AppendEntriesRequest<TypeConfig>;
 type Appended = Result<StreamAppendResult<TypeConfig>, RPCError<TypeConfig>>;
 
-impl RaftNetworkV2<TypeConfig> for Peer {
-    type SnapshotData = SnapshotFile;
-
-    async fn append_entries(
-        &mut self,
-        rpc: AppendEntriesRequest<TypeConfig>,
-        option: RPCOption,
-    ) -> Result<AppendEntriesResponse<TypeConfig>, RPCError<TypeConfig>> {
-        let body = pack(self.links.shard, &rpc);
-        let result: StreamAppendResult<TypeConfig> =
-            self.unary(kind::HEARTBEAT, body, append_deadline(&option)).await?;
-        Ok(result.into())
-    }
-
-    fn stream_append<'s, S>(
-        &'s mut self,
-        input: S,
-        option: RPCOption,
-    ) -> BoxFuture<'s, Result<BoxStream<'s, Appended>, RPCError<TypeConfig>>>
-    where
-        S: Stream<Item = AppendEntriesRequest<TypeConfig>> + OptionalSend + Unpin + 'static,
-    {
+impl Peer {
+    /// Sends each request without waiting for the previous responses. The responses end with the first failure.
+    fn send_all(
+        &self,
+        input: impl Stream<Item = Append> + Send + Unpin + 'static,
+        option: &RPCOption,
+    ) -> BoxStream<'static, Appended> {
         let (shard, target) = (self.links.shard, self.target);
         let transport = self.links.transport.clone();
         let number = self.links.streams.fetch_add(1, Ordering::Relaxed);
         let (kind, deadline) = match self.heartbeat {
             true => (kind::HEARTBEAT, option.soft_ttl()),
-            false => (kind::APPEND, append_deadline(&option)),
+            false => (kind::APPEND, append_deadline(option)),
         };
         let heartbeat = self.heartbeat;
         let mut notices = CommitNotices {
@@ -263,8 +301,45 @@ impl RaftNetworkV2<TypeConfig> for Peer {
             let rest = matches!(answer, Ok(Ok(_))).then_some(answers);
             Some((answer, rest))
         });
-        let stream: BoxStream<'s, Appended> = until_first_failure.boxed();
-        std::future::ready(Ok(stream)).boxed()
+        until_first_failure.boxed()
+    }
+}
+
+impl RaftNetworkV2<TypeConfig> for Peer {
+    type SnapshotData = SnapshotFile;
+
+    async fn append_entries(
+        &mut self,
+        rpc: Append,
+        option: RPCOption,
+    ) -> Result<AppendEntriesResponse<TypeConfig>, RPCError<TypeConfig>> {
+        let body = pack(self.links.shard, &rpc);
+        let result: StreamAppendResult<TypeConfig> =
+            self.unary(kind::HEARTBEAT, body, append_deadline(&option)).await?;
+        Ok(result.into())
+    }
+
+    fn stream_append<'s, S>(
+        &'s mut self,
+        mut input: S,
+        option: RPCOption,
+    ) -> BoxFuture<'s, Result<BoxStream<'s, Appended>, RPCError<TypeConfig>>>
+    where
+        S: Stream<Item = Append> + OptionalSend + Unpin + 'static,
+    {
+        Box::pin(async move {
+            let mut first = None;
+            if !matches!(self.search, Search::Over) {
+                let Some(request) = input.next().await else {
+                    return Ok(stream::empty().boxed());
+                };
+                if let Some(last) = self.known_match(&request, append_deadline(&option)).await? {
+                    return Ok(stream::iter([Ok(Ok(Some(last)))]).boxed());
+                }
+                first = Some(request);
+            }
+            Ok(self.send_all(stream::iter(first).chain(input), &option))
+        })
     }
 
     async fn vote(

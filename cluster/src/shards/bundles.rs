@@ -13,6 +13,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use parking_lot::Mutex;
+use tokio::runtime::Handle;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep_until, timeout};
 
@@ -119,7 +120,10 @@ impl Inner {
             if let Some(joined) = joined {
                 let _ = timeout(DEFER_MAX, joined).await;
             }
-            tokio::task::yield_now().await;
+            // Tokio runs a new task ahead of all others, except on kaiwa's single-threaded runtimes.
+            if Handle::current().metrics().num_workers() > 1 {
+                tokio::task::yield_now().await;
+            }
             let mut proposals = claim.take();
             while let Some(rest) = split_full(&mut proposals) {
                 let (inner, full) = (claim.inner.clone(), std::mem::replace(&mut proposals, rest));

@@ -4,7 +4,8 @@
 //! restarted process, the old leader is gone, because a restarted leader does not resume its term. This node then drops
 //! the leader's lease and starts an election with a pre-vote. The surviving nodes start their elections one after
 //! another in node ID order, so the first usually wins without a split vote. On a busy machine an election can still be
-//! running when the next node's turn comes, so a node that has just voted waits for the result.
+//! running when the next node's turn comes, so a node that has just voted waits for the result. If only two voters
+//! survive, one that denies the other's pre-vote takes its turn at once.
 //!
 //! A node drops only its own copy of the lease. Followers that still hear from the leader deny their votes, so one bad
 //! connection cannot depose a leader. Power failures and partitions do not cause refused connections.
@@ -36,6 +37,9 @@ const LOW_DELAY: Duration = Duration::from_secs(1);
 /// Maximum number of election attempts after a leader is found dead. Waiting for another node's election counts as an
 /// attempt. After that, the follower falls back to the normal election timeout.
 const ATTEMPTS: u32 = 8;
+/// The number of attempts to connect to a leader after its connection has closed. An exiting process closes its listener
+/// last, and resets a connection that arrives before then.
+const PROBES: u32 = 2;
 
 /// The last known incarnation of each peer, a number that changes whenever the peer's process restarts.
 #[derive(Default)]
@@ -74,12 +78,7 @@ pub(crate) async fn watch(inner: Arc<Inner>, mut events: broadcast::Receiver<Lin
             }) if leads_any_shard(&inner, peer) => {
                 let (inner, peers) = (inner.clone(), peers.clone());
                 inner.commit_tasks.clone().spawn(async move {
-                    let gone = match inner.transport.probe(peer).await {
-                        Err(CallError::Refused(_)) => true,
-                        Ok(incarnation) => peers.is_new(peer, incarnation),
-                        Err(_) => false,
-                    };
-                    if gone {
+                    if has_exited(&inner, &peers, peer).await {
                         leader_is_gone(&inner, peer);
                     }
                 });
@@ -98,6 +97,18 @@ pub(crate) async fn watch(inner: Arc<Inner>, mut events: broadcast::Receiver<Lin
             Err(RecvError::Closed) => return,
         }
     }
+}
+
+/// Returns whether the process to which a connection has just closed is gone.
+async fn has_exited(inner: &Inner, peers: &Peers, peer: NodeId) -> bool {
+    for _ in 0..PROBES {
+        match inner.transport.probe(peer).await {
+            Err(CallError::Refused(_)) => return true,
+            Ok(incarnation) => return peers.is_new(peer, incarnation),
+            Err(_) => {}
+        }
+    }
+    false
 }
 
 fn leads_any_shard(inner: &Inner, peer: NodeId) -> bool {
@@ -121,17 +132,15 @@ pub(crate) fn campaign_against(inner: &Inner, replica: Arc<Replica>, dead: NodeI
 /// Starts elections to replace the leader `dead`, without waiting for its lease to expire. Stops when a new leader is
 /// elected or the attempt limit is reached.
 async fn campaign(replica: Arc<Replica>, node: NodeId, dead: NodeId, low: bool) {
-    let (vote, rank) = {
+    let (vote, rank, survivors) = {
         let metrics = replica.raft.metrics();
         let metrics = metrics.borrow_watched();
         if !metrics.vote.committed || metrics.vote.leader_id.voted_for != dead.0 {
             return;
         }
-        let voters = metrics
-            .membership_config
-            .voter_ids()
-            .filter(|&voter| voter != dead.0 && voter < node.0);
-        (metrics.vote, voters.count() as u32)
+        let survivors = || metrics.membership_config.voter_ids().filter(|&voter| voter != dead.0);
+        let earlier = survivors().filter(|&voter| voter < node.0);
+        (metrics.vote, earlier.count() as u32, survivors().count())
     };
     if replica.awaits_epoch.load(Ordering::Relaxed) {
         return;
@@ -151,8 +160,14 @@ async fn campaign(replica: Arc<Replica>, node: NodeId, dead: NodeId, low: bool) 
     let (mut term, mut between) = (vote.leader_id.term, RANK_DELAY * (2 + rank));
     for _ in 0..ATTEMPTS {
         let changed = leadership.wait_for(|now| now.term != vote.leader_id.term && now.leader.is_some());
-        if tokio::time::timeout(wait, changed).await.is_ok() {
-            return;
+        tokio::select! {
+            biased;
+            _ = changed => return,
+            // Of two survivors, neither can win without the other, so a denial passes the turn to this node.
+            () = replica.inbound.denied_pre_vote(RANK_DELAY), if survivors == 2 && !low => {}
+            // Even an empty sleep lasts until the timer's next millisecond.
+            () = std::future::ready(()), if wait.is_zero() => {}
+            () = tokio::time::sleep(wait) => {}
         }
         wait = between;
         let promised = replica.promised.term();

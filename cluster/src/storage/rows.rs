@@ -515,12 +515,13 @@ impl RowStore for SledRows {
             })?;
         }
         self.shared.enqueue(shard, Some(index), |batch| {
-            let mut key = Vec::new();
-            for row in &rows {
-                rows_codec::put_row_key(&mut key, shard, row.table, &row.key);
-                let (head, value) = rows_codec::stored_parts(index, row);
-                batch.put(&key, [&head, value]);
-            }
+            crate::codec::with_buffer(|key| {
+                for row in &rows {
+                    rows_codec::put_row_key(key, shard, row.table, &row.key);
+                    let (head, value) = rows_codec::stored_parts(index, row);
+                    batch.put(key, [&head, value]);
+                }
+            });
         })
     }
 

@@ -13,6 +13,7 @@ mod disk;
 pub(crate) mod faults;
 mod healing;
 mod invariants;
+pub(crate) mod leader_crash;
 mod ledger;
 mod links;
 mod members;

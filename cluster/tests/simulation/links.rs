@@ -10,7 +10,7 @@
 
 mod transport;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -29,6 +29,8 @@ use cluster::transport::{Caller, LinkEvent, NodeId, Purpose, Reply, SharedHandle
 const EVENT_CAPACITY: usize = 1_024;
 /// The frame kinds that openraft retries on its own: append, vote, pre-vote, leadership transfer and heartbeat.
 const REPEATED_KINDS: std::ops::RangeInclusive<u16> = 1..=5;
+/// The frame kind of an AppendEntries request other than a heartbeat or a commit notice.
+const APPEND_KIND: u16 = 1;
 const USUAL_DELAY_MAX_US: u64 = 3_000;
 /// The delay after which a connection that lost a frame times out.
 const GIVEN_UP_AFTER: Duration = Duration::from_millis(3_500);
@@ -115,6 +117,9 @@ struct State {
     /// The bandwidth of each connection for snapshots in bytes per second, if it is limited.
     transfer_rate: Option<u64>,
     transferred_bytes: u64,
+    appends: u64,
+    /// The `(from, to)` directions in which the next probe is reset.
+    reset_probes: BTreeSet<(NodeId, NodeId)>,
 }
 
 /// The simulated network between all nodes. Clones share the same state.
@@ -140,6 +145,8 @@ impl Net {
             distance: |_, _| Duration::ZERO,
             transfer_rate: None,
             transferred_bytes: 0,
+            appends: 0,
+            reset_probes: BTreeSet::new(),
         };
         Self {
             state: Arc::new(Mutex::new(state)),
@@ -216,6 +223,11 @@ impl Net {
         state.forget_connections(|from, to| (from, to) == (one, other) || (from, to) == (other, one));
     }
 
+    /// Resets the next probe from `from` to `to`, as a process does that is exiting but still has its listener.
+    pub(super) fn reset_next_probe(&self, from: NodeId, to: NodeId) {
+        self.state.lock().reset_probes.insert((from, to));
+    }
+
     /// Drops all frames from `from` to `to`. Each call must be undone by one call to [`Self::restore_link`].
     pub(super) fn cut(&self, from: NodeId, to: NodeId) {
         *self.state.lock().cut.entry((from, to)).or_default() += 1;
@@ -248,6 +260,11 @@ impl Net {
     /// Returns the number of bytes delivered on the connections for snapshots.
     pub(super) fn transferred_bytes(&self) -> u64 {
         self.state.lock().transferred_bytes
+    }
+
+    /// Returns the number of delivered frames of [`APPEND_KIND`].
+    pub(super) fn appends(&self) -> u64 {
+        self.state.lock().appends
     }
 
     pub(super) fn clear_up(&self) {
@@ -378,6 +395,7 @@ impl Net {
             let Some(handler) = self.handler(to) else {
                 continue;
             };
+            self.state.lock().appends += u64::from(frame.kind == APPEND_KIND);
             self.copy_now_and_then(from, to, purpose, &frame);
             match frame.reply {
                 None => handler.on_send(from, purpose, frame.kind, frame.body),

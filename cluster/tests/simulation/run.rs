@@ -8,6 +8,7 @@ use parking_lot::Mutex;
 use tokio::runtime::{Builder, RngSeed};
 
 use super::catch_up::Interruption;
+use super::leader_crash::{Failover, LeaderCrash};
 use super::sites::{self, Scenario};
 use super::stillness::Stillness;
 use super::world::World;
@@ -28,6 +29,8 @@ pub(crate) struct Settings {
     /// An optional fault that freezes the leader or its links. It is injected before the clients and the other faults
     /// start.
     pub stillness: Option<Stillness>,
+    /// If set, the leader crashes before the clients and the other faults start, and no snapshot is taken.
+    pub leader_crash: Option<LeaderCrash>,
     /// If set, a node is added over a slow link before the other faults start, and its transfer is interrupted this way.
     pub slow_catch_up: Option<Interruption>,
     /// If set, two sites are simulated instead, and only the seed applies.
@@ -44,6 +47,7 @@ impl Settings {
             leader_restore: Some(false),
             fast_clock: None,
             stillness: None,
+            leader_crash: None,
             slow_catch_up: None,
             sites: None,
         }
@@ -91,6 +95,8 @@ pub(crate) struct Report {
     /// The failover time in milliseconds after the leader was stalled by [`Settings::stillness`]. `None` if no other
     /// node became the leader.
     pub replaced_after_ms: Option<u64>,
+    /// The cost of the failover after [`Settings::leader_crash`].
+    pub failover: Option<Failover>,
 }
 
 impl Report {

@@ -137,6 +137,10 @@ impl World {
         if let Some(still) = self.settings.stillness {
             replaced_after_ms = super::stillness::replaced_after_ms(&self, still).await;
         }
+        let mut failover = None;
+        if let Some(crash) = self.settings.leader_crash {
+            failover = Some(super::leader_crash::fail_over(&self, crash).await);
+        }
         self.run_clients();
         if let Some(interruption) = self.settings.slow_catch_up {
             super::catch_up::add_node(&self, interruption).await;
@@ -147,6 +151,7 @@ impl World {
         Report {
             last_leader: self.leader(),
             replaced_after_ms,
+            failover,
             transferred_bytes: self.net.transferred_bytes(),
             ..self.oracle.report()
         }
@@ -205,7 +210,12 @@ impl World {
                 has_large_rows,
             )) as Box<dyn StateMachine>
         });
-        let starting = Shards::start_in(config(node), factory, Arc::new(NoService), environment);
+        let mut config = config(node);
+        if self.settings.leader_crash.is_some() {
+            // A purge would shorten the log that the new leader searches.
+            config.snapshot_entries = 1_000_000;
+        }
+        let starting = Shards::start_in(config, factory, Arc::new(NoService), environment);
         let started = gate.within(starting).await;
         if started.is_err() {
             self.net.leave(NodeId(node), true);

@@ -7,12 +7,15 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use bytes::Bytes;
 use cluster::environment::Environment;
 use cluster::storage::{LogEngine, LogPosition, LogState, OnFlushed};
+use parking_lot::Mutex;
 
 /// A switch that makes writes to a node's Raft logs fail with a given error kind.
 #[derive(Clone)]
 pub(super) struct Disk {
     fails: Arc<AtomicBool>,
     kind: io::ErrorKind,
+    /// The callbacks of the purges whose flush has not been reported, or `None` unless purges are held.
+    held_purges: Arc<Mutex<Option<Vec<OnFlushed>>>>,
 }
 
 impl Disk {
@@ -21,11 +24,25 @@ impl Disk {
         Self {
             fails: Arc::default(),
             kind,
+            held_purges: Arc::default(),
         }
     }
 
     pub(super) fn set_failing(&self, fails: bool) {
         self.fails.store(fails, Ordering::SeqCst);
+    }
+
+    /// Leaves the flushes of future purges pending until [`Self::fail_held_purges`].
+    pub(super) fn hold_purges(&self) {
+        *self.held_purges.lock() = Some(Vec::new());
+    }
+
+    pub(super) fn fail_held_purges(&self) {
+        let held = self.held_purges.lock().take().unwrap_or_default();
+        assert!(!held.is_empty(), "no purge is held");
+        for flushed in held {
+            flushed(Err(self.kind.into()));
+        }
     }
 
     /// Wraps every log that `environment` opens, so that its writes fail when this disk does.
@@ -88,6 +105,13 @@ impl LogEngine for Log {
 
     fn purge(&self, position: LogPosition, flushed: OnFlushed) -> io::Result<()> {
         self.check()?;
+        let flushed: OnFlushed = match self.disk.held_purges.lock().as_mut() {
+            Some(held) => {
+                held.push(flushed);
+                Box::new(drop::<io::Result<()>>)
+            }
+            None => flushed,
+        };
         self.log.purge(position, flushed)
     }
 

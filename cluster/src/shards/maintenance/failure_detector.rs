@@ -35,8 +35,9 @@ const SUSPECT_AFTER: u32 = CHECKS / 2;
 /// After this many liveness checks without a message from the leader, this node tells peers that ask that the leader is
 /// unresponsive. The value is below `CHECKS` because nodes do not check at the same moment.
 const CONFIRM_AFTER: u32 = CHECKS - 2;
-/// Frames that follow another one this closely do not restart the timer.
-const HEARD_PRECISION: Duration = Duration::from_millis(10);
+/// The least interval at which a node's frames restart the timer. It is below the default heartbeat interval, so the
+/// timer does not expire while heartbeats arrive.
+const POSTPONE_INTERVAL: Duration = Duration::from_millis(45);
 
 /// A detector of unresponsive leaders.
 #[derive(Default)]
@@ -52,15 +53,21 @@ struct Silence {
     since: Instant,
     /// The number of liveness checks since then. The first [`SUSPECT_AFTER`] are counted without being made.
     checks: u32,
+    /// When the node last restarted the timer.
+    postponed_at: Instant,
 }
 
 impl Silence {
     fn start(since: Instant) -> Self {
-        Self { since, checks: 0 }
+        Self {
+            since,
+            checks: 0,
+            postponed_at: since,
+        }
     }
 
     fn is_new(self, now: Instant) -> bool {
-        self.checks == 0 && now < self.since + HEARD_PRECISION
+        self.checks == 0 && now < self.postponed_at + POSTPONE_INTERVAL
     }
 }
 
@@ -68,10 +75,13 @@ impl FailureDetector {
     pub(crate) fn heard(&self, node: NodeId) {
         let now = Instant::now();
         let mut silences = self.silences.lock();
-        // An unknown node may have become a leader.
-        if !silences.get(&node).is_some_and(|silence| silence.is_new(now)) {
-            silences.insert(node, Silence::start(now));
-            self.postponed.notify_one();
+        match silences.get_mut(&node) {
+            Some(silence) if silence.is_new(now) => silence.since = now,
+            // An unknown node may have become a leader.
+            _ => {
+                silences.insert(node, Silence::start(now));
+                self.postponed.notify_one();
+            }
         }
     }
 

@@ -96,6 +96,9 @@ impl Transport for SimulatedTransport {
         let node = self.node;
         async move {
             tokio::time::sleep(net.delay(node, peer)).await;
+            if net.state.lock().reset_probes.remove(&(node, peer)) {
+                return Err(CallError::Unreachable(peer, "connection reset".into()));
+            }
             let (listener_state, incarnation) = {
                 let state = net.state.lock();
                 let there = state.endpoints.get(&peer).filter(|_| state.reaches(node, peer));

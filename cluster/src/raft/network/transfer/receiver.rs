@@ -230,39 +230,9 @@ impl Receiver {
 
 #[cfg(test)]
 mod tests {
-    use std::io::Read;
-
     use super::*;
-    use crate::state_machine::SnapshotWriter;
-    use crate::storage::LogPosition;
+    use crate::raft::network::tests::NoFiles;
     use crate::storage::simulated::{DiskBehavior, SimulatedDisk};
-
-    /// Has no snapshots, and spools to nowhere.
-    struct NoFiles;
-
-    impl Spool for io::Sink {
-        fn read(&mut self) -> io::Result<Box<dyn Read + '_>> {
-            Ok(Box::new(io::empty()))
-        }
-    }
-
-    impl SnapshotFiles for NoFiles {
-        fn publish(&self, _: LogPosition, _: u64, _: SnapshotWriter) -> io::Result<()> {
-            Err(io::ErrorKind::Unsupported.into())
-        }
-
-        fn newest(&self) -> io::Result<Option<LogPosition>> {
-            Ok(None)
-        }
-
-        fn open(&self, _: LogPosition) -> io::Result<Box<dyn Read + Send>> {
-            Err(io::ErrorKind::NotFound.into())
-        }
-
-        fn spool(&self) -> io::Result<Box<dyn Spool>> {
-            Ok(Box::new(io::sink()))
-        }
-    }
 
     #[tokio::test]
     async fn partial_snapshot_is_kept_until_the_log_overtakes_it() {

@@ -131,14 +131,8 @@ pub struct State {
     digest: u64,
     /// The version of the replicated log's command format that is enabled. The default, 0, is treated as version 1.
     version: u16,
-    scratch: ScratchBuffers,
-}
-
-/// Buffers that are reused between commands to avoid allocations. Their contents are valid only during one command.
-#[derive(Debug, Default)]
-struct ScratchBuffers {
-    events: Vec<Event>,
-    encoded: Vec<u8>,
+    /// An empty buffer for a command's events, which is reused to avoid an allocation.
+    scratch: Vec<Event>,
 }
 
 impl State {
@@ -167,14 +161,14 @@ impl State {
         if known_bugs::is_injected("routing::clock_unclamped") {
             self.at_ms = at_ms; // injected bug, used to verify the tests
         }
-        if known_bugs::is_injected("routing::diverges") && self.scratch.events.capacity() == 0 {
+        if known_bugs::is_injected("routing::diverges") && self.scratch.capacity() == 0 {
             self.digest = 0; // injected bug: the result depends on data that is not in snapshots
         }
         self.index = self.index.max(index);
         let emitted = events.len();
         let result = self.apply_stamped(envelope, events);
         let new = (index, self.at_ms, &result, &events[emitted..]);
-        self.digest = digest::chain_in(&mut self.scratch.encoded, self.digest, &new);
+        self.digest = digest::chain(self.digest, &new);
         result
     }
 
@@ -213,7 +207,7 @@ impl State {
             Command::PutAgent { agent, .. } => tenant.agent(*agent).map(|view| view.settings),
             _ => None,
         };
-        let mut emitted = std::mem::take(&mut self.scratch.events);
+        let mut emitted = std::mem::take(&mut self.scratch);
         let receipt = match tenant.apply_fast_path(&envelope.command, moment.at_ms, &mut emitted) {
             Some(receipt) => receipt,
             None => {
@@ -227,7 +221,7 @@ impl State {
                 receipt
             }
         };
-        self.scratch.events = finish(envelope, tenant, (&receipt, emitted), replaced.as_deref(), events);
+        self.scratch = finish(envelope, tenant, (&receipt, emitted), replaced.as_deref(), events);
         Ok(receipt)
     }
 
@@ -349,7 +343,7 @@ impl State {
             at_ms,
             digest,
             version,
-            scratch: ScratchBuffers::default(),
+            scratch: Vec::new(),
         })
     }
 

@@ -6,6 +6,8 @@ use bincode::{DefaultOptions, Options, Serializer};
 use serde::Serialize;
 use xxhash_rust::xxh3::{Xxh3, xxh3_64_with_seed};
 
+use crate::util::binary_encoding::with_buffer;
+
 /// A writer that feeds its input into an XXH3 hash.
 pub(crate) struct HashWriter(pub Xxh3);
 
@@ -24,25 +26,14 @@ impl Write for HashWriter {
 ///
 /// If encoding fails, which it cannot for this crate's types, only the bytes written so far are hashed.
 pub(crate) fn chain<T: Serialize>(before: u64, value: &T) -> u64 {
-    chain_in(&mut Vec::with_capacity(ENTRY_TYPICAL_BYTES), before, value)
+    // Hashing one buffer is much faster than hashing field by field.
+    with_buffer(|bytes| {
+        // Unlike `bincode::serialize_into`, which has the same output, this does not also compile a pass that counts bytes.
+        let options = DefaultOptions::new().with_fixint_encoding();
+        let _ = value.serialize(&mut Serializer::new(&mut *bytes, options));
+        xxh3_64_with_seed(bytes, before)
+    })
 }
-
-/// Computes [`chain`] with `room` as a reusable buffer. Hashing one buffer is much faster than hashing field by field.
-pub(crate) fn chain_in<T: Serialize>(room: &mut Vec<u8>, before: u64, value: &T) -> u64 {
-    room.clear();
-    // Unlike `bincode::serialize_into`, which has the same output, this does not also compile a pass that counts bytes.
-    let options = DefaultOptions::new().with_fixint_encoding();
-    let _ = value.serialize(&mut Serializer::new(&mut *room, options));
-    let link = xxh3_64_with_seed(room, before);
-    room.shrink_to(BUFFER_RETAINED_BYTES);
-    link
-}
-
-/// The initial size of the encoding buffer, which fits most transcript entries.
-const ENTRY_TYPICAL_BYTES: usize = 512;
-/// The maximum capacity that the reusable encoding buffer keeps between uses, in bytes. The limit prevents one large
-/// value, such as a routing policy, from holding on to memory indefinitely.
-const BUFFER_RETAINED_BYTES: usize = 64 << 10;
 
 #[cfg(test)]
 mod tests {

@@ -19,10 +19,8 @@ use crate::util::json_encoding;
 
 pub(crate) type WindowKey = (Principal, u64);
 
-/// The maximum size in bytes of one encoded command result ([`Answer`]). It is the sum of the maximum sizes of the six
-/// fields.
-const ANSWER_MAX_BYTES: usize = 62;
 /// The bytes of framing around each encoded command result ([`Answer`]): one length byte before it and one after it.
+/// The six fields take at most 62 bytes.
 const LENGTHS_BYTES: usize = 2;
 
 /// An idempotency window: the results of one client instance's recent commands, kept so that a retry gets the original
@@ -277,15 +275,16 @@ impl Window {
 
     fn insert(&mut self, at: usize, answer: &Answer) {
         // Serializing into a slice would call `memcpy` for each integer.
-        let mut bytes = Vec::with_capacity(ANSWER_MAX_BYTES + LENGTHS_BYTES);
-        bytes.push(0);
-        binary_encoding::append(&mut bytes, answer).expect("writing to a vector cannot fail");
-        bytes[0] = (bytes.len() - 1) as u8;
-        bytes.push(bytes[0]);
-        // Avoid doubling the capacity, because most windows never receive another result.
-        self.packed.reserve_exact(bytes.len());
-        self.packed.extend_from_slice(&bytes);
-        self.packed[at..].rotate_right(bytes.len());
+        binary_encoding::with_buffer(|bytes| {
+            bytes.push(0);
+            binary_encoding::append(bytes, answer).expect("writing to a vector cannot fail");
+            bytes[0] = (bytes.len() - 1) as u8;
+            bytes.push(bytes[0]);
+            // Avoid doubling the capacity, because most windows never receive another result.
+            self.packed.reserve_exact(bytes.len());
+            self.packed.extend_from_slice(bytes);
+            self.packed[at..].rotate_right(bytes.len());
+        });
         self.count += 1;
         self.newest = self.newest.max(answer.number);
     }

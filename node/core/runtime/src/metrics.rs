@@ -21,6 +21,8 @@ mod tests;
 pub mod voice;
 pub mod workforce;
 
+use std::cell::RefCell;
+use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::{self, Read};
 use std::sync::OnceLock;
@@ -28,7 +30,7 @@ use std::thread;
 use std::time::Duration;
 
 use axum::http::{Method, StatusCode};
-use metrics::{Label, Unit, counter, gauge, histogram};
+use metrics::{Counter, Histogram, Label, Unit, counter, gauge, histogram};
 use metrics_exporter_prometheus::{BuildError, Matcher, PrometheusBuilder, PrometheusHandle};
 use policy::time_zones::current;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
@@ -266,9 +268,20 @@ pub fn tenant_occupancy_jain_ratio(tenant: &str, ratio: f64) {
     gauge!("kaiwa_tenant_occupancy_jain_ratio", "tenant" => tenant.to_owned()).set(ratio);
 }
 
-/// Counts a tenant's commands that were applied on this node.
-pub fn tenant_commands(tenant: &str, commands: u64) {
-    counter!("kaiwa_tenant_commands_total", "tenant" => tenant.to_owned()).increment(commands);
+/// The counters of the commands that a replica has applied, by tenant name. Looking one up in the recorder takes five
+/// allocations.
+#[derive(Default)]
+pub struct TenantCommands(BTreeMap<String, Counter>);
+
+impl TenantCommands {
+    /// Counts a tenant's commands.
+    pub fn add(&mut self, tenant: &str, commands: u64) {
+        if !self.0.contains_key(tenant) {
+            let counter = counter!("kaiwa_tenant_commands_total", "tenant" => tenant.to_owned());
+            self.0.insert(tenant.to_owned(), counter);
+        }
+        self.0[tenant].increment(commands);
+    }
 }
 
 /// Counts a read barrier that a query asked for. Concurrent barriers share their messages, but each is counted.
@@ -584,12 +597,26 @@ pub fn actor_mailbox_depth(actor_type: &'static str, messages: u64) {
 
 /// Records how long a message was queued in an actor's mailbox.
 pub fn actor_mailbox_wait(actor_type: &'static str, wait: Duration) {
-    histogram!("kaiwa_actor_mailbox_wait_seconds", "actor_type" => actor_type).record(wait.as_secs_f64());
+    record_for_actor("kaiwa_actor_mailbox_wait_seconds", actor_type, wait);
 }
 
 /// Records how long an actor took to handle a message.
 pub fn actor_message_duration(actor_type: &'static str, took: Duration) {
-    histogram!("kaiwa_actor_message_duration_seconds", "actor_type" => actor_type).record(took.as_secs_f64());
+    record_for_actor("kaiwa_actor_message_duration_seconds", actor_type, took);
+}
+
+/// Records a duration with a handle that the thread keeps, because every actor message has two of them.
+fn record_for_actor(name: &'static str, actor_type: &'static str, duration: Duration) {
+    thread_local! {
+        static HANDLES: RefCell<BTreeMap<[&'static str; 2], Histogram>> = const { RefCell::new(BTreeMap::new()) };
+    }
+    HANDLES.with_borrow_mut(|handles| {
+        let resolve = || histogram!(name, "actor_type" => actor_type);
+        handles
+            .entry([name, actor_type])
+            .or_insert_with(resolve)
+            .record(duration);
+    });
 }
 
 /// Counts a restart of an actor, by actor type and reason.

@@ -65,13 +65,13 @@ impl Replica<'_> {
             && end <= last
             && changes.len() < limit
         {
-            let applied = self.applied_changes(&batch, end);
-            let before = end.saturating_sub(applied.len() as u64);
+            let (count, applied) = self.applied_changes(&batch, end);
+            let before = end.saturating_sub(count);
             if before > read {
                 missing = (before - read).min(limit as u64) as usize;
                 break;
             }
-            changes.extend(applied.into_iter().filter(|change| change.number > read));
+            changes.extend(applied.filter(|change| change.number > read));
             read = end;
         }
         if changes.is_empty() && after < last {
@@ -90,11 +90,12 @@ impl Replica<'_> {
         self.wait_for_rows(index)
     }
 
-    /// Returns the tenant's changes in a batch whose last feed item has the number `end`.
-    fn applied_changes(&self, batch: &Arc<EventBatch>, end: u64) -> Vec<FeedChange> {
-        let (mut changes, mut contacted) = (Vec::new(), BTreeMap::new());
+    /// Counts and returns the tenant's changes in a batch whose last feed item has the number `end`.
+    fn applied_changes(&self, batch: &Arc<EventBatch>, end: u64) -> (u64, impl Iterator<Item = FeedChange>) {
+        let (mut count, mut contacted) = (0, BTreeMap::new());
         let events = batch.events.iter().enumerate();
-        for (place, one) in events.filter(|(_, one)| one.tenant == self.tenant) {
+        let events = events.filter(|(_, one)| one.tenant == self.tenant);
+        for (_, one) in events.clone() {
             if let Event::Marked {
                 conversation,
                 customer,
@@ -108,10 +109,11 @@ impl Replica<'_> {
                     marks.or_insert((*customer, *at_ms, *at_ms));
                 }
             }
-            changes.extend(FeedItem::of(&one.event).map(|item| (place, item)));
+            count += u64::from(FeedItem::of(&one.event).is_some());
         }
-        let numbers = end.saturating_sub(changes.len() as u64) + 1..;
-        let change = |(number, (place, item)): (u64, (usize, FeedItem))| {
+        let numbers = end.saturating_sub(count) + 1..;
+        let items = events.filter_map(|(place, one)| Some((place, FeedItem::of(&one.event)?)));
+        let change = move |(number, (place, item)): (u64, (usize, FeedItem))| {
             let contacted = item.conversation().and_then(|id| contacted.get(&id).copied());
             let contact = match &item {
                 FeedItem::Customer { customer } | FeedItem::CustomerImported { customer } => {
@@ -133,7 +135,7 @@ impl Replica<'_> {
                 applied: Some((Arc::clone(batch), place)),
             }
         };
-        numbers.zip(changes).map(change).collect()
+        (count, numbers.zip(items).map(change))
     }
 
     /// Returns up to `limit` changes with numbers in `(after, last]` from the feed's rows.

@@ -27,6 +27,7 @@ use routing::ids::TenantId;
 use routing::platform::keys::Seed;
 use routing::rejection::Rejection;
 use routing::state::State;
+use smallvec::SmallVec;
 
 use super::log_codec;
 use super::tables::{Cipher, EncryptedContent, NONCE_BYTES, TAG_BYTES};
@@ -35,8 +36,6 @@ const ENCRYPTED_SCHEMA: u8 = 4;
 /// The offset of the head's length.
 const LENGTH_AT: usize = 1 + size_of::<u128>() + NONCE_BYTES;
 const HEADER_BYTES: usize = LENGTH_AT + size_of::<u32>();
-/// The initial capacity of the buffer for the header and the head, in bytes. Most commands fit.
-const HEAD_USUAL_BYTES: usize = 384;
 
 /// The idempotency key, the command without its contents, and the key and encrypted length of each content.
 type Head = (Option<IdempotencyKey>, Command, Vec<(Seed, usize)>);
@@ -179,7 +178,7 @@ pub(super) fn content_of(event: &Event) -> Option<&[u8]> {
 
 /// Encodes a command for the log and encrypts it. `cipher` is that of the tenant's log key.
 pub fn encode(cipher: &Cipher, tenant: TenantId, key: Option<IdempotencyKey>, mut command: Command) -> Bytes {
-    let (mut keys, mut contents) = (Vec::new(), Vec::new());
+    let (mut keys, mut contents) = (Vec::new(), SmallVec::<[_; 1]>::new());
     for_each_content(&mut command, |content| {
         let key: Seed = rand::random::<u128>().to_le_bytes();
         let content = content.take();
@@ -188,29 +187,30 @@ pub fn encode(cipher: &Cipher, tenant: TenantId, key: Option<IdempotencyKey>, mu
     });
     let head: Head = (key, command, keys);
     let nonce: [u8; NONCE_BYTES] = rand::random();
-    let mut bytes = Vec::with_capacity(HEAD_USUAL_BYTES + contents.iter().map(Vec::len).sum::<usize>());
-    bytes.push(ENCRYPTED_SCHEMA);
-    bytes.extend_from_slice(&tenant.0.to_be_bytes());
-    bytes.extend_from_slice(&nonce);
-    bytes.resize(HEADER_BYTES, 0);
-    codec::encode_into(&mut bytes, &head);
-    cipher.encrypt_tail(nonce, &tenant.0.to_be_bytes(), &mut bytes, HEADER_BYTES);
-    // A command whose length does not fit is far above the size limit, so it is never proposed.
-    let length = u32::try_from(bytes.len() - HEADER_BYTES).unwrap_or(u32::MAX);
-    bytes[LENGTH_AT..HEADER_BYTES].copy_from_slice(&length.to_be_bytes());
-    for ((key, _), content) in head.2.iter().zip(&contents) {
-        let start = bytes.len();
-        bytes.extend_from_slice(content);
-        Cipher::new(key).encrypt_tail([0; NONCE_BYTES], &[], &mut bytes, start);
-    }
-    bytes.into()
+    codec::with_buffer(|bytes| {
+        bytes.push(ENCRYPTED_SCHEMA);
+        bytes.extend_from_slice(&tenant.0.to_be_bytes());
+        bytes.extend_from_slice(&nonce);
+        bytes.resize(HEADER_BYTES, 0);
+        codec::encode_into(bytes, &head);
+        cipher.encrypt_tail(nonce, &tenant.0.to_be_bytes(), bytes, HEADER_BYTES);
+        // A command whose length does not fit is far above the size limit, so it is never proposed.
+        let length = u32::try_from(bytes.len() - HEADER_BYTES).unwrap_or(u32::MAX);
+        bytes[LENGTH_AT..HEADER_BYTES].copy_from_slice(&length.to_be_bytes());
+        for ((key, _), content) in head.2.iter().zip(&contents) {
+            let start = bytes.len();
+            bytes.extend_from_slice(content);
+            Cipher::new(key).encrypt_tail([0; NONCE_BYTES], &[], bytes, start);
+        }
+        codec::take_bytes(bytes)
+    })
 }
 
 /// A command from the log.
 pub struct Decoded<'a> {
     /// The decrypted command.
     pub envelope: Envelope,
-    contents: Vec<EncryptedContent<'a>>,
+    contents: SmallVec<[EncryptedContent<'a>; 1]>,
 }
 
 impl<'a> Decoded<'a> {
@@ -221,7 +221,7 @@ impl<'a> Decoded<'a> {
         &mut self,
         events: &[TenantEvent],
         first: usize,
-        found: &mut Vec<(usize, EncryptedContent<'a>)>,
+        found: &mut SmallVec<[(usize, EncryptedContent<'a>); 1]>,
     ) {
         let (mut contents, mut next) = (self.contents.iter(), first);
         for_each_content(&mut self.envelope.command, |content| {
@@ -274,7 +274,7 @@ fn decode_head(
     cipher_of: impl FnOnce(TenantId) -> Option<Arc<Cipher>>,
 ) -> Result<Result<Decoded<'_>, Rejection>, CodecError> {
     let Some(rest) = bytes.strip_prefix(&[ENCRYPTED_SCHEMA]) else {
-        let (envelope, contents) = (log_codec::decode(bytes)?, Vec::new());
+        let (envelope, contents) = (log_codec::decode(bytes)?, SmallVec::new());
         return Ok(Ok(Decoded { envelope, contents }));
     };
     let malformed = || CodecError::Malformed("an encrypted command in the Raft log has a wrong length".to_owned());
@@ -288,11 +288,14 @@ fn decode_head(
         return Ok(Err(Rejection::UnknownTenant));
     };
     cluster::fail_point!("log::undecryptable", |_| Ok(Err(undecryptable())));
-    let Ok(head) = cipher.decrypt(*nonce, id, head) else {
+    let head = codec::with_buffer(|text| {
+        cipher.decrypt(*nonce, id, head, text).ok()?;
+        Some(codec::decode::<Head>(text, COMMAND_MAX_BYTES))
+    });
+    let Some((key, mut command, keys)) = head.transpose()? else {
         return Ok(Err(undecryptable()));
     };
-    let (key, mut command, keys): Head = codec::decode(&head, COMMAND_MAX_BYTES)?;
-    let mut contents = Vec::with_capacity(keys.len());
+    let mut contents = SmallVec::with_capacity(keys.len());
     for (key, length) in keys {
         let (ciphertext, after) = rest.split_at_checked(length).ok_or_else(malformed)?;
         contents.push(EncryptedContent { key, ciphertext });

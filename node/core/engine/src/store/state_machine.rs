@@ -27,7 +27,9 @@ use routing::platform::records::RecordEvent;
 use routing::platform::repeats::{Mark, MarkId};
 use routing::rejection::Rejection;
 use routing::state::State;
+use runtime::metrics::TenantCommands;
 use serde::Serialize;
+use smallvec::SmallVec;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::applied_events::EventFeed;
@@ -66,6 +68,7 @@ pub struct ShardStateMachine {
     /// Only `apply` uses these, and it drops those of deleted tenants, so they always agree with the state.
     log_ciphers: LogCiphers,
     journals: Journals,
+    counters: TenantCommands,
     observer: Option<Box<dyn ReplicaObserver>>,
 }
 
@@ -81,6 +84,7 @@ impl ShardStateMachine {
             encryptor,
             log_ciphers: LogCiphers::default(),
             journals: Journals::default(),
+            counters: TenantCommands::default(),
             observer: None,
         }
     }
@@ -170,12 +174,23 @@ fn is_short(command: &Command) -> bool {
     )
 }
 
+/// Returns a tenant's value in a sorted list, after inserting `initial` if it has none. Most entries have one tenant,
+/// for which a map would cost more.
+fn value_of(values: &mut SmallVec<[(TenantId, u64); 1]>, tenant: TenantId, initial: impl FnOnce() -> u64) -> &mut u64 {
+    let found = values.binary_search_by_key(&tenant, |(id, _)| *id);
+    let at = found.unwrap_or_else(|at| {
+        values.insert(at, (tenant, initial()));
+        at
+    });
+    &mut values[at].1
+}
+
 /// The commands of an entry, and the steps of moves among them with their positions.
-type DecodedBatch<'a> = (Vec<Result<Decoded<'a>, Rejection>>, Vec<(usize, MoveCommand)>);
+type DecodedBatch<'a> = (SmallVec<[Result<Decoded<'a>, Rejection>; 1]>, Vec<(usize, MoveCommand)>);
 
 impl ShardStateMachine {
     fn decode<'a>(&self, batch: &Batch<'a>) -> Result<DecodedBatch<'a>, CodecError> {
-        let mut decoded = Vec::with_capacity(batch.commands.len());
+        let mut decoded = SmallVec::with_capacity(batch.commands.len());
         let mut move_steps = Vec::new();
         for (place, bytes) in batch.commands.iter().enumerate() {
             if let Some(step) = MoveCommand::decode(bytes)? {
@@ -192,10 +207,10 @@ impl ShardStateMachine {
     }
 
     fn apply_decoded(&mut self, batch: &Batch<'_>, (mut decoded, move_steps): DecodedBatch<'_>) -> Applied {
-        let mut contents = Vec::new();
+        let mut contents = SmallVec::new();
         let mut events = Vec::with_capacity(batch.commands.len());
-        let mut results: Vec<Result<Receipt, Rejection>> = Vec::with_capacity(batch.commands.len());
-        let mut commands: BTreeMap<TenantId, u64> = BTreeMap::new();
+        let mut results = SmallVec::<[Result<Receipt, Rejection>; 1]>::with_capacity(batch.commands.len());
+        let mut commands = SmallVec::new();
         let mut of_agents = false;
         let mut state = write_lock(&self.state);
         state.enter(batch.version);
@@ -212,7 +227,7 @@ impl ShardStateMachine {
                 }
             };
             let envelope = &command.envelope;
-            *commands.entry(envelope.tenant).or_default() += 1;
+            *value_of(&mut commands, envelope.tenant, || 0) += 1;
             of_agents |= match &envelope.command {
                 Command::PutAgent { .. } | Command::RemoveAgent { .. } => true,
                 Command::ChangeResources { changes, .. } => changes
@@ -227,13 +242,12 @@ impl ShardStateMachine {
             results.push(state.apply(batch.index, batch.at_ms, envelope, &mut events));
             command.match_contents(&events, first, &mut contents);
         }
-        let mut feed_ends = Vec::with_capacity(commands.len());
-        for (id, count) in commands {
-            if let Some(tenant) = state.tenant(id) {
-                runtime::metrics::tenant_commands(tenant.name(), count);
-                feed_ends.push((id, tenant.feed().1));
-            }
-        }
+        let feed_end = |(id, count)| {
+            let tenant = state.tenant(id)?;
+            self.counters.add(tenant.name(), count);
+            Some((id, tenant.feed().1))
+        };
+        let feed_ends = commands.into_iter().filter_map(feed_end).collect();
         let mut rows = rows_reusing(&events, &contents, batch.index, &state, &mut self.encryptor);
         let outcomes = decoded.iter().zip(batch.commands).zip(&results);
         let accepted = outcomes.filter_map(|((command, bytes), result)| {
@@ -718,18 +732,18 @@ impl RowWriter<'_> {
     /// Appends `events` to their tenants' event feeds. Rows are numbered consecutively, ending at each tenant's latest
     /// event number.
     fn feed(&mut self, events: &[TenantEvent], index: u64, contacted: &Contacted) {
-        let items: Vec<_> = (0..)
-            .zip(events)
-            .filter_map(|(place, source)| Some((place, source, FeedItem::of(&source.event)?)))
-            .collect();
-        let mut after: BTreeMap<TenantId, u64> = BTreeMap::new();
-        for (_, source, _) in &items {
+        let items = || {
+            let placed = (0..).zip(events);
+            placed.filter_map(|(place, source)| Some((place, source, FeedItem::of(&source.event)?)))
+        };
+        let mut after = SmallVec::new();
+        for (_, source, _) in items() {
             let last = || self.state.tenant(source.tenant).map_or(0, |tenant| tenant.feed().1);
-            let after = after.entry(source.tenant).or_insert_with(last);
+            let after = value_of(&mut after, source.tenant, last);
             *after = after.saturating_sub(1);
         }
-        for (place, source, mut item) in items {
-            let number = after.entry(source.tenant).or_default();
+        for (place, source, mut item) in items() {
+            let number = value_of(&mut after, source.tenant, || 0);
             *number += 1;
             let data = self.take_personal_data(source, &mut item, (index, place));
             let data = data.or_else(|| {

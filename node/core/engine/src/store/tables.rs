@@ -308,8 +308,6 @@ const ENCRYPTED_HEADER_BYTES: usize = 18;
 /// The prefix of a row that ends with an [`EncryptedContent`].
 const SPLIT: [u8; 2] = [0, 4];
 const SPLIT_HEADER_BYTES: usize = ENCRYPTED_HEADER_BYTES + size_of::<u32>();
-/// The initial size of the encryption buffer in bytes, which fits most rows.
-const ENCRYPTED_TYPICAL_BYTES: usize = 512;
 /// The size of the authentication tag that encryption appends, in bytes.
 pub const TAG_BYTES: usize = 16;
 /// The size of a nonce, in bytes.
@@ -345,21 +343,27 @@ impl Cipher {
     /// # Errors
     /// Returns `InvalidData` if the data is corrupt, or the key or associated data is wrong.
     pub fn open(&self, about: &[u8], sealed: &[u8]) -> io::Result<Vec<u8>> {
-        self.decrypt([0; NONCE_BYTES], about, sealed)
+        let mut text = Vec::new();
+        self.decrypt([0; NONCE_BYTES], about, sealed, &mut text).map(|()| text)
     }
 
-    /// Decrypts and authenticates data from [`Self::encrypt_tail`].
-    pub(super) fn decrypt(&self, nonce: [u8; NONCE_BYTES], about: &[u8], sealed: &[u8]) -> io::Result<Vec<u8>> {
+    /// Decrypts and authenticates data from [`Self::encrypt_tail`] into the empty buffer `text`.
+    pub(super) fn decrypt(
+        &self,
+        nonce: [u8; NONCE_BYTES],
+        about: &[u8],
+        sealed: &[u8],
+        text: &mut Vec<u8>,
+    ) -> io::Result<()> {
         let damaged = || {
             io::Error::new(
                 io::ErrorKind::InvalidData,
                 "decryption failed: the data is corrupt or the key is wrong",
             )
         };
-        let (text, tag) = sealed.split_last_chunk::<TAG_BYTES>().ok_or_else(damaged)?;
-        let mut text = text.to_vec();
-        let opened = self.0.decrypt(nonce, about, &mut text, *tag);
-        opened.map(|()| text).map_err(|_| damaged())
+        let (ciphertext, tag) = sealed.split_last_chunk::<TAG_BYTES>().ok_or_else(damaged)?;
+        text.extend_from_slice(ciphertext);
+        self.0.decrypt(nonce, about, text, *tag).map_err(|_| damaged())
     }
 }
 
@@ -423,11 +427,13 @@ impl Encryptor {
             return Some(plain(value));
         }
         let cipher = self.cipher(tenant, keys, place)?;
-        let mut row = Vec::with_capacity(ENCRYPTED_TYPICAL_BYTES);
-        row.extend_from_slice(&ENCRYPTED);
-        row.extend_from_slice(&place.0.to_be_bytes());
-        codec::encode_into(&mut row, value);
-        Some(cipher.encrypt(&[], row, ENCRYPTED_HEADER_BYTES))
+        codec::with_buffer(|row| {
+            row.extend_from_slice(&ENCRYPTED);
+            row.extend_from_slice(&place.0.to_be_bytes());
+            codec::encode_into(row, value);
+            cipher.encrypt_tail([0; NONCE_BYTES], &[], row, ENCRYPTED_HEADER_BYTES);
+            Some(codec::take_bytes(row))
+        })
     }
 
     /// Works like [`Self::encrypt`] for a value that contains `plaintext`, but reuses `content`, which must be the
@@ -440,22 +446,23 @@ impl Encryptor {
         value: &T,
         (plaintext, content): (&[u8], EncryptedContent<'_>),
     ) -> Option<Bytes> {
-        let mut row = Vec::with_capacity(ENCRYPTED_TYPICAL_BYTES / 2 + content.ciphertext.len());
-        row.extend_from_slice(&SPLIT);
-        row.extend_from_slice(&place.0.to_be_bytes());
-        // The content was part of a command, whose size is limited.
-        row.extend_from_slice(&(content.ciphertext.len() as u32).to_be_bytes());
-        row.extend_from_slice(&content.key);
-        let start = row.len();
-        codec::encode_into(&mut row, value);
-        if !row[start..].ends_with(plaintext) {
-            return self.encrypt(tenant, keys, place, value);
-        }
-        row.truncate(row.len() - plaintext.len());
-        let cipher = self.cipher(tenant, keys, place)?;
-        cipher.encrypt_tail([0; NONCE_BYTES], &SPLIT, &mut row, SPLIT_HEADER_BYTES);
-        row.extend_from_slice(content.ciphertext);
-        Some(row.into())
+        codec::with_buffer(|row| {
+            row.extend_from_slice(&SPLIT);
+            row.extend_from_slice(&place.0.to_be_bytes());
+            // The content was part of a command, whose size is limited.
+            row.extend_from_slice(&(content.ciphertext.len() as u32).to_be_bytes());
+            row.extend_from_slice(&content.key);
+            let start = row.len();
+            codec::encode_into(row, value);
+            if !row[start..].ends_with(plaintext) {
+                return self.encrypt(tenant, keys, place, value);
+            }
+            row.truncate(row.len() - plaintext.len());
+            let cipher = self.cipher(tenant, keys, place)?;
+            cipher.encrypt_tail([0; NONCE_BYTES], &SPLIT, row, SPLIT_HEADER_BYTES);
+            row.extend_from_slice(content.ciphertext);
+            Some(codec::take_bytes(row))
+        })
     }
 
     fn cipher(&mut self, tenant: TenantId, keys: &Keys, place: KeyPath) -> Option<Cipher> {

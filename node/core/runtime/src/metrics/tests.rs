@@ -23,7 +23,7 @@ fn report_everything() {
     occupancy_jain_ratio("acme", "sales", 0.99);
     tenant_occupancy_ratio("acme", 0.7);
     tenant_occupancy_jain_ratio("acme", 0.98);
-    tenant_commands("acme", 3);
+    TenantCommands::default().add("acme", 3);
     conversation_offered("acme", "sales");
     conversation_closed("acme", "sales", "resolved");
     waited("acme", "sales", "answered", ms);

@@ -54,10 +54,12 @@ const SPELLINGS_MAX: usize = 8;
 /// Returns `false` if `text` certainly has no [`joined_codes`]. It is much cheaper than tokenizing.
 pub(crate) fn may_have_codes(text: &str) -> bool {
     let enough = *PHONE_DIGITS.start();
-    let digits = match text.is_ascii() {
-        true => text.bytes().filter(u8::is_ascii_digit).count().min(enough),
-        false => text.matches(char::is_numeric).take(enough).count(),
-    };
+    if text.is_ascii() {
+        // Bytes are scanned many times as fast as characters.
+        let digits = text.bytes().filter(u8::is_ascii_digit).count();
+        return digits >= enough || (digits > 0 && text.contains('-'));
+    }
+    let digits = text.matches(char::is_numeric).take(enough).count();
     digits == enough || (digits > 0 && text.contains(HYPHENS))
 }
 

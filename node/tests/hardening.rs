@@ -74,7 +74,9 @@ async fn write_many(wire: &mut TcpStream, key: &str, count: usize) {
 async fn idle_connection_flood_does_not_block_writes_or_other_clients() {
     Descriptors::raise();
     let dir = tempfile::tempdir().unwrap();
-    let mut cluster = start(dir.path(), "ulimit -Sn 100; ulimit -Hn 400", "").await;
+    // Each thread for connections has descriptors of its own.
+    let limits = "export TOKIO_WORKER_THREADS=2; ulimit -Sn 100; ulimit -Hn 400";
+    let mut cluster = start(dir.path(), limits, "").await;
     let port = cluster.ports(1).unwrap().api;
     let http = reqwest::Client::builder()
         .pool_max_idle_per_host(0)

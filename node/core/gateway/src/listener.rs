@@ -36,7 +36,7 @@ use std::time::Duration;
 
 use axum::Router;
 use axum::body::{Body, to_bytes};
-use axum::http::{Request, Response, StatusCode, header};
+use axum::http::{Method, Request, Response, StatusCode, header};
 use axum::response::IntoResponse;
 use cluster::descriptors::Descriptors;
 use engine::http::client_address::ClientAddress;
@@ -52,10 +52,12 @@ use runtime::metrics;
 use runtime::problem::Problem;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
+use tokio::runtime::Handle;
+use tokio::task::JoinError;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 use tokio_util::either::Either;
 use tokio_util::sync::CancellationToken;
-use tokio_util::task::TaskTracker;
+use tokio_util::task::{AbortOnDropHandle, TaskTracker};
 
 use self::slots::connection_state::{ConnectionDeadlines, ConnectionState};
 use self::slots::{ConnectionSlot, ConnectionSlots};
@@ -169,6 +171,8 @@ struct ListenerState {
     turned_away: AtomicUsize,
     http: http1::Builder,
     router: TowerToHyperService<Router>,
+    /// The runtime of the request handlers, if connections have other threads.
+    handlers: Option<Handle>,
     stop: CancellationToken,
     tasks: TaskTracker,
 }
@@ -177,12 +181,20 @@ struct ListenerState {
 pub struct Listener {
     tcp: TcpListener,
     https: Option<TlsCertificateStore>,
+    threads: Vec<Handle>,
 }
 
 impl Listener {
     /// Wraps a bound TCP listener. Clients must use TLS if `https` provides a certificate.
     pub fn new(tcp: TcpListener, https: Option<TlsCertificateStore>) -> Self {
-        Self { tcp, https }
+        let threads = Vec::new();
+        Self { tcp, https, threads }
+    }
+
+    /// Assigns the connections to `threads` in turn. Request handlers still run on the runtime that accepts connections.
+    pub fn on(self, threads: &ClientThreads) -> Self {
+        let threads = threads.connections();
+        Self { threads, ..self }
     }
 }
 
@@ -202,7 +214,12 @@ pub fn serve(
     stop: CancellationToken,
 ) -> BoxFuture<'static, ()> {
     Box::pin(async move {
-        let Listener { tcp: listener, https } = listener;
+        let Listener {
+            tcp: listener,
+            https,
+            threads,
+        } = listener;
+        let here = Handle::current();
         let mut http = http1::Builder::new();
         // Timeouts are enforced in `watch`. hyper's header timeout would also close idle keep-alive connections.
         http.header_read_timeout(None).max_buf_size(HEAD_MAX_BYTES);
@@ -220,10 +237,11 @@ pub fn serve(
             turned_away: AtomicUsize::new(0),
             http,
             router: TowerToHyperService::new(router),
+            handlers: (!threads.is_empty()).then(|| here.clone()),
             stop,
             tasks: TaskTracker::new(),
         });
-        let mut failing = false;
+        let (mut threads, mut failing) = (threads.iter().cycle(), false);
         loop {
             let accepted = tokio::select! {
                 biased;
@@ -233,7 +251,7 @@ pub fn serve(
             match accepted {
                 Ok((tcp, from)) => {
                     failing = false;
-                    listener_state.enter(tcp, from);
+                    listener_state.enter(tcp, from, threads.next().unwrap_or(&here));
                 }
                 Err(error) if is_client_error(&error) => {}
                 Err(error) => {
@@ -261,7 +279,7 @@ fn is_client_error(error: &io::Error) -> bool {
 }
 
 impl ListenerState {
-    fn enter(self: &Arc<Self>, tcp: TcpStream, from: SocketAddr) {
+    fn enter(self: &Arc<Self>, tcp: TcpStream, from: SocketAddr, thread: &Handle) {
         // The OS assigns the lowest free descriptor, so all lower numbers are in use.
         let refused = if tcp.as_raw_fd() as u64 >= self.descriptors_end {
             self.slots.evict_idle();
@@ -270,7 +288,12 @@ impl ListenerState {
             let address = Some(from.ip()).filter(|address| !self.proxies.has(*address));
             match self.slots.take(address) {
                 Ok(slot) => {
-                    self.tasks.spawn(Arc::clone(self).handle_connection(tcp, from, slot));
+                    // A socket is polled by the runtime in which it was registered.
+                    let _thread = thread.enter();
+                    match tcp.into_std().and_then(TcpStream::from_std) {
+                        Ok(tcp) => _ = self.tasks.spawn(Arc::clone(self).handle_connection(tcp, from, slot)),
+                        Err(error) => tracing::warn!(listener = self.name, %error, "failed to register a connection"),
+                    }
                     return;
                 }
                 Err(limit) => limit,
@@ -333,6 +356,25 @@ impl ListenerState {
         }
     }
 
+    /// Runs the handler of a request. Dropping the future cancels it.
+    fn respond(&self, request: Request<Body>) -> impl Future<Output = Result<Response<Body>, Infallible>> + use<> {
+        // A WebSocket's task starts on its handler's thread, which must be the one that polls the socket.
+        let is_upgrade = request.method() == Method::GET && request.headers().contains_key(header::UPGRADE);
+        let response = self.router.call(request);
+        let Some(handlers) = self.handlers.as_ref().filter(|_| !is_upgrade) else {
+            return Either::Left(response);
+        };
+        let task = AbortOnDropHandle::new(handlers.spawn(response));
+        Either::Right(async move {
+            match task.await.map_err(JoinError::try_into_panic) {
+                Ok(response) => response,
+                Err(Ok(panic)) => std::panic::resume_unwind(panic),
+                // The runtime is shutting down, and this connection's is next.
+                Err(Err(_)) => std::future::pending().await,
+            }
+        })
+    }
+
     async fn handle_connection(self: Arc<Self>, tcp: TcpStream, from: SocketAddr, slot: ConnectionSlot) {
         // Disable Nagle's algorithm so that small frames are sent immediately.
         if let Err(error) = tcp.set_nodelay(true) {
@@ -352,7 +394,7 @@ impl ListenerState {
                     let address = listener_state.proxies.resolve(from.ip(), request.headers());
                     request.extensions_mut().insert(ClientAddress(address));
                     request.extensions_mut().insert(ClientInfo::new(&guest));
-                    Either::Left(listener_state.router.call(request))
+                    Either::Left(listener_state.respond(request))
                 }
                 Err(limit) => {
                     metrics::rate_limited(limit);

@@ -134,7 +134,10 @@ pub fn run(config: NodeConfig, file: PathBuf, until: StopCondition) -> LocalBoxF
         let admin_listener = bind(config.node.admin_listen).await.context("node.admin_listen")?;
         let clients = ClientThreads::start().context("failed to start the threads for client connections")?;
         let lmtp = match config.node.lmtp_listen {
-            Some(address) => Some((bind(address).await.context("node.lmtp_listen")?, clients.handle())),
+            Some(address) => Some((
+                bind(address).await.context("node.lmtp_listen")?,
+                clients.requests().clone(),
+            )),
             None => None,
         };
         sites::prepare_rejoin(&config.node.data_dir)?;
@@ -172,9 +175,9 @@ pub fn run(config: NodeConfig, file: PathBuf, until: StopCondition) -> LocalBoxF
         });
         let shutdown = Shutdown::default();
         let [public, admin] = [public, admin].map(|router| router.layer(Extension(shutdown.clone())));
-        let api_listener = Listener::new(api_listener, https.clone());
+        let api_listener = Listener::new(api_listener, https.clone()).on(&clients);
         let mut servers = [
-            clients.spawn(gateway::listener::serve(
+            clients.requests().spawn(gateway::listener::serve(
                 api_listener,
                 public,
                 for_clients,

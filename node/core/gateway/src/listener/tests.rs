@@ -374,3 +374,50 @@ async fn a_response_before_the_body_keeps_the_connection_or_announces_its_end() 
     tcp.write_all(request.as_bytes()).await.unwrap();
     ask(&mut tcp).await.expect("the connection is reused");
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn upgrades_take_turns_on_threads_that_a_slow_request_does_not_delay() {
+    let signature = || async { format!("{:?} here", std::thread::current().id()) };
+    let (started, mut blocked) = tokio::sync::mpsc::unbounded_channel();
+    let (_release, released) = std::sync::mpsc::channel::<()>();
+    let released = Arc::new(parking_lot::Mutex::new(released));
+    // This blocks its thread until the test ends.
+    let slow = move || async move {
+        started.send(()).unwrap();
+        let _ = released.lock().recv();
+    };
+    let router = Router::new().route("/small", get(signature)).route("/slow", get(slow));
+    let threads = ClientThreads::start().unwrap();
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let address = listener.local_addr().unwrap();
+    let served = serve(
+        Listener::new(listener, None).on(&threads),
+        router,
+        limits(),
+        CancellationToken::new(),
+    );
+    threads.requests().spawn(served);
+    let mut connections = Vec::new();
+    for thread in threads.connections().iter().cycle().take(3) {
+        let mut tcp = connect(address).await;
+        ask(&mut tcp).await.expect("served");
+        connections.push((tcp, thread.spawn(signature()).await.unwrap()));
+    }
+
+    let (mut first, _) = connections.remove(0);
+    first
+        .write_all(b"GET /slow HTTP/1.1\r\nhost: test\r\n\r\n")
+        .await
+        .unwrap();
+    timeout(TIMEOUT, blocked.recv()).await.expect("the handler starts");
+    for (mut tcp, expected) in connections {
+        let upgrade = b"GET /small HTTP/1.1\r\nhost: test\r\nupgrade: websocket\r\nconnection: close\r\n\r\n";
+        tcp.write_all(upgrade).await.unwrap();
+        let mut response = String::new();
+        timeout(TIMEOUT, tcp.read_to_string(&mut response))
+            .await
+            .expect("served")
+            .unwrap();
+        assert!(response.ends_with(&expected), "not from {expected}: {response}");
+    }
+}

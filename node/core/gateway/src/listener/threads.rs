@@ -1,49 +1,61 @@
-//! A dedicated Tokio runtime for client connections.
+//! The threads that serve clients.
 //!
-//! On a shared runtime, Raft and routing tasks would queue behind thousands of socket tasks, and throughput would fall
-//! as load rose. With separate threads, the OS scheduler divides the CPU between them.
+//! On a runtime shared with Raft and routing, those would queue behind thousands of socket tasks, and throughput would
+//! fall as load rose. With separate threads, the OS scheduler divides the CPU between them.
+//!
+//! A connection stays on one thread with its own runtime, because a work-stealing runtime wakes a second thread for
+//! nearly every update that reaches a socket. Request handlers can compute for long, so they run on a work-stealing
+//! runtime, where they delay no socket.
 
 use std::io;
 
 use tokio::runtime::{Builder, Handle, Runtime};
-use tokio::task::JoinHandle;
 
-/// A Tokio runtime for client connections, with one thread per core. Dropping it cancels its tasks without waiting for
-/// them.
-pub struct ClientThreads(Option<Runtime>);
+/// The runtimes for clients. Dropping this value cancels their tasks without waiting for them.
+pub struct ClientThreads(Vec<Runtime>);
 
 impl ClientThreads {
-    /// Starts the runtime and its worker threads.
+    /// Starts as many threads for connections, and for request handlers, as the calling runtime has workers. That is one
+    /// per core by default.
     ///
     /// # Errors
     /// Returns an error if the OS cannot provide the threads or file descriptors.
     pub fn start() -> io::Result<Self> {
-        let mut builder = Builder::new_multi_thread();
-        cluster::socket_threads::mark(&mut builder);
-        let runtime = builder.thread_name("clients").enable_all().build();
-        runtime.map(Some).map(Self)
+        let (mut threads, count) = (Self(Vec::new()), Handle::current().metrics().num_workers());
+        threads.add(
+            Builder::new_multi_thread()
+                .worker_threads(count)
+                .thread_name("requests"),
+        )?;
+        for _ in 0..count {
+            // Unlike a current-thread runtime, this supports `block_in_place`.
+            let mut builder = Builder::new_multi_thread();
+            // Running tasks in the order of their wakeups lets the commands of all ready sockets share a bundle.
+            threads.add(builder.worker_threads(1).disable_lifo_slot().thread_name("clients"))?;
+        }
+        Ok(threads)
     }
 
-    /// Returns a handle to the runtime.
-    pub fn handle(&self) -> Handle {
+    fn add(&mut self, builder: &mut Builder) -> io::Result<()> {
         self.0
-            .as_ref()
-            .expect("the runtime is present until drop")
-            .handle()
-            .clone()
+            .push(cluster::socket_threads::mark(builder).enable_all().build()?);
+        Ok(())
     }
 
-    /// Spawns a listener's future on this runtime. Tasks that the listener spawns also run here.
-    pub fn spawn(&self, listener: impl Future<Output = ()> + Send + 'static) -> JoinHandle<()> {
-        self.handle().spawn(listener)
+    /// Returns the runtime for listeners and request handlers.
+    pub fn requests(&self) -> &Handle {
+        self.0[0].handle()
+    }
+
+    /// Returns the runtime of each thread for connections.
+    pub(super) fn connections(&self) -> Vec<Handle> {
+        self.0[1..].iter().map(|runtime| runtime.handle().clone()).collect()
     }
 }
 
 impl Drop for ClientThreads {
     fn drop(&mut self) {
         // Dropping a runtime blocks, which is not allowed inside another runtime's task.
-        if let Some(runtime) = self.0.take() {
-            runtime.shutdown_background();
-        }
+        self.0.drain(..).for_each(Runtime::shutdown_background);
     }
 }

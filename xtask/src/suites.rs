@@ -822,8 +822,9 @@ impl Suites<'_> {
     }
 
     fn release(&self) -> Vec<Check> {
-        /// The most that a lone message may cost on three nodes. The sleeps include the waits of ext4.
-        const COUNTS_MAX: &str = "polls=62,allocations=420,sleeps=36,frames=10";
+        /// The most that a lone message may cost on three nodes. The data is in memory, because the number of sleeps in
+        /// a flush depends on the file system.
+        const COUNTS_MAX: &str = "polls=55,allocations=300,sleeps=20,frames=10";
         let target = |path| self.workspace.target(path);
         let instructions = [
             // With debug information, valgrind takes longer to load the binary than a node may take to start.
@@ -858,6 +859,7 @@ impl Suites<'_> {
                 .needs(&[Debian("valgrind", "valgrind binutils")])
                 .load(Load::Exclusive),
             Check::new("counts", [counts])
+                .in_memory()
                 .after(Step::new("cargo build --workspace --bin kaiwa --bin kaiwa-bench"))
                 .needs(&[Root, Debian("nm", "binutils")])
                 .load(Load::Exclusive),

@@ -4,7 +4,7 @@
     python3 benches/speed.py --bench target/release/kaiwa-bench old/kaiwa target/release/kaiwa
 
 One load generator drives both builds in alternating runs. The script fails if a run ends without a report, or if its
-ledger has a fault, such as a lost message. It ignores the verdict `invalid`, because two of the loads exceed the
+ledger has a fault, such as a lost message. It ignores the verdict `invalid`, because three of the loads exceed the
 capacity on purpose.
 """
 
@@ -42,7 +42,7 @@ def check(faults):
 
 def messages(args, binary, options):
     """Returns the report of a run of `kaiwa-bench messages`, and the nodes' CPU time per message in microseconds."""
-    run = bench(args, binary, f"messages --seconds 3 --warm-up 1 {options}")["runs"][0]
+    run = bench(args, binary, f"messages --seconds {args.seconds} --warm-up 2 {options}")["runs"][0]
     check({name: run[name] for name in ("lost", "duplicated", "misordered", "unanswered", "gaps", "refused")})
     return run, 1e6 * sum(run["cpu_s"]["nodes"]) / (run["throughput"] * run["measured_s"])
 
@@ -51,6 +51,12 @@ def saturation(args, binary, seed):
     options = f"--rate {args.rate} --conversations {args.conversations} --per-customer 32 --per-agent 32 --seed {seed}"
     run, cpu = messages(args, binary, options)
     return {THROUGHPUT: run["throughput"], "CPU per message at saturation, µs": cpu}
+
+
+def sockets(args, binary, seed):
+    options = f"--rate {args.rate} --conversations {args.conversations} --per-customer 1 --per-agent 3 --seed {seed}"
+    run, _ = messages(args, binary, options)
+    return {"Messages per second with one socket per person": run["throughput"]}
 
 
 def starts(args, binary, seed):
@@ -96,12 +102,13 @@ def cell(values):
 
 
 def main():
-    tests = {test.__name__: test for test in (saturation, starts, steady, idle, failover)}
+    tests = {test.__name__: test for test in (saturation, sockets, starts, steady, idle, failover)}
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("before", help="path of the baseline's `kaiwa`")
     parser.add_argument("after", help="path of the new `kaiwa`")
     parser.add_argument("--bench", default="kaiwa-bench", help="path of the load generator")
     parser.add_argument("--runs", type=int, default=5, help="runs of each test and build")
+    parser.add_argument("--seconds", type=int, default=10, help="measured time of each run with messages")
     parser.add_argument("--tests", nargs="+", choices=tests, default=list(tests))
     parser.add_argument("--rate", type=int, default=40000, help="messages per second that saturate both builds")
     parser.add_argument("--conversations", type=int, default=2048, help="conversations at saturation")

@@ -392,6 +392,12 @@ impl Replica {
         self.leadership.borrow().leader
     }
 
+    /// Returns whether this replica has accepted a later term than it has published. Raft publishes nothing until the
+    /// vote is durable, so a leader with a hung disk still appears to lead after it has been replaced.
+    pub(crate) fn is_superseded(&self) -> bool {
+        self.promised.term() > self.leadership.borrow().term
+    }
+
     /// Validates and proposes a bundle of commands without waiting. Each response is sent to its [`Answer`].
     pub(crate) fn offer(&self, commands: impl Iterator<Item = (Answer, ProposeFrame)>) {
         let (now, leader) = (Instant::now(), self.leader());
@@ -561,6 +567,8 @@ impl Replica {
             role: match (&metrics.running_state, metrics.state) {
                 _ if self.has_ended() => Role::Stopped,
                 (Err(_), _) | (_, ServerState::Shutdown) => Role::Stopped,
+                // See `is_superseded`.
+                (_, ServerState::Leader) if self.promised.term() > metrics.current_term => Role::Follower,
                 (_, ServerState::Leader) => Role::Leader,
                 (_, ServerState::Candidate) => Role::Candidate,
                 (_, ServerState::Follower) => Role::Follower,

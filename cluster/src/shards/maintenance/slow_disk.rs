@@ -28,7 +28,7 @@ pub(crate) async fn watch(inner: Arc<Inner>, stop: CancellationToken) {
         for replica in inner.replicas() {
             let took = replica.flush_times.typical().unwrap_or_default();
             gauge!("kaiwa_storage_log_flush_seconds", "shard" => replica.shard.to_string()).set(took.as_secs_f64());
-            if took <= SLOW_FLUSH || replica.leader() != Some(inner.node) {
+            if took <= SLOW_FLUSH || replica.leader() != Some(inner.node) || replica.is_superseded() {
                 slow.remove(&replica.shard);
                 continue;
             }
@@ -79,10 +79,10 @@ impl Inner {
         let deadline = Instant::now() + LEADERSHIP_TRANSFER_TIMEOUT;
         // Record the transfer first, because the successor may query this node as soon as it leads.
         let before = self.slow_disk_step_downs.lock().insert(replica.shard, Instant::now());
-        if !replica
+        let is_transferred = replica
             .transfer_leadership(to, TransferReason::SlowDisk, deadline)
-            .await
-        {
+            .await;
+        if !is_transferred && !replica.is_superseded() {
             let mut left = self.slow_disk_step_downs.lock();
             match before {
                 Some(before) => left.insert(replica.shard, before),

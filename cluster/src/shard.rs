@@ -151,6 +151,8 @@ pub(crate) struct Replica {
     ended: AtomicBool,
     /// Whether the shard was available at the last health check, meaning that it had a leader that a quorum confirmed.
     pub(crate) is_served: AtomicBool,
+    /// The replica is stalled until it has applied this index. The health check sets it.
+    pub(crate) stalled_below: AtomicU64,
     /// Whether the log lacks the latest promotion's membership. The replica must not start an election until it has it.
     pub(crate) awaits_epoch: Arc<AtomicBool>,
     /// Whether client commands are rejected because the disk is nearly full and no other node can lead.
@@ -261,6 +263,7 @@ impl Replica {
             one_step: tokio::sync::Mutex::default(),
             ended: AtomicBool::new(false),
             is_served: AtomicBool::new(true),
+            stalled_below: AtomicU64::new(0),
             awaits_epoch: Arc::default(),
             refuses_clients: AtomicBool::new(false),
             stop: parts.stop.clone(),
@@ -390,6 +393,12 @@ impl Replica {
 
     pub(crate) fn leader(&self) -> Option<NodeId> {
         self.leadership.borrow().leader
+    }
+
+    /// See [`Shards::is_stalled`](crate::shards::Shards::is_stalled).
+    pub(crate) fn is_stalled(&self) -> bool {
+        let applied = self.mark.borrow().index;
+        applied < self.stalled_below.load(Ordering::Relaxed) && self.is_member()
     }
 
     /// Returns whether this replica has accepted a later term than it has published. Raft publishes nothing until the

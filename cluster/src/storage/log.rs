@@ -94,6 +94,10 @@ pub(super) struct FlushDone {
 
 impl raft_log::Callback for FlushDone {
     fn send(mut self, result: io::Result<()>) {
+        // This runs on the thread that flushes, so waiting here acts like a hung disk.
+        while crate::failpoints::is_set("log::stall") {
+            std::thread::sleep(std::time::Duration::from_millis(50));
+        }
         let waiters = std::mem::take(&mut self.waiters);
         let Some(shared) = self.shared.upgrade() else {
             return;

@@ -752,6 +752,10 @@ pub const METRICS: &[Metric] = &[
     // ---- reported by `cluster`
     expiring_gauge("kaiwa_raft_is_leader", "1 if this node is the shard's leader."),
     expiring_gauge(
+        "kaiwa_raft_replica_stalled",
+        "1 while this node's replica has stopped following the shard's log, so that the node sends its clients elsewhere.",
+    ),
+    expiring_gauge(
         "kaiwa_raft_has_leader",
         "1 if the shard has a leader that is confirmed by a quorum.",
     ),

@@ -61,7 +61,7 @@ pub enum Push {
     Typing(ConversationId, Reader, bool),
     /// The new queue position or estimated wait of a conversation. See [`positions`].
     Position(ConversationId, WaitStatus),
-    /// The socket's access may have ended, or its site may have been promoted.
+    /// The socket's access may have ended, its site may have been promoted, or a replica may have stalled.
     CheckAccess,
     /// A WebRTC signaling message with its sender and, from log version 2, its recipient. This is never stored.
     Signal(ConversationId, Reader, Option<Reader>, Arc<str>),

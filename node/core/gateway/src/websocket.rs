@@ -143,6 +143,10 @@ impl Gateway {
             let detail = "this node is draining; connect to another node";
             return Err(Problem::new(StatusCode::SERVICE_UNAVAILABLE, "draining", detail));
         }
+        if self.backend.has_stalled_replica() {
+            let detail = "a replica on this node has stalled; connect to another node";
+            return Err(Problem::new(StatusCode::SERVICE_UNAVAILABLE, "not_ready", detail));
+        }
         Ok(())
     }
 

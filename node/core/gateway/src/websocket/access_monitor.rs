@@ -3,6 +3,9 @@
 //! One task per node reads a few counters every [`INTERVAL`]. If they have changed, it compares each connection's caller
 //! with the node's local state, and wakes only those that differ. All changes within an interval share that pass, so
 //! its cost does not grow with their number. The connection then verifies its token again and decides.
+//!
+//! The counters stand still while a replica is stalled. The task then wakes every connection that depends on it, and
+//! these close.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -99,6 +102,9 @@ impl AccessMonitor {
         let mut agents_at = Instant::now() + AGENTS_INTERVAL;
         while !self.stop_if_empty() {
             sleep(INTERVAL).await;
+            if backend.has_stalled_replica() {
+                self.wake(|caller| backend.is_stalled_for(caller.identity.tenant)).await;
+            }
             let now = Counters::of(&*backend);
             if now.timeline != seen.timeline {
                 self.wake(|_| true).await;

@@ -150,6 +150,15 @@ pub trait GatewayBackend: CommandExecutor {
     fn is_site_serving(&self) -> bool {
         true
     }
+    /// Returns whether any of this node's replicas has stalled. The node then rejects new connections.
+    fn has_stalled_replica(&self) -> bool {
+        false
+    }
+    /// Returns whether a replica that the tenant's connections depend on has stalled. They are then closed, because
+    /// this node would not learn of their messages or of the end of their access.
+    fn is_stalled_for(&self, _tenant: TenantId) -> bool {
+        false
+    }
     /// Returns the number of times that a standby site was promoted.
     fn timeline(&self) -> u64 {
         0

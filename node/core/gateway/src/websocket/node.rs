@@ -11,6 +11,7 @@ use engine::engine::followed::FollowedPage;
 use engine::executor::CommandExecutor;
 use engine::http::api_key::{api_key_identity, record_use};
 use engine::http::caller::{identify, session_identity, verify};
+use engine::metadata::METADATA_SHARD;
 use engine::query::{AnyOutput, AnyQuery, Entries};
 use engine::rpc::{GATEWAY, GatewayHandler};
 use engine::service::abuse::Client;
@@ -299,6 +300,15 @@ impl GatewayBackend for NodeBackend {
 
     fn is_site_serving(&self) -> bool {
         self.engine.shards().is_serving()
+    }
+
+    fn has_stalled_replica(&self) -> bool {
+        self.engine.shards().has_stalled_replica()
+    }
+
+    fn is_stalled_for(&self, tenant: TenantId) -> bool {
+        let (shards, shard) = (self.engine.shards(), self.engine.metadata().shard_of(tenant));
+        shards.is_stalled(METADATA_SHARD) || shard.is_some_and(|shard| shards.is_stalled(shard))
     }
 
     fn timeline(&self) -> u64 {

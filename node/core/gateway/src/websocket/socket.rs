@@ -56,6 +56,9 @@ impl CloseReason {
     const DRAINING: Self = Self::graceful("draining", close::GOING_AWAY);
     /// The client's cursors belong to another timeline.
     const SITE_PROMOTED: Self = Self::graceful("site_promoted", close::TRY_AGAIN);
+    /// A replica that the connection depends on has stalled. Unlike a drain, this allows no time to leave, because the
+    /// client may have lost access.
+    const STALLED: Self = Self::graceful("unavailable", close::TRY_AGAIN);
 
     /// Creates a reason for a graceful close, which sends all queued frames before the close frame.
     const fn graceful(reason: &'static str, code: u16) -> Self {
@@ -461,8 +464,13 @@ impl Socket {
 
     fn take_pushes(&mut self, connection: &mut Connection, pushed: Pushed) -> Result<(), CloseReason> {
         let is_check = |push: &Push| matches!(push, Push::CheckAccess);
-        if (pushed.lost || pushed.pushes.iter().any(is_check)) && self.is_site_promoted() {
-            return Err(CloseReason::SITE_PROMOTED);
+        if pushed.lost || pushed.pushes.iter().any(is_check) {
+            if self.is_site_promoted() {
+                return Err(CloseReason::SITE_PROMOTED);
+            }
+            if self.gateway.backend.is_stalled_for(connection.caller().identity.tenant) {
+                return Err(CloseReason::STALLED);
+            }
         }
         for push in pushed.pushes {
             match push {

@@ -57,7 +57,6 @@ const ADDED: &[(&str, &str)] = &[
     ("frame kind 13", "`QUERY_STALE_SINCE`"),
     ("frame kind 14", "`LISTEN_V2_SINCE`"),
     ("root engine::ListenCallV2", "`LISTEN_V2_SINCE`"),
-    ("root engine::ListenReplyV2", "`LISTEN_V2_SINCE`"),
     ("routing::EntryKind.feature", "only a transaction writes it"),
     ("routing::FeedItem.Feature", "only a transaction writes it"),
 ];

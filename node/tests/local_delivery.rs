@@ -1,30 +1,20 @@
-//! Checks that a node delivers messages from its own replica, and through the leader only while it cannot.
+//! Checks that a node delivers messages from its own replica, and that it sends its clients away if that stalls.
 
 use std::time::{Duration, Instant};
 
+use protocol::frames::close;
 use protocol::token::Role;
 use reqwest::Method;
 use serde_json::{Value, json};
 use tokio::time::timeout;
+use tokio_tungstenite::tungstenite::Message;
 
-use super::real_nodes::{Nodes, PLAIN, Socket, TIMEOUT, token};
+use super::real_nodes::{Nodes, PLAIN, Socket, TENANT, TIMEOUT, token};
 
 /// The sockets in these tests answer pings only while they are read.
 const NO_IDLE_TIMEOUT: (&str, &str) = ("KAIWA_LIMITS__IDLE_TIMEOUT_MS", "600000");
 /// The size of the messages that [`pushed_bytes`] sends, in total.
 const BURST_BYTES: usize = 32_000;
-/// Two agents to add to [`PLAIN`].
-const AGENTS: &str = r#"
-[[agent]]
-name = "ada"
-queues = ["general"]
-channels = { web_chat = { concurrent_max = 1 } }
-
-[[agent]]
-name = "bob"
-queues = ["general"]
-channels = { web_chat = { concurrent_max = 1 } }
-"#;
 
 /// Waits until `node` takes the tenant's messages from `source`.
 pub(super) async fn wait_for_source(nodes: &Nodes, node: u64, source: &str) {
@@ -121,17 +111,6 @@ async fn next_message(socket: &mut Socket) -> Value {
     entry["content"]["body"]["text"].clone()
 }
 
-/// Accepts the next offer, and returns its epoch once the agent has received the first message.
-async fn accept_offer(agent: &mut Socket) -> Value {
-    let offer = next_frame(agent, |frame| frame["type"] == "offered").await;
-    let (conversation, epoch) = (&offer["conversation"], &offer["epoch"]);
-    let accept = json!({"v": 1, "id": 2, "type": "accept", "number": 2, "conversation": conversation, "epoch": epoch});
-    // Waiting for the acknowledgment would skip the entries that overtake it.
-    agent.send(&accept).await;
-    assert_eq!(next_message(agent).await, "hello");
-    epoch.clone()
-}
-
 /// A conversation that its customer and a supervisor follow.
 struct Chat {
     conversation: Value,
@@ -157,13 +136,37 @@ impl Chat {
         }
     }
 
-    /// Sends a message, and checks that it is the next one that both sockets receive.
-    async fn say(&mut self, text: &str) {
+    /// Sends a message from the customer, and returns its body.
+    async fn send(&mut self, text: &str) -> Value {
         self.commands += 1;
         let (number, conversation) = (self.commands, &self.conversation);
         let body = json!({ "text": format!("{number} {text}") });
         let message = json!({"v": 1, "id": number, "type": "message", "number": number, "conversation": conversation, "body": body});
         self.customer.send(&message).await;
+        body
+    }
+
+    /// Keeps the shard's log growing until its node closes `socket`, and returns the close code.
+    async fn send_until_closed(&mut self, socket: &mut Socket) -> u16 {
+        let traffic = async {
+            let (mut ticks, until) = (
+                tokio::time::interval(Duration::from_millis(200)),
+                Instant::now() + TIMEOUT,
+            );
+            while Instant::now() < until {
+                ticks.tick().await;
+                self.send("traffic").await;
+            }
+        };
+        tokio::select! {
+            code = socket.close_code() => code,
+            () = traffic => panic!("the socket stays open"),
+        }
+    }
+
+    /// Sends a message, and checks that it is the next one that both sockets receive.
+    async fn say(&mut self, text: &str) {
+        let body = self.send(text).await;
         for socket in [&mut self.customer, &mut self.supervisor] {
             assert_eq!(next_message(socket).await, body["text"]);
         }
@@ -248,51 +251,95 @@ async fn following_a_new_conversation_needs_no_read_barrier() {
     assert!(barriers < f64::from(2 * CUSTOMERS), "{barriers}");
 }
 
+/// Starts three nodes. Returns them with the leader of the tenant's shard, and a node that leads no shard.
+async fn nodes_to_stall() -> (Nodes, u64, u64) {
+    let nodes = Nodes::with_tenant_in(3, PLAIN, &[NO_IDLE_TIMEOUT]).await;
+    // The balancer must not make the stalled node a leader.
+    let disable = ["cluster", "balance", "--disable"];
+    nodes.cluster.kaiwa(1, &disable).await.unwrap();
+    let (leader, followers) = roles(&nodes).await;
+    let metadata_leader = nodes.leader(0).await;
+    let follower = followers.into_iter().find(|node| *node != metadata_leader).unwrap();
+    (nodes, leader, follower)
+}
+
+async fn accepts_connections(nodes: &Nodes, node: u64) -> bool {
+    let url = nodes.cluster.api_url(node).unwrap().replace("http", "ws");
+    Socket::connected(format!("{url}/v1/ws")).await.is_ok()
+}
+
+/// Waits until a gauge of the tenant's shard is 0 on `node`.
+async fn wait_for_zero(nodes: &Nodes, node: u64, gauge: &str) {
+    let until = Instant::now() + TIMEOUT;
+    while total(nodes, &[node], gauge, "shard=\"1\"").await > 0.0 {
+        assert!(Instant::now() < until, "{gauge}\n{}", nodes.cluster.log_tail(node));
+        tokio::time::sleep(Duration::from_millis(50)).await;
+    }
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn chats_continue_on_a_node_whose_replica_has_stalled() {
-    let nodes = Nodes::with_tenant_in(3, &format!("{PLAIN}{AGENTS}"), &[NO_IDLE_TIMEOUT]).await;
-    // The balancer must not make the stalled node the leader.
-    nodes
-        .cluster
-        .kaiwa(1, &["cluster", "balance", "--disable"])
-        .await
-        .unwrap();
-    let (leader, [node, _]) = roles(&nodes).await;
-    let mut chat = Chat::start(&nodes, [node; 2], "eve").await;
-    let mut late = Socket::greeted(&nodes.cluster, node, &token("k", Role::Supervisor, "boss")).await;
-    let mut ada = Socket::greeted(&nodes.cluster, leader, &token("k", Role::Agent, "ada")).await;
-    let bob_token = token("k", Role::Agent, "bob");
-    let mut bob = Socket::greeted(&nodes.cluster, node, &bob_token).await;
-    let (_, me) = nodes.call(Method::GET, "me", &bob_token, None).await;
-    let to_bob = json!({"kind": "agent", "agent": me["agent"]["id"]});
+async fn stalled_follower_delivers_nothing_after_a_revocation() {
+    let (nodes, leader, node) = nodes_to_stall().await;
+    let mut chat = Chat::start(&nodes, [leader, node], "eve").await;
+    let boss = token("k", Role::Supervisor, "boss");
+    let (_, me) = nodes.call(Method::GET, "me", &boss, None).await;
+    let id = me["agent"]["id"].as_str().unwrap();
+    let path = format!("/v1/admin/tenants/{TENANT}/agents/{id}");
     wait_for_source(&nodes, node, "local").await;
 
     set_failpoint(&nodes, node, "store::stall", "return").await;
-    chat.say("before the node notices").await;
-    wait_for_source(&nodes, node, "stalled").await;
-    // The node might not know that a caller has lost access, so it admits no new subscription.
-    let follow = json!({"v": 1, "id": 1, "type": "follow", "conversation": chat.conversation, "cursor": 0});
-    late.send(&follow).await;
-    chat.say("through the leader").await;
-    let admitted = async { while late.frame().await["type"] != "entry" {} };
-    assert!(timeout(Duration::from_millis(500), admitted).await.is_err());
-
-    // An assignment does start a subscription, although the replica knows nothing of it.
-    let sign_in = json!({"v": 1, "id": 1, "type": "sign_in", "number": 1});
-    ada.send(&sign_in).await;
-    let epoch = accept_offer(&mut ada).await;
-    bob.request(&sign_in).await;
-    let transfer = json!({"v": 1, "id": 3, "type": "transfer", "number": 3, "conversation": chat.conversation, "epoch": epoch, "to": to_bob});
-    ada.request(&transfer).await;
-    accept_offer(&mut bob).await;
-    for text in ["2 before the node notices", "3 through the leader"] {
-        assert_eq!(next_message(&mut bob).await, text);
-    }
-    chat.say("after the transfer").await;
-    assert_eq!(next_message(&mut bob).await, "4 after the transfer");
+    let demoted = json!({"name": "boss", "role": "agent"});
+    nodes
+        .cluster
+        .admin(leader, Method::PUT, &path, Some(&demoted))
+        .await
+        .unwrap();
+    chat.send("secret").await;
+    assert_eq!(next_message(&mut chat.customer).await, "2 secret");
+    let closed = async {
+        loop {
+            match chat.supervisor.next().await {
+                Message::Close(frame) => return u16::from(frame.expect("a close code").code),
+                Message::Text(text) => assert!(!text.as_str().contains("secret"), "{text:?}"),
+                _ => {}
+            }
+        }
+    };
+    let code = timeout(TIMEOUT, closed).await.expect("the socket is closed");
+    assert_eq!(code, close::TRY_AGAIN);
+    assert!(!accepts_connections(&nodes, node).await);
 
     set_failpoint(&nodes, node, "store::stall", "off").await;
-    wait_for_source(&nodes, node, "local").await;
-    chat.say("from the replica").await;
-    assert_eq!(next_message(&mut bob).await, "5 from the replica");
+    let until = Instant::now() + TIMEOUT;
+    while !accepts_connections(&nodes, node).await {
+        assert!(Instant::now() < until, "{}", nodes.cluster.log_tail(node));
+        tokio::time::sleep(Duration::from_millis(50)).await;
+    }
+    start(&mut connect_customer(&nodes, node, "fay").await).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn leader_with_a_hung_disk_sends_its_clients_away() {
+    let (nodes, leader, follower) = nodes_to_stall().await;
+    let mut chat = Chat::start(&nodes, [follower; 2], "eve").await;
+    let mut stranded = connect_customer(&nodes, leader, "fay").await;
+    start(&mut stranded).await;
+
+    set_failpoint(&nodes, leader, "log::stall", "return").await;
+    assert_eq!(chat.send_until_closed(&mut stranded).await, close::TRY_AGAIN);
+    assert!(!accepts_connections(&nodes, leader).await);
+    assert!(accepts_connections(&nodes, follower).await);
+    wait_for_zero(&nodes, leader, "kaiwa_raft_is_leader").await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn follower_with_a_hung_disk_sends_its_customers_away() {
+    let (nodes, leader, follower) = nodes_to_stall().await;
+    let mut chat = Chat::start(&nodes, [leader; 2], "eve").await;
+    let mut stranded = connect_customer(&nodes, follower, "fay").await;
+
+    set_failpoint(&nodes, follower, "log::stall", "return").await;
+    assert_eq!(chat.send_until_closed(&mut stranded).await, close::TRY_AGAIN);
+    assert!(!accepts_connections(&nodes, follower).await);
+    start(&mut connect_customer(&nodes, leader, "fay").await).await;
 }

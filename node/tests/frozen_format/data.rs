@@ -92,7 +92,6 @@ fn add_frames(all: &mut Description<'_>) {
     all.visit::<rpc::ListenCall>();
     all.visit::<rpc::ListenCallV2>();
     all.visit::<rpc::ListenReply>();
-    all.visit::<rpc::ListenReplyV2>();
     all.visit::<rpc::PushHead>();
     all.visit::<engine::query::AnyQuery>();
     all.visit::<rpc::QueryCall>();

@@ -60,9 +60,9 @@ use crate::query::{self, AnyOutput, AnyQuery, LocalReader, Query, QueryClass, Re
 use crate::replicas::Replicas;
 use crate::restore::Restorer;
 use crate::rpc::{
-    ARCHIVE, GATEWAY, GatewayHandler, LISTEN, LISTEN_V2, ListenCallV2, ListenReply, ListenReplyV2, PUSHES,
-    PermissionsVersion, QUERY, QUERY_SETTINGS, QUERY_STALE, QueryCall, QueryReply, REDACTION_RULES, RIGHTS, SIGNAL,
-    SignalFrame, TRAFFIC, TYPING, TypingFrame, VIEWING, ViewingFrame, WAIT_FOR_FEED,
+    ARCHIVE, GATEWAY, GatewayHandler, LISTEN, LISTEN_V2, ListenCallV2, ListenReply, PUSHES, PermissionsVersion, QUERY,
+    QUERY_SETTINGS, QUERY_STALE, QueryCall, QueryReply, REDACTION_RULES, RIGHTS, SIGNAL, SignalFrame, TRAFFIC, TYPING,
+    TypingFrame, VIEWING, ViewingFrame, WAIT_FOR_FEED,
 };
 use crate::store::log_codec;
 use crate::store::log_codec::invalid_command;
@@ -71,7 +71,7 @@ use crate::store::tables::{AUDIT, Cipher, FEED, FileRef, feed_key};
 use crate::store::tenant_rows;
 use crate::subscriptions::Subscriptions;
 use crate::subscriptions::positions::PositionFollowers;
-use crate::subscriptions::source::{STALL_TIMEOUT, Source};
+use crate::subscriptions::source::Source;
 use crate::traffic::Traffic;
 
 /// The delay between retries of a query or command. A command is retried only if it never reached the log or has an
@@ -79,6 +79,8 @@ use crate::traffic::Traffic;
 const RETRY_DELAY: Duration = Duration::from_millis(20);
 /// How long one attempt of a query waits for the local replica to catch up.
 const BARRIER_TIMEOUT: Duration = Duration::from_secs(2);
+/// How long the receipt of a command that may change a view waits for the local replica to apply that command.
+const LOCAL_APPLY_TIMEOUT: Duration = Duration::from_secs(1);
 /// The minimum interval between refreshes of the cluster metadata. A failed lookup triggers a refresh, so this limits
 /// the load that invalid requests can cause.
 const METADATA_READ_DELAY: Duration = Duration::from_millis(25);
@@ -322,7 +324,7 @@ impl Engine {
         if submission.may_change_view && self.inner.subscriptions.source(shard) == Source::Local {
             // A connection authorizes its next command by the view that the replica has delivered.
             let applied = self.inner.shards.wait_until_applied(shard, index);
-            let _ = Box::pin(tokio::time::timeout(STALL_TIMEOUT, applied)).await;
+            let _ = Box::pin(tokio::time::timeout(LOCAL_APPLY_TIMEOUT, applied)).await;
         }
         let result: Result<Receipt, Rejection> = codec::decode(&reply, cluster::limits::FRAME_MAX_BYTES)
             .map_err(|e| EngineError::Internal(e.to_string()))?;
@@ -542,8 +544,8 @@ impl Engine {
         self.run_query(tenant, query, is_followed)
     }
 
-    /// Runs a query. If it `is_followed`, which means that a subscription needs it, the leader answers while the local
-    /// replica is stalled. Other queries then fail, because this node may not know that their caller has lost access.
+    /// Runs a query. If it `is_followed`, which means that a subscription needs it, its result is never newer than the
+    /// local replica.
     fn run_query(
         &self,
         tenant: TenantId,
@@ -564,14 +566,14 @@ impl Engine {
             let attempt = || async {
                 let shard = self.shard_of(tenant).await?;
                 // The leader is known even on a node without a replica.
-                let is_forwarded = !for_leader && !self.can_read_locally(shard, is_followed);
+                let is_forwarded = !for_leader && !self.inner.shards.is_here(shard);
                 let result = if for_leader || is_forwarded {
                     self.query_leader(tenant, shard, &query).await
                 } else {
                     self.query_locally(tenant, shard, query.clone()).await
                 };
                 // Sockets may be switching to the replica, and must not have seen a newer state than it has.
-                if is_forwarded && is_followed && self.can_read_locally(shard, is_followed) {
+                if is_forwarded && is_followed && self.inner.shards.is_here(shard) {
                     return Err(EngineError::NoLeader);
                 }
                 let has_moved = match &result {
@@ -585,11 +587,6 @@ impl Engine {
             let result = attempt.retry(std::iter::repeat(RETRY_DELAY)).when(may_retry).await;
             result.inspect_err(metrics::request_failed)
         })
-    }
-
-    fn can_read_locally(&self, shard: ShardId, is_followed: bool) -> bool {
-        let avoids_replica = is_followed && self.inner.subscriptions.source(shard) == Source::Stalled;
-        self.inner.shards.is_here(shard) && !avoids_replica
     }
 
     /// Runs a query on the local replica, after waiting for the replica to catch up with the shard's leader.
@@ -1032,22 +1029,15 @@ impl NodeService {
             Some(call) => self.register(from, call).await,
             None => None,
         };
-        let (reply, applied) = answer.unwrap_or((ListenReply::NotLeader, 0));
-        match kind {
-            LISTEN => codec::encode(&reply),
-            _ => codec::encode(&ListenReplyV2 { reply, applied }),
-        }
+        codec::encode(&answer.unwrap_or(ListenReply::NotLeader))
     }
 
-    /// Passes a node's report to the shard's supervisor. Returns the reply and the local replica's applied index.
-    async fn register(&self, from: NodeId, call: ListenCallV2) -> Option<(ListenReply, u64)> {
-        let shard = ShardId(call.call.shard);
-        let (engine, supervisor) = (self.engine.get()?, self.replicas.supervisor(shard)?);
+    /// Passes a node's report to the shard's supervisor, and returns its reply.
+    async fn register(&self, from: NodeId, call: ListenCallV2) -> Option<ListenReply> {
+        let supervisor = self.replicas.supervisor(ShardId(call.call.shard))?;
         let (reply, answer) = oneshot::channel();
         supervisor.post(SupervisorMessage::Listen(from, call, reply)).ok()?;
-        let reply = answer.await.ok()?;
-        let applied = engine.shards().wait_until_applied(shard, 0).await?;
-        Some((reply, applied))
+        answer.await.ok()
     }
 
     async fn query(&self, body: &[u8]) -> QueryReply {

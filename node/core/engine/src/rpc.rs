@@ -66,7 +66,7 @@ pub const QUERY_STALE: u16 = 1013;
 /// The log version from which every node answers [`QUERY_STALE`].
 pub const QUERY_STALE_SINCE: u16 = 2;
 
-/// The RPC that replaces [`LISTEN`]. It takes a [`ListenCallV2`] and returns a [`ListenReplyV2`].
+/// The RPC that replaces [`LISTEN`]. It takes a [`ListenCallV2`] and returns a [`ListenReply`].
 pub const LISTEN_V2: u16 = 1014;
 /// The log version from which every node answers [`LISTEN_V2`].
 pub const LISTEN_V2_SINCE: u16 = 2;
@@ -166,16 +166,6 @@ pub struct ListenCallV2 {
     /// Whether the node takes [`durable_updates`] from its own replica, so that the leader must not send them. It can
     /// change only in a call with `reset`.
     pub is_local: bool,
-}
-
-/// The reply to a [`ListenCallV2`].
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ListenReplyV2 {
-    /// The result of the call.
-    pub reply: ListenReply,
-    /// The index of the last log entry that the leader has applied. The node uses it to detect that its replica has
-    /// stalled. It is valid only with [`ListenReply::Noted`].
-    pub applied: u64,
 }
 
 /// The header of a frame of live updates. It lets the receiver detect lost frames and frames from a former leader.

@@ -33,7 +33,6 @@ impl Engine {
             let is_ready = match self.subscriptions().source(shard) {
                 // `apply` delivers an event before it writes the rows, so the subscription may have missed both.
                 Source::Local => self.wait_for_rows(shard).await.is_ok(),
-                Source::Stalled => false,
                 _ => self.shards().is_here(shard) && self.query_barrier(shard).await.is_ok(),
             };
             if is_ready && let Some(reader) = self.local_reader(shard) {

@@ -10,16 +10,16 @@ use cluster::error::ReadError;
 use cluster::shards::Shards;
 use cluster::state_machine::ShardId;
 use cluster::transport::NodeId;
+use futures::FutureExt;
+use futures::future::BoxFuture;
 use routing::ids::TenantId;
 use runtime::limits::{LISTENER_HEARTBEAT, RECENTLY_LEFT_MAX, RECENTLY_LEFT_TTL};
 use runtime::metrics;
 use tokio::sync::Notify;
 
-use super::source::{LAG_MAX, STALL_TIMEOUT, Source, StallDetector};
+use super::source::{LAG_MAX, Source};
 use super::{Followers, Key, ListenAs, Subscriptions};
-use crate::rpc::{
-    Followed, LISTEN, LISTEN_V2, LISTEN_V2_SINCE, ListenCall, ListenCallV2, ListenReply, ListenReplyV2, Listeners,
-};
+use crate::rpc::{Followed, LISTEN, LISTEN_V2, LISTEN_V2_SINCE, ListenCall, ListenCallV2, ListenReply, Listeners};
 
 /// The timeout for one RPC that registers subscriptions with a shard's leader.
 const LISTEN_DEADLINE: Duration = Duration::from_millis(1_500);
@@ -27,13 +27,17 @@ const LISTEN_DEADLINE: Duration = Duration::from_millis(1_500);
 const LISTEN_RETRY: Duration = Duration::from_millis(25);
 /// The minimum interval between the calls of a node whose sockets do not wait for them, so that changes gather.
 const LISTEN_INTERVAL_MIN: Duration = Duration::from_millis(20);
+/// The timeout of the read barrier that precedes delivery from the replica. An overloaded replica must be able to pass it.
+const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// A read barrier that began in [`Source::CatchingUp`].
+type Barrier = BoxFuture<'static, Result<u64, ReadError>>;
 
 /// The subscriptions that this node registers with one shard's leader. Also tracks the last batch of updates received
 /// from that leader, to detect losses.
 #[derive(Default)]
 pub(super) struct ShardRegistration {
     pub(super) source: Source,
-    stall: StallDetector,
     /// When the leader last answered this node.
     pub(super) heard_at: Option<Instant>,
     pub(super) all: BTreeSet<Key>,
@@ -75,6 +79,7 @@ impl Subscriptions {
     pub(super) async fn run_registration(self, shards: Shards, shard: ShardId, wake: Arc<Notify>) {
         let mut registered_with: Option<(NodeId, u64)> = None;
         let (mut is_resetting, mut is_pushed) = (false, false);
+        let mut unfinished: Option<Barrier> = None;
         // A joining node opens its replicas one at a time.
         let mut leadership = loop {
             match shards.leadership(shard) {
@@ -85,9 +90,20 @@ impl Subscriptions {
         loop {
             let now = *leadership.borrow_and_update();
             let (mut reply, next_call_at) = (None, tokio::time::Instant::now() + LISTEN_INTERVAL_MIN);
+            // A barrier keeps its replica open, and a replica that has closed knows no leader.
+            let barrier = unfinished.take().filter(|_| now.leader.is_some());
             if let Some(leader) = now.leader {
                 let has_replica = shards.is_here(shard) && shards.version(shard) >= LISTEN_V2_SINCE;
-                let source = self.choose_source(shard, has_replica);
+                let mut barrier = barrier.filter(|_| has_replica);
+                // Choosing during a barrier would hide from `end_catch_up` that the replica has been restored.
+                let source = match barrier.is_some() {
+                    true => Source::CatchingUp,
+                    false => self.choose_source(shard, has_replica),
+                };
+                if source == Source::CatchingUp && barrier.is_none() {
+                    let shards = shards.clone();
+                    barrier = Some(async move { shards.read_barrier(shard, CATCH_UP_TIMEOUT).await }.boxed());
+                }
                 if source.is_pushed() != is_pushed {
                     (registered_with, is_resetting, is_pushed) = (None, false, source.is_pushed());
                 }
@@ -96,13 +112,8 @@ impl Subscriptions {
                     self.inner.followers.lock().register_again(shard);
                 }
                 let sent = self.send_changes(&shards, shard, leader, reset);
-                let caught_up = async {
-                    if source == Source::CatchingUp {
-                        let barrier = Box::pin(shards.read_barrier(shard, STALL_TIMEOUT)).await;
-                        self.end_catch_up(shard, barrier);
-                    }
-                };
-                reply = futures::future::join(sent, caught_up).await.0;
+                let caught_up = self.continue_catch_up(shard, barrier, &wake);
+                (reply, unfinished) = futures::future::join(sent, caught_up).await;
                 match reply {
                     Some(ListenReply::Noted { .. }) => {
                         (registered_with, is_resetting) = (Some((leader, now.term)), false)
@@ -133,6 +144,18 @@ impl Subscriptions {
         }
     }
 
+    /// Waits for `barrier`, but returns it unfinished when the next heartbeat is due, because presence depends on those.
+    async fn continue_catch_up(&self, shard: ShardId, barrier: Option<Barrier>, wake: &Notify) -> Option<Barrier> {
+        let mut barrier = barrier?;
+        let waited = tokio::time::timeout(LISTENER_HEARTBEAT, &mut barrier).await;
+        let Ok(result) = waited else {
+            wake.notify_one();
+            return Some(barrier);
+        };
+        self.end_catch_up(shard, result);
+        None
+    }
+
     fn is_sending_parts(&self, shard: ShardId) -> bool {
         let followers = self.inner.followers.lock();
         (followers.shards.get(&shard)).is_some_and(|listening| !listening.sending.changed.is_empty())
@@ -143,10 +166,7 @@ impl Subscriptions {
     pub(super) fn choose_source(&self, shard: ShardId, has_replica: bool) -> Source {
         let mut followers = self.inner.followers.lock();
         let listening = followers.shards.entry(shard).or_default();
-        if !has_replica {
-            listening.stall = StallDetector::default();
-        }
-        let next = listening.source.next(has_replica, listening.stall.is_stalled());
+        let next = listening.source.next(has_replica);
         listening.source.set(shard, next);
         next
     }
@@ -161,9 +181,6 @@ impl Subscriptions {
             listening.source.set(shard, Source::Local);
             listening.heard_at = Some(Instant::now());
             return followers.resync_shard(shard);
-        }
-        if matches!(barrier, Err(ReadError::Lagging(_))) {
-            listening.stall.set_stalled(Instant::now());
         }
         listening.wake.notify_one();
     }
@@ -190,27 +207,17 @@ impl Subscriptions {
             changes,
         };
         let is_local = !is_pushed;
-        let answer = call_leader(shards, leader, ListenCallV2 { call, is_local }).await;
-        let (reply, leader_applied) = (answer.map(|(reply, _)| reply), answer.and_then(|(_, applied)| applied));
-        let applied = shards.wait_until_applied(shard, 0).await;
+        let reply = call_leader(shards, leader, ListenCallV2 { call, is_local }).await;
         let mut followers = self.inner.followers.lock();
         let listening = followers.shards.get_mut(&shard)?;
         let Some(ListenReply::Noted { term, sent }) = reply else {
-            listening.stall.interrupt();
             listening.sending.put_back(part);
             return reply;
         };
         listening.leave_replica_if_cut_off(shard);
         listening.heard_at = Some(Instant::now());
-        if reset {
-            listening.stall.interrupt();
-        }
-        let was_stalled = listening.stall.is_stalled();
-        if let (Some(leader_applied), Some(applied)) = (leader_applied, applied) {
-            listening.stall.observe(leader_applied, applied, Instant::now());
-        }
         let has_more = !(listening.sending.changed.is_empty() && listening.unsent.changed.is_empty());
-        if has_more || listening.stall.is_stalled() != was_stalled {
+        if has_more {
             listening.wake.notify_one();
         }
         // The leader's frames then carry nothing that a socket could read again.
@@ -238,20 +245,15 @@ impl Subscriptions {
     }
 }
 
-/// Sends a report with the newest RPC that the leader is certain to know. Returns its reply, and from log version 2 its
-/// applied index.
-async fn call_leader(shards: &Shards, leader: NodeId, call: ListenCallV2) -> Option<(ListenReply, Option<u64>)> {
+/// Sends a report with the newest RPC that the leader is certain to know.
+async fn call_leader(shards: &Shards, leader: NodeId, call: ListenCallV2) -> Option<ListenReply> {
     let is_v2 = call.is_local || shards.version(ShardId(call.call.shard)) >= LISTEN_V2_SINCE;
     let (kind, body) = match is_v2 {
         true => (LISTEN_V2, codec::encode(&call)),
         false => (LISTEN, codec::encode(&call.call)),
     };
     let bytes = shards.call(leader, kind, body, LISTEN_DEADLINE).await.ok()?;
-    if !is_v2 {
-        return Some((codec::decode::<ListenReply>(&bytes, 64).ok()?, None));
-    }
-    let ListenReplyV2 { reply, applied } = codec::decode::<ListenReplyV2>(&bytes, 64).ok()?;
-    Some((reply, Some(applied)))
+    codec::decode::<ListenReply>(&bytes, 64).ok()
 }
 
 impl Followers {

@@ -107,8 +107,8 @@ fn durable_updates_come_from_one_source_at_a_time() {
     assert_eq!(offer_from_both(&subscriptions, &inbox), "typing");
     assert_eq!(subscriptions.choose_source(SHARD, true), Source::CatchingUp);
     subscriptions.end_catch_up(SHARD, Err(ReadError::Lagging(SHARD)));
-    assert_eq!(subscriptions.choose_source(SHARD, true), Source::Stalled);
-    assert_eq!(offer_from_both(&subscriptions, &inbox), "pushed typing");
+    assert_eq!(subscriptions.choose_source(SHARD, true), Source::CatchingUp);
+    assert_eq!(offer_from_both(&subscriptions, &inbox), "typing");
 }
 
 #[test]

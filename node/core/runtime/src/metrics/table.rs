@@ -595,7 +595,7 @@ pub const METRICS: &[Metric] = &[
     ),
     gauge(
         "kaiwa_delivery_source",
-        "1 for the source of the shard's messages to this node's connections: local (its replica), leader (no replica, or log version 1), stalled (the leader, because the replica is behind), switching.",
+        "1 for the source of the shard's messages to this node's connections: local (its replica), leader (no replica, or log version 1), switching. A shard has no series until a connection on this node uses it.",
     ),
     counter("kaiwa_auth_failures_total", "Rejected tokens and API keys, by reason."),
     counter(

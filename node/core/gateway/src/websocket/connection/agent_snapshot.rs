@@ -114,7 +114,7 @@ impl Connection {
         }
         let (backend, tenant) = (Arc::clone(&self.backend), self.caller.identity.tenant);
         self.jobs.push(Box::pin(async move {
-            // Unlike a query, this also works while the replica is stalled.
+            // Unlike a query, this usually needs no read barrier.
             let page = query::Entries {
                 conversation,
                 after: 0,

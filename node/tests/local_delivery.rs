@@ -251,6 +251,18 @@ async fn following_a_new_conversation_needs_no_read_barrier() {
     assert!(barriers < f64::from(2 * CUSTOMERS), "{barriers}");
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn messages_that_precede_a_close_are_delivered() {
+    let nodes = Nodes::with_tenant_in(1, PLAIN, &[NO_IDLE_TIMEOUT]).await;
+    let mut chat = Chat::start(&nodes, [1; 2], "eve").await;
+    // The later messages still wait for the first when the node reads the close frame.
+    let bodies = [chat.send("a").await, chat.send("b").await, chat.send("c").await];
+    chat.customer.close().await;
+    for body in bodies {
+        assert_eq!(next_message(&mut chat.supervisor).await, body["text"]);
+    }
+}
+
 /// Starts three nodes. Returns them with the leader of the tenant's shard, and a node that leads no shard.
 async fn nodes_to_stall() -> (Nodes, u64, u64) {
     let nodes = Nodes::with_tenant_in(3, PLAIN, &[NO_IDLE_TIMEOUT]).await;

@@ -239,6 +239,22 @@ impl Connection {
         self.commands < COMMANDS_IN_FLIGHT_MAX
     }
 
+    /// Runs the commands that have been read to their end. Call this only when the client has left, because it discards
+    /// the results of all other jobs.
+    pub(super) async fn finish_commands(&mut self, out: &mut OutboundQueue) {
+        // Nothing updates the views any longer, so they must not authorize a command.
+        self.conversations
+            .values_mut()
+            .for_each(|followed| followed.view = None);
+        while self.commands > 0 {
+            match self.jobs.next().await {
+                Some(done @ JobResult::Command { .. }) => self.done(done, out),
+                Some(_) => {}
+                None => return,
+            }
+        }
+    }
+
     fn for_customer(&self) -> bool {
         self.caller.identity.customer().is_some()
     }

@@ -38,6 +38,8 @@ use super::pipe::PipeSocket;
 const DRAIN_SPREAD_MS: u64 = 2_000;
 /// The extra time that a client has to leave a draining node before it is disconnected.
 const DRAIN_GRACE: Duration = Duration::from_secs(3);
+/// How long the commands that precede a client's close frame may delay the reply to it.
+const LAST_COMMANDS_TIMEOUT: Duration = Duration::from_secs(2);
 /// The number of consecutive rate-limited frames allowed before the connection is closed.
 const RATE_VIOLATIONS_MAX: u32 = 256;
 
@@ -209,6 +211,14 @@ impl Socket {
         connection.client = Some(self.client.clone());
         Some(async move {
             let ending = self.run_session(&mut connection, monitored).await;
+            if ending == CloseReason::CLIENT_CLOSED {
+                // A page that is being closed cannot wait for acknowledgments.
+                let _ = Box::pin(timeout(
+                    LAST_COMMANDS_TIMEOUT,
+                    connection.finish_commands(&mut self.out),
+                ))
+                .await;
+            }
             drop((connection, self.visitor_permit.take()));
             Box::pin(self.end(place, role, ending)).await;
         })

@@ -79,8 +79,13 @@ enum Command {
     /// Count the CPU instructions that a node executes per message, using callgrind
     Instructions(messages::instructions::InstructionsArgs),
     /// Count the task polls, allocations, thread sleeps and peer frames of a lone message on three nodes. Needs root
+    ///
+    /// It also needs binutils and a debug build. Sleeps include waits for the disk, so they depend on the file system of
+    /// `TMPDIR`.
     Counts(messages::counts::CountsArgs),
     /// Measure the CPU time of an idle three-node cluster
+    ///
+    /// The measurement begins after a warm-up of 15 seconds. Use a release build.
     IdleCpu(messages::idle_cpu::IdleCpuArgs),
     #[command(flatten)]
     Mode(modes::Mode),

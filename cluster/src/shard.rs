@@ -395,7 +395,7 @@ impl Replica {
         self.leadership.borrow().leader
     }
 
-    /// See [`Shards::is_stalled`](crate::shards::Shards::is_stalled).
+    /// Returns whether this replica has stopped following the log. See `shards/health.rs`.
     pub(crate) fn is_stalled(&self) -> bool {
         let applied = self.mark.borrow().index;
         applied < self.stalled_below.load(Ordering::Relaxed) && self.is_member()

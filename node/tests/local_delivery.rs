@@ -296,7 +296,7 @@ async fn stalled_follower_delivers_nothing_after_a_revocation() {
     let boss = token("k", Role::Supervisor, "boss");
     let (_, me) = nodes.call(Method::GET, "me", &boss, None).await;
     let id = me["agent"]["id"].as_str().unwrap();
-    let path = format!("/v1/admin/tenants/{TENANT}/agents/{id}");
+    let path = format!("/v1/admin/tenants/{TENANT}/agents/{id}?force=true");
     wait_for_source(&nodes, node, "local").await;
 
     set_failpoint(&nodes, node, "store::stall", "return").await;

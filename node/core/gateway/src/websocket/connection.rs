@@ -240,15 +240,16 @@ impl Connection {
     }
 
     /// Runs the commands that have been read to their end. Call this only when the client has left, because it discards
-    /// the results of all other jobs.
+    /// the results of reads.
     pub(super) async fn finish_commands(&mut self, out: &mut OutboundQueue) {
         // Nothing updates the views any longer, so they must not authorize a command.
         self.conversations
             .values_mut()
             .for_each(|followed| followed.view = None);
-        while self.commands > 0 {
+        while self.commands > 0 && !self.is_over() {
+            self.look_at_rights();
             match self.jobs.next().await {
-                Some(done @ JobResult::Command { .. }) => self.done(done, out),
+                Some(done @ (JobResult::Command { .. } | JobResult::Identified(_))) => self.done(done, out),
                 Some(_) => {}
                 None => return,
             }

@@ -355,3 +355,27 @@ async fn follower_with_a_hung_disk_sends_its_customers_away() {
     assert!(!accepts_connections(&nodes, follower).await);
     start(&mut connect_customer(&nodes, leader, "fay").await).await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn follower_with_a_hung_disk_refuses_a_revoked_api_key() {
+    let (nodes, leader, follower) = nodes_to_stall().await;
+    let key = json!({"name": "crm", "scopes": ["conversations:read"]});
+    let issued = nodes.admin(Method::POST, "api-keys", Some(key)).await;
+    let url = format!("{}/v1/me", nodes.cluster.api_url(follower).unwrap());
+    let is_refused = async || {
+        let request = nodes.http.get(&url).bearer_auth(issued["secret"].as_str().unwrap());
+        let body: Value = request.send().await.unwrap().json().await.unwrap();
+        body["code"] == "not_ready" || body["code"] == "api_key_invalid"
+    };
+    assert!(!is_refused().await);
+
+    set_failpoint(&nodes, follower, "log::stall", "return").await;
+    let id = issued["api_key"]["id"].as_str().unwrap();
+    let path = format!("/v1/admin/tenants/{TENANT}/api-keys/{id}");
+    nodes.cluster.admin(leader, Method::DELETE, &path, None).await.unwrap();
+    let until = Instant::now() + 2 * TIMEOUT;
+    while !is_refused().await {
+        assert!(Instant::now() < until, "{}", nodes.cluster.log_tail(follower));
+        tokio::time::sleep(Duration::from_millis(200)).await;
+    }
+}

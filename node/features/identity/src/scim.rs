@@ -22,7 +22,7 @@ use axum::response::{IntoResponse, Response};
 use axum::routing::{get, post};
 use axum::{Extension, Router};
 use engine::AppState;
-use engine::http::caller::bearer;
+use engine::http::caller::{bearer, ensure_revocations_known};
 use engine::metadata::SsoConfig;
 use protocol::access::Permission;
 use routing::ids::TenantId;
@@ -84,6 +84,9 @@ async fn authenticate(
     mut request: Request,
     next: Next,
 ) -> Response {
+    if let Err(problem) = ensure_revocations_known(&*state.backend) {
+        return ScimError::from(problem).into_response();
+    }
     let tenant = path.iter().find(|(name, _)| name == "tenant");
     let found = tenant.and_then(|(_, tenant)| identify(&state, tenant, bearer(request.headers())));
     let Some((tenant, config)) = found else {

@@ -238,6 +238,18 @@ async fn resolve(backend: &dyn Backend, tenant: TenantId, person: query::Access)
     })
 }
 
+/// Checks that this node would know if a credential had been revoked. Call this before trusting one.
+///
+/// # Errors
+/// Returns `not_ready` (503) while the node's replica of the cluster metadata is stalled.
+pub fn ensure_revocations_known(backend: &dyn Backend) -> Result<(), Problem> {
+    if backend.is_metadata_stalled() {
+        let detail = "a replica on this node has stalled; send the request to another node";
+        return Err(Problem::new(StatusCode::SERVICE_UNAVAILABLE, "not_ready", detail));
+    }
+    Ok(())
+}
+
 /// Authenticates a request on the public port by its bearer token or API key or, if it has neither, by its session
 /// cookie. The operator's keys are not valid there.
 ///
@@ -247,6 +259,7 @@ async fn resolve(backend: &dyn Backend, tenant: TenantId, person: query::Access)
 pub fn authenticate<'a>(parts: &'a Parts, state: &'a AppState) -> BoxFuture<'a, Result<Identity, Problem>> {
     Box::pin(async move {
         let backend = &*state.backend;
+        ensure_revocations_known(backend)?;
         let Some(token) = bearer(&parts.headers) else {
             let session = session_cookie::authenticate(state, parts).await?;
             return session_identity(backend, &session.ok_or(AuthError::Missing)?).await;

@@ -10,7 +10,7 @@ use runtime::problem::Problem;
 use tokio::time::{Instant, sleep_until};
 
 use super::api_key::api_key_identity;
-use super::caller::{bearer, session_identity};
+use super::caller::{bearer, ensure_revocations_known, session_identity};
 use crate::service::AppState;
 use crate::service::backend::Backend;
 use crate::service::credentials::{local_session, verify_api_key};
@@ -54,6 +54,7 @@ impl StreamAccess {
             (None, Some(secret)) => api_key_identity(backend, &verify_api_key(backend, secret, now_ms).await?).await?,
             (None, None) => return Ok(()),
         };
+        ensure_revocations_known(backend)?;
         if !before.permissions.is_subset(current.permissions) || !before.queues.is_subset(&current.queues) {
             return Err(Problem::forbidden("your permissions have changed: repeat the request"));
         }

@@ -25,7 +25,7 @@ use super::auth::{AdminKeys, AuthError, VerifiedToken, Verifier};
 use crate::access_log::AccessLogDedup;
 use crate::engine::Engine;
 use crate::executor::CommandExecutor;
-use crate::metadata::{ClusterMetadata, MetadataCommand, TenantMove};
+use crate::metadata::{ClusterMetadata, METADATA_SHARD, MetadataCommand, TenantMove};
 use crate::placement;
 use crate::query::{AnyOutput, AnyQuery, Query};
 use crate::secrets::Unsealer;
@@ -53,6 +53,10 @@ pub trait Backend: CommandExecutor {
     /// # Errors
     /// Returns an error if the metadata shard has no leader or this node is stopping.
     fn refresh_metadata(&self) -> BoxFuture<'_, Result<(), EngineError>>;
+    /// Returns whether this node's copy of the cluster metadata has stopped following the other nodes' copies.
+    fn is_metadata_stalled(&self) -> bool {
+        false
+    }
     /// Creates a tenant, or renames an existing one.
     ///
     /// # Errors
@@ -271,6 +275,10 @@ impl Backend for Engine {
 
     fn refresh_metadata(&self) -> BoxFuture<'_, Result<(), EngineError>> {
         Box::pin(Engine::refresh_metadata(self))
+    }
+
+    fn is_metadata_stalled(&self) -> bool {
+        self.shards().is_stalled(METADATA_SHARD)
     }
 
     fn put_tenant(

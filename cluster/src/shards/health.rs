@@ -110,6 +110,11 @@ fn log_change(shards: &Shards, unavailable: &BTreeSet<ShardId>) {
     if unavailable.is_empty() {
         return tracing::info!("all shards are available again");
     }
+    // Only this node's replica of a stalled shard is known to be at fault, and it has logged that.
+    let unavailable = Vec::from_iter(unavailable.iter().filter(|shard| !shards.is_stalled(**shard)));
+    if unavailable.is_empty() {
+        return;
+    }
     let answering: BTreeMap<NodeId, _> = shards.inner.versions.reported_versions();
     let nodes = shards.status().nodes;
     let silent = listed(nodes.into_keys().filter(|node| !answering.contains_key(node)));

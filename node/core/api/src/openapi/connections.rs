@@ -32,7 +32,7 @@ fn content(schema: &str) -> Value {
 fn check() -> Value {
     json!({
         "summary": "Checks whether the node accepts connections.",
-        "description": "Use it to distinguish a blocked WebSocket from an outage. Returns 503 if the node is draining.",
+        "description": "Use it to distinguish a blocked WebSocket from an outage. Returns 503 if the node is draining or stalled, or if its site is not serving.",
         "responses": {"204": {"description": "The node accepts connections."}},
     })
 }

@@ -437,13 +437,13 @@ impl Shared {
         };
         let closed = {
             let queue = self.queue.lock();
-            found.add(queue.open.reaching(from))?;
+            queue.open.each_row(from, found.taker())?;
             queue.closed.clone()
         };
         closed
             .iter()
             .rev()
-            .try_for_each(|batch| found.add(batch.reaching(from)))?;
+            .try_for_each(|batch| batch.each_row(from, found.taker()))?;
         Ok(found)
     }
 

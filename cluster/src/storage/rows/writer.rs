@@ -17,10 +17,7 @@ pub(super) fn run(shared: &Arc<Shared>) {
     yield_to_foreground(limits::ROWS_WRITER_NICE);
     let mut unsynced_bytes = 0;
     while let Some(write_batch) = next_batch(shared) {
-        let rows = write_batch.reaching(&[]);
-        let mut changes: Vec<Change> = rows
-            .map(|(key, kept)| (IVec::from(key), Some(IVec::from(kept))))
-            .collect();
+        let mut changes: Vec<Change> = write_batch.pairs().map(|(key, kept)| (key, Some(kept))).collect();
         for (shard, index) in &write_batch.applied {
             let (key, index) = (rows_codec::applied_key(*shard), index.to_be_bytes());
             changes.push((IVec::from(&key[..]), Some(IVec::from(&index[..]))));

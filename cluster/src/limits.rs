@@ -121,7 +121,7 @@ pub const ROWS_EXPORT_SCAN_MAX: usize = 50_000;
 pub const ROWS_CACHE_BYTES: u64 = 32 << 20;
 /// Size of the cache of decompressed blocks from the row store's other files, in bytes.
 pub const ROWS_BLOCK_CACHE_BYTES: usize = 32 << 20;
-/// Minimum number of dummy reads that the row store performs after each write batch. The reads prompt the sled database
+/// Minimum number of empty operations that the row store performs after each write batch. They prompt the sled database
 /// to free memory, which it does only once per this many operations.
 pub const ROWS_OPERATIONS_MIN: usize = 128;
 /// Interval at which other nodes are polled for the versions of the log format that they support.

@@ -383,10 +383,10 @@ impl Database {
         self.commit(lsm, Vec::new())
     }
 
-    /// Applies one sled batch, which blocks all of sled's readers, then performs dummy reads so that sled frees memory.
+    /// Applies one sled batch, which blocks all of sled's readers, then lets sled free memory.
     ///
-    /// sled reclaims a little memory on every 128th operation, and a batch counts as one operation. Without the reads,
-    /// each row would leak 4 kB (`findings/sled_batches_keep_memory.sh`).
+    /// sled reclaims a little memory every 128th time that a thread pins its epoch, and a batch pins it once. Without
+    /// further pins, each row would leak 4 kB (`findings/sled_batches_keep_memory.sh`).
     fn apply_batch(&self, changes: &[Change]) -> sled::Result<()> {
         debug_assert!(self.lsm().is_none() || changes.len() <= limits::ROWS_SLED_BATCH_MAX);
         #[cfg(test)]
@@ -403,7 +403,10 @@ impl Database {
             }
         }
         self.sled.apply_batch(batch)?;
-        (0..changes.len().max(limits::ROWS_OPERATIONS_MIN)).try_for_each(|_| self.sled.contains_key(b"").map(drop))
+        for _ in 0..changes.len().max(limits::ROWS_OPERATIONS_MIN) {
+            drop(sled::pin());
+        }
+        Ok(())
     }
 }
 

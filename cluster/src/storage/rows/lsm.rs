@@ -35,8 +35,9 @@ use crate::limits;
 
 const JOURNAL_EXTENSION: &str = "journal";
 const SORTED_EXTENSION: &str = "sorted";
-/// Sorted files are rewritten several times and hold mostly ciphertext, so they get zstd's fast mode.
-const ZSTD_LEVEL: i32 = -20;
+/// zstd's lowest level, at which it stores a block without searching for matches. Sorted files hold mostly ciphertext,
+/// and are rewritten several times before a compaction compresses their rows.
+const ZSTD_LEVEL: i32 = -(1 << 17);
 /// The approximate memory that a pair needs in addition to its key and value, in bytes.
 const PAIR_OVERHEAD_BYTES: u64 = 160;
 /// A file is merged with all newer ones once they have this many times its size. A row is then rewritten, and the

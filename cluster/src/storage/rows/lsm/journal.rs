@@ -17,7 +17,7 @@ use std::path::Path;
 use std::time::Instant;
 
 use sled::IVec;
-use xxhash_rust::xxh3::xxh3_64_with_seed;
+use xxhash_rust::xxh3::{Xxh3, xxh3_64_with_seed};
 
 use super::super::super::durable_file::{forget_cached, retry_on_fd_exhaustion};
 use super::super::super::instruments;
@@ -26,6 +26,8 @@ use super::super::block::{part_at, put_part};
 use super::super::pairs::Pair;
 
 const HEADER_BYTES: usize = 16;
+/// How much of a record is written at a time. A buffer of this size stays in the processor's cache.
+const WRITE_STEP_BYTES: usize = 128 << 10;
 
 pub(super) struct Journal {
     file: File,
@@ -71,22 +73,26 @@ impl Journal {
     }
 
     /// Appends one record durably. The journal must not be used after an error.
-    pub(super) fn append<'a>(&mut self, pairs: impl Iterator<Item = &'a Pair> + Clone) -> io::Result<()> {
-        let bytes: usize = pairs.clone().map(|(key, value)| 8 + key.len() + value.len()).sum();
-        let mut record = Vec::with_capacity(HEADER_BYTES + bytes);
-        record.resize(HEADER_BYTES, 0);
-        for (key, value) in pairs {
-            put_part(&mut record, key);
-            put_part(&mut record, value);
+    pub(super) fn append<'a>(&mut self, pairs: impl Iterator<Item = &'a Pair>) -> io::Result<()> {
+        let start = self.bytes + HEADER_BYTES as u64;
+        let (mut end, mut checksum) = (start, Xxh3::with_seed(self.bytes));
+        let (mut pairs, mut step) = (pairs.peekable(), Vec::new());
+        while let Some((key, value)) = pairs.next() {
+            put_part(&mut step, key);
+            put_part(&mut step, value);
+            if step.len() >= WRITE_STEP_BYTES || pairs.peek().is_none() {
+                checksum.update(&step);
+                self.file.write_all_at(&step, end)?;
+                end += step.len() as u64;
+                step.clear();
+            }
         }
-        let (header, body) = record.split_at_mut(HEADER_BYTES);
-        header[..8].copy_from_slice(&(body.len() as u64).to_be_bytes());
-        header[8..].copy_from_slice(&xxh3_64_with_seed(body, self.bytes).to_be_bytes());
-        self.file.write_all_at(&record, self.bytes)?;
+        let header = [end - start, checksum.digest()].map(u64::to_be_bytes);
+        self.file.write_all_at(header.as_flattened(), self.bytes)?;
         let started = Instant::now();
         self.file.sync_data()?;
         instruments::record_fsync("kv", started.elapsed());
-        self.bytes += record.len() as u64;
+        self.bytes = end;
         Ok(())
     }
 }
@@ -107,4 +113,26 @@ fn read_record(content: &[u8], offset: usize) -> Option<(Vec<Pair>, usize)> {
         pairs.push((IVec::from(&body[key]), IVec::from(&body[value])));
     }
     Some((pairs, offset + HEADER_BYTES + body.len()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The checksum is written in steps and verified at once, and XXH3 treats several ranges of lengths differently.
+    #[test]
+    fn records_of_any_length_are_replayed() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("journal");
+        let pair = |length: usize| (IVec::from("key"), IVec::from(vec![length as u8; length]));
+        let mut records = vec![vec![pair(WRITE_STEP_BYTES / 3); 7], Vec::new()];
+        records.extend([0, 100, 229, 230, 245, 1_013, 2_037, WRITE_STEP_BYTES].map(|length| vec![pair(length)]));
+        let mut journal = Journal::create(&path).unwrap();
+        for record in &records {
+            journal.append(record.iter()).unwrap();
+        }
+        let mut replayed = Vec::new();
+        Journal::open(&path, journal.bytes(), |pairs| replayed.push(pairs)).unwrap();
+        assert!(replayed == records);
+    }
 }

@@ -356,7 +356,7 @@ impl Database {
         } else if runs.is_empty() {
             return self.apply_batch(&others);
         } else {
-            lsm.append(&runs, &[])?;
+            lsm.append_or_flush(&runs)?;
             self.commit(lsm, others)?;
         }
         if lsm.is_full() {

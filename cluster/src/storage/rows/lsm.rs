@@ -199,10 +199,28 @@ impl Lsm {
         Ok(())
     }
 
+    /// Works like [`Self::append`] without `others`. If `pairs` would leave the memtable nearly full, flushes it with
+    /// them instead, so that they are written once and not to a journal that is about to be replaced.
+    pub(super) fn append_or_flush(&self, pairs: &[Pair]) -> io::Result<()> {
+        let size = |(key, value): &Pair| (key.len() + value.len()) as u64 + PAIR_OVERHEAD_BYTES;
+        let bytes: u64 = pairs.iter().map(size).sum();
+        // The next change is probably as large as this one.
+        if self.memtable_bytes() + bytes + bytes / 2 < limits::ROWS_MEMTABLE_BYTES {
+            return self.append(pairs, &[]);
+        }
+        self.memtable().insert(pairs);
+        self.flush()
+    }
+
+    /// Returns the approximate memory use of the memtable.
+    fn memtable_bytes(&self) -> u64 {
+        let overhead = self.memtable().len() as u64 * PAIR_OVERHEAD_BYTES;
+        self.files.lock().journal.bytes() + overhead
+    }
+
     /// Returns whether it is time to [`Self::flush`].
     pub(super) fn is_full(&self) -> bool {
-        let overhead = self.memtable().len() as u64 * PAIR_OVERHEAD_BYTES;
-        self.files.lock().journal.bytes() + overhead >= limits::ROWS_MEMTABLE_BYTES || is_set(FLUSH_ALWAYS)
+        self.memtable_bytes() >= limits::ROWS_MEMTABLE_BYTES || is_set(FLUSH_ALWAYS)
     }
 
     /// Writes the memtable to a sorted file, and starts an empty journal.

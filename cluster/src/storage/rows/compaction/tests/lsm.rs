@@ -164,6 +164,34 @@ fn a_crash_between_any_two_sled_batches_keeps_all_of_an_entry_or_nothing() {
 }
 
 #[test]
+fn an_entry_that_fills_the_memtable_skips_the_journal_and_commits_with_one_sled_batch() {
+    for batches in [0, 1] {
+        let dir = tempfile::tempdir().unwrap();
+        let rows = open(dir.path());
+        rows.write(SHARD, 1, vec![row(1, 0, 1), row(RUNS, 0, 1)]).unwrap();
+        rows.barrier(SHARD, 1).unwrap();
+        let journal = files(dir.path(), "journal").remove(0);
+        let before = fs::read(&journal).unwrap();
+        rows.shared.database().batches_left.store(batches, Ordering::Relaxed);
+        let value = Some(Bytes::from(vec![1; 100_000]));
+        let large = (1..=170).map(|number| Row {
+            value: value.clone(),
+            ..row(RUNS, number, 2)
+        });
+        rows.write(SHARD, 2, large.chain([row(1, 0, 2)]).collect()).unwrap();
+        assert_eq!(rows.barrier(SHARD, 2).is_ok(), batches == 1);
+        assert!(fs::read(&journal).unwrap() == before);
+        drop(rows);
+
+        let rows = open(dir.path());
+        assert_eq!(rows.durable_index(SHARD).unwrap(), 1 + batches);
+        assert_eq!(rows.written_at(SHARD, 1, &key(0)).unwrap(), Some(1 + batches));
+        assert_eq!(content(&rows, RUNS).len() as u64, 1 + 170 * batches);
+        assert_eq!(files(dir.path(), "sorted").len() as u64, batches);
+    }
+}
+
+#[test]
 fn a_crash_before_sled_has_a_flush_or_a_merge_loses_nothing() {
     let steps: [fn(&SledRows) -> io::Result<()>; 2] = [flush, |rows| merge(&rows.shared, 0, &|_| Ok(())).map(drop)];
     for step in steps {

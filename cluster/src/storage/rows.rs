@@ -34,6 +34,7 @@ mod reopen;
 mod write_batch;
 mod writer;
 
+use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, VecDeque};
 use std::fs::File;
 use std::io;
@@ -43,7 +44,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::JoinHandle;
 use std::time::Instant;
 
-use bytes::Bytes;
+use bytes::{Buf, Bytes};
 use parking_lot::{Condvar, Mutex, RwLock};
 use sled::IVec;
 
@@ -237,9 +238,11 @@ impl Found<'_> {
             if key >= self.until {
                 return Ok(false);
             }
-            if key >= self.from && !self.rows.contains_key(key) {
+            if key >= self.from
+                && let Entry::Vacant(entry) = self.rows.entry(key.to_vec())
+            {
                 present += usize::from(rows_codec::read_row(stored)?.1.is_some());
-                self.rows.insert(key.to_vec(), Bytes::copy_from_slice(stored));
+                entry.insert(Bytes::copy_from_slice(stored));
             }
             Ok(present < self.limit)
         }
@@ -562,11 +565,13 @@ impl RowStore for SledRows {
         );
         let mut found = self.shared.scan_pending(&from, &until, limit)?;
         self.shared.add_written("kv_scan", &mut found)?;
-        let mut rows = Vec::new();
-        for (key, stored) in found.rows {
+        let mut rows = Vec::with_capacity(found.rows.len());
+        for (mut key, mut stored) in found.rows {
             let (_, value) = rows_codec::read_row(&stored).map_err(|error| self.shared.damaged(error))?;
-            if let Some(value) = value {
-                rows.push((key[5..].to_vec(), stored.slice_ref(value)));
+            if let Some(head) = value.map(|value| stored.len() - value.len()) {
+                key.drain(..5);
+                stored.advance(head);
+                rows.push((key, stored));
             }
         }
         rows.truncate(limit);

@@ -359,6 +359,9 @@ impl Tenant {
 
     /// Returns whether the result for `key` may be in the record of a conversation whose restore was skipped.
     pub(crate) fn is_skipped_retry(&self, key: &IdempotencyKey, at_ms: Millis) -> bool {
+        if !self.stored.tombstones.any_skipped() {
+            return false;
+        }
         let mut all = self.tombstones_with_window(key, at_ms).into_iter();
         all.any(|(_, tombstone)| tombstone.is_skipped && key.number <= tombstone.newest_number)
     }

@@ -56,6 +56,8 @@ pub(crate) struct Tombstones {
     by_id: ChunkedMap<ConversationId, Tombstone>,
     /// The same rows by customer. Snapshots omit this index.
     by_customer: ChunkedMap<CustomerKey, Tombstone>,
+    /// The number of rows with [`Tombstone::is_skipped`].
+    skipped: usize,
 }
 
 impl Tombstones {
@@ -64,7 +66,18 @@ impl Tombstones {
         for (id, row) in by_id.iter() {
             by_customer.put(customer_key(row.customer, *id), row.clone());
         }
-        Self { by_id, by_customer }
+        let skipped = by_id.iter().filter(|(_, row)| row.is_skipped).count();
+        Self {
+            by_id,
+            by_customer,
+            skipped,
+        }
+    }
+
+    /// Returns whether the restore of any conversation was skipped. That is rare, and asking is much cheaper than
+    /// hashing a customer's ID.
+    pub(crate) fn any_skipped(&self) -> bool {
+        self.skipped > 0
     }
 
     pub(crate) fn rows(&self) -> &ChunkedMap<ConversationId, Tombstone> {
@@ -90,6 +103,7 @@ impl Tombstones {
         for id in expired {
             self.remove(id);
         }
+        self.skipped += usize::from(tombstone.is_skipped);
         let row = Arc::new(tombstone);
         self.by_customer.put(customer_key(row.customer, id), row.clone());
         self.by_id.put(id, row);
@@ -98,6 +112,7 @@ impl Tombstones {
     pub(crate) fn remove(&mut self, id: ConversationId) {
         if let Some(row) = self.by_id.remove(&id) {
             self.by_customer.remove(&customer_key(row.customer, id));
+            self.skipped -= usize::from(row.is_skipped);
         }
     }
 }
@@ -121,12 +136,14 @@ mod tests {
                 in_reply_to: 0,
                 fingerprints: ThinVec::new(),
                 newest_number: 0,
-                is_skipped: false,
+                is_skipped: at_ms.is_multiple_of(7),
             };
             tombstones.insert(ConversationId(at_ms.into()), tombstone, at_ms);
         }
         assert!((1_000..1_500).contains(&tombstones.rows().len()));
         assert_eq!(tombstones.by_customer.len(), tombstones.rows().len());
+        assert_eq!(tombstones.skipped, Tombstones::of(tombstones.rows().clone()).skipped);
+        assert!(tombstones.any_skipped() && !Tombstones::default().any_skipped());
         assert!((19_000..20_000).all(|id| tombstones.rows().contains(&ConversationId(id))));
     }
 }

@@ -22,6 +22,8 @@ pub(crate) type WindowKey = (Principal, u64);
 /// The bytes of framing around each encoded command result ([`Answer`]): one length byte before it and one after it.
 /// The six fields take at most 62 bytes.
 const LENGTHS_BYTES: usize = 2;
+/// The size of a window's evicted results, in bytes, at which they are removed. Removing them moves all the others.
+const EVICTED_MAX_BYTES: usize = 512;
 
 /// An idempotency window: the results of one client instance's recent commands, kept so that a retry gets the original
 /// result.
@@ -32,6 +34,8 @@ pub(crate) struct Window {
     /// The stored command results, as encoded [`Answer`]s in ascending order of command number. Each has a one-byte
     /// length before and after it, which allows scanning in both directions.
     packed: Vec<u8>,
+    /// The offset of the oldest result in `packed`. The bytes before it belong to evicted results.
+    start: usize,
     count: usize,
     /// The highest command number that has a stored result.
     newest: u64,
@@ -254,7 +258,7 @@ impl Window {
     /// Commands arrive almost in order, so the search starts from the newest result.
     fn place_of(&self, number: u64) -> Result<usize, usize> {
         let mut end = self.packed.len();
-        while end > 0 && number <= self.newest {
+        while end > self.start && number <= self.newest {
             let begin = end - usize::from(self.packed[end - 1]) - LENGTHS_BYTES;
             match self.number_at(begin).cmp(&Some(number)) {
                 Ordering::Equal => return Ok(begin),
@@ -290,13 +294,17 @@ impl Window {
     }
 
     fn evict_oldest(&mut self) {
-        self.floor = self.number_at(0);
-        self.packed.drain(..usize::from(self.packed[0]) + LENGTHS_BYTES);
+        self.floor = self.number_at(self.start);
+        self.start += usize::from(self.packed[self.start]) + LENGTHS_BYTES;
         self.count -= 1;
+        if self.start >= EVICTED_MAX_BYTES {
+            self.packed.drain(..self.start);
+            self.start = 0;
+        }
     }
 
     fn answers(&self) -> impl Iterator<Item = Answer> {
-        let mut rest = self.packed.as_slice();
+        let mut rest = &self.packed[self.start..];
         std::iter::from_fn(move || take(&mut rest))
     }
 

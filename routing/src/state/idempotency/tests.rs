@@ -39,6 +39,28 @@ fn number_is_stored_evicted_or_new() {
 }
 
 #[test]
+fn a_full_window_keeps_the_highest_numbers_in_bounded_memory() {
+    let (mut window, planned) = (Window::default(), CommandFingerprint(1));
+    let (mut kept, mut floor) = (std::collections::BTreeSet::new(), None);
+    // Each run of eight numbers arrives in reverse.
+    for number in (0..2_000_u64).map(|number| number ^ 7) {
+        assert_eq!(window.answer(number, || planned), Ok(None));
+        window.remember(number, &receipt(number), planned);
+        kept.insert(number);
+        if kept.len() > limits::IDEMPOTENCY_WINDOW {
+            floor = kept.pop_first();
+        }
+        let expected = Vec::from_iter(kept.iter().map(|number| (*number, receipt(*number), planned)));
+        let unpacked = window.unpack();
+        assert_eq!((unpacked.answers, unpacked.floor), (expected, floor));
+        if let Some(number) = floor {
+            assert_eq!(window.answer(number, || planned), Err(Rejection::TooOld { number }));
+        }
+    }
+    assert!(window.packed.capacity() <= 20 * limits::IDEMPOTENCY_WINDOW + EVICTED_MAX_BYTES);
+}
+
+#[test]
 fn out_of_order_numbers_are_accepted() {
     let mut window = Window::default();
     for number in [5, 3, 4] {

@@ -40,6 +40,7 @@ use std::io;
 use std::sync::Arc;
 
 pub use conversation::admission_preview::AdmissionPreview;
+pub use conversation::fast_path::MessageEnvelope;
 pub use moves::{MoveRefusal, ShardMove};
 pub use platform::import::{validate_contact_import, validate_import};
 pub use report::{ConversationSummary, RecentReport, WaitingClass};
@@ -157,6 +158,44 @@ impl State {
         envelope: &Envelope,
         events: &mut Vec<TenantEvent>,
     ) -> Result<Receipt, Rejection> {
+        self.step(index, at_ms, events, |state, events| {
+            state.apply_stamped(envelope, events)
+        })
+    }
+
+    /// Works like [`Self::apply`] for a message, with the same result, events and digest. The body is taken out of
+    /// `message`, and usually moves into its event without a copy.
+    ///
+    /// # Errors
+    ///
+    /// Returns the [`Rejection`] that [`Self::apply`] would return.
+    pub fn apply_message(
+        &mut self,
+        index: u64,
+        at_ms: Millis,
+        message: &mut MessageEnvelope,
+        events: &mut Vec<TenantEvent>,
+    ) -> Result<Receipt, Rejection> {
+        self.step(index, at_ms, events, |state, events| {
+            let tenant = message.tenant;
+            let rows = state.tenants.get_mut(&tenant).ok_or(Rejection::UnknownTenant)?;
+            let Some(receipt) = rows.take_message(message, state.at_ms, &mut state.scratch) else {
+                return state.apply_stamped(&message.take_envelope(), events);
+            };
+            rows.grow_feed(&state.scratch, receipt.at_ms);
+            events.extend(state.scratch.drain(..).map(|event| TenantEvent { tenant, event }));
+            Ok(receipt)
+        })
+    }
+
+    /// Advances the clock and the applied index, calls `apply`, and adds its result and events to the digest.
+    fn step(
+        &mut self,
+        index: u64,
+        at_ms: Millis,
+        events: &mut Vec<TenantEvent>,
+        apply: impl FnOnce(&mut Self, &mut Vec<TenantEvent>) -> Result<Receipt, Rejection>,
+    ) -> Result<Receipt, Rejection> {
         self.at_ms = self.at_ms.max(at_ms);
         if known_bugs::is_injected("routing::clock_unclamped") {
             self.at_ms = at_ms; // injected bug, used to verify the tests
@@ -166,7 +205,7 @@ impl State {
         }
         self.index = self.index.max(index);
         let emitted = events.len();
-        let result = self.apply_stamped(envelope, events);
+        let result = apply(self, events);
         let new = (index, self.at_ms, &result, &events[emitted..]);
         self.digest = digest::chain(self.digest, &new);
         result
@@ -389,10 +428,7 @@ fn finish(
         Some(key) => tenant.remember(key, (receipt, CommandFingerprint::of(&envelope.command)), &mut emitted),
         None => {}
     }
-    let fed = emitted.iter().filter_map(FeedItem::of).count() as u64;
-    if fed > 0 {
-        Arc::make_mut(&mut tenant.stored.feed).grow(fed, receipt.at_ms);
-    }
+    tenant.grow_feed(&emitted, receipt.at_ms);
     let mut actions = audit::actions(envelope.command.inner(), &emitted);
     if let (Command::PutAgent { agent, settings }, Some(before)) = (&envelope.command, replaced) {
         actions.extend(audit::membership_changes(*agent, before, settings));
@@ -822,6 +858,14 @@ fn execute(d: &mut Draft<'_>, command: &Command) -> Result<Receipt, Rejection> {
 }
 
 impl Tenant {
+    /// Counts the items that a command's events add to the event feed.
+    fn grow_feed(&mut self, emitted: &[Event], at_ms: Millis) {
+        let fed = emitted.iter().filter_map(FeedItem::of).count() as u64;
+        if fed > 0 {
+            Arc::make_mut(&mut self.stored.feed).grow(fed, at_ms);
+        }
+    }
+
     /// Replaces the rejection for a missing conversation with one that asks for a restore. The state does not know
     /// which conversations are stored, only which are erased.
     fn ask_for_restore(&self, why: Rejection, at_ms: Millis) -> Rejection {

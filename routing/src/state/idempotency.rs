@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::digest;
-use crate::command::{Author, Command, Due, Principal, TOKEN_ATTRIBUTES, Timer};
+use crate::command::{Author, Body, Command, Due, Principal, TOKEN_ATTRIBUTES, Timer};
 use crate::event::Receipt;
 use crate::ids::{ConversationId, Epoch, Millis, Seq};
 use crate::limits;
@@ -90,12 +90,7 @@ impl CommandFingerprint {
                 let events = Vec::from_iter(transaction.events.iter().map(|event| (event.conversation, &event.kind)));
                 digest::chain(0, &(records, entries, events))
             }
-            // Messages are the most frequent command, so they are hashed without cloning.
-            Command::PostMessage { conversation, body, .. } => {
-                let parts = [body.media_type.as_bytes(), body.text.as_bytes()];
-                let begin = xxh3_64_with_seed(&conversation.0.to_le_bytes(), 0);
-                parts.iter().fold(begin, |before, part| xxh3_64_with_seed(part, before))
-            }
+            Command::PostMessage { conversation, body, .. } => return Self::of_message(*conversation, body),
             command => {
                 let canonical = without_node_fields(command.clone());
                 match canonical.is_settings() {
@@ -106,6 +101,13 @@ impl CommandFingerprint {
             }
         };
         Self(hash as u32)
+    }
+
+    /// Returns the fingerprint of a [`Command::PostMessage`]. It is the most frequent command, so it is not cloned.
+    pub(crate) fn of_message(conversation: ConversationId, body: &Body) -> Self {
+        let parts = [body.media_type.as_bytes(), body.text.as_bytes()];
+        let begin = xxh3_64_with_seed(&conversation.0.to_le_bytes(), 0);
+        Self(parts.iter().fold(begin, |before, part| xxh3_64_with_seed(part, before)) as u32)
     }
 }
 

@@ -6,15 +6,55 @@
 //! events and serialized state.
 
 use super::sla;
-use crate::command::{Author, Command};
+use crate::command::{Author, Body, COMMAND_SCHEMA, Command, Envelope, IdempotencyKey};
 use crate::event::{EntryKind, Event, Receipt};
-use crate::ids::Millis;
+use crate::ids::{ConversationId, Millis, TenantId};
 use crate::state::commit::emit_timer_changes;
+use crate::state::idempotency::CommandFingerprint;
 use crate::state::rows::change_log::Change;
 use crate::state::rows::conversation::{Alarm, Conversation, Stage};
 use crate::state::rows::sla::OwedResponse;
 use crate::state::rows::tenant::Tenant;
 use crate::state::validate;
+
+/// An [`Envelope`] with a [`Command::PostMessage`], which is much smaller than one that can hold any command. See
+/// [`State::apply_message`](crate::state::State::apply_message).
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct MessageEnvelope {
+    /// The tenant that the message belongs to.
+    pub tenant: TenantId,
+    /// The idempotency key, if any.
+    pub key: Option<IdempotencyKey>,
+    /// The conversation to post in.
+    pub conversation: ConversationId,
+    /// The message's author.
+    pub author: Author,
+    /// The message's content.
+    pub body: Body,
+}
+
+impl MessageEnvelope {
+    /// Returns the equivalent [`Envelope`], and leaves this one without a key and with an empty body.
+    pub fn take_envelope(&mut self) -> Envelope {
+        Envelope {
+            schema: COMMAND_SCHEMA,
+            tenant: self.tenant,
+            key: self.key.take(),
+            command: Command::PostMessage {
+                conversation: self.conversation,
+                author: self.author.clone(),
+                body: take_body(&mut self.body),
+            },
+        }
+    }
+}
+
+fn take_body(body: &mut Body) -> Body {
+    Body {
+        media_type: std::mem::take(&mut body.media_type),
+        text: std::mem::take(&mut body.text),
+    }
+}
 
 impl Tenant {
     /// Applies the command if it is an ordinary message in an active chat. Otherwise returns `None` and changes
@@ -34,7 +74,38 @@ impl Tenant {
             return None;
         };
         validate::message(author, body).ok()?;
-        let row = self.stored.conversations.get_mut(conversation)?;
+        self.append_in_place(*conversation, author, || body.clone(), None, at_ms, events)
+    }
+
+    /// Works like [`Self::apply_fast_path`], but moves the body into its event, and also checks and records the
+    /// idempotency key. Returns `None` unless the key, if any, is a new number in an existing window.
+    pub(crate) fn take_message(
+        &mut self,
+        message: &mut MessageEnvelope,
+        at_ms: Millis,
+        events: &mut Vec<Event>,
+    ) -> Option<Receipt> {
+        let (conversation, author, body) = (message.conversation, &message.author, &mut message.body);
+        validate::message(author, body).ok()?;
+        let key = match &message.key {
+            Some(key) if key.is_opaque() => return None,
+            Some(key) => Some((key, CommandFingerprint::of_message(conversation, body))),
+            None => None,
+        };
+        self.append_in_place(conversation, author, || take_body(body), key, at_ms, events)
+    }
+
+    /// Appends a valid message, and stores its receipt under `key`. Calls `body` only if it returns the receipt.
+    fn append_in_place(
+        &mut self,
+        conversation: ConversationId,
+        author: &Author,
+        body: impl FnOnce() -> Body,
+        key: Option<(&IdempotencyKey, CommandFingerprint)>,
+        at_ms: Millis,
+        events: &mut Vec<Event>,
+    ) -> Option<Receipt> {
+        let row = self.stored.conversations.get_mut(&conversation)?;
         if !is_eligible(row, author) {
             return None;
         }
@@ -43,13 +114,29 @@ impl Tenant {
             return None;
         }
         // A bot's reply is not a response. Its chats qualify only if there are no clocks to keep paused.
-        let is_bot = self.stored.agents.get(&row.stage.agent()?)?.settings.is_bot();
+        let needs_assignee = *author != Author::Customer || row.sla().is_some();
+        let is_bot = needs_assignee && self.stored.agents.get(&row.stage.agent()?)?.settings.is_bot();
         let owed = row.tracking.owed;
         let needs_sla_update = self.stored.slas.review.is_some()
             || (row.sla().is_some() && (is_bot || owed == OwedResponse::First))
             || row.alarm(Alarm::Sla).is_some_and(|due_ms| due_ms <= at_ms);
         if needs_sla_update {
             return None;
+        }
+        let receipt = Receipt {
+            at_ms,
+            conversation: Some(conversation),
+            seq: Some(row.last_seq + 1),
+            ..Receipt::default()
+        };
+        // This check comes last, so that one lookup of the window serves to check the key and to record it.
+        if let Some((key, planned)) = key {
+            let window = self.stored.windows.get_mut(&(key.principal.clone(), key.instance))?;
+            let may_be_skipped_retry = key.number < window.newest() && self.stored.tombstones.any_skipped();
+            if may_be_skipped_retry || !matches!(window.answer(key.number, || planned), Ok(None)) {
+                return None;
+            }
+            window.remember(key.number, &receipt, planned);
         }
         let timers: Vec<_> = row.timers().collect();
 
@@ -63,7 +150,7 @@ impl Tenant {
             0 => row.clear_alarm(Alarm::IdlePause),
             idle_ms => row.set_alarm(Alarm::IdlePause, at_ms.saturating_add(idle_ms)),
         }
-        let (author, body) = (author.clone(), body.clone());
+        let (author, body) = (author.clone(), body());
         events.push(Event::Entry(row.append(EntryKind::Message { author, body }, at_ms)));
         if row.awaiting_reply {
             row.owe_response();
@@ -76,14 +163,8 @@ impl Tenant {
             sla::follow_message(row, context, events);
         }
         emit_timer_changes(&timers, &row.timers().collect::<Vec<_>>(), events);
-        let seq = row.last_seq;
-        self.record_change(Change::Conversation(*conversation));
-        Some(Receipt {
-            at_ms,
-            conversation: Some(*conversation),
-            seq: Some(seq),
-            ..Receipt::default()
-        })
+        self.record_change(Change::Conversation(conversation));
+        Some(receipt)
     }
 }
 

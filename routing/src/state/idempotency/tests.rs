@@ -1,7 +1,7 @@
 //! Tests of the idempotency window.
 
 use super::*;
-use crate::command::{Body, PresenceChange, TransferTarget, Value};
+use crate::command::{PresenceChange, TransferTarget, Value};
 use crate::ids::{AgentId, CalendarId, Channel, CustomerId, QueueId};
 use crate::settings::{AgentSettings, QueueSettings};
 

@@ -7,13 +7,15 @@ use std::collections::BTreeMap;
 use proptest::prelude::*;
 use proptest::test_runner::{Config, TestRunner};
 
-use crate::command::{Author, Body, COMMAND_SCHEMA, Command, Envelope, PresenceChange, Timer, TransferTarget};
+use crate::command::{
+    Author, Body, COMMAND_SCHEMA, Command, Envelope, IdempotencyKey, PresenceChange, Principal, Timer, TransferTarget,
+};
 use crate::conversation::channels::ChannelAddress;
-use crate::event::{Event, Receipt};
+use crate::event::{Entry, EntryKind, Event, Receipt, TenantEvent};
 use crate::ids::{AgentId, Channel, ConversationId, CustomerId, Epoch, Millis, QueueId, TenantId};
 use crate::rejection::Rejection;
 use crate::settings::{AgentSettings, ChannelCapacity, Classification, Membership, NoReply, QueueSettings, SlaPolicy};
-use crate::state::{State, decide};
+use crate::state::{MessageEnvelope, State, decide};
 
 const TENANT: TenantId = TenantId(1);
 const CHAT: ConversationId = ConversationId(1);
@@ -247,4 +249,87 @@ fn fast_path_matches_the_general_path() {
         "the fast path was taken only {} times",
         taken.get()
     );
+}
+
+/// Returns the idempotency key of step `step`: usually a new number, and otherwise none, an opaque one, one that
+/// arrives out of order, or that of an earlier step.
+fn key(step: u64, kind: u8) -> Option<IdempotencyKey> {
+    let newest = 100 + 2 * step;
+    let (instance, number) = match kind {
+        0 => return None,
+        1 => (step / 16, IdempotencyKey::opaque_number(1)),
+        2 => (0, newest - 7),
+        3 => (0, newest - 2),
+        4 => (0, step),
+        _ => (0, newest),
+    };
+    Some(IdempotencyKey {
+        principal: Principal::Customer(customer()),
+        instance,
+        number,
+    })
+}
+
+/// Returns whether one of the events has a message whose text is at `address`.
+fn has_text_at(events: &[TenantEvent], address: *const u8) -> bool {
+    events.iter().any(|one| match &one.event {
+        Event::Entry(Entry {
+            kind: EntryKind::Message { body, .. },
+            ..
+        }) => body.text.as_ptr() == address,
+        _ => false,
+    })
+}
+
+#[test]
+fn apply_message_matches_apply() {
+    let steps = prop::collection::vec((0..45u8, any::<u8>(), 0..4u64, 0..16u8), 100);
+    let (moved, repeated) = (Cell::new(0), Cell::new(0));
+    let tried = TestRunner::new(Config::with_cases(100)).run(&steps, |steps| {
+        let (mut short, mut long, mut at_ms) = (begun(), begun(), 1);
+        for (index, (kind, bits, seconds, key_kind)) in (2_u64..).zip(steps) {
+            at_ms += seconds * 1_000;
+            let Some(command) = command(&long, kind, bits) else {
+                continue;
+            };
+            let envelope = Envelope {
+                key: key(index, key_kind),
+                ..envelope(command)
+            };
+            // Some commands are retried.
+            for _ in 0..=u8::from(bits.is_multiple_of(8)) {
+                let (mut events, mut expected) = (Vec::new(), Vec::new());
+                let result = match envelope.command.clone() {
+                    Command::PostMessage {
+                        conversation,
+                        author,
+                        body,
+                    } => {
+                        let address = body.text.as_ptr();
+                        let mut message = MessageEnvelope {
+                            tenant: TENANT,
+                            key: envelope.key.clone(),
+                            conversation,
+                            author,
+                            body,
+                        };
+                        let result = short.apply_message(index, at_ms, &mut message, &mut events);
+                        moved.set(moved.get() + u32::from(has_text_at(&events, address)));
+                        let is_repeated = result.as_ref().is_ok_and(|receipt| receipt.repeated);
+                        repeated.set(repeated.get() + u32::from(is_repeated));
+                        result
+                    }
+                    _ => short.apply(index, at_ms, &envelope, &mut events),
+                };
+                let expected_result = long.apply(index, at_ms, &envelope, &mut expected);
+                prop_assert_eq!(result, expected_result, "{:?}", envelope);
+                prop_assert_eq!(events, expected);
+            }
+        }
+        prop_assert_eq!(short.digest(), long.digest());
+        prop_assert_eq!(short.rows_hash(), long.rows_hash());
+        Ok(())
+    });
+    tried.unwrap();
+    assert!(moved.get() > 400 && repeated.get() > 40, "{moved:?} {repeated:?}");
 }

@@ -55,7 +55,7 @@ pub const FORMAT: u16 = 15;
 /// | Version | Release | Adds |
 /// |---|---|---|
 /// | 1 | 1.0 | |
-/// | 2 | 1.1 | [`Transaction`], with the records of conversations and the entries and events of features; [`Command::CustomerConnected`] |
+/// | 2 | 1.1 | [`Transaction`], with the records of conversations and the entries and events of features; [`Command::CustomerConnected`]; a compact encoding of messages and read receipts |
 pub const VERSION: u16 = 2;
 
 /// The log version that introduced [`Transaction`].

@@ -66,8 +66,8 @@ use crate::rpc::{
 };
 use crate::store::log_codec;
 use crate::store::log_codec::invalid_command;
-use crate::store::log_encryption::{self, LogCiphers};
-use crate::store::tables::{AUDIT, Cipher, FEED, FileRef, feed_key};
+use crate::store::log_encryption::{self, LogCipher, LogCiphers};
+use crate::store::tables::{AUDIT, FEED, FileRef, feed_key};
 use crate::store::tenant_rows;
 use crate::subscriptions::Subscriptions;
 use crate::subscriptions::positions::PositionFollowers;
@@ -117,7 +117,7 @@ fn ensure_version(needs: u16, on: u16) -> Result<(), EngineError> {
 
 /// Works like [`encoded`], but encrypts the command if `cipher`, that of the tenant's log key, is given.
 fn encoded_with(
-    cipher: Option<&Cipher>,
+    cipher: Option<&LogCipher>,
     tenant: TenantId,
     key: Option<IdempotencyKey>,
     command: Command,
@@ -129,7 +129,7 @@ fn encoded_with(
         _ => "the command size in bytes",
     };
     let bytes = match cipher {
-        Some(cipher) => log_encryption::encode(cipher, tenant, key, command),
+        Some(cipher) => cipher.encode(key, command),
         None => log_codec::encode(tenant, key, command).map_err(|is| too_large(what, is, JSON_COMMAND_MAX_BYTES))?,
     };
     if bytes.len() > COMMAND_MAX_BYTES {
@@ -389,7 +389,7 @@ impl Engine {
         let shard = self.shard_of(tenant).await?;
         let version = self.version_for(shard, command.since()).await?;
         // Encryption adds the same number of bytes with any key.
-        let cipher = log_encryption::is_confidential(&command).then(|| Cipher::new(&[0; 16]));
+        let cipher = log_encryption::is_confidential(&command).then(|| LogCipher::new(tenant, &[0; 16]));
         encoded_with(cipher.as_ref(), tenant, key, command, version).map(drop)
     }
 

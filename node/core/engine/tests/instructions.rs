@@ -11,9 +11,9 @@ use bytes::Bytes;
 use cluster::codec;
 use cluster::state_machine::{Batch, StateMachine};
 use engine::store::applied_events::{EventFeed, EventFeedUpdate};
+use engine::store::log_codec;
+use engine::store::log_encryption::{self, LogCipher};
 use engine::store::state_machine::{ShardStateMachine, SharedState};
-use engine::store::tables::Cipher;
-use engine::store::{log_codec, log_encryption};
 use futures::FutureExt;
 use protocol::access::{RightsVersion, Viewer};
 use protocol::frames::{Ack, ClientEnvelope, ServerFrame, TranscriptEntry, web_chat};
@@ -235,15 +235,23 @@ impl Shard {
     /// Encodes commands as a proposer does.
     fn encode(&self, commands: impl IntoIterator<Item = Command>) -> Vec<Bytes> {
         let log_key = self.state.read().tenant(TENANT).and_then(|of| of.keys().log_key());
-        let cipher = log_key.as_ref().map(Cipher::new);
+        let cipher = log_key.map(|key| LogCipher::new(TENANT, &key));
+        cipher.iter().for_each(LogCipher::enable_compact);
         let encode = |(number, command)| match &cipher {
             Some(cipher) if log_encryption::is_confidential(&command) => {
+                let principal = match &command {
+                    Command::PostMessage {
+                        author: Author::Customer,
+                        ..
+                    } => Principal::Customer(CustomerId("hana".to_owned())),
+                    _ => Principal::Agent(AGENT),
+                };
                 let key = IdempotencyKey {
-                    principal: Principal::Agent(AGENT),
+                    principal,
                     instance: 1,
                     number,
                 };
-                log_encryption::encode(cipher, TENANT, Some(key), command)
+                cipher.encode(Some(key), command)
             }
             _ => log_codec::encode(TENANT, None, command).unwrap(),
         };

@@ -10,18 +10,38 @@ use runtime::error::EngineError;
 
 use super::{Engine, Submission, encoded};
 use crate::query;
-use crate::store::tables::Cipher;
+use crate::store::log_encryption::{COMPACT_SINCE, LogCipher};
 
 impl Engine {
     /// Returns the cipher of the tenant's log key. A node without a replica asks the leader once.
-    pub(super) async fn log_cipher(&self, tenant: TenantId, shard: ShardId) -> Result<Arc<Cipher>, EngineError> {
-        match self.inner.log_ciphers.get(tenant) {
+    pub(super) async fn log_cipher(&self, tenant: TenantId, shard: ShardId) -> Result<Arc<LogCipher>, EngineError> {
+        match self.cached_log_cipher(tenant, shard) {
             Some(cipher) => Ok(cipher),
-            None => Box::pin(self.load_log_cipher(tenant, shard)).await,
+            None => Box::pin(self.prepare_log_cipher(tenant, shard)).await,
         }
     }
 
-    async fn load_log_cipher(&self, tenant: TenantId, shard: ShardId) -> Result<Arc<Cipher>, EngineError> {
+    /// Returns the result of [`Self::log_cipher`], unless that may have to wait.
+    pub(super) fn cached_log_cipher(&self, tenant: TenantId, shard: ShardId) -> Option<Arc<LogCipher>> {
+        let is_current =
+            |cipher: &Arc<LogCipher>| cipher.is_compact() || self.inner.shards.version(shard) < COMPACT_SINCE;
+        self.inner.log_ciphers.get(tenant).filter(is_current)
+    }
+
+    async fn prepare_log_cipher(&self, tenant: TenantId, shard: ShardId) -> Result<Arc<LogCipher>, EngineError> {
+        let cipher = match self.inner.log_ciphers.get(tenant) {
+            Some(cipher) => cipher,
+            None => self.load_log_cipher(tenant, shard).await?,
+        };
+        // Without a replica, this node knows only the version of other shards, which may be ahead of the tenant's.
+        let may_be_enabled = self.inner.shards.version(shard) >= COMPACT_SINCE;
+        if may_be_enabled && self.require_version(tenant, COMPACT_SINCE).await.is_ok() {
+            cipher.enable_compact();
+        }
+        Ok(cipher)
+    }
+
+    async fn load_log_cipher(&self, tenant: TenantId, shard: ShardId) -> Result<Arc<LogCipher>, EngineError> {
         let (ciphers, state) = (&self.inner.log_ciphers, self.inner.replicas.state(shard));
         if let Some(cipher) = state.and_then(|state| ciphers.get_or_load(tenant, &state)) {
             return Ok(cipher);

@@ -6,6 +6,7 @@
 //! | 3 | for settings: the tenant, the key, and the command as deflated JSON ([`routing::util::json_encoding`]) |
 //! | 4 | for anything that may hold customers' data: an encrypted command, which the module `log_encryption` handles |
 //! | 5 | a step of a move between shards, which the module `move_steps` handles |
+//! | 6 | from log version 2, for most messages and read receipts: a compact encrypted command, also in `log_encryption` |
 
 use bytes::Bytes;
 use cluster::codec::{self, CodecError};
@@ -106,7 +107,7 @@ pub fn decode(bytes: &[u8]) -> Result<Envelope, CodecError> {
 /// Returns whether an encoded command holds settings or a step of a move, which may take long to decode however short
 /// it is.
 pub(super) fn is_packed(bytes: &[u8]) -> bool {
-    !matches!(bytes.first(), Some(2 | 4))
+    !matches!(bytes.first(), Some(2 | 4 | 6))
 }
 
 fn decode_json(bytes: &[u8]) -> Result<Envelope, CodecError> {

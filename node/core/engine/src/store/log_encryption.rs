@@ -12,8 +12,13 @@
 //!
 //! The log key is independent of conversations, so an erasure between the proposal and its application cannot make a
 //! command unreadable. The state decides its outcome, and recognizes a retry, from the decrypted command.
+//!
+//! From log version 2, most messages and read receipts have a cheaper schema (`log_encryption/compact.rs`). Both schemas
+//! decode to the same command, so a retry may use either.
 
-use std::sync::Arc;
+mod compact;
+
+use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
 use cluster::codec::{self, CodecError};
@@ -26,11 +31,16 @@ use routing::event::{EntryKind, Event, TenantEvent};
 use routing::ids::TenantId;
 use routing::platform::keys::Seed;
 use routing::rejection::Rejection;
-use routing::state::State;
+use routing::state::{MessageEnvelope, State};
 use smallvec::SmallVec;
 
+pub use self::compact::Subkeys;
+use self::compact::{Encoder, Sealed};
 use super::log_codec;
 use super::tables::{Cipher, EncryptedContent, NONCE_BYTES, TAG_BYTES};
+
+/// The log version that introduced the compact schema.
+pub const COMPACT_SINCE: u16 = 2;
 
 const ENCRYPTED_SCHEMA: u8 = 4;
 /// The offset of the head's length.
@@ -60,26 +70,69 @@ pub fn is_confidential(command: &Command) -> bool {
     !is_plain && !command.is_settings()
 }
 
+/// The cipher of a tenant's log key.
+pub struct LogCipher {
+    tenant: TenantId,
+    key: Seed,
+    cipher: Cipher,
+    compact: OnceLock<Encoder>,
+}
+
+impl LogCipher {
+    /// Creates the cipher of the tenant's log key.
+    pub fn new(tenant: TenantId, key: &Seed) -> Self {
+        Self {
+            tenant,
+            key: *key,
+            cipher: Cipher::new(key),
+            compact: OnceLock::new(),
+        }
+    }
+
+    /// Lets [`Self::encode`] use the compact schema. The tenant's shard must have enabled [`COMPACT_SINCE`]. That holds
+    /// for good, because a tenant moves only between shards with the same version.
+    pub fn enable_compact(&self) {
+        self.compact.get_or_init(|| Encoder::new(self.tenant, self.key));
+    }
+
+    /// Returns whether [`Self::enable_compact`] has been called.
+    pub fn is_compact(&self) -> bool {
+        self.compact.get().is_some()
+    }
+
+    /// Encodes one of the tenant's commands for the log, and encrypts it.
+    pub fn encode(&self, key: Option<IdempotencyKey>, command: Command) -> Bytes {
+        match self
+            .compact
+            .get()
+            .and_then(|encoder| encoder.encode(key.as_ref(), &command))
+        {
+            Some(bytes) => bytes,
+            None => encode(&self.cipher, self.tenant, key, command),
+        }
+    }
+}
+
 /// A cache of the ciphers of tenants' log keys. A log key never changes, and a tenant's ID is never reused.
 #[derive(Default)]
-pub struct LogCiphers(RwLock<HashMap<TenantId, Arc<Cipher>>>);
+pub struct LogCiphers(RwLock<HashMap<TenantId, Arc<LogCipher>>>);
 
 impl LogCiphers {
     /// Returns the tenant's cipher if it is cached.
-    pub fn get(&self, tenant: TenantId) -> Option<Arc<Cipher>> {
+    pub fn get(&self, tenant: TenantId) -> Option<Arc<LogCipher>> {
         self.0.read().get(&tenant).cloned()
     }
 
     /// Caches and returns the cipher of the tenant's log key.
-    pub fn insert(&self, tenant: TenantId, key: &Seed) -> Arc<Cipher> {
-        let cipher = Arc::new(Cipher::new(key));
+    pub fn insert(&self, tenant: TenantId, key: &Seed) -> Arc<LogCipher> {
+        let cipher = Arc::new(LogCipher::new(tenant, key));
         self.0.write().insert(tenant, cipher.clone());
         cipher
     }
 
     /// Returns the tenant's cipher from the cache or from `state`. Returns `None` if the tenant is unknown or has no
     /// keys.
-    pub fn get_or_load(&self, tenant: TenantId, state: &RwLock<State>) -> Option<Arc<Cipher>> {
+    pub fn get_or_load(&self, tenant: TenantId, state: &RwLock<State>) -> Option<Arc<LogCipher>> {
         self.get(tenant).or_else(|| {
             let key = cluster::scheduling::read_lock(state).tenant(tenant)?.keys().log_key()?;
             Some(self.insert(tenant, &key))
@@ -176,7 +229,7 @@ pub(super) fn content_of(event: &Event) -> Option<&[u8]> {
     }
 }
 
-/// Encodes a command for the log and encrypts it. `cipher` is that of the tenant's log key.
+/// Encodes a command in the schema that can hold any command, and encrypts it. `cipher` is that of the tenant's log key.
 pub fn encode(cipher: &Cipher, tenant: TenantId, key: Option<IdempotencyKey>, mut command: Command) -> Bytes {
     let (mut keys, mut contents) = (Vec::new(), SmallVec::<[_; 1]>::new());
     for_each_content(&mut command, |content| {
@@ -207,6 +260,40 @@ pub fn encode(cipher: &Cipher, tenant: TenantId, key: Option<IdempotencyKey>, mu
 }
 
 /// A command from the log.
+pub enum Logged<'a> {
+    /// A message in the compact schema.
+    Message(MessageEnvelope),
+    /// Any other command.
+    Other(Box<Decoded<'a>>),
+}
+
+impl Logged<'_> {
+    /// Returns the command's tenant.
+    pub fn tenant(&self) -> TenantId {
+        match self {
+            Self::Message(message) => message.tenant,
+            Self::Other(decoded) => decoded.envelope.tenant,
+        }
+    }
+
+    /// Returns the command, unless it is a [`Self::Message`].
+    pub fn other(&self) -> Option<&Command> {
+        match self {
+            Self::Message(_) => None,
+            Self::Other(decoded) => Some(&decoded.envelope.command),
+        }
+    }
+
+    /// Returns the command with its tenant and idempotency key.
+    pub fn into_envelope(self) -> Envelope {
+        match self {
+            Self::Message(mut message) => message.take_envelope(),
+            Self::Other(decoded) => decoded.envelope,
+        }
+    }
+}
+
+/// A command from the log, and the ciphertexts that its rows can reuse.
 pub struct Decoded<'a> {
     /// The decrypted command.
     pub envelope: Envelope,
@@ -233,7 +320,7 @@ impl<'a> Decoded<'a> {
         });
     }
 
-    fn decrypt_contents(mut self) -> Result<Self, Rejection> {
+    fn decrypt_contents(mut self: Box<Self>) -> Result<Box<Self>, Rejection> {
         let (mut contents, mut is_intact) = (self.contents.iter(), true);
         for_each_content(&mut self.envelope.command, |content| {
             // A command that is not encrypted still has its contents.
@@ -252,18 +339,26 @@ impl<'a> Decoded<'a> {
 ///
 /// # Errors
 /// Returns an error if the bytes are malformed, or have a schema, variant or field that this build does not know.
-pub fn decode(
-    bytes: &[u8],
-    cipher_of: impl FnOnce(TenantId) -> Option<Arc<Cipher>>,
-) -> Result<Result<Decoded<'_>, Rejection>, CodecError> {
-    Ok(decode_head(bytes, cipher_of)?.and_then(Decoded::decrypt_contents))
+pub fn decode<'a>(
+    bytes: &'a [u8],
+    subkeys: &mut Subkeys,
+    cipher_of: impl FnOnce(TenantId) -> Option<Arc<LogCipher>>,
+) -> Result<Result<Logged<'a>, Rejection>, CodecError> {
+    if let Some(sealed) = Sealed::of(bytes)? {
+        return Ok(sealed.open(subkeys, |tenant| Some(cipher_of(tenant)?.key)));
+    }
+    let decoded = decode_head(bytes, cipher_of)?.map(Box::new);
+    Ok(decoded.and_then(Decoded::decrypt_contents).map(Logged::Other))
 }
 
 /// Checks that [`decode`] would succeed, without decrypting any content. Returns the log version that the command needs.
 ///
 /// # Errors
 /// Returns the error that [`decode`] would return.
-pub fn validate(bytes: &[u8], cipher_of: impl FnOnce(TenantId) -> Option<Arc<Cipher>>) -> Result<u16, CodecError> {
+pub fn validate(bytes: &[u8], cipher_of: impl FnOnce(TenantId) -> Option<Arc<LogCipher>>) -> Result<u16, CodecError> {
+    if Sealed::of(bytes)?.is_some() {
+        return Ok(COMPACT_SINCE);
+    }
     // A follower can apply the tenant's keys, and use them, just before the leader does. So a command that cannot be
     // decrypted here is left for the replicas to accept or reject.
     Ok(decode_head(bytes, cipher_of)?.map_or(1, |decoded| decoded.envelope.command.since()))
@@ -271,25 +366,24 @@ pub fn validate(bytes: &[u8], cipher_of: impl FnOnce(TenantId) -> Option<Arc<Cip
 
 fn decode_head(
     bytes: &[u8],
-    cipher_of: impl FnOnce(TenantId) -> Option<Arc<Cipher>>,
+    cipher_of: impl FnOnce(TenantId) -> Option<Arc<LogCipher>>,
 ) -> Result<Result<Decoded<'_>, Rejection>, CodecError> {
     let Some(rest) = bytes.strip_prefix(&[ENCRYPTED_SCHEMA]) else {
         let (envelope, contents) = (log_codec::decode(bytes)?, SmallVec::new());
         return Ok(Ok(Decoded { envelope, contents }));
     };
-    let malformed = || CodecError::Malformed("an encrypted command in the Raft log has a wrong length".to_owned());
-    let (id, rest) = rest.split_first_chunk::<16>().ok_or_else(malformed)?;
-    let (nonce, rest) = rest.split_first_chunk::<NONCE_BYTES>().ok_or_else(malformed)?;
-    let (length, rest) = rest.split_first_chunk::<4>().ok_or_else(malformed)?;
+    let (id, rest) = rest.split_first_chunk::<16>().ok_or_else(wrong_length)?;
+    let (nonce, rest) = rest.split_first_chunk::<NONCE_BYTES>().ok_or_else(wrong_length)?;
+    let (length, rest) = rest.split_first_chunk::<4>().ok_or_else(wrong_length)?;
     let length = u32::from_be_bytes(*length) as usize;
-    let (head, mut rest) = rest.split_at_checked(length).ok_or_else(malformed)?;
+    let (head, mut rest) = rest.split_at_checked(length).ok_or_else(wrong_length)?;
     let tenant = TenantId(u128::from_be_bytes(*id));
-    let Some(cipher) = cipher_of(tenant) else {
+    let Some(log) = cipher_of(tenant) else {
         return Ok(Err(Rejection::UnknownTenant));
     };
     cluster::fail_point!("log::undecryptable", |_| Ok(Err(undecryptable())));
     let head = codec::with_buffer(|text| {
-        cipher.decrypt(*nonce, id, head, text).ok()?;
+        log.cipher.decrypt(*nonce, id, head, text).ok()?;
         Some(codec::decode::<Head>(text, COMMAND_MAX_BYTES))
     });
     let Some((key, mut command, keys)) = head.transpose()? else {
@@ -297,14 +391,14 @@ fn decode_head(
     };
     let mut contents = SmallVec::with_capacity(keys.len());
     for (key, length) in keys {
-        let (ciphertext, after) = rest.split_at_checked(length).ok_or_else(malformed)?;
+        let (ciphertext, after) = rest.split_at_checked(length).ok_or_else(wrong_length)?;
         contents.push(EncryptedContent { key, ciphertext });
         rest = after;
     }
     let mut expected = 0;
     for_each_content(&mut command, |_| expected += 1);
     if expected != contents.len() || !rest.is_empty() {
-        return Err(malformed());
+        return Err(wrong_length());
     }
     let envelope = Envelope {
         schema: COMMAND_SCHEMA,
@@ -313,6 +407,10 @@ fn decode_head(
         command,
     };
     Ok(Ok(Decoded { envelope, contents }))
+}
+
+fn wrong_length() -> CodecError {
+    CodecError::Malformed("an encrypted command in the Raft log has a wrong length".to_owned())
 }
 
 fn undecryptable() -> Rejection {

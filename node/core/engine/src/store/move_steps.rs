@@ -14,8 +14,8 @@ use routing::state::{MoveRefusal, State};
 use serde::{Deserialize, Serialize};
 
 use super::journal::{Journals, Record};
-use super::tables::Cipher;
-use super::{log_encryption, tenant_rows};
+use super::log_encryption::{self, LogCipher, Subkeys};
+use super::tenant_rows;
 
 const MOVE_SCHEMA: u8 = 5;
 
@@ -143,7 +143,7 @@ fn receive(
     parts.into_iter().for_each(|part| message.extend_from_slice(&part.0));
     let records: Vec<Record> = codec::decode(&message, message.len()).map_err(|_| MoveRefusal::Diverged)?;
     drop(message);
-    let (own_version, mut cipher) = (state.read().version(), None);
+    let (own_version, mut cipher, mut subkeys) = (state.read().version(), None, Subkeys::default());
     for record in records {
         match record {
             Record::Command { version, .. } | Record::Frozen { version, .. } if version != own_version => {
@@ -169,12 +169,14 @@ fn receive(
                 receipt,
                 ..
             } => {
-                cipher =
-                    cipher.or_else(|| Some(Arc::new(Cipher::new(&state.read().parked(tenant)?.keys().log_key()?))));
-                let Ok(Ok(decoded)) = log_encryption::decode(&command, |_| cipher.clone()) else {
+                cipher = cipher.or_else(|| {
+                    let key = state.read().parked(tenant)?.keys().log_key()?;
+                    Some(Arc::new(LogCipher::new(tenant, &key)))
+                });
+                let Ok(Ok(decoded)) = log_encryption::decode(&command, &mut subkeys, |_| cipher.clone()) else {
                     return Err(MoveRefusal::Diverged);
                 };
-                let replayed = state.write().replay(index, at_ms, &decoded.envelope);
+                let replayed = state.write().replay(index, at_ms, &decoded.into_envelope());
                 if !replayed.is_ok_and(|replayed| codec::encode(&replayed) == receipt) {
                     return Err(MoveRefusal::Diverged);
                 }

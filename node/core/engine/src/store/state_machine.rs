@@ -35,7 +35,7 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 use super::applied_events::EventFeed;
 use super::journal::{Journals, Record};
 use super::log_codec;
-use super::log_encryption::{self, Decoded, LogCiphers};
+use super::log_encryption::{self, LogCiphers, Logged, Subkeys};
 use super::move_steps::MoveCommand;
 use super::provided_details::{detail_name, provided_in};
 use super::report_rows::ReportBatches;
@@ -67,6 +67,8 @@ pub struct ShardStateMachine {
     encryptor: Encryptor,
     /// Only `apply` uses these, and it drops those of deleted tenants, so they always agree with the state.
     log_ciphers: LogCiphers,
+    /// Cleared together with `log_ciphers`.
+    subkeys: Subkeys,
     journals: Journals,
     counters: TenantCommands,
     observer: Option<Box<dyn ReplicaObserver>>,
@@ -83,6 +85,7 @@ impl ShardStateMachine {
             rights,
             encryptor,
             log_ciphers: LogCiphers::default(),
+            subkeys: Subkeys::default(),
             journals: Journals::default(),
             counters: TenantCommands::default(),
             observer: None,
@@ -137,6 +140,7 @@ impl ShardStateMachine {
         if is_served() != was_served {
             self.encryptor.keys_changed();
             self.log_ciphers.clear();
+            self.subkeys.clear();
             self.feed.moved(tenant);
             self.rights.grow();
         }
@@ -186,10 +190,10 @@ fn value_of(values: &mut SmallVec<[(TenantId, u64); 1]>, tenant: TenantId, initi
 }
 
 /// The commands of an entry, and the steps of moves among them with their positions.
-type DecodedBatch<'a> = (SmallVec<[Result<Decoded<'a>, Rejection>; 1]>, Vec<(usize, MoveCommand)>);
+type DecodedBatch<'a> = (SmallVec<[Result<Logged<'a>, Rejection>; 1]>, Vec<(usize, MoveCommand)>);
 
 impl ShardStateMachine {
-    fn decode<'a>(&self, batch: &Batch<'a>) -> Result<DecodedBatch<'a>, CodecError> {
+    fn decode<'a>(&mut self, batch: &Batch<'a>) -> Result<DecodedBatch<'a>, CodecError> {
         let mut decoded = SmallVec::with_capacity(batch.commands.len());
         let mut move_steps = Vec::new();
         for (place, bytes) in batch.commands.iter().enumerate() {
@@ -201,7 +205,7 @@ impl ShardStateMachine {
             }
             // A proposer knows a log key only after an earlier entry has created it.
             let cipher_of = |tenant| self.log_ciphers.get_or_load(tenant, &self.state);
-            decoded.push(log_encryption::decode(bytes, cipher_of)?);
+            decoded.push(log_encryption::decode(bytes, &mut self.subkeys, cipher_of)?);
         }
         Ok((decoded, move_steps))
     }
@@ -216,7 +220,12 @@ impl ShardStateMachine {
         state.enter(batch.version);
         for command in &mut decoded {
             let command = match command {
-                Ok(command) => command,
+                Ok(Logged::Message(message)) => {
+                    *value_of(&mut commands, message.tenant, || 0) += 1;
+                    results.push(state.apply_message(batch.index, batch.at_ms, message, &mut events));
+                    continue;
+                }
+                Ok(Logged::Other(command)) => command,
                 Err(why) => {
                     // Commands for an absent tenant are normal around a move.
                     if *why != Rejection::UnknownTenant {
@@ -251,11 +260,7 @@ impl ShardStateMachine {
         let mut rows = rows_reusing(&events, &contents, batch.index, &state, &mut self.encryptor);
         let outcomes = decoded.iter().zip(batch.commands).zip(&results);
         let accepted = outcomes.filter_map(|((command, bytes), result)| {
-            Some((
-                command.as_ref().ok()?.envelope.tenant,
-                &bytes[..],
-                result.as_ref().ok()?,
-            ))
+            Some((command.as_ref().ok()?.tenant(), &bytes[..], result.as_ref().ok()?))
         });
         self.write_journals(&state, accepted, &rows);
         tenant_rows::relocate_all(&state, &mut rows);
@@ -264,12 +269,13 @@ impl ShardStateMachine {
         if decoded
             .iter()
             .flatten()
-            .any(|command| matches!(command.envelope.command, Command::DeleteTenant))
+            .any(|command| matches!(command.other(), Some(Command::DeleteTenant)))
         {
             // Restarting the actors from the state stops all those of the deleted tenant.
             self.feed.restored_at(batch.index);
             self.encryptor.keys_changed();
             self.log_ciphers.clear();
+            self.subkeys.clear();
         }
         drop(state);
         if of_agents {
@@ -295,7 +301,7 @@ impl StateMachine for ShardStateMachine {
         stall_if_injected();
         let is_packed = batch.commands.iter().any(|bytes| log_codec::is_packed(bytes));
         let decoded = block_in_place_if(is_packed, || self.decode(&batch))?;
-        let mut commands = decoded.0.iter().flatten().map(|one| &one.envelope.command);
+        let mut commands = decoded.0.iter().flatten().filter_map(Logged::other);
         let may_be_long = is_packed || !commands.all(is_short);
         Ok(block_in_place_if(may_be_long, || self.apply_decoded(&batch, decoded)))
     }
@@ -323,6 +329,7 @@ impl StateMachine for ShardStateMachine {
         *self.state.write() = State::read(from)?;
         self.encryptor.keys_changed();
         self.log_ciphers.clear();
+        self.subkeys.clear();
         self.rights.grow();
         Ok(())
     }

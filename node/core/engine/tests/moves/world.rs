@@ -12,10 +12,11 @@ use cluster::storage::simulated::{DiskBehavior, SimulatedDisk, SimulatedRows};
 use engine::metadata::{ClusterMetadata, MetadataCommand, MetadataStateMachine, SharedMetadata};
 use engine::moves::Cut;
 use engine::store::journal::Journals;
+use engine::store::log_codec;
+use engine::store::log_encryption::{self, LogCipher};
 use engine::store::state_machine::{ShardStateMachine, SharedState};
-use engine::store::tables::{Cipher, FEED};
+use engine::store::tables::FEED;
 use engine::store::tenant_rows::{locate, remove_stay, tables};
-use engine::store::{log_codec, log_encryption};
 use parking_lot::Mutex;
 use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
@@ -172,7 +173,7 @@ pub(crate) struct World {
     pub coverage: Coverage,
     /// The tenant as it would be without moves. A recovered cluster has none, because it may have lost commands.
     oracle: Option<Replica>,
-    cipher: Option<Cipher>,
+    cipher: Option<LogCipher>,
     /// After each entry: how many entries of each shard the standby has at least, and how many there are.
     history: Vec<[(usize, usize); SHARDS]>,
     /// The moments of `history` at which the tenant was frozen, resumed or activated.
@@ -234,8 +235,8 @@ impl World {
             .unwrap()
             .keys()
             .log_key()
-            .as_ref()
-            .map(Cipher::new);
+            .map(|key| LogCipher::new(TENANT, &key));
+        world.cipher.iter().for_each(LogCipher::enable_compact);
         world.oracle = Some(oracle);
         for shard in &mut world.shards {
             shard.catch_up();
@@ -250,7 +251,7 @@ impl World {
             .as_ref()
             .filter(|_| log_encryption::is_confidential(&command))
         {
-            Some(cipher) => log_encryption::encode(cipher, TENANT, key, command),
+            Some(cipher) => cipher.encode(key, command),
             None => log_codec::encode(TENANT, key, command).unwrap(),
         }
     }

@@ -1,16 +1,19 @@
 //! Tests of how the state machine applies encrypted commands.
 
-use routing::command::{Author, Body, IdempotencyKey, Principal, VERSION};
-use routing::ids::{ConversationId, CustomerId, QueueId};
-use routing::settings::QueueSettings;
+use proptest::prelude::{any, proptest};
+use routing::command::{Author, Body, IdempotencyKey, PresenceChange, Principal, Reader, VERSION};
+use routing::ids::{AgentId, Channel, ConversationId, CustomerId, Epoch, QueueId};
+use routing::settings::{AgentSettings, ChannelCapacity, Membership, QueueSettings};
 
 use super::*;
 use crate::samples::start_chat;
 use crate::store::log_codec;
+use crate::store::log_encryption::{COMPACT_SINCE, LogCipher};
 use crate::store::tables::{Cipher, Decryptor, TAG_BYTES};
 
 const TENANT: TenantId = TenantId(1);
 const CHAT: ConversationId = ConversationId(2 << 80);
+const AGENT: AgentId = AgentId(4);
 const TEXT: &str = "the parcel is behind the shed";
 const CUSTOMER: &str = "hana-the-customer";
 
@@ -70,6 +73,42 @@ impl Fixture {
     fn encrypt(&self, key: Option<IdempotencyKey>, command: Command) -> Bytes {
         let cipher = Cipher::new(&self.decryptor().keys().log_key().unwrap());
         log_encryption::encode(&cipher, TENANT, key, command)
+    }
+
+    fn encrypt_compactly(&self, key: Option<IdempotencyKey>, command: Command) -> Bytes {
+        let cipher = LogCipher::new(TENANT, &self.decryptor().keys().log_key().unwrap());
+        cipher.enable_compact();
+        cipher.encode(key, command)
+    }
+
+    /// Assigns the conversation to [`AGENT`], with epoch 1.
+    fn assign(&mut self) {
+        let mut settings = AgentSettings {
+            name: "aiko".to_owned(),
+            queues: Membership::plain([QueueId(3)]),
+            ..AgentSettings::default()
+        };
+        let one = ChannelCapacity {
+            concurrent_max: 1,
+            cost: 1,
+            exclusive: false,
+            interruptible: false,
+        };
+        settings.capacity.total = 1;
+        settings.capacity.channels = [(Channel("web_chat".to_owned()), one)].into();
+        let (conversation, agent, presence) = (CHAT, AGENT, PresenceChange::Available);
+        self.run(Command::PutAgent { agent, settings });
+        self.run(Command::SignIn { agent, presence });
+        self.run(Command::Offer {
+            conversation,
+            agent,
+            explanation: Default::default(),
+        });
+        self.run(Command::AcceptOffer {
+            conversation,
+            agent,
+            epoch: Epoch(1),
+        });
     }
 
     fn append(&mut self, command: &Bytes) -> (Result<Receipt, Rejection>, Vec<Row>) {
@@ -199,4 +238,124 @@ fn a_damaged_command_is_refused_by_the_leader_or_rejected_by_every_replica() {
         }
     }
     fixture.assert_replays();
+}
+
+#[test]
+fn a_compact_message_is_destroyed_by_erasure_and_rejected_once_its_tenant_is_deleted() {
+    let mut fixture = Fixture::new();
+    let command = fixture.encrypt_compactly(None, message());
+    let (_, rows) = fixture.append(&command);
+    assert!(
+        !rows
+            .iter()
+            .filter_map(|row| row.value.as_ref())
+            .any(|value| contains(value, TEXT.as_bytes()))
+    );
+    let row = rows.into_iter().find(|row| row.table == ENTRIES);
+    let row = row.unwrap().value.unwrap();
+    assert!(fixture.decryptor().open::<Entry>(&row).unwrap().is_some());
+    fixture.erase();
+    assert_eq!(fixture.decryptor().open::<Entry>(&row).unwrap(), None);
+    assert_eq!(fixture.append(&command).0.unwrap_err().code(), "unknown_conversation");
+    fixture.run(Command::DeleteTenant);
+    // A replica that has just restarted cannot derive the subkey, so a cached one must not let the command reach the state.
+    let digest = fixture.machine.digest();
+    assert_eq!(fixture.append(&command).0, Err(Rejection::UnknownTenant));
+    assert_eq!(fixture.machine.digest(), digest);
+    fixture.assert_replays();
+}
+
+#[test]
+fn a_damaged_compact_command_is_refused_by_the_leader_or_rejected_by_every_replica() {
+    let mut fixture = Fixture::new();
+    let (command, validator) = (fixture.encrypt_compactly(None, message()), fixture.machine.validator());
+    assert_eq!(validator(&command), Ok(COMPACT_SINCE));
+    let digest = fixture.machine.digest();
+    for position in 1..command.len() {
+        let mut flipped = command.to_vec();
+        flipped[position] ^= 1;
+        for damaged in [command.slice(..position), Bytes::from(flipped)] {
+            if validator(&damaged).is_ok() {
+                assert!(fixture.append(&damaged).0.is_err(), "{position}");
+            }
+        }
+    }
+    assert_eq!(fixture.machine.digest(), digest);
+    assert!(fixture.append(&command).0.is_ok());
+    fixture.assert_replays();
+}
+
+/// Returns a message or receipt of the customer or the agent, and its key. Some of them are invalid.
+fn chat_command(kind: u8, by_agent: bool, number: u64) -> (IdempotencyKey, Command) {
+    let (agent, epoch) = (AGENT, Epoch(1 + u64::from(kind == 0)));
+    let customer = Principal::Customer(CustomerId(CUSTOMER.to_owned()));
+    let (principal, author, reader) = match by_agent {
+        true => (
+            Principal::Agent(agent),
+            Author::Agent { agent, epoch },
+            Reader::Agent(agent),
+        ),
+        false => (customer, Author::Customer, Reader::Customer),
+    };
+    let media_type = if kind == 1 { "" } else { "text/plain" };
+    let command = match kind {
+        2 => Command::MarkRead {
+            conversation: CHAT,
+            reader,
+            seq: number,
+        },
+        _ => Command::PostMessage {
+            conversation: CHAT,
+            author,
+            body: Body {
+                media_type: media_type.to_owned(),
+                text: format!("{TEXT} {}", kind % 2),
+            },
+        },
+    };
+    let instance = 1;
+    (
+        IdempotencyKey {
+            principal,
+            instance,
+            number,
+        },
+        command,
+    )
+}
+
+proptest! {
+    /// One replica gets only the general schema. The other mostly gets the compact one, so some retries change schemas.
+    #[test]
+    fn both_schemas_have_the_same_effects(
+        steps in proptest::collection::vec((0..8_u8, any::<bool>(), 0..30_u64, 0..4_u8), 40),
+    ) {
+        let (mut general, mut mixed) = (Fixture::new(), Fixture::new());
+        general.assign();
+        mixed.assign();
+        for (kind, by_agent, number, schema) in steps {
+            let (key, command) = chat_command(kind, by_agent, number);
+            let old = general.encrypt(Some(key.clone()), command.clone());
+            let new = mixed.encrypt_compactly(Some(key), command);
+            assert_ne!(old[0], new[0]);
+            let (expected, expected_rows) = general.append(&old);
+            let (result, rows) = mixed.append(if schema == 0 { &old } else { &new });
+            assert_eq!(result, expected);
+            // The digest covers the events.
+            assert_eq!(mixed.machine.digest(), general.machine.digest());
+            assert_eq!(rows.len(), expected_rows.len());
+            for (row, expected) in rows.iter().zip(&expected_rows) {
+                assert_eq!((row.table, &row.key), (expected.table, &expected.key));
+                if row.table == ENTRIES {
+                    let open = |row: &Row| general.decryptor().open::<Entry>(row.value.as_ref().unwrap()).unwrap();
+                    assert_eq!(open(row).unwrap(), open(expected).unwrap());
+                } else {
+                    assert_eq!(row.value, expected.value);
+                }
+            }
+        }
+        let hash = |fixture: &Fixture| fixture.machine.state.read().full_hash();
+        assert_eq!(hash(&mixed), hash(&general));
+        mixed.assert_replays();
+    }
 }

@@ -11,6 +11,7 @@ mod growth;
 mod health;
 mod maintenance;
 mod non_voting;
+mod outcomes;
 mod read_index;
 mod router;
 mod sites;
@@ -37,6 +38,7 @@ use self::maintenance::{
     address_change, compaction, consistency_check, disk_space, failure_detector, heartbeats, placement,
     replica_recovery, slow_disk,
 };
+pub use self::outcomes::{Outcome, Outcomes};
 use self::router::Router;
 use self::sites::Sites;
 use self::versions::KnownVersions;
@@ -667,6 +669,26 @@ impl Shards {
         }
         let deadline = Instant::now() + deadline;
         self.inner.propose((shard, group, lane), command, deadline).await
+    }
+
+    /// Proposes a client's command like [`Self::propose`], but without waiting. Returns the ticket number with which
+    /// its outcome will arrive in `outcomes`, at the latest at `deadline`. [`Lane::Decision`] has no priority here.
+    pub fn enqueue(
+        &self,
+        shard: ShardId,
+        group: u64,
+        lane: Lane,
+        command: Bytes,
+        deadline: Instant,
+        outcomes: &mut Outcomes,
+    ) -> u64 {
+        let ticket = outcomes.ticket();
+        let number = ticket.number;
+        match command.len() > COMMAND_MAX_BYTES {
+            true => ticket.send(Err(ProposeError::TooLarge)),
+            false => self.inner.enqueue((shard, group, lane), command, deadline, ticket),
+        }
+        number
     }
 
     /// Waits until the local replica has applied every command that was acknowledged before this call. Returns the log

@@ -31,7 +31,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use cluster::error::MembershipError;
-use cluster::shards::Shards;
+use cluster::shards::{Lane, Outcomes, Shards};
 use cluster::state_machine::ShardId;
 use cluster::status::Closed;
 use cluster::transport::NodeId;
@@ -64,6 +64,30 @@ async fn every_node_accepts_commands_and_reads_are_linearizable() {
         .call(NodeId(2), 1_000, Bytes::from_static(b"hi"), Duration::from_secs(5))
         .await;
     assert_eq!(echoed.unwrap(), "1:1000:hi");
+    cluster.assert_equal(SHARD, &[1, 2, 3], &acked).await;
+    for node in 1..=3 {
+        cluster.close(node).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn enqueued_commands_get_their_own_outcomes() {
+    let mut cluster = Cluster::start_with_stable_leaders(1).await;
+    let (mut outcomes, mut commands) = (Outcomes::default(), std::collections::BTreeMap::new());
+    let deadline = tokio::time::Instant::now() + DEADLINE;
+    for number in 0..30 {
+        let (shards, command) = (cluster.shards(number % 3 + 1), format!("c{number}"));
+        let ticket = shards.enqueue(SHARD, 1, Lane::Client, command.clone().into(), deadline, &mut outcomes);
+        commands.insert(ticket, command);
+    }
+    // A reply is the command's position in the log.
+    let mut acked = vec![String::new(); commands.len()];
+    while !commands.is_empty() {
+        std::future::poll_fn(|context| outcomes.poll_ready(context)).await;
+        let (ticket, outcome) = outcomes.pop().unwrap();
+        let position: usize = str::from_utf8(&outcome.unwrap().reply).unwrap().parse().unwrap();
+        acked[position - 1] = commands.remove(&ticket).unwrap();
+    }
     cluster.assert_equal(SHARD, &[1, 2, 3], &acked).await;
     for node in 1..=3 {
         cluster.close(node).await;

@@ -2,7 +2,7 @@
 //!
 //! There is no batching timer. After the first command arrives, the tasks that are already runnable get to add theirs,
 //! and the bundle is then passed to the leader, which may be this node. The leader sends one response per bundle. A
-//! caller only waits for its channel, and the bundle's task enforces every deadline.
+//! caller only waits for its outcome, and the bundle's task enforces every deadline.
 //!
 //! [Deferred](Lane::Deferred) commands wait for another one to join their bundle.
 
@@ -19,18 +19,17 @@ use tokio::time::{Instant, sleep_until, timeout};
 
 use super::Inner;
 use super::forward::not_answered;
+use super::outcomes::{Outcome, Ticket};
 use crate::error::ProposeError;
 use crate::known_bugs::is_injected;
 use crate::limits::{BATCH_MAX_BYTES, BATCH_MAX_COMMANDS, DEFER_MAX};
-use crate::raft::frames::{Lane, ProposeFrame, ProposeResponse, Proposed, kind, pack, unpack};
+use crate::raft::frames::{Lane, ProposeFrame, ProposeResponse, kind, pack, unpack};
 use crate::state_machine::ShardId;
 use crate::transport::NodeId;
 
 /// A shard, a client group (typically a tenant) and a priority. Only commands for which all are equal share a bundle,
 /// so that others cannot delay them.
 type Way = (ShardId, u64, Lane);
-
-type Outcome = Result<Proposed, ProposeError>;
 
 /// The bundles that still accept commands. Each has a task that will take it.
 #[derive(Default)]
@@ -46,15 +45,38 @@ struct Proposal {
     command: Bytes,
     deadline: Instant,
     /// `None` once the caller has its outcome.
-    caller: Option<oneshot::Sender<Outcome>>,
+    caller: Option<Caller>,
+}
+
+enum Caller {
+    Waiting(oneshot::Sender<Outcome>),
+    Queued(Ticket),
+}
+
+impl Caller {
+    fn is_gone(&self) -> bool {
+        match self {
+            Self::Waiting(channel) => channel.is_closed(),
+            Self::Queued(ticket) => ticket.is_closed(),
+        }
+    }
 }
 
 impl Proposal {
     fn finish(&mut self, outcome: Outcome) {
-        if let Some(caller) = self.caller.take() {
+        match self.caller.take() {
             // The caller may have stopped waiting.
-            let _ = caller.send(outcome);
+            Some(Caller::Waiting(channel)) => drop(channel.send(outcome)),
+            Some(Caller::Queued(ticket)) => ticket.send(outcome),
+            None => {}
         }
+    }
+}
+
+impl Drop for Proposal {
+    /// Answers the caller even if the bundle's task is dropped.
+    fn drop(&mut self) {
+        self.finish(Err(ProposeError::OutcomeUnknown));
     }
 }
 
@@ -84,15 +106,24 @@ impl Inner {
         let proposal = Proposal {
             command,
             deadline,
-            caller: Some(caller),
+            caller: Some(Caller::Waiting(caller)),
         };
         match way.2 {
             // Decisions must reach the proposer in the order of their first polls, and bundles can overtake each other.
             Lane::Decision => Box::pin(self.submit(way, vec![proposal])).await,
             Lane::Client | Lane::Deferred => self.add_to_bundle(way, proposal),
         }
-        // The channel fails if the bundle's task is dropped.
         outcome.await.unwrap_or(Err(ProposeError::OutcomeUnknown))
+    }
+
+    /// Submits a client's command without waiting.
+    pub(super) fn enqueue(self: &Arc<Self>, way: Way, command: Bytes, deadline: Instant, ticket: Ticket) {
+        let proposal = Proposal {
+            command,
+            deadline,
+            caller: Some(Caller::Queued(ticket)),
+        };
+        self.add_to_bundle(way, proposal);
     }
 
     fn add_to_bundle(self: &Arc<Self>, (shard, group, lane): Way, proposal: Proposal) {
@@ -142,7 +173,7 @@ impl Inner {
                 return finish_all(&mut proposals, None, &ProposeError::Stopped);
             }
             finish_all(&mut proposals, Some(Instant::now()), &ProposeError::NoLeader(shard));
-            let is_wanted = |caller: &oneshot::Sender<_>| attempt == 0 || !caller.is_closed();
+            let is_wanted = |caller: &Caller| attempt == 0 || !caller.is_gone();
             proposals.retain(|proposal| proposal.caller.as_ref().is_some_and(is_wanted));
             let leadership = self.watch_leader(shard);
             let permit = self.sites.permit();
@@ -247,4 +278,25 @@ fn outcome_of(shard: ShardId, response: Option<ProposeResponse>, has_permit: boo
         ProposeResponse::Invalid(why) => Err(ProposeError::Invalid(why)),
         ProposeResponse::NotLeader(leader) => return Err(leader),
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::shards::outcomes::Outcomes;
+
+    #[test]
+    fn proposal_has_one_outcome_even_if_it_is_dropped() {
+        let mut outcomes = Outcomes::default();
+        let [mut refused, dropped] = [(); 2].map(|()| Proposal {
+            command: Bytes::new(),
+            deadline: Instant::now(),
+            caller: Some(Caller::Queued(outcomes.ticket())),
+        });
+        refused.finish(Err(ProposeError::DiskFull));
+        drop((refused, dropped));
+        assert!(matches!(outcomes.pop(), Some((1, Err(ProposeError::DiskFull)))));
+        assert!(matches!(outcomes.pop(), Some((2, Err(ProposeError::OutcomeUnknown)))));
+        assert!(outcomes.pop().is_none());
+    }
 }

@@ -30,6 +30,7 @@ mod redaction;
 mod replica_placement;
 mod search_index;
 mod sessions;
+mod short_path;
 mod subscriptions;
 mod tenant_files;
 mod toy_channel;

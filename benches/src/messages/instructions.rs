@@ -41,14 +41,19 @@ const THREADS: [(&str, &str); 4] = [
 
 /// The functions that belong to another part than their callers, together with their callees, as `(part, function,
 /// the callers' part)`. `None` stands for the part of the thread.
-const CALLS: [(&str, &str, Option<&str>); 4] = [
-    ("engine", "engine::service::commands::execute::{{closure}}", None),
+const CALLS: [(&str, &str, Option<&str>); 5] = [
+    ("engine", "engine::service::commands::short_path::begin", None),
     ("index", "engine::index::indexer::Indexer::run_once::{{closure}}", None),
     ("apply", "cluster::raft::machine::Machine::apply_entry", None),
     (
         "rows",
         "<cluster::storage::rows::SledRows as cluster::storage::RowStore>::write",
         Some("apply"),
+    ),
+    (
+        "engine",
+        "engine::service::commands::short_path::Submitted::finish",
+        None,
     ),
 ];
 

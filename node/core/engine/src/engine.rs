@@ -13,6 +13,7 @@ mod leader;
 pub(crate) mod local_tenants;
 mod log_key;
 mod moving;
+pub(crate) mod prepared;
 mod redaction;
 mod retry;
 mod stale;
@@ -28,11 +29,11 @@ use bytes::Bytes;
 use cluster::codec;
 use cluster::error::{InvalidCommand, ProposeError, ReadError};
 use cluster::limits::COMMAND_MAX_BYTES;
-use cluster::shards::{CatchUp, Lane, Proposed, Service, Shards};
+use cluster::shards::{CatchUp, Lane, Outcome, Proposed, Service, Shards};
 use cluster::state_machine::ShardId;
 use cluster::transport::NodeId;
+use futures::FutureExt;
 use futures::future::BoxFuture;
-use futures::{FutureExt, TryFutureExt};
 use protocol::limits::{PAGE_MAX, SIGNAL_MAX_BYTES};
 use routing::command::{Command, IdempotencyKey};
 use routing::event::{ConversationView, Receipt};
@@ -43,8 +44,8 @@ use routing::state::Tenant;
 use runtime::encryption::Keyring;
 use runtime::error::EngineError;
 use runtime::limits::{COMMAND_DEADLINE, JSON_COMMAND_MAX_BYTES, QUERY_DEADLINE, REPLY_MAX_BYTES};
+use runtime::metrics;
 use runtime::workers::Workers;
-use runtime::{metrics, traces};
 use tokio::sync::oneshot;
 
 use self::agent_cache::{AgentCache, Agents};
@@ -53,12 +54,11 @@ use self::redaction::RedactionCache;
 use crate::access_log::AccessLogDedup;
 use crate::actors::supervisor_mailbox::{SupervisorMessage, post_indicator};
 use crate::archive::Archive;
-use crate::freshness::{self, Barriers};
+use crate::freshness::Barriers;
 use crate::index::Indexer;
 use crate::metadata::{ClusterMetadata, METADATA_SHARD, MetadataCommand, MetadataReply};
 use crate::query::{self, AnyOutput, AnyQuery, LocalReader, Query, QueryClass, Replica, is_full};
 use crate::replicas::Replicas;
-use crate::restore::Restorer;
 use crate::rpc::{
     ARCHIVE, GATEWAY, GatewayHandler, LISTEN, LISTEN_V2, ListenCallV2, ListenReply, PUSHES, PermissionsVersion, QUERY,
     QUERY_SETTINGS, QUERY_STALE, QueryCall, QueryReply, REDACTION_RULES, RIGHTS, SIGNAL, SignalFrame, TRAFFIC, TYPING,
@@ -138,6 +138,12 @@ fn encoded_with(
     Ok(bytes)
 }
 
+fn decode_reply(reply: &[u8]) -> Result<Receipt, EngineError> {
+    let result: Result<Receipt, Rejection> =
+        codec::decode(reply, cluster::limits::FRAME_MAX_BYTES).map_err(|e| EngineError::Internal(e.to_string()))?;
+    result.map_err(EngineError::Rejected)
+}
+
 fn too_large(what: &str, is: usize, max: usize) -> EngineError {
     EngineError::Rejected(Rejection::TooLarge {
         what: what.to_owned(),
@@ -202,6 +208,20 @@ impl Submission {
         }
         submission
     }
+
+    /// Returns the timeout of one attempt, given the time that is `left` for all of them.
+    fn attempt_timeout(self, left: Duration) -> Duration {
+        match self.repeatable {
+            true => left.min(ATTEMPT_TIMEOUT),
+            false => left,
+        }
+    }
+}
+
+/// An attempt to propose a command that was made by [`Engine::enqueue`].
+struct FirstAttempt {
+    began: Instant,
+    outcome: Outcome,
 }
 
 /// The state that lets concurrent refreshes of the cluster metadata share one read barrier.
@@ -260,99 +280,68 @@ impl Engine {
         command: Command,
     ) -> BoxFuture<'_, Result<Receipt, EngineError>> {
         let applied = self.propose_and_wait(tenant, key, Box::new(command));
-        Box::pin(
-            applied
-                .inspect(|_| freshness::after_command())
-                .inspect_err(metrics::request_failed),
-        )
+        Box::pin(applied.inspect(|result| prepared::returning(result.as_ref())))
     }
 
-    async fn propose_and_wait(
+    fn submit(
         &self,
         tenant: TenantId,
-        key: Option<IdempotencyKey>,
-        mut command: Box<Command>,
-    ) -> Result<Receipt, EngineError> {
-        let traced = traces::name_of(command.inner()).zip(traces::begin());
-        if self.inner.traffic.may_limit(command.inner()) {
-            Box::pin(self.inner.traffic.admit(tenant)).await?;
-        }
-        let shard = self.shard_of(tenant).await?;
-        self.redact(tenant, shard, &mut command).await?;
-        let sets_masks = redaction::changes_rules(&command);
-        let repeatable = key.is_some();
-        let version = self.version_for(shard, command.since()).await?;
-        let restorer = Restorer::of(&command);
-        // A new archive object is durable only on the voters of the shard that built it.
-        let follows_moves = !matches!(*command, Command::UpdateArchive { .. });
-        let submission = Submission::of(&command, shard, repeatable);
-        let cipher = match log_encryption::is_confidential(&command) {
-            true => Some(self.log_cipher(tenant, shard).await?),
-            false => None,
-        };
-        let bytes = encoded_with(cipher.as_deref(), tenant, key, *command, version)?;
-        let submit = || async {
-            match self.submit(tenant, submission, bytes.clone()).await {
-                Err(EngineError::Rejected(Rejection::UnknownTenant)) if follows_moves => {
-                    Box::pin(self.submit_after_move(tenant, submission, bytes.clone())).await
-                }
-                result => result,
-            }
-        };
-        let proposed_at = tokio::time::Instant::now();
-        let mut result = submit().await;
-        if matches!(result, Ok(_) | Err(EngineError::Rejected(_))) {
-            // A deferred command's wait says nothing about the shard's load.
-            let proposed_at = (submission.lane != Lane::Deferred).then_some(proposed_at);
-            self.inner.traffic.record(tenant, proposed_at);
-        }
-        if restorer.is_needed(&result) {
-            result = Box::pin(restorer.finish(self, tenant, result, submit)).await;
-        }
-        if let (Ok(receipt), Some((name, began))) = (&result, traced) {
-            traces::command(tenant, name, began, receipt);
-        }
-        if sets_masks && result.is_ok() {
-            Box::pin(self.broadcast_redaction_rules(tenant)).await;
-        }
-        result
+        submission: Submission,
+        bytes: Bytes,
+    ) -> impl Future<Output = Result<Receipt, EngineError>> {
+        self.submit_after(None, tenant, submission, bytes)
     }
 
-    async fn submit(&self, tenant: TenantId, submission: Submission, bytes: Bytes) -> Result<Receipt, EngineError> {
-        let Proposed { index, reply } = self.propose(submission, tenant.0 as u64, bytes).await?;
+    async fn submit_after(
+        &self,
+        first: Option<Box<FirstAttempt>>,
+        tenant: TenantId,
+        submission: Submission,
+        bytes: Bytes,
+    ) -> Result<Receipt, EngineError> {
+        let Proposed { index, reply } = self.propose_after(first, submission, tenant.0 as u64, bytes).await?;
         let shard = submission.shard;
         if submission.may_change_view && self.inner.subscriptions.source(shard) == Source::Local {
             // A connection authorizes its next command by the view that the replica has delivered.
             let applied = self.inner.shards.wait_until_applied(shard, index);
             let _ = Box::pin(tokio::time::timeout(LOCAL_APPLY_TIMEOUT, applied)).await;
         }
-        let result: Result<Receipt, Rejection> = codec::decode(&reply, cluster::limits::FRAME_MAX_BYTES)
-            .map_err(|e| EngineError::Internal(e.to_string()))?;
-        result.map_err(EngineError::Rejected)
+        decode_reply(&reply)
     }
 
     /// Proposes an encoded command, retrying until it is applied, it fails, or the deadline passes.
-    async fn propose(&self, submission: Submission, group: u64, bytes: Bytes) -> Result<Proposed, EngineError> {
+    fn propose(
+        &self,
+        submission: Submission,
+        group: u64,
+        bytes: Bytes,
+    ) -> impl Future<Output = Result<Proposed, EngineError>> {
+        self.propose_after(None, submission, group, bytes)
+    }
+
+    /// Works like [`Self::propose`] for a command whose `first` attempt may have been made already.
+    async fn propose_after(
+        &self,
+        mut first: Option<Box<FirstAttempt>>,
+        submission: Submission,
+        group: u64,
+        bytes: Bytes,
+    ) -> Result<Proposed, EngineError> {
         let Submission {
             shard,
             lane,
             repeatable,
             ..
         } = submission;
-        let bytes = runtime::next_format::encode(bytes, || self.inner.shards.version(shard));
-        let until = Instant::now() + COMMAND_DEADLINE;
+        let shards = &self.inner.shards;
+        let bytes = &runtime::next_format::encode(bytes, || shards.version(shard));
+        let until = first.as_ref().map_or_else(Instant::now, |first| first.began) + COMMAND_DEADLINE;
         let left = || until.saturating_duration_since(Instant::now());
-        let attempt = || async {
-            let timeout = if repeatable {
-                left().min(ATTEMPT_TIMEOUT)
-            } else {
-                left()
+        let attempt = move |made: Option<Box<FirstAttempt>>, timeout: Duration| async move {
+            let proposed = match made {
+                Some(made) => made.outcome,
+                None => shards.propose(shard, group, lane, bytes.clone(), timeout).await,
             };
-            let proposed = self
-                .inner
-                .shards
-                .propose(shard, group, lane, bytes.clone(), timeout)
-                .await;
             proposed.map_err(|error| match error {
                 ProposeError::OutcomeUnknown => EngineError::OutcomeUnknown,
                 ProposeError::NoLeader(_) => EngineError::NoLeader,
@@ -372,7 +361,8 @@ impl Engine {
             EngineError::NotSwitchedOn { .. } | EngineError::NoLeader => left() > RETRY_DELAY,
             _ => false,
         };
-        retry::retry_proposal(attempt, RETRY_DELAY, may_retry).await
+        let next_attempt = || attempt(first.take(), submission.attempt_timeout(left()));
+        retry::retry_proposal(next_attempt, RETRY_DELAY, may_retry).await
     }
 
     /// Checks that a command fits into the Raft log, without proposing it.
@@ -662,7 +652,7 @@ impl Engine {
         reader.read(tenant, read).await
     }
 
-    /// Passes a read barrier, unless the current request has one that it can share. See [`freshness`].
+    /// Passes a read barrier, unless the current request has one that it can share. See [`crate::freshness`].
     async fn query_barrier(&self, shard: ShardId) -> Result<(), EngineError> {
         match self.inner.barriers.is_fresh(shard) {
             true => self.wait_for_rows(shard).await,

@@ -127,6 +127,15 @@ impl From<&AuthSettings> for TokenClaims {
 /// The result of an HTTP handler: a JSON body, or a problem response.
 pub type Reply<T> = Result<axum::Json<T>, Problem>;
 
+/// Returns what the block list is searched for when the current client acts as `identity`, or `None` for staff.
+fn sender_of(identity: &Identity) -> Option<Sender<'_>> {
+    Some(Sender {
+        customer: Some(identity.customer()?),
+        channel_address: None,
+        ip: Client::current().map(|client| client.address()),
+    })
+}
+
 impl AppState {
     /// Returns the channel drivers that the channels feature installed.
     ///
@@ -163,15 +172,15 @@ impl AppState {
     /// # Errors
     /// Returns `blocked` (403) if an entry matches. Also fails if the block list cannot be loaded.
     pub async fn check_customer(&self, identity: &Identity) -> Result<(), Problem> {
-        let Some(customer) = identity.customer() else {
-            return Ok(());
-        };
-        let sender = Sender {
-            customer: Some(customer),
-            channel_address: None,
-            ip: Client::current().map(|client| client.address()),
-        };
-        self.check_sender(identity.tenant, sender).await
+        match sender_of(identity) {
+            Some(sender) => self.check_sender(identity.tenant, sender).await,
+            None => Ok(()),
+        }
+    }
+
+    /// Returns whether caches show that [`Self::check_customer`] would pass.
+    pub fn is_known_unblocked(&self, identity: &Identity) -> bool {
+        sender_of(identity).is_none_or(|sender| self.blocklists.is_known_unblocked(identity.tenant, sender))
     }
 
     /// Checks the number at which a customer asks to be called back. Staff always pass.

@@ -1,5 +1,4 @@
-//! Applies a tenant's redaction rules ([`Redactor`]) to user-written text before it enters the log. Every client
-//! command passes through here.
+//! Provides a tenant's redaction rules ([`Redactor`]), which are applied to user-written text before it enters the log.
 //!
 //! The rules are cached, so a message normally needs no call to another node. A node with a replica validates its cache
 //! against that replica. Other nodes reload the rules after [`CACHE_TTL`]. A change to the rules is acknowledged after
@@ -26,7 +25,7 @@ use runtime::error::EngineError;
 
 use super::Engine;
 use crate::executor::list_resources;
-use crate::redaction::{compile, user_text};
+use crate::redaction::compile;
 use crate::rpc::REDACTION_RULES;
 
 /// How long a node without a replica uses its cached redaction rules before reloading them. The expiry covers a missed
@@ -78,29 +77,17 @@ pub(super) fn changes_rules(command: &Command) -> bool {
 }
 
 impl Engine {
-    /// Applies the tenant's redaction rules to the command in place.
-    pub(super) async fn redact(
-        &self,
-        tenant: TenantId,
-        shard: ShardId,
-        command: &mut Command,
-    ) -> Result<(), EngineError> {
-        let written = user_text(command);
-        if !written.is_empty() {
-            let redaction_rules = match self.cached_redaction_rules(tenant, shard) {
-                Some(redaction_rules) => redaction_rules,
-                None => Box::pin(self.load_redaction_rules(tenant)).await?,
-            };
-            if !redaction_rules.is_empty() {
-                written.into_iter().for_each(|text| text.redact(&redaction_rules));
-            }
+    /// Returns the tenant's current redaction rules.
+    pub(super) async fn redaction_rules(&self, tenant: TenantId, shard: ShardId) -> Result<Arc<Redactor>, EngineError> {
+        match self.cached_redaction_rules(tenant, self.inner.shards.is_here(shard).then_some(shard)) {
+            Some(redaction_rules) => Ok(redaction_rules),
+            None => Box::pin(self.load_redaction_rules(tenant)).await,
         }
-        Ok(())
     }
 
-    fn cached_redaction_rules(&self, tenant: TenantId, shard: ShardId) -> Option<Arc<Redactor>> {
-        let state = self.inner.replicas.state(shard);
-        let state = state.filter(|_| self.inner.shards.is_here(shard));
+    /// Returns the tenant's rules if they are cached and current. `local` is its shard if this node has a replica.
+    pub(super) fn cached_redaction_rules(&self, tenant: TenantId, local: Option<ShardId>) -> Option<Arc<Redactor>> {
+        let state = local.and_then(|shard| self.inner.replicas.state(shard));
         let state = state.as_ref().map(|state| state.read());
         let all = self.inner.redaction_rules.0.read();
         let known = all.get(&tenant)?;

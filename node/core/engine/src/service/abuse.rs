@@ -50,6 +50,11 @@ impl Client {
         CLIENT.scope(self, work)
     }
 
+    /// Calls `work` on behalf of this client.
+    pub fn sync_scope<T>(self, work: impl FnOnce() -> T) -> T {
+        CLIENT.sync_scope(self, work)
+    }
+
     /// Returns the client's IP address.
     pub fn address(&self) -> IpAddr {
         self.0.address

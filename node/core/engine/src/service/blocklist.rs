@@ -1,14 +1,19 @@
 //! Enforces the tenants' block lists. A change takes effect on every node within [`runtime::limits::CACHE_TTL`].
 
 use std::net::IpAddr;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
+use std::time::Instant;
 
 use axum::http::StatusCode;
+use foldhash::HashMap;
+use futures::FutureExt;
 use futures::future::BoxFuture;
+use parking_lot::RwLock;
 use policy::resources::{Blocklist, BlocklistEntry, Resource};
 use protocol::frames::ClientFrame;
 use routing::ids::{CustomerId, TenantId};
 use runtime::cache::TtlCache;
+use runtime::limits::CACHE_TTL;
 use runtime::problem::Problem;
 use runtime::{clock, metrics};
 
@@ -37,11 +42,23 @@ pub struct Blocklists {
 #[derive(Clone, Default)]
 struct Caches {
     lists: TtlCache<TenantId, Arc<Blocklist>>,
+    /// The entries of `lists` again, because reading that cache takes a future and every message is checked.
+    latest: Arc<RwLock<HashMap<TenantId, Loaded>>>,
     /// All customer IDs of a contact. They are loaded only for tenants that block contacts.
     merged: TtlCache<(TenantId, CustomerId), Arc<Vec<CustomerId>>>,
 }
 
+struct Loaded {
+    list: Weak<Blocklist>,
+    at: Instant,
+}
+
 impl Blocklists {
+    /// Returns whether the cache shows that [`Self::check`] would admit `sender`.
+    pub fn is_known_unblocked(&self, tenant: TenantId, sender: Sender<'_>) -> bool {
+        self.current.find_cached(tenant, sender) == Some(None)
+    }
+
     /// Checks that `sender` is not on the tenant's block list.
     ///
     /// # Errors
@@ -78,27 +95,75 @@ impl Caches {
         tenant: TenantId,
         sender: Sender<'_>,
     ) -> Result<Option<&'static str>, Problem> {
-        let list = self.lists.get_or_load(tenant, load(core, tenant)).await?;
-        let now_ms = clock::now_ms();
-        let address = sender.channel_address;
-        if sender.ip.is_some_and(|ip| list.blocks_address(ip, now_ms)) {
-            return Ok(Some("network"));
+        if let Some(found) = self.find_cached(tenant, sender) {
+            return Ok(found);
         }
-        if address.is_some_and(|address| list.blocks_email(address, now_ms)) {
-            return Ok(Some("email"));
-        }
-        if address.is_some_and(|address| list.blocks_phone(address, now_ms)) {
-            return Ok(Some("phone"));
-        }
-        if let Some(customer) = sender.customer.filter(|_| list.has_contacts()) {
+        let list = self.lists.get_or_load(tenant, self.load(core, tenant)).await?;
+        let mut ids = None;
+        loop {
+            let customer = match search(&list, sender, ids.take()) {
+                Ok(found) => return Ok(found),
+                Err(customer) => customer,
+            };
             let loading = customer_ids(core, tenant, customer);
-            let ids = self.merged.get_or_load((tenant, customer.clone()), loading).await?;
-            if ids.iter().any(|id| list.blocks_contact(&id.0, now_ms)) {
-                return Ok(Some("contact"));
+            ids = Some(self.merged.get_or_load((tenant, customer.clone()), loading).await?);
+        }
+    }
+
+    /// Returns the result of [`Self::find`], or `None` if it might have to wait.
+    fn find_cached(&self, tenant: TenantId, sender: Sender<'_>) -> Option<Option<&'static str>> {
+        let list = match self.latest.read().get(&tenant) {
+            Some(loaded) if loaded.at.elapsed() < CACHE_TTL => loaded.list.upgrade()?,
+            _ => return None,
+        };
+        match search(&list, sender, None) {
+            Ok(found) => Some(found),
+            Err(customer) => {
+                let key = (tenant, customer.clone());
+                let ids = self.merged.get(&key).now_or_never()??;
+                search(&list, sender, Some(ids)).ok()
             }
         }
-        Ok(None)
     }
+
+    async fn load(&self, core: &dyn CommandExecutor, tenant: TenantId) -> Result<Arc<Blocklist>, Problem> {
+        let resources = list_resources(core, tenant, BlocklistEntry::KIND).await?;
+        let bodies = resources.iter().filter_map(|resource| resource.body.as_deref());
+        let list: Result<Blocklist, _> = bodies.map(serde_json::from_str::<BlocklistEntry>).collect();
+        let list = Arc::new(list.map_err(|_| Problem::internal())?);
+        let loaded = Loaded {
+            list: Arc::downgrade(&list),
+            at: Instant::now(),
+        };
+        self.latest.write().insert(tenant, loaded);
+        Ok(list)
+    }
+}
+
+/// Returns the kind of the entry that blocks `sender`, if there is one. `ids` are all customer IDs of their contact. If
+/// they are needed but not given, the error is the customer whose IDs must be loaded.
+fn search<'a>(
+    list: &Blocklist,
+    sender: Sender<'a>,
+    ids: Option<Arc<Vec<CustomerId>>>,
+) -> Result<Option<&'static str>, &'a CustomerId> {
+    let now_ms = clock::now_ms();
+    let address = sender.channel_address;
+    if sender.ip.is_some_and(|ip| list.blocks_address(ip, now_ms)) {
+        return Ok(Some("network"));
+    }
+    if address.is_some_and(|address| list.blocks_email(address, now_ms)) {
+        return Ok(Some("email"));
+    }
+    if address.is_some_and(|address| list.blocks_phone(address, now_ms)) {
+        return Ok(Some("phone"));
+    }
+    if let Some(customer) = sender.customer.filter(|_| list.has_contacts())
+        && ids.ok_or(customer)?.iter().any(|id| list.blocks_contact(&id.0, now_ms))
+    {
+        return Ok(Some("contact"));
+    }
+    Ok(None)
 }
 
 /// Returns the address at which a frame asks for a callback, if it does.
@@ -113,13 +178,6 @@ pub fn callback_of(frame: &ClientFrame) -> Option<&str> {
 fn blocked(by: &'static str) -> Problem {
     metrics::blocked(by);
     Problem::new(StatusCode::FORBIDDEN, "blocked", "the sender is blocked")
-}
-
-async fn load(core: &dyn CommandExecutor, tenant: TenantId) -> Result<Arc<Blocklist>, Problem> {
-    let resources = list_resources(core, tenant, BlocklistEntry::KIND).await?;
-    let bodies = resources.iter().filter_map(|resource| resource.body.as_deref());
-    let list: Result<Blocklist, _> = bodies.map(serde_json::from_str::<BlocklistEntry>).collect();
-    list.map(Arc::new).map_err(|_| Problem::internal())
 }
 
 async fn customer_ids(

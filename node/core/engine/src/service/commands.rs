@@ -4,15 +4,18 @@
 mod on_conversation;
 mod reroute;
 mod rich_message;
+pub mod short_path;
 
 use std::sync::Arc;
 
+use futures::future::BoxFuture;
 use policy::rules::{Classified, RuleContext};
 use protocol::access::{Action, Identity, permit, permit_keep_age, permit_on};
 use protocol::attribute::{Attributes, attributes_in};
 use protocol::frames::{ClientFrame, ScheduledFor, Text};
 use routing::command::{Command, IdempotencyKey};
 use routing::conversation::channels::OutboundStart;
+use routing::conversation::rich::RICH;
 use routing::event::{ConversationView, Phase, Receipt};
 use routing::ids::{Channel, ConversationId, CustomerId, Epoch, TenantId};
 use routing::limits::CUSTOMER_MAX_BYTES;
@@ -349,13 +352,11 @@ pub async fn note(core: &dyn CommandExecutor, identity: &Identity, command: Comm
 pub async fn execute(
     core: &dyn CommandExecutor,
     identity: &Identity,
-    mut request: CommandRequest,
+    request: CommandRequest,
 ) -> Result<Receipt, Problem> {
-    identity.check(request.frame.requirement())?;
-    let key = (request.frame.number_mut()).map(|number| identity.key(request.instance, *number));
-    let command = match request.frame.conversation() {
-        Some(conversation) => on_conversation(core, identity, conversation, request).await?,
-        None => of_agent(identity, request.frame)?,
+    let (key, command) = match prepare(identity, request)? {
+        Preparation::Ready(keyed) => keyed,
+        waiting => complete(core, identity, waiting).await?,
     };
     submit(core, identity, key, command).await
 }
@@ -372,26 +373,66 @@ pub fn submit(
     key: Option<IdempotencyKey>,
     command: Command,
 ) -> impl Future<Output = Result<Receipt, Problem>> {
-    let (tenant, conversation) = (identity.tenant, redact_errors::named(&command));
     // Done outside the future, which would otherwise have to be large enough to hold the command.
-    let retry = reroute::may_reopen(command.inner()).then(|| Box::new((key.clone(), command.clone())));
-    let charged = abuse::charge_command(command.inner()).map_err(Box::new);
-    let applied = charged.map(|()| core.command(tenant, key, command));
+    let charged = Charged::charge(&key, &command).map_err(Box::new);
+    let applying = charged.map(|charged| (charged, core.command(identity.tenant, key, command)));
     async move {
-        let applied = applied.map_err(|problem| *problem)?;
-        let mut result = applied.await;
-        if let (&Err(EngineError::Rejected(Rejection::QueueDeleted(orphan))), Some(retry)) = (&result, retry) {
-            result = reroute::and_retry(core, tenant, orphan, *retry).await;
-        }
-        match result {
+        let (charged, applied) = applying.map_err(|problem| *problem)?;
+        charged.conclude(core, identity, applied).await
+    }
+}
+
+/// A command with its idempotency key.
+type Keyed = (Option<IdempotencyKey>, Command);
+
+/// What must be remembered of a command whose sender has been charged, in case it fails.
+struct Charged {
+    conversation: Option<ConversationId>,
+    retry: Option<Box<Keyed>>,
+}
+
+impl Charged {
+    fn charge(key: &Option<IdempotencyKey>, command: &Command) -> Result<Self, Problem> {
+        abuse::charge_command(command.inner())?;
+        Ok(Self {
+            conversation: redact_errors::named(command),
+            retry: reroute::may_reopen(command.inner()).then(|| Box::new((key.clone(), command.clone()))),
+        })
+    }
+
+    /// Waits for the command's result and handles a failure. [`short_path`] returns a receipt without calling this.
+    async fn conclude(
+        self,
+        core: &dyn CommandExecutor,
+        identity: &Identity,
+        applied: BoxFuture<'_, Result<Receipt, EngineError>>,
+    ) -> Result<Receipt, Problem> {
+        match applied.await {
             Ok(receipt) => Ok(receipt),
-            Err(error) => {
-                let ask = |query| core.query_any(tenant, query);
-                Err(Box::pin(redact_errors::refusal(identity, conversation, error, ask))
-                    .await
-                    .into())
-            }
+            Err(error) => self.recover(core, identity, error).await,
         }
+    }
+
+    fn recover<'a>(
+        self,
+        core: &'a dyn CommandExecutor,
+        identity: &'a Identity,
+        error: EngineError,
+    ) -> BoxFuture<'a, Result<Receipt, Problem>> {
+        let (Self { conversation, retry }, tenant) = (self, identity.tenant);
+        Box::pin(async move {
+            let mut result = Err(error);
+            if let (&Err(EngineError::Rejected(Rejection::QueueDeleted(orphan))), Some(retry)) = (&result, retry) {
+                result = reroute::and_retry(core, tenant, orphan, *retry).await;
+            }
+            match result {
+                Ok(receipt) => Ok(receipt),
+                Err(error) => {
+                    let ask = |query| core.query_any(tenant, query);
+                    Err(redact_errors::refusal(identity, conversation, error, ask).await.into())
+                }
+            }
+        })
     }
 }
 
@@ -420,42 +461,108 @@ fn not_a_command() -> Problem {
     )
 }
 
-async fn on_conversation(
-    core: &dyn CommandExecutor,
-    identity: &Identity,
-    conversation: ConversationId,
-    CommandRequest { frame, known, .. }: CommandRequest,
-) -> Result<Command, Problem> {
-    let (action, given) = required_action(&frame);
+/// How far a request's conversion to an authorized command has come.
+enum Preparation {
+    Ready(Keyed),
+    /// Authorization needs the conversation's current state.
+    NeedsView(ConversationId, CommandRequest, ViewCheck),
+    /// The command posts a rich message, whose check may read the transcript.
+    Rich(Keyed),
+}
+
+/// What is checked when a conversation is read for a command.
+#[derive(Clone, Copy)]
+enum ViewCheck {
+    Nothing,
+    Visibility,
+    Action(Action),
+}
+
+/// Authorizes a request and converts it to a command, as far as that needs no query. Every request passes here.
+fn prepare(identity: &Identity, mut request: CommandRequest) -> Result<Preparation, Problem> {
+    identity.check(request.frame.requirement())?;
+    let Some(conversation) = request.frame.conversation() else {
+        let key = key_of(identity, &mut request);
+        return Ok(Preparation::Ready((key, of_agent(identity, request.frame)?)));
+    };
+    let (action, given) = required_action(&request.frame);
     permit(identity, action)?;
     // The state authorizes these itself, by agent and epoch or by the agent's role in the conversation.
     let is_person = identity.agent().is_some();
     let has_authority = identity.has_authority(action);
     let is_unsnooze_by_authority = action == Action::CancelSchedule && has_authority;
-    let fenced = is_person && (given.is_some() || by_own_name(&frame)) && !is_unsnooze_by_authority;
-    let view = match known {
+    let fenced = is_person && (given.is_some() || by_own_name(&request.frame)) && !is_unsnooze_by_authority;
+    let known = request.known.take();
+    let check = match known {
         // Whether the caller may transfer someone else's conversation depends on its queue.
-        _ if fenced && action == Action::Transfer && has_authority && !identity.queues.is_all() => {
-            let view = core.query(identity.tenant, query::Conversation(conversation)).await?;
-            view.map(Arc::new)
+        _ if fenced && action == Action::Transfer && has_authority && !identity.queues.is_all() => ViewCheck::Nothing,
+        _ if fenced => return on_conversation(identity, conversation, request, None),
+        Some(view) if permit_on(identity, action, &view).is_ok() => {
+            return on_conversation(identity, conversation, request, Some(view));
         }
-        _ if fenced => None,
-        Some(view) if permit_on(identity, action, &view).is_ok() => Some(view),
         // The connection's view may be stale. For an agent's action that lacks only an epoch, check visibility here and
         // leave the rest to the state.
-        _ if is_person && !has_authority && by_author(&frame) => {
-            match Box::pin(self::view(core, identity, conversation, Action::Read)).await {
-                Ok(view) => Some(Arc::new(view)),
-                // This may be a retry of a message that a participant sent before leaving.
-                Err(problem) if problem.status == 404 && matches!(frame, ClientFrame::Message { .. }) => None,
-                Err(problem) => return Err(problem),
-            }
-        }
-        _ => Some(Arc::new(
-            Box::pin(self::view(core, identity, conversation, action)).await?,
-        )),
+        _ if is_person && !has_authority && by_author(&request.frame) => ViewCheck::Visibility,
+        _ => ViewCheck::Action(action),
     };
-    let request = OnConversation {
+    Ok(Preparation::NeedsView(conversation, request, check))
+}
+
+/// Runs the queries that [`prepare`] has left.
+fn complete<'a>(
+    core: &'a dyn CommandExecutor,
+    identity: &'a Identity,
+    mut preparation: Preparation,
+) -> BoxFuture<'a, Result<Keyed, Problem>> {
+    Box::pin(async move {
+        loop {
+            preparation = match preparation {
+                Preparation::Ready(keyed) => return Ok(keyed),
+                Preparation::NeedsView(conversation, request, check) => {
+                    let is_message = matches!(request.frame, ClientFrame::Message { .. });
+                    let found = match check {
+                        ViewCheck::Nothing => core.query(identity.tenant, query::Conversation(conversation)).await?,
+                        ViewCheck::Visibility => match view(core, identity, conversation, Action::Read).await {
+                            Ok(found) => Some(found),
+                            // This may be a retry of a message that a participant sent before leaving.
+                            Err(problem) if problem.status == 404 && is_message => None,
+                            Err(problem) => return Err(problem),
+                        },
+                        ViewCheck::Action(action) => Some(view(core, identity, conversation, action).await?),
+                    };
+                    on_conversation(identity, conversation, request, found.map(Arc::new))?
+                }
+                Preparation::Rich((key, mut command)) => {
+                    if let Command::PostMessage {
+                        conversation,
+                        author,
+                        body,
+                    } = &mut command
+                    {
+                        rich_message::prepare(core, identity.tenant, *conversation, author, body).await?;
+                    }
+                    Preparation::Ready((key, command))
+                }
+            };
+        }
+    })
+}
+
+fn key_of(identity: &Identity, request: &mut CommandRequest) -> Option<IdempotencyKey> {
+    let instance = request.instance;
+    request.frame.number_mut().map(|number| identity.key(instance, *number))
+}
+
+/// Converts an authorized request to a command. `view` is the state that it was authorized by, if it needed one.
+fn on_conversation(
+    identity: &Identity,
+    conversation: ConversationId,
+    mut request: CommandRequest,
+    view: Option<Arc<ConversationView>>,
+) -> Result<Preparation, Problem> {
+    let (action, given) = required_action(&request.frame);
+    let key = key_of(identity, &mut request);
+    let context = OnConversation {
         identity,
         conversation,
         given,
@@ -464,13 +571,12 @@ async fn on_conversation(
             .map_or(given, |view| current_epoch(identity, action, given, view)),
         view,
     };
-    let mut command = request.command(frame)?;
-    if let Command::PostMessage { author, body, .. } = &mut command
-        && body.media_type == routing::conversation::rich::RICH
-    {
-        Box::pin(rich_message::prepare(core, identity.tenant, conversation, author, body)).await?;
-    }
-    Ok(command)
+    let command = context.command(request.frame)?;
+    let is_rich = matches!(&command, Command::PostMessage { body, .. } if body.media_type == RICH);
+    Ok(match is_rich {
+        true => Preparation::Rich((key, command)),
+        false => Preparation::Ready((key, command)),
+    })
 }
 
 /// Returns the permission that a client frame requires, and the frame's epoch, if any. The epoch identifies which

@@ -4,12 +4,14 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::Bytes;
+use cluster::shards::Outcomes;
 use engine::engine::followed::FollowedPage;
 use engine::executor::CommandExecutor;
 use engine::query::{Conversation, Entries, Query};
 use engine::rpc::GatewayHandler;
 use engine::service::auth::SignedBy;
-use engine::service::commands::Start;
+use engine::service::commands::short_path::Begun;
+use engine::service::commands::{CommandRequest, Start};
 use engine::subscriptions::ListenAs;
 use engine::subscriptions::inbox::Inbox;
 use engine::subscriptions::watchers::InboxWatchers;
@@ -55,6 +57,12 @@ pub trait GatewayBackend: CommandExecutor {
     /// Returns `blocked` if an entry matches. Also fails if the block list cannot be loaded.
     fn check_customer<'a>(&'a self, _identity: &'a Identity) -> BoxFuture<'a, Result<(), Problem>> {
         Box::pin(async move { Ok(()) })
+    }
+
+    /// Makes the check of [`Self::check_customer`] and starts a command, as far as neither has to wait. See
+    /// [`engine::service::commands::short_path`].
+    fn begin_command(&self, _identity: &Identity, request: CommandRequest, _outcomes: &mut Outcomes) -> Begun {
+        Begun::Declined(request)
     }
 
     /// Returns whether the customer of an open connection, or the current client's address, has been blocked since it

@@ -2,6 +2,9 @@
 //!
 //! Every asynchronous operation is a future in `jobs` that yields a [`JobResult`]. Commands for the same conversation
 //! form a lane and run one at a time. The `socket` module drives this state and performs the I/O.
+//!
+//! A message or read receipt normally needs no job. It takes the [short path](commands::short_path), and its outcome
+//! arrives in a queue.
 
 mod agent_snapshot;
 mod inbox;
@@ -14,12 +17,14 @@ mod watches;
 
 use std::collections::VecDeque;
 use std::sync::Arc;
-use std::task::Poll;
+use std::task::{Context, Poll};
 use std::time::Duration;
 
+use cluster::shards::Outcomes;
 use engine::query::AgentStream;
 use engine::service::abuse::{self, Client};
 use engine::service::blocklist::callback_of;
+use engine::service::commands::short_path::{Begun, Submitted, Unfinished};
 use engine::service::commands::{self, CommandRequest, Start};
 use engine::service::scope;
 use engine::subscriptions::inbox::{Inbox, Pushed};
@@ -149,6 +154,13 @@ pub struct PageRead {
     view: Option<ConversationView>,
 }
 
+/// A command on the short path.
+struct InFlight {
+    id: u64,
+    lane: Lane,
+    submitted: Submitted,
+}
+
 /// The protocol state of an authenticated WebSocket connection. It queues outgoing frames but performs no socket I/O.
 pub struct Connection {
     backend: Arc<dyn GatewayBackend>,
@@ -159,6 +171,9 @@ pub struct Connection {
     pushes: Inbox,
     /// The commands and reads in flight.
     pub jobs: FuturesUnordered<BoxFuture<'static, JobResult>>,
+    /// The commands on the short path, oldest first.
+    in_flight: VecDeque<InFlight>,
+    outcomes: Outcomes,
     lanes: HashMap<Lane, VecDeque<(u64, ClientFrame)>>,
     commands: usize,
     conversations: HashMap<ConversationId, Followed>,
@@ -198,6 +213,8 @@ impl Connection {
             instance,
             pushes,
             jobs: FuturesUnordered::new(),
+            in_flight: VecDeque::new(),
+            outcomes: Outcomes::default(),
             lanes: HashMap::default(),
             commands: 0,
             conversations: HashMap::default(),
@@ -217,21 +234,42 @@ impl Connection {
     }
 
     /// Waits until a background job completes or a live update arrives, then returns all results and updates that are
-    /// ready. Batching them lets a command's acknowledgment and its transcript entry share one socket write.
+    /// ready. Batching them lets a command's acknowledgment and its transcript entry share one socket write. It also
+    /// returns when [`Self::take_outcomes`] has work.
     ///
     /// This method is cancel safe.
     pub fn news(&mut self) -> impl Future<Output = (Vec<JobResult>, Pushed)> {
-        std::future::poll_fn(|context| {
+        std::future::poll_fn(move |context| {
             let mut done = Vec::new();
             while let Poll::Ready(Some(one)) = self.jobs.poll_next_unpin(context) {
                 done.push(one);
             }
             match self.pushes.poll_take(context) {
                 Poll::Ready(pushed) => Poll::Ready((done, pushed)),
-                Poll::Pending if done.is_empty() => Poll::Pending,
+                Poll::Pending if done.is_empty() && !self.has_outcomes(context) => Poll::Pending,
                 Poll::Pending => Poll::Ready((done, Pushed::default())),
             }
         })
+    }
+
+    /// Returns whether an outcome has arrived. If not, the task is woken when one does.
+    fn has_outcomes(&self, context: &Context<'_>) -> bool {
+        !self.in_flight.is_empty() && self.outcomes.poll_ready(context).is_ready()
+    }
+
+    /// Handles the outcomes of commands on the short path, and appends any resulting frames to `out`.
+    pub fn take_outcomes(&mut self, out: &mut OutboundQueue) {
+        while !self.in_flight.is_empty()
+            && let Some((ticket, outcome)) = self.outcomes.pop()
+        {
+            let place = self.in_flight.iter().position(|one| one.submitted.ticket() == ticket);
+            let found = place.and_then(|place| self.in_flight.remove(place));
+            let InFlight { id, lane, submitted } = found.expect("each submitted command has one outcome");
+            match submitted.finish(outcome) {
+                Ok(receipt) => self.command_done(id, lane, CommandEffect::KeepsView, Ok(receipt), out),
+                Err(unfinished) => self.continue_as_job(id, lane, unfinished),
+            }
+        }
     }
 
     /// Returns whether another command may start. The socket is not read while this is `false`.
@@ -248,10 +286,15 @@ impl Connection {
             .for_each(|followed| followed.view = None);
         while self.commands > 0 && !self.is_over() {
             self.look_at_rights();
-            match self.jobs.next().await {
+            let next = std::future::poll_fn(|context| match self.jobs.poll_next_unpin(context) {
+                Poll::Ready(Some(done)) => Poll::Ready(Some(done)),
+                _ if self.has_outcomes(context) => Poll::Ready(None),
+                _ => Poll::Pending,
+            });
+            match next.await {
                 Some(done @ (JobResult::Command { .. } | JobResult::Identified(_))) => self.done(done, out),
                 Some(_) => {}
-                None => return,
+                None => self.take_outcomes(out),
             }
         }
     }
@@ -349,8 +392,46 @@ impl Connection {
             instance: self.instance,
             known,
         };
+        // The jobs of a caller who has lost access are never polled, but the short path would act at once.
+        if effect != CommandEffect::KeepsView || self.is_over() {
+            return self.execute_as_job(id, lane, effect, asked);
+        }
+        let (backend, identity, outcomes) = (&self.backend, &self.caller.identity, &mut self.outcomes);
+        let begun = match self.client.clone() {
+            Some(client) => client.sync_scope(|| backend.begin_command(identity, asked, outcomes)),
+            None => backend.begin_command(identity, asked, outcomes),
+        };
+        match begun {
+            Begun::Submitted(submitted) => {
+                // Most connections never have a second one, and the capacity stays allocated.
+                if self.in_flight.capacity() == 0 {
+                    self.in_flight.reserve_exact(1);
+                }
+                self.in_flight.push_back(InFlight { id, lane, submitted });
+            }
+            Begun::Unfinished(unfinished) => self.continue_as_job(id, lane, unfinished),
+            Begun::Declined(asked) => self.execute_as_job(id, lane, effect, asked),
+        }
+    }
+
+    fn continue_as_job(&mut self, id: u64, lane: Lane, unfinished: Unfinished) {
         let (backend, caller) = (Arc::clone(&self.backend), Arc::clone(&self.caller));
-        let job = async move {
+        self.push_job(async move {
+            let result = unfinished.run(&*backend, &caller.identity).await;
+            JobResult::Command {
+                id,
+                lane,
+                effect: CommandEffect::KeepsView,
+                result,
+            }
+        });
+    }
+
+    /// Runs a command from its start. Messages and read receipts normally bypass this, so a check that must cover them
+    /// belongs in the service layer.
+    fn execute_as_job(&mut self, id: u64, lane: Lane, effect: CommandEffect, asked: CommandRequest) {
+        let (backend, caller) = (Arc::clone(&self.backend), Arc::clone(&self.caller));
+        self.push_job(async move {
             let allowed = match caller.identity.customer() {
                 Some(_) => backend.check_customer(&caller.identity).await.map_err(Box::new),
                 None => Ok(()),
@@ -372,7 +453,11 @@ impl Connection {
                 effect,
                 result,
             }
-        };
+        });
+    }
+
+    /// Starts a job on behalf of the client.
+    fn push_job(&mut self, job: impl Future<Output = JobResult> + Send + 'static) {
         match &self.client {
             Some(client) => self.jobs.push(Box::pin(client.clone().scope(job))),
             None => self.jobs.push(Box::pin(job)),

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use cluster::shards::Outcomes;
 use cluster::transport::NodeId;
 use engine::access_log::AccessLogDedup;
 use engine::engine::followed::FollowedPage;
@@ -19,7 +20,8 @@ use engine::service::auth::SignedBy;
 use engine::service::backend::{self, Authenticator};
 use engine::service::blocklist::Sender;
 use engine::service::classify::classify;
-use engine::service::commands::Start;
+use engine::service::commands::short_path::{self, Begun};
+use engine::service::commands::{CommandRequest, Start};
 use engine::service::credentials::{
     VerifiedSession, is_api_key, is_session_token, local_session, verify_api_key, verify_session_token,
 };
@@ -114,6 +116,13 @@ async fn session_caller(engine: &dyn backend::Backend, verified: &VerifiedSessio
     })
 }
 
+impl NodeBackend {
+    /// Makes the checks that every command from a connection passes just before it reaches the engine.
+    fn admit_command(&self, tenant: TenantId) -> Result<(), EngineError> {
+        self.state.check_request_quota(tenant)
+    }
+}
+
 impl CommandExecutor for NodeBackend {
     // There is no `async` block, because it would store the command next to the engine's future and copy both.
     fn command(
@@ -122,7 +131,7 @@ impl CommandExecutor for NodeBackend {
         key: Option<IdempotencyKey>,
         command: Command,
     ) -> BoxFuture<'_, Result<Receipt, EngineError>> {
-        if let Err(error) = self.state.check_request_quota(tenant) {
+        if let Err(error) = self.admit_command(tenant) {
             return Box::pin(std::future::ready(Err(error)));
         }
         self.engine.command(tenant, key, command)
@@ -166,6 +175,19 @@ impl GatewayBackend for NodeBackend {
 
     fn check_customer<'a>(&'a self, identity: &'a protocol::access::Identity) -> BoxFuture<'a, Result<(), Problem>> {
         Box::pin(self.state.check_customer(identity))
+    }
+
+    fn begin_command(
+        &self,
+        identity: &protocol::access::Identity,
+        request: CommandRequest,
+        outcomes: &mut Outcomes,
+    ) -> Begun {
+        if !self.state.is_known_unblocked(identity) {
+            return Begun::Declined(request);
+        }
+        let admit = || self.admit_command(identity.tenant);
+        short_path::begin(&self.engine, &admit, identity, request, outcomes)
     }
 
     fn is_now_blocked<'a>(&'a self, identity: &'a protocol::access::Identity) -> BoxFuture<'a, bool> {

@@ -432,6 +432,7 @@ impl Socket {
                     for done in done {
                         connection.done(done, &mut self.out);
                     }
+                    connection.take_outcomes(&mut self.out);
                     if let Err(ending) = self.take_pushes(connection, pushed) {
                         return ending;
                     }

@@ -69,11 +69,7 @@ impl Connection {
     /// Starts checking a customer against the block list, which can change while the connection is open.
     pub(in crate::websocket) fn check_block_list(&mut self) {
         let (backend, caller) = (Arc::clone(&self.backend), Arc::clone(&self.caller));
-        let job = async move { JobResult::Blocked(backend.is_now_blocked(&caller.identity).await) };
-        match &self.client {
-            Some(client) => self.jobs.push(Box::pin(client.clone().scope(job))),
-            None => self.jobs.push(Box::pin(job)),
-        }
+        self.push_job(async move { JobResult::Blocked(backend.is_now_blocked(&caller.identity).await) });
     }
 
     pub(super) fn block_list_checked(&mut self, blocked: bool) {

@@ -30,6 +30,7 @@ mod pipe;
 mod socket;
 #[cfg(test)]
 mod tests;
+mod wake_filter;
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -2,9 +2,10 @@
 //!
 //! The task has one timer, which is set to its earliest deadline. Nothing wakes it periodically but its pings.
 
+use std::future::poll_fn;
 use std::pin::pin;
 use std::sync::Arc;
-use std::task::{Poll, ready};
+use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use axum::extract::ws::{CloseFrame, Message, Utf8Bytes, WebSocket};
@@ -13,7 +14,6 @@ use engine::service::abuse::Client;
 use engine::subscriptions::Push;
 use engine::subscriptions::inbox::{Inbox, Pushed};
 use futures::future::Either;
-use futures::stream::{SplitSink, SplitStream};
 use futures::{FutureExt, SinkExt, StreamExt};
 use protocol::frames::{BadFrame, ClientEnvelope, ClientFrame, ErrorFrame, Resume, ServerFrame, Welcome, close};
 use protocol::limits::FRAME_MAX_BYTES;
@@ -32,6 +32,7 @@ use super::backend::Caller;
 use super::connection::{Connection, fail, role_of};
 use super::outbound::OutboundQueue;
 use super::pipe::PipeSocket;
+use super::wake_filter::WakeFilter;
 
 /// The maximum random delay, in milliseconds, before a client of a draining node reconnects. Staggering the
 /// reconnections avoids a load spike on the other nodes.
@@ -96,6 +97,12 @@ type AuthenticatedClient = (Caller, String);
 /// A WebSocket, or its stand-in for server-sent events and long polling.
 type Transport = Either<WebSocket, PipeSocket>;
 
+/// The progress of a transport.
+enum Io {
+    Read(Option<Result<Message, axum::Error>>),
+    Written(Result<(), axum::Error>),
+}
+
 pub(super) struct Socket {
     /// The transport label in connection metrics.
     transport: &'static str,
@@ -106,8 +113,7 @@ pub(super) struct Socket {
     /// Counts the connection toward the budgets of anonymous visitors.
     visitor_permit: Option<ConnectionPermit>,
     unlisted_origin: Option<String>,
-    sink: SplitSink<Transport, Message>,
-    stream: SplitStream<Transport>,
+    io: Box<Transport>,
     out: OutboundQueue,
     /// Whether frames have been written but not yet flushed.
     unflushed: bool,
@@ -162,7 +168,6 @@ impl Socket {
         client: Client,
     ) -> Self {
         let is_http = matches!(socket, Either::Right(_));
-        let (sink, stream) = socket.split();
         let now = Instant::now();
         Self {
             transport: if is_http { "http" } else { "websocket" },
@@ -172,8 +177,7 @@ impl Socket {
             client,
             visitor_permit: None,
             unlisted_origin,
-            sink,
-            stream,
+            io: Box::new(socket),
             unflushed: false,
             wrote_at: now,
             heard_at: now,
@@ -234,7 +238,7 @@ impl Socket {
         let deadline = Instant::now() + self.gateway.settings.handshake;
         let late = |_| CloseReason::graceful("handshake_timeout", close::POLICY);
         let message = tokio::select! {
-            message = tokio::time::timeout_at(deadline, self.stream.next()) => message.map_err(late)?,
+            message = tokio::time::timeout_at(deadline, self.io.next()) => message.map_err(late)?,
             () = self.shutdown.fired() => return Err(CloseReason::DRAINING),
         };
         let text = match self.read(message)? {
@@ -373,6 +377,10 @@ impl Socket {
         self.block_list_checked_at = connection.caller().identity.customer().map(|_| now);
         let mut shutdown = self.shutdown.clone();
         let (mut stopping, mut timer) = (pin!(shutdown.fired()), pin!(sleep_until(self.ping_at)));
+        // Most wakeups are for updates. An empty read passes through every layer of the WebSocket, and all connections
+        // share the lock of the shutdown signal.
+        let task = poll_fn(|context| Poll::Ready(context.waker().clone())).await;
+        let (input, stop) = (WakeFilter::new(task.clone()), WakeFilter::new(task));
         loop {
             // Pushes and jobs do not consume Tokio's cooperative budget, so consume it here to avoid starving other
             // tasks.
@@ -401,10 +409,14 @@ impl Socket {
                 timer.as_mut().reset(wake_at);
             }
             tokio::select! {
-                message = self.stream.next(), if reading => {
+                io = poll_fn(|context| self.poll_io(context, &input)) => {
+                    let mut next = match io {
+                        Io::Read(message) => Poll::Ready(message),
+                        Io::Written(Ok(())) => continue,
+                        Io::Written(Err(_)) => return CloseReason::gone("broken"),
+                    };
                     // Also handle the messages that are already buffered, while there is capacity.
-                    let mut next = Some(message);
-                    while let Some(message) = next {
+                    while let Poll::Ready(message) = next {
                         if let Some(text) = match self.read(message) {
                             Err(ending) => return ending,
                             Ok(text) => text,
@@ -425,7 +437,7 @@ impl Socket {
                             }
                         }
                         let more = connection.can_accept_frame() && self.out.has_room();
-                        next = more.then(|| self.stream.next().now_or_never()).flatten();
+                        next = if more { self.poll_read(&input) } else { Poll::Pending };
                     }
                 },
                 (done, pushed) = connection.news() => {
@@ -437,11 +449,6 @@ impl Socket {
                         return ending;
                     }
                 }
-                result = write(&mut self.sink, &mut self.out, &mut self.unflushed, &mut self.wrote_at), if writing => {
-                    if result.is_err() {
-                        return CloseReason::gone("broken");
-                    }
-                }
                 () = &mut timer => {
                     let now = Instant::now();
                     if now >= token_ends {
@@ -451,9 +458,42 @@ impl Socket {
                         return ending;
                     }
                 }
-                () = &mut stopping => return CloseReason::DRAINING,
+                () = poll_fn(|_| stop.poll(|context| stopping.poll_unpin(context))) => return CloseReason::DRAINING,
             }
         }
+    }
+
+    /// Polls for what [`Self::start_timeouts`] has recorded that the task waits for.
+    fn poll_io(&mut self, context: &mut Context<'_>, input: &WakeFilter) -> Poll<Io> {
+        if self.is_writing
+            && let Poll::Ready(result) = self.poll_write(context)
+        {
+            return Poll::Ready(Io::Written(result));
+        }
+        match self.is_reading {
+            true => self.poll_read(input).map(Io::Read),
+            false => Poll::Pending,
+        }
+    }
+
+    fn poll_read(&mut self, input: &WakeFilter) -> Poll<Option<Result<Message, axum::Error>>> {
+        input.poll(|context| self.io.poll_next_unpin(context))
+    }
+
+    /// Writes all queued frames and flushes the socket.
+    fn poll_write(&mut self, context: &mut Context<'_>) -> Poll<Result<(), axum::Error>> {
+        let mut now = None;
+        while !self.out.is_empty() {
+            ready!(self.io.poll_ready_unpin(context))?;
+            let Some(message) = self.out.pop() else { break };
+            self.io.start_send_unpin(message)?;
+            self.unflushed = true;
+            self.wrote_at = *now.get_or_insert_with(Instant::now);
+        }
+        ready!(self.io.poll_flush_unpin(context))?;
+        self.unflushed = false;
+        self.wrote_at = now.unwrap_or_else(Instant::now);
+        Poll::Ready(Ok(()))
     }
 
     /// Writes as much as the socket accepts without waiting, and enforces the limits on the rest.
@@ -511,7 +551,7 @@ impl Socket {
     }
 
     async fn write(&mut self) -> Result<(), axum::Error> {
-        write(&mut self.sink, &mut self.out, &mut self.unflushed, &mut self.wrote_at).await
+        poll_fn(|context| self.poll_write(context)).await
     }
 
     /// Records what the task is about to wait for, and starts the timeouts of the waits that are new.
@@ -692,7 +732,7 @@ impl Socket {
                 while ending.write_rest && !self.out.is_empty() {
                     self.write().await?;
                 }
-                self.sink
+                self.io
                     .send(Message::Close(Some(CloseFrame {
                         code,
                         reason: ending.reason.into(),
@@ -704,34 +744,11 @@ impl Socket {
             if is_flushed && self.unreadable {
                 sleep(Duration::from_millis(200)).await;
             } else if is_flushed {
-                finish_close(&mut self.stream).await;
+                finish_close(&mut self.io).await;
             }
         } else if ending == CloseReason::CLIENT_CLOSED {
-            finish_close(&mut self.stream).await;
+            finish_close(&mut self.io).await;
         }
         metrics::outbound_pending_bytes(-(self.reported_bytes as i64));
     }
-}
-
-/// Writes all queued frames and flushes the socket. This function is cancel safe.
-async fn write(
-    sink: &mut SplitSink<Transport, Message>,
-    out: &mut OutboundQueue,
-    unflushed: &mut bool,
-    wrote_at: &mut Instant,
-) -> Result<(), axum::Error> {
-    std::future::poll_fn(|context| {
-        loop {
-            ready!(sink.poll_ready_unpin(context))?;
-            let Some(message) = out.pop() else { break };
-            sink.start_send_unpin(message)?;
-            *unflushed = true;
-            *wrote_at = Instant::now();
-        }
-        ready!(sink.poll_flush_unpin(context))?;
-        *unflushed = false;
-        *wrote_at = Instant::now();
-        Poll::Ready(Ok(()))
-    })
-    .await
 }

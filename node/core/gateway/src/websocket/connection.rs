@@ -33,7 +33,10 @@ use futures::StreamExt;
 use futures::future::BoxFuture;
 use futures::stream::FuturesUnordered;
 use protocol::access::{Action, Identity, IdentityKind, Permission};
-use protocol::frames::{Ack, ClientEnvelope, ClientFrame, Resume, ServerFrame, Targets, Text, web_chat};
+use protocol::frames::{
+    Ack, ClientEnvelope, ClientFrame, EntryContent, Party, Resume, ServerFrame, Targets, Text, TranscriptEntry,
+    web_chat,
+};
 use routing::event::{ConversationView, Entry, Receipt};
 use routing::ids::{ConversationId, Seq};
 use runtime::budgets::Budget;
@@ -257,6 +260,19 @@ impl Connection {
         !self.in_flight.is_empty() && self.outcomes.poll_ready(context).is_ready()
     }
 
+    /// Returns whether `entry` is the caller's own message, in a conversation where they await an acknowledgment.
+    fn precedes_own_ack(&self, entry: &TranscriptEntry) -> bool {
+        let EntryContent::Message { author, .. } = &entry.content else {
+            return false;
+        };
+        let lane = Lane::Commands(Some(entry.conversation));
+        self.caller
+            .identity
+            .reader()
+            .is_some_and(|own| Party::from(own) == *author)
+            && self.in_flight.iter().any(|one| one.lane == lane)
+    }
+
     /// Handles the outcomes of commands on the short path, and appends any resulting frames to `out`.
     pub fn take_outcomes(&mut self, out: &mut OutboundQueue) {
         while !self.in_flight.is_empty()
@@ -265,6 +281,8 @@ impl Connection {
             let place = self.in_flight.iter().position(|one| one.submitted.ticket() == ticket);
             let found = place.and_then(|place| self.in_flight.remove(place));
             let InFlight { id, lane, submitted } = found.expect("each submitted command has one outcome");
+            // The acknowledgment that a held frame waits for may now take long.
+            out.release();
             match submitted.finish(outcome) {
                 Ok(receipt) => self.command_done(id, lane, CommandEffect::KeepsView, Ok(receipt), out),
                 Err(unfinished) => self.continue_as_job(id, lane, unfinished),

@@ -20,6 +20,8 @@ pub struct OutboundQueue {
     is_read: bool,
     bytes_max: usize,
     ping: bool,
+    /// See [`Self::push_held`].
+    is_held: bool,
     given_up: Option<&'static str>,
 }
 
@@ -33,6 +35,7 @@ impl OutboundQueue {
             is_read: false,
             bytes_max,
             ping: false,
+            is_held: false,
             given_up: None,
         }
     }
@@ -50,6 +53,25 @@ impl OutboundQueue {
             self.counted = (self.counted.0 + 1, self.counted.1 + text.len());
         }
         self.frames.push_back((text, self.is_read));
+        self.release();
+    }
+
+    /// Appends a frame that is not urgent. If it is the only one, it waits for the next frame or for [`Self::release`],
+    /// which saves a write. The caller must ensure that one of them follows.
+    pub(super) fn push_held(&mut self, frame: &ServerFrame) {
+        let was_empty = self.is_empty();
+        self.push(frame);
+        self.is_held = was_empty;
+    }
+
+    /// Ends the wait of a frame from [`Self::push_held`].
+    pub(super) fn release(&mut self) {
+        self.is_held = false;
+    }
+
+    /// Returns whether the queue has nothing but a frame that waits for another.
+    pub(super) fn is_held(&self) -> bool {
+        self.is_held
     }
 
     /// Calls `write` to queue the results of a catch-up read, such as a transcript page, and exempts those frames from
@@ -66,10 +88,12 @@ impl OutboundQueue {
     /// Schedules a WebSocket ping.
     pub(super) fn ping(&mut self) {
         self.ping = true;
+        self.release();
     }
 
     /// Removes the next message. A pending ping goes first.
     pub fn pop(&mut self) -> Option<Message> {
+        self.release();
         if std::mem::take(&mut self.ping) {
             return Some(Message::Ping(Bytes::new()));
         }
@@ -109,5 +133,27 @@ impl OutboundQueue {
 
     pub(super) fn abort_reason(&self) -> Option<&'static str> {
         self.given_up
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_lone_frame_is_held() {
+        let followers: [fn(&mut OutboundQueue); 4] = [
+            |out| out.push(&ServerFrame::Ping {}),
+            |out| out.push_held(&ServerFrame::Ping {}),
+            OutboundQueue::ping,
+            OutboundQueue::release,
+        ];
+        for follow in followers {
+            let mut out = OutboundQueue::new(usize::MAX);
+            out.push_held(&ServerFrame::Ping {});
+            assert!(out.is_held());
+            follow(&mut out);
+            assert!(!out.is_held() && !out.is_empty());
+        }
     }
 }

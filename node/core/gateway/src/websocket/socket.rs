@@ -545,9 +545,9 @@ impl Socket {
         Instant::now() + Duration::from_millis(left_ms.min(365 * 86_400_000))
     }
 
-    /// Returns whether any frames are queued or unflushed.
+    /// Returns whether any frames are due or unflushed.
     fn writing(&self) -> bool {
-        !self.out.is_empty() || self.unflushed
+        !(self.out.is_empty() || self.out.is_held()) || self.unflushed
     }
 
     async fn write(&mut self) -> Result<(), axum::Error> {
@@ -717,7 +717,7 @@ impl Socket {
 
     fn report_pending(&mut self) {
         let bytes = self.out.bytes();
-        if bytes != self.reported_bytes {
+        if bytes != self.reported_bytes && !self.out.is_held() {
             metrics::outbound_pending_bytes(bytes as i64 - self.reported_bytes as i64);
             self.reported_bytes = bytes;
         }

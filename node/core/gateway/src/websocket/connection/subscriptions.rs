@@ -462,7 +462,12 @@ impl Connection {
                 let tenant = self.caller.identity.tenant;
                 traces::delivered(tenant, frame.conversation, frame.seq, frame.at_ms, self.role());
             }
-            out.push(&ServerFrame::Entry(frame.named(|agent| self.agent_name(agent))));
+            let can_share_write = out.is_empty() && self.precedes_own_ack(&frame);
+            let frame = ServerFrame::Entry(frame.named(|agent| self.agent_name(agent)));
+            match can_share_write {
+                true => out.push_held(&frame),
+                false => out.push(&frame),
+            }
         }
     }
 

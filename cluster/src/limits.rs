@@ -12,6 +12,11 @@ pub const BATCH_MAX_BYTES: usize = 256 << 10;
 /// The array's length is the maximum number of such batches. Waiting for larger batches saves work, because every
 /// batch costs one log entry, two appends and three flushes regardless of its size.
 pub const BATCH_MIN_COMMANDS: [usize; 8] = [1, 4, 32, 64, 128, 128, 256, 256];
+/// Number of commands that a leader gathers into one log entry while clients send a steady stream. A larger number saves
+/// CPU time and adds latency.
+pub const GATHER_COMMANDS: usize = 7;
+/// How long after a commit a leader waits for [`GATHER_COMMANDS`]. The timer can be up to two milliseconds late.
+pub const GATHER_MAX: Duration = Duration::from_millis(5);
 /// Maximum number of commands queued on a shard's leader. Further commands are rejected as overloaded.
 pub const PROPOSER_QUEUE: usize = 16_384;
 /// The share of a leader's command queue ([`PROPOSER_QUEUE`]) that is reserved for routing decisions and timers, in

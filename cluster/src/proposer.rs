@@ -1,13 +1,25 @@
 //! Collects a shard's commands into batches. Each batch becomes one log entry with one timestamp.
 //!
-//! - A command is proposed immediately if no batch is in flight. Otherwise commands accumulate, so that small batches
-//!   do not flood the log.
+//! - A quiet shard proposes a command immediately. While a batch is in flight, commands accumulate, so that small
+//!   batches do not flood the log.
 //! - Routing decisions and timers have priority, but leave half of each batch to waiting clients.
 //! - Client groups are served round-robin, so none can starve another.
 //! - The queue is bounded, and a rejected caller receives a retry delay.
 //!
-//! There is no task. The next batch is proposed by a caller that adds commands, or by Raft as it commits the previous
-//! one. The new entry then tells the followers of that commit, which saves them a frame.
+//! The next batch is proposed by a caller that adds commands, or by Raft as it commits the previous one. The new entry
+//! then tells the followers of that commit, which saves them a frame.
+//!
+//! # Gathering
+//!
+//! A log entry costs more than a command, so a steady stream is gathered into fewer entries, as with PostgreSQL's
+//! `commit_delay`. After a commit, the next batch waits for [`GATHER_COMMANDS`] commands, for at most [`GATHER_MAX`].
+//! Waiting for a number of commands gives a lower mean delay than a fixed interval with as many entries, and delays
+//! nothing under heavy load. Three rules avoid a wait that cannot pay off:
+//!
+//! - It happens only while client commands usually arrive before the previous batch commits. That is not the case on a
+//!   quiet shard, or for a client that waits for each response.
+//! - It is for no more commands than were just pending together, so a few such clients can always end it.
+//! - A routing decision or a timer ends it at once.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -16,13 +28,13 @@ use bytes::Bytes;
 use openraft::errors::ClientWriteError;
 use openraft::impls::ProgressResponder;
 use parking_lot::{Mutex, MutexGuard};
-use tokio::sync::watch;
-use tokio::time::Instant;
+use tokio::sync::{Notify, watch};
+use tokio::time::{Instant, timeout_at};
 
 use crate::clock::ShardClock;
 use crate::limits::{
-    BATCH_MAX_BYTES, BATCH_MAX_COMMANDS, BATCH_MIN_COMMANDS, COMMAND_MAX_BYTES, PROPOSER_QUEUE, PROPOSER_QUEUE_BYTES,
-    PROPOSER_RESERVED,
+    BATCH_MAX_BYTES, BATCH_MAX_COMMANDS, BATCH_MIN_COMMANDS, COMMAND_MAX_BYTES, GATHER_COMMANDS, GATHER_MAX,
+    PROPOSER_QUEUE, PROPOSER_QUEUE_BYTES, PROPOSER_RESERVED,
 };
 use crate::raft::Raft;
 use crate::raft::entry::CommandBatch;
@@ -34,6 +46,8 @@ use crate::transport::NodeId;
 
 /// The retry delay suggested to callers when the queue is full.
 const RETRY_AFTER_MS: u64 = 100;
+/// The value of [`Queues::overlaps`] from which commands are gathered.
+const STEADY_OVERLAPS: u8 = 4;
 
 struct Waiting {
     command: Bytes,
@@ -77,6 +91,13 @@ impl Answer {
     }
 }
 
+/// A wait for a larger batch.
+#[derive(Clone, Copy)]
+struct Gathering {
+    commands: usize,
+    until: Instant,
+}
+
 #[derive(Default)]
 struct Queues {
     decisions: VecDeque<Waiting>,
@@ -92,6 +113,12 @@ struct Queues {
     unapplied: usize,
     /// Whether a thread is proposing batches. There is only one, so that they stay in order.
     is_proposing: bool,
+    /// Rises with each commit that finds client commands queued, and falls with every other. It stays between 0 and
+    /// twice [`STEADY_OVERLAPS`].
+    overlaps: u8,
+    gathering: Option<Gathering>,
+    /// Notified when `gathering` or `closed` changes.
+    timer: Arc<Notify>,
 }
 
 impl Queues {
@@ -119,9 +146,55 @@ impl Queues {
     /// replicated, but more count as in flight, so that a slow state machine fills the queue instead of the log.
     fn may_propose(&self) -> bool {
         let in_flight = self.uncommitted.max(self.unapplied.saturating_sub(1));
-        BATCH_MIN_COMMANDS
+        let has_enough = BATCH_MIN_COMMANDS
             .get(in_flight)
-            .is_some_and(|&least| self.commands >= least)
+            .is_some_and(|&least| self.commands >= least);
+        let is_gathered = self.gathering.is_none_or(|wait| self.commands >= wait.commands);
+        has_enough && (is_gathered || !self.decisions.is_empty())
+    }
+
+    fn client_commands(&self) -> usize {
+        self.commands - self.decisions.len()
+    }
+
+    /// Takes the next batch if it is due, and counts it as in flight. Also returns its number of client commands.
+    fn start_batch(&mut self) -> Option<(Vec<Waiting>, usize)> {
+        if !self.may_propose() {
+            return None;
+        }
+        if self.gathering.take().is_some() {
+            self.timer.notify_one();
+        }
+        let before = self.client_commands();
+        let batch = self.take_batch(Instant::now());
+        if batch.is_empty() {
+            return None;
+        }
+        self.uncommitted += 1;
+        self.unapplied += 1;
+        Some((batch, before - self.client_commands()))
+    }
+
+    /// Records the commit of a batch with this many client commands, and decides whether the next one waits for more.
+    /// No client has seen the batch yet, so the queued commands do not depend on it.
+    fn committed(&mut self, client_commands: usize) {
+        self.uncommitted -= 1;
+        let queued = self.client_commands();
+        self.overlaps = match queued {
+            0 => self.overlaps.saturating_sub(1),
+            _ => (self.overlaps + 1).min(2 * STEADY_OVERLAPS),
+        };
+        let commands = (client_commands + queued).min(GATHER_COMMANDS);
+        if self.overlaps >= STEADY_OVERLAPS && commands > queued.max(1) && self.gathering.is_none() {
+            let until = Instant::now() + GATHER_MAX;
+            self.gathering = Some(Gathering { commands, until });
+            self.timer.notify_one();
+        }
+    }
+
+    fn close(&mut self) {
+        self.closed = true;
+        self.timer.notify_one();
     }
 
     fn push(&mut self, group: u64, lane: Lane, waiting: Waiting) {
@@ -199,6 +272,27 @@ impl Queues {
     }
 }
 
+/// Waits until a [`Gathering`] times out, and ends it. Returns `false` once the queue is closed.
+async fn gathering_timed_out(queues: &Mutex<Queues>) -> bool {
+    let changed = queues.lock().timer.clone();
+    loop {
+        let gathering = {
+            let mut queues = queues.lock();
+            if queues.closed {
+                return false;
+            }
+            if queues.gathering.take_if(|wait| wait.until <= Instant::now()).is_some() {
+                return true;
+            }
+            queues.gathering
+        };
+        match gathering {
+            Some(wait) => _ = timeout_at(wait.until, changed.notified()).await,
+            None => changed.notified().await,
+        }
+    }
+}
+
 /// Queues commands on a shard's leader and proposes them in batches.
 pub(crate) struct Proposer {
     queues: Mutex<Queues>,
@@ -245,8 +339,15 @@ impl Proposer {
 
     /// Rejects all queued and future commands.
     pub(crate) fn close(&self) {
-        self.queues.lock().closed = true;
+        self.queues.lock().close();
         self.refuse_all(None);
+    }
+
+    /// Proposes the commands that have waited in vain for others. Runs until [`Self::close`] is called.
+    pub(crate) async fn run_timer(self: Arc<Self>) {
+        while gathering_timed_out(&self.queues).await {
+            self.propose();
+        }
     }
 
     /// Proposes the batches that are due.
@@ -254,26 +355,22 @@ impl Proposer {
         self.propose_after(|_| {});
     }
 
-    fn propose_after(self: &Arc<Self>, change: fn(&mut Queues)) {
+    fn propose_after(self: &Arc<Self>, change: impl FnOnce(&mut Queues)) {
         let mut queues = self.queues.lock();
         change(&mut queues);
         if std::mem::replace(&mut queues.is_proposing, true) {
             return;
         }
-        while queues.may_propose() {
-            let batch = queues.take_batch(Instant::now());
-            if batch.is_empty() {
-                break;
-            }
-            queues.uncommitted += 1;
-            queues.unapplied += 1;
-            MutexGuard::unlocked(&mut queues, || run_inline(self.clone().replicate(batch)));
+        while let Some((batch, client_commands)) = queues.start_batch() {
+            MutexGuard::unlocked(&mut queues, || {
+                run_inline(self.clone().replicate(batch, client_commands))
+            });
         }
         queues.is_proposing = false;
     }
 
     /// Submits a batch to openraft, waits for the outcome and responds to every caller.
-    async fn replicate(self: Arc<Self>, batch: Vec<Waiting>) {
+    async fn replicate(self: Arc<Self>, batch: Vec<Waiting>, client_commands: usize) {
         let (version, commands) = (self.mark.borrow().version, batch.iter().map(|waiting| &waiting.command));
         let entry = CommandBatch::new(version, self.clock.now_ms(), commands);
         self.instruments.commands.record(batch.len() as f64);
@@ -282,7 +379,7 @@ impl Proposer {
         // After any failure the responder is dropped, which ends both waits.
         let _ = self.raft.client_write_ff(entry, Some(responder)).await;
         let _ = committed.await;
-        self.propose_after(|queues| queues.uncommitted -= 1);
+        self.propose_after(|queues| queues.committed(client_commands));
         let result = answer_all(batch, applied.await.ok());
         self.instruments.results[result].increment(1);
         self.instruments.seconds.record(started.elapsed().as_secs_f64());
@@ -336,6 +433,7 @@ fn answer_all(batch: Vec<Waiting>, outcome: Option<Outcome>) -> &'static str {
 
 #[cfg(test)]
 mod tests {
+    use futures::FutureExt;
     use tokio::sync::oneshot;
 
     use super::*;
@@ -424,6 +522,93 @@ mod tests {
         assert!((0..most).all(|in_flight| may_propose(256, in_flight, in_flight)));
         assert!(!may_propose(256, most, most) && !may_propose(256, 0, most + 1));
         assert!(!may_propose(0, 0, 0), "the queue is empty");
+    }
+
+    fn arrive(queues: &mut Queues, lane: Lane, commands: usize) {
+        for _ in 0..commands {
+            drop(offer(queues, 1, lane, b"c", Instant::now() + 100 * GATHER_MAX));
+        }
+    }
+
+    /// Proposes, commits and applies a batch, during which `overlapping` client commands arrive. Returns its size, or
+    /// `None` if no batch is due.
+    fn commit(queues: &mut Queues, overlapping: usize) -> Option<usize> {
+        let (batch, client_commands) = queues.start_batch()?;
+        arrive(queues, Lane::Client, overlapping);
+        queues.committed(client_commands);
+        queues.unapplied -= 1;
+        Some(batch.len())
+    }
+
+    /// Returns a queue that has one command and waits for a second.
+    fn gathering() -> Queues {
+        let mut queues = filled(&[(1, Lane::Client, b"c")]);
+        for _ in 0..STEADY_OVERLAPS {
+            assert_eq!(commit(&mut queues, 1), Some(1));
+        }
+        assert!(!queues.may_propose());
+        queues
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn steady_stream_is_gathered_but_heavy_load_does_not_wait() {
+        let (mut queues, mut sizes) = (gathering(), Vec::new());
+        for _ in 0..100 {
+            arrive(&mut queues, Lane::Client, 1);
+            sizes.extend(commit(&mut queues, 2));
+        }
+        assert_eq!(sizes[..3], [2, 4, 6]);
+        assert!(sizes[3..].iter().all(|&size| size == GATHER_COMMANDS), "{sizes:?}");
+        arrive(&mut queues, Lane::Client, 100);
+        assert!((0..20).all(|_| commit(&mut queues, 100).is_some()));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn client_that_awaits_each_response_is_not_delayed_by_occasional_others() {
+        let mut queues = Queues::default();
+        for round in 0..100 {
+            arrive(&mut queues, Lane::Client, 1);
+            assert!(commit(&mut queues, usize::from(round % 3 == 0)).is_some(), "{round}");
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn two_clients_that_await_each_response_need_no_timeout() {
+        let mut queues = gathering();
+        arrive(&mut queues, Lane::Client, 1);
+        for _ in 0..20 {
+            assert_eq!(commit(&mut queues, 0), Some(2));
+            arrive(&mut queues, Lane::Client, 2);
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn decision_ends_the_wait_and_is_not_waited_for() {
+        let mut queues = gathering();
+        arrive(&mut queues, Lane::Client, 1);
+        assert_eq!(commit(&mut queues, 3), Some(2));
+        arrive(&mut queues, Lane::Decision, 1);
+        assert_eq!(commit(&mut queues, 1), Some(4));
+        assert_eq!(queues.gathering.map(|wait| wait.commands), Some(4));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn timer_ends_the_wait_and_stops_with_the_queue() {
+        let (queues, started) = (Arc::new(Mutex::new(Queues::default())), Instant::now());
+        let shared = queues.clone();
+        let timer = crate::task::spawn(async move { gathering_timed_out(&shared).await });
+        // The timer must notice a wait that begins while it sleeps.
+        tokio::task::yield_now().await;
+        arrive(&mut queues.lock(), Lane::Client, 1);
+        assert!((0..STEADY_OVERLAPS).all(|_| commit(&mut queues.lock(), 1).is_some()));
+        assert!(timeout_at(started + 2 * GATHER_MAX, timer).await.unwrap().unwrap());
+        assert!(started.elapsed() >= GATHER_MAX);
+        assert_eq!(commit(&mut queues.lock(), 0), Some(1));
+
+        let mut timer = std::pin::pin!(gathering_timed_out(&queues));
+        assert_eq!(timer.as_mut().now_or_never(), None);
+        queues.lock().close();
+        assert_eq!(timer.now_or_never(), Some(false));
     }
 
     #[tokio::test]

@@ -269,12 +269,13 @@ impl Replica {
             stop: parts.stop.clone(),
             node,
         });
-        parts.tasks.on(&parts.commit).spawn(replica.clone().follow(
-            parts.serving,
-            parts.members_changed,
-            parts.ended,
-            parts.stop,
-        ));
+        let commit_tasks = parts.tasks.on(&parts.commit);
+        commit_tasks.spawn(replica.proposer.clone().run_timer());
+        commit_tasks.spawn(
+            replica
+                .clone()
+                .follow(parts.serving, parts.members_changed, parts.ended, parts.stop),
+        );
         Ok(replica)
     }
 

@@ -50,7 +50,8 @@ impl Promised {
 #[derive(Clone)]
 pub(crate) struct LogStore {
     engine: Arc<dyn LogEngine>,
-    /// A cached copy of the durable vote. openraft reads it before every log read for replication.
+    /// A cached copy of the saved vote, whose term and candidate are durable. openraft reads it before every log read
+    /// for replication.
     vote: Arc<Mutex<Option<Vote>>>,
     promised: Promised,
     failure: FailureSlot,
@@ -262,8 +263,17 @@ impl RaftLogStorage<TypeConfig> for LogStore {
             *self.vote.lock() = Some(*vote);
             return Ok(());
         }
-        let (done, flushed) = oneshot::channel();
         let bytes = vote_bytes(vote);
+        // After an election, the leader and its voters save the same vote again as committed. That promises nothing new,
+        // and the log makes it durable before any entry of the term, so replication need not wait for it.
+        let before = *self.vote.lock();
+        if before.is_some_and(|before| !before.committed && before.leader_id == vote.leader_id) {
+            let flushed = self.times.measured(unawaited("vote", self.failure.clone()));
+            self.failure.note(self.engine.save_vote(bytes, flushed))?;
+            *self.vote.lock() = Some(*vote);
+            return Ok(());
+        }
+        let (done, flushed) = oneshot::channel();
         let saved = self.engine.save_vote(
             bytes,
             self.times.measured(Box::new(move |result| {
@@ -319,8 +329,12 @@ mod tests {
     use std::collections::BTreeMap;
     use std::net::SocketAddr;
 
+    use futures::FutureExt;
+
     use super::*;
     use crate::raft::all_voters;
+    use crate::state_machine::ShardId;
+    use crate::storage::simulated::{DiskBehavior, SimulatedDisk};
     use crate::transport::{NodeId, PeerAddress};
 
     const POSITION: LogPosition = LogPosition {
@@ -342,6 +356,25 @@ mod tests {
             let entry = decode_entry((POSITION, entry_bytes(&payload))).unwrap();
             assert_eq!(entry.log_id, log_id(POSITION));
             assert_eq!(entry.payload, payload);
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn only_the_outcome_of_a_durable_vote_is_saved_without_waiting() {
+        let votes = [
+            (Vote::new_committed(2, 1), false),
+            (Vote::new_committed(2, 3), true),
+            (Vote::new_committed(3, 1), true),
+            (Vote::new(3, 1), true),
+        ];
+        for (vote, must_wait) in votes {
+            let disk = SimulatedDisk::new(1, DiskBehavior::default());
+            let engine = Arc::new(disk.open_log(ShardId(1)).unwrap());
+            let (failure, times) = (FailureSlot::default(), FlushTimes::default());
+            let mut store = LogStore::new(engine.clone(), failure, times, Arc::default()).unwrap();
+            store.save_vote(&Vote::new(2, 1)).await.unwrap();
+            assert_eq!(store.save_vote(&vote).now_or_never().is_none(), must_wait, "{vote:?}");
+            assert_eq!(engine.state().unwrap().vote, Some(vote_bytes(&vote)));
         }
     }
 

@@ -9,6 +9,8 @@ use futures::future::BoxFuture;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, TcpStream};
 
+use crate::descriptors::Descriptors;
+
 /// The receiving half of a stream.
 pub type ReadHalf = Box<dyn AsyncRead + Send + Unpin>;
 /// The sending half of a stream.
@@ -76,7 +78,7 @@ pub(super) struct SystemSockets;
 
 impl Sockets for SystemSockets {
     fn listen(&self, at: SocketAddr) -> io::Result<Box<dyn Listener>> {
-        let listener = std::net::TcpListener::bind(at)?;
+        let listener = Descriptors::current().above_clients(std::net::TcpListener::bind(at)?);
         listener.set_nonblocking(true)?;
         Ok(Box::new(TcpListener::from_std(listener)?))
     }
@@ -118,6 +120,7 @@ impl Listener for TcpListener {
     fn accept(&self) -> BoxFuture<'_, io::Result<(Box<dyn Socket>, SocketAddr)>> {
         async {
             let (tcp, from) = Self::accept(self).await?;
+            let tcp = TcpStream::from_std(Descriptors::current().above_clients(tcp.into_std()?))?;
             Ok((Box::new(tcp) as Box<dyn Socket>, from))
         }
         .boxed()

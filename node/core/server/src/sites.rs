@@ -54,7 +54,7 @@ fn destinations(status: &SiteStatus) -> Vec<NodeId> {
 pub(crate) async fn redirect_clients(engine: Engine) {
     let mut was_active = false;
     loop {
-        sleep(CHECK_INTERVAL).await;
+        runtime::ticks::sleep_to_tick(CHECK_INTERVAL).await;
         let Some(status) = engine.shards().site_status() else {
             continue;
         };

@@ -110,7 +110,7 @@ impl Indexer {
     /// that this node indexes, with its latest feed event and its keys.
     pub(crate) async fn run_once(&self, source: &impl ReplicaSource, tenants: BTreeMap<TenantId, (u64, Weak<Keys>)>) {
         self.tenants.lock().retain(|tenant, _| tenants.contains_key(tenant));
-        let mut next = Instant::now() + INTERVAL;
+        let mut next = runtime::ticks::next_tick(INTERVAL);
         if let Some(index) = self.index() {
             for (tenant, (feed, keys)) in &tenants {
                 let state = self.tenant(*tenant);

@@ -16,7 +16,7 @@ use foldhash::HashMap;
 use parking_lot::Mutex;
 use runtime::metrics;
 use tokio::task::{JoinHandle, yield_now};
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 
 use super::backend::{Caller, GatewayBackend};
 
@@ -101,7 +101,7 @@ impl AccessMonitor {
     async fn run(self, backend: Arc<dyn GatewayBackend>, mut seen: Counters) {
         let mut agents_at = Instant::now() + AGENTS_INTERVAL;
         while !self.stop_if_empty() {
-            sleep(INTERVAL).await;
+            runtime::ticks::sleep_to_tick(INTERVAL).await;
             if backend.has_stalled_replica() {
                 self.wake(|caller| backend.is_stalled_for(caller.identity.tenant)).await;
             }

@@ -2,8 +2,11 @@
 
 use std::time::{Duration, Instant};
 
+use routing::event::ConversationView;
 use runtime::Pacer;
-use search::{Change, ConversationDocument};
+use search::Change;
+
+use super::documents::Built;
 
 /// The amount of text after which a batch is written.
 const TEXT_BYTES_MAX: usize = 8 << 20;
@@ -23,6 +26,8 @@ pub(super) struct Batch {
     pub erases: bool,
     /// The number of transcript entries whose text is in the documents.
     pub entries: usize,
+    /// The views from which a rebuild built the documents of open conversations.
+    pub rebuilt_open: Vec<ConversationView>,
     text_bytes: usize,
     deadline: Instant,
     /// The number of changes when the current kind of work began.
@@ -36,6 +41,7 @@ impl Batch {
             changes: Vec::new(),
             erases: false,
             entries: 0,
+            rebuilt_open: Vec::new(),
             text_bytes: 0,
             deadline: Instant::now() + BUILD_TIME,
             turn_start: 0,
@@ -43,8 +49,7 @@ impl Batch {
         }
     }
 
-    /// Adds a conversation's document, which holds the text of `entries` transcript entries.
-    pub(super) fn push_conversation(&mut self, (document, entries): (ConversationDocument, usize)) {
+    pub(super) fn push_conversation(&mut self, Built { document, entries, .. }: Built) {
         self.text_bytes += document.text.iter().map(String::len).sum::<usize>();
         self.entries += entries;
         self.push(Change::Conversation(document));

@@ -8,7 +8,7 @@ use protocol::messaging::ChatDetails;
 use routing::command::Value;
 use routing::conversation::rich::RichMessage;
 use routing::event::{ConversationView, Entry, EntryKind, Phase};
-use routing::ids::{AgentId, CustomerId, Millis};
+use routing::ids::{AgentId, CustomerId, Millis, Seq};
 use routing::platform::contacts::{COMPANY_ID, NAME};
 use runtime::error::EngineError;
 use search::{Change, ContactDocument, ConversationDocument};
@@ -152,14 +152,21 @@ pub(super) fn searchable_fields(view: &ConversationView) -> (Vec<String>, Vec<St
     (title, text)
 }
 
-/// Returns a conversation's document, and the number of entries whose text it holds. It reads the whole transcript.
-pub(super) fn conversation(
-    replica: &Replica<'_>,
-    view: &ConversationView,
-) -> Result<(ConversationDocument, usize), EngineError> {
+/// A conversation's document, and how much of the transcript it holds.
+pub(super) struct Built {
+    pub document: ConversationDocument,
+    /// The number of entries that have text. They are the first items of the document's text.
+    pub entries: usize,
+    /// The last entry that was read.
+    pub last_seq: Seq,
+}
+
+/// Builds a conversation's document. It reads the whole transcript.
+pub(super) fn conversation(replica: &Replica<'_>, view: &ConversationView) -> Result<Built, EngineError> {
     let mut document = ConversationDocument::new(view.conversation, view.channel.clone(), view.customer.clone());
-    let mut facts = FactsBuilder::default();
+    let (mut facts, mut last_seq) = (FactsBuilder::default(), 0);
     replica.visit_transcript(view.conversation, |page| {
+        last_seq = page.last().map_or(last_seq, |entry| entry.seq);
         page.iter().for_each(|entry| facts.add(entry));
         document
             .text
@@ -187,7 +194,11 @@ pub(super) fn conversation(
     let (entries, (title, text)) = (document.text.len(), searchable_fields(view));
     document.title = title;
     document.text.extend(text);
-    Ok((document, entries))
+    Ok(Built {
+        document,
+        entries,
+        last_seq,
+    })
 }
 
 /// Returns the changes that replace a contact's document and delete those of the IDs that were merged into it.

@@ -10,7 +10,8 @@ use routing::event::ConversationView;
 use routing::ids::{ConversationId, CustomerId, Seq};
 use tokio::time::Instant;
 
-use super::tokens::{CONVERSATION_BYTES_MAX, TENANT_BYTES_MAX, Tokens};
+use super::documents::Built;
+use super::tokens::{Tokens, room};
 
 /// How long an open conversation must be unchanged to become due.
 const QUIET: Duration = Duration::from_secs(600);
@@ -84,15 +85,14 @@ impl DirtyConversation {
         self.due = Some(self.due.map_or(number, |due| due.min(number)));
     }
 
-    /// Changes the tokens, and drops them if `change` returns `false` or they exceed a limit. `total` is the size of
-    /// the tenant's tokens.
-    pub(super) fn update_tokens(&mut self, total: &mut usize, change: impl FnOnce(&mut Tokens) -> bool) {
+    /// Changes the tokens, and drops them if `change` returns `false` or they exceed the [`room`] that it is given.
+    /// `total` is the size of the tenant's tokens.
+    pub(super) fn update_tokens(&mut self, total: &mut usize, change: impl FnOnce(&mut Tokens, usize) -> bool) {
         let Some(mut tokens) = self.tokens.take() else {
             return;
         };
         *total = total.saturating_sub(tokens.bytes());
-        if change(&mut tokens) && tokens.bytes() <= CONVERSATION_BYTES_MAX.min(TENANT_BYTES_MAX.saturating_sub(*total))
-        {
+        if change(&mut tokens, room(*total)) && tokens.bytes() <= room(*total) {
             *total += tokens.bytes();
             self.tokens = Some(tokens);
         }
@@ -136,6 +136,8 @@ pub(super) struct Pending {
     pub contacts: HashMap<CustomerId, DirtyContact>,
     /// The open conversations whose documents are known.
     pub known: HashMap<ConversationId, Known>,
+    /// The tokens of the open conversations that are indexed but not quiet yet, and when each will be.
+    active: HashMap<ConversationId, (Tokens, Instant)>,
     /// The size of all tokens. It can be too high between calls of [`Self::schedule`].
     pub token_bytes: usize,
     /// When the due work must be written, or `None` if there is none.
@@ -161,7 +163,10 @@ impl Pending {
             is_final: false,
             erases: false,
             last_seq: 0,
-            tokens: self.known.contains_key(&id).then(Tokens::default),
+            tokens: {
+                let tokens = self.active.remove(&id).map(|(tokens, _)| tokens);
+                self.known.contains_key(&id).then(|| tokens.unwrap_or_default())
+            },
             retry_at: None,
             first_seen: now,
             last_seen: now,
@@ -169,6 +174,31 @@ impl Pending {
         dirty.unchecked.get_or_insert(number);
         (dirty.last_seen, dirty.retry_at) = (now, None);
         (dirty, &mut self.token_bytes)
+    }
+
+    /// Takes the tokens of an open conversation from the document that replaces `dirty`, so that its next message does
+    /// not have the transcript read again.
+    pub(super) fn keep_tokens(&mut self, dirty: &DirtyConversation, built: &Built, now: Instant) {
+        let replaced = dirty.tokens.as_ref().map_or(0, Tokens::bytes);
+        self.token_bytes = self.token_bytes.saturating_sub(replaced);
+        let quiet_at = dirty.last_seen + QUIET;
+        let tokens = (now < quiet_at).then(|| Tokens::of(built));
+        if let Some(tokens) = tokens.filter(|tokens| tokens.bytes() <= room(self.token_bytes)) {
+            self.token_bytes += tokens.bytes();
+            self.active.insert(built.document.id, (tokens, quiet_at));
+        }
+    }
+
+    /// Records that a rebuild has built the document of an open conversation from `view`.
+    pub(super) fn add_rebuilt(&mut self, view: ConversationView) {
+        let id = view.conversation;
+        if let Some(dirty) = self.conversations.get_mut(&id) {
+            dirty.update_tokens(&mut self.token_bytes, |tokens, _| {
+                tokens.add_fields(&view);
+                true
+            });
+        }
+        self.known.entry(id).or_default().document = Some(Box::new(view));
     }
 
     /// Records that feed event `number` changed a contact.
@@ -188,8 +218,11 @@ impl Pending {
             let excess = firsts.len() - DEFERRED_MAX;
             oldest = *firsts.select_nth_unstable(excess - 1).1;
         }
-        let (mut ready, mut is_urgent, mut token_bytes) = (0, false, 0);
-        let mut next = self.contacts.values().filter_map(|dirty| dirty.retry_at).min();
+        self.active.retain(|_, (_, quiet_at)| now < *quiet_at);
+        let mut token_bytes: usize = self.active.values().map(|(tokens, _)| tokens.bytes()).sum();
+        let retries = self.contacts.values().filter_map(|dirty| dirty.retry_at);
+        let mut next = retries.chain(self.active.values().map(|(_, quiet_at)| *quiet_at)).min();
+        let (mut ready, mut is_urgent) = (0, false);
         for dirty in self.conversations.values_mut() {
             if dirty.first <= oldest || now >= dirty.deferred_until() {
                 dirty.due.get_or_insert(self.read + 1);
@@ -297,6 +330,7 @@ mod tests {
     use routing::command::{Author, Body};
     use routing::event::{Entry, EntryKind};
 
+    use super::super::tokens::TENANT_BYTES_MAX;
     use super::*;
 
     const CHAT: ConversationId = ConversationId(1);
@@ -366,7 +400,8 @@ mod tests {
     fn tokens_are_dropped_at_their_limits() {
         for (others, words, is_kept) in [
             (0, 100, true),
-            (0, CONVERSATION_BYTES_MAX / 5 + 1, false),
+            (TENANT_BYTES_MAX - 100_000, 5_000, true),
+            (TENANT_BYTES_MAX - 100_000, 12_000, false),
             (TENANT_BYTES_MAX - 100, 100, false),
         ] {
             let body = Body {
@@ -383,7 +418,7 @@ mod tests {
             };
             let (mut pending, mut total) = (Pending::default(), others);
             let dirty = change(&mut pending, CHAT, 1, Instant::now());
-            dirty.update_tokens(&mut total, |tokens| {
+            dirty.update_tokens(&mut total, |tokens, _| {
                 tokens.add_next(&entry);
                 true
             });

@@ -5,6 +5,7 @@
 
 use std::ops::Range;
 
+use routing::event::Phase;
 use routing::ids::{ConversationId, Millis};
 use routing::platform::keys::CustomerNumber;
 use runtime::clock;
@@ -78,6 +79,9 @@ fn timestamp(id: ConversationId) -> Millis {
 fn add_conversation(replica: &Replica<'_>, id: ConversationId, batch: &mut Batch) -> Result<(), EngineError> {
     if let Some(view) = replica.conversation(id)? {
         batch.push_conversation(documents::conversation(replica, &view)?);
+        if view.phase != Phase::Closed {
+            batch.rebuilt_open.push(view);
+        }
     }
     Ok(())
 }

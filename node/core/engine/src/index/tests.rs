@@ -15,7 +15,7 @@ use tokio::time::sleep;
 
 use self::node::{AGENT, Node, QUEUES, TENANT, body};
 use super::{filter, memory};
-use crate::query::{AssigneeFilter, CountConversations, FeedChange, Search, SearchCriteria, SearchScope};
+use crate::query::{AssigneeFilter, CountConversations, FeedChange, IndexStatus, Search, SearchCriteria, SearchScope};
 
 /// Returns the filters of the inbox's views, and of a few other lists.
 fn views() -> Vec<SearchCriteria> {
@@ -252,6 +252,51 @@ async fn gap_in_the_applied_events_is_read_from_rows() {
     assert_eq!(node.search("other").await, []);
     assert_eq!(node.written().conversations, 0);
     assert_eq!(node.search("before during after").await, [chat]);
+}
+
+/// Writes 50 messages to a chat, and returns the entries that are read and the documents that are written for them.
+/// With `has_gap`, the indexer misses their events.
+async fn cost_of_messages(node: &Node, chat: ConversationId, has_gap: bool) -> (usize, usize) {
+    let (read, written) = (node.entries_read(), node.written().conversations);
+    for _ in 0..50 {
+        node.write(chat, &"the parcel is on its way ".repeat(40));
+    }
+    if has_gap {
+        node.install_snapshot();
+    }
+    assert_eq!(node.search("invoice").await, []);
+    sleep(Duration::from_secs(12)).await;
+    (node.entries_read() - read, node.written().conversations - written)
+}
+
+#[tokio::test(start_paused = true)]
+async fn message_is_read_at_most_once_however_long_its_chat_is() {
+    let mut node = Node::start().await;
+    let chat = node.start_chat(1, QUEUES[0]);
+    for round in 0..3 {
+        assert_eq!(cost_of_messages(&node, chat, false).await, (0, 0), "{round}");
+        assert_eq!(cost_of_messages(&node, chat, true).await, (50, 0), "{round}");
+        if round == 1 {
+            node.stop().await;
+            node.write(chat, "wisteria");
+            node.resume();
+        }
+        // The next round starts from a document.
+        assert_eq!(node.search("parcel").await, [chat]);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn chat_that_a_rebuild_found_is_deferred_like_any_other() {
+    let node = Node::start().await;
+    let chat = node.start_chat(1, QUEUES[0]);
+    node.write(chat, "wisteria");
+    node.query(IndexStatus { rebuild: true }).await;
+    sleep(Duration::from_secs(3)).await;
+    assert_eq!(node.written().conversations, 1);
+    assert_eq!(cost_of_messages(&node, chat, false).await.1, 0);
+    assert_eq!(cost_of_messages(&node, chat, false).await, (0, 0));
+    assert_eq!(node.search("wisteria parcel").await, [chat]);
 }
 
 #[tokio::test(start_paused = true)]

@@ -7,13 +7,17 @@ use runtime::limits::ENTRIES_PAGE_MAX;
 use search::text::{ClauseMatcher, TokenizedText};
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::documents::{entry_text, searchable_fields};
+use super::documents::{Built, entry_text, searchable_fields};
 use crate::query::Replica;
 
-/// The most tokens that are kept for one conversation, in bytes.
-pub(super) const CONVERSATION_BYTES_MAX: usize = 64 << 10;
 /// The most tokens that are kept for one tenant, in bytes.
 pub(super) const TENANT_BYTES_MAX: usize = 64 << 20;
+
+/// Returns how many bytes of tokens a conversation may have if the tenant's others have `others`. It is half of what is
+/// free, so that a very long conversation leaves room for short ones.
+pub(super) fn room(others: usize) -> usize {
+    TENANT_BYTES_MAX.saturating_sub(others) / 2
+}
 
 /// The tokens of a conversation's transcript from its start, and of every value that its fields have had since it was
 /// indexed. They therefore cover both its document and its current text.
@@ -27,6 +31,19 @@ pub(super) struct Tokens {
 }
 
 impl Tokens {
+    /// Returns the tokens of the transcript in a document.
+    pub(super) fn of(built: &Built) -> Self {
+        let mut text = TokenizedText::default();
+        for item in &built.document.text[..built.entries] {
+            text.push(item);
+        }
+        Self {
+            text,
+            through: built.last_seq,
+            fields: None,
+        }
+    }
+
     pub(super) fn bytes(&self) -> usize {
         self.text.bytes()
     }
@@ -54,13 +71,19 @@ impl Tokens {
         }
     }
 
-    /// Adds the missing entries up to `seq` from the row store. It stops early at the size limit, and does not wait for
-    /// the archive.
-    pub(super) fn read(&mut self, replica: &Replica<'_>, id: ConversationId, seq: Seq) -> Result<(), EngineError> {
+    /// Adds the missing entries up to `seq` from the row store. It stops early beyond `room` bytes, and does not wait
+    /// for the archive.
+    pub(super) fn read(
+        &mut self,
+        replica: &Replica<'_>,
+        id: ConversationId,
+        seq: Seq,
+        room: usize,
+    ) -> Result<(), EngineError> {
         if self.reaches(seq) || !replica.is_active_and_local(id)? {
             return Ok(());
         }
-        while !self.reaches(seq) && self.bytes() <= CONVERSATION_BYTES_MAX {
+        while !self.reaches(seq) && self.bytes() <= room {
             let limit = (seq - self.through).min(ENTRIES_PAGE_MAX as u64) as usize;
             let page = replica.entries(id, self.through, limit)?;
             if page.is_empty() {

@@ -130,7 +130,7 @@ pub(super) struct Tracker {
     tail: Option<EventTail>,
     /// The [`Pending::settled`] position of the index when it was opened.
     settled: u64,
-    /// The feed event after which a new conversation cannot have a document yet. It is set by the first step.
+    /// The feed event after which a new conversation cannot have an unknown document. It is set by the first step.
     unindexed_after: Option<u64>,
     /// When pending work needs the next step.
     next_work: Option<Instant>,
@@ -343,7 +343,7 @@ impl Tracker {
                 _ => {}
             }
             if let Some(entry) = change.entry() {
-                dirty.update_tokens(token_bytes, |tokens| {
+                dirty.update_tokens(token_bytes, |tokens, _| {
                     tokens.add_next(entry);
                     true
                 });
@@ -448,7 +448,7 @@ impl Tracker {
             if dirty.is_none_or(|dirty| dirty.retry_at.is_some_and(|at| now < at)) {
                 continue;
             }
-            if let Err(error) = self.add_conversation(replica, id, batch) {
+            if let Err(error) = self.add_conversation(replica, id, now, batch) {
                 let retry_at = self.failed(&error);
                 if let Some(dirty) = self.pending.conversations.get_mut(&id) {
                     dirty.retry_at = Some(retry_at);
@@ -469,30 +469,32 @@ impl Tracker {
         &mut self,
         replica: &Replica<'_>,
         id: ConversationId,
+        now: Instant,
         batch: &mut Batch,
     ) -> Result<(), EngineError> {
         let view = replica.conversation(id)?;
-        let document = view.as_ref().map(|view| documents::conversation(replica, view));
-        let document = document.transpose()?;
+        let built = view.as_ref().map(|view| documents::conversation(replica, view));
+        let built = built.transpose()?;
         let Some(dirty) = self.pending.conversations.remove(&id) else {
             return Ok(());
         };
         batch.erases |= dirty.erases;
         let before = self.pending.known.remove(&id);
-        let Some((view, document)) = view.zip(document) else {
+        let Some((view, built)) = view.zip(built) else {
             batch.push(Change::DeleteConversation(id));
             return Ok(());
         };
-        batch.push_conversation(document);
         let contact = Some(documents::contact_hash(&view));
         if before.is_none_or(|before| before.contact != contact) {
             let number = dirty.due.unwrap_or(self.pending.read + 1);
             self.pending.add_contact(view.customer.clone(), number);
         }
         if view.phase != Phase::Closed {
+            self.pending.keep_tokens(&dirty, &built, now);
             let document = Some(Box::new(view));
             self.pending.known.insert(id, Known { contact, document });
         }
+        batch.push_conversation(built);
         Ok(())
     }
 
@@ -534,15 +536,22 @@ impl Tracker {
                 break;
             }
         }
+        for view in batch.rebuilt_open.drain(..) {
+            self.pending.add_rebuilt(view);
+        }
+        let mut has_closed = false;
         for change in &batch.changes[start..] {
-            if let Change::Conversation(document) = change {
+            if let Change::Conversation(document) = change
+                && document.status == Phase::Closed
+            {
+                has_closed = true;
                 self.pending.known.remove(&document.id);
                 if let Some(dirty) = self.pending.conversations.get_mut(&document.id) {
                     dirty.make_final(self.pending.read + 1);
                 }
             }
         }
-        if batch.changes.len() > start {
+        if has_closed {
             // The rebuild may have found conversations whose first event is not read yet.
             self.unindexed_after = Some(replica.with_tenant(|tenant| tenant.feed().1)?);
         }
@@ -559,13 +568,13 @@ fn defer(
     token_bytes: &mut usize,
 ) {
     let last_seq = dirty.last_seq.max(document.map_or(0, |old| old.last_seq));
-    dirty.update_tokens(token_bytes, |tokens| {
+    dirty.update_tokens(token_bytes, |tokens, room| {
         if let Some(old) = document.filter(|_| !tokens.has_fields()) {
             tokens.add_fields(old);
         }
         tokens.add_fields(view);
         // After an error, any search has the conversation indexed, which reports the error if it persists.
-        tokens.read(replica, view.conversation, last_seq).is_ok() && tokens.reaches(last_seq)
+        tokens.read(replica, view.conversation, last_seq, room).is_ok() && tokens.reaches(last_seq)
     });
 }
 

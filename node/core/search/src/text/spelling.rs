@@ -51,16 +51,23 @@ const STEM_MIN_CHARS: usize = 3;
 /// The most spellings of one run of Japanese text. Each katakana word doubles their number.
 const SPELLINGS_MAX: usize = 8;
 
-/// Returns `false` if `text` certainly has no [`joined_codes`]. It is much cheaper than tokenizing.
-pub(crate) fn may_have_codes(text: &str) -> bool {
-    let enough = *PHONE_DIGITS.start();
-    if text.is_ascii() {
-        // Bytes are scanned many times as fast as characters.
-        let digits = text.bytes().filter(u8::is_ascii_digit).count();
-        return digits >= enough || (digits > 0 && text.contains('-'));
-    }
-    let digits = text.matches(char::is_numeric).take(enough).count();
-    digits == enough || (digits > 0 && text.contains(HYPHENS))
+/// Returns `false` if `text` certainly has no [`joined_codes`]. `joined` holds its tokens, separated by spaces.
+pub(crate) fn may_have_codes(text: &str, joined: &str) -> bool {
+    // The compiler vectorizes a sum that fits in a byte.
+    let count = |part: &[u8]| part.iter().map(|byte| u8::from(byte.is_ascii_digit())).sum::<u8>();
+    let digits: usize = joined.as_bytes().chunks(128).map(count).map(usize::from).sum();
+    let has_hyphen = || match text.is_ascii() {
+        true => text.contains('-'),
+        false => text.contains(HYPHENS),
+    };
+    let has_groups = || {
+        let mut follows_group = false;
+        joined.split(' ').any(|token| {
+            let is_group = token.bytes().all(|byte| byte.is_ascii_digit());
+            std::mem::replace(&mut follows_group, is_group) && is_group
+        })
+    };
+    (digits > 0 && has_hyphen()) || (digits >= *PHONE_DIGITS.start() && has_groups())
 }
 
 /// Returns the codes and phone numbers in `text` that must also be indexed joined. `tokens` are those of `text`.
@@ -193,7 +200,7 @@ mod tests {
     use std::collections::BTreeSet;
 
     use super::*;
-    use crate::text::tokenizer::tokenize;
+    use crate::text::tokenizer::{joined_tokens, tokenize};
 
     #[test]
     fn joins_only_codes_and_phone_numbers() {
@@ -216,12 +223,17 @@ mod tests {
             let codes = joined_codes(text, &tokenize(text));
             let joined: BTreeSet<&str> = codes.iter().map(|code| code.text.as_str()).collect();
             assert_eq!(Vec::from_iter(joined).join(" "), expected, "{text}");
-            assert!(codes.is_empty() || may_have_codes(text), "{text}");
+            assert!(codes.is_empty() || may_have_codes(text, &joined_tokens(text)), "{text}");
         }
     }
 
     #[test]
     fn ordinary_text_is_not_searched_for_codes() {
-        assert!(!may_have_codes("I ordered 2 500 ml bottles (order 1001)."));
+        for text in [
+            "I ordered 2 500 ml bottles (order 1001).",
+            "parcel 1234567890 of 12 May",
+        ] {
+            assert!(!may_have_codes(text, &joined_tokens(text)), "{text}");
+        }
     }
 }

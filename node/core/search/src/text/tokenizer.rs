@@ -1,9 +1,13 @@
 //! Splits text into normalized tokens.
 
+mod joined;
+
 use std::ops::Range;
 
 use icu_normalizer::{ComposingNormalizerBorrowed, DecomposingNormalizerBorrowed};
 use unicode_general_category::{GeneralCategory, get_general_category};
+
+pub(super) use self::joined::{first_block, first_space, joined_tokens};
 
 /// The maximum length of a token. Longer words are truncated.
 const TOKEN_MAX_BYTES: usize = 64;
@@ -54,8 +58,8 @@ pub fn tokenize(text: &str) -> Vec<Token> {
     ascii_words(text).map(token).collect()
 }
 
-/// Returns each word of an ASCII text, truncated to the length of a token, and the range of the whole word. Every
-/// message is tokenized on every replica, and this is several times as fast as normalizing each character.
+/// Returns each word of an ASCII text, truncated to the length of a token, and the range of the whole word. This is
+/// several times as fast as normalizing each character.
 fn ascii_words(text: &str) -> impl Iterator<Item = (&str, Range<usize>)> {
     let (bytes, mut end) = (text.as_bytes(), 0);
     std::iter::from_fn(move || {
@@ -86,27 +90,6 @@ fn tokenize_unicode(text: &str) -> Vec<Token> {
         }
     }
     with_breaks(text, builder.tokens)
-}
-
-/// Returns the tokens of `text`, separated by spaces.
-pub(crate) fn joined_tokens(text: &str) -> String {
-    let mut joined = String::with_capacity(text.len());
-    let mut add = |token: &str| {
-        if !joined.is_empty() {
-            joined.push(' ');
-        }
-        joined.push_str(token);
-    };
-    if text.is_ascii() {
-        // This avoids an allocation for each word.
-        ascii_words(text).for_each(|(word, _)| add(word));
-        joined.make_ascii_lowercase();
-    } else {
-        for token in tokenize(text) {
-            add(&token.text);
-        }
-    }
-    joined
 }
 
 /// Returns whether the character is one of the common Han and kana characters, which [`fold`] leaves unchanged.

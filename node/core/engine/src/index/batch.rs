@@ -16,7 +16,9 @@ const CHANGES_MAX: usize = 10_000;
 const BUILD_TIME: Duration = Duration::from_millis(100);
 /// The number of changes below which a kind of work gets [`EXTRA_BUILD_TIME`]. Every write has a high fixed cost, so a
 /// busy node that wrote only a few documents at a time would never catch up.
-const TURN_CHANGES_MIN: usize = 128;
+pub(super) const TURN_CHANGES_MIN: usize = 128;
+/// The same number for due work that no query waits for.
+pub(super) const UNHURRIED_CHANGES_MIN: usize = 4_000;
 const EXTRA_BUILD_TIME: Duration = Duration::from_millis(1_400);
 
 /// A list of changes with a budget of time and memory.
@@ -30,8 +32,8 @@ pub(super) struct Batch {
     pub rebuilt_open: Vec<ConversationView>,
     text_bytes: usize,
     deadline: Instant,
-    /// The number of changes when the current kind of work began.
-    turn_start: usize,
+    /// The number of changes below which the current kind of work has extra time.
+    changes_min: usize,
     pacer: Pacer,
 }
 
@@ -44,7 +46,7 @@ impl Batch {
             rebuilt_open: Vec::new(),
             text_bytes: 0,
             deadline: Instant::now() + BUILD_TIME,
-            turn_start: 0,
+            changes_min: TURN_CHANGES_MIN,
             pacer: Pacer::default(),
         }
     }
@@ -60,17 +62,43 @@ impl Batch {
         self.pacer.pace();
     }
 
-    /// Gives the next kind of work its own time, so that none is starved. Returns whether the previous one was cut short.
-    pub(super) fn next_turn(&mut self) -> bool {
+    /// Gives the next kind of work its own time, so that none is starved, and extra time until it has added
+    /// `changes_min` changes. Returns whether the previous one was cut short.
+    pub(super) fn next_turn(&mut self, changes_min: usize) -> bool {
         let was_full = self.is_full();
         self.deadline = Instant::now() + BUILD_TIME;
-        self.turn_start = self.changes.len();
+        self.changes_min = self.changes.len() + changes_min;
         was_full
     }
 
     pub(super) fn is_full(&self) -> bool {
-        let is_small = self.changes.len() < self.turn_start + TURN_CHANGES_MIN;
+        self.is_full_at(Instant::now())
+    }
+
+    fn is_full_at(&self, now: Instant) -> bool {
+        let is_small = self.changes.len() < self.changes_min;
         let deadline = self.deadline + if is_small { EXTRA_BUILD_TIME } else { Duration::ZERO };
-        self.text_bytes >= TEXT_BYTES_MAX || self.changes.len() >= CHANGES_MAX || Instant::now() >= deadline
+        self.text_bytes >= TEXT_BYTES_MAX || self.changes.len() >= CHANGES_MAX || now >= deadline
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use routing::ids::ConversationId;
+
+    use super::*;
+
+    #[test]
+    fn each_turn_has_extra_time_until_it_reaches_its_minimum() {
+        let mut batch = Batch::new();
+        for changes_min in [UNHURRIED_CHANGES_MIN, TURN_CHANGES_MIN] {
+            batch.next_turn(changes_min);
+            for _ in 0..changes_min {
+                assert!(!batch.is_full_at(batch.deadline));
+                assert!(batch.is_full_at(batch.deadline + EXTRA_BUILD_TIME));
+                batch.push(Change::DeleteConversation(ConversationId(1)));
+            }
+            assert!(batch.is_full_at(batch.deadline));
+        }
     }
 }

@@ -10,6 +10,7 @@ use routing::event::ConversationView;
 use routing::ids::{ConversationId, CustomerId, Seq};
 use tokio::time::Instant;
 
+use super::batch::UNHURRIED_CHANGES_MIN;
 use super::documents::Built;
 use super::tokens::{Tokens, room};
 
@@ -22,7 +23,7 @@ const DEFERRED_MAX: usize = 100_000;
 /// The longest that due work waits for more.
 const GATHER_TIME: Duration = Duration::from_secs(10);
 /// The number of due documents that are written without waiting for more.
-const GATHER_MAX: usize = 1_000;
+const GATHER_MAX: usize = UNHURRIED_CHANGES_MIN;
 
 /// A position in the feed for each kind of query. Every change up to a position is, or must be, visible to that kind.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

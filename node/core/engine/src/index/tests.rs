@@ -126,6 +126,18 @@ async fn closed_chats_gather_into_few_writes_and_an_idle_index_is_not_written() 
 }
 
 #[tokio::test(start_paused = true)]
+async fn rush_of_starts_is_not_written_until_a_query_needs_it() {
+    let node = Node::start().await;
+    let before = node.written().writes;
+    let chats = Vec::from_iter((1..=1_100).map(|number| node.start_chat(number, QUEUES[0])));
+    node.write(chats[0], "wisteria");
+    sleep(Duration::from_secs(3)).await;
+    assert_eq!(node.written().writes, before);
+    assert_eq!(node.search("wisteria").await, [chats[0]]);
+    assert_eq!((node.written().conversations, node.written().contacts), (1, 1_100));
+}
+
+#[tokio::test(start_paused = true)]
 async fn search_finds_the_latest_message_and_indexes_only_its_chat() {
     for has_events in [true, false] {
         let node = Node::start_with(has_events).await;

@@ -13,7 +13,7 @@ use search::{Change, Position};
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
-use super::batch::Batch;
+use super::batch::{Batch, TURN_CHANGES_MIN, UNHURRIED_CHANGES_MIN};
 use super::documents;
 use super::pending::{Coverage, DirtyConversation, Known, Pending};
 use super::probe::Probe;
@@ -427,15 +427,20 @@ impl Tracker {
         let mut is_cut_short = false;
         if is_written || is_wanted || self.pending.is_overdue(now) {
             ids.extend(self.pending.due_conversations(now));
-            batch.next_turn();
+            // A busy node builds little in a turn's time, and would split what has gathered into many writes.
+            let changes_min = match demand.is_empty() {
+                true => UNHURRIED_CHANGES_MIN,
+                false => TURN_CHANGES_MIN,
+            };
+            batch.next_turn(changes_min);
             self.add_conversations(replica, ids, now, batch);
-            is_cut_short = batch.next_turn();
+            is_cut_short = batch.next_turn(changes_min);
             // A contact is marked for what the state shows, but is read from rows.
             replica.wait_for_applied_rows()?;
             self.add_contacts(replica, now, batch);
             is_cut_short |= batch.is_full();
         }
-        batch.next_turn();
+        batch.next_turn(TURN_CHANGES_MIN);
         let is_done = |id| (self.pending.conversations.get(id)).is_none_or(|dirty| dirty.retry_at.is_some());
         let met = probes.iter().filter(|(outdated, _)| outdated.iter().all(is_done));
         Ok((met.map(|(_, probe)| Arc::clone(probe)).collect(), is_cut_short))

@@ -63,6 +63,8 @@ pub(super) struct DirtyConversation {
     pub first: u64,
     /// The number of the first event since the conversation was last looked at.
     pub unchecked: Option<u64>,
+    /// Whether it has messages that do not count as `unchecked`, because only a probe can depend on them.
+    pub has_messages: bool,
     /// The number of the event from which the conversation is due, or `None` while it is deferred.
     pub due: Option<u64>,
     /// Whether the change is not deferred: the conversation is closed, erased or redacted, or its document is unknown.
@@ -160,6 +162,7 @@ impl Pending {
         let dirty = self.conversations.entry(id).or_insert_with(|| DirtyConversation {
             first: number,
             unchecked: None,
+            has_messages: false,
             due: None,
             is_final: false,
             erases: false,

@@ -4,7 +4,7 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use routing::event::feed::FeedItem;
-use routing::event::{ConversationView, Phase};
+use routing::event::{ConversationView, EntryKind, Phase};
 use routing::ids::{ConversationId, CustomerId, TenantId};
 use routing::platform::keys::{CustomerNumber, Keys};
 use runtime::error::EngineError;
@@ -218,7 +218,7 @@ impl Tracker {
         if read_before + 1 < first || !self.read_feed(replica, last, now)? {
             return Ok(Prepared::Expired);
         }
-        self.compare(replica)?;
+        self.compare(replica, demand.open_probes().next().is_some())?;
         // The rows follow the state. A rebuild that ran between the two would miss a conversation for good, because the
         // feed is read only after this event.
         if let Some(number) = self.rebuild_waits_for
@@ -347,6 +347,12 @@ impl Tracker {
                     tokens.add_next(entry);
                     true
                 });
+                // A change of phase, queue, customer or attributes has an event of its own.
+                let was_checked = dirty.first < number && dirty.unchecked == Some(number);
+                let has_gap = dirty.tokens.as_ref().is_some_and(|tokens| !tokens.reaches(entry.seq));
+                if was_checked && !has_gap && matches!(entry.kind, EntryKind::Message { .. }) {
+                    (dirty.unchecked, dirty.has_messages) = (None, true);
+                }
             }
             if dirty.erases {
                 self.pending.known.remove(&id);
@@ -369,13 +375,17 @@ impl Tracker {
         Ok(())
     }
 
-    /// Determines how each conversation with new events differs from its document.
-    fn compare(&mut self, replica: &Replica<'_>) -> Result<(), EngineError> {
+    /// Determines how each conversation with new events differs from its document. One that has only new messages waits
+    /// until a step `is_probed`.
+    fn compare(&mut self, replica: &Replica<'_>, is_probed: bool) -> Result<(), EngineError> {
         let (pending, mut contacts) = (&mut self.pending, Vec::new());
+        let next = pending.read + 1;
         for (id, dirty) in &mut pending.conversations {
-            let Some(number) = dirty.unchecked.take() else {
+            let for_messages = (is_probed && dirty.has_messages).then_some(next);
+            let Some(number) = dirty.unchecked.take().or(for_messages) else {
                 continue;
             };
+            dirty.has_messages = false;
             let view = replica.with_tenant(|tenant| tenant.conversation(*id))?;
             let open = view.filter(|view| view.phase != Phase::Closed && !dirty.is_final);
             // A search joins contacts through a conversation's current customer, which must be that of its document.

@@ -117,6 +117,13 @@ impl KeyPath {
         Self::of(self.0, self.bits().min(Self::CONVERSATION_BITS + levels))
     }
 
+    /// Returns the node above a conversation's [`Self::group`] that it shares with the conversations that started within
+    /// the same 256 milliseconds under the same retention rule. Returns `None` for a customer's key.
+    pub fn period(self) -> Option<Self> {
+        const PERIOD_BITS: u32 = 1 + RuleNumber::BITS + MILLIS_BITS - 8;
+        (self.bits() >= Self::CONVERSATION_BITS).then(|| Self::of(self.0, PERIOD_BITS))
+    }
+
     /// Derives the key at `leaf` from this node's `seed`. `leaf` must be in this node's subtree.
     pub fn derive(self, seed: Seed, leaf: Self) -> Seed {
         (self.bits()..leaf.bits()).fold(seed, |seed, depth| child_seed(&seed, Self::of(leaf.0, depth + 1)))

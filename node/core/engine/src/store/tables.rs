@@ -467,11 +467,24 @@ impl Encryptor {
 
     fn cipher(&mut self, tenant: TenantId, keys: &Keys, place: KeyPath) -> Option<Cipher> {
         let group = place.group();
-        if self.0.len() >= CIPHER_CACHE_MAX && !self.0.contains_key(&(tenant, group)) {
+        let key = match self.0.get_mut(&(tenant, group)) {
+            Some(path) => path.key(keys, place),
+            None => self.add(tenant, keys, group).key(keys, place),
+        };
+        key.as_ref().map(Cipher::new)
+    }
+
+    /// Adds a group to the cache. Conversations that start together share the derivation of their period's seed.
+    fn add(&mut self, tenant: TenantId, keys: &Keys, group: KeyPath) -> &mut PathSeeds {
+        if self.0.len() + 2 > CIPHER_CACHE_MAX {
             self.0.clear();
         }
-        let key = self.0.entry((tenant, group)).or_default().key(keys, place)?;
-        Some(Cipher::new(&key))
+        // A period has no seed once a key below it is erased.
+        let seed = group.period().and_then(|period| {
+            let above = self.0.entry((tenant, period)).or_default().key(keys, period)?;
+            Some((group, period.derive(above, group)))
+        });
+        self.0.entry((tenant, group)).or_insert(PathSeeds([seed, None, None]))
     }
 }
 
@@ -642,6 +655,38 @@ mod tests {
         let mut path = PathSeeds::default();
         for leaf in (0..140).map(|seq| message(1, seq)).chain(others) {
             assert_eq!(path.key(keys, leaf), keys.key(leaf), "{leaf:?}");
+        }
+    }
+
+    #[test]
+    fn conversations_that_start_together_keep_their_own_keys() {
+        let (tenant, mut state, mut encryptor) = (TenantId(1), State::new(), Encryptor::default());
+        let ids =
+            [(1, 1), (1, 2), (255, 1), (256, 1)].map(|(ms, rest): (u128, u128)| ConversationId(ms << 80 | rest << 24));
+        let (name, seed) = ("shop".to_owned(), [7; 16]);
+        let erase = Command::Erase {
+            conversations: vec![ids[1]],
+            customers: Vec::new(),
+            by: Principal::Admin("root".to_owned()),
+        };
+        for (index, command) in (1..).zip([Command::PutTenant { name }, Command::InitializeKeys { seed }, erase]) {
+            let envelope = Envelope {
+                schema: COMMAND_SCHEMA,
+                tenant,
+                key: None,
+                command,
+            };
+            state.apply(index, index, &envelope, &mut Vec::new()).expect("allowed");
+            encryptor.keys_changed();
+            let keys = state.tenant(tenant).expect("the tenant exists").keys();
+            let probe = |cipher: Cipher| cipher.encrypt(&[], Vec::new(), 0);
+            for place in ids
+                .into_iter()
+                .flat_map(|id| [KeyPath::conversation(id), KeyPath::message(id, 70)])
+            {
+                let expected = keys.key(place).as_ref().map(Cipher::new).map(probe);
+                assert_eq!(encryptor.cipher(tenant, keys, place).map(probe), expected, "{place:?}");
+            }
         }
     }
 

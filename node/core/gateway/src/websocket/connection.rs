@@ -187,6 +187,8 @@ pub struct Connection {
     wanting: VecDeque<ConversationId>,
     reads: usize,
     rounds: u64,
+    /// How many more steps of the latest subscription may precede the next write. See [`Self::subscription_news`].
+    steps_before_write: u8,
     /// When to look for followed conversations that have ended or are stuck in an access check, if there may be any.
     sweep_at: Option<Instant>,
     agent: Option<AgentFollowed>,
@@ -225,6 +227,7 @@ impl Connection {
             wanting: VecDeque::new(),
             reads: 0,
             rounds: 0,
+            steps_before_write: 0,
             sweep_at: None,
             agent: None,
             inbox_watch: None,

@@ -396,6 +396,13 @@ impl Socket {
             }
             connection.start_reads(&self.out);
             let had_room = self.out.has_room();
+            if had_room && let Some((done, pushed)) = connection.subscription_news() {
+                done.into_iter().for_each(|done| connection.done(done, &mut self.out));
+                if let Err(ending) = self.take_pushes(connection, pushed) {
+                    return ending;
+                }
+                continue;
+            }
             if let Err(ending) = self.write_now() {
                 return ending;
             }

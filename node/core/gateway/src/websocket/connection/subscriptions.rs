@@ -8,8 +8,10 @@ use std::time::Duration;
 
 use engine::query::{self, ConversationFilter, is_full};
 use engine::service::commands;
+use engine::subscriptions::inbox::Pushed;
 use engine::subscriptions::watchers::EVERYTHING_CHANGED;
 use engine::subscriptions::{ListenAs, Push};
+use futures::FutureExt;
 use protocol::access::IdentityKind;
 use protocol::frames::{Ack, EntryContent, Party, Resume, ServerFrame, TranscriptEntry};
 use protocol::limits::PAGE_MAX;
@@ -199,6 +201,17 @@ impl Connection {
             _guard: guard,
         };
         self.conversations.insert(conversation, followed);
+        // The confirmation, and the read that it causes.
+        self.steps_before_write = 2;
+    }
+
+    /// Returns the [news](Self::news) that are ready just after a subscription has begun. The local replica usually
+    /// has its first page at once, which can then share a write with the acknowledgment or assignment.
+    pub(in crate::websocket) fn subscription_news(&mut self) -> Option<(Vec<JobResult>, Pushed)> {
+        let steps = std::mem::take(&mut self.steps_before_write).checked_sub(1)?;
+        let news = self.news().now_or_never()?;
+        self.steps_before_write = steps;
+        Some(news)
     }
 
     pub(super) fn unfollow(&mut self, conversation: ConversationId) {

@@ -4,7 +4,8 @@
 //! reorder them. The numbers of the commands in flight differ by at most [`SPAN_MAX`], so the cluster can still
 //! deduplicate every retry.
 
-use std::collections::{BTreeMap, HashSet, VecDeque};
+use std::collections::hash_map::Entry;
+use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::time::Duration;
 
 use routing::ids::ConversationId;
@@ -37,12 +38,18 @@ impl Lane {
     }
 }
 
+/// Commands are boxed because frames are large, and each collection allocates room for several.
 #[derive(Debug)]
 pub(super) struct Outbox {
     next_number: u64,
-    waiting: VecDeque<(ClientFrame, Reply)>,
-    out: BTreeMap<u64, PendingCommand>,
-    busy: HashSet<Lane>,
+    /// The position of the next command in the order of submission.
+    next_position: u64,
+    /// The unsent commands that are first in their lanes, by position.
+    ready: BTreeMap<u64, Box<PendingCommand>>,
+    /// The commands in flight, by number.
+    out: BTreeMap<u64, Box<PendingCommand>>,
+    /// For each lane with a command that is ready or in flight, the commands behind that one and their positions.
+    blocked: HashMap<Lane, VecDeque<(u64, Box<PendingCommand>)>>,
 }
 
 #[derive(Debug)]
@@ -57,14 +64,40 @@ impl Outbox {
     pub(super) fn new(first_number: u64) -> Self {
         Self {
             next_number: first_number.max(1),
-            waiting: VecDeque::new(),
+            next_position: 0,
+            ready: BTreeMap::new(),
             out: BTreeMap::new(),
-            busy: HashSet::new(),
+            blocked: HashMap::new(),
         }
     }
 
     pub(super) fn push(&mut self, frame: ClientFrame, reply: Reply) {
-        self.waiting.push_back((frame, reply));
+        let (lane, position) = (Lane::of(&frame), self.next_position);
+        self.next_position += 1;
+        let command = Box::new(PendingCommand {
+            frame,
+            reply,
+            repeat_at: None,
+        });
+        match self.blocked.entry(lane) {
+            Entry::Occupied(mut lane) => lane.get_mut().push_back((position, command)),
+            Entry::Vacant(lane) => {
+                lane.insert(VecDeque::new());
+                self.ready.insert(position, command);
+            }
+        }
+    }
+
+    /// Removes the command in flight with this number, and unblocks the next one in its lane.
+    fn finish(&mut self, number: u64) -> Option<PendingCommand> {
+        let command = self.out.remove(&number)?;
+        let lane = Lane::of(&command.frame);
+        if let Some((position, next)) = self.blocked.get_mut(&lane).and_then(VecDeque::pop_front) {
+            self.ready.insert(position, next);
+        } else {
+            self.blocked.remove(&lane);
+        }
+        Some(*command)
     }
 
     /// Schedules all in-flight commands to be resent on the new connection.
@@ -91,26 +124,14 @@ impl Outbox {
         if self.next_number - oldest >= SPAN_MAX {
             return None;
         }
-        let mut passed: HashSet<Lane> = HashSet::new();
-        let at = self.waiting.iter().position(|(frame, _)| {
-            let lane = Lane::of(frame);
-            !self.busy.contains(&lane) && passed.insert(lane)
-        })?;
-        let (mut frame, reply) = self.waiting.remove(at)?;
+        let (_, mut command) = self.ready.pop_first()?;
         let number = self.next_number;
         self.next_number += 1;
-        if let Some(place) = frame.number_mut() {
+        if let Some(place) = command.frame.number_mut() {
             *place = number;
         }
-        self.busy.insert(Lane::of(&frame));
-        self.out.insert(
-            number,
-            PendingCommand {
-                frame: frame.clone(),
-                reply,
-                repeat_at: None,
-            },
-        );
+        let frame = command.frame.clone();
+        self.out.insert(number, command);
         Some(ClientEnvelope { id: number, frame })
     }
 
@@ -122,8 +143,7 @@ impl Outbox {
     /// Passes an acknowledgment to the caller that is waiting for it, and removes the command from the queue. Returns
     /// the command's frame, or `None` if no such command is in flight.
     pub(super) fn acknowledged(&mut self, ack: Ack) -> Option<ClientFrame> {
-        let out = self.out.remove(&ack.id)?;
-        self.busy.remove(&Lane::of(&out.frame));
+        let out = self.finish(ack.id)?;
         out.reply.settle(Ok(ack));
         Some(out.frame)
     }
@@ -137,8 +157,7 @@ impl Outbox {
             out.repeat_at = Some(now + Duration::from_millis(after_ms));
             return true;
         }
-        let Some(out) = self.out.remove(&id) else { return false };
-        self.busy.remove(&Lane::of(&out.frame));
+        let Some(out) = self.finish(id) else { return false };
         out.reply.settle(Err(ClientError::Refused {
             code: error.code.clone(),
             detail: error.detail.clone(),
@@ -150,6 +169,9 @@ impl Outbox {
 #[cfg(test)]
 mod tests {
     use std::sync::Arc;
+
+    use rand::rngs::StdRng;
+    use rand::{Rng, SeedableRng};
 
     use super::*;
     use protocol::frames::Text;
@@ -191,6 +213,55 @@ mod tests {
         assert!(outbox.acknowledged(ack(1)).is_some());
         assert_eq!(first.await.unwrap().id, 1);
         assert_eq!(sent(&mut outbox, now), [(3, 1)]);
+    }
+
+    #[test]
+    fn the_oldest_command_of_a_free_lane_is_sent_first() {
+        let now = Instant::now();
+        // With more lanes than `SPAN_MAX`, commands also wait for the window.
+        for lanes in [1, 5, 200] {
+            let mut rng = StdRng::seed_from_u64(1);
+            let mut outbox = Outbox::new(1);
+            // The model scans its backlog of `(conversation, text)`. `flying` holds `(number, conversation)`.
+            let mut backlog: Vec<(ConversationId, String)> = Vec::new();
+            let mut flying: Vec<(u64, ConversationId)> = Vec::new();
+            let mut number: u64 = 1;
+            for step in 0..3_000_u32 {
+                if step < 1_000 {
+                    let conversation = ConversationId(rng.random_range(0..lanes));
+                    let frame = ClientFrame::Message {
+                        number: 0,
+                        conversation,
+                        body: Text::plain(step.to_string()),
+                        epoch: None,
+                    };
+                    drop(push_frame(&mut outbox, frame));
+                    backlog.push((conversation, step.to_string()));
+                }
+                if !flying.is_empty() && (step >= 1_000 || rng.random_bool(0.5)) {
+                    let (id, _) = flying.remove(rng.random_range(0..flying.len()));
+                    assert!(outbox.acknowledged(ack(id)).is_some());
+                }
+                while flying.first().is_none_or(|(oldest, _)| number - oldest < SPAN_MAX)
+                    && let Some(at) = backlog
+                        .iter()
+                        .position(|(lane, _)| flying.iter().all(|(_, busy)| busy != lane))
+                {
+                    let (conversation, text) = backlog.remove(at);
+                    let expected = ClientFrame::Message {
+                        number,
+                        conversation,
+                        body: Text::plain(text),
+                        epoch: None,
+                    };
+                    assert_eq!(outbox.next(now).map(|sent| sent.frame), Some(expected));
+                    flying.push((number, conversation));
+                    number += 1;
+                }
+                assert!(outbox.next(now).is_none());
+            }
+            assert_eq!((number, outbox.blocked.len()), (1_001, 0));
+        }
     }
 
     #[tokio::test]

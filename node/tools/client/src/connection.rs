@@ -1,6 +1,7 @@
 //! The client's background task, which connects, performs the handshake, exchanges frames and reconnects.
 
 use std::collections::{HashMap, HashSet, VecDeque};
+use std::pin::pin;
 use std::time::Duration;
 
 use futures::{SinkExt, StreamExt};
@@ -218,7 +219,9 @@ impl Connection {
             }
         }
         let mut heard = Instant::now();
-        let mut ping_at = heard + self.options.silence_max / 3;
+        let ping_interval = self.options.silence_max / 3;
+        // Postponing one timer is cheaper than registering a new one for each frame.
+        let mut ping = pin!(sleep_until(heard + ping_interval));
         self.leave = None;
         self.desk_parts.clear();
         loop {
@@ -236,7 +239,7 @@ impl Connection {
             let result = tokio::select! {
                 message = socket.next() => {
                     heard = Instant::now();
-                    ping_at = heard + self.options.silence_max / 3;
+                    ping.as_mut().reset(heard + ping_interval);
                     match message {
                         Some(Ok(message)) => self.received(&mut socket, message).await,
                         Some(Err(error)) => Err(Disconnect::Broken(error.to_string())),
@@ -244,14 +247,15 @@ impl Connection {
                     }
                 }
                 order = self.orders.recv() => self.ordered(&mut socket, order).await,
-                () = sleep_until(repeat_at.unwrap_or(ping_at)), if repeat_at.is_some() => Ok(()),
-                () = sleep_until(leave_at.unwrap_or(ping_at)), if leave_at.is_some() => {
+                () = sleep_until(repeat_at.unwrap_or(heard)), if repeat_at.is_some() => Ok(()),
+                () = sleep_until(leave_at.unwrap_or(heard)), if leave_at.is_some() => {
                     let next = self.leave.take().and_then(|(_, next)| next);
                     let _ = timeout(Duration::from_secs(1), socket.close(None)).await;
                     Err(Disconnect::Drained(next))
                 }
-                () = sleep_until(ping_at) => {
-                    ping_at += self.options.silence_max / 3;
+                () = &mut ping => {
+                    let next = ping.deadline() + ping_interval;
+                    ping.as_mut().reset(next);
                     if heard.elapsed() >= self.options.silence_max {
                         Err(Disconnect::Broken("timed out waiting for data from the node".to_owned()))
                     } else {

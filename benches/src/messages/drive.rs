@@ -6,6 +6,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
+use futures::future::try_join_all;
 use local_cluster::Scrape;
 use local_cluster::ledger::Side;
 use tokio::task::JoinHandle;
@@ -95,22 +96,55 @@ impl Run {
     }
 }
 
-async fn scrape(stage: &MessageFixture) -> Result<Vec<Scrape>> {
-    let mut scrapes = Vec::new();
-    for id in stage.cluster.ids() {
-        scrapes.push(stage.cluster.metrics(id).await?);
+/// The counters at one edge of the measurement window.
+struct Sample {
+    cpu: CpuTimes,
+    /// When the CPU times were read.
+    at: Instant,
+    metrics: Vec<Scrape>,
+}
+
+/// Samples the processes during a run, on a thread and a runtime of its own. In an overload, each step of a request
+/// would otherwise wait behind thousands of the clients' tasks.
+struct Observer {
+    /// A client that no other runtime has used, because a connection stays on the runtime that opened it.
+    http: reqwest::Client,
+    admin_urls: Vec<String>,
+    /// The load generator, followed by the nodes.
+    pids: Vec<u32>,
+}
+
+impl Observer {
+    fn new(stage: &MessageFixture) -> Result<Self> {
+        let admin_urls = stage.cluster.ids().into_iter().map(|id| stage.cluster.admin_url(id));
+        Ok(Self {
+            http: crate::run::fixture::client()?,
+            admin_urls: admin_urls.collect::<Result<_>>()?,
+            pids: [std::process::id()].into_iter().chain(stage.pids()).collect(),
+        })
     }
-    Ok(scrapes)
-}
 
-fn pids(stage: &MessageFixture) -> Vec<u32> {
-    [std::process::id()].into_iter().chain(stage.pids()).collect()
-}
+    /// Blocks until the window has ended. Returns the samples at its edges, and each node's memory growth.
+    fn watch(&self, from: Instant, length: Duration) -> Result<(Sample, Sample, Vec<Growth>)> {
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+        runtime.block_on(futures::future::try_join3(
+            self.sample(from),
+            self.sample(from + length),
+            watch_memory(&self.pids[1..], from, length),
+        ))
+    }
 
-/// Sleeps until `at`, then returns the CPU times, the nodes' metrics and the time of the sample.
-async fn look(stage: &MessageFixture, at: Instant) -> Result<(CpuTimes, Vec<Scrape>, Instant)> {
-    tokio::time::sleep_until(at.into()).await;
-    Ok((CpuTimes::now(&pids(stage))?, scrape(stage).await?, Instant::now()))
+    async fn sample(&self, due: Instant) -> Result<Sample> {
+        tokio::time::sleep_until(due.into()).await;
+        let (cpu, at) = (CpuTimes::now(&self.pids)?, Instant::now());
+        let metrics = try_join_all(self.admin_urls.iter().map(|url| self.scrape(url))).await?;
+        Ok(Sample { cpu, at, metrics })
+    }
+
+    async fn scrape(&self, admin_url: &str) -> Result<Scrape> {
+        let response = self.http.get(format!("{admin_url}/metrics")).send().await?;
+        Ok(Scrape::parse(&response.error_for_status()?.text().await?))
+    }
 }
 
 /// Samples the resident memory of each process for `length`, starting at `from`, and returns its growth.
@@ -155,10 +189,10 @@ pub(crate) fn begin(pairs: &Arc<Vec<Pair>>, board: &SharedRecorders, plan: Plan)
 pub(super) async fn run(stage: &MessageFixture, plan: Plan) -> Result<Run> {
     let noted = stage.board.noted();
     let load_before = load_average();
+    let observer = Observer::new(stage)?;
     let (started, sending) = begin(&stage.pairs, &stage.board, plan);
-    let before = look(stage, started + plan.warm_up).await?;
-    let memory = watch_memory(&pids(stage)[1..], started + plan.warm_up, plan.length).await?;
-    let after = look(stage, started + plan.warm_up + plan.length).await?;
+    let watching = tokio::task::spawn_blocking(move || observer.watch(started + plan.warm_up, plan.length));
+    let (before, after, memory) = watching.await??;
     let broken_off = sending.await?;
     settle(&stage.board, plan.run).await;
     let current = stage
@@ -174,9 +208,9 @@ pub(super) async fn run(stage: &MessageFixture, plan: Plan) -> Result<Run> {
             disconnects: noted_after.disconnects - noted.disconnects,
         },
         broken_off,
-        measured_s: after.2.duration_since(before.2).as_secs_f64(),
-        cpu: after.0.since(&before.0),
-        metrics: before.1.into_iter().zip(after.1).collect(),
+        measured_s: after.at.duration_since(before.at).as_secs_f64(),
+        cpu: after.cpu.since(&before.cpu),
+        metrics: before.metrics.into_iter().zip(after.metrics).collect(),
         load: (load_before, load_average()),
         memory,
         leader: stage.leader().await?,

@@ -1,7 +1,7 @@
 //! `kaiwa-bench messages`: measures message throughput and latency on three local nodes.
 //!
 //! Customers and agents connect to different nodes over WebSocket and send messages in both directions. The schedule is
-//! open-loop, so it does not wait for responses.
+//! open-loop, so it does not wait for responses. `--saturate` replaces it with a closed loop.
 
 pub(crate) mod automation;
 pub(crate) mod connection;
@@ -38,6 +38,10 @@ pub(crate) struct MessagesArgs {
     /// Messages per second, summed over both directions. With --find-max, the rate of the first trial
     #[arg(long, default_value_t = 200.0)]
     rate: f64,
+    /// Measure the highest throughput: each side of each conversation sends a message as soon as its previous one is
+    /// acknowledged
+    #[arg(long, conflicts_with_all = ["rate", "arrivals", "find_max"])]
+    saturate: bool,
     /// Measurement duration of each run, in seconds
     #[arg(long, default_value_t = 20)]
     seconds: u64,
@@ -114,6 +118,7 @@ impl MessagesArgs {
         Plan {
             run,
             rate,
+            is_closed_loop: self.saturate,
             warm_up: Duration::from_secs(self.warm_up),
             length: Duration::from_secs(self.seconds),
             arrivals: self.arrivals,

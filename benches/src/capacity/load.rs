@@ -172,6 +172,7 @@ pub(super) async fn run(
     let plan = Plan {
         run: number,
         rate: rate * workload.mix.share(Operation::Chat),
+        is_closed_loop: false,
         warm_up: Duration::from_millis(workload.warm_up_ms),
         length: Duration::from_millis(workload.length_ms),
         arrivals: Arrivals::Poisson,

@@ -108,13 +108,13 @@ impl LoadConnection {
 /// A command that has been sent and is awaiting its response.
 enum PendingCommand {
     Command(oneshot::Sender<CommandReply>),
-    Message(u64, MessageId),
+    Message(OutgoingMessage),
 }
 
 /// An acknowledgment, rejection or delivery of a benchmark message. These events are collected while reading frames and
 /// recorded as a batch.
 enum EventBatch {
-    Acknowledged(u64, MessageId, u64),
+    Acknowledged(OutgoingMessage, u64),
     Refused(u64, MessageId, String),
     Seen(u64, MessageId, u64),
 }
@@ -217,7 +217,7 @@ impl ConnectionTask {
                     text.clear();
                     message.serialize(text, number);
                     socket.queue(text)?;
-                    PendingCommand::Message(message.run, message.id)
+                    PendingCommand::Message(message)
                 }
             };
             self.next += 1;
@@ -226,13 +226,19 @@ impl ConnectionTask {
         socket.flush().await
     }
 
-    /// Passes the collected events to the recorder.
+    /// Passes the collected events to the recorder. In a closed loop, queues the successor of each acknowledged message.
     fn record(&mut self) {
         let side = self.side;
         self.board.with_recorder(|recorder, run, now_us| {
             for item in self.news.drain(..) {
                 match item {
-                    EventBatch::Acknowledged(of, id, seq) if of == run => recorder.acknowledged(id, seq, now_us),
+                    EventBatch::Acknowledged(mut message, seq) if message.run == run => {
+                        recorder.acknowledged(message.id, seq, now_us);
+                        if let Some(id) = recorder.sent_again(message.id.sender, now_us) {
+                            message.id = id;
+                            self.waiting.push_back(Instruction::Message(message));
+                        }
+                    }
                     EventBatch::Refused(of, id, code) if of == run => recorder.refused(id, code),
                     EventBatch::Seen(of, id, seq) if of == run => recorder.seen(id, side, seq, now_us),
                     // An event from an earlier run, which already counted the message as lost or unanswered.
@@ -248,9 +254,9 @@ impl ConnectionTask {
         let frame = IncomingFrame::parse(text)?;
         match frame.kind {
             "ack" | "error" => match frame.id.and_then(|id| self.take(id)) {
-                Some(PendingCommand::Message(run, id)) => self.news.push(match frame.code {
-                    None => EventBatch::Acknowledged(run, id, frame.seq.unwrap_or(0)),
-                    Some(code) => EventBatch::Refused(run, id, code.to_owned()),
+                Some(PendingCommand::Message(message)) => self.news.push(match frame.code {
+                    None => EventBatch::Acknowledged(message, frame.seq.unwrap_or(0)),
+                    Some(code) => EventBatch::Refused(message.run, message.id, code.to_owned()),
                 }),
                 Some(PendingCommand::Command(to)) => {
                     let answer = match frame.code {

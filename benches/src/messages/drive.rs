@@ -39,6 +39,9 @@ pub(crate) struct Plan {
     pub run: u64,
     /// Messages per second, summed over both directions.
     pub rate: f64,
+    /// Whether each sender keeps one message in flight instead of following a schedule. `rate`, `arrivals` and `seed`
+    /// then have no effect.
+    pub is_closed_loop: bool,
     /// The warm-up time before the measurement starts.
     pub warm_up: Duration,
     /// The duration of the measurement.
@@ -171,10 +174,12 @@ pub(crate) fn begin(pairs: &Arc<Vec<Pair>>, board: &SharedRecorders, plan: Plan)
     };
     // Start after a short delay so that the first messages are not late.
     let started = Instant::now() + Duration::from_millis(20);
+    let mut recorder = Recorder::new(pairs.len(), window);
+    recorder.is_closed_loop = plan.is_closed_loop;
     board.begin(Current {
         run: plan.run,
         started,
-        recorder: Recorder::new(pairs.len(), window),
+        recorder,
     });
     let sender = Sender {
         pairs: Arc::clone(pairs),
@@ -182,7 +187,11 @@ pub(crate) fn begin(pairs: &Arc<Vec<Pair>>, board: &SharedRecorders, plan: Plan)
         plan,
         started,
     };
-    (started, tokio::task::spawn_blocking(move || sender.send_all()))
+    let send = move || match plan.is_closed_loop {
+        true => sender.send_first(),
+        false => sender.send_all(),
+    };
+    (started, tokio::task::spawn_blocking(send))
 }
 
 /// Executes one run according to `plan` and returns its results.
@@ -226,6 +235,21 @@ struct Sender {
 }
 
 impl Sender {
+    /// Sends the first message of each sender in a closed loop, whose connections send the rest. Returns `true` if the
+    /// run was aborted.
+    fn send_first(self) -> bool {
+        let Plan { run, bytes, .. } = self.plan;
+        thread::sleep(self.started.saturating_duration_since(Instant::now()));
+        for sender in 0..self.pairs.len() * 2 {
+            let id = self
+                .board
+                .recorder(run, |recorder, now_us| recorder.sent(sender, now_us, now_us));
+            let Some(id) = id else { return true };
+            say(&self.pairs, run, id, bytes);
+        }
+        false
+    }
+
     /// Sends each message at its scheduled time, or as soon afterward as possible. Returns `true` if the run was
     /// aborted.
     fn send_all(self) -> bool {

@@ -46,6 +46,8 @@ pub(super) struct Window {
 /// Measures the latencies of one run and forwards every event to the conversation's [`DeliveryLedger`].
 pub(crate) struct Recorder {
     window: Window,
+    /// Whether each acknowledgment makes its sender send another message.
+    pub(super) is_closed_loop: bool,
     conversations: Vec<DeliveryLedger>,
     open: u32,
     sent: u64,
@@ -87,6 +89,7 @@ impl Recorder {
     pub(super) fn new(conversations: usize, window: Window) -> Self {
         Self {
             window,
+            is_closed_loop: false,
             conversations: vec![DeliveryLedger::default(); conversations],
             open: 0,
             sent: 0,
@@ -121,6 +124,12 @@ impl Recorder {
             took(&mut self.lag_us, now_us.saturating_sub(intended_us));
         }
         id
+    }
+
+    /// Like [`Self::sent`], for a sender whose message was just acknowledged. Returns `None` and records nothing unless
+    /// the run is a closed loop whose window has not ended.
+    pub(super) fn sent_again(&mut self, sender: usize, now_us: u64) -> Option<MessageId> {
+        (self.is_closed_loop && now_us < self.window.until_us).then(|| self.sent(sender, now_us, now_us))
     }
 
     /// Records that a message was acknowledged with the sequence number `seq`.
@@ -224,6 +233,16 @@ mod tests {
         assert_eq!(outcome.delivery_us.max(), 2_101); // 2,100 to three significant digits
         assert_eq!((outcome.lag_us.min(), outcome.lag_us.max()), (4, 5_003)); // 5,000 to three significant digits
         assert_eq!(outcome.throughput, 1.5);
+    }
+
+    #[test]
+    fn a_closed_loop_sends_until_the_window_ends() {
+        let (mut recorder, _) = with(1);
+        assert_eq!(recorder.sent_again(0, 6_000), None);
+        recorder.is_closed_loop = true;
+        assert_eq!(recorder.sent_again(0, 6_000), Some(MessageId { sender: 0, number: 1 }));
+        assert_eq!(recorder.sent_again(0, WINDOW.until_us), None);
+        assert_eq!(recorder.close().faults.unanswered, 2);
     }
 
     #[test]

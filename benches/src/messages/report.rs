@@ -98,12 +98,14 @@ fn spread(run: &Run, node: usize, metric: &str, labels: &str) -> Spread {
 pub(super) fn text(run: &Run) -> String {
     let mut out = String::new();
     let (plan, outcome) = (&run.plan, &run.outcome);
+    let load = match plan.is_closed_loop {
+        true => "one message in flight per sender".to_owned(),
+        false => format!("{:?} arrivals at {:.0} messages/s", plan.arrivals, plan.rate),
+    };
     let _ = writeln!(
         out,
-        "run {}: {:?} arrivals at {:.0} messages/s, {:.0} s measured after {:.0} s of warm-up, seed {}",
+        "run {}: {load}, {:.0} s measured after {:.0} s of warm-up, seed {}",
         plan.run,
-        plan.arrivals,
-        plan.rate,
         plan.length.as_secs_f64(),
         plan.warm_up.as_secs_f64(),
         plan.seed,
@@ -220,7 +222,7 @@ fn latency(histogram: &Histogram<u64>) -> Value {
 
 /// Formats a run as a JSON object.
 pub(super) fn json(run: &Run) -> Value {
-    let outcome = &run.outcome;
+    let (outcome, is_scheduled) = (&run.outcome, !run.plan.is_closed_loop);
     let stages: Vec<Value> = STAGES
         .iter()
         .map(|(what, metric, labels)| {
@@ -239,8 +241,8 @@ pub(super) fn json(run: &Run) -> Value {
         .collect();
     json!({
         "run": run.plan.run,
-        "rate": run.plan.rate,
-        "arrivals": format!("{:?}", run.plan.arrivals).to_lowercase(),
+        "rate": is_scheduled.then_some(run.plan.rate),
+        "arrivals": is_scheduled.then(|| format!("{:?}", run.plan.arrivals).to_lowercase()),
         "seed": run.plan.seed,
         "warm_up_s": run.plan.warm_up.as_secs_f64(),
         "seconds": run.plan.length.as_secs_f64(),

@@ -23,6 +23,7 @@ mod agents;
 mod capacity;
 mod compare;
 mod find_max;
+mod indexing;
 mod lmtp;
 mod machine;
 mod messages;

@@ -4,6 +4,7 @@
 //! open-loop, so it does not wait for responses. `--saturate` replaces it with a closed loop.
 
 pub(crate) mod automation;
+mod closing;
 pub(crate) mod connection;
 pub(crate) mod counts;
 pub(crate) mod drive;
@@ -20,7 +21,7 @@ mod waves;
 
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
 use clap::Args;
@@ -75,6 +76,10 @@ pub(crate) struct MessagesArgs {
     /// Highest p99 acknowledgment latency that --find-max accepts, in milliseconds
     #[arg(long, value_name = "MS", default_value_t = 100.0)]
     p99_ms: f64,
+    /// After the run, close the conversations and wait until every node has indexed them. Reports the throughput
+    /// including that time
+    #[arg(long, conflicts_with = "find_max")]
+    close: bool,
     /// Print the results as JSON
     #[arg(long)]
     json: bool,
@@ -204,12 +209,17 @@ async fn measure(args: &MessagesArgs) -> Result<bool> {
         }
         Ok(())
     };
+    let mut closed = None;
     let (good, found) = if args.find_max {
         let (good, found) = search::find_max(args, &stage, &mut show).await?;
         (good, Some(found))
     } else {
+        let began = Instant::now();
         let run = drive::run(&stage, args.plan(1, args.rate)).await?;
         show(&run)?;
+        if args.close && run.correct() {
+            closed = Some(closing::measure(&stage, began, run.outcome.acknowledged).await?);
+        }
         (
             run.correct() && !run.broken_off && run.generator_limited().is_none(),
             None,
@@ -225,7 +235,7 @@ async fn measure(args: &MessagesArgs) -> Result<bool> {
                 "bytes_each": cost.each(),
             })
         });
-        let all = json!({"about": about, "standing": standing, "runs": runs, "find_max": found});
+        let all = json!({"about": about, "standing": standing, "runs": runs, "find_max": found, "closing": closed});
         writeln!(out, "{}", serde_json::to_string_pretty(&all)?)?;
     } else if let Some(found) = found {
         match found {
@@ -236,6 +246,12 @@ async fn measure(args: &MessagesArgs) -> Result<bool> {
             )?,
             None => writeln!(out, "found no rate with p99 ≤ {} ms", args.p99_ms)?,
         }
+    } else if let Some(closed) = closed {
+        writeln!(
+            out,
+            "closing and indexing took {:.1} s, and {:.1} s of the nodes' CPU time; {:.1} messages/s including it",
+            closed.seconds, closed.cpu_s, closed.throughput
+        )?;
     }
     Ok(good)
 }

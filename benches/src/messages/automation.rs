@@ -154,6 +154,7 @@ async fn total(fixture: &MessageFixture, metric: &str, label: &str) -> Result<f6
 ///
 /// Fails if a cluster cannot be started, loses messages or falls behind, or if the rules and SLAs were not at work.
 pub(crate) fn run(args: &AutomationArgs) -> Result<bool> {
+    ensure!(!args.load.close, "--close applies only to `messages`");
     args.load.runtime()?.block_on(measure(args))
 }
 

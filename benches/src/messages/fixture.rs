@@ -20,7 +20,8 @@ use super::connection::LoadConnection;
 use super::recorder::Recorder;
 use crate::access;
 
-const TENANT: TenantId = TenantId(0x0193_0000_0000_7000_8000_0000_0000_00be);
+/// The ID of the benchmark's tenant.
+pub(super) const TENANT: TenantId = TenantId(0x0193_0000_0000_7000_8000_0000_0000_00be);
 const SECRET: &str = "a secret for measurements only, of more than 32 bytes";
 const KID: &str = "bench-1";
 /// The number of nodes in the message benchmark's cluster. Clients are always split into this many groups, so in a

@@ -16,6 +16,7 @@ pub(crate) mod raw;
 pub(crate) mod series;
 mod slow_consumers;
 mod soak;
+mod starts;
 mod webhooks;
 
 use std::collections::BTreeMap;
@@ -52,6 +53,8 @@ pub(crate) enum Mode {
     FanOut(fan_out::FanOutArgs),
     /// Measure how fast a backlog of waiting conversations is assigned once agents sign in
     Drain(drain::DrainArgs),
+    /// Measure how many conversations per second are started, offered, accepted and closed
+    Starts(starts::StartsArgs),
     /// Check that clients that stop reading are disconnected without affecting other clients
     SlowConsumers(slow_consumers::SlowConsumersArgs),
     /// Measure how a flood of anonymous visitors affects the latency of other customers' messages
@@ -80,6 +83,7 @@ pub(crate) fn run(mode: &Mode) -> Result<ExitCode> {
         Mode::Soak(args) => soak::run(args),
         Mode::FanOut(args) => fan_out::run(args),
         Mode::Drain(args) => drain::run(args),
+        Mode::Starts(args) => starts::run(args),
         Mode::SlowConsumers(args) => slow_consumers::run(args),
         Mode::Abuse(args) => abuse::run(args),
         Mode::Webhooks(args) => webhooks::run(args),

@@ -65,6 +65,9 @@ pub(crate) struct FaultArgs {
     /// Number of conversations. Each agent handles up to eight
     #[arg(long, default_value_t = 240)]
     conversations: usize,
+    /// Number of tenants that share the conversations. Only the shards of these tenants are measured
+    #[arg(long, default_value_t = SHARDS, value_parser = clap::value_parser!(u32).range(1..))]
+    tenants: u32,
     /// Length of each message's text, in bytes
     #[arg(long, default_value_t = 200)]
     bytes: usize,
@@ -105,7 +108,7 @@ struct InjectedFault {
     /// The end of this fault's observation period, in microseconds since the traffic started. It ends when the load is
     /// steady again.
     until_us: u64,
-    /// The shards that the node led before the fault.
+    /// The shards with traffic that the node led before the fault.
     led: Vec<u32>,
     /// For each conversation, whether its customer was connected to the failed node.
     customers_hit: Vec<bool>,
@@ -135,7 +138,7 @@ async fn make(args: &FaultArgs) -> Result<Finding> {
         name: "fault",
         about,
         nodes: args.own.nodes as usize,
-        tenants: SHARDS as usize,
+        tenants: args.tenants as usize,
         conversations: args.conversations,
         supervisors: 0,
     })?;
@@ -158,15 +161,17 @@ async fn make(args: &FaultArgs) -> Result<Finding> {
         clients.agents.len(),
         args.rate
     ))?;
-    let talk = Traffic::begin(crowd, script);
     let mut strikes = Vec::new();
     let local = stage
         .local
         .as_mut()
         .context("fault injection requires a local cluster")?;
+    // Under load, the transfers would leave a backlog that a nearly saturated cluster takes long to clear.
+    lead_all(local, 1).await?;
+    let talk = Traffic::begin(crowd, script);
     for number in 0..args.times {
         let node = u64::from(number) % args.own.nodes + 1;
-        let strike = strike(args, local, &clients, &talk, node)
+        let strike = strike(args, local, &clients, &talk, &shards, node)
             .await
             .with_context(|| format!("fault {} on node {node}", number + 1))?;
         args.output.say(&format!(
@@ -253,12 +258,14 @@ pub(super) async fn leaders(local: &LocalCluster, asked: u64) -> Result<BTreeMap
         .collect())
 }
 
-/// Makes `node` the leader of all tenant shards, injects one fault, and waits for the cluster to recover.
+/// Makes `node` the leader of all tenant shards, injects one fault, and waits for the cluster to recover. `loaded`
+/// lists the shards that have traffic.
 async fn strike(
     args: &FaultArgs,
     local: &mut LocalCluster,
     clients: &Clients,
     talk: &Traffic,
+    loaded: &[u32],
     node: u64,
 ) -> Result<InjectedFault> {
     lead_all(local, node).await?;
@@ -280,7 +287,7 @@ async fn strike(
         until_us: 0,
         led: led
             .into_iter()
-            .filter(|(_, leader)| *leader == Some(node))
+            .filter(|(shard, leader)| *leader == Some(node) && loaded.contains(shard))
             .map(|(shard, _)| shard)
             .collect(),
         customers_hit: clients.pairs.iter().map(|pair| hit(&pair.customer.client)).collect(),

@@ -125,9 +125,8 @@ pub(crate) fn text_of(nonce: u32, id: (u32, Stream, u32), intended_us: Option<u6
     if let Some(intended_us) = intended_us {
         let _ = write!(text, "{intended_us}:");
     }
-    while text.len() < bytes {
-        text.push('x');
-    }
+    let padding = "x".repeat(bytes.saturating_sub(text.len()));
+    text.push_str(&padding);
     text
 }
 

@@ -26,6 +26,10 @@ use crate::run::record::{Summary, histogram, took};
 
 /// The maximum time to wait for outstanding messages after the last one is sent.
 const SETTLING: Duration = Duration::from_secs(30);
+/// Above this rate, in messages per second, the sender wakes once per [`TICK`] instead of for each message and event.
+/// Events have their own timestamps, and the delay in sending counts toward the measured latency.
+const TICKS_ABOVE: f64 = 2_000.0;
+const TICK: Duration = Duration::from_millis(1);
 
 /// The parameters of the generated traffic: the message rate, the random seed, the message size, and whether customers,
 /// agents or both send.
@@ -262,6 +266,9 @@ impl TrafficGenerator {
                     due_us,
                     now_us,
                 );
+                self.hear_some();
+            } else if rate > TICKS_ABOVE {
+                std::thread::sleep(TICK);
                 self.hear_some();
             } else {
                 // Wait at most 50 ms, so that a stop request is noticed promptly.

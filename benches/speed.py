@@ -3,9 +3,13 @@
 
     python3 benches/speed.py --bench target/release/kaiwa-bench old/kaiwa target/release/kaiwa
 
-One load generator drives both builds in alternating runs. The script fails if a run ends without a report, or if its
-ledger has a fault, such as a lost message. It ignores the verdict `invalid`, because three of the loads exceed the
-capacity on purpose.
+One load generator drives both builds in alternating runs. The script fails if a run ends without a report, falls
+behind its schedule, loses a connection unexpectedly, or has a fault in its ledger, such as a lost message. Runs in
+which the generator may have been the bottleneck still count, and are listed below the table.
+
+The tests `saturation`, `sockets` and `starts` are closed loops, which need no rate. `saturation` and `starts` also
+report their rate including the time until every node has indexed the closed conversations. No test lasts until the
+archive seals them.
 """
 
 import argparse
@@ -13,64 +17,73 @@ import json
 import statistics
 import subprocess
 import sys
-import tempfile
 import time
 from collections import defaultdict
-from pathlib import Path
 
 THROUGHPUT = "Messages per second at saturation"
 
 
 def bench(args, binary, command):
     """Runs `kaiwa-bench` and returns its report."""
-    with tempfile.TemporaryDirectory() as out:
-        to_file = command.startswith("run ")
-        output = ["--out", out] if to_file else ["--json"]
-        done = subprocess.run(
-            [args.bench, *command.split(), "--binary", binary, *output], capture_output=True, text=True
-        )
-        try:
-            return json.loads(Path(out, "report.json").read_text() if to_file else done.stdout)
-        except (OSError, ValueError):
-            raise RuntimeError(f"no report: {done.stderr[-500:]}") from None
+    done = subprocess.run([args.bench, *command.split(), "--binary", binary, "--json"], capture_output=True, text=True)
+    try:
+        return json.loads(done.stdout)
+    except ValueError:
+        raise RuntimeError(f"no report: {done.stderr[-500:]}") from None
 
 
-def check(faults):
-    if any(faults.values()):
-        raise RuntimeError(f"the ledger has faults: {faults}")
+def mode(args, binary, command):
+    """Returns the metrics of a subcommand that has a verdict."""
+    report = bench(args, binary, command)
+    if report["verdict"] == "fail":
+        raise RuntimeError(f"the run failed: {report['reasons']}")
+    args.doubts += [f"{binary}, {command}: {reason}" for reason in report["reasons"]]
+    return report["metrics"]
 
 
 def messages(args, binary, options):
-    """Returns the report of a run of `kaiwa-bench messages`, and the nodes' CPU time per message in microseconds."""
-    run = bench(args, binary, f"messages --seconds {args.seconds} --warm-up 2 {options}")["runs"][0]
-    check({name: run[name] for name in ("lost", "duplicated", "misordered", "unanswered", "gaps", "refused")})
-    return run, 1e6 * sum(run["cpu_s"]["nodes"]) / (run["throughput"] * run["measured_s"])
+    """Returns a run of `kaiwa-bench messages`, the nodes' CPU time per message in microseconds, and the closing."""
+    report = bench(args, binary, f"messages --seconds {args.seconds} --warm-up 2 {options}")
+    run = report["runs"][0]
+    names = ("lost", "duplicated", "misordered", "unanswered", "gaps", "refused", "connections_lost", "broken_off")
+    if faults := {name: run[name] for name in names if run[name]}:
+        raise RuntimeError(f"the run has faults: {faults}")
+    if run["invalid"]:
+        args.doubts.append(f"{binary}, messages {options}: {run['invalid']}")
+    return run, 1e6 * sum(run["cpu_s"]["nodes"]) / (run["throughput"] * run["measured_s"]), report["closing"]
 
 
-def saturation(args, binary, seed):
-    options = f"--rate {args.rate} --conversations {args.conversations} --per-customer 32 --per-agent 32 --seed {seed}"
-    run, cpu = messages(args, binary, options)
-    return {THROUGHPUT: run["throughput"], "CPU per message at saturation, µs": cpu}
+def saturation(args, binary, _seed):
+    options = f"--saturate --close --conversations {args.conversations} --per-customer 32 --per-agent 32"
+    run, cpu, closing = messages(args, binary, options)
+    return {
+        THROUGHPUT: run["throughput"],
+        "Messages per second until closed and indexed": closing["throughput"],
+        "CPU per message at saturation, µs": cpu,
+        "CPU per message for closing and indexing, µs": 1e6 * closing["cpu_s"] / run["acknowledged"],
+        # Acknowledgments pace the loop, so this shows whether the deliveries kept up with them.
+        "Delivery at saturation, p99, ms": run["delivery"]["p99_ms"],
+        "Busy cores at saturation": run["cpu_s"]["machine"] / run["measured_s"],
+    }
 
 
-def sockets(args, binary, seed):
-    options = f"--rate {args.rate} --conversations {args.conversations} --per-customer 1 --per-agent 3 --seed {seed}"
-    run, _ = messages(args, binary, options)
+def sockets(args, binary, _seed):
+    options = f"--saturate --conversations {args.conversations} --per-customer 1 --per-agent 3"
+    run, _, _ = messages(args, binary, options)
     return {"Messages per second with one socket per person": run["throughput"]}
 
 
-def starts(args, binary, seed):
-    report = bench(args, binary, f"run rush --scale {args.scale} --for 4s --warm-up 3s --seed {seed}")
-    unanswered = report["faults"].pop("unanswered")
-    check(report["faults"])
+def starts(args, binary, _seed):
+    metrics = mode(args, binary, f"starts --in-flight {args.in_flight} --for {args.seconds}s")
     return {
-        "Conversations started, offered and accepted per second": report["counts"]["assigned"] / report["length_s"],
-        "Requests unanswered at the end of that overload": unanswered,
+        "Conversations started, offered and accepted per second": metrics["per_s"],
+        "Conversations per second until indexed": metrics["indexed_per_s"],
+        "Busy cores while starting conversations": metrics["cpu"]["machine_cpu"],
     }
 
 
 def steady(args, binary, seed):
-    run, cpu = messages(args, binary, f"--rate 1000 --conversations 99 --seed {seed}")
+    run, cpu, _ = messages(args, binary, f"--rate 1000 --conversations 99 --seed {seed}")
     latencies = {f"Delivery at 1,000/s, {name}, ms": run["delivery"][f"{name}_ms"] for name in ("p50", "p99")}
     return {"CPU per message at 1,000/s, µs": cpu, **latencies}
 
@@ -84,13 +97,13 @@ def idle(args, binary, _seed):
 
 
 def failover(args, binary, seed):
-    options = (
-        f"--kind kill --times 1 --rate {args.failover_rate} --conversations 1200 --calm 1s --down 1s --seed {seed}"
-    )
-    report = bench(args, binary, f"fault {options}")
-    check(report["faults"])
+    load = f"--rate {args.failover_rate} --tenants 1 --conversations {args.failover_conversations} --seed {seed}"
+    medians = mode(args, binary, f"fault --kind kill --times 1 --calm 2s --down 1s {load}")["medians"]
     name = f"From `kill -9` at {args.failover_rate:,}/s to the next acknowledgment, ms"
-    return {name: report["metrics"]["medians"]["next_ack_ms"] or float("inf")}
+    return {
+        name: medians["next_ack_ms"] or float("inf"),
+        "Acknowledgment before the kill, p99, ms": medians["p99_before_ms"],
+    }
 
 
 def cell(values):
@@ -108,15 +121,15 @@ def main():
     parser.add_argument("after", help="path of the new `kaiwa`")
     parser.add_argument("--bench", default="kaiwa-bench", help="path of the load generator")
     parser.add_argument("--runs", type=int, default=5, help="runs of each test and build")
-    parser.add_argument("--seconds", type=int, default=10, help="measured time of each run with messages")
-    parser.add_argument("--tests", nargs="+", choices=tests, default=list(tests))
-    parser.add_argument("--rate", type=int, default=40000, help="messages per second that saturate both builds")
+    parser.add_argument("--seconds", type=int, default=10, help="measured time of each run, except idle and failover")
+    parser.add_argument("--tests", nargs="+", choices=tests, default=list(tests), help="the tests to run")
     parser.add_argument("--conversations", type=int, default=2048, help="conversations at saturation")
     parser.add_argument("--failover-rate", type=int, default=5000, help="messages per second that both builds sustain")
-    parser.add_argument("--scale", type=float, default=3, help="scale of `rush` that saturates both builds")
+    parser.add_argument("--failover-conversations", type=int, default=600, help="conversations that carry that rate")
+    parser.add_argument("--in-flight", type=int, default=192, help="conversations that start at a time")
     parser.add_argument("--peer", help="shell command that measures another system and prints its messages per second")
     parser.add_argument("--max-seconds", type=float, default=float("inf"), help="start no round that would end later")
-    args = parser.parse_args()
+    args = parser.parse_args(namespace=argparse.Namespace(doubts=[]))
 
     rows, peer, failures = defaultdict(lambda: ([], [])), [], 0
     started = time.monotonic()
@@ -146,6 +159,8 @@ def main():
             else ""
         )
         print(f"| {name} | {cell(before)} | {cell(after)} | {ratio} | {min(len(before), len(after))} |")
+    for doubt in args.doubts:
+        print(f"\nInvalid: {doubt}")
     if failures:
         sys.exit(f"{failures} runs failed")
 

@@ -8,7 +8,7 @@ use local_cluster::LocalCluster;
 use reqwest::Method;
 use routing::ids::TenantId;
 
-const TIMEOUT: Duration = Duration::from_secs(300);
+const TIMEOUT: Duration = Duration::from_secs(120);
 const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Waits until the index of every node holds the tenant's `count` closed conversations.

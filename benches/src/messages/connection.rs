@@ -226,7 +226,7 @@ impl ConnectionTask {
         socket.flush().await
     }
 
-    /// Passes the collected events to the recorder. In a closed loop, queues the successor of each acknowledged message.
+    /// Passes the collected events to the recorder. In a closed loop, each acknowledgment queues another message.
     fn record(&mut self) {
         let side = self.side;
         self.board.with_recorder(|recorder, run, now_us| {

@@ -26,8 +26,8 @@ use super::{Engine, FirstAttempt, Submission, decode_reply, encoded_with};
 use crate::freshness;
 use crate::redaction::user_text;
 use crate::restore::Restorer;
-use crate::store::log_encryption::is_confidential;
 use crate::store::log_encryption::LogCipher;
+use crate::store::log_encryption::is_confidential;
 
 /// The rest of [`Engine::command`], for a command that has to wait.
 pub(crate) type Continuation = BoxFuture<'static, Result<Receipt, EngineError>>;

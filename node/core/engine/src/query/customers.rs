@@ -339,7 +339,14 @@ impl CustomerRows<'_> {
 
     /// Returns the company that a contact belongs to, or will belong to once it has the address `email`.
     pub(super) fn company_of(&self, customer: &CustomerId, email: Option<&str>) -> io::Result<Option<CustomerId>> {
-        if let Some(profile) = self.profile(customer)?
+        // Most conversations come from new visitors, for whom one scan replaces the three of a profile.
+        let from = customer_key(self.tenant, self.number(customer));
+        let is_known = !self
+            .rows
+            .scan(CUSTOMERS, &from, &prefix_end(from.clone()), 1)?
+            .is_empty();
+        if is_known
+            && let Some(profile) = self.profile(customer)?
             && (profile.company.is_some() || profile.fields.contains_key(COMPANY_ID))
         {
             let company = profile

@@ -28,6 +28,8 @@ pub struct RulesAndCompany(pub CompanyOf);
 
 impl RulesAndCompany {
     pub(super) fn execute(self, replica: &Replica<'_>) -> Result<(RuleSet, Option<CustomerId>), EngineError> {
-        Ok((Rules.execute(replica)?, self.0.execute(replica)?))
+        // A query that needs rows starts again on another thread, so that part comes first.
+        let company = self.0.execute(replica)?;
+        Ok((Rules.execute(replica)?, company))
     }
 }

@@ -89,8 +89,9 @@ impl LogCipher {
         }
     }
 
-    /// Lets [`Self::encode`] use the compact schema. The tenant's shard must have enabled [`COMPACT_SINCE`]. That holds
-    /// for good, because a tenant moves only between shards with the same version.
+    /// Lets [`Self::encode`] use the compact schema. The tenant's shard must have enabled [`COMPACT_SINCE`]. A move
+    /// that ends during an upgrade can take the tenant to a shard that has not, which refuses such commands. The cipher
+    /// must then be replaced.
     pub fn enable_compact(&self) {
         self.compact.get_or_init(|| Encoder::new(self.tenant, self.key));
     }
@@ -137,6 +138,11 @@ impl LogCiphers {
             let key = cluster::scheduling::read_lock(state).tenant(tenant)?.keys().log_key()?;
             Some(self.insert(tenant, &key))
         })
+    }
+
+    /// Removes the tenant's cipher from the cache.
+    pub fn remove(&self, tenant: TenantId) {
+        self.0.write().remove(&tenant);
     }
 
     /// Empties the cache.

@@ -662,7 +662,7 @@ mod tests {
     fn conversations_that_start_together_keep_their_own_keys() {
         let (tenant, mut state, mut encryptor) = (TenantId(1), State::new(), Encryptor::default());
         let ids =
-            [(1, 1), (1, 2), (255, 1), (256, 1)].map(|(ms, rest): (u128, u128)| ConversationId(ms << 80 | rest << 24));
+            [(1, 1), (1, 2), (255, 1), (256, 1)].map(|(ms, rest): (u128, u128)| ConversationId(ms << 80 | rest << 48));
         let (name, seed) = ("shop".to_owned(), [7; 16]);
         let erase = Command::Erase {
             conversations: vec![ids[1]],

@@ -13,6 +13,7 @@ use search::{SearchError, SearchIndex, TantivyIndex};
 use tokio::sync::{Notify, Semaphore, SemaphorePermit};
 use tokio::time::{Instant, timeout};
 
+use super::batch::WaitingQueries;
 use super::lists::Lists;
 use super::pending::Coverage;
 use super::probe::Probe;
@@ -35,6 +36,7 @@ pub struct Indexer {
     index: OnceLock<Arc<dyn SearchIndex>>,
     tenants: Mutex<BTreeMap<TenantId, Arc<TenantIndex>>>,
     wake: Notify,
+    waiting: WaitingQueries,
     must_purge: AtomicBool,
     /// Whether each query updates the index itself, because no worker does.
     is_inline: bool,
@@ -49,6 +51,7 @@ impl Default for Indexer {
             index: OnceLock::new(),
             tenants: Mutex::default(),
             wake: Notify::new(),
+            waiting: WaitingQueries::new(()),
             must_purge: AtomicBool::new(false),
             is_inline: false,
             queries: Semaphore::new(CONCURRENT_QUERIES),
@@ -102,7 +105,7 @@ impl Indexer {
         Arc::clone(
             tenants
                 .entry(tenant)
-                .or_insert_with(|| Arc::new(TenantIndex::new(tenant))),
+                .or_insert_with(|| Arc::new(TenantIndex::new(tenant, self.waiting.clone()))),
         )
     }
 
@@ -166,6 +169,7 @@ impl Indexer {
         probe: Option<Probe>,
         wait_max: Duration,
     ) -> Result<(&dyn SearchIndex, Arc<TenantIndex>), EngineError> {
+        let _waiting = self.waiting.subscribe();
         let probe = probe.map(Arc::new);
         let demand = Demand {
             coverage: wanted,

@@ -13,7 +13,7 @@ use search::{Change, Position};
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
-use super::batch::{Batch, TURN_CHANGES_MIN, UNHURRIED_CHANGES_MIN};
+use super::batch::{Batch, TURN_CHANGES_MIN, UNHURRIED_CHANGES_MIN, WaitingQueries};
 use super::documents;
 use super::pending::{Coverage, DirtyConversation, Known, Pending};
 use super::probe::Probe;
@@ -199,7 +199,12 @@ impl Tracker {
     }
 
     /// Reads new feed events, and builds the documents that are due or that `demand` requires.
-    pub(super) fn prepare(&mut self, replica: &Replica<'_>, demand: &Demand) -> Result<Prepared, EngineError> {
+    pub(super) fn prepare(
+        &mut self,
+        replica: &Replica<'_>,
+        demand: &Demand,
+        waiting: WaitingQueries,
+    ) -> Result<Prepared, EngineError> {
         // With keys from before an erasure or redaction, its event would index the old text again, and for good.
         let ((first, last), has_current_keys) = replica.with_tenant(|tenant| {
             let keys: &Keys = tenant.keys();
@@ -227,7 +232,7 @@ impl Tracker {
             self.rebuild_waits_for = None;
         }
 
-        let mut batch = Batch::new();
+        let mut batch = Batch::new(waiting);
         let (met, is_cut_short) = self.add_pending(replica, demand, now, &mut batch)?;
         let mut has_more = is_cut_short || (self.pending.read > read_before && self.pending.read < last);
         self.continue_rebuild(replica, now, &mut batch)?;
@@ -438,13 +443,9 @@ impl Tracker {
         if is_written || is_wanted || self.pending.is_overdue(now) {
             ids.extend(self.pending.due_conversations(now));
             // A busy node builds little in a turn's time, and would split what has gathered into many writes.
-            let changes_min = match demand.is_empty() {
-                true => UNHURRIED_CHANGES_MIN,
-                false => TURN_CHANGES_MIN,
-            };
-            batch.next_turn(changes_min);
+            batch.next_turn(UNHURRIED_CHANGES_MIN);
             self.add_conversations(replica, ids, now, batch);
-            is_cut_short = batch.next_turn(changes_min);
+            is_cut_short = batch.next_turn(UNHURRIED_CHANGES_MIN);
             // A contact is marked for what the state shows, but is read from rows.
             replica.wait_for_applied_rows()?;
             self.add_contacts(replica, now, batch);

@@ -14,6 +14,7 @@ use search::{Change, Position, SearchError, SearchIndex};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
+use super::batch::WaitingQueries;
 use super::source::ReplicaSource;
 use super::tracker::{Demand, Prepared, Progress, Step, Tracker};
 
@@ -84,6 +85,7 @@ impl Flush {
 /// One tenant's index on this node.
 pub(super) struct TenantIndex {
     tenant: TenantId,
+    waiting: WaitingQueries,
     writer: tokio::sync::Mutex<Writer>,
     pub status: watch::Sender<Status>,
     /// What the queries need that arrived since the last step of a flush began.
@@ -101,9 +103,10 @@ pub(super) struct TenantIndex {
 }
 
 impl TenantIndex {
-    pub(super) fn new(tenant: TenantId) -> Self {
+    pub(super) fn new(tenant: TenantId, waiting: WaitingQueries) -> Self {
         Self {
             tenant,
+            waiting,
             writer: tokio::sync::Mutex::default(),
             status: watch::Sender::new(Status::default()),
             wanted: Mutex::default(),
@@ -221,7 +224,7 @@ impl TenantIndex {
                 tracker.follow(&events, self.tenant);
             }
             let prepared;
-            (tracker, prepared) = prepare(source, self.tenant, tracker, demand.clone()).await?;
+            (tracker, prepared) = prepare(source, self.tenant, tracker, demand.clone(), self.waiting.clone()).await?;
             match prepared {
                 Prepared::Step(step) => break step,
                 Prepared::OutdatedKeys => {}
@@ -323,9 +326,10 @@ async fn prepare(
     tenant: TenantId,
     mut tracker: Tracker,
     demand: Demand,
+    waiting: WaitingQueries,
 ) -> Result<(Tracker, Prepared), EngineError> {
     let prepared = source.read(tenant, move |replica| {
-        let prepared = tracker.prepare(replica, &demand)?;
+        let prepared = tracker.prepare(replica, &demand, waiting)?;
         Ok((tracker, prepared))
     });
     prepared.await

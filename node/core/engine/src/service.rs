@@ -127,15 +127,6 @@ impl From<&AuthSettings> for TokenClaims {
 /// The result of an HTTP handler: a JSON body, or a problem response.
 pub type Reply<T> = Result<axum::Json<T>, Problem>;
 
-/// Returns what the block list is searched for when the current client acts as `identity`, or `None` for staff.
-fn sender_of(identity: &Identity) -> Option<Sender<'_>> {
-    Some(Sender {
-        customer: Some(identity.customer()?),
-        channel_address: None,
-        ip: Client::current().map(|client| client.address()),
-    })
-}
-
 impl AppState {
     /// Returns the channel drivers that the channels feature installed.
     ///
@@ -164,23 +155,26 @@ impl AppState {
         if let Some(client) = Client::current() {
             client.authenticate(identity)?;
         }
-        self.check_customer(identity).await
-    }
-
-    /// Checks a customer and the current client's address against the block list. Staff always pass.
-    ///
-    /// # Errors
-    /// Returns `blocked` (403) if an entry matches. Also fails if the block list cannot be loaded.
-    pub async fn check_customer(&self, identity: &Identity) -> Result<(), Problem> {
-        match sender_of(identity) {
-            Some(sender) => self.check_sender(identity.tenant, sender).await,
+        match self.check_customer(identity) {
+            Some(check) => check.await,
             None => Ok(()),
         }
     }
 
-    /// Returns whether caches show that [`Self::check_customer`] would pass.
-    pub fn is_known_unblocked(&self, identity: &Identity) -> bool {
-        sender_of(identity).is_none_or(|sender| self.blocklists.is_known_unblocked(identity.tenant, sender))
+    /// Checks a customer and the current client's address against the block list. Staff always pass.
+    ///
+    /// Returns `None` if the caller is known to pass. Otherwise it returns [`Self::check_sender`], which has not begun.
+    #[must_use]
+    pub fn check_customer<'a>(&'a self, identity: &'a Identity) -> Option<BoxFuture<'a, Result<(), Problem>>> {
+        let sender = Sender {
+            customer: Some(identity.customer()?),
+            channel_address: None,
+            ip: Client::current().map(|client| client.address()),
+        };
+        match self.blocklists.is_known_unblocked(identity.tenant, sender) {
+            true => None,
+            false => Some(self.check_sender(identity.tenant, sender)),
+        }
     }
 
     /// Checks the number at which a customer asks to be called back. Staff always pass.

@@ -53,14 +53,14 @@ pub trait GatewayBackend: CommandExecutor {
     fn identify<'a>(&'a self, token: &'a str) -> BoxFuture<'a, Result<Caller, Problem>>;
     /// Checks a customer and the current client's address against the tenant's block list.
     ///
-    /// # Errors
-    /// Returns `blocked` if an entry matches. Also fails if the block list cannot be loaded.
-    fn check_customer<'a>(&'a self, _identity: &'a Identity) -> BoxFuture<'a, Result<(), Problem>> {
-        Box::pin(async move { Ok(()) })
+    /// Returns `None` if the caller is known to pass, and otherwise a check that has not begun. That fails with
+    /// `blocked` if an entry matches, and also if the block list cannot be loaded.
+    #[must_use]
+    fn check_customer<'a>(&'a self, _identity: &'a Identity) -> Option<BoxFuture<'a, Result<(), Problem>>> {
+        None
     }
 
-    /// Makes the check of [`Self::check_customer`] and starts a command, as far as neither has to wait. See
-    /// [`engine::service::commands::short_path`].
+    /// Starts a command, as far as it does not have to wait. See [`engine::service::commands::short_path`].
     fn begin_command(&self, _identity: &Identity, request: CommandRequest, _outcomes: &mut Outcomes) -> Begun {
         Begun::Declined(request)
     }

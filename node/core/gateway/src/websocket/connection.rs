@@ -417,10 +417,17 @@ impl Connection {
         if effect != CommandEffect::KeepsView || self.is_over() {
             return self.execute_as_job(id, lane, effect, asked);
         }
-        let (backend, identity, outcomes) = (&self.backend, &self.caller.identity, &mut self.outcomes);
+        let (backend, identity, outcomes) = (&*self.backend, &self.caller.identity, &mut self.outcomes);
+        let begin = move || {
+            let is_admitted = pending_checks(backend, identity, &asked.frame).is_empty();
+            match is_admitted {
+                true => backend.begin_command(identity, asked, outcomes),
+                false => Begun::Declined(asked),
+            }
+        };
         let begun = match self.client.clone() {
-            Some(client) => client.sync_scope(|| backend.begin_command(identity, asked, outcomes)),
-            None => backend.begin_command(identity, asked, outcomes),
+            Some(client) => client.sync_scope(begin),
+            None => begin(),
         };
         match begun {
             Begun::Submitted(submitted) => {
@@ -448,19 +455,12 @@ impl Connection {
         });
     }
 
-    /// Runs a command from its start. Messages and read receipts normally bypass this, so a check that must cover them
-    /// belongs in the service layer.
+    /// Runs a command from its start. Messages and read receipts normally bypass this, so a check belongs in
+    /// [`pending_checks`].
     fn execute_as_job(&mut self, id: u64, lane: Lane, effect: CommandEffect, asked: CommandRequest) {
         let (backend, caller) = (Arc::clone(&self.backend), Arc::clone(&self.caller));
         self.push_job(async move {
-            let allowed = match caller.identity.customer() {
-                Some(_) => backend.check_customer(&caller.identity).await.map_err(Box::new),
-                None => Ok(()),
-            };
-            let allowed = match (allowed, callback_of(&asked.frame)) {
-                (Ok(()), Some(typed)) => backend.check_callback(&caller.identity, typed).await.map_err(Box::new),
-                (allowed, _) => allowed,
-            };
+            let allowed = admit(&*backend, &caller.identity, &asked.frame).await.map_err(Box::new);
             let result = match allowed {
                 Err(problem) => Err(*problem),
                 Ok(()) => match effect {
@@ -618,6 +618,31 @@ pub(super) fn role_of(caller: &Caller) -> &'static str {
 /// Queues an error response to the client frame with the given ID.
 pub(super) fn fail(id: u64, problem: Problem, out: &mut OutboundQueue) {
     out.push(&problem.frame(Some(id)));
+}
+
+/// Returns the checks that a command has yet to pass before the service layer sees it. None of them has begun.
+///
+/// A command takes the short path only if there is none, so every check that is listed here covers both paths.
+fn pending_checks<'a>(
+    backend: &'a dyn GatewayBackend,
+    identity: &'a Identity,
+    frame: &'a ClientFrame,
+) -> Vec<BoxFuture<'a, Result<(), Problem>>> {
+    let mut checks = Vec::new();
+    if identity.customer().is_some() {
+        checks.extend(backend.check_customer(identity));
+    }
+    if let Some(typed) = callback_of(frame) {
+        checks.push(backend.check_callback(identity, typed));
+    }
+    checks
+}
+
+async fn admit(backend: &dyn GatewayBackend, identity: &Identity, frame: &ClientFrame) -> Result<(), Problem> {
+    for check in pending_checks(backend, identity, frame) {
+        check.await?;
+    }
+    Ok(())
 }
 
 async fn start(backend: &dyn GatewayBackend, identity: &Identity, request: CommandRequest) -> Result<Receipt, Problem> {

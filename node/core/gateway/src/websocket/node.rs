@@ -173,8 +173,11 @@ impl GatewayBackend for NodeBackend {
         })
     }
 
-    fn check_customer<'a>(&'a self, identity: &'a protocol::access::Identity) -> BoxFuture<'a, Result<(), Problem>> {
-        Box::pin(self.state.check_customer(identity))
+    fn check_customer<'a>(
+        &'a self,
+        identity: &'a protocol::access::Identity,
+    ) -> Option<BoxFuture<'a, Result<(), Problem>>> {
+        self.state.check_customer(identity)
     }
 
     fn begin_command(
@@ -183,9 +186,6 @@ impl GatewayBackend for NodeBackend {
         request: CommandRequest,
         outcomes: &mut Outcomes,
     ) -> Begun {
-        if !self.state.is_known_unblocked(identity) {
-            return Begun::Declined(request);
-        }
         let admit = || self.admit_command(identity.tenant);
         short_path::begin(&self.engine, &admit, identity, request, outcomes)
     }

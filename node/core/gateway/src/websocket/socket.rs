@@ -294,7 +294,9 @@ impl Socket {
             let identified = backend.identify(&token).await;
             let caller = identified.map_err(|problem| client.charge_failure(problem.code).err().unwrap_or(problem))?;
             client.authenticate(&caller.identity)?;
-            backend.check_customer(&caller.identity).await?;
+            if let Some(check) = backend.check_customer(&caller.identity) {
+                check.await?;
+            }
             Ok::<_, Problem>((caller, client.connect()?))
         });
         let identified = tokio::time::timeout_at(deadline, admission).await.map_err(late)?;

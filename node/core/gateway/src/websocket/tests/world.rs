@@ -543,13 +543,12 @@ impl CommandExecutor for Node {
 }
 
 impl GatewayBackend for Node {
-    fn check_customer<'a>(&'a self, _identity: &'a Identity) -> BoxFuture<'a, Result<(), Problem>> {
-        Box::pin(async move {
-            if self.world.blocked.load(Ordering::Relaxed) {
-                return Err(Problem::new(axum::http::StatusCode::FORBIDDEN, "blocked", "blocked"));
-            }
-            Ok(())
-        })
+    fn check_customer<'a>(&'a self, _identity: &'a Identity) -> Option<BoxFuture<'a, Result<(), Problem>>> {
+        if !self.world.blocked.load(Ordering::Relaxed) {
+            return None;
+        }
+        let problem = Problem::new(axum::http::StatusCode::FORBIDDEN, "blocked", "blocked");
+        Some(Box::pin(std::future::ready(Err(problem))))
     }
 
     fn is_now_blocked<'a>(&'a self, identity: &'a Identity) -> BoxFuture<'a, bool> {

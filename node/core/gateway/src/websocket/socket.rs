@@ -29,7 +29,7 @@ use super::Gateway;
 use super::access_monitor::Monitored;
 use super::admission::AdmissionPermit;
 use super::backend::Caller;
-use super::connection::{Connection, fail, role_of};
+use super::connection::{Connection, JobResult, fail, role_of};
 use super::outbound::OutboundQueue;
 use super::pipe::PipeSocket;
 use super::wake_filter::WakeFilter;
@@ -398,9 +398,8 @@ impl Socket {
             }
             connection.start_reads(&self.out);
             let had_room = self.out.has_room();
-            if had_room && let Some((done, pushed)) = connection.subscription_news() {
-                done.into_iter().for_each(|done| connection.done(done, &mut self.out));
-                if let Err(ending) = self.take_pushes(connection, pushed) {
+            if had_room && let Some(news) = connection.subscription_news() {
+                if let Err(ending) = self.take_news(connection, news) {
                     return ending;
                 }
                 continue;
@@ -449,12 +448,8 @@ impl Socket {
                         next = if more { self.poll_read(&input) } else { Poll::Pending };
                     }
                 },
-                (done, pushed) = connection.news() => {
-                    for done in done {
-                        connection.done(done, &mut self.out);
-                    }
-                    connection.take_outcomes(&mut self.out);
-                    if let Err(ending) = self.take_pushes(connection, pushed) {
+                news = connection.news() => {
+                    if let Err(ending) = self.take_news(connection, news) {
                         return ending;
                     }
                 }
@@ -522,7 +517,16 @@ impl Socket {
         Ok(())
     }
 
-    fn take_pushes(&mut self, connection: &mut Connection, pushed: Pushed) -> Result<(), CloseReason> {
+    /// Handles everything that made [`Connection::news`] return.
+    fn take_news(
+        &mut self,
+        connection: &mut Connection,
+        (done, pushed): (Vec<JobResult>, Pushed),
+    ) -> Result<(), CloseReason> {
+        for done in done {
+            connection.done(done, &mut self.out);
+        }
+        connection.take_outcomes(&mut self.out);
         let is_check = |push: &Push| matches!(push, Push::CheckAccess);
         if pushed.lost || pushed.pushes.iter().any(is_check) {
             if self.is_site_promoted() {

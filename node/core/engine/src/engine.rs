@@ -279,6 +279,7 @@ impl Engine {
         key: Option<IdempotencyKey>,
         command: Command,
     ) -> BoxFuture<'_, Result<Receipt, EngineError>> {
+        // `Self::enqueue` does not pass here, so a check belongs in `prepared::prepare`.
         let applied = self.propose_and_wait(tenant, key, Box::new(command));
         Box::pin(applied.inspect(|result| prepared::returning(result.as_ref())))
     }

@@ -354,6 +354,7 @@ pub async fn execute(
     identity: &Identity,
     request: CommandRequest,
 ) -> Result<Receipt, Problem> {
+    // The short path calls only the steps, so a check belongs in `prepare`.
     let (key, command) = match prepare(identity, request)? {
         Preparation::Ready(keyed) => keyed,
         waiting => complete(core, identity, waiting).await?,
@@ -374,6 +375,7 @@ pub fn submit(
     command: Command,
 ) -> impl Future<Output = Result<Receipt, Problem>> {
     // Done outside the future, which would otherwise have to be large enough to hold the command.
+    // The short path calls only the steps, so a check belongs in `Charged::charge`.
     let charged = Charged::charge(&key, &command).map_err(Box::new);
     let applying = charged.map(|charged| (charged, core.command(identity.tenant, key, command)));
     async move {

@@ -26,7 +26,8 @@ const UNRECORDED_REFUSAL: &[u8] = b"the peer speaks protocols";
 pub(super) struct LinkTimeouts {
     /// The time limit for the TCP connect, the TLS handshake and the hello exchange combined.
     pub handshake: Duration,
-    /// The interval between liveness checks. The connecting side sends a ping on every other check.
+    /// The interval between liveness checks. The connecting side sends a ping on every second or third check, unless
+    /// other frames and their replies make it unnecessary.
     pub tick: Duration,
     /// The connection is closed after this many consecutive liveness checks without data from the peer.
     ///

@@ -43,6 +43,8 @@ enum State {
 struct Up {
     outbox: Arc<Outbox>,
     open: HashMap<u64, Answer>,
+    /// Whether a frame has been queued since the last liveness check.
+    has_queued: bool,
     /// The cluster ID that the peer sent in its handshake.
     cluster: Option<[u8; 16]>,
     /// Closes the current connection when canceled. The link then reconnects.
@@ -180,10 +182,23 @@ impl Link {
             NotQueued::Full => CallError::Busy(peer),
             NotQueued::Closed => CallError::Unreachable(peer, "the connection is closing".into()),
         })?;
+        up.has_queued = true;
         if let Some(answer) = answer {
             up.open.insert(call, answer);
         }
         Ok(())
+    }
+
+    /// Returns what the link has carried since the previous call. `has_received` is whether any data has arrived.
+    fn take_traffic(&self, has_received: bool) -> Traffic {
+        let State::Up(up) = &mut *self.state.lock() else {
+            return Traffic::Idle;
+        };
+        match std::mem::take(&mut up.has_queued) {
+            true if has_received => Traffic::TwoWay,
+            false if up.open.is_empty() => Traffic::Idle,
+            _ => Traffic::Unconfirmed,
+        }
     }
 
     fn go_up(&self, connection: &Connection, cut: CancellationToken) -> Arc<Outbox> {
@@ -192,6 +207,7 @@ impl Link {
         *self.state.lock() = State::Up(Up {
             outbox: Arc::clone(&outbox),
             open: HashMap::default(),
+            has_queued: false,
             cluster,
             cut,
         });
@@ -360,7 +376,7 @@ impl Link {
                     if silent_ticks > times.silent_ticks || !writing {
                         return End::Broken("the peer stopped responding".into());
                     }
-                    pings.tick(outbox);
+                    pings.tick(outbox, self.take_traffic(silent_ticks == 1));
                 }
                 // A `Goodbye` frame may still be in flight, so keep reading until the next tick.
                 _ = &mut write, if writing => writing = false,
@@ -411,11 +427,23 @@ impl Link {
     }
 }
 
+/// What a link has carried between two liveness checks.
+#[derive(Clone, Copy)]
+enum Traffic {
+    /// Data in both directions, which tells each side as much as a ping and its pong.
+    TwoWay,
+    /// Frames without a response, or a call is pending.
+    Unconfirmed,
+    /// Nothing that would be lost if the connection timed out during a stall.
+    Idle,
+}
+
 /// Sends periodic pings to the peer and records their round-trip time.
 struct Pings {
     sent: u64,
     sent_at: Instant,
-    skip: bool,
+    /// The number of liveness checks since the last ping or two-way traffic.
+    quiet_ticks: u32,
     seconds: metrics::Histogram,
 }
 
@@ -425,17 +453,25 @@ impl Pings {
         Self {
             sent: 0,
             sent_at: Instant::now(),
-            skip: false,
+            // The first ping is due at once.
+            quiet_ticks: u32::MAX,
             seconds,
         }
     }
 
-    fn tick(&mut self, outbox: &Outbox) {
-        self.skip = !self.skip;
-        if self.skip {
-            self.sent += 1;
-            self.sent_at = Instant::now();
-            outbox.push_urgent(Frame::control(FrameType::Ping, self.sent, Bytes::new()));
+    fn tick(&mut self, outbox: &Outbox, traffic: Traffic) {
+        self.quiet_ticks = self.quiet_ticks.saturating_add(1);
+        match traffic {
+            // The traffic may be as old as the previous check.
+            Traffic::TwoWay => self.quiet_ticks = 1,
+            Traffic::Unconfirmed if self.quiet_ticks < 2 => {}
+            Traffic::Idle if self.quiet_ticks < 3 => {}
+            Traffic::Unconfirmed | Traffic::Idle => {
+                self.quiet_ticks = 0;
+                self.sent += 1;
+                self.sent_at = Instant::now();
+                outbox.push_urgent(Frame::control(FrameType::Ping, self.sent, Bytes::new()));
+            }
         }
     }
 
@@ -443,5 +479,41 @@ impl Pings {
         if number == self.sent {
             self.seconds.record(self.sent_at.elapsed().as_secs_f64());
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn pings_fill_only_the_gaps_in_two_way_traffic() {
+        let address: PeerAddress = std::net::SocketAddr::from(([127, 0, 0, 1], 1)).into();
+        let link = Link::new(NodeId(2), Purpose::Commands, address, CancellationToken::new());
+        let outbox = Arc::new(Outbox::new(LINK_QUEUE, LINK_QUEUE_BYTES));
+        *link.state.lock() = State::Up(Up {
+            outbox: Arc::clone(&outbox),
+            open: HashMap::default(),
+            has_queued: false,
+            cluster: None,
+            cut: CancellationToken::new(),
+        });
+        let mut pings = Pings::new(NodeId(2));
+        let mut pings_of_six_ticks = |sends: bool, receives: bool| {
+            let before = pings.sent;
+            for _ in 0..6 {
+                if sends {
+                    link.send(1, Bytes::new()).unwrap();
+                }
+                pings.tick(&outbox, link.take_traffic(receives));
+            }
+            pings.sent - before
+        };
+        assert_eq!(pings_of_six_ticks(false, false), 2, "idle");
+        assert_eq!(pings_of_six_ticks(true, true), 0, "two-way traffic");
+        assert_eq!(pings_of_six_ticks(true, false), 3, "one-way frames");
+        let _pending = link.call(1, Bytes::new(), DEADLINE_MAX);
+        assert_eq!(pings_of_six_ticks(false, false), 3, "a slow call");
+        assert_eq!(pings_of_six_ticks(false, true), 3, "the peer receives nothing else");
     }
 }

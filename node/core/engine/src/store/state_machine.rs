@@ -178,6 +178,19 @@ fn is_short(command: &Command) -> bool {
     )
 }
 
+/// Returns about how many events a command emits. Events are large, so growing their vector is expensive.
+fn expected_events(command: Option<&Command>) -> usize {
+    match command.map(Command::inner) {
+        Some(
+            Command::StartConversation { .. }
+            | Command::Offer { .. }
+            | Command::AcceptOffer { .. }
+            | Command::Close { .. },
+        ) => 12,
+        _ => 1,
+    }
+}
+
 /// Returns a tenant's value in a sorted list, after inserting `initial` if it has none. Most entries have one tenant,
 /// for which a map would cost more.
 fn value_of(values: &mut SmallVec<[(TenantId, u64); 1]>, tenant: TenantId, initial: impl FnOnce() -> u64) -> &mut u64 {
@@ -212,7 +225,8 @@ impl ShardStateMachine {
 
     fn apply_decoded(&mut self, batch: &Batch<'_>, (mut decoded, move_steps): DecodedBatch<'_>) -> Applied {
         let mut contents = SmallVec::new();
-        let mut events = Vec::with_capacity(batch.commands.len());
+        let expected = decoded.iter().flatten().map(Logged::other).map(expected_events);
+        let mut events = Vec::with_capacity(expected.sum());
         let mut results = SmallVec::<[Result<Receipt, Rejection>; 1]>::with_capacity(batch.commands.len());
         let mut commands = SmallVec::new();
         let mut of_agents = false;

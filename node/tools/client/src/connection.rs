@@ -220,7 +220,7 @@ impl Connection {
         }
         let mut heard = Instant::now();
         let ping_interval = self.options.silence_max / 3;
-        // Postponing one timer is cheaper than registering a new one for each frame.
+        // Frames do not touch this timer. It is postponed when it fires early.
         let mut ping = pin!(sleep_until(heard + ping_interval));
         self.leave = None;
         self.desk_parts.clear();
@@ -239,7 +239,6 @@ impl Connection {
             let result = tokio::select! {
                 message = socket.next() => {
                     heard = Instant::now();
-                    ping.as_mut().reset(heard + ping_interval);
                     match message {
                         Some(Ok(message)) => self.received(&mut socket, message).await,
                         Some(Err(error)) => Err(Disconnect::Broken(error.to_string())),
@@ -247,16 +246,19 @@ impl Connection {
                     }
                 }
                 order = self.orders.recv() => self.ordered(&mut socket, order).await,
-                () = sleep_until(repeat_at.unwrap_or(heard)), if repeat_at.is_some() => Ok(()),
-                () = sleep_until(leave_at.unwrap_or(heard)), if leave_at.is_some() => {
+                () = wait_until(repeat_at) => Ok(()),
+                () = wait_until(leave_at) => {
                     let next = self.leave.take().and_then(|(_, next)| next);
                     let _ = timeout(Duration::from_secs(1), socket.close(None)).await;
                     Err(Disconnect::Drained(next))
                 }
                 () = &mut ping => {
-                    let next = ping.deadline() + ping_interval;
-                    ping.as_mut().reset(next);
-                    if heard.elapsed() >= self.options.silence_max {
+                    let is_early = ping.deadline() < heard + ping_interval;
+                    let from = if is_early { heard } else { ping.deadline() };
+                    ping.as_mut().reset(from + ping_interval);
+                    if is_early {
+                        Ok(())
+                    } else if heard.elapsed() >= self.options.silence_max {
                         Err(Disconnect::Broken("timed out waiting for data from the node".to_owned()))
                     } else {
                         write(&mut socket, ClientEnvelope { id: 0, frame: ClientFrame::Ping {} }).await
@@ -450,6 +452,14 @@ impl Connection {
     }
 }
 
+/// Waits until `deadline`, or forever if there is none. Unlike a disabled branch of `select!`, that creates no timer.
+async fn wait_until(deadline: Option<Instant>) {
+    match deadline {
+        Some(deadline) => sleep_until(deadline).await,
+        None => std::future::pending().await,
+    }
+}
+
 async fn greeting(url: &str, hello: &ClientEnvelope) -> Result<(Socket, Welcome), Disconnect> {
     let broken = |error: String| Disconnect::Broken(error);
     let authority = url.trim_start_matches("ws://").split('/').next().unwrap_or_default();
@@ -523,6 +533,30 @@ mod tests {
     use super::*;
     use crate::Client;
 
+    const WELCOME: &str = r#"{"v":1,"type":"welcome","node":1,"nodes":[],"role":"customer","subject":"a","name":"a","at_ms":1,"expires_at_ms":2}"#;
+
+    #[tokio::test]
+    async fn a_server_that_falls_silent_is_left() {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let url = format!("ws://{}", listener.local_addr().unwrap());
+        let _client = Client::connect_with(ClientOptions {
+            silence_max: Duration::from_millis(150),
+            ..ClientOptions::new(vec![url], "token", 1)
+        });
+
+        let exchange = async {
+            let (stream, _) = listener.accept().await.unwrap();
+            let mut socket = tokio_tungstenite::accept_async(stream).await.unwrap();
+            socket.send(Message::text(WELCOME)).await.unwrap();
+            // This arrives after the ping timer is set, so that the timer fires early.
+            socket.send(Message::Pong(Vec::<u8>::new().into())).await.unwrap();
+            while let Some(Ok(_)) = socket.next().await {}
+        };
+        timeout(Duration::from_secs(10), exchange)
+            .await
+            .expect("the client stayed connected");
+    }
+
     #[tokio::test]
     async fn a_close_frame_from_the_server_is_answered() {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
@@ -532,8 +566,7 @@ mod tests {
         let exchange = async {
             let (stream, _) = listener.accept().await.unwrap();
             let mut socket = tokio_tungstenite::accept_async(stream).await.unwrap();
-            let welcome = r#"{"v":1,"type":"welcome","node":1,"nodes":[],"role":"customer","subject":"a","name":"a","at_ms":1,"expires_at_ms":2}"#;
-            socket.send(Message::text(welcome)).await.unwrap();
+            socket.send(Message::text(WELCOME)).await.unwrap();
             socket.close(None).await.unwrap();
             while !matches!(socket.next().await.unwrap().unwrap(), Message::Close(_)) {}
         };

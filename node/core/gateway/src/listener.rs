@@ -243,15 +243,21 @@ pub fn serve(
         });
         let (mut threads, mut failing) = (threads.iter().cycle(), false);
         loop {
+            let thread = threads.next().unwrap_or(&here);
+            let accept = std::future::poll_fn(|context| {
+                // A socket is polled by the runtime that is current when it is accepted.
+                let _thread = thread.enter();
+                listener.poll_accept(context)
+            });
             let accepted = tokio::select! {
                 biased;
                 () = listener_state.stop.cancelled() => break,
-                accepted = listener.accept() => accepted,
+                accepted = accept => accepted,
             };
             match accepted {
                 Ok((tcp, from)) => {
                     failing = false;
-                    listener_state.enter(tcp, from, threads.next().unwrap_or(&here));
+                    listener_state.enter(tcp, from, thread);
                 }
                 Err(error) if is_client_error(&error) => {}
                 Err(error) => {
@@ -288,12 +294,8 @@ impl ListenerState {
             let address = Some(from.ip()).filter(|address| !self.proxies.has(*address));
             match self.slots.take(address) {
                 Ok(slot) => {
-                    // A socket is polled by the runtime in which it was registered.
-                    let _thread = thread.enter();
-                    match tcp.into_std().and_then(TcpStream::from_std) {
-                        Ok(tcp) => _ = self.tasks.spawn(Arc::clone(self).handle_connection(tcp, from, slot)),
-                        Err(error) => tracing::warn!(listener = self.name, %error, "failed to register a connection"),
-                    }
+                    let connection = Arc::clone(self).handle_connection(tcp, from, slot);
+                    self.tasks.spawn_on(connection, thread);
                     return;
                 }
                 Err(limit) => limit,

@@ -860,7 +860,7 @@ fn execute(d: &mut Draft<'_>, command: &Command) -> Result<Receipt, Rejection> {
 impl Tenant {
     /// Counts the items that a command's events add to the event feed.
     fn grow_feed(&mut self, emitted: &[Event], at_ms: Millis) {
-        let fed = emitted.iter().filter_map(FeedItem::of).count() as u64;
+        let fed = emitted.iter().filter(|event| FeedItem::exists_for(event)).count() as u64;
         if fed > 0 {
             Arc::make_mut(&mut self.stored.feed).grow(fed, at_ms);
         }

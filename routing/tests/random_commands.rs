@@ -531,6 +531,9 @@ impl World {
 
 /// Asserts that the feed names a conversation that changed, and that its items bring a copy of it up to date.
 fn assert_feed_reports(before: &ConversationView, after: &ConversationView, events: &[TenantEvent], command: &Command) {
+    for TenantEvent { event, .. } in events {
+        assert_eq!(FeedItem::exists_for(event), FeedItem::of(event).is_some());
+    }
     let items = events.iter().filter_map(|event| FeedItem::of(&event.event));
     let items: Vec<_> = items
         .filter(|item| item.conversation() == Some(after.conversation))

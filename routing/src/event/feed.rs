@@ -137,6 +137,11 @@ impl FeedItem {
         }
     }
 
+    /// Returns whether an event appears in the feed. Unlike [`Self::of`], this does not copy the frequent items' data.
+    pub fn exists_for(event: &Event) -> bool {
+        matches!(event, Event::Started { .. } | Event::Updated { .. }) || Self::of(event).is_some()
+    }
+
     /// Returns the feed item for an event, or `None` if the event does not appear in the feed.
     pub fn of(event: &Event) -> Option<Self> {
         Some(match event {

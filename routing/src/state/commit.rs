@@ -250,11 +250,6 @@ impl Tenant {
             None if was.is_some() => view_events.changed.push(Event::DemandEnded { conversation: id }),
             _ => {}
         }
-        if let Some(row) = after
-            && before.is_none_or(|before| row.shows_change(before))
-        {
-            events.push(Event::Conversation(Box::new(row.view())));
-        }
         if let Some(row) = after {
             emit_update(before, row, events);
         }
@@ -357,20 +352,25 @@ impl ViewEvents {
     }
 }
 
-/// Emits `Updated` if a conversation's view changed in a way that the command's transcript entries do not report.
+/// Emits a conversation's view if clients display a change, and then `Updated` if the view changed in a way that the
+/// command's transcript entries do not report.
 fn emit_update(before: Option<&Conversation>, after: &Conversation, events: &mut Vec<Event>) {
     let id = after.id;
     let is_start = |event: &Event| matches!(event, Event::Started { conversation, .. } if *conversation == id);
     if before.is_none() && !events.iter().any(is_start) {
         // The conversation was only restored to memory.
+        events.push(Event::Conversation(Box::new(after.view())));
         return;
     }
-    let (before, after) = (before.map(Conversation::view), after.view());
-    let mut changes = ConversationChange::between(before.as_ref(), &after);
+    let (old, new) = (before.map(Conversation::view), after.view());
+    let mut changes = ConversationChange::between(old.as_ref(), &new);
     let is_other =
-        |before: ConversationView| before.last_seq == after.last_seq && ConversationChange::any_between(before, after);
-    if changes.is_empty() && before.is_some_and(is_other) {
+        |old: ConversationView| old.last_seq == new.last_seq && ConversationChange::any_between(old, new.clone());
+    if changes.is_empty() && old.is_some_and(is_other) {
         changes.push(ConversationChange::Other);
+    }
+    if before.is_none_or(|before| after.shows_change(before)) {
+        events.push(Event::Conversation(Box::new(new)));
     }
     if !changes.is_empty() {
         events.push(Event::Updated {

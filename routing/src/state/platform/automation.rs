@@ -138,7 +138,7 @@ impl Tenant {
                 );
             }
             Change::Ran { rule, cause, failure } => {
-                for (number, event) in (last + 1..).zip(events.iter().filter(|event| FeedItem::of(event).is_some())) {
+                for (number, event) in (last + 1..).zip(events.iter().filter(|event| FeedItem::exists_for(event))) {
                     // Any command can be the one that records an SLA alert, which must still trigger its rules.
                     if !matches!(event, Event::Entry(entry) if matches!(entry.kind, EntryKind::Sla { .. })) {
                         let first = progress.own_events.remove(&(number - 1)).unwrap_or(number);

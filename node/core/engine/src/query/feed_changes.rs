@@ -109,7 +109,7 @@ impl Replica<'_> {
                     marks.or_insert((*customer, *at_ms, *at_ms));
                 }
             }
-            count += u64::from(FeedItem::of(&one.event).is_some());
+            count += u64::from(FeedItem::exists_for(&one.event));
         }
         let numbers = end.saturating_sub(count) + 1..;
         let items = events.filter_map(|(place, one)| Some((place, FeedItem::of(&one.event)?)));

@@ -753,17 +753,16 @@ impl RowWriter<'_> {
     /// Appends `events` to their tenants' event feeds. Rows are numbered consecutively, ending at each tenant's latest
     /// event number.
     fn feed(&mut self, events: &[TenantEvent], index: u64, contacted: &Contacted) {
-        let items = || {
-            let placed = (0..).zip(events);
-            placed.filter_map(|(place, source)| Some((place, source, FeedItem::of(&source.event)?)))
-        };
         let mut after = SmallVec::new();
-        for (_, source, _) in items() {
+        for source in events.iter().filter(|source| FeedItem::exists_for(&source.event)) {
             let last = || self.state.tenant(source.tenant).map_or(0, |tenant| tenant.feed().1);
             let after = value_of(&mut after, source.tenant, last);
             *after = after.saturating_sub(1);
         }
-        for (place, source, mut item) in items() {
+        for (place, source) in (0..).zip(events) {
+            let Some(mut item) = FeedItem::of(&source.event) else {
+                continue;
+            };
             let number = value_of(&mut after, source.tenant, || 0);
             *number += 1;
             let data = self.take_personal_data(source, &mut item, (index, place));

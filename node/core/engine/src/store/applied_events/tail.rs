@@ -69,7 +69,7 @@ impl Tails {
     pub(super) fn push(&self, batch: &Arc<EventBatch>) {
         let (all, mut bytes) = (self.0.lock(), None);
         for &(tenant, end) in &batch.feed_ends {
-            let is_item = |one: &TenantEvent| one.tenant == tenant && FeedItem::of(&one.event).is_some();
+            let is_item = |one: &TenantEvent| one.tenant == tenant && FeedItem::exists_for(&one.event);
             // Readers look only when the feed grows, so any other batch could stay for good.
             let queues = all.get(&tenant).filter(|_| batch.events.iter().any(is_item));
             for queue in queues.into_iter().flatten().filter_map(Weak::upgrade) {

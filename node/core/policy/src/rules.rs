@@ -160,7 +160,8 @@ impl Classifier {
         draw: u64,
     ) -> Result<Classified, ClassifyError> {
         let mut failed = Vec::new();
-        let context = LazyCell::new(|| self.context(situation));
+        let is_used = |name: &str| rules.iter().any(|rule| rule.when.contains(name));
+        let context = LazyCell::new(|| self.context(situation, is_used));
         let facts = Facts {
             channel: Some(situation.channel),
             customer: Some(situation.customer),
@@ -202,10 +203,14 @@ impl Classifier {
         Ok(Classified { classification, failed })
     }
 
-    fn context<'v>(&self, situation: RuleContext<'_>) -> Context<'static, 'v> {
+    /// Returns a context with the variables for which `is_used` holds. Each variable is a copy of its data.
+    fn context<'v>(&self, situation: RuleContext<'_>, is_used: impl Fn(&str) -> bool) -> Context<'static, 'v> {
         let mut context = Context::with_env(Arc::clone(&self.env));
         let (attributes, trusted) = for_rules(situation.attributes);
         for (name, values) in [("attributes", attributes), ("trusted", trusted)] {
+            if !is_used(name) {
+                continue;
+            }
             let values = values
                 .into_iter()
                 .map(|(key, value)| (Key::from(key.to_owned()), cel_value(value)));
@@ -214,8 +219,11 @@ impl Classifier {
             let map = Arc::new(values.chain(tags).collect::<HashMap<Key, cel::Value>>());
             context.add_variable_from_value(name, cel::Value::Map(Map { map }));
         }
-        context.add_variable_from_value("channel", situation.channel.0.clone());
-        context.add_variable_from_value("customer", situation.customer.0.clone());
+        for (name, value) in [("channel", &situation.channel.0), ("customer", &situation.customer.0)] {
+            if is_used(name) {
+                context.add_variable_from_value(name, value.clone());
+            }
+        }
         context
     }
 

@@ -179,7 +179,7 @@ pub(crate) fn check_expression(when: &str) -> Result<(), RuleError> {
         channel: &channel,
         customer: &customer,
     };
-    let context = classifier.context(situation);
+    let context = classifier.context(situation, |_| true);
     let result = catch_unwind(AssertUnwindSafe(|| program.execute(&context)));
     match result.map_err(|_| RuleError::Failing("the CEL interpreter panicked".to_owned()))? {
         // Most rules hit a missing key here, because the trial conversation has no attributes.

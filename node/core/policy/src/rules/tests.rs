@@ -62,6 +62,16 @@ fn matches(when: &str) -> bool {
 }
 
 #[test]
+fn a_later_rule_can_use_other_variables() {
+    let rules = [
+        rule("first", "channel == 'sms'", 1),
+        rule("second", "size(trusted) == 0 && attributes.vip && customer != ''", 2),
+    ];
+    let found = classify(&rules, None, &RoutingOverrides::default(), 0).unwrap();
+    assert_eq!(found.classification.rule.as_deref(), Some("second"));
+}
+
+#[test]
 fn expressions_can_use_attributes_channel_and_customer() {
     for when in [
         "true",

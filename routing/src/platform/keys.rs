@@ -16,6 +16,7 @@
 //! of the conversation's block in the archive, which gets a new key when it is rewritten after a redaction.
 
 mod erased;
+mod path_seeds;
 
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
@@ -27,6 +28,7 @@ use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
 pub use self::erased::{ErasedKeys, Expiry};
+pub use self::path_seeds::PathSeeds;
 use crate::ids::{ConversationId, CustomerId, Millis, Seq};
 use crate::util::chunked_map::ChunkedMap;
 
@@ -107,14 +109,7 @@ impl KeyPath {
     /// Keys with the same group are cheap to derive from the group's seed with [`Self::derive`].
     #[must_use]
     pub fn group(self) -> Self {
-        self.below_group(0)
-    }
-
-    /// Returns the node that is `levels` below [`Self::group`] on the path to this node, or this node itself if the
-    /// path is shorter.
-    #[must_use]
-    pub fn below_group(self, levels: u32) -> Self {
-        Self::of(self.0, self.bits().min(Self::CONVERSATION_BITS + levels))
+        Self::of(self.0, self.bits().min(Self::CONVERSATION_BITS))
     }
 
     /// Returns the node above a conversation's [`Self::group`] that it shares with the conversations that started within
@@ -427,6 +422,13 @@ fn child_seed(parent: &Seed, child: KeyPath) -> Seed {
     let mut block = child.0.to_be_bytes().into();
     Aes128Enc::new(parent.into()).encrypt_block(&mut block);
     block.into()
+}
+
+/// Returns the [`child_seed`] of both children of `node`, with one key schedule.
+fn child_seeds(seed: &Seed, node: KeyPath) -> [Seed; 2] {
+    let mut blocks = node.halves().map(|child| aes::Block::from(child.0.to_be_bytes()));
+    Aes128Enc::new(seed.into()).encrypt_blocks(&mut blocks);
+    blocks.map(Into::into)
 }
 
 /// Descends the key tree by one level toward the node `place`. Returns the child whose subtree contains that node,

@@ -33,7 +33,7 @@ use foldhash::HashMap;
 use routing::event::ConversationView;
 use routing::event::feed::FeedItem;
 use routing::ids::{AgentId, Channel, ConversationId, FileId, Millis, QueueId, Seq, TenantId};
-use routing::platform::keys::{CustomerNumber, KeyPath, Keys, Seed, Slot};
+use routing::platform::keys::{CustomerNumber, KeyPath, Keys, PathSeeds, Seed, Slot};
 use routing::platform::repeats::MarkId;
 use routing::settings::resources::ResourceId;
 use runtime::limits::CIPHER_CACHE_MAX;
@@ -381,35 +381,6 @@ impl EncryptedContent<'_> {
     }
 }
 
-/// Some of the seeds on the path to the key that was derived last. Consecutive messages share most of that path, so
-/// a message's key takes about 3 steps instead of 15.
-#[derive(Clone, Copy, Default)]
-struct PathSeeds([Option<(KeyPath, Seed)>; 3]);
-
-impl PathSeeds {
-    /// The levels below [`KeyPath::group`] whose seeds are kept. They lead to all of a conversation's keys, to 64 and
-    /// to 4.
-    const LEVELS: [u32; 3] = [0, 9, 13];
-
-    /// Returns the key at `leaf`, or `None` if it was erased. `keys` must be the same in every call.
-    fn key(&mut self, keys: &Keys, leaf: KeyPath) -> Option<Seed> {
-        // A node has no seed if a redaction has split its subtree, although nodes below it may have one.
-        let derive = |above: Option<(KeyPath, Seed)>, node: KeyPath| match above {
-            Some((place, seed)) => Some(place.derive(seed, node)),
-            None => keys.key(node),
-        };
-        let mut above = None;
-        for (cached, levels) in self.0.iter_mut().zip(Self::LEVELS) {
-            let node = leaf.below_group(levels);
-            if cached.is_none_or(|(known, _)| known != node) {
-                *cached = derive(above, node).map(|seed| (node, seed));
-            }
-            above = *cached;
-        }
-        derive(above, leaf)
-    }
-}
-
 /// Encrypts rows and caches the seeds of recently used conversations and customers.
 #[derive(Default)]
 pub struct Encryptor(HashMap<(TenantId, KeyPath), PathSeeds>);
@@ -484,7 +455,7 @@ impl Encryptor {
             let above = self.0.entry((tenant, period)).or_default().key(keys, period)?;
             Some((group, period.derive(above, group)))
         });
-        self.0.entry((tenant, group)).or_insert(PathSeeds([seed, None, None]))
+        self.0.entry((tenant, group)).or_insert(PathSeeds::new(seed))
     }
 }
 

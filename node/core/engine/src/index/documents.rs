@@ -18,8 +18,8 @@ use xxhash_rust::xxh3::xxh3_64;
 use super::facts::FactsBuilder;
 use super::properties;
 use crate::message_text::full_text;
-use crate::query::customers::Profile;
-use crate::query::{Replica, involved_agents};
+use crate::query::customers::{CustomerRows, Profile};
+use crate::query::{Replica, internal, involved_agents};
 use crate::store::provided_details::provided_in;
 use crate::store::tables::ContactVisibility;
 
@@ -202,9 +202,13 @@ pub(super) fn conversation(replica: &Replica<'_>, view: &ConversationView) -> Re
 }
 
 /// Returns the changes that replace a contact's document and delete those of the IDs that were merged into it.
-pub(super) fn contact(replica: &Replica<'_>, profile: &Profile) -> Result<Vec<Change>, EngineError> {
+pub(super) fn contact(
+    replica: &Replica<'_>,
+    contacts: &CustomerRows<'_>,
+    profile: &Profile,
+) -> Result<Vec<Change>, EngineError> {
     let customers: Vec<CustomerId> = profile.others.iter().chain([&profile.customer]).cloned().collect();
-    let mut document = ContactDocument::new(replica.contact_key(&profile.customer), profile.customer.clone());
+    let mut document = ContactDocument::new(contacts.number(&profile.customer), profile.customer.clone());
     document.aliases.clone_from(&profile.others);
     let fields = profile.fields.iter().filter(|(name, _)| *name != COMPANY_ID);
     document.fields = add_fields(fields, &mut document.title, &mut document.text);
@@ -231,7 +235,8 @@ pub(super) fn contact(replica: &Replica<'_>, profile: &Profile) -> Result<Vec<Ch
         add_value(&mut document.text, address);
     }
     let (mut queues, mut mentioned) = (BTreeSet::new(), BTreeSet::new());
-    for id in replica.latest_conversations(&customers, CONTACT_HISTORY_MAX)? {
+    let latest = contacts.history(&customers, None, CONTACT_HISTORY_MAX);
+    for id in latest.map_err(internal)? {
         if let Some(visibility) = replica.contact_visibility(id)? {
             queues.extend(visibility.queues);
             mentioned.extend(visibility.mentioned);
@@ -241,6 +246,6 @@ pub(super) fn contact(replica: &Replica<'_>, profile: &Profile) -> Result<Vec<Ch
     document.involved = mentioned.into_iter().chain(profile.created_by).collect();
     document.updated_at_ms = profile.changed_at_ms.max(profile.last_conversation_at_ms.unwrap_or(0));
     let merged = profile.others.iter();
-    let deletions = merged.map(|other| Change::DeleteContact(replica.contact_key(other)));
+    let deletions = merged.map(|other| Change::DeleteContact(contacts.number(other)));
     Ok(deletions.chain([Change::Contact(document)]).collect())
 }

@@ -196,7 +196,7 @@ impl Contacts {
     fn advance(&mut self, replica: &Replica<'_>, batch: &mut Batch) -> Result<bool, EngineError> {
         let page = replica.contacts_after(self.after.map(CustomerNumber), CONTACT_PAGE)?;
         for (number, profile) in &page {
-            for change in documents::contact(replica, profile)? {
+            for change in documents::contact(replica, &replica.contacts(), profile)? {
                 batch.push(change);
             }
             self.after = Some(number.0);

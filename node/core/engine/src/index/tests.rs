@@ -204,6 +204,48 @@ async fn search_follows_fields_contacts_and_filters_that_changed_since_indexing(
 }
 
 #[tokio::test(start_paused = true)]
+async fn reading_ahead_changes_no_profile_or_history() {
+    let node = Node::start().await;
+    let customers = ["customer1", "customer2", "nobody"].map(|id| CustomerId(id.to_owned()));
+    let first = node.start_chat(1, QUEUES[0]);
+    node.run(Command::SetAttributes {
+        conversation: first,
+        attributes: [("name".to_owned(), Some(Value::Text("Nora".to_owned())))].into(),
+    });
+    node.close(first, Author::Customer);
+    node.start_chat(2, QUEUES[0]);
+    // The rows that are read ahead end after the details, then among the conversations, and then among the updates.
+    for number in 3..40_u32 {
+        let field = (format!("field{number}"), Some(Value::Bool(true)));
+        node.update_contact("customer1", ContactUpdate::Fields([field].into()));
+        if number < 10 {
+            let chat = ConversationId(u128::from(number) << 80);
+            node.run(crate::samples::start_chat(
+                chat,
+                "customer1",
+                QUEUES[0],
+                Default::default(),
+            ));
+            node.close(chat, Author::Customer);
+        } else if number == 20 {
+            let other = customers[1].clone();
+            node.update_contact("customer1", ContactUpdate::Merge { other, merged: true });
+        }
+        node.read_now(|replica| {
+            let plain = replica.contacts();
+            for customer in &customers {
+                assert_eq!(plain.profile(customer).unwrap(), plain.build_profile(customer).unwrap());
+                let ahead = plain.read_ahead(customer).unwrap();
+                for (before, limit) in [(None, 1), (None, 20), (Some(ConversationId(5 << 80)), 2)] {
+                    let expected = plain.history(&customers, before, limit).unwrap();
+                    assert_eq!(ahead.history(&customers, before, limit).unwrap(), expected);
+                }
+            }
+        });
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn redacted_and_erased_text_is_neither_found_nor_indexed() {
     let node = Node::start().await;
     let (indexed, deferred) = (node.start_chat(1, QUEUES[0]), node.start_chat(2, QUEUES[0]));

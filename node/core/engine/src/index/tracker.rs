@@ -19,7 +19,7 @@ use super::pending::{Coverage, DirtyConversation, Known, Pending};
 use super::probe::Probe;
 use super::rebuild::{Advance, Rebuild};
 use super::retention::Retention;
-use crate::query::{self, FeedChange, Replica};
+use crate::query::{FeedChange, Replica, internal};
 use crate::store::applied_events::{EventFeed, EventTail};
 
 /// The number of feed events that are read at a time.
@@ -600,8 +600,10 @@ fn is_corrupt(error: &EngineError) -> bool {
 }
 
 fn contact_changes(replica: &Replica<'_>, customer: &CustomerId) -> Result<Vec<Change>, EngineError> {
-    match replica.query(query::Contact(customer.clone()))? {
-        Some(profile) => documents::contact(replica, &profile),
+    let all = replica.contacts();
+    let contacts = all.read_ahead(customer).map_err(internal)?;
+    match contacts.build_profile(customer).map_err(internal)? {
+        Some(profile) => documents::contact(replica, &contacts, &profile),
         None => Ok(Vec::new()),
     }
 }

@@ -3,6 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::io;
+use std::ops::Range;
 
 use bytes::Bytes;
 use protocol::limits::PAGE_MAX;
@@ -25,6 +26,9 @@ use crate::store::tenant_rows::TenantRows;
 pub const COMPANY_DOMAIN: &str = "company_domain";
 /// The channel under which a company's lowercase name is stored as an address.
 pub const COMPANY_NAME: &str = "company_name";
+
+/// The number of a customer's rows that are read at once. A scan costs far more than a row, and most customers have few.
+const READ_AHEAD_ROWS: usize = 32;
 
 /// The company to which a contact belongs.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -242,6 +246,16 @@ pub(crate) struct CustomerRows<'a> {
     pub rows: TenantRows<'a>,
     pub decryptor: &'a Decryptor,
     pub tenant: TenantId,
+    pub ahead: Option<ReadAhead<'a>>,
+}
+
+/// The first rows of one customer ID in [`CUSTOMERS`].
+pub(crate) struct ReadAhead<'a> {
+    customer: &'a CustomerId,
+    number: CustomerNumber,
+    /// The keys in which there are no other rows.
+    range: Range<Vec<u8>>,
+    rows: Vec<(Vec<u8>, Bytes)>,
 }
 
 /// Returns an exclusive upper bound for the keys that start with `prefix`.
@@ -251,6 +265,43 @@ fn prefix_end(mut prefix: Vec<u8>) -> Vec<u8> {
 }
 
 impl CustomerRows<'_> {
+    /// Returns a reader that has the first rows of `customer` from one scan. It does not see later changes to them.
+    pub(crate) fn read_ahead<'a>(&'a self, customer: &'a CustomerId) -> io::Result<CustomerRows<'a>> {
+        let number = self.number(customer);
+        let from = customer_key(self.tenant, number);
+        let mut until = prefix_end(from.clone());
+        let rows = self.rows.scan(CUSTOMERS, &from, &until, READ_AHEAD_ROWS)?;
+        if let Some((last, _)) = rows.get(READ_AHEAD_ROWS - 1) {
+            until = [last.as_slice(), &[0]].concat();
+        }
+        Ok(CustomerRows {
+            rows: self.rows,
+            decryptor: self.decryptor,
+            tenant: self.tenant,
+            ahead: Some(ReadAhead {
+                customer,
+                number,
+                range: from..until,
+                rows,
+            }),
+        })
+    }
+
+    /// Works like [`TenantRows::scan`], but uses the rows that were read ahead if they suffice.
+    fn scan(&self, table: u8, from: &[u8], until: &[u8], limit: usize) -> io::Result<Vec<(Vec<u8>, Bytes)>> {
+        if let Some(ReadAhead { range, rows, .. }) = &self.ahead
+            && table == CUSTOMERS
+            && range.start.as_slice() <= from
+        {
+            let inside = rows.iter().filter(|(key, _)| (from..until).contains(&key.as_slice()));
+            let found: Vec<_> = inside.take(limit).cloned().collect();
+            if found.len() == limit || until <= range.end.as_slice() {
+                return Ok(found);
+            }
+        }
+        self.rows.scan(table, from, until, limit)
+    }
+
     /// Calls `visit` for each contact update in a key range of `table`.
     fn each(
         &self,
@@ -259,7 +310,7 @@ impl CustomerRows<'_> {
         mut visit: impl FnMut(ContactUpdateRecord),
     ) -> io::Result<()> {
         loop {
-            let page = self.rows.scan(table, &from, &until, PAGE_MAX)?;
+            let page = self.scan(table, &from, &until, PAGE_MAX)?;
             for (_, row) in &page {
                 self.decryptor.open(row)?.into_iter().for_each(&mut visit);
             }
@@ -270,8 +321,11 @@ impl CustomerRows<'_> {
         }
     }
 
-    pub(super) fn number(&self, customer: &CustomerId) -> CustomerNumber {
-        self.decryptor.keys().customer(customer)
+    pub(crate) fn number(&self, customer: &CustomerId) -> CustomerNumber {
+        match &self.ahead {
+            Some(ahead) if ahead.customer == customer => ahead.number,
+            _ => self.decryptor.keys().customer(customer),
+        }
     }
 
     /// Returns the customer ID whose hash is `number`, or `None` if the customer was erased.
@@ -300,7 +354,8 @@ impl CustomerRows<'_> {
     }
 
     fn facts(&self, customer: &CustomerId) -> io::Result<ContactFacts> {
-        let key = |index| fact_key(self.tenant, self.number(customer), index, 0);
+        let number = self.number(customer);
+        let key = |index| fact_key(self.tenant, number, index, 0);
         let mut facts = ContactFacts::default();
         self.each(CUSTOMERS, (key(0), key(u64::MAX)), |fact| facts.add(customer, fact))?;
         Ok(facts)
@@ -313,7 +368,7 @@ impl CustomerRows<'_> {
         let until = prefix_end(customer_key(self.tenant, number));
         let mut details = BTreeMap::new();
         // Verified values sort last.
-        for (_, row) in self.rows.scan(CUSTOMERS, &from, &until, PAGE_MAX)? {
+        for (_, row) in self.scan(CUSTOMERS, &from, &until, PAGE_MAX)? {
             let detail: Option<ProvidedDetail> = self.decryptor.open(&row)?;
             details.extend(detail.map(|detail| (detail.name.clone(), detail)));
         }
@@ -339,14 +394,7 @@ impl CustomerRows<'_> {
 
     /// Returns the company that a contact belongs to, or will belong to once it has the address `email`.
     pub(super) fn company_of(&self, customer: &CustomerId, email: Option<&str>) -> io::Result<Option<CustomerId>> {
-        // Most conversations come from new visitors, for whom one scan replaces the three of a profile.
-        let from = customer_key(self.tenant, self.number(customer));
-        let is_known = !self
-            .rows
-            .scan(CUSTOMERS, &from, &prefix_end(from.clone()), 1)?
-            .is_empty();
-        if is_known
-            && let Some(profile) = self.profile(customer)?
+        if let Some(profile) = self.profile(customer)?
             && (profile.company.is_some() || profile.fields.contains_key(COMPANY_ID))
         {
             let company = profile
@@ -397,6 +445,11 @@ impl CustomerRows<'_> {
     /// Returns the contact that a customer ID belongs to, with the data of all merged IDs. The primary ID's fields take
     /// precedence.
     pub(crate) fn profile(&self, customer: &CustomerId) -> io::Result<Option<Profile>> {
+        self.read_ahead(customer)?.build_profile(customer)
+    }
+
+    /// Works like [`Self::profile`], for a caller that has already read ahead.
+    pub(crate) fn build_profile(&self, customer: &CustomerId) -> io::Result<Option<Profile>> {
         let (mut main, mut facts) = (customer.clone(), self.facts(customer)?);
         let mut seen = BTreeSet::from([main.clone()]);
         while let Some(next) = facts.part_of.take().filter(|next| seen.insert(next.clone())) {
@@ -509,7 +562,7 @@ impl CustomerRows<'_> {
         // Keys sort newest first.
         let from = before.map_or(key(u128::MAX), |before| key(before.0.saturating_sub(1)));
         let until = [key(0).as_slice(), &[0]].concat();
-        let found = self.rows.scan(CUSTOMERS, &from, &until, limit)?;
+        let found = self.scan(CUSTOMERS, &from, &until, limit)?;
         let id = |(key, _): &(Vec<u8>, Bytes)| key.last_chunk().map(|id| ConversationId(!u128::from_be_bytes(*id)));
         Ok(found.iter().filter_map(id).collect())
     }

@@ -184,11 +184,12 @@ impl<'a> Replica<'a> {
         Ok(index.unwrap_or(u64::MAX))
     }
 
-    pub(super) fn contacts(&self) -> CustomerRows<'_> {
+    pub(crate) fn contacts(&self) -> CustomerRows<'_> {
         CustomerRows {
             rows: self.rows,
             decryptor: &self.decryptor,
             tenant: self.tenant,
+            ahead: None,
         }
     }
 }

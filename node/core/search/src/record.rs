@@ -75,24 +75,26 @@ impl Keyword<'_> {
     }
 
     pub(crate) fn encode(self) -> String {
+        // The length keeps a name from running into its value.
+        let pair =
+            |kind: &str, name: &str, value: &str| [kind, &name.len().to_string(), ":", name, "=", value].concat();
         let keyword = match self {
             Self::Kind(Kind::Conversation) => "is:conversation".to_owned(),
             Self::Kind(Kind::Contact) => "is:contact".to_owned(),
             Self::Id(Kind::Conversation, id) => format!("conversation:{id:032x}"),
             Self::Id(Kind::Contact, id) => format!("contact:{id:032x}"),
             Self::Rule(rule) => format!("rule:{}", rule.0),
-            Self::Status(status) => format!("status:{}", status_name(status)),
+            Self::Status(status) => ["status:", status_name(status)].concat(),
             Self::Assignee(agent) => format!("assignee:{agent}"),
             Self::HasAssignee => "has:assignee".to_owned(),
             Self::Involved(agent) => format!("involved:{agent}"),
             Self::Queue(queue) => format!("queue:{queue}"),
             Self::HasQueue => "has:queue".to_owned(),
-            Self::Channel(channel) => format!("channel:{}", channel.0),
-            Self::Tag(tag) => format!("tag:{tag}"),
-            // The length keeps a name from running into its value.
-            Self::Field(name, value) => format!("field:{}:{name}={value}", name.len()),
-            Self::Property(name, value) => format!("property:{}:{name}={value}", name.len()),
-            Self::Customer(customer) => format!("customer:{}", customer.0),
+            Self::Channel(channel) => ["channel:", &channel.0].concat(),
+            Self::Tag(tag) => ["tag:", tag].concat(),
+            Self::Field(name, value) => pair("field:", name, value),
+            Self::Property(name, value) => pair("property:", name, value),
+            Self::Customer(customer) => ["customer:", &customer.0].concat(),
             Self::Priority(priority) => format!("priority:{priority}"),
         };
         if keyword.len() <= KEYWORD_MAX_BYTES {
@@ -211,17 +213,37 @@ impl Record {
         title: &[String],
         text: &[String],
     ) -> Self {
-        keywords.extend([Keyword::Kind(kind), Keyword::Id(kind, id)]);
+        keywords.push(Keyword::Kind(kind));
+        let key = Keyword::Id(kind, id).encode();
         let title = tokenize_items(title);
         Self {
             id,
-            key: Keyword::Id(kind, id).encode(),
-            keywords: keywords.into_iter().map(Keyword::encode).collect(),
+            keywords: keywords.into_iter().map(Keyword::encode).chain([key.clone()]).collect(),
+            key,
             numbers: numbers.map(|number| number.min(NUMBER_MAX)),
             text: title.iter().cloned().chain(tokenize_items(text)).collect(),
             title,
             customer: None,
             facts: Vec::new(),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn keywords_match_those_in_existing_indexes() {
+        for (keyword, expected) in [
+            (Keyword::Status(Phase::WrapUp), "status:wrap_up"),
+            (Keyword::Channel(&Channel("sms".to_owned())), "channel:sms"),
+            (Keyword::Tag("vip"), "tag:vip"),
+            (Keyword::Field("plan", "gold"), "field:4:plan=gold"),
+            (Keyword::Property("sla_at_risk", "true"), "property:11:sla_at_risk=true"),
+            (Keyword::Customer(&CustomerId("hana".to_owned())), "customer:hana"),
+        ] {
+            assert_eq!(keyword.encode(), expected);
         }
     }
 }

@@ -73,7 +73,7 @@ impl Tails {
             // Readers look only when the feed grows, so any other batch could stay for good.
             let queues = all.get(&tenant).filter(|_| batch.events.iter().any(is_item));
             for queue in queues.into_iter().flatten().filter_map(Weak::upgrade) {
-                let bytes = *bytes.get_or_insert_with(|| batch.events.iter().map(estimated_bytes).sum());
+                let bytes = *bytes.get_or_insert_with(|| estimated_bytes(batch));
                 let mut queue = queue.lock();
                 queue.batches.push_back((end, bytes, Arc::clone(batch)));
                 queue.bytes += bytes;
@@ -89,10 +89,30 @@ impl Tails {
     }
 }
 
-fn estimated_bytes(one: &TenantEvent) -> usize {
-    let content = match &one.event {
+fn estimated_bytes(batch: &EventBatch) -> usize {
+    let content = |one: &TenantEvent| match &one.event {
         Event::Imported { entries, .. } => entries.len() * IMPORTED_ENTRY_BYTES,
         other => content_of(other).map_or(0, <[u8]>::len),
     };
-    size_of::<TenantEvent>() + content
+    // The vector also has room for the events that rejected commands did not emit.
+    batch.events.capacity() * size_of::<TenantEvent>() + batch.events.iter().map(content).sum::<usize>()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::store::applied_events::EventFeed;
+
+    #[test]
+    fn unused_capacity_counts_toward_the_limit() {
+        let (feed, tenant) = (EventFeed::default(), TenantId(1));
+        let tail = feed.tail(tenant);
+        for index in 1..=2 {
+            let mut events = Vec::with_capacity(BYTES_MAX * 2 / 3 / size_of::<TenantEvent>());
+            let event = Event::PolicyActivated { version: 1 };
+            events.push(TenantEvent { tenant, event });
+            feed.publish(index, events, vec![(tenant, index)]);
+        }
+        assert_eq!(tail.advance(0).map(|(end, _)| end), Some(2));
+    }
 }

@@ -434,7 +434,7 @@ enum Traffic {
     TwoWay,
     /// Frames without a response, or a call is pending.
     Unconfirmed,
-    /// Nothing that would be lost if the connection timed out during a stall.
+    /// No frames and no pending call. Pings are then rarer, so a stall closes the connection up to one check sooner.
     Idle,
 }
 

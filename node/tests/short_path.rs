@@ -138,3 +138,108 @@ async fn messages_count_toward_the_request_quota() {
     nodes.admin(Method::PUT, "quotas", Some(quotas)).await;
     assert_eq!(customer.say_until_refused().await, "quota_exceeded");
 }
+
+/// A connection that receives by server-sent events or by long polling.
+struct HttpConnection<'a> {
+    http: &'a reqwest::Client,
+    url: String,
+    streams: bool,
+    id: Value,
+    sent: usize,
+    frames: Vec<Value>,
+}
+
+impl HttpConnection<'_> {
+    async fn post(&self, path: &str, accept: &str, body: Value) -> reqwest::Response {
+        let request = self.http.post(format!("{}/v1/connections{path}", self.url));
+        let request = request.header("accept", accept).timeout(TIMEOUT).json(&body);
+        request.send().await.unwrap().error_for_status().unwrap()
+    }
+
+    fn add(&mut self, batch: &Value) {
+        self.frames.extend_from_slice(batch["frames"].as_array().unwrap());
+        assert!(batch["closed"].is_null() && self.all("error", "").is_empty(), "{batch}");
+    }
+
+    /// Returns the value at `pointer` of each received frame of type `kind` that has one.
+    fn all(&self, kind: &str, pointer: &str) -> Vec<Value> {
+        let frames = self.frames.iter().filter(|frame| frame["type"] == kind);
+        frames.filter_map(|frame| frame.pointer(pointer).cloned()).collect()
+    }
+
+    /// Sends `frames`, and receives until `is_done` returns `true`.
+    async fn exchange(&mut self, frames: &[Value], is_done: impl Fn(&Self) -> bool) {
+        let body = json!({"connection": self.id, "offset": self.sent, "frames": frames});
+        self.post("/send", "*/*", body).await;
+        self.sent += frames.len();
+        let until = Instant::now() + TIMEOUT;
+        while !is_done(self) {
+            assert!(Instant::now() < until, "{:?}", self.frames);
+            let body = json!({"connection": self.id, "cursor": self.frames.len()});
+            if !self.streams {
+                let batch: Value = self.post("/receive", "*/*", body).await.json().await.unwrap();
+                self.add(&batch);
+                continue;
+            }
+            let mut stream = self.post("/receive", "text/event-stream", body).await;
+            let mut text = String::new();
+            while !is_done(self)
+                && let Some(chunk) = stream.chunk().await.unwrap()
+            {
+                text.push_str(&String::from_utf8_lossy(&chunk));
+                while let Some((event, rest)) = text.split_once("\n\n") {
+                    self.add(&serde_json::from_str::<Value>(event.strip_prefix("data:").unwrap()).unwrap());
+                    text = rest.to_owned();
+                }
+            }
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_follower_takes_messages_over_server_sent_events_and_long_polling() {
+    const TEXT: &str = "/content/body/text";
+    let nodes = Nodes::with_tenant_in(3, PLAIN, &[NO_IDLE_TIMEOUT]).await;
+    let follower = nodes.leader(1).await % 3 + 1;
+    for (customer, streams) in [("streams", true), ("polls", false)] {
+        let mut client = HttpConnection {
+            http: &nodes.http,
+            url: nodes.cluster.api_url(follower).unwrap(),
+            streams,
+            id: Value::Null,
+            sent: 0,
+            frames: Vec::new(),
+        };
+        let hello = json!({"v": 1, "type": "hello", "token": token("k", Role::Customer, customer), "instance": 1});
+        let opened: Value = client.post("", "*/*", hello).await.json().await.unwrap();
+        client.id = opened["connection"].clone();
+        client.add(&opened);
+        let start = json!({"v": 1, "id": 1, "type": "start", "number": 1});
+        let is_following = |client: &HttpConnection<'_>| !client.all("conversation", "").is_empty();
+        client.exchange(&[start], is_following).await;
+        let conversation = client.all("conversation", "/conversation").remove(0);
+
+        // The first message fills the node's caches.
+        let texts = Vec::from_iter((2..12).map(|number| format!("message {number}")));
+        let messages = Vec::from_iter(texts.iter().zip(2_u64..).map(|(text, id)| {
+            let body = json!({ "text": text });
+            json!({"v": 1, "id": id, "type": "message", "number": id, "conversation": conversation, "body": body})
+        }));
+        let has_entries = |client: &HttpConnection<'_>| client.all("entry", TEXT).len() >= texts.len();
+        client.exchange(&messages, has_entries).await;
+        let seq = client.all("entry", "/seq").pop().unwrap();
+        let read = json!({"v": 1, "id": 12, "type": "read", "conversation": conversation, "seq": seq});
+        let has_acks = |client: &HttpConnection<'_>| client.all("ack", "").len() >= 12;
+        client.exchange(&[read], has_acks).await;
+        assert_eq!(client.all("entry", TEXT), texts);
+        // A read receipt does not wait for the acknowledgments of messages.
+        let mut acks = client.all("ack", "/id");
+        acks.retain(|id| *id != 1 && *id != 12);
+        assert_eq!(acks, Vec::from_iter(2..12_u64));
+    }
+    let status = nodes.cluster.status(follower).await.unwrap();
+    assert!(
+        status.replica(1).unwrap().version >= 2,
+        "the compact schema was not enabled"
+    );
+}

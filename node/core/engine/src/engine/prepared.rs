@@ -277,3 +277,6 @@ impl Engine {
         result
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -2,6 +2,9 @@
 
 use std::collections::BTreeSet;
 
+use proptest::prelude::{any, proptest};
+use proptest::sample::Index;
+
 use super::*;
 
 const TENANT: TenantId = TenantId(1);
@@ -151,5 +154,37 @@ fn a_malformed_plaintext_is_refused() {
         let mut plaintext = valid.clone();
         plaintext[position] = byte;
         assert!(parse(TENANT, plaintext).is_none(), "{position}");
+    }
+}
+
+proptest! {
+    /// Only the tag detects damage, so the result may be another command. It must not be larger than its plaintext.
+    #[test]
+    fn a_damaged_plaintext_is_refused_or_is_a_valid_command(
+        kind in 0..4_usize,
+        changes in proptest::collection::vec((any::<Index>(), any::<u8>()), 0..8),
+        cut in any::<Index>(),
+    ) {
+        let commands = [
+            (customer("はな"), post(Author::Customer, "text/plain", "こんにちは")),
+            (Principal::Agent(MIA), post(ASSIGNEE, "text/plain", "hi")),
+            (customer("hana"), read(Reader::Customer)),
+            (Principal::Agent(MIA), read(Reader::Agent(MIA))),
+        ];
+        let (principal, command) = &commands[kind];
+        let mut whole = lay_out(Some(&key(principal.clone())), command).unwrap().split_off(HEADER_BYTES);
+        for (position, byte) in changes {
+            let position = position.index(whole.len());
+            whole[position] = byte;
+        }
+        let (head, tail) = whole.split_at(cut.index(whole.len()));
+        for plaintext in [whole.as_slice(), head, tail] {
+            let Some(parsed) = parse(TENANT, plaintext.to_vec()).map(Logged::into_envelope) else {
+                continue;
+            };
+            let again = lay_out(parsed.key.as_ref(), &parsed.command).unwrap().split_off(HEADER_BYTES);
+            assert!(again.len() <= plaintext.len());
+            assert_eq!(parse(TENANT, again).map(Logged::into_envelope), Some(parsed));
+        }
     }
 }

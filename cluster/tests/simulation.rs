@@ -132,11 +132,9 @@ fn stalled_leader_is_replaced_quickly_but_slow_leader_is_not() {
     let stopped = replaced_after_ms(true, all, 1_000);
     assert!(stopped.is_some_and(|ms| ms <= 400), "{stopped:?}");
     assert_eq!(replaced_after_ms(true, all, 150), None, "the stall is brief");
-    assert_eq!(
-        replaced_after_ms(true, 0, 500),
-        None,
-        "the leader's process still responds"
-    );
+    // The leader's process still responds, so the followers wait for its lease and Raft's election timeout.
+    let stuck = replaced_after_ms(true, 0, 2_000);
+    assert!(stuck.is_some_and(|ms| ms > 500), "{stuck:?}");
     assert_eq!(replaced_after_ms(false, 1, 1_000), None, "only one link is stalled");
 }
 

@@ -23,6 +23,7 @@ pub(crate) struct Stillness {
 pub(super) async fn replaced_after_ms(world: &World, still: Stillness) -> Option<u64> {
     sleep(Duration::from_secs(1)).await;
     let leader = world.leader().expect("a healthy cluster has a leader");
+    assert_eq!(leader, 1, "only the founder's Raft core can be paused");
     let gate = world.life(leader).expect("the leader is running").gate;
     let others: Vec<u64> = world.members.all().into_iter().filter(|&node| node != leader).collect();
     let ways = others.iter().take(still.links);

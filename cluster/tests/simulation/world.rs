@@ -127,8 +127,14 @@ impl World {
         for node in self.members.all() {
             self.start_or_blame(node).await;
         }
-        let founder = self.shards(1).expect("node 1 was started");
-        if let Err(error) = founder.init(addresses(self.members.all()), 0).await {
+        let founder = self.life(1).expect("node 1 was started");
+        let init = founder.shards.init(addresses(self.members.all()), 0);
+        let initialized = match self.settings.stillness {
+            // A gate pauses only the replicas that were opened within it, and a new node has none until now.
+            Some(_) => founder.gate.clone().within(init).await,
+            None => init.await,
+        };
+        if let Err(error) = initialized {
             self.oracle
                 .violated(format!("I: cluster initialization failed: {error}"));
             return self.oracle.report();

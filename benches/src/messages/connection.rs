@@ -4,29 +4,33 @@
 //! it needs and batches its writes. It never reconnects or retries, so a closed connection or a rejected command fails
 //! the run.
 
-mod frame;
-mod socket;
-
-use std::collections::{BTreeMap, VecDeque};
+use std::borrow::Cow;
+use std::collections::{HashMap, VecDeque};
 use std::fmt::Write;
 use std::sync::Arc;
 
 use anyhow::{Context, Result, bail};
+use futures::{FutureExt, SinkExt, StreamExt};
 use local_cluster::ledger::Side;
 use protocol::frames::{ClientEnvelope, ClientFrame, Resume};
-use routing::ids::ConversationId;
+use serde::Deserialize;
+use tokio::net::TcpStream;
 use tokio::sync::{mpsc, oneshot};
+use tokio_tungstenite::tungstenite::protocol::WebSocketConfig;
+use tokio_tungstenite::tungstenite::{Message, Utf8Bytes};
+use tokio_tungstenite::{WebSocketStream, client_async_with_config};
 
 use super::fixture::SharedRecorders;
 use super::recorder::MessageId;
-use frame::IncomingFrame;
-use socket::Socket;
 
 /// The size of the send window, counted in commands from the oldest unanswered one. It is smaller than the 64 responses
 /// that the cluster remembers per connection (see `docs/reference/websocket-protocol.md`).
 const NUMBERS_OUT_MAX: u64 = 48;
-/// The maximum number of outgoing commands to take in one batch, so that they cannot starve the incoming frames.
+/// The maximum number of outgoing commands or incoming frames to handle in one batch. The limit prevents either
+/// direction from starving the other.
 const AT_ONCE: usize = 256;
+
+type Socket = WebSocketStream<TcpStream>;
 
 /// A benchmark message that is queued for sending.
 #[derive(Clone, Debug)]
@@ -68,19 +72,19 @@ impl LoadConnection {
         side: Side,
         number: usize,
     ) -> Result<Self> {
-        let mut talking = ConnectionTask {
+        let socket = greeted(url, token).await.with_context(|| url.to_owned())?;
+        let (orders, taken) = mpsc::unbounded_channel();
+        let talking = ConnectionTask {
+            socket,
             board,
             side,
             number,
             next: 1,
             open: VecDeque::new(),
             waiting: VecDeque::new(),
-            heard: BTreeMap::new(),
-            news: Vec::new(),
+            heard: HashMap::new(),
         };
-        let socket = talking.greet(url, token).await.with_context(|| url.to_owned())?;
-        let (orders, taken) = mpsc::unbounded_channel();
-        tokio::spawn(talking.run(socket, taken));
+        tokio::spawn(talking.run(taken));
         Ok(Self(orders))
     }
 
@@ -105,6 +109,65 @@ impl LoadConnection {
     }
 }
 
+async fn greeted(url: &str, token: String) -> Result<Socket> {
+    let authority = url
+        .strip_prefix("http://")
+        .context("the node URL must start with http://")?;
+    let stream = TcpStream::connect(authority).await?;
+    stream.set_nodelay(true)?;
+    let config = WebSocketConfig::default().read_buffer_size(16 << 10);
+    let (mut socket, _) = client_async_with_config(format!("ws://{authority}/v1/ws"), stream, Some(config)).await?;
+    let hello = ClientEnvelope {
+        id: 0,
+        frame: ClientFrame::Hello {
+            token: Some(token),
+            // Command numbers restart with each connection, and must not be mistaken for retries.
+            instance: u64::from(rand::random::<u32>()) + 1,
+            resume: Resume::default(),
+        },
+    };
+    socket.send(Message::text(hello.to_text())).await?;
+    while let Some(message) = socket.next().await {
+        if let Message::Text(text) = message? {
+            let frame: IncomingFrame<'_> = serde_json::from_str(&text)?;
+            match frame.kind {
+                "welcome" => return Ok(socket),
+                "error" => bail!("{text}"),
+                _ => {}
+            }
+        }
+    }
+    bail!("the connection closed during the handshake")
+}
+
+/// The fields of a server frame that the benchmark needs.
+#[derive(Deserialize)]
+struct IncomingFrame<'a> {
+    #[serde(rename = "type")]
+    kind: &'a str,
+    id: Option<u64>,
+    code: Option<&'a str>,
+    #[serde(borrow)]
+    conversation: Option<&'a str>,
+    seq: Option<u64>,
+    prev: Option<u64>,
+    epoch: Option<u64>,
+    #[serde(borrow)]
+    content: Option<Content<'a>>,
+}
+
+#[derive(Deserialize)]
+struct Content<'a> {
+    #[serde(borrow)]
+    body: Option<Body<'a>>,
+}
+
+#[derive(Deserialize)]
+struct Body<'a> {
+    #[serde(borrow)]
+    text: Cow<'a, str>,
+}
+
 /// A command that has been sent and is awaiting its response.
 enum PendingCommand {
     Command(oneshot::Sender<CommandReply>),
@@ -120,6 +183,7 @@ enum EventBatch {
 }
 
 struct ConnectionTask {
+    socket: Socket,
     board: SharedRecorders,
     side: Side,
     number: usize,
@@ -130,59 +194,19 @@ struct ConnectionTask {
     open: VecDeque<Option<PendingCommand>>,
     waiting: VecDeque<Instruction>,
     /// The highest sequence number received for each conversation ID.
-    heard: BTreeMap<ConversationId, u64>,
-    /// The events that are not recorded yet.
-    news: Vec<EventBatch>,
+    heard: HashMap<String, u64>,
 }
 
 impl ConnectionTask {
-    /// Connects, sends `hello` and waits for `welcome`.
-    async fn greet(&mut self, url: &str, token: String) -> Result<Socket> {
-        let authority = url
-            .strip_prefix("http://")
-            .context("the node URL must start with http://")?;
-        let mut socket = Socket::connect(authority).await?;
-        let hello = ClientEnvelope {
-            id: 0,
-            frame: ClientFrame::Hello {
-                token: Some(token),
-                // Command numbers restart with each connection, and must not be mistaken for retries.
-                instance: u64::from(rand::random::<u32>()) + 1,
-                resume: Resume::default(),
-            },
-        };
-        socket.queue(&hello.to_text())?;
-        let mut is_welcome = false;
-        while !is_welcome {
-            socket.flush().await?;
-            socket.receive().await?;
-            socket.take_frames(|text| {
-                if is_welcome {
-                    return self.frame(text);
-                }
-                match IncomingFrame::parse(text)?.kind {
-                    "welcome" => is_welcome = true,
-                    "error" => bail!("{text}"),
-                    _ => {}
-                }
-                Ok(())
-            })?;
-        }
-        self.record();
-        Ok(socket)
-    }
-
-    async fn run(mut self, mut socket: Socket, mut orders: mpsc::UnboundedReceiver<Instruction>) {
-        let (mut taken, mut text) = (Vec::new(), String::new());
+    async fn run(mut self, mut orders: mpsc::UnboundedReceiver<Instruction>) {
+        let mut taken = Vec::new();
         let ended = loop {
-            if let Err(error) = self.write(&mut socket, &mut text).await {
+            if let Err(error) = self.write().await {
                 break error.to_string();
             }
             tokio::select! {
-                received = socket.receive() => {
-                    let read = received.and_then(|()| socket.take_frames(|frame| self.frame(frame)));
-                    self.record();
-                    if let Err(error) = read {
+                message = self.socket.next() => {
+                    if let Err(error) = self.read(message) {
                         break error.to_string();
                     }
                 }
@@ -198,39 +222,54 @@ impl ConnectionTask {
             .disconnected(&format!("{:?} {}", self.side, self.number), &ended);
     }
 
-    /// Writes as many queued commands as the limit on unanswered commands allows, then flushes once. `text` is a
-    /// buffer for one frame.
-    async fn write(&mut self, socket: &mut Socket, text: &mut String) -> Result<()> {
+    /// Writes as many queued commands as the limit on unanswered commands allows, then flushes once.
+    async fn write(&mut self) -> Result<()> {
+        let mut wrote = false;
         while (self.open.len() as u64) < NUMBERS_OUT_MAX
             && let Some(order) = self.waiting.pop_front()
         {
             let number = self.next;
-            let open = match order {
+            let (text, open) = match order {
                 Instruction::Command(mut frame, to) => {
                     if let Some(place) = frame.number_mut() {
                         *place = number;
                     }
-                    socket.queue(&ClientEnvelope { id: number, frame }.to_text())?;
-                    PendingCommand::Command(to)
+                    (
+                        ClientEnvelope { id: number, frame }.to_text(),
+                        PendingCommand::Command(to),
+                    )
                 }
-                Instruction::Message(message) => {
-                    text.clear();
-                    message.serialize(text, number);
-                    socket.queue(text)?;
-                    PendingCommand::Message(message)
-                }
+                Instruction::Message(message) => (message.to_text(number), PendingCommand::Message(message)),
             };
             self.next += 1;
             self.open.push_back(Some(open));
+            self.socket.feed(Message::Text(Utf8Bytes::from(text))).await?;
+            wrote = true;
         }
-        socket.flush().await
+        if wrote {
+            self.socket.flush().await?;
+        }
+        Ok(())
     }
 
-    /// Passes the collected events to the recorder. In a closed loop, each acknowledgment queues another message.
-    fn record(&mut self) {
+    /// Processes `first` and any further frames that can be read without waiting. In a closed loop, each
+    /// acknowledgment queues another message.
+    fn read(&mut self, first: Option<Result<Message, tokio_tungstenite::tungstenite::Error>>) -> Result<()> {
+        let mut news = Vec::new();
+        let mut next = Some(first);
+        while let Some(message) = next {
+            match message.context("the node closed the connection")?? {
+                Message::Text(text) => self.frame(&text, &mut news)?,
+                Message::Close(why) => bail!("the node closed the connection: {why:?}"),
+                _ => {}
+            }
+            next = (news.len() < AT_ONCE)
+                .then(|| self.socket.next().now_or_never())
+                .flatten();
+        }
         let side = self.side;
         self.board.with_recorder(|recorder, run, now_us| {
-            for item in self.news.drain(..) {
+            for item in news {
                 match item {
                     EventBatch::Acknowledged(mut message, seq) if message.run == run => {
                         recorder.acknowledged(message.id, seq, now_us);
@@ -246,15 +285,14 @@ impl ConnectionTask {
                 }
             }
         });
-        // Between runs, there is no recorder.
-        self.news.clear();
+        Ok(())
     }
 
-    fn frame(&mut self, text: &str) -> Result<()> {
-        let frame = IncomingFrame::parse(text)?;
+    fn frame(&mut self, text: &str, news: &mut Vec<EventBatch>) -> Result<()> {
+        let frame: IncomingFrame<'_> = serde_json::from_str(text).with_context(|| text.to_owned())?;
         match frame.kind {
             "ack" | "error" => match frame.id.and_then(|id| self.take(id)) {
-                Some(PendingCommand::Message(message)) => self.news.push(match frame.code {
+                Some(PendingCommand::Message(message)) => news.push(match frame.code {
                     None => EventBatch::Acknowledged(message, frame.seq.unwrap_or(0)),
                     Some(code) => EventBatch::Refused(message.run, message.id, code.to_owned()),
                 }),
@@ -269,9 +307,10 @@ impl ConnectionTask {
             },
             "entry" => {
                 let (conversation, seq) = (frame.conversation.unwrap_or_default(), frame.seq.unwrap_or(0));
-                self.follows_on(conversation.parse()?, seq, frame.prev.unwrap_or(0));
-                if let Some((run, id)) = frame.text().and_then(id_of) {
-                    self.news.push(EventBatch::Seen(run, id, seq));
+                self.follows_on(conversation, seq, frame.prev.unwrap_or(0));
+                let body = frame.content.and_then(|content| content.body);
+                if let Some((run, id)) = body.and_then(|body| id_of(&body.text)) {
+                    news.push(EventBatch::Seen(run, id, seq));
                 }
             }
             "assigned" => {
@@ -295,8 +334,11 @@ impl ConnectionTask {
         open
     }
 
-    fn follows_on(&mut self, conversation: ConversationId, seq: u64, prev: u64) {
-        let have = self.heard.entry(conversation).or_default();
+    fn follows_on(&mut self, conversation: &str, seq: u64, prev: u64) {
+        let have = match self.heard.get_mut(conversation) {
+            Some(have) => have,
+            None => self.heard.entry(conversation.to_owned()).or_default(),
+        };
         if prev > *have {
             self.board.gap();
         }
@@ -305,8 +347,9 @@ impl ConnectionTask {
 }
 
 impl OutgoingMessage {
-    /// Appends the message to `out` as a JSON frame with the given command number. No field needs escaping.
-    fn serialize(&self, out: &mut String, number: u64) {
+    /// Serializes the message as a JSON frame with the given command number. No field needs escaping.
+    fn to_text(&self, number: u64) -> String {
+        let mut out = String::with_capacity(self.bytes + 160);
         let conversation = &self.conversation;
         let _ = write!(
             out,
@@ -316,9 +359,10 @@ impl OutgoingMessage {
             let _ = write!(out, r#","epoch":{epoch}"#);
         }
         out.push_str(r#","body":{"text":""#);
-        text_of(out, self.run, self.id, self.bytes);
+        text_of(&mut out, self.run, self.id, self.bytes);
         out.push_str(self.text.as_deref().unwrap_or_default());
         out.push_str("\"}}");
+        out
     }
 }
 
@@ -360,7 +404,7 @@ mod tests {
 
     #[test]
     fn handwritten_frames_match_the_protocol() {
-        let conversation = ConversationId(7).to_string();
+        let conversation = routing::ids::ConversationId(7).to_string();
         for epoch in [None, Some(4)] {
             let message = OutgoingMessage {
                 run: 1,
@@ -370,9 +414,7 @@ mod tests {
                 bytes: 50,
                 text: None,
             };
-            let mut text = String::new();
-            message.serialize(&mut text, 9);
-            let read = ClientEnvelope::parse(&text).unwrap();
+            let read = ClientEnvelope::parse(&message.to_text(9)).unwrap();
             let ClientFrame::Message {
                 number,
                 body,

@@ -13,6 +13,7 @@ mod idle;
 pub(crate) mod idle_cpu;
 pub(crate) mod instructions;
 mod limits;
+mod padding;
 pub(crate) mod recorder;
 mod report;
 pub(crate) mod schedule;

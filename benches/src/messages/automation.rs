@@ -49,7 +49,7 @@ fn rule(index: u16) -> (String, String) {
     let tagged = format!(r#"field = "tag", operator = "is", values = ["tag-{index}"]"#);
     match index % 10 {
         // A text has its sender's message number. This matches each customer's tenth message of a run.
-        _ if index == 0 => (on("message_received"), contains(r#"":9:x""#)),
+        _ if index == 0 => (on("message_received"), contains(r#"":9:>""#)),
         0..=2 => (on("message_received"), keywords),
         3 => (on("message_received"), tagged),
         4 => (on("agent_replied"), keywords),

@@ -21,6 +21,7 @@ use tokio_tungstenite::tungstenite::{Message, Utf8Bytes};
 use tokio_tungstenite::{WebSocketStream, client_async_with_config};
 
 use super::fixture::SharedRecorders;
+use super::padding;
 use super::recorder::MessageId;
 
 /// The size of the send window, counted in commands from the oldest unanswered one. It is smaller than the 64 responses
@@ -369,9 +370,9 @@ impl OutgoingMessage {
 /// Appends a message text that encodes the run and the message ID, padded to `bytes` bytes.
 fn text_of(out: &mut String, run: u64, id: MessageId, bytes: usize) {
     let from = out.len();
-    let _ = write!(out, "{run}:{}:{}:", id.sender, id.number);
+    let _ = write!(out, "{run}:{}:{}:>", id.sender, id.number);
     let short = bytes.saturating_sub(out.len() - from);
-    out.push_str(&"x".repeat(short));
+    padding::append(out, id, short);
 }
 
 fn id_of(text: &str) -> Option<(u64, MessageId)> {

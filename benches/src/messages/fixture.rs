@@ -17,6 +17,7 @@ use protocol::token::Role;
 use routing::ids::TenantId;
 
 use super::connection::LoadConnection;
+use super::padding;
 use super::recorder::Recorder;
 use crate::access;
 
@@ -201,6 +202,7 @@ impl MessageFixture {
 
     /// Starts the nodes and loads the tenant file, with `settings` appended to it.
     pub(super) async fn without_clients(options: LocalOptions, crowd: Population, settings: &str) -> Result<Self> {
+        padding::prepare();
         let dir = options.dir.clone();
         let cluster = crate::access::start_unthrottled(LocalOptions {
             log: "warn".to_owned(),

@@ -7,9 +7,12 @@ One load generator drives both builds in alternating runs. The script fails if a
 behind its schedule, loses a connection unexpectedly, or has a fault in its ledger, such as a lost message. Runs in
 which the generator may have been the bottleneck still count, and are listed below the table.
 
-The tests `saturation`, `sockets` and `starts` are closed loops, which need no rate. `saturation` and `starts` also
-report their rate including the time until every node has indexed the closed conversations. No test lasts until the
-archive seals them.
+The tests `saturation`, `sockets` and `starts` are closed loops, which need no rate. Their latencies are mostly queueing.
+Nodes defer most indexing and all archiving until a conversation closes. `saturation` therefore also reports its rate
+until the conversations are closed, indexed and sealed, and `starts` until they are indexed. The other rows leave the
+deferred work out.
+
+The failover time includes a build's backlog. If its latency before the kill is high, lower `--failover-rate`.
 """
 
 import argparse
@@ -21,6 +24,7 @@ import time
 from collections import defaultdict
 
 THROUGHPUT = "Messages per second at saturation"
+SUSTAINED = "Messages per second until indexed and sealed"
 
 
 def bench(args, binary, command):
@@ -58,9 +62,9 @@ def saturation(args, binary, _seed):
     run, cpu, closing = messages(args, binary, options)
     return {
         THROUGHPUT: run["throughput"],
-        "Messages per second until closed and indexed": closing["throughput"],
+        SUSTAINED: closing["throughput"],
         "CPU per message at saturation, µs": cpu,
-        "CPU per message for closing and indexing, µs": 1e6 * closing["cpu_s"] / run["acknowledged"],
+        "CPU per message for closing, indexing and archiving, µs": 1e6 * closing["cpu_s"] / run["acknowledged"],
         # Acknowledgments pace the loop, so this shows whether the deliveries kept up with them.
         "Delivery at saturation, p99, ms": run["delivery"]["p99_ms"],
         "Busy cores at saturation": run["cpu_s"]["machine"] / run["measured_s"],
@@ -70,7 +74,10 @@ def saturation(args, binary, _seed):
 def sockets(args, binary, _seed):
     options = f"--saturate --conversations {args.conversations} --per-customer 1 --per-agent 3"
     run, _, _ = messages(args, binary, options)
-    return {"Messages per second with one socket per person": run["throughput"]}
+    return {
+        "Messages per second with one socket per person": run["throughput"],
+        "Delivery with one socket per person, p99, ms": run["delivery"]["p99_ms"],
+    }
 
 
 def starts(args, binary, _seed):
@@ -135,7 +142,11 @@ def main():
     started = time.monotonic()
     for seed in range(1, args.runs + 1):
         if args.peer:
-            peer.append(float(subprocess.check_output(args.peer, shell=True)))
+            try:
+                peer.append(float(subprocess.check_output(args.peer, shell=True)))
+            except (subprocess.CalledProcessError, ValueError) as error:
+                failures += 1
+                print(f"run {seed}, the peer: {error}", file=sys.stderr)
         builds = list(enumerate((args.before, args.after)))
         for test in args.tests:
             for column, binary in builds if seed % 2 else reversed(builds):
@@ -150,7 +161,8 @@ def main():
             break
 
     if peer:
-        rows["Messages per second: the peer (left) and the new build (right)"] = (peer, rows[THROUGHPUT][1])
+        for name in (THROUGHPUT, SUSTAINED):
+            rows[f"{name}: the peer (left) and the new build (right)"] = (peer, rows[name][1])
     print("| | Before | After | Ratio | Runs |\n|---|--:|--:|--:|--:|")
     for name, (before, after) in rows.items():
         ratio = (

@@ -77,8 +77,8 @@ pub(crate) struct MessagesArgs {
     /// Highest p99 acknowledgment latency that --find-max accepts, in milliseconds
     #[arg(long, value_name = "MS", default_value_t = 100.0)]
     p99_ms: f64,
-    /// After the run, close the conversations and wait until every node has indexed them. Reports the throughput
-    /// including that time
+    /// After the run, close the conversations and wait until every node has indexed and archived them. Reports the
+    /// throughput including that time
     #[arg(long, conflicts_with = "find_max")]
     close: bool,
     /// Print the results as JSON
@@ -250,7 +250,7 @@ async fn measure(args: &MessagesArgs) -> Result<bool> {
     } else if let Some(closed) = closed {
         writeln!(
             out,
-            "closing and indexing took {:.1} s, and {:.1} s of the nodes' CPU time; {:.1} messages/s including it",
+            "closing, indexing and sealing took {:.1} s, and {:.1} s of the nodes' CPU time; {:.1} messages/s including it",
             closed.seconds, closed.cpu_s, closed.throughput
         )?;
     }

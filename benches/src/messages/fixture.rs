@@ -351,6 +351,8 @@ name = "bench"
 
 [routing]
 open_per_channel = 65535
+# Closed conversations can be sealed only after they have left memory.
+evict_after = "1s"
 
 [[key]]
 kid = "{KID}"

@@ -300,8 +300,12 @@ impl Engine {
         submission: Submission,
         bytes: Bytes,
     ) -> Result<Receipt, EngineError> {
-        let Proposed { index, reply } = self.propose_after(first, submission, tenant.0 as u64, bytes).await?;
-        let shard = submission.shard;
+        let proposed = self.propose_after(first, submission, tenant.0 as u64, bytes).await;
+        if matches!(proposed, Err(EngineError::NotSwitchedOn { .. })) {
+            // The cipher may have enabled the compact schema for a shard that the tenant has since left.
+            self.inner.log_ciphers.remove(tenant);
+        }
+        let (Proposed { index, reply }, shard) = (proposed?, submission.shard);
         if submission.may_change_view && self.inner.subscriptions.source(shard) == Source::Local {
             // A connection authorizes its next command by the view that the replica has delivered.
             let applied = self.inner.shards.wait_until_applied(shard, index);

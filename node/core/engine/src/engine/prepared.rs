@@ -261,10 +261,6 @@ impl Engine {
         if matches!(result, Ok(_) | Err(EngineError::Rejected(_))) {
             telemetry.answered(self, submission.lane);
         }
-        if matches!(result, Err(EngineError::NotSwitchedOn { .. })) {
-            // The cipher may have enabled the compact schema for a shard that the tenant has since left.
-            self.inner.log_ciphers.remove(tenant);
-        }
         if restorer.is_needed(&result) {
             result = Box::pin(restorer.finish(self, tenant, result, || submit(None))).await;
         }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use protocol::access::{Viewer, role_in};
-use protocol::frames::{Conversation, ServerFrame};
+use protocol::frames::{Conversation, ServerFrame, Waiting};
 use routing::command::Reader;
 use routing::event::{ConversationView, Entry, Phase};
 use routing::ids::{AgentId, ConversationId};
@@ -128,5 +128,17 @@ impl Connection {
             followed.position = Some(self.backend.follow_position(tenant, view.conversation, to));
         }
         out.push(&ServerFrame::Conversation(self.render_conversation(&view)));
+        // An offered conversation has left the queue, but its customer still sees it as waiting, and would keep showing
+        // the last position.
+        if view.phase == Phase::Offered && self.for_customer() {
+            out.push(&ServerFrame::Waiting {
+                conversation: view.conversation,
+                waiting: Waiting {
+                    position: 1,
+                    p50_ms: None,
+                    p90_ms: None,
+                },
+            });
+        }
     }
 }

@@ -263,6 +263,31 @@ async fn positions_continue_after_a_failover_and_during_an_upgrade() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_customer_is_next_in_line_during_an_offer() {
+    let scene = Scene::new();
+    let pages = scene.queue(3).await;
+    assert_eq!(pages[2].all("waiting", "position"), [3]);
+    let latest = |page: &Page| page.all("waiting", "position").pop();
+
+    let agent = scene.open("agent:1").await;
+    agent
+        .send(json!({"v": 1, "id": 1, "type": "sign_in", "number": 1}))
+        .await;
+    sleep(SECOND).await;
+    assert_eq!(agent.all("offered", "conversation").len(), 3);
+    assert_eq!(latest(&pages[2]), Some(json!(1)));
+    assert!(agent.all("waiting", "position").is_empty(), "staff see the offer");
+    let reconnected = scene.open("customer:c1").await;
+    assert_eq!(latest(&reconnected), Some(json!(1)));
+
+    agent
+        .send(json!({"v": 1, "id": 2, "type": "sign_out", "number": 2}))
+        .await;
+    sleep(6 * SECOND).await;
+    assert_eq!(latest(&pages[2]), Some(json!(3)), "the offers were withdrawn");
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_lost_view_is_read_after_a_second() {
     let scene = Scene::new();
     let conversation = scene.queue(1).await[0].all("ack", "conversation").remove(0);

@@ -45,6 +45,32 @@ test("a message is sent once from duplicated, closed and reopened tabs", async (
   await expect.poll(chat.messages).toEqual(["Hi", "Yes", "Yes", "Bye"]);
 });
 
+test("an interactive message does not overtake a rate-limited reply", async ({ workspace, mia, open, newPage }) => {
+  const chat = await workspace.chat("Ann Lee", "Hi");
+  await mia.accept(chat.id);
+  const page = await newPage();
+  let isLimited = true;
+  // After a slow handshake, the page would fall back to HTTP and bypass this socket.
+  await page.route("**/v1/connections", (route) => route.abort());
+  await page.routeWebSocket(/\/v1\/ws/, (socket) => {
+    const server = socket.connectToServer();
+    socket.onMessage((text) => {
+      const { type, id } = JSON.parse(String(text));
+      if (type !== "message" || !isLimited) server.send(text);
+      else socket.send(JSON.stringify({ v: 1, type: "error", id, code: "rate_limited", retry_after_ms: 200 }));
+    });
+  });
+  await conversationPane(await open(mia, chat.path, { page })).send("First");
+  await page.getByRole("button", { name: "Interactive message" }).click();
+  const dialog = page.getByRole("dialog", { name: "Interactive message" });
+  for (const [label, value] of Object.entries({ Message: "Second", "Reply 1": "Yes", "Reply 2": "No" }))
+    await dialog.getByLabel(label, { exact: true }).fill(value);
+  await dialog.getByRole("button", { name: "Send" }).click();
+  await expect(page.getByText("once your message is sent")).toBeVisible();
+  isLimited = false;
+  await expect.poll(chat.messages).toEqual(["Hi", "First", expect.stringContaining("Second")]);
+});
+
 test("an unsent message outlasts the session, for its author only", async ({ workspace, mia, sue, open, newPage }) => {
   const chat = await workspace.chat("Ann Lee", "Hi");
   await mia.accept(chat.id);

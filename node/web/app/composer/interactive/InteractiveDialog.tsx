@@ -1,5 +1,6 @@
 import { useState } from "react";
 import { type ConversationDialogProps, FormDialog } from "@/conversation/dialogs/FormDialog";
+import { waitForSends } from "@/conversation/drafts/pending";
 import { prepareReply } from "@/conversation/drafts/send";
 import { pathOf } from "@/conversation/queries";
 import { api, unwrap } from "@/data";
@@ -21,6 +22,7 @@ export function InteractiveDialog({ conversation, onClose }: ConversationDialogP
   const set = (changes: Partial<Draft>) => setDraft((old) => ({ ...old, ...changes }));
   const Editor = EDITORS[kind];
   async function send() {
+    await waitForSends(conversation);
     await prepareReply(conversation.conversation);
     const request = { params: pathOf(conversation), body: { body: richBody(messageOf(kind, draft)) } };
     await unwrap(api.POST("/v1/conversations/{conversation}/messages", request));

@@ -1,5 +1,6 @@
 import { useState } from "react";
 import { type ConversationDialogProps, FormDialog } from "@/conversation/dialogs/FormDialog";
+import { waitForSends } from "@/conversation/drafts/pending";
 import { prepareReply } from "@/conversation/drafts/send";
 import { pathOf } from "@/conversation/queries";
 import { api, unwrap } from "@/data";
@@ -15,6 +16,7 @@ export function TemplateDialog({ conversation, onClose }: ConversationDialogProp
   const template = findTemplate(templates.list, filled);
   async function send() {
     if (!template || !filled) return;
+    await waitForSends(conversation);
     await prepareReply(conversation.conversation);
     // Unlike the socket, the REST API checks the template before it stores the message.
     const request = { params: pathOf(conversation), body: { body: bodyOf(template, filled) } };

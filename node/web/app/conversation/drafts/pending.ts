@@ -54,7 +54,8 @@ async function allSent(id: string): Promise<boolean> {
 
 /**
  * Waits until the server has the messages and files that this tab is sending to a conversation. Call it before any
- * change after which they would be refused or go elsewhere. Throws `unsent_message` if one of them has failed.
+ * change after which they would be refused or go elsewhere, and before a REST request whose message would overtake them.
+ * Throws `unsent_message` if one of them has failed.
  */
 export async function waitForSends({ conversation, number }: { conversation: string; number: number }): Promise<void> {
   const timer = setTimeout(() => toast(t("composer.waiting", { number })), NOTICEABLE_MS);

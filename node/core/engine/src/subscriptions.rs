@@ -31,7 +31,7 @@ use foldhash::HashMap;
 use parking_lot::Mutex;
 use protocol::inbox::ViewerActivity;
 use routing::command::Reader;
-use routing::event::{AgentItem, ConversationView, Entry, TenantEvent};
+use routing::event::{AgentItem, ConversationView, Entry, Event, TenantEvent};
 use routing::ids::{AgentId, ConversationId, Seq, TenantId};
 use runtime::metrics;
 use runtime::workers::Workers;
@@ -292,6 +292,12 @@ impl Subscriptions {
     /// must not hold the state's lock.
     pub(crate) fn deliver_applied(&self, shard: ShardId, events: &[TenantEvent]) {
         let mut followers = lock(&self.inner.followers);
+        // No update describes an erasure, so the sockets read instead. That is correct with any source.
+        for one in events {
+            if let Event::Erased { conversation } = &one.event {
+                followers.resync(&(one.tenant, Followed::Conversation(*conversation)), |_| true);
+            }
+        }
         let Some(listening) = followers.shards.get_mut(&shard) else {
             return;
         };

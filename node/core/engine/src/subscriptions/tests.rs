@@ -1,7 +1,7 @@
 use std::task::{Context, Poll, Waker};
 
 use cluster::error::ReadError;
-use routing::event::{AgentItemKind, Event};
+use routing::event::AgentItemKind;
 use routing::view::Presence;
 
 use super::*;
@@ -109,6 +109,17 @@ fn durable_updates_come_from_one_source_at_a_time() {
     subscriptions.end_catch_up(SHARD, Err(ReadError::Lagging(SHARD)));
     assert_eq!(subscriptions.choose_source(SHARD, true), Source::CatchingUp);
     assert_eq!(offer_from_both(&subscriptions, &inbox), "typing");
+}
+
+#[test]
+fn erasure_makes_the_followers_read() {
+    let (subscriptions, inbox) = (subscriptions(), Inbox::default());
+    let _following = subscriptions.follow_conversation(TENANT, CHAT, ListenAs::Staff, inbox.clone());
+    for (conversation, expected) in [(ConversationId(8), ""), (CHAT, "resync")] {
+        let event = Event::Erased { conversation };
+        subscriptions.deliver_applied(SHARD, &[TenantEvent { tenant: TENANT, event }]);
+        assert_eq!(received(&inbox), expected);
+    }
 }
 
 #[test]

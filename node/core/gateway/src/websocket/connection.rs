@@ -155,6 +155,8 @@ pub struct PageRead {
     entries: Vec<Entry>,
     more: bool,
     view: Option<ConversationView>,
+    /// Whether the state was requested, but the replica does not have the conversation.
+    is_missing: bool,
 }
 
 /// A command on the short path.

@@ -440,7 +440,13 @@ impl Connection {
         let Some(followed) = self.conversations.get_mut(&conversation).filter(|f| f.round == round) else {
             return;
         };
+        let is_closed = followed.view.as_ref().is_some_and(|view| view.phase == Phase::Closed);
         match result {
+            // Only a closed conversation can be erased. Any other is missing because the replica has yet to start it.
+            Ok(page) if page.is_missing && is_closed => {
+                self.drop_following(conversation);
+                out.push(&ServerFrame::FollowingEnded { conversation });
+            }
             Ok(page) => {
                 let view = page.view.filter(|_| !followed.view_pushed);
                 let mut frames = Vec::new();
@@ -513,6 +519,7 @@ async fn read_page(
     let (entries, view) = backend.read_followed(tenant, page, with_view).await?;
     Ok(PageRead {
         more: is_full(&entries, READ_PAGE),
+        is_missing: with_view && view.is_none(),
         entries,
         view,
     })

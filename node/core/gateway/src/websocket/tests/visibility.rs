@@ -71,6 +71,24 @@ async fn ann(node: SocketAddr) -> (Person, Value) {
 }
 
 #[tokio::test]
+async fn erasure_sends_following_ended() {
+    let (world, node) = company(1).await;
+    world.set(Command::InitializeKeys { seed: [7; 16] });
+    let (mut ann, conversation) = ann(node).await;
+    let id = world.view(&conversation).conversation;
+    ann.does(json!({"type": "close", "conversation": conversation})).await;
+    let mut boss = Person::connect(node, &format!("supervisor:{}", { SUPERVISOR.0 })).await;
+    boss.follows(&conversation).await;
+    let erase = Command::Erase {
+        conversations: vec![id],
+        customers: Vec::new(),
+        by: Principal::Agent(SUPERVISOR),
+    };
+    world.happens_unheard(id, [erase]);
+    assert_eq!(boss.raw.frame("following_ended").await["conversation"], conversation);
+}
+
+#[tokio::test]
 async fn losing_access_stops_entries_and_sends_following_ended() {
     let (_world, node) = company(2).await;
     let (mut ann, conversation) = ann(node).await;

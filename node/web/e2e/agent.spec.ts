@@ -56,6 +56,18 @@ test("an offer shows who asks what, and Alt+A opens the chat", async ({ workspac
   await checkScreen(page, "performance");
 });
 
+test("an offer drops text that is redacted while it rings", async ({ workspace, mia, sue, open }) => {
+  const ui = agentControls(await open(mia));
+  await ui.button("Go online").click();
+  const chat = await workspace.chat("Ann Lee", "My password is hunter2");
+  await expect(ui.offers).toContainText("hunter2");
+  const { epoch } = await sue.conversation(chat.id);
+  await sue.post(`/v1/conversations/${chat.id}/entries/1/redact`, { substrings: ["hunter2"] });
+  await expect(ui.offers).toContainText("My password is [redacted]");
+  // A later offer would have fetched the text again.
+  expect(await sue.conversation(chat.id)).toMatchObject({ phase: "offered", epoch });
+});
+
 test("an offer is declined, and an invitation is accepted", async ({ workspace, mia, ken, open }) => {
   const ui = agentControls(await open(mia));
   await ui.button("Go online").click();

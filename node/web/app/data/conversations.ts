@@ -104,15 +104,33 @@ async function latest(id: string, request: Promise<Conversation>): Promise<Conve
   return isOvertaken ? withSummary(cached, { ...cached, ...response }) : response;
 }
 
+/**
+ * Returns whether a conversation that is no longer found may only have left the user's hands, as after a transfer. It
+ * then stays on screen. The server gives the same answer after an erasure, which needs a resolved conversation.
+ */
+function mayBeHandedOver(conversation: Conversation | undefined): boolean {
+  const { agent, permissions } = getSession();
+  return (
+    conversation?.status !== "resolved" ||
+    !(conversation.assignee === agent || permissions.includes("conversations:read"))
+  );
+}
+
 /** The query behind `useConversation`, for prefetching. */
 export function conversationQuery(id: string | undefined) {
+  const queryKey = keys.conversation(id ?? "");
   return queryOptions({
-    queryKey: keys.conversation(id ?? ""),
+    queryKey,
     queryFn: id
       ? () =>
           latest(id, unwrap(api.GET("/v1/conversations/{conversation}", { params: { path: { conversation: id } } })))
       : skipToken,
-    initialData: () => findListed(({ conversation }) => conversation === id),
+    // An outdated list must not bring back a conversation that was discarded.
+    initialData: () =>
+      queryClient.getQueryState(queryKey)?.errorUpdateCount
+        ? undefined
+        : findListed(({ conversation }) => conversation === id),
+    meta: { keeps: () => mayBeHandedOver(getConversation(id ?? "")) },
     initialDataUpdatedAt: 0,
     staleTime: ({ state }) => (id && isPushed(id, state.dataUpdatedAt > 0) ? Infinity : STALE_MS),
   });
@@ -261,6 +279,11 @@ onFrame((frame) => {
     if (cached) write(withReceipt(cached, frame));
   } else if (frame.type === "entry" && frame.content.kind === "channel_changed") {
     // No `conversation` frame follows if the channel is all that has changed.
+    refresh({ queryKey: keys.conversation(frame.conversation) });
+  } else if (frame.type === "entry" && frame.content.kind === "redacted") {
+    // No frame has the preview, which may quote the redacted text.
+    const cached = getConversation(frame.conversation);
+    if (cached) write({ ...cached, preview: undefined });
     refresh({ queryKey: keys.conversation(frame.conversation) });
   } else if (frame.type === "entry" && movesSlaClock(frame)) {
     awaitedSeqs.set(frame.conversation, frame.seq);

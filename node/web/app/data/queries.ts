@@ -1,5 +1,5 @@
 import { ApiError } from "@kaiwa/sdk";
-import { type Query, QueryClient } from "@tanstack/react-query";
+import { type Query, QueryCache, QueryClient } from "@tanstack/react-query";
 import { onFrame } from "./connection";
 import { createRefresher } from "./refresher";
 
@@ -22,7 +22,18 @@ export const keys = {
   conversation: (id: string) => ["conversation", id] as const,
 } as const;
 
+/** The first elements of the keys of customers' data. Other queries keep theirs, because a form may be editing it. */
+const ERASABLE: unknown[] = ["lists", "history", "conversation", "contacts"];
+
 export const queryClient = new QueryClient({
+  queryCache: new QueryCache({
+    // A query keeps its data when a refetch fails, which is wrong if the data is gone or no longer the user's to see.
+    onError(error, query) {
+      const isGone = error instanceof ApiError && [403, 404, 410].includes(error.status ?? 0);
+      const keeps = query.meta?.keeps as (() => boolean) | undefined;
+      if (isGone && ERASABLE.includes(query.queryKey[0]) && !keeps?.()) query.setState({ data: undefined });
+    },
+  }),
   defaultOptions: {
     queries: {
       staleTime: STALE_MS,

@@ -1,7 +1,8 @@
+import { useQuery } from "@tanstack/react-query";
 import { Suspense, useEffect } from "react";
 import { notifyDesktop } from "@/agent/alerts";
 import { CallerHistory } from "@/calls/lazy";
-import { customerName, type Offer, serverNow, useCan, useConversation, useNames } from "@/data";
+import { conversationQuery, customerName, getConnection, type Offer, serverNow, useCan, useNames } from "@/data";
 import { describePreview } from "@/data/callMarker";
 import { t } from "@/i18n";
 import { Avatar, Button, ErrorBoundary, formatClock, Identifier, Kbd, Skeleton, useNow } from "@/ui";
@@ -20,7 +21,11 @@ interface OfferCardProps {
 
 /** An offer or invitation. It can be answered before its details have loaded. */
 export function OfferCard({ offer, isNext, isAnswering, onAnswer }: OfferCardProps) {
-  const { data: conversation, isFetching } = useConversation(offer.conversation);
+  // Frames have not kept the preview current if the conversation is offered again.
+  const { data: conversation, isFetching } = useQuery({
+    ...conversationQuery(offer.conversation),
+    refetchOnMount: "always",
+  });
   const { agentName, queueName } = useNames();
   const canReadContacts = useCan("contacts:read");
   const known = conversation ?? (offer.kind === "offer" ? offer : undefined);
@@ -34,6 +39,12 @@ export function OfferCard({ offer, isNext, isAnswering, onAnswer }: OfferCardPro
     conversation?.attributes?.["staff.summary"]?.toString() ??
     describePreview(conversation?.preview) ??
     conversation?.subject;
+
+  // This reports a redaction of the question. The transcript needs no second subscription once the offer is accepted.
+  useEffect(
+    () => (isCall ? undefined : getConnection().transcripts.follow(offer.conversation)),
+    [offer.conversation, isCall],
+  );
 
   useEffect(() => {
     if (isFetching) return;

@@ -2,7 +2,7 @@ import type { Conversation } from "@kaiwa/sdk";
 import { ArrowDown, ArrowUp } from "lucide-react";
 import { useEffect, useMemo, useState } from "react";
 import { flushSync } from "react-dom";
-import { customerName, useSession, useTranscript, useTyping } from "@/data";
+import { customerName, keys, refresh, useSession, useTranscript, useTyping } from "@/data";
 import { t } from "@/i18n";
 import { Button, ErrorState, SkeletonMessages } from "@/ui";
 import { isEcho } from "./chat/model";
@@ -25,6 +25,11 @@ function Typing({ conversation }: { conversation: Conversation }) {
 export function Transcript({ conversation }: { conversation: Conversation }) {
   const id = conversation.conversation;
   const { entries, unsent, isLoading, error, retry } = useTranscript(id);
+  // No frame reports a conversation that was erased while the connection was down.
+  const isRefused = Boolean(error);
+  useEffect(() => {
+    if (isRefused) refresh({ queryKey: keys.conversation(id) });
+  }, [id, isRefused]);
   const rows = useMemo(() => buildRows(entries), [entries]);
   const { ref, start, isAtEnd, hasNew, onScroll, showEarlier, include, scrollToEnd } = useScrollWindow(rows.length);
 

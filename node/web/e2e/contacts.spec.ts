@@ -109,6 +109,47 @@ test("the timeline shows a conversation that started before its watch", async ({
   await expect(timeline(page)).toHaveCount(2);
 });
 
+test("a contact's page follows a colleague's merge, rename and erasure", async ({ workspace, sue, open }) => {
+  // The older conversation is merged, so the latest one stays the same.
+  const guest = await workspace.chat("Guest", "Is matcha vegan?");
+  const ann = await workspace.chat("Ann Lee", "Do you ship to Norway?");
+  const page = await open(sue, "/contacts/ann.lee");
+  await expect(timeline(page)).toHaveCount(1);
+  await sue.post("/v1/contacts/ann.lee/merge", { merged_id: "guest" });
+  await expect(timeline(page)).toHaveCount(2);
+  await expect(button(page, "Unmerge")).toBeVisible();
+  await sue.patch("/v1/contacts/ann.lee", { fields: { name: "Annabel Lee" } });
+  await expect(card(page)).toContainText("Annabel Lee");
+
+  for (const { id } of [guest, ann]) await sue.update(id, { status: "resolved" });
+  await expect(timeline(page)).toHaveText([/Resolved/, /Resolved/]);
+  await sue.delete("/v1/contacts/ann.lee");
+  await expect(page.getByText("Contact not found")).toBeVisible();
+  await expect(page.locator("body")).not.toContainText(/Annabel|Norway/);
+});
+
+for (const isConnected of [true, false]) {
+  test(`an open conversation disappears when it is erased ${isConnected ? "live" : "during an outage"}`, async ({
+    workspace,
+    sue,
+    open,
+    page,
+  }) => {
+    const chat = await workspace.chat("Ann Lee", "Do you ship to Norway?");
+    await sue.update(chat.id, { status: "resolved" });
+    const network = await unreliableNetwork(page);
+    await open(sue, `/inbox/resolved/${chat.number}`, { page });
+    await expect(page.getByRole("log")).toContainText("Norway");
+    await expect(card(page)).toContainText("Ann Lee");
+    if (!isConnected) await network.cut();
+    await sue.delete("/v1/contacts/ann.lee");
+    network.state = "up";
+    await expect(page.getByText("Conversation not found")).toBeVisible();
+    await expect(page.locator("body")).not.toContainText(/Ann Lee|Norway/);
+    await expect(page).not.toHaveTitle(/Ann Lee/);
+  });
+}
+
 test("a company gathers contacts, and is renamed and deleted", async ({ workspace, sue, open }) => {
   await workspace.email({ from: "paula@marsh.example", subject: "Spring order", text: "Twelve tins, please." });
   await workspace.chat("Ann Lee", "Hello");

@@ -17,21 +17,23 @@ import {
   StatusBadge,
   Tag,
 } from "@/ui";
-import { paging } from "./queries";
+import { paging, refreshShownRecord } from "./queries";
 import styles from "./Timeline.module.css";
 
 const monthFormat = new Intl.DateTimeFormat(locale, { year: "numeric", month: "long" });
 
-/** The conversations of a contact or company on all channels, newest first. */
+/** The conversations of a contact or company on all channels, newest first. Its watch also keeps the page's record current. */
 export function Timeline({ of }: { of: { customer: string } | { company: string } }) {
   const queryKey = [...keys.lists, "timeline", of];
-  // The conversation that was updated last shows that the timeline has changed. The first update counts as a
-  // change, because it can be newer than the response.
+  // The conversation that was updated last shows new activity and a new name, and the total shows a merge or an erasure.
+  // The first update counts as a change, because it can be newer than the response.
   const latest = useRef("");
-  useWatch("conversations", { ...of, sort: "updated", order: "desc", limit: "1", count: "false" }, (items) => {
+  useWatch("conversations", { ...of, sort: "updated", order: "desc", limit: "1" }, (items) => {
     const current = JSON.stringify([of, ...items]);
-    if (latest.current !== current) refresh({ queryKey }, true);
+    if (latest.current === current) return;
     latest.current = current;
+    refresh({ queryKey }, true);
+    refreshShownRecord();
   });
   const query = useInfiniteQuery({
     ...paging,

@@ -147,6 +147,9 @@ export async function refreshContacts(): Promise<void> {
   await queryClient.invalidateQueries({ queryKey: [ROOT, "record"] });
 }
 
+/** Refetches the contact or company that is on screen. */
+export const refreshShownRecord = () => refresh({ queryKey: [ROOT, "record"], type: "active" });
+
 /** Discards cached data after a deletion, so that it is not shown again while it is being refetched. */
 export function resetContacts(): void {
   for (const queryKey of [keys.lists, keys.conversations]) queryClient.removeQueries({ queryKey, type: "inactive" });

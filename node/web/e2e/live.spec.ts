@@ -119,6 +119,14 @@ test("task 28: a supervisor sees why a customer waits, and steps in", async ({ w
   await expect(why).toContainText("It is being offered to Ken Sato.");
 });
 
+test("the longest waits show a contact's new name", async ({ workspace, sue, open }) => {
+  await workspace.chat("Ann Lee", "Do you ship to Norway?");
+  const { waits } = dashboard(await open(sue, "/live"));
+  await expect(waits).toContainText(["Ann Lee"]);
+  await sue.patch("/v1/contacts/ann.lee", { fields: { name: "Annabel Lee" } });
+  await expect(waits).toContainText(["Annabel Lee"]);
+});
+
 test("a long list of agents has pages and filters, and a read-only user has no actions", async ({
   workspace,
   open,

@@ -54,7 +54,7 @@ pub(super) struct WallboardWaiting {
     /// The ID of the waiting customer. Omitted unless the caller has `conversations:read` or `contacts:read`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub customer: Option<String>,
-    /// The name or address that the customer gave, if any. Omitted whenever `customer` is.
+    /// The customer's name, as in a conversation's `contact_name`. Omitted whenever `customer` is.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub contact_name: Option<String>,
     /// The queue in which the conversation is waiting.
@@ -149,11 +149,12 @@ impl Wallboard {
     }
 }
 
-/// Who shares a wallboard: a tenant, a scope, and whether customers are shown.
-type Access = (TenantId, QueueScope, bool);
+/// Who shares a wallboard: a tenant, a scope, whether customers are shown, and whether their saved names are.
+type Access = (TenantId, QueueScope, bool, bool);
 
 fn access_of(identity: &Identity) -> Access {
-    (identity.tenant, identity.queues.clone(), may_see_customers(identity))
+    let (queues, reads_contacts) = (identity.queues.clone(), identity.has(Permission::ContactsRead));
+    (identity.tenant, queues, may_see_customers(identity), reads_contacts)
 }
 
 /// A cache of wallboards, serialized for the route and for watches. Clones share the same underlying caches.
@@ -212,7 +213,14 @@ pub(super) async fn wallboard_response(state: &AppState, identity: &Identity) ->
 
 async fn load(state: &AppState, identity: &Identity) -> Result<Wallboard, Problem> {
     let (now_ms, scope) = (now_ms(), identity.queues.clone());
-    let board = state.query(identity.tenant, query::Wallboard { now_ms, scope }).await?;
+    let mut board = state.query(identity.tenant, query::Wallboard { now_ms, scope }).await?;
+    // The snapshot has only the names that the customers gave.
+    if identity.has(Permission::ContactsRead) {
+        for waiting in &mut board.longest {
+            let summary = query::Summarize(waiting.conversation, identity.into());
+            waiting.contact_name = state.query(identity.tenant, summary).await?.contact_name;
+        }
+    }
     let nodes = state.backend.metadata().nodes.values().cloned().collect();
     Ok(Wallboard::of(*board, nodes, may_see_customers(identity)))
 }

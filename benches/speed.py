@@ -7,7 +7,7 @@ One load generator drives both builds in alternating runs. The script fails if a
 behind its schedule, loses a connection unexpectedly, or has a fault in its ledger, such as a lost message. Runs in
 which the generator may have been the bottleneck still count, and are listed below the table.
 
-The tests `saturation`, `sockets` and `starts` are closed loops, which need no rate. Their latencies are mostly queueing.
+The tests `saturation`, `sockets` and `starts` are closed loops, which need no rate. Their latency is mostly queueing.
 Nodes defer most indexing and all archiving until a conversation closes. `saturation` therefore also reports its rate
 until the conversations are closed, indexed and sealed, and `starts` until they are indexed. The other rows leave the
 deferred work out.

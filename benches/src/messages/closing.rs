@@ -79,7 +79,7 @@ pub(super) async fn measure(stage: &MessageFixture, began: Instant, acknowledged
 async fn seal(cluster: &LocalCluster, count: u64, deadline: Instant) -> Result<Instant> {
     let empty = json!({});
     loop {
-        // If the request times out, the leader goes on sealing.
+        // If the request times out, the leader continues to seal.
         let response = cluster
             .admin(1, Method::POST, "/v1/admin/archive/seal", Some(&empty))
             .await;

@@ -126,6 +126,7 @@ test("a contact's page follows a colleague's merge, rename and erasure", async (
   await sue.delete("/v1/contacts/ann.lee");
   await expect(page.getByText("Contact not found")).toBeVisible();
   await expect(page.locator("body")).not.toContainText(/Annabel|Norway/);
+  await checkScreen(page, "contact-erased");
 });
 
 for (const isConnected of [true, false]) {
@@ -147,6 +148,7 @@ for (const isConnected of [true, false]) {
     await expect(page.getByText("Conversation not found")).toBeVisible();
     await expect(page.locator("body")).not.toContainText(/Ann Lee|Norway/);
     await expect(page).not.toHaveTitle(/Ann Lee/);
+    if (isConnected) await checkScreen(page, "conversation-erased");
   });
 }
 

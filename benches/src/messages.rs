@@ -30,6 +30,7 @@ use local_cluster::LocalOptions;
 use serde_json::json;
 
 use crate::machine;
+use crate::run::fixture::STOPPED_WITHIN;
 use drive::{Plan, Run};
 use fixture::{MessageFixture, Population};
 use schedule::Arrivals;
@@ -165,7 +166,7 @@ async fn measure(args: &MessagesArgs) -> Result<bool> {
         shards: 4,
         ..LocalOptions::new(binary(args.binary.as_deref())?, &dir, fixture::NODES as u64)
     };
-    let stage = MessageFixture::set(options, args.population())
+    let mut stage = MessageFixture::set(options, args.population())
         .await
         .context("failed to set up the cluster")?;
     let pids = stage.pids();
@@ -254,5 +255,6 @@ async fn measure(args: &MessagesArgs) -> Result<bool> {
             closed.seconds, closed.cpu_s, closed.throughput
         )?;
     }
+    stage.cluster.stop_all(STOPPED_WITHIN).await?;
     Ok(good)
 }

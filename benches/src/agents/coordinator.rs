@@ -31,7 +31,7 @@ use crate::capacity::requests::{retry, send, send_json};
 use crate::machine::load_average;
 use crate::modes::connect_storm::files_max;
 use crate::run::environment;
-use crate::run::fixture::{RunFixture, SHARDS, TargetCluster, Tenant};
+use crate::run::fixture::{RunFixture, SHARDS, STOPPED_WITHIN, TargetCluster, Tenant};
 
 /// The limit for a stage of the setup.
 const STAGE_TIMEOUT: Duration = Duration::from_secs(900);
@@ -316,6 +316,7 @@ async fn measure_in(options: &RunOptions, dir: PathBuf) -> Result<Run> {
     let undelivered = site
         .count_stored(outcomes.iter().flat_map(|outcome| &outcome.missing))
         .await;
+    site.cluster.stop_all(STOPPED_WITHIN).await?;
 
     let (faults, measurements) = merge(&options.windows, agents, outcomes, usages, undelivered)?;
     Ok(Run {

@@ -31,7 +31,7 @@ pub(super) struct Closing {
     /// sealed them, in seconds.
     pub seconds: f64,
     /// The nodes' CPU time from the first `close` command until they had also removed the sealed rows, in seconds. It
-    /// includes several seconds in which they wait for timers.
+    /// includes several seconds in which they wait for timers, and the requests that count the sealed conversations.
     pub cpu_s: f64,
     /// Acknowledged messages per second, from the start of the warm-up until the conversations were indexed and sealed.
     pub throughput: f64,
@@ -54,7 +54,7 @@ pub(super) async fn measure(stage: &MessageFixture, began: Instant, acknowledged
     let deadline = Instant::now() + TIMEOUT;
     let sealed = seal(cluster, count, deadline).await?;
     loop {
-        // Counting rows is expensive, so it happens rarely, and after the CPU time is read.
+        // Counting rows is expensive, so this loop does it rarely, and after reading the CPU time.
         sleep(REMOVAL).await;
         let cpu = CpuTimes::now(&pids)?.since(&before);
         let mut left = 0;

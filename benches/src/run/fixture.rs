@@ -26,8 +26,8 @@ const CALLS_AT_ONCE: usize = 16;
 /// How long an admin API request is retried while the cluster is unavailable.
 const REPEATED_FOR: Duration = Duration::from_secs(30);
 const REPEATED_EVERY: Duration = Duration::from_millis(100);
-/// How long a node may take to shut down before it is killed.
-const STOPPED_WITHIN: Duration = Duration::from_secs(10);
+/// How long a node may take to shut down before it is killed. An instrumented node writes its profile only if it exits.
+pub(crate) const STOPPED_WITHIN: Duration = Duration::from_secs(10);
 
 /// Returns a sentence for reports that describes the durability guarantees of a local cluster with `nodes` nodes.
 fn durability(nodes: u64) -> String {

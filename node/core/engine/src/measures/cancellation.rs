@@ -1,11 +1,15 @@
 //! Recognizes, in English and Japanese, that a customer writes about leaving. Canceling an order does not count.
 
+use std::collections::HashMap;
+use std::sync::LazyLock;
+
 /// How much of a message is read. The rest of a long email is mostly quoted text.
 const TEXT_MAX_BYTES: usize = 2_000;
 /// How many words before a phrase can negate it.
 const NEGATION_REACH: usize = 5;
 
 /// Each pattern is a sequence of alternatives. An empty alternative makes a position optional, and `*` is any word.
+/// The first position has neither.
 const PATTERNS: [&[&str]; 11] = [
     &["done|finished", "with", "you"],
     &["done|finished", "with", "this|your", "company|service|app|shop|store"],
@@ -70,6 +74,17 @@ const JAPANESE_NEGATIONS: [&str; 10] = [
     "を取り消",
 ];
 
+/// The rest of each pattern, by its first word. Every replica reads every customer's message, and few words start one.
+static BY_FIRST_WORD: LazyLock<HashMap<&str, Vec<&[&str]>>> = LazyLock::new(|| {
+    let mut rests = HashMap::<_, Vec<_>>::new();
+    for pattern in PATTERNS {
+        for word in pattern[0].split('|') {
+            rests.entry(word).or_default().push(&pattern[1..]);
+        }
+    }
+    rests
+});
+
 fn starts_with(words: &[&str], pattern: &[&str]) -> bool {
     let Some((alternatives, rest)) = pattern.split_first() else {
         return true;
@@ -83,23 +98,21 @@ fn starts_with(words: &[&str], pattern: &[&str]) -> bool {
 
 fn in_english(text: &str) -> bool {
     let text = text.to_ascii_lowercase().replace(['\'', '’'], "");
-    // Every message is indexed, so a pattern is tried only if the text contains its last word.
-    let mut possible = PATTERNS.into_iter().filter(|pattern| {
-        pattern
-            .last()
-            .is_some_and(|last| last.split('|').any(|word| text.contains(word)))
-    });
-    possible.any(|pattern| {
-        text.split(['.', ',', ';', '!', '?', '\n']).any(|clause| {
-            let words: Vec<&str> = clause.split_whitespace().collect();
-            (0..words.len()).any(|at| {
-                let before = &words[at.saturating_sub(NEGATION_REACH)..at];
-                let mut governing = before
-                    .iter()
-                    .rev()
-                    .take_while(|word| !["so", "and", "but"].contains(word));
-                starts_with(&words[at..], pattern) && !governing.any(|word| NEGATIONS.contains(word))
-            })
+    let mut words = Vec::new();
+    text.split(['.', ',', ';', '!', '?', '\n']).any(|clause| {
+        words.clear();
+        words.extend(clause.split_whitespace());
+        words.iter().enumerate().any(|(at, word)| {
+            let Some(rests) = BY_FIRST_WORD.get(word) else {
+                return false;
+            };
+            let before = &words[at.saturating_sub(NEGATION_REACH)..at];
+            let mut governing = before
+                .iter()
+                .rev()
+                .take_while(|word| !["so", "and", "but"].contains(word));
+            rests.iter().any(|rest| starts_with(&words[at + 1..], rest))
+                && !governing.any(|word| NEGATIONS.contains(word))
         })
     })
 }

@@ -8,7 +8,7 @@
 use std::net::Ipv4Addr;
 use std::ops::RangeInclusive;
 
-use super::tokenizer::{LONG_VOWEL_MARK, Token};
+use super::tokenizer::{LONG_VOWEL_MARK, Token, is_plain_han_or_kana};
 
 /// Hyphens, and what keyboards and input methods substitute for them.
 const HYPHENS: [char; 10] = [
@@ -56,15 +56,27 @@ pub(crate) fn may_have_codes(text: &str, joined: &str) -> bool {
     // The compiler vectorizes a sum that fits in a byte.
     let count = |part: &[u8]| part.iter().map(|byte| u8::from(byte.is_ascii_digit())).sum::<u8>();
     let digits: usize = joined.as_bytes().chunks(128).map(count).map(usize::from).sum();
+    // Most hyphens in Japanese text are long vowel marks, which follow kana.
+    let may_be_in_code = |character: char| match character.is_ascii() {
+        true => character.is_ascii_alphanumeric(),
+        false => !is_plain_han_or_kana(character),
+    };
+    let joins = |(at, hyphen): (usize, &str)| {
+        text[..at].ends_with(may_be_in_code) && text[at + hyphen.len()..].starts_with(may_be_in_code)
+    };
     let has_hyphen = || match text.is_ascii() {
-        true => text.contains('-'),
-        false => text.contains(HYPHENS),
+        true => text.match_indices('-').any(joins),
+        false => text.match_indices(HYPHENS).any(joins),
     };
     let has_groups = || {
-        let mut follows_group = false;
-        joined.split(' ').any(|token| {
-            let is_group = token.bytes().all(|byte| byte.is_ascii_digit());
-            std::mem::replace(&mut follows_group, is_group) && is_group
+        let mut earlier_digits = 0;
+        joined.as_bytes().split(|byte| *byte == b' ').any(|token| {
+            let follows_group = earlier_digits > 0;
+            earlier_digits = match token.iter().all(u8::is_ascii_digit) {
+                true => earlier_digits + token.len(),
+                false => 0,
+            };
+            follows_group && earlier_digits >= *PHONE_DIGITS.start()
         })
     };
     (digits > 0 && has_hyphen()) || (digits >= *PHONE_DIGITS.start() && has_groups())
@@ -212,6 +224,7 @@ mod tests {
             ("+44 (0)20 7946 0958", "02079460958 4402079460958"),
             ("+33 1 23 45 67 89", "123456789 33123456789"),
             ("電話は０３（１２３４）５６７８です", "0312345678"),
+            ("注文ＯＲＤー１２３です", "ord123"),
             ("020 7946 0958 (24 hours)", "02079460958"),
             ("Call 020 7946 0958. 20 are left", "02079460958"),
             ("ordered 2 500 ml bottles on 27.12.2026", ""),
@@ -232,6 +245,8 @@ mod tests {
         for text in [
             "I ordered 2 500 ml bottles (order 1001).",
             "parcel 1234567890 of 12 May",
+            "Order 1234567 - the 2 500 ml bottles",
+            "ケースを2個オーダーしました",
         ] {
             assert!(!may_have_codes(text, &joined_tokens(text)), "{text}");
         }

@@ -93,7 +93,7 @@ fn tokenize_unicode(text: &str) -> Vec<Token> {
 }
 
 /// Returns whether the character is one of the common Han and kana characters, which [`fold`] leaves unchanged.
-fn is_plain_han_or_kana(character: char) -> bool {
+pub(super) fn is_plain_han_or_kana(character: char) -> bool {
     matches!(character, '\u{3041}'..='\u{3096}' | '\u{30a1}'..='\u{30fc}' | '\u{4e00}'..='\u{9fff}')
 }
 

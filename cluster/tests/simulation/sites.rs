@@ -199,7 +199,13 @@ impl Sites {
         if self.has_faults && self.chance(0.3) {
             self.oracle.fired("disaster during a switchover");
             let shards = self.running(self.any_of(old))?;
-            switchover = Some(tokio::spawn(async move { shards.switch_over(new.name).await }));
+            switchover = Some(tokio::spawn(async move {
+                // It is refused until the link to the laggard has reconnected.
+                while let Err(error) = shards.switch_over(new.name).await {
+                    tracing::debug!(%error, "repeating the switchover");
+                    sleep(Duration::from_millis(300)).await;
+                }
+            }));
             let shards = self.running(self.any_of(new))?;
             let votes = || shards.status().shards[1].voters.contains(&shards.node());
             until("the switchover has begun", votes).await?;

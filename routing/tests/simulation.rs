@@ -81,7 +81,7 @@ fn invariants_hold_under_faults() {
         all.audited > count * 50 && all.fired > count * 20 && all.acknowledged > count * 100,
         "{all:?}"
     );
-    assert!(all.not_due > 0 && all.stale > count && all.too_old > 0, "{all:?}");
+    assert!(all.not_due > 0 && all.stale > count && all.too_old > count, "{all:?}");
 }
 
 #[test]

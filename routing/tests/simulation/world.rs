@@ -30,6 +30,8 @@ pub(super) const TENANT: TenantId = TenantId(7);
 pub(super) const REPLICAS: usize = 3;
 /// The maximum number of commands in a log entry.
 const BATCH_MAX: usize = 4;
+/// How many of a run's first requests arrive again when its faults end.
+const LATE_COPIES: usize = 16;
 
 /// A scheduled simulation event.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -143,6 +145,10 @@ impl World {
         self.plan_faults();
         while self.log.entries.len() < settings.entries {
             self.next()?;
+        }
+        // Most of their results have left the idempotency windows by now. An ordinary retry is rarely that late.
+        for request in 0..LATE_COPIES.min(self.clients.requests.len()) {
+            self.arrive(request);
         }
         self.heal()
     }

@@ -2,6 +2,7 @@
 
 use policy::resources::{Team, id_of};
 use protocol::access::QueueScope;
+use routing::command::{STAFF_ATTRIBUTES, TOKEN_ATTRIBUTES};
 use routing::event::Phase;
 use routing::helpdesk::FIELD_ATTRIBUTES;
 use routing::ids::CustomerId;
@@ -15,6 +16,16 @@ use super::properties::{
     DISPOSITION, MENTIONED, NUMBER, QUARANTINE, SLA_AT_RISK, SPAM, STATUS, TEAM, VISIBLE_TO_QUEUE, is,
 };
 use crate::query::{self, AssigneeFilter, ContactSelection, Replica, SearchContacts, SearchCriteria, SearchScope};
+
+/// Returns the names under which a custom field or attribute may be stored. A name with a prefix selects one writer.
+fn stored_names(name: &str) -> Vec<String> {
+    let writers = [STAFF_ATTRIBUTES, TOKEN_ATTRIBUTES];
+    let mut prefixes = vec!["", FIELD_ATTRIBUTES];
+    if !writers.into_iter().any(|prefix| name.starts_with(prefix)) {
+        prefixes.extend(writers);
+    }
+    prefixes.into_iter().map(|prefix| format!("{prefix}{name}")).collect()
+}
 
 fn any<T>(values: impl IntoIterator<Item = T>, filter: impl Fn(T) -> Filter) -> Filter {
     Filter::Or(values.into_iter().map(filter).collect())
@@ -97,9 +108,7 @@ pub(super) fn conversations(replica: &Replica<'_>, criteria: &SearchCriteria) ->
     all.extend(criteria.channel.clone().map(Filter::Channel));
     all.extend(criteria.tags.iter().cloned().map(Filter::Tag));
     for (name, value) in &criteria.fields {
-        all.push(any([name.clone(), format!("{FIELD_ATTRIBUTES}{name}")], |name| {
-            field(&(name, value.clone()))
-        }));
+        all.push(any(stored_names(name), |name| field(&(name, value.clone()))));
     }
     all.extend(criteria.disposition.as_ref().map(|code| is(DISPOSITION, code)));
     all.extend(criteria.mentioned.map(|agent| is(MENTIONED, agent)));

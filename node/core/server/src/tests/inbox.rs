@@ -3,7 +3,7 @@
 use protocol::access::Permission;
 use routing::conversation::rich::RICH;
 use serde_json::{Value, json};
-use testing::{AIKO, BERT, QUEUE, TestNode, agent, customer, supervisor};
+use testing::{AIKO, BERT, QUEUE, TestNode, agent, customer, customer_with_attributes, supervisor};
 
 /// Returns a test node on which aiko and bert can be assigned chats.
 pub(super) async fn staffed_rig() -> TestNode {
@@ -103,6 +103,37 @@ async fn filters_match_the_same_in_memory_and_in_the_index() {
     rig.archive_now().await;
     for query in ["spam=true", "number=4"] {
         assert_eq!(numbers(&rig, &sue, query).await, [4], "{query}");
+    }
+}
+
+#[tokio::test]
+async fn an_attribute_is_found_whoever_set_it_and_whatever_its_type() {
+    let (rig, sue) = (staffed_rig().await, supervisor());
+    let (message, mut count) = (json!({"message": {"text": "Where is my parcel?"}}), 0);
+    for order in [json!("10010"), json!(10_010)] {
+        let attributes = json!({ "order": order });
+        for is_staff in [true, false] {
+            count += 1;
+            let name = format!("customer-{count}");
+            let path = format!("/v1/conversations/{}/attributes", start(&rig, &name).await);
+            let writer = if is_staff { supervisor() } else { customer(&name) };
+            let change = json!({ "attributes": attributes });
+            rig.call("PATCH", &path, &writer, change).await.ok();
+        }
+        let signed = customer_with_attributes(&format!("signed-{count}"), attributes);
+        rig.post("/v1/conversations", &signed, message.clone()).await.ok();
+    }
+    for (field, expected) in [
+        ("order:10010", &[1, 2, 3, 4, 5, 6][..]),
+        ("staff.order:10010", &[1, 4]),
+        ("token.order:10010", &[3, 6]),
+        ("order:10011", &[]),
+    ] {
+        // Only a list with resolved conversations uses the index.
+        for status in ["open", "open,resolved"] {
+            let query = format!("field={field}&status={status}&order=asc");
+            assert_eq!(numbers(&rig, &sue, &query).await, expected, "{query}");
+        }
     }
 }
 

@@ -136,8 +136,29 @@ fn reason(relay: &Relay, error: &Error) -> String {
         while let Some(source) = cause.source() {
             cause = source;
         }
-        cause.to_string()
+        without_prefixes(&cause.to_string()).to_owned()
     })
+}
+
+/// Removes the leading parts of a message that only say what the client was doing. The client formats these errors into
+/// one another instead of returning them as sources.
+fn without_prefixes(mut message: &str) -> &str {
+    const PREFIXES: [&str; 8] = [
+        "all retries failed",
+        "Retry exceeded deadline",
+        "Multiple errors",
+        "error connecting to broker",
+        "error getting cluster metadata",
+        "cannot sync versions",
+        "Request error",
+        "IO Error",
+    ];
+    while let Some((first, rest)) = message.split_once(": ")
+        && PREFIXES.into_iter().any(|prefix| first.starts_with(prefix))
+    {
+        message = rest;
+    }
+    message
 }
 
 /// Returns the partition that Kafka's default partitioner chooses for `key`.
@@ -170,6 +191,21 @@ fn murmur2(data: &[u8]) -> u32 {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_failure_starts_with_its_cause() {
+        let retries = "all retries failed: Retry exceeded deadline. Source:";
+        let several = "Multiple errors occured: error connecting to broker \"kafka.example.org:9093\": IO Error:";
+        for (prefixes, cause) in [
+            (format!("{retries} {several}"), "invalid peer certificate: Expired"),
+            (
+                retries.to_owned(),
+                "Sasl handshake failed: API error: SaslAuthenticationFailed",
+            ),
+        ] {
+            assert_eq!(without_prefixes(&format!("{prefixes} {cause}")), cause);
+        }
+    }
 
     /// The expected values are those of librdkafka's `murmur2` partitioner.
     #[test]

@@ -1,9 +1,12 @@
 //! Tests that need no broker. `cargo xtask suite history nats kafka` tests the protocols.
 
+use std::io::Write;
 use std::sync::Arc;
 
 use policy::resources::Secret;
 use runtime::egress::{Allowlist, Egress};
+use rustls::pki_types::PrivateKeyDer;
+use rustls::{ServerConfig, ServerConnection};
 use serde_json::{Value, json};
 use testing::{OWN_TENANT, TestNode};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -51,6 +54,42 @@ async fn a_secret_is_used_only_with_its_hosts() {
         hosts: vec!["nats.example.org".to_owned()],
     });
     assert!(failure(target).await.contains("`hosts`"));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_untrusted_certificate_is_named_first() {
+    let own = rcgen::generate_simple_self_signed(vec!["127.0.0.1".to_owned()]).unwrap();
+    let key = PrivateKeyDer::Pkcs8(own.signing_key.serialize_der().into());
+    let config = ServerConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()))
+        .with_safe_default_protocol_versions()
+        .unwrap()
+        .with_no_client_auth()
+        .with_single_cert(vec![own.cert.der().clone()], key);
+    let config = Arc::new(config.unwrap());
+    for (broker, greeting) in [("kafka", ""), ("nats", "INFO {\"tls_required\":true}\r\n")] {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let mut target = target(broker, Egress::allowing_loopback());
+        target.stream.servers = vec![listener.local_addr().unwrap().to_string()];
+        target.stream.plaintext = false;
+        let serve = async {
+            while let Ok((client, _)) = listener.accept().await {
+                let mut client = client.into_std().unwrap();
+                client.set_nonblocking(false).unwrap();
+                let mut tls = ServerConnection::new(Arc::clone(&config)).unwrap();
+                std::thread::spawn(move || {
+                    Write::write_all(&mut client, greeting.as_bytes())?;
+                    tls.complete_io(&mut client)
+                });
+            }
+        };
+        let reason = tokio::select! {
+            reason = failure(target) => reason,
+            () = serve => panic!("the listener failed"),
+        };
+        // A stream's status keeps 80 characters.
+        let kept: String = reason.chars().take(80).collect();
+        assert!(kept.contains("invalid peer certificate"), "{broker}: {reason}");
+    }
 }
 
 /// Asks the relay for a connection, as the Kafka client does for a broker that the cluster advertises.

@@ -18,6 +18,7 @@ mod hardening;
 mod import;
 mod local_delivery;
 mod log_encryption;
+mod low_disk;
 mod messaging_delivery;
 mod non_voting;
 mod other_formats;

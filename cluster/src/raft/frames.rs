@@ -111,7 +111,8 @@ pub enum Lane {
     /// Commands from clients. They cannot fill the entire queue, and client groups (such as tenants) are served in
     /// round-robin order.
     Client,
-    /// Routing decisions and timers. They have reserved queue capacity and are proposed before client commands.
+    /// Routing decisions and timers. They have reserved queue capacity and are proposed before client commands. Only
+    /// this lane is accepted on a nearly full disk.
     Decision,
     /// Commands from clients that are not urgent, such as read receipts. They wait for up to
     /// [`DEFER_MAX`](crate::limits::DEFER_MAX) to share a log entry with another command of their group, and reach the

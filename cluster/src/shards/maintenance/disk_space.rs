@@ -16,12 +16,16 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use crate::environment::disk;
+use crate::failpoints::is_set;
 use crate::limits::{DISK_CHECK_INTERVAL, DISK_LOW_ELECTION_DELAY, DISK_USAGE_INTERVAL, disk_low_bytes};
 use crate::raft::frames::kind;
 use crate::shard::{Replica, TransferReason};
 use crate::shards::{Inner, LEADERSHIP_TRANSFER_TIMEOUT};
 use crate::state_machine::ShardId;
 use crate::transport::NodeId;
+
+/// A failpoint that makes the disk seem nearly full.
+const LOW: &str = "disk::low";
 
 /// The total size of a file system and the space that is available to this process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -80,7 +84,7 @@ impl Inner {
         gauge!("kaiwa_storage_free_bytes").set(room.free_bytes as f64);
         self.opening.free_bytes.store(room.free_bytes, Ordering::Relaxed);
         let was_low = self.disk_low.load(Ordering::Relaxed);
-        let is_low = room.is_low(was_low);
+        let is_low = room.is_low(was_low) || is_set(LOW);
         self.disk_low.store(is_low, Ordering::Relaxed);
         match (was_low, is_low) {
             (false, true) => tracing::error!(free_bytes = room.free_bytes, "the disk is nearly full"),

@@ -6,6 +6,7 @@
 pub mod agent_cache;
 mod backup;
 mod busy_shards;
+pub mod disk_reserve;
 pub mod followed;
 pub mod growth;
 pub mod indexing;
@@ -187,6 +188,8 @@ struct Submission {
     repeatable: bool,
     /// Whether the command may change who is assigned to a conversation or takes part in it.
     may_change_view: bool,
+    /// Whether the command is accepted on a nearly full disk. See [`disk_reserve`].
+    may_use_reserve: bool,
 }
 
 impl Submission {
@@ -196,11 +199,13 @@ impl Submission {
             lane: Lane::Client,
             repeatable,
             may_change_view: false,
+            may_use_reserve: false,
         }
     }
 
     fn of(command: &Command, shard: ShardId, repeatable: bool) -> Self {
         let mut submission = Self::new(shard, repeatable);
+        submission.may_use_reserve = disk_reserve::admits(command);
         match command {
             Command::PostMessage { .. } => {}
             Command::MarkRead { .. } => submission.lane = Lane::Deferred,
@@ -336,6 +341,7 @@ impl Engine {
             shard,
             lane,
             repeatable,
+            may_use_reserve,
             ..
         } = submission;
         let shards = &self.inner.shards;
@@ -346,6 +352,12 @@ impl Engine {
             let proposed = match made {
                 Some(made) => made.outcome,
                 None => shards.propose(shard, group, lane, bytes.clone(), timeout).await,
+            };
+            let proposed = match proposed {
+                Err(ProposeError::DiskFull) if may_use_reserve => {
+                    Box::pin(shards.propose(shard, group, Lane::Decision, bytes.clone(), timeout)).await
+                }
+                other => other,
             };
             proposed.map_err(|error| match error {
                 ProposeError::OutcomeUnknown => EngineError::OutcomeUnknown,
@@ -950,7 +962,10 @@ impl Engine {
             if needs > on {
                 return Err(EngineError::NotSwitchedOn { needs, on });
             }
-            let submission = Submission::new(METADATA_SHARD, true);
+            let submission = Submission {
+                may_use_reserve: disk_reserve::admits_metadata(&command),
+                ..Submission::new(METADATA_SHARD, true)
+            };
             let reply = self.propose(submission, 0, codec::encode(&command)).await?.reply;
             match codec::decode(&reply, cluster::limits::FRAME_MAX_BYTES) {
                 Ok(MetadataReply::Refused(why)) => Err(EngineError::Rejected(why)),

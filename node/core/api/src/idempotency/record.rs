@@ -2,12 +2,13 @@
 
 use axum::http::{HeaderName, HeaderValue, StatusCode};
 use axum::response::Response;
+use engine::engine::disk_reserve::REQUESTS_COLLECTION;
 use engine::service::records::Collection;
 use routing::ids::Millis;
 use routing::limits::IDEMPOTENCY_TTL_MS;
 use serde::{Deserialize, Serialize};
 
-pub(super) const REQUESTS: Collection<RequestRecord> = Collection::new("api.requests");
+pub(super) const REQUESTS: Collection<RequestRecord> = Collection::new(REQUESTS_COLLECTION);
 /// The prefix of the keys of the records that may describe a contact.
 pub(super) const CONTACT_PREFIX: &str = "contact/";
 

@@ -90,9 +90,9 @@ impl Engine {
         self.barrier(METADATA_SHARD).await?;
         for (shard, tenant, command) in self.due_commands(quotas) {
             let is_deletion = matches!(command, Command::DeleteTenant);
+            let submission = Submission::of(&command, shard, true);
             let bytes = encoded(tenant, None, command, self.inner.shards.version(shard))?;
-            self.propose(Submission::new(shard, true), tenant.0 as u64, bytes)
-                .await?;
+            self.propose(submission, tenant.0 as u64, bytes).await?;
             if is_deletion {
                 tracing::info!(%tenant, %shard, "removed a deleted tenant's state and keys from its shard");
             }

@@ -214,12 +214,20 @@ fn expected_bytes(shared: &Shared) -> io::Result<u64> {
     Ok(db.base_bytes().saturating_sub(db.hidden_bytes()) + db.recent_bytes()? / 4)
 }
 
-/// Returns the free disk space and the part of it that is reserved, in bytes. The reserve is twice the space at which
-/// the node gives up its leadership.
+/// Returns the free disk space and the part of it that is reserved, in bytes.
 fn disk_space(shared: &Shared) -> io::Result<(u64, u64)> {
     let disk = rustix::fs::statvfs(shared.folder.as_path())?;
     let low = limits::disk_low_bytes(disk.f_blocks.saturating_mul(disk.f_frsize));
-    Ok((disk.f_bavail.saturating_mul(disk.f_frsize), 2 * low))
+    let free = disk.f_bavail.saturating_mul(disk.f_frsize);
+    Ok((free, reserved_bytes(free, low)))
+}
+
+/// Returns the space that a copy must leave, given the `low` space at which the node gives up its leadership.
+///
+/// A copy must not bring the node near that point. Once the node is past it, only a compaction returns the space of
+/// deleted rows, so the copy leaves just enough for the logs.
+fn reserved_bytes(free: u64, low: u64) -> u64 {
+    if free < low { low / 4 } else { 2 * low }
 }
 
 /// Returns how many bytes can be written without using the reserve.

@@ -671,3 +671,9 @@ fn a_busy_node_compacts_late_and_a_long_compaction_earns_a_long_pause() {
     assert!(!schedule.should_start(now + PAUSE, true, CALM));
     assert!(schedule.should_start(now + PAUSE * PAUSE_FACTOR, true, CALM));
 }
+
+#[test]
+fn a_copy_may_use_the_reserve_only_of_a_disk_that_is_already_low() {
+    let spare = |free: u64| free.saturating_sub(reserved_bytes(free, 64));
+    assert_eq!([200, 128, 64, 63, 16].map(spare), [72, 0, 0, 47, 0]);
+}

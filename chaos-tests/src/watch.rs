@@ -382,6 +382,8 @@ mod tests {
             shards: vec![shard],
             remote_shards: vec![],
             catching_up: Vec::new(),
+            repairing: Vec::new(),
+            health: BTreeMap::new(),
             replicas: None,
             zones: BTreeMap::new(),
         };

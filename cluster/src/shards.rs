@@ -10,6 +10,7 @@ mod gauges;
 mod growth;
 mod health;
 mod maintenance;
+mod node_health;
 mod non_voting;
 mod outcomes;
 mod read_index;
@@ -838,6 +839,7 @@ impl Shards {
             upgrade: self.inner.upgrade(),
             shards: self.inner.statuses(),
             catching_up: self.inner.known_catch_ups(),
+            repairing: self.inner.repairing(),
         }
     }
 

@@ -276,4 +276,55 @@ pub struct ClusterStatus {
     pub remote_shards: BTreeSet<ShardId>,
     /// The replicas that are catching up, in the shards that this node leads or whose membership it is changing.
     pub catching_up: Vec<CatchUpProgress>,
+    /// The shards whose replica on this node is being repaired from its peers.
+    #[serde(default)]
+    pub repairing: BTreeSet<ShardId>,
+}
+
+/// The condition of a node, from the most to the least serious.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum NodeState {
+    /// The node does not respond.
+    Down,
+    /// A replica is closed, for a reason other than a repair.
+    Closed,
+    /// A replica is being repaired from its peers.
+    Repairing,
+    /// A replica is catching up, has stalled or lags far behind another.
+    Behind,
+    /// A replica knows no leader that a quorum confirms.
+    NoLeader,
+    /// The node's disk is nearly full.
+    LowDisk,
+    /// The node responds, but its build is too old to report its condition.
+    Up,
+    /// Nothing is wrong.
+    Healthy,
+}
+
+impl NodeState {
+    /// Returns the state's name in the admin API.
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Down => "down",
+            Self::Closed => "closed",
+            Self::Repairing => "repairing",
+            Self::Behind => "behind",
+            Self::NoLeader => "no_leader",
+            Self::LowDisk => "low_disk",
+            Self::Up => "up",
+            Self::Healthy => "healthy",
+        }
+    }
+}
+
+/// The most serious condition of a node.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct NodeHealth {
+    /// The condition.
+    pub state: NodeState,
+    /// The shards whose replicas have that condition. Empty if it concerns the whole node.
+    pub shards: Vec<ShardId>,
+    /// Why the first of those replicas is closed, if the state is [`NodeState::Closed`].
+    pub reason: Option<String>,
 }

@@ -6,6 +6,7 @@ mod archive;
 mod attachments;
 mod audit;
 mod backups;
+mod cluster_status;
 mod command_line;
 mod effects;
 mod erasure;

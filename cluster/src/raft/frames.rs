@@ -79,6 +79,8 @@ pub(crate) mod kind {
     pub(crate) const CATCH_UP: u16 = 120;
     /// A request for the load of the peer's replicas and their fitness to lead.
     pub(crate) const LOAD: u16 = 121;
+    /// A request for the condition of the peer's replicas and disk.
+    pub(crate) const HEALTH: u16 = 129;
     /// The lowest frame kind number that the application may use for its own messages. Lower numbers are reserved for
     /// this crate.
     pub(crate) const USER: u16 = 1000;

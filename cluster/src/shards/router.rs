@@ -189,6 +189,10 @@ async fn answer(inner: &Arc<Inner>, from: NodeId, kind: u16, body: &[u8]) -> Opt
             let (shard, ()) = unpack::<()>(body)?;
             packed(shard, inner.load_reports())
         }
+        kind::HEALTH => {
+            let (shard, ()) = unpack::<()>(body)?;
+            packed(shard, inner.health_report())
+        }
         kind::PLACEMENT => {
             let (shard, what) = unpack::<PlacementFrame>(body)?;
             packed(shard, inner.place_here(shard, what).await)

@@ -136,7 +136,7 @@ impl Inner {
     }
 
     /// Asks `node` for the versions of the log format that it supports. Returns `None` if it does not respond.
-    async fn versions_of(&self, node: NodeId) -> Option<Versions> {
+    pub(super) async fn versions_of(&self, node: NodeId) -> Option<Versions> {
         if node == self.node {
             return Some(self.versions.reads);
         }

@@ -9,7 +9,7 @@ use reqwest::Method;
 use super::admin::{Admin, AdminArgs, KeyArg, read};
 use super::catch_up::describe;
 use super::{CliError, print_json, print_line};
-use protocol::status::{ShardBody, StatusBody, UpgradeBody};
+use protocol::status::{NodeHealthBody, ShardBody, StatusBody, UpgradeBody};
 
 #[derive(Debug, Args)]
 pub(super) struct StatusArgs {
@@ -41,7 +41,10 @@ pub(super) async fn run(args: &StatusArgs) -> Result<(), CliError> {
             admin: url.clone(),
             key: args.key.clone(),
         })?;
-        match admin.call(Method::GET, "/v1/admin/cluster/status", None).await {
+        match admin
+            .call(Method::GET, "/v1/admin/cluster/status?probe=true", None)
+            .await
+        {
             Ok(answer) => answers.push(answer),
             // With several nodes, an unreachable one is reported below the table.
             Err(error @ CliError::Unreachable { .. }) if args.admin.len() > 1 => silent.push(error),
@@ -229,14 +232,8 @@ fn node_rows(bodies: &[StatusBody]) -> Vec<Vec<String>> {
             nodes.insert(node, [address.clone(), public, reads, state]);
         }
     }
-    let asked: Vec<u64> = bodies.iter().map(|body| body.node).collect();
     let row = |(node, [address, public, reads, state]): (u64, [String; 4])| {
-        let answered = match asked.contains(&node) {
-            true => "responded",
-            false if bodies.iter().any(|body| body.versions.contains_key(&node.to_string())) => "",
-            false => "unreachable",
-        };
-        let state = [answered, &state]
+        let state = [condition(bodies, node), state]
             .into_iter()
             .filter(|word| !word.is_empty())
             .collect::<Vec<_>>()
@@ -244,6 +241,34 @@ fn node_rows(bodies: &[StatusBody]) -> Vec<Vec<String>> {
         vec![node.to_string(), address, public, reads, state]
     };
     nodes.into_iter().map(row).collect()
+}
+
+/// Describes a node's condition. A node that any of the responding nodes can reach is not down.
+fn condition(bodies: &[StatusBody], node: u64) -> String {
+    let id = node.to_string();
+    let own_first = bodies.iter().filter(|body| body.node == node).chain(bodies);
+    let mut reports = own_first.filter_map(|body| body.health.get(&id));
+    if let Some(health) = reports.find(|health| health.state != "down") {
+        return describe_health(health);
+    }
+    // A 1.0 node reports no conditions, but knows which nodes answered its last poll.
+    let reaches = |body: &StatusBody| body.node == node || (body.health.is_empty() && body.versions.contains_key(&id));
+    String::from(if bodies.iter().any(reaches) { "up" } else { "down" })
+}
+
+fn describe_health(health: &NodeHealthBody) -> String {
+    let state = health.state.replace('_', " ");
+    let shards: Vec<String> = health.shards.iter().map(u32::to_string).collect();
+    let reason = health
+        .reason
+        .as_ref()
+        .map_or_else(String::new, |reason| format!(": {reason}"));
+    match shards.len() {
+        0 => state,
+        1 => format!("{state} (shard {}{reason})", shards[0]),
+        2..=4 => format!("{state} (shards {}{reason})", shards.join(" ")),
+        count => format!("{state} ({count} shards{reason})"),
+    }
 }
 
 fn shard_row(node: u64, shard: &ShardBody) -> Vec<String> {
@@ -284,7 +309,7 @@ fn shard_row(node: u64, shard: &ShardBody) -> Vec<String> {
 }
 
 /// Returns a message for each problem that the status responses show: uninitialized, unreachable or outdated
-/// nodes, shards without a leader, closed replicas, and diverged replicas.
+/// nodes, shards without a leader, and replicas that are closed, being repaired or diverged.
 pub(super) fn problems(bodies: &[StatusBody]) -> Vec<String> {
     let mut wrong = outdated_nodes(bodies);
     for body in bodies {
@@ -302,6 +327,16 @@ pub(super) fn problems(bodies: &[StatusBody]) -> Vec<String> {
         let answers = |node: &&String| body.versions.contains_key(*node) || **node == body.node.to_string();
         let silent = body.nodes.keys().filter(|node| !answers(node));
         wrong.extend(silent.map(|silent| format!("node {silent} is unreachable")));
+        for (node, health) in &body.health {
+            let is_asked = bodies.iter().any(|body| body.node.to_string() == *node);
+            match health.state.as_str() {
+                "down" => _ = wrong.insert(format!("node {node} is unreachable")),
+                // The closed replicas of that node are already listed.
+                "closed" if is_asked => {}
+                "closed" | "repairing" => _ = wrong.insert(format!("node {node}: {}", describe_health(health))),
+                _ => {}
+            }
+        }
     }
     wrong.into_iter().chain(differing(bodies)).collect()
 }

@@ -90,6 +90,8 @@ fn body(node: u64, digest: &str, digest_index: u64) -> StatusBody {
         shards: vec![shard],
         remote_shards: Vec::new(),
         catching_up: Vec::new(),
+        repairing: Vec::new(),
+        health: BTreeMap::new(),
         replicas: None,
         zones: BTreeMap::new(),
     }
@@ -102,8 +104,8 @@ fn status_is_rendered_as_tables() {
 cluster  c0ffee
 
 NODE  CLUSTER ADDRESS  PUBLIC ADDRESS  SUPPORTS  STATE
-1     10.0.0.1:7000    http://one      1–2       responded
-2     10.0.0.2:7000    –               –         responded, draining
+1     10.0.0.1:7000    http://one      1–2       up
+2     10.0.0.2:7000    –               –         up, draining
 
 SHARD  NODE  ROLE      LEADER  TERM  VERSION  VOTERS  LEARNERS  LAST  COMMITTED  APPLIED  SNAPSHOT  PURGED  PENDING  LAG  DIGEST
 1      1     leader    1       4     1        1,2     –         12    11         10       5         2       0        2:3  aa@10
@@ -113,6 +115,30 @@ all nodes support version 2: it will be enabled automatically in 50 min, or when
 
 replica digests match at equal log indexes";
     assert_eq!(text, expected, "\n{text}");
+}
+
+#[test]
+fn status_shows_the_condition_of_each_node() {
+    let mut status = body(1, "aa", 10);
+    (status.versions).insert("2".to_owned(), VersionsBody { oldest: 1, newest: 2 });
+    for (state, shards, reason, expected, problems) in [
+        ("healthy", vec![], None, "healthy", 0),
+        ("behind", vec![0, 1], None, "behind (shards 0 1)", 0),
+        ("repairing", vec![1], None, "repairing (shard 1)", 1),
+        ("closed", vec![1], Some("why"), "closed (shard 1: why)", 1),
+        ("down", vec![], None, "down", 1),
+    ] {
+        let (state, reason) = (state.to_owned(), reason.map(str::to_owned));
+        let health = protocol::status::NodeHealthBody { state, shards, reason };
+        status.health.insert("2".to_owned(), health);
+        let text = status::render(std::slice::from_ref(&status));
+        assert!(text.contains(&format!("  {expected}, draining\n")), "{text}");
+        assert_eq!(
+            status::problems(std::slice::from_ref(&status)).len(),
+            problems,
+            "{text}"
+        );
+    }
 }
 
 #[test]
@@ -159,7 +185,7 @@ fn status_check_lists_problems() {
 fn status_names_nodes_that_are_unreachable_or_too_old() {
     let mut status = body(1, "aa", 10);
     let text = status::render(std::slice::from_ref(&status));
-    assert!(text.contains("unreachable, draining\n"), "{text}");
+    assert!(text.contains("down, draining\n"), "{text}");
 
     (status.versions).insert("2".to_owned(), VersionsBody { oldest: 1, newest: 1 });
     assert_eq!(status::problems(std::slice::from_ref(&status)), Vec::<String>::new());

@@ -47,6 +47,24 @@ pub struct StatusBody {
     /// changing.
     #[serde(default)]
     pub catching_up: Vec<CatchUpBody>,
+    /// The shards whose replica on the responding node is being repaired from its peers.
+    #[serde(default)]
+    pub repairing: Vec<u32>,
+    /// The condition of each node, by node ID. Empty unless the request has `probe=true`.
+    #[serde(default)]
+    pub health: BTreeMap<String, NodeHealthBody>,
+}
+
+/// The most serious condition of a node.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct NodeHealthBody {
+    /// One of `down`, `closed`, `repairing`, `behind`, `no_leader`, `low_disk` and `healthy`, or `up` for a node that
+    /// responds but is too old to report its condition.
+    pub state: String,
+    /// The shards whose replicas have that condition. Empty if it concerns the whole node.
+    pub shards: Vec<u32>,
+    /// Why the first of those replicas is closed, if the state is `closed`.
+    pub reason: Option<String>,
 }
 
 /// The progress of a replica that is copying data from its shard's leader.

@@ -569,6 +569,7 @@ impl Backend for InMemoryBackend {
             shards: Vec::new(),
             remote_shards: Default::default(),
             catching_up: Vec::new(),
+            repairing: Default::default(),
         }
     }
 

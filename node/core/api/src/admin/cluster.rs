@@ -7,7 +7,7 @@ use axum::extract::State;
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use cluster::state_machine::ShardId;
-use cluster::status::{CatchUpProgress, ClusterStatus, Role, ShardStatus, Upgrade};
+use cluster::status::{CatchUpProgress, ClusterStatus, NodeHealth, Role, ShardStatus, Upgrade};
 use cluster::transport::{NoAddress, NodeId, PeerAddress};
 use cluster::version::Versions;
 use engine::http::caller::Administrator;
@@ -15,7 +15,7 @@ use engine::http::input::{JsonBody, PathParams, QueryParams};
 use engine::metadata::{MetadataCommand, SHARDS_MAX};
 use engine::{AppState, Reply, routes};
 use policy::time_zones::current;
-use protocol::status::{CatchUpBody, ShardBody, StatusBody, TimeZonesBody, UpgradeBody, VersionsBody};
+use protocol::status::{CatchUpBody, NodeHealthBody, ShardBody, StatusBody, TimeZonesBody, UpgradeBody, VersionsBody};
 use routing::ids::TenantId;
 use routing::platform::archive::{ArchiveObject, ObjectId, ObjectKind};
 use runtime::problem::Problem;
@@ -180,6 +180,25 @@ fn catch_up(from: &CatchUpProgress) -> CatchUpBody {
     }
 }
 
+fn node_health(from: NodeHealth) -> NodeHealthBody {
+    NodeHealthBody {
+        state: from.state.name().to_owned(),
+        shards: from.shards.iter().map(|shard| shard.0).collect(),
+        reason: from.reason,
+    }
+}
+
+/// Parameters of the cluster status.
+#[derive(Debug, Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+pub struct ClusterStatusParams {
+    /// Whether to ask every node for its condition, and return it in `health`. This takes up to two seconds if a node
+    /// does not respond.
+    #[serde(default)]
+    #[param(value_type = Option<bool>)]
+    pub probe: bool,
+}
+
 /// Retrieves this node's view of the cluster.
 ///
 /// The status includes nodes, shards, leaders, log indexes and replication lag. The node answers from its local state,
@@ -188,11 +207,19 @@ fn catch_up(from: &CatchUpProgress) -> CatchUpBody {
 /// # Errors
 /// Returns `unauthenticated` or `api_key_invalid` if the API key is missing or invalid.
 #[utoipa::path(
-    get, path = "/v1/admin/cluster/status", tag = "cluster",
+    get, path = "/v1/admin/cluster/status", tag = "cluster", params(ClusterStatusParams),
     responses((status = 200, body = StatusBody)),
     extensions(("x-permission" = json!("operator")))
 )]
-pub async fn status(State(state): State<AppState>, _: Administrator) -> Reply<StatusBody> {
+pub async fn status(
+    State(state): State<AppState>,
+    _: Administrator,
+    QueryParams(ClusterStatusParams { probe }): QueryParams<ClusterStatusParams>,
+) -> Reply<StatusBody> {
+    let health = match probe {
+        true => state.backend.survey_health().await,
+        false => BTreeMap::new(),
+    };
     let ClusterStatus {
         node,
         cluster,
@@ -202,6 +229,7 @@ pub async fn status(State(state): State<AppState>, _: Administrator) -> Reply<St
         shards,
         remote_shards,
         catching_up,
+        repairing,
     } = state.backend.status();
     let directory = state.backend.metadata();
     Ok(axum::Json(StatusBody {
@@ -242,6 +270,11 @@ pub async fn status(State(state): State<AppState>, _: Administrator) -> Reply<St
         shards: shards.iter().map(replica).collect(),
         remote_shards: remote_shards.iter().map(|shard| shard.0).collect(),
         catching_up: catching_up.iter().map(catch_up).collect(),
+        repairing: repairing.iter().map(|shard| shard.0).collect(),
+        health: health
+            .into_iter()
+            .map(|(node, health)| (node.to_string(), node_health(health)))
+            .collect(),
         replicas: directory.placement.replicas,
         zones: {
             let zones = directory.placement.zones.iter();

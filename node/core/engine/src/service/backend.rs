@@ -8,7 +8,7 @@ use cluster::backup::BackupError;
 use cluster::error::{InitError, MembershipError};
 use cluster::load::LoadSurvey;
 use cluster::state_machine::ShardId;
-use cluster::status::{ClusterId, ClusterStatus};
+use cluster::status::{ClusterId, ClusterStatus, NodeHealth};
 use cluster::transport::{NodeId, PeerAddress};
 use futures::future::BoxFuture;
 use protocol::token::{KeyAlgorithm, TenantKey};
@@ -135,6 +135,10 @@ pub trait Backend: CommandExecutor {
     /// Returns the converter for a tenant's feed events and cursors.
     fn feed(&self, tenant: TenantId) -> crate::feed::Feed {
         crate::feed::Feed::of(tenant, self.status().cluster, self.promotions())
+    }
+    /// Asks every node for its condition. Waits at most two seconds.
+    fn survey_health(&self) -> BoxFuture<'_, BTreeMap<NodeId, NodeHealth>> {
+        Box::pin(async move { BTreeMap::new() })
     }
     /// Asks every node for the load of its replicas. Waits at most a second.
     fn survey_load(&self) -> BoxFuture<'_, LoadSurvey>;
@@ -396,6 +400,10 @@ impl Backend for Engine {
 
     fn cancel_move(&self, tenant: TenantId) -> BoxFuture<'_, Result<TenantMove, EngineError>> {
         Box::pin(Engine::cancel_move(self, tenant))
+    }
+
+    fn survey_health(&self) -> BoxFuture<'_, BTreeMap<NodeId, NodeHealth>> {
+        self.shards().survey_health()
     }
 
     fn survey_load(&self) -> BoxFuture<'_, LoadSurvey> {

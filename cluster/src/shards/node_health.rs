@@ -1,0 +1,203 @@
+//! Asks every node for its condition, so that any node can say which ones are down, behind or being repaired.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use futures::future::{BoxFuture, join_all};
+use serde::{Deserialize, Serialize};
+
+use super::{Inner, Shards};
+use crate::raft::frames::kind;
+use crate::state_machine::ShardId;
+use crate::status::{Closed, NodeHealth, NodeState, ShardStatus};
+use crate::transport::NodeId;
+use crate::version::FIRST;
+
+const RPC_TIMEOUT: Duration = Duration::from_secs(1);
+/// The most log entries by which a healthy replica trails another. It allows for reports that are not simultaneous.
+const LAG_MAX: u64 = 1_000;
+
+/// What a node knows about its own condition.
+#[derive(Default, Serialize, Deserialize)]
+pub(super) struct HealthReport {
+    replicas: BTreeMap<ShardId, ReplicaHealth>,
+    repairing: BTreeSet<ShardId>,
+    /// The replicas on any node that this node knows to be catching up.
+    catching_up: BTreeSet<(ShardId, NodeId)>,
+    is_disk_low: bool,
+}
+
+#[derive(Default, Serialize, Deserialize)]
+struct ReplicaHealth {
+    applied: u64,
+    /// Why the replica is closed. It is text, so that a newer build can add reasons.
+    closed: Option<String>,
+    is_stalled: bool,
+    lacks_leader: bool,
+}
+
+/// A node's report, or its state if it has sent none.
+type Response = Result<HealthReport, NodeState>;
+
+impl Shards {
+    /// Asks every node for its condition. It needs no quorum, and waits at most two seconds.
+    pub fn survey_health(&self) -> BoxFuture<'_, BTreeMap<NodeId, NodeHealth>> {
+        Box::pin(async move {
+            let inner = &self.inner;
+            let nodes = inner.identity.get().map(|known| known.nodes).unwrap_or_default();
+            let asked = nodes
+                .into_keys()
+                .map(|node| async move { (node, inner.ask_health(node).await) });
+            let responses: BTreeMap<NodeId, Response> = join_all(asked).await.into_iter().collect();
+            responses.keys().map(|&node| (node, judge(node, &responses))).collect()
+        })
+    }
+}
+
+impl Inner {
+    /// Returns the shards whose local replica is being repaired from its peers.
+    pub(super) fn repairing(&self) -> BTreeSet<ShardId> {
+        let closed = self.closed.lock();
+        let resyncing = closed.values().filter(|status| status.closed == Some(Closed::Resync));
+        resyncing.map(|status| status.shard).collect()
+    }
+
+    pub(super) fn health_report(&self) -> HealthReport {
+        let is_member =
+            |status: &ShardStatus| status.voters.contains(&self.node) || status.learners.contains(&self.node);
+        let statuses = self.statuses().into_iter();
+        let replicas = statuses
+            .filter(|status| status.closed.is_some() || is_member(status))
+            .map(|status| {
+                let health = ReplicaHealth {
+                    applied: status.applied_index,
+                    closed: status.closed.as_ref().map(ToString::to_string),
+                    is_stalled: self.replica(status.shard).is_some_and(|replica| replica.is_stalled()),
+                    lacks_leader: status.leader.is_none(),
+                };
+                (status.shard, health)
+            });
+        HealthReport {
+            replicas: replicas.collect(),
+            repairing: self.repairing(),
+            catching_up: self.known_catch_ups().iter().map(|it| (it.shard, it.node)).collect(),
+            is_disk_low: self.disk_low.load(Ordering::Relaxed),
+        }
+    }
+
+    async fn ask_health(&self, node: NodeId) -> Response {
+        if node == self.node {
+            return Ok(self.health_report());
+        }
+        // A 1.0 node would not answer the request for its health, and look dead.
+        let versions = self.versions_of(node).await.ok_or(NodeState::Down)?;
+        if versions.newest == FIRST {
+            return Err(NodeState::Up);
+        }
+        let report: Option<HealthReport> = self.ask_peer(node, ShardId(0), kind::HEALTH, &(), RPC_TIMEOUT).await;
+        report.ok_or(NodeState::Down)
+    }
+}
+
+/// Returns the most serious condition of `node`, which must be among the `responses`.
+fn judge(node: NodeId, responses: &BTreeMap<NodeId, Response>) -> NodeHealth {
+    let whole_node = |state: NodeState| NodeHealth {
+        state,
+        shards: Vec::new(),
+        reason: None,
+    };
+    let own = match &responses[&node] {
+        Ok(report) => report,
+        Err(state) => return whole_node(*state),
+    };
+    let mut problems: BTreeMap<ShardId, NodeState> = BTreeMap::new();
+    for (&shard, replica) in &own.replicas {
+        let mut copies = responses
+            .values()
+            .flatten()
+            .filter_map(|report| report.replicas.get(&shard));
+        if replica.closed.is_some() {
+            problems.insert(shard, NodeState::Closed);
+        } else if replica.is_stalled || copies.any(|copy| copy.applied.saturating_sub(replica.applied) > LAG_MAX) {
+            problems.insert(shard, NodeState::Behind);
+        } else if replica.lacks_leader {
+            problems.insert(shard, NodeState::NoLeader);
+        }
+    }
+    for report in responses.values().flatten() {
+        for &(shard, _) in report.catching_up.iter().filter(|(_, other)| *other == node) {
+            let state = problems.entry(shard).or_insert(NodeState::Behind);
+            *state = NodeState::Behind.min(*state);
+        }
+    }
+    // A replica may be closed or behind because of its repair.
+    problems.extend(own.repairing.iter().map(|&shard| (shard, NodeState::Repairing)));
+    let Some(state) = problems.values().copied().min() else {
+        return whole_node(if own.is_disk_low {
+            NodeState::LowDisk
+        } else {
+            NodeState::Healthy
+        });
+    };
+    problems.retain(|_, other| *other == state);
+    let shards: Vec<ShardId> = problems.into_keys().collect();
+    let first = own.replicas.get(&shards[0]).filter(|_| state == NodeState::Closed);
+    let reason = first.and_then(|replica| replica.closed.clone());
+    NodeHealth { state, shards, reason }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const SHARD: ShardId = ShardId(1);
+
+    fn report(applied: u64) -> HealthReport {
+        let replica = ReplicaHealth {
+            applied,
+            ..ReplicaHealth::default()
+        };
+        HealthReport {
+            replicas: BTreeMap::from([(SHARD, replica)]),
+            ..HealthReport::default()
+        }
+    }
+
+    /// Returns the health of node 2, given its report and that of node 1.
+    fn health(first: HealthReport, second: HealthReport) -> NodeHealth {
+        let responses = [
+            (NodeId(1), Ok(first)),
+            (NodeId(2), Ok(second)),
+            (NodeId(3), Err(NodeState::Down)),
+        ];
+        judge(NodeId(2), &BTreeMap::from(responses))
+    }
+
+    #[test]
+    fn a_node_is_behind_if_it_lags_or_its_leader_says_so() {
+        assert_eq!(health(report(LAG_MAX), report(0)).state, NodeState::Healthy);
+        assert_eq!(health(report(0), report(LAG_MAX + 1)).state, NodeState::Healthy);
+        let lagging = health(report(LAG_MAX + 1), report(0));
+        assert_eq!((lagging.state, lagging.shards), (NodeState::Behind, vec![SHARD]));
+        let mut leader = report(0);
+        leader.catching_up.insert((SHARD, NodeId(2)));
+        assert_eq!(health(leader, report(0)).state, NodeState::Behind);
+    }
+
+    #[test]
+    fn a_repair_explains_why_a_replica_is_closed_or_behind() {
+        let closed = || {
+            let mut own = report(0);
+            own.replicas.get_mut(&SHARD).unwrap().closed = Some("why".to_owned());
+            own
+        };
+        let found = health(report(LAG_MAX + 1), closed());
+        assert_eq!((found.state, found.reason.as_deref()), (NodeState::Closed, Some("why")));
+        for mut own in [closed(), report(0)] {
+            own.repairing.insert(SHARD);
+            let found = health(report(LAG_MAX + 1), own);
+            assert_eq!((found.state, found.reason), (NodeState::Repairing, None));
+        }
+    }
+}

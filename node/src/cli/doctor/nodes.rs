@@ -155,8 +155,16 @@ fn quorum(status: &StatusBody, found: &mut CheckFindings) {
 }
 
 fn replicas(status: &StatusBody, found: &mut CheckFindings) {
+    if !status.repairing.is_empty() {
+        found.warning(
+            format!("node {} is repairing shards {:?}", status.node, status.repairing),
+            "Follow its progress with `kaiwa cluster status`, and restart no other node meanwhile.",
+        );
+    }
     for replica in &status.shards {
-        if let Some(reason) = &replica.closed {
+        if let Some(reason) = &replica.closed
+            && !status.repairing.contains(&replica.shard)
+        {
             found
                 .error(
                     format!(

@@ -213,6 +213,17 @@ pub(super) fn check(node: u64, scrape: &Scrape, findings: &mut Findings) {
                 .runbook(rule.alert);
         }
     }
+    let repairs = scrape.series("kaiwa_storage_repairs_total");
+    let repairs: Vec<String> = repairs.filter(|sample| sample.value > 0.0).map(describe).collect();
+    if !repairs.is_empty() {
+        findings
+            .of(Check::Storage)
+            .warning(
+                format!("node {node} has repaired damaged files since it started"),
+                "Check the disk and the kernel log. Replace the disk if this recurs.",
+            )
+            .detail(repairs.join("\n"));
+    }
     let found = findings.of(Check::Certificates);
     for sample in scrape.series("kaiwa_tls_cert_not_after_timestamp_seconds") {
         let purpose = if sample.label("cert") == Some("api") {
@@ -291,6 +302,16 @@ mod tests {
             let expression = rest.lines().next().unwrap();
             assert!(expression.contains(rule.metric), "{expression}");
             assert!(expression.ends_with(&format!("> {}'", rule.above)), "{expression}");
+        }
+    }
+
+    #[test]
+    fn a_repair_is_a_warning() {
+        for (value, expected) in [(0, Status::Ok), (1, Status::Warning)] {
+            let scrape = Scrape::parse(&format!("kaiwa_storage_repairs_total{{part=\"log\"}} {value}")).unwrap();
+            let mut findings = Findings::default();
+            check(1, &scrape, &mut findings);
+            assert_eq!(findings.into_report(&[]).status, expected);
         }
     }
 

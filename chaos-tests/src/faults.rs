@@ -144,7 +144,7 @@ pub fn named(name: &str) -> Option<&'static Kind> {
 /// Returns whether the fault called `name` works only on a build with failpoints.
 pub fn needs_failpoints(name: &str) -> bool {
     let mut kinds = [panics::KINDS, sealing::KINDS, sharding::KINDS].into_iter().flatten();
-    name == restart::UPGRADE || kinds.any(|kind| kind.name == name)
+    name == restart::UPGRADE || name == disk_full::LOW || kinds.any(|kind| kind.name == name)
 }
 
 /// Picks the node to inject a fault into: the leader with a probability of 60%, otherwise a random running node.

@@ -258,6 +258,13 @@ pub const ALL: &[Scenario] = &[
         ],
     },
     Scenario {
+        name: "low-disks",
+        about: "nearly full disks on all nodes, which refuse new content but serve audited reads",
+        disks: &[PLAIN, PLAIN, PLAIN],
+        clocks: &[],
+        faults: &[("disks-low", 3), ("leader-transfer", 1)],
+    },
+    Scenario {
         name: "rot",
         about: "bit flips in the log, snapshots and row store of a stopped node",
         disks: &[PLAIN, PLAIN, PLAIN],

@@ -11,30 +11,30 @@ tests:
       - { series: 'kaiwa_raft_has_leader{shard="1", instance="a"}', values: '1x8 0x8 1x8' }
       - { series: 'kaiwa_raft_has_leader{shard="1", instance="b"}', values: '0x16 1x8' }
     alert_rule_test:
-      - { eval_time: 2m, alertname: KaiwaShardWithoutLeader }
+      - { eval_time: 2m, alertname: KaiwaUnavailable }
       - eval_time: 4m
-        alertname: KaiwaShardWithoutLeader
+        alertname: KaiwaUnavailable
         exp_alerts:
-          - exp_labels: { shard: "1", severity: page }
+          - exp_labels: { shard: "1", severity: page, cause: KaiwaShardWithoutLeader }
             exp_annotations:
               summary: Shard 1 has no leader
               runbook: docs/operators/runbooks.md#kaiwashardwithoutleader
-      - { eval_time: 6m, alertname: KaiwaShardWithoutLeader }
+      - { eval_time: 6m, alertname: KaiwaUnavailable }
 
   - name: a forgotten drain fires an alert until it is canceled
     interval: 1m
     input_series:
       - { series: 'kaiwa_draining{instance="a"}', values: '1x62 0x3' }
     alert_rule_test:
-      - { eval_time: 59m, alertname: KaiwaNodeLeftDraining }
+      - { eval_time: 59m, alertname: KaiwaMaintenanceDue }
       - eval_time: 61m
-        alertname: KaiwaNodeLeftDraining
+        alertname: KaiwaMaintenanceDue
         exp_alerts:
-          - exp_labels: { instance: a, severity: ticket }
+          - exp_labels: { instance: a, severity: ticket, cause: KaiwaNodeLeftDraining }
             exp_annotations:
               summary: a has been draining for an hour
               runbook: docs/operators/runbooks.md#kaiwanodeleftdraining
-      - { eval_time: 64m, alertname: KaiwaNodeLeftDraining }
+      - { eval_time: 64m, alertname: KaiwaMaintenanceDue }
 
   - name: a counter whose series starts with its first event fires an alert
     interval: 15s
@@ -42,22 +42,22 @@ tests:
       - { series: 'kaiwa_storage_errors_total{instance="a", op="append", kind="other"}', values: '_x8 1x40' }
       - { series: 'kaiwa_actor_restarts_total{instance="a", actor_type="agent", reason="panic"}', values: '_x8 6x40' }
     alert_rule_test:
-      - { eval_time: 1m30s, alertname: KaiwaStorageErrors }
+      - { eval_time: 1m30s, alertname: KaiwaDiskProblem }
       - eval_time: 3m
-        alertname: KaiwaStorageErrors
+        alertname: KaiwaDiskProblem
         exp_alerts:
-          - exp_labels: { instance: a, op: append, kind: other, severity: page }
+          - exp_labels: { instance: a, op: append, kind: other, severity: ticket, cause: KaiwaStorageErrors }
             exp_annotations:
               summary: Storage errors on a
               runbook: docs/operators/runbooks.md#kaiwastorageerrors
       - eval_time: 3m
-        alertname: KaiwaActorsRestarting
+        alertname: KaiwaInternalError
         exp_alerts:
-          - exp_labels: { instance: a, actor_type: agent, severity: ticket }
+          - exp_labels: { instance: a, actor_type: agent, severity: ticket, cause: KaiwaActorsRestarting }
             exp_annotations:
               summary: agent actors keep restarting on a
               runbook: docs/operators/runbooks.md#kaiwaactorsrestarting
-      - { eval_time: 9m, alertname: KaiwaStorageErrors }
+      - { eval_time: 9m, alertname: KaiwaDiskProblem }
 
   - name: a skipped effect or repeated LLM failures fire an alert, but a single LLM failure does not
     interval: 1m
@@ -66,19 +66,19 @@ tests:
       - { series: 'kaiwa_llm_requests_total{instance="b", outcome="failed"}', values: '0x5 3 6 9x72' }
       - { series: 'kaiwa_llm_requests_total{instance="c", outcome="failed"}', values: '0x5 1x74' }
     alert_rule_test:
-      - { eval_time: 5m, alertname: KaiwaEffectsSkipped }
+      - { eval_time: 5m, alertname: KaiwaIntegrationFailing }
       - eval_time: 12m
-        alertname: KaiwaEffectsSkipped
+        alertname: KaiwaIntegrationFailing
         exp_alerts:
-          - exp_labels: { instance: a, kind: survey, severity: ticket }
+          - exp_labels: { instance: a, kind: survey, severity: ticket, cause: KaiwaEffectsSkipped }
             exp_annotations:
               summary: a skipped failed survey tasks
               runbook: docs/operators/runbooks.md#kaiwaeffectsskipped
-          - exp_labels: { instance: b, kind: assistant, severity: ticket }
+          - exp_labels: { instance: b, kind: assistant, severity: ticket, cause: KaiwaEffectsSkipped }
             exp_annotations:
               summary: b skipped failed assistant tasks
               runbook: docs/operators/runbooks.md#kaiwaeffectsskipped
-      - { eval_time: 75m, alertname: KaiwaEffectsSkipped }
+      - { eval_time: 75m, alertname: KaiwaIntegrationFailing }
 
   - name: a failing mailbox fires an alert across a change of leader, but a short outage does not
     interval: 1m
@@ -87,15 +87,15 @@ tests:
       - { series: 'kaiwa_mailbox_failing{instance="b", tenant="shop", mailbox="support", direction="receiving"}', values: '_x6 1x8 0x10' }
       - { series: 'kaiwa_mailbox_failing{instance="b", tenant="shop", mailbox="support", direction="sending"}', values: '0x8 1x5 0x10' }
     alert_rule_test:
-      - { eval_time: 9m, alertname: KaiwaMailboxFailing }
+      - { eval_time: 9m, alertname: KaiwaIntegrationFailing }
       - eval_time: 12m
-        alertname: KaiwaMailboxFailing
+        alertname: KaiwaIntegrationFailing
         exp_alerts:
-          - exp_labels: { tenant: shop, mailbox: support, direction: receiving, severity: ticket }
+          - exp_labels: { tenant: shop, mailbox: support, direction: receiving, severity: ticket, cause: KaiwaMailboxFailing }
             exp_annotations:
               summary: The mailbox support of shop is not receiving email
               runbook: docs/operators/runbooks.md#kaiwamailboxfailing
-      - { eval_time: 20m, alertname: KaiwaMailboxFailing }
+      - { eval_time: 20m, alertname: KaiwaIntegrationFailing }
 
   - name: a failing messaging account fires an alert across a change of leader
     interval: 1m
@@ -103,75 +103,60 @@ tests:
       - { series: 'kaiwa_channel_failing{instance="a", tenant="shop", account="line"}', values: '1x6 stale' }
       - { series: 'kaiwa_channel_failing{instance="b", tenant="shop", account="line"}', values: '_x6 1x8 0x10' }
     alert_rule_test:
-      - { eval_time: 9m, alertname: KaiwaChannelFailing }
+      - { eval_time: 9m, alertname: KaiwaIntegrationFailing }
       - eval_time: 12m
-        alertname: KaiwaChannelFailing
+        alertname: KaiwaIntegrationFailing
         exp_alerts:
-          - exp_labels: { tenant: shop, account: line, severity: ticket }
+          - exp_labels: { tenant: shop, account: line, severity: ticket, cause: KaiwaChannelFailing }
             exp_annotations:
               summary: The messaging account line of shop is failing
               runbook: docs/operators/runbooks.md#kaiwachannelfailing
-      - { eval_time: 20m, alertname: KaiwaChannelFailing }
-
-  - name: a plan that is not carried out fires an alert, but ordinary balancing does not
-    interval: 1m
-    input_series:
-      - { series: 'kaiwa_balancer_planned_transfers{instance="a"}', values: '3x4 0x4 2x69 0x9' }
-    alert_rule_test:
-      - { eval_time: 65m, alertname: KaiwaLeadersUnbalanced }
-      - eval_time: 75m
-        alertname: KaiwaLeadersUnbalanced
-        exp_alerts:
-          - exp_labels: { severity: ticket }
-            exp_annotations:
-              summary: Shard leaders have been unbalanced for an hour
-              runbook: docs/operators/runbooks.md#kaiwaleadersunbalanced
-      - { eval_time: 85m, alertname: KaiwaLeadersUnbalanced }
+      - { eval_time: 20m, alertname: KaiwaIntegrationFailing }
 
   - name: a long tenant move fires an alert
     interval: 1m
     input_series:
       - { series: 'kaiwa_tenant_move_age_seconds{instance="a"}', values: '0+60x40 0x9' }
     alert_rule_test:
-      - { eval_time: 25m, alertname: KaiwaTenantMoveStuck }
+      - { eval_time: 25m, alertname: KaiwaMaintenanceDue }
       - eval_time: 35m
-        alertname: KaiwaTenantMoveStuck
+        alertname: KaiwaMaintenanceDue
         exp_alerts:
-          - exp_labels: { severity: ticket }
+          - exp_labels: { severity: ticket, cause: KaiwaTenantMoveStuck }
             exp_annotations:
               summary: A tenant move has been running for 30 minutes
               runbook: docs/operators/runbooks.md#kaiwatenantmovestuck
-      - { eval_time: 45m, alertname: KaiwaTenantMoveStuck }
+      - { eval_time: 45m, alertname: KaiwaMaintenanceDue }
 
   - name: a shard that stays pending fires an alert
     interval: 1m
     input_series:
       - { series: 'kaiwa_shards_pending{instance="a"}', values: '2x1 0x2 2x19 0x9' }
     alert_rule_test:
-      - { eval_time: 12m, alertname: KaiwaShardsPending }
+      - { eval_time: 12m, alertname: KaiwaMaintenanceDue }
       - eval_time: 20m
-        alertname: KaiwaShardsPending
+        alertname: KaiwaMaintenanceDue
         exp_alerts:
-          - exp_labels: { severity: ticket }
+          - exp_labels: { severity: ticket, cause: KaiwaShardsPending }
             exp_annotations:
               summary: New shards have not become ready for 10 minutes
               runbook: docs/operators/runbooks.md#kaiwashardspending
-      - { eval_time: 30m, alertname: KaiwaShardsPending }
+      - { eval_time: 30m, alertname: KaiwaMaintenanceDue }
 
   - name: lasting throttling fires an alert
     interval: 1m
     input_series:
       - { series: 'kaiwa_tenant_throttle_limit{instance="a", tenant="shop"}', values: '500x9 stale' }
     alert_rule_test:
-      - { eval_time: 3m, alertname: KaiwaTenantThrottled }
+      - { eval_time: 3m, alertname: KaiwaOverloaded }
       - eval_time: 8m
-        alertname: KaiwaTenantThrottled
+        alertname: KaiwaOverloaded
         exp_alerts:
-          - exp_labels: { tenant: shop, severity: ticket }
+          - exp_labels: { tenant: shop, severity: ticket, cause: KaiwaTenantThrottled }
             exp_annotations:
               summary: Tenant shop has been throttled for 5 minutes
               runbook: docs/operators/runbooks.md#kaiwatenantthrottled
-      - { eval_time: 12m, alertname: KaiwaTenantThrottled }
+      - { eval_time: 12m, alertname: KaiwaOverloaded }
 
   - name: repeated worker failures fire an alert, but a single restart does not
     interval: 1m
@@ -180,19 +165,19 @@ tests:
       - { series: 'kaiwa_worker_restarts_total{instance="a", worker="lmtp"}', values: '0x9 1x9 2x9 3x9 4x9 5x9 6x9' }
       - { series: 'kaiwa_worker_restarts_total{instance="a", worker="announce"}', values: '0x9 1x59' }
     alert_rule_test:
-      - { eval_time: 2m, alertname: KaiwaWorkerFailing }
+      - { eval_time: 2m, alertname: KaiwaInternalError }
       - eval_time: 6m
-        alertname: KaiwaWorkerFailing
+        alertname: KaiwaInternalError
         exp_alerts:
-          - exp_labels: { instance: a, worker: placement, severity: page }
+          - exp_labels: { instance: a, worker: placement, severity: ticket, cause: KaiwaWorkerFailing }
             exp_annotations:
               summary: Worker placement keeps failing on a
               runbook: docs/operators/runbooks.md#kaiwaworkerfailing
-      - { eval_time: 15m, alertname: KaiwaWorkerFailing }
+      - { eval_time: 15m, alertname: KaiwaInternalError }
       - eval_time: 55m
-        alertname: KaiwaWorkerFailing
+        alertname: KaiwaInternalError
         exp_alerts:
-          - exp_labels: { instance: a, worker: lmtp, severity: page }
+          - exp_labels: { instance: a, worker: lmtp, severity: ticket, cause: KaiwaWorkerFailing }
             exp_annotations:
               summary: Worker lmtp keeps failing on a
               runbook: docs/operators/runbooks.md#kaiwaworkerfailing
@@ -206,9 +191,9 @@ tests:
       - { series: 'kaiwa_queue_eligible_free_slots{tenant="shop", queue="billing"}', values: '0x20' }
     alert_rule_test:
       - eval_time: 5m
-        alertname: KaiwaQueueStuck
+        alertname: KaiwaCustomersWaiting
         exp_alerts:
-          - exp_labels: { tenant: shop, queue: sales, severity: page }
+          - exp_labels: { tenant: shop, queue: sales, severity: page, cause: KaiwaQueueStuck }
             exp_annotations:
               summary: Customers are waiting in sales although agents are available
               runbook: docs/operators/runbooks.md#kaiwaqueuestuck
@@ -219,26 +204,26 @@ tests:
       - { series: 'kaiwa_queue_agents{tenant="shop", queue="sales", state="available"}', values: '0x70' }
       - { series: 'kaiwa_queue_depth{tenant="shop", queue="sales", priority="5"}', values: '40x10 41x59' }
       - { series: 'kaiwa_queue_unassigned{tenant="shop", queue="sales", mode="asynchronous"}', values: '40x70' }
-      - { series: 'kaiwa_queue_unassigned{tenant="shop", queue="sales", mode="live"}', values: '0x10 1x59' }
+      - { series: 'kaiwa_queue_unassigned{tenant="shop", queue="sales", mode="live"}', values: '0x10 1x19 0x39' }
       - { series: 'kaiwa_queue_backlog_age_seconds{tenant="shop", queue="sales"}', values: '259200+60x65 0x4' }
       - { series: 'kaiwa_queue_backlog_age_seconds{tenant="shop", queue="billing"}', values: '230000+60x70' }
     alert_rule_test:
-      - { eval_time: 10m, alertname: KaiwaQueueWithoutAgents }
+      - { eval_time: 10m, alertname: KaiwaTenantProblem }
       - eval_time: 18m
-        alertname: KaiwaQueueWithoutAgents
+        alertname: KaiwaTenantProblem
         exp_alerts:
-          - exp_labels: { tenant: shop, queue: sales, severity: ticket }
+          - exp_labels: { tenant: shop, queue: sales, severity: ticket, cause: KaiwaQueueWithoutAgents }
             exp_annotations:
               summary: No agents are available for sales
               runbook: docs/operators/runbooks.md#kaiwaqueuewithoutagents
       - eval_time: 63m
-        alertname: KaiwaBacklogAging
+        alertname: KaiwaTenantProblem
         exp_alerts:
-          - exp_labels: { tenant: shop, queue: sales, severity: ticket }
+          - exp_labels: { tenant: shop, queue: sales, severity: ticket, cause: KaiwaBacklogAging }
             exp_annotations:
               summary: Email or messages older than three days are unassigned in sales
               runbook: docs/operators/runbooks.md#kaiwabacklogaging
-      - { eval_time: 68m, alertname: KaiwaBacklogAging }
+      - { eval_time: 68m, alertname: KaiwaTenantProblem }
 
   - name: a certificate that expires in ten days fires an alert, but one that expires in a year does not
     interval: 1m
@@ -247,9 +232,9 @@ tests:
       - { series: 'kaiwa_tls_cert_not_after_timestamp_seconds{instance="b"}', values: '31536000x90' }
     alert_rule_test:
       - eval_time: 80m
-        alertname: KaiwaCertificateExpiring
+        alertname: KaiwaMaintenanceDue
         exp_alerts:
-          - exp_labels: { instance: a, severity: ticket }
+          - exp_labels: { instance: a, severity: ticket, cause: KaiwaCertificateExpiring }
             exp_annotations:
               summary: The certificate of a expires in 9d 22h 40m 0s
               runbook: docs/operators/runbooks.md#kaiwacertificateexpiring
@@ -261,13 +246,13 @@ tests:
       - { series: 'kaiwa_assign_duration_seconds_count', values: '0+100x90' }
     alert_rule_test:
       - eval_time: 65m
-        alertname: KaiwaRoutingLatencyHigh
+        alertname: KaiwaOverloaded
         exp_alerts:
-          - exp_labels: { severity: ticket }
+          - exp_labels: { severity: ticket, cause: KaiwaRoutingLatencyHigh }
             exp_annotations:
               summary: More than 1% of routing decisions take longer than 10 ms
               runbook: docs/operators/runbooks.md#kaiwaroutinglatencyhigh
-      - { eval_time: 85m, alertname: KaiwaRoutingLatencyHigh }
+      - { eval_time: 85m, alertname: KaiwaOverloaded }
 
   - name: an hour of failed requests fires a burn rate alert, but a brief spike of slow commits does not
     interval: 1m
@@ -278,13 +263,13 @@ tests:
       - { series: 'kaiwa_raft_commit_duration_seconds_count', values: '0+100x90' }
     alert_rule_test:
       - eval_time: 58m
-        alertname: KaiwaErrorBudgetBurn
+        alertname: KaiwaRequestErrors
         exp_alerts:
-          - exp_labels: { severity: page }
+          - exp_labels: { severity: page, cause: KaiwaErrorBudgetBurn }
             exp_annotations:
               summary: Failed requests are exhausting the monthly error budget
               runbook: docs/operators/runbooks.md#kaiwaerrorbudgetburn
-      - { eval_time: 89m, alertname: KaiwaLatencyBudgetBurn }
+      - { eval_time: 89m, alertname: KaiwaMessagesSlow }
 
   - name: password guessing fires an alert even while it is throttled, but a shift that signs in does not
     interval: 1m
@@ -293,15 +278,15 @@ tests:
       - { series: 'kaiwa_sign_in_attempts_total{instance="a", method="password", outcome="failure"}', values: '0+20x60' }
       - { series: 'kaiwa_sign_in_attempts_total{instance="b", method="password", outcome="throttled"}', values: '0x15 300+300x14 4500x30' }
     alert_rule_test:
-      - { eval_time: 14m, alertname: KaiwaSignInFailuresHigh }
+      - { eval_time: 14m, alertname: KaiwaSuspiciousActivity }
       - eval_time: 28m
-        alertname: KaiwaSignInFailuresHigh
+        alertname: KaiwaSuspiciousActivity
         exp_alerts:
-          - exp_labels: { severity: ticket }
+          - exp_labels: { severity: ticket, cause: KaiwaSignInFailuresHigh }
             exp_annotations:
               summary: Many sign-in attempts are failing
               runbook: docs/operators/runbooks.md#kaiwasigninfailureshigh
-      - { eval_time: 45m, alertname: KaiwaSignInFailuresHigh }
+      - { eval_time: 45m, alertname: KaiwaSuspiciousActivity }
 
   - name: an exhausted budget of a tenant fires an alert, but that of one address does not
     interval: 1m
@@ -309,15 +294,15 @@ tests:
       - { series: 'kaiwa_budget_refusals_total{instance="a", budget="tokens_per_hour", scope="address"}', values: '0+6000x60' }
       - { series: 'kaiwa_budget_refusals_total{instance="a", budget="conversations_per_hour", scope="tenant"}', values: '_x15 60+60x14 900x30' }
     alert_rule_test:
-      - { eval_time: 14m, alertname: KaiwaAnonymousBudgetExhausted }
+      - { eval_time: 14m, alertname: KaiwaVisitorsRefused }
       - eval_time: 28m
-        alertname: KaiwaAnonymousBudgetExhausted
+        alertname: KaiwaVisitorsRefused
         exp_alerts:
-          - exp_labels: { instance: a, budget: conversations_per_hour, severity: page }
+          - exp_labels: { instance: a, budget: conversations_per_hour, severity: page, cause: KaiwaAnonymousBudgetExhausted }
             exp_annotations:
               summary: 'a is refusing anonymous visitors: conversations_per_hour'
               runbook: docs/operators/runbooks.md#kaiwaanonymousbudgetexhausted
-      - { eval_time: 45m, alertname: KaiwaAnonymousBudgetExhausted }
+      - { eval_time: 45m, alertname: KaiwaVisitorsRefused }
 
   - name: a data key without protection or without its encryption key fires an alert, but a rotation does not
     interval: 1m
@@ -326,24 +311,24 @@ tests:
       - { series: 'kaiwa_data_keys{instance="a", state="unwrapped"}', values: '0x20 1x19 0x20' }
       - { series: 'kaiwa_data_keys{instance="b", state="unavailable"}', values: '0x20 2x19 0x20' }
     alert_rule_test:
-      - { eval_time: 19m, alertname: KaiwaSecretsNotEncrypted }
-      - { eval_time: 19m, alertname: KaiwaEncryptionKeyMissing }
+      - { eval_time: 19m, alertname: KaiwaMaintenanceDue }
+      - { eval_time: 19m, alertname: KaiwaRequestErrors }
       - eval_time: 23m
-        alertname: KaiwaEncryptionKeyMissing
+        alertname: KaiwaRequestErrors
         exp_alerts:
-          - exp_labels: { instance: b, severity: page }
+          - exp_labels: { instance: b, severity: page, cause: KaiwaEncryptionKeyMissing }
             exp_annotations:
               summary: b cannot decrypt the secrets of some tenants
               runbook: docs/operators/runbooks.md#kaiwaencryptionkeymissing
       - eval_time: 38m
-        alertname: KaiwaSecretsNotEncrypted
+        alertname: KaiwaMaintenanceDue
         exp_alerts:
-          - exp_labels: { severity: ticket }
+          - exp_labels: { severity: ticket, cause: KaiwaSecretsNotEncrypted }
             exp_annotations:
               summary: The secrets of some tenants are not protected by an encryption key
               runbook: docs/operators/runbooks.md#kaiwasecretsnotencrypted
-      - { eval_time: 45m, alertname: KaiwaSecretsNotEncrypted }
-      - { eval_time: 45m, alertname: KaiwaEncryptionKeyMissing }
+      - { eval_time: 45m, alertname: KaiwaMaintenanceDue }
+      - { eval_time: 45m, alertname: KaiwaRequestErrors }
 
   - name: one refused address or failed account email fires an alert, but the absence of a mail server does not
     interval: 1m
@@ -352,80 +337,54 @@ tests:
       - { series: 'kaiwa_account_emails_total{instance="a", kind="invitation", outcome="not_configured"}', values: '0+1x90' }
       - { series: 'kaiwa_account_emails_total{instance="b", kind="invitation", outcome="failed"}', values: '0x10 1x80' }
     alert_rule_test:
-      - { eval_time: 9m, alertname: KaiwaEgressRefused }
-      - { eval_time: 9m, alertname: KaiwaAccountEmailFailing }
+      - { eval_time: 9m, alertname: KaiwaSuspiciousActivity }
+      - { eval_time: 9m, alertname: KaiwaIntegrationFailing }
       - eval_time: 15m
-        alertname: KaiwaEgressRefused
+        alertname: KaiwaSuspiciousActivity
         exp_alerts:
-          - exp_labels: { severity: ticket }
+          - exp_labels: { severity: ticket, cause: KaiwaEgressRefused }
             exp_annotations:
               summary: A tenant uses an address that is not allowed
               runbook: docs/operators/runbooks.md#kaiwaegressrefused
       - eval_time: 15m
-        alertname: KaiwaAccountEmailFailing
+        alertname: KaiwaIntegrationFailing
         exp_alerts:
-          - exp_labels: { instance: b, severity: ticket }
+          - exp_labels: { instance: b, severity: ticket, cause: KaiwaAccountEmailFailing }
             exp_annotations:
               summary: b failed to send invitation or password reset emails
               runbook: docs/operators/runbooks.md#kaiwaaccountemailfailing
-      - { eval_time: 80m, alertname: KaiwaEgressRefused }
-      - { eval_time: 80m, alertname: KaiwaAccountEmailFailing }
+      - { eval_time: 80m, alertname: KaiwaSuspiciousActivity }
+      - { eval_time: 80m, alertname: KaiwaIntegrationFailing }
 
-  - name: lasting failures of token requests and MCP tools fire an alert, but a single one does not
+  - name: lasting failures of token requests fire an alert, but a single one does not
     interval: 1m
     input_series:
       - { series: 'kaiwa_oauth_token_fetches_total{outcome="failed"}', values: '0x4 1x30 2+1x30 32x30' }
-      - { series: 'kaiwa_mcp_tool_calls_total{outcome="failed"}', values: '0x4 1x30 2+1x30 32x30' }
     alert_rule_test:
-      - { eval_time: 15m, alertname: KaiwaOAuthTokenFetchFailing }
+      - { eval_time: 15m, alertname: KaiwaIntegrationFailing }
       - eval_time: 60m
-        alertname: KaiwaOAuthTokenFetchFailing
+        alertname: KaiwaIntegrationFailing
         exp_alerts:
-          - exp_labels: { severity: ticket }
+          - exp_labels: { severity: ticket, cause: KaiwaOAuthTokenFetchFailing }
             exp_annotations:
               summary: Access tokens for an external system cannot be obtained
               runbook: docs/operators/runbooks.md#kaiwaoauthtokenfetchfailing
-      - { eval_time: 90m, alertname: KaiwaOAuthTokenFetchFailing }
-      - { eval_time: 15m, alertname: KaiwaMcpToolsFailing }
-      - eval_time: 60m
-        alertname: KaiwaMcpToolsFailing
-        exp_alerts:
-          - exp_labels: { severity: ticket }
-            exp_annotations:
-              summary: MCP tool calls are failing with server errors
-              runbook: docs/operators/runbooks.md#kaiwamcptoolsfailing
-      - { eval_time: 90m, alertname: KaiwaMcpToolsFailing }
-
-  - name: lasting failures to store responses fire an alert, but a single one or large responses do not
-    interval: 1m
-    input_series:
-      - { series: 'kaiwa_idempotent_requests_total{outcome="not_stored"}', values: '0x4 1x30 2+1x30 32x30' }
-      - { series: 'kaiwa_idempotent_requests_total{outcome="too_large"}', values: '0+1x95' }
-    alert_rule_test:
-      - { eval_time: 30m, alertname: KaiwaIdempotentResponsesNotStored }
-      - eval_time: 60m
-        alertname: KaiwaIdempotentResponsesNotStored
-        exp_alerts:
-          - exp_labels: { severity: ticket }
-            exp_annotations:
-              summary: Responses to requests with an idempotency key cannot be stored
-              runbook: docs/operators/runbooks.md#kaiwaidempotentresponsesnotstored
-      - { eval_time: 90m, alertname: KaiwaIdempotentResponsesNotStored }
+      - { eval_time: 90m, alertname: KaiwaIntegrationFailing }
 
   - name: repeated quota rejections fire an alert, but a few do not
     interval: 1m
     input_series:
       - { series: 'kaiwa_quota_rejections_total{instance="a"}', values: '0x5 3x14 8+5x9 53x30' }
     alert_rule_test:
-      - { eval_time: 15m, alertname: KaiwaQuotaReached }
+      - { eval_time: 15m, alertname: KaiwaTenantProblem }
       - eval_time: 28m
-        alertname: KaiwaQuotaReached
+        alertname: KaiwaTenantProblem
         exp_alerts:
-          - exp_labels: { severity: ticket }
+          - exp_labels: { severity: ticket, cause: KaiwaQuotaReached }
             exp_annotations:
               summary: Requests are rejected because a tenant has reached a quota
               runbook: docs/operators/runbooks.md#kaiwaquotareached
-      - { eval_time: 55m, alertname: KaiwaQuotaReached }
+      - { eval_time: 55m, alertname: KaiwaTenantProblem }
 
   - name: a catch-up fires an alert only while neither a transfer nor a fetch makes progress
     interval: 1m
@@ -434,15 +393,15 @@ tests:
       - { series: 'kaiwa_raft_catch_up_sent_bytes_total{instance="a", shard="1"}', values: '0+1000x30 30000x70' }
       - { series: 'kaiwa_archive_pending_bytes{instance="d"}', values: '9000x30 9000-100x30 6000x40' }
     alert_rule_test:
-      - { eval_time: 60m, alertname: KaiwaCatchUpStalled }
+      - { eval_time: 60m, alertname: KaiwaRedundancyReduced }
       - eval_time: 85m
-        alertname: KaiwaCatchUpStalled
+        alertname: KaiwaRedundancyReduced
         exp_alerts:
-          - exp_labels: { instance: a, shard: "1", severity: ticket }
+          - exp_labels: { instance: a, shard: "1", severity: ticket, cause: KaiwaCatchUpStalled }
             exp_annotations:
               summary: A replica of shard 1 is not catching up
               runbook: docs/operators/runbooks.md#kaiwacatchupstalled
-      - { eval_time: 95m, alertname: KaiwaCatchUpStalled }
+      - { eval_time: 95m, alertname: KaiwaRedundancyReduced }
 
   - name: undecryptable commands fire an alert unless a tenant was just deleted
     interval: 1m
@@ -450,30 +409,30 @@ tests:
       - { series: 'kaiwa_commands_undecryptable_total{instance="a"}', values: '0x9 2x79 3x30' }
       - { series: 'kaiwa_tenants_deleted_total{instance="b"}', values: '0x9 1x110' }
     alert_rule_test:
-      - { eval_time: 15m, alertname: KaiwaCommandsUndecryptable }
+      - { eval_time: 15m, alertname: KaiwaInternalError }
       - eval_time: 95m
-        alertname: KaiwaCommandsUndecryptable
+        alertname: KaiwaInternalError
         exp_alerts:
-          - exp_labels: { instance: a, severity: ticket }
+          - exp_labels: { instance: a, severity: ticket, cause: KaiwaCommandsUndecryptable }
             exp_annotations:
               summary: a rejected commands that it could not decrypt
               runbook: docs/operators/runbooks.md#kaiwacommandsundecryptable
-      - { eval_time: 110m, alertname: KaiwaCommandsUndecryptable }
+      - { eval_time: 110m, alertname: KaiwaInternalError }
 
   - name: a stream that is an hour behind fires an alert
     interval: 1m
     input_series:
       - { series: 'kaiwa_stream_lag_seconds{instance="a", tenant="acme"}', values: '0+60x80 0x10' }
     alert_rule_test:
-      - { eval_time: 59m, alertname: KaiwaStreamLagHigh }
+      - { eval_time: 59m, alertname: KaiwaIntegrationFailing }
       - eval_time: 70m
-        alertname: KaiwaStreamLagHigh
+        alertname: KaiwaIntegrationFailing
         exp_alerts:
-          - exp_labels: { instance: a, tenant: acme, severity: ticket }
+          - exp_labels: { instance: a, tenant: acme, severity: ticket, cause: KaiwaStreamLagHigh }
             exp_annotations:
               summary: A stream of acme is more than an hour behind
               runbook: docs/operators/runbooks.md#kaiwastreamlaghigh
-      - { eval_time: 85m, alertname: KaiwaStreamLagHigh }
+      - { eval_time: 85m, alertname: KaiwaIntegrationFailing }
 
   - name: downloads that keep failing fire an alert, but a few failures do not
     interval: 1m
@@ -481,60 +440,60 @@ tests:
       - { series: 'kaiwa_media_downloads_total{instance="a", outcome="stored"}', values: '0+20x120' }
       - { series: 'kaiwa_media_downloads_total{instance="a", outcome="retried"}', values: '0x5 3x35 3+5x40 203x40' }
     alert_rule_test:
-      - { eval_time: 35m, alertname: KaiwaMediaDownloadsFailing }
+      - { eval_time: 35m, alertname: KaiwaIntegrationFailing }
       - eval_time: 75m
-        alertname: KaiwaMediaDownloadsFailing
+        alertname: KaiwaIntegrationFailing
         exp_alerts:
-          - exp_labels: { instance: a, severity: ticket }
+          - exp_labels: { instance: a, severity: ticket, cause: KaiwaMediaDownloadsFailing }
             exp_annotations:
               summary: a cannot download the files that customers send
               runbook: docs/operators/runbooks.md#kaiwamediadownloadsfailing
-      - { eval_time: 110m, alertname: KaiwaMediaDownloadsFailing }
+      - { eval_time: 110m, alertname: KaiwaIntegrationFailing }
 
   - name: one undelivered event fires an alert
     interval: 1m
     input_series:
       - { series: 'kaiwa_events_undelivered_total{instance="a", reason="expired"}', values: '0x10 1x80' }
     alert_rule_test:
-      - { eval_time: 9m, alertname: KaiwaEventsUndelivered }
+      - { eval_time: 9m, alertname: KaiwaIntegrationFailing }
       - eval_time: 15m
-        alertname: KaiwaEventsUndelivered
+        alertname: KaiwaIntegrationFailing
         exp_alerts:
-          - exp_labels: { instance: a, reason: expired, severity: ticket }
+          - exp_labels: { instance: a, reason: expired, severity: ticket, cause: KaiwaEventsUndelivered }
             exp_annotations:
               summary: 'a gave up on delivering events: expired'
               runbook: docs/operators/runbooks.md#kaiwaeventsundelivered
-      - { eval_time: 80m, alertname: KaiwaEventsUndelivered }
+      - { eval_time: 80m, alertname: KaiwaIntegrationFailing }
 
   - name: compactions that keep failing fire an alert, but a single failure does not
     interval: 1m
     input_series:
       - { series: 'kaiwa_storage_compaction_failing{instance="a"}', values: '1x10 0x10 1x70 0x10' }
     alert_rule_test:
-      - { eval_time: 65m, alertname: KaiwaCompactionFailing }
+      - { eval_time: 65m, alertname: KaiwaDiskProblem }
       - eval_time: 85m
-        alertname: KaiwaCompactionFailing
+        alertname: KaiwaDiskProblem
         exp_alerts:
-          - exp_labels: { instance: a, severity: ticket }
+          - exp_labels: { instance: a, severity: ticket, cause: KaiwaCompactionFailing }
             exp_annotations:
               summary: a cannot compact its key-value store
               runbook: docs/operators/runbooks.md#kaiwacompactionfailing
-      - { eval_time: 100m, alertname: KaiwaCompactionFailing }
+      - { eval_time: 100m, alertname: KaiwaDiskProblem }
 
   - name: overdue sealing fires an alert, but the regular wait does not
     interval: 1m
     input_series:
       - { series: 'kaiwa_archive_unsealed_age_seconds{instance="a"}', values: '0+60x60 0+60x200 0x10' }
     alert_rule_test:
-      - { eval_time: 60m, alertname: KaiwaArchiveLagHigh }
+      - { eval_time: 60m, alertname: KaiwaHistoryBehind }
       - eval_time: 255m
-        alertname: KaiwaArchiveLagHigh
+        alertname: KaiwaHistoryBehind
         exp_alerts:
-          - exp_labels: { instance: a, severity: ticket }
+          - exp_labels: { instance: a, severity: ticket, cause: KaiwaArchiveLagHigh }
             exp_annotations:
               summary: a is not sealing closed conversations
               runbook: docs/operators/runbooks.md#kaiwaarchivelaghigh
-      - { eval_time: 265m, alertname: KaiwaArchiveLagHigh }
+      - { eval_time: 265m, alertname: KaiwaHistoryBehind }
 
   - name: a failing store fires an alert, but one failure or a missing object does not
     interval: 1m
@@ -542,30 +501,30 @@ tests:
       - { series: 'kaiwa_archive_store_requests_total{instance="a", op="put", outcome="unavailable"}', values: '0 1x19 2+1x20 22x20' }
       - { series: 'kaiwa_archive_store_requests_total{instance="b", op="get", outcome="not_found"}', values: '0+1x62' }
     alert_rule_test:
-      - { eval_time: 15m, alertname: KaiwaArchiveStoreFailing }
+      - { eval_time: 15m, alertname: KaiwaHistoryBehind }
       - eval_time: 35m
-        alertname: KaiwaArchiveStoreFailing
+        alertname: KaiwaHistoryBehind
         exp_alerts:
-          - exp_labels: { instance: a, severity: ticket }
+          - exp_labels: { instance: a, severity: ticket, cause: KaiwaArchiveStoreFailing }
             exp_annotations:
               summary: a cannot use the directory or bucket of the archive
               runbook: docs/operators/runbooks.md#kaiwaarchivestorefailing
-      - { eval_time: 55m, alertname: KaiwaArchiveStoreFailing }
+      - { eval_time: 55m, alertname: KaiwaHistoryBehind }
 
   - name: lasting archive errors fire an alert, but those of a failover do not
     interval: 1m
     input_series:
       - { series: 'kaiwa_archive_errors_total{instance="a", step="rewrite"}', values: '0 3x39 4+1x40 44x20' }
     alert_rule_test:
-      - { eval_time: 35m, alertname: KaiwaArchiveErrors }
+      - { eval_time: 35m, alertname: KaiwaHistoryBehind }
       - eval_time: 75m
-        alertname: KaiwaArchiveErrors
+        alertname: KaiwaHistoryBehind
         exp_alerts:
-          - exp_labels: { instance: a, step: rewrite, severity: ticket }
+          - exp_labels: { instance: a, step: rewrite, severity: ticket, cause: KaiwaArchiveErrors }
             exp_annotations:
               summary: 'Archive maintenance keeps failing on a: rewrite'
               runbook: docs/operators/runbooks.md#kaiwaarchiveerrors
-      - { eval_time: 100m, alertname: KaiwaArchiveErrors }
+      - { eval_time: 100m, alertname: KaiwaHistoryBehind }
 
   - name: a damaged object fires an alert until it is repaired
     interval: 1m
@@ -573,45 +532,45 @@ tests:
       - { series: 'kaiwa_archive_damaged_objects{instance="a", damage="corrupt"}', values: '0x9 1x19 0x10' }
       - { series: 'kaiwa_archive_damaged_objects{instance="a", damage="missing"}', values: '0x40' }
     alert_rule_test:
-      - { eval_time: 12m, alertname: KaiwaArchiveDamaged }
+      - { eval_time: 12m, alertname: KaiwaDataDamaged }
       - eval_time: 20m
-        alertname: KaiwaArchiveDamaged
+        alertname: KaiwaDataDamaged
         exp_alerts:
-          - exp_labels: { instance: a, damage: corrupt, severity: page }
+          - exp_labels: { instance: a, damage: corrupt, severity: page, cause: KaiwaArchiveDamaged }
             exp_annotations:
               summary: a has no intact copy of corrupt archive objects
               runbook: docs/operators/runbooks.md#kaiwaarchivedamaged
-      - { eval_time: 35m, alertname: KaiwaArchiveDamaged }
+      - { eval_time: 35m, alertname: KaiwaDataDamaged }
 
   - name: an index that stays behind fires an alert
     interval: 1m
     input_series:
       - { series: 'kaiwa_index_lag_seconds{instance="a", tenant="acme"}', values: '0+60x20 0x10' }
     alert_rule_test:
-      - { eval_time: 8m, alertname: KaiwaIndexLagHigh }
+      - { eval_time: 8m, alertname: KaiwaHistoryBehind }
       - eval_time: 15m
-        alertname: KaiwaIndexLagHigh
+        alertname: KaiwaHistoryBehind
         exp_alerts:
-          - exp_labels: { instance: a, tenant: acme, severity: page }
+          - exp_labels: { instance: a, tenant: acme, severity: ticket, cause: KaiwaIndexLagHigh }
             exp_annotations:
               summary: The search index of acme is behind on a
               runbook: docs/operators/runbooks.md#kaiwaindexlaghigh
-      - { eval_time: 25m, alertname: KaiwaIndexLagHigh }
+      - { eval_time: 25m, alertname: KaiwaHistoryBehind }
 
   - name: lasting index errors fire an alert, but a single one does not
     interval: 1m
     input_series:
       - { series: 'kaiwa_index_errors_total{instance="a", op="write"}', values: '0 1x19 2+1x20 22x20' }
     alert_rule_test:
-      - { eval_time: 17m, alertname: KaiwaIndexErrors }
+      - { eval_time: 17m, alertname: KaiwaHistoryBehind }
       - eval_time: 40m
-        alertname: KaiwaIndexErrors
+        alertname: KaiwaHistoryBehind
         exp_alerts:
-          - exp_labels: { instance: a, op: write, severity: ticket }
+          - exp_labels: { instance: a, op: write, severity: ticket, cause: KaiwaIndexErrors }
             exp_annotations:
               summary: 'The search index keeps failing on a: write'
               runbook: docs/operators/runbooks.md#kaiwaindexerrors
-      - { eval_time: 60m, alertname: KaiwaIndexErrors }
+      - { eval_time: 60m, alertname: KaiwaHistoryBehind }
 
   - name: an outage of the log archive fires an alert, and its gap fires another until the next backup
     interval: 1m
@@ -621,28 +580,27 @@ tests:
       - { series: 'kaiwa_backup_last_run_timestamp_seconds{job="kaiwa",outcome="ok"}', values: '1x49 3000x40' }
       - { series: 'kaiwa_log_archive_unpreserved_objects_total{job="kaiwa"}', values: '0x69 1x20' }
     alert_rule_test:
-      - { eval_time: 9m, alertname: KaiwaLogArchiveLagHigh }
+      - { eval_time: 9m, alertname: KaiwaBackupProblem }
       - eval_time: 20m
-        alertname: KaiwaLogArchiveLagHigh
+        alertname: KaiwaBackupProblem
         exp_alerts:
-          - exp_labels: { job: kaiwa, severity: ticket }
+          - exp_labels: { job: kaiwa, severity: ticket, cause: KaiwaLogArchiveLagHigh }
             exp_annotations:
               summary: The archived log is more than 10 minutes behind
               runbook: docs/operators/runbooks.md#kaiwalogarchivelaghigh
-      - { eval_time: 35m, alertname: KaiwaLogArchiveLagHigh }
-      - { eval_time: 20m, alertname: KaiwaLogArchiveGap }
+      - { eval_time: 32m, alertname: KaiwaBackupProblem }
       - eval_time: 40m
-        alertname: KaiwaLogArchiveGap
+        alertname: KaiwaBackupProblem
         exp_alerts:
-          - exp_labels: { job: kaiwa, severity: ticket }
+          - exp_labels: { job: kaiwa, severity: ticket, cause: KaiwaLogArchiveGap }
             exp_annotations:
               summary: The backup location lacks data for point-in-time restore
               runbook: docs/operators/runbooks.md#kaiwalogarchivegap
-      - { eval_time: 55m, alertname: KaiwaLogArchiveGap }
+      - { eval_time: 55m, alertname: KaiwaBackupProblem }
       - eval_time: 80m
-        alertname: KaiwaLogArchiveGap
+        alertname: KaiwaBackupProblem
         exp_alerts:
-          - exp_labels: { job: kaiwa, severity: ticket }
+          - exp_labels: { job: kaiwa, severity: ticket, cause: KaiwaLogArchiveGap }
             exp_annotations:
               summary: The backup location lacks data for point-in-time restore
               runbook: docs/operators/runbooks.md#kaiwalogarchivegap
@@ -652,15 +610,15 @@ tests:
     input_series:
       - { series: 'kaiwa_analytics_export_lag_seconds{instance="a"}', values: '0+60x60 0+60x200 0x10' }
     alert_rule_test:
-      - { eval_time: 60m, alertname: KaiwaAnalyticsExportLagHigh }
+      - { eval_time: 60m, alertname: KaiwaHistoryBehind }
       - eval_time: 255m
-        alertname: KaiwaAnalyticsExportLagHigh
+        alertname: KaiwaHistoryBehind
         exp_alerts:
-          - exp_labels: { instance: a, severity: ticket }
+          - exp_labels: { instance: a, severity: ticket, cause: KaiwaAnalyticsExportLagHigh }
             exp_annotations:
               summary: The Parquet export on a is behind
               runbook: docs/operators/runbooks.md#kaiwaanalyticsexportlaghigh
-      - { eval_time: 265m, alertname: KaiwaAnalyticsExportLagHigh }
+      - { eval_time: 265m, alertname: KaiwaHistoryBehind }
 
   - name: a failed planning job fires an alert, but unusable input does not
     interval: 1m
@@ -668,30 +626,30 @@ tests:
       - { series: 'kaiwa_workforce_jobs_total{instance="a", kind="staffing", outcome="failed"}', values: '0x10 1x50' }
       - { series: 'kaiwa_workforce_jobs_total{instance="a", kind="forecast", outcome="rejected"}', values: '0+1x60' }
     alert_rule_test:
-      - { eval_time: 10m, alertname: KaiwaPlanningJobsFailing }
+      - { eval_time: 10m, alertname: KaiwaInternalError }
       - eval_time: 15m
-        alertname: KaiwaPlanningJobsFailing
+        alertname: KaiwaInternalError
         exp_alerts:
-          - exp_labels: { instance: a, kind: staffing, severity: ticket }
+          - exp_labels: { instance: a, kind: staffing, severity: ticket, cause: KaiwaPlanningJobsFailing }
             exp_annotations:
               summary: A staffing job failed on a
               runbook: docs/operators/runbooks.md#kaiwaplanningjobsfailing
-      - { eval_time: 45m, alertname: KaiwaPlanningJobsFailing }
+      - { eval_time: 45m, alertname: KaiwaInternalError }
 
   - name: a planning job that is pending for over an hour fires an alert, but one long job does not
     interval: 1m
     input_series:
       - { series: 'kaiwa_workforce_oldest_job_age_seconds{instance="a"}', values: '0+60x30 0+60x70 0x10' }
     alert_rule_test:
-      - { eval_time: 30m, alertname: KaiwaPlanningJobsDelayed }
+      - { eval_time: 30m, alertname: KaiwaOverloaded }
       - eval_time: 100m
-        alertname: KaiwaPlanningJobsDelayed
+        alertname: KaiwaOverloaded
         exp_alerts:
-          - exp_labels: { instance: a, severity: ticket }
+          - exp_labels: { instance: a, severity: ticket, cause: KaiwaPlanningJobsDelayed }
             exp_annotations:
               summary: A planning job on a has been pending for over an hour
               runbook: docs/operators/runbooks.md#kaiwaplanningjobsdelayed
-      - { eval_time: 105m, alertname: KaiwaPlanningJobsDelayed }
+      - { eval_time: 105m, alertname: KaiwaOverloaded }
 
   - name: frequent SLA breaches fire an alert, but a small share or number does not
     interval: 1m
@@ -703,9 +661,9 @@ tests:
       - { series: 'kaiwa_sla_results_total{tenant="quiet", policy="VIP", metric="resolution", result="breached"}', values: '0 2x59' }
     alert_rule_test:
       - eval_time: 50m
-        alertname: KaiwaSlaAttainmentLow
+        alertname: KaiwaTenantProblem
         exp_alerts:
-          - exp_labels: { tenant: acme, policy: VIP, metric: resolution, severity: ticket }
+          - exp_labels: { tenant: acme, policy: VIP, metric: resolution, severity: ticket, cause: KaiwaSlaAttainmentLow }
             exp_annotations:
               summary: acme meets less than 80% of the resolution targets of VIP
               runbook: docs/operators/runbooks.md#kaiwaslaattainmentlow
@@ -720,17 +678,17 @@ tests:
       - { series: 'kaiwa_automation_triggers_total{instance="c", timing="on_time"}', values: '0+100x30' }
     alert_rule_test:
       - eval_time: 30m
-        alertname: KaiwaAutomationFailing
+        alertname: KaiwaTenantProblem
         exp_alerts:
-          - exp_labels: { tenant: acme, severity: ticket }
+          - exp_labels: { tenant: acme, severity: ticket, cause: KaiwaAutomationFailing }
             exp_annotations:
               summary: Automation rules of acme fail or run late
               runbook: docs/operators/runbooks.md#kaiwaautomationfailing
-          - exp_labels: { instance: a, severity: ticket }
+          - exp_labels: { instance: a, severity: ticket, cause: KaiwaAutomationFailing }
             exp_annotations:
               summary: Automation rules of a fail or run late
               runbook: docs/operators/runbooks.md#kaiwaautomationfailing
-          - exp_labels: { instance: b, severity: ticket }
+          - exp_labels: { instance: b, severity: ticket, cause: KaiwaAutomationFailing }
             exp_annotations:
               summary: Automation rules of b fail or run late
               runbook: docs/operators/runbooks.md#kaiwaautomationfailing
@@ -747,30 +705,43 @@ tests:
       - { series: 'kaiwa_backup_last_run_timestamp_seconds{job="late", outcome="ok"}', values: '-86400x17 5400x22' }
     alert_rule_test:
       - eval_time: 115m
-        alertname: KaiwaBackupTooOld
-      - eval_time: 135m
-        alertname: KaiwaBackupTooOld
+        alertname: KaiwaBackupProblem
         exp_alerts:
-          - exp_labels: { job: never, severity: ticket }
+          - exp_labels: { job: failed, severity: ticket, cause: KaiwaBackupFailing }
+            exp_annotations:
+              summary: The last backup failed
+              runbook: docs/operators/runbooks.md#kaiwabackupfailing
+      - eval_time: 135m
+        alertname: KaiwaBackupProblem
+        exp_alerts:
+          - exp_labels: { job: failed, severity: ticket, cause: KaiwaBackupFailing }
+            exp_annotations:
+              summary: The last backup failed
+              runbook: docs/operators/runbooks.md#kaiwabackupfailing
+          - exp_labels: { job: never, severity: ticket, cause: KaiwaBackupTooOld }
             exp_annotations:
               summary: The cluster has never been backed up, or not for 26 hours
               runbook: docs/operators/runbooks.md#kaiwabackuptooold
-          - exp_labels: { job: failed, severity: ticket }
+          - exp_labels: { job: failed, severity: ticket, cause: KaiwaBackupTooOld }
             exp_annotations:
               summary: The cluster has never been backed up, or not for 26 hours
               runbook: docs/operators/runbooks.md#kaiwabackuptooold
       - eval_time: 145m
-        alertname: KaiwaBackupTooOld
+        alertname: KaiwaBackupProblem
         exp_alerts:
-          - exp_labels: { job: never, severity: ticket }
+          - exp_labels: { job: failed, severity: ticket, cause: KaiwaBackupFailing }
+            exp_annotations:
+              summary: The last backup failed
+              runbook: docs/operators/runbooks.md#kaiwabackupfailing
+          - exp_labels: { job: never, severity: ticket, cause: KaiwaBackupTooOld }
             exp_annotations:
               summary: The cluster has never been backed up, or not for 26 hours
               runbook: docs/operators/runbooks.md#kaiwabackuptooold
-          - exp_labels: { job: failed, severity: ticket }
+          - exp_labels: { job: failed, severity: ticket, cause: KaiwaBackupTooOld }
             exp_annotations:
               summary: The cluster has never been backed up, or not for 26 hours
               runbook: docs/operators/runbooks.md#kaiwabackuptooold
-          - exp_labels: { job: old, severity: ticket }
+          - exp_labels: { job: old, severity: ticket, cause: KaiwaBackupTooOld }
             exp_annotations:
               summary: The cluster has never been backed up, or not for 26 hours
               runbook: docs/operators/runbooks.md#kaiwabackuptooold
@@ -787,53 +758,32 @@ tests:
       - { series: 'kaiwa_backup_last_run_timestamp_seconds{job="healthy", outcome="ok"}', values: '-80000x15' }
     alert_rule_test:
       - eval_time: 10m
-        alertname: KaiwaBackupFailing
+        alertname: KaiwaBackupProblem
         exp_alerts:
-          - exp_labels: { job: failed, severity: ticket }
+          - exp_labels: { job: failed, severity: ticket, cause: KaiwaBackupFailing }
             exp_annotations:
               summary: The last backup failed
               runbook: docs/operators/runbooks.md#kaiwabackupfailing
-          - exp_labels: { job: never, severity: ticket }
+          - exp_labels: { job: never, severity: ticket, cause: KaiwaBackupFailing }
             exp_annotations:
               summary: The last backup failed
               runbook: docs/operators/runbooks.md#kaiwabackupfailing
 
-  - name: widespread transport problems fire alerts, but a few clients on poor networks do not
+  - name: widely blocked WebSockets fire an alert, but a few clients on poor networks do not
     interval: 1m
     input_series:
       - { series: 'kaiwa_connections{job="a", transport="http"}', values: '40x25' }
       - { series: 'kaiwa_connections{job="mixed", transport="http"}', values: '40x25' }
       - { series: 'kaiwa_connections{job="mixed", transport="websocket"}', values: '400x25' }
       - { series: 'kaiwa_connections{job="quiet", transport="http"}', values: '2x25' }
-      - { series: 'kaiwa_rate_limited_total{instance="a", limit="fallback_requests"}', values: '0+120x25' }
-      - { series: 'kaiwa_rate_limited_total{instance="b", limit="fallback_requests"}', values: '0+6x25' }
-      - { series: 'kaiwa_rate_limited_total{instance="b", limit="frames"}', values: '0+120x25' }
-      - { series: 'kaiwa_signal_bytes_total{instance="a", outcome="dropped"}', values: '0+20000x25' }
-      - { series: 'kaiwa_signal_bytes_total{instance="a", outcome="delivered"}', values: '0+80000x25' }
-      - { series: 'kaiwa_signal_bytes_total{instance="b", outcome="dropped"}', values: '0+20000x25' }
-      - { series: 'kaiwa_signal_bytes_total{instance="b", outcome="delivered"}', values: '0+800000x25' }
     alert_rule_test:
       - eval_time: 20m
-        alertname: KaiwaWebSocketsBlocked
+        alertname: KaiwaMaintenanceDue
         exp_alerts:
-          - exp_labels: { job: a, severity: ticket }
+          - exp_labels: { job: a, severity: ticket, cause: KaiwaWebSocketsBlocked }
             exp_annotations:
               summary: Most clients cannot use WebSockets
               runbook: docs/operators/runbooks.md#kaiwawebsocketsblocked
-      - eval_time: 20m
-        alertname: KaiwaFallbackRequestsRejected
-        exp_alerts:
-          - exp_labels: { instance: a, severity: ticket }
-            exp_annotations:
-              summary: a is rejecting requests of clients without a WebSocket
-              runbook: docs/operators/runbooks.md#kaiwafallbackrequestsrejected
-      - eval_time: 20m
-        alertname: KaiwaSignalsDropped
-        exp_alerts:
-          - exp_labels: { instance: a, severity: ticket }
-            exp_annotations:
-              summary: a is dropping co-browsing and call signals
-              runbook: docs/operators/runbooks.md#kaiwasignalsdropped
 
   - name: failing AI tools fire an alert, but lookups that find nothing do not
     interval: 1m
@@ -843,9 +793,9 @@ tests:
       - { series: 'kaiwa_ai_agent_tool_calls_total{instance="b", outcome="failed"}', values: '0x5 1x9' }
     alert_rule_test:
       - eval_time: 12m
-        alertname: KaiwaAiToolsFailing
+        alertname: KaiwaIntegrationFailing
         exp_alerts:
-          - exp_labels: { instance: a, severity: ticket }
+          - exp_labels: { instance: a, severity: ticket, cause: KaiwaAiToolsFailing }
             exp_annotations:
               summary: Tools of AI agents are failing on a
               runbook: docs/operators/runbooks.md#kaiwaaitoolsfailing
@@ -857,9 +807,9 @@ tests:
       - { series: 'kaiwa_embedding_model_up{instance="b"}', values: '_x12 0x8' }
     alert_rule_test:
       - eval_time: 18m
-        alertname: KaiwaEmbeddingModelDown
+        alertname: KaiwaIntegrationFailing
         exp_alerts:
-          - exp_labels: { instance: a, severity: ticket }
+          - exp_labels: { instance: a, severity: ticket, cause: KaiwaEmbeddingModelDown }
             exp_annotations:
               summary: The embedding model is unavailable on a
               runbook: docs/operators/runbooks.md#kaiwaembeddingmodeldown
@@ -871,9 +821,9 @@ tests:
       - { series: 'kaiwa_site_replication_lag_seconds{shard="2"}', values: '0 45 0x8' }
     alert_rule_test:
       - eval_time: 5m
-        alertname: KaiwaStandbyLagHigh
+        alertname: KaiwaStandbyBehind
         exp_alerts:
-          - exp_labels: { shard: '1', severity: page }
+          - exp_labels: { shard: '1', severity: page, cause: KaiwaStandbyLagHigh }
             exp_annotations:
               summary: The standby site is behind on shard 1
               runbook: docs/operators/runbooks.md#kaiwastandbylaghigh
@@ -885,9 +835,9 @@ tests:
       - { series: 'kaiwa_site_witness_reachable{instance="b"}', values: '1x5 0x4' }
     alert_rule_test:
       - eval_time: 8m
-        alertname: KaiwaWitnessUnreachable
+        alertname: KaiwaRedundancyReduced
         exp_alerts:
-          - exp_labels: { instance: 'a', severity: ticket }
+          - exp_labels: { instance: 'a', severity: ticket, cause: KaiwaWitnessUnreachable }
             exp_annotations:
               summary: a cannot reach the witness
               runbook: docs/operators/runbooks.md#kaiwawitnessunreachable
@@ -899,9 +849,9 @@ tests:
       - { series: 'kaiwa_site_serving{instance="b"}', values: '1x4 0 1x4' }
     alert_rule_test:
       - eval_time: 5m
-        alertname: KaiwaSiteNotServing
+        alertname: KaiwaUnavailable
         exp_alerts:
-          - exp_labels: { instance: 'a', severity: page }
+          - exp_labels: { instance: 'a', severity: page, cause: KaiwaSiteNotServing }
             exp_annotations:
               summary: a is fenced, is being promoted or has no lease
               runbook: docs/operators/runbooks.md#kaiwasitenotserving
@@ -913,9 +863,9 @@ tests:
       - { series: 'kaiwa_site_diverged_directories{instance="b"}', values: '1x60 0x740' }
     alert_rule_test:
       - eval_time: 13h
-        alertname: KaiwaDivergedDataKept
+        alertname: KaiwaMaintenanceDue
         exp_alerts:
-          - exp_labels: { instance: 'a', severity: ticket }
+          - exp_labels: { instance: 'a', severity: ticket, cause: KaiwaDivergedDataKept }
             exp_annotations:
               summary: a still has its data from before a rejoin
               runbook: docs/operators/runbooks.md#kaiwadivergeddatakept
@@ -927,9 +877,9 @@ tests:
       - { series: 'kaiwa_voice_line_problem{tenant="t",line="b",problem="no_bridge"}', values: '0x14 1 0x4' }
     alert_rule_test:
       - eval_time: 15m
-        alertname: KaiwaVoiceLineDown
+        alertname: KaiwaCallsFailing
         exp_alerts:
-          - exp_labels: { tenant: 't', line: 'a', severity: page }
+          - exp_labels: { tenant: 't', line: 'a', severity: page, cause: KaiwaVoiceLineDown }
             exp_annotations:
               summary: Voice line a of t has no bridge that takes calls
               runbook: docs/operators/runbooks.md#kaiwavoicelinedown
@@ -941,9 +891,9 @@ tests:
       - { series: 'kaiwa_voice_bridges{tenant="t",line="b",state="down"}', values: '0x12 1x7' }
     alert_rule_test:
       - eval_time: 15m
-        alertname: KaiwaVoiceBridgeDown
+        alertname: KaiwaRedundancyReduced
         exp_alerts:
-          - exp_labels: { tenant: 't', line: 'a', severity: ticket }
+          - exp_labels: { tenant: 't', line: 'a', severity: ticket, cause: KaiwaVoiceBridgeDown }
             exp_annotations:
               summary: A bridge of voice line a of t has failed
               runbook: docs/operators/runbooks.md#kaiwavoicebridgedown
@@ -955,9 +905,9 @@ tests:
       - { series: 'kaiwa_voice_line_problem{tenant="t",line="b",problem="registration_failed"}', values: '0x13 1x6' }
     alert_rule_test:
       - eval_time: 15m
-        alertname: KaiwaVoiceTrunkDown
+        alertname: KaiwaCallsFailing
         exp_alerts:
-          - exp_labels: { tenant: 't', line: 'a', severity: page }
+          - exp_labels: { tenant: 't', line: 'a', severity: page, cause: KaiwaVoiceTrunkDown }
             exp_annotations:
               summary: Voice line a of t has lost its carrier
               runbook: docs/operators/runbooks.md#kaiwavoicetrunkdown
@@ -969,9 +919,9 @@ tests:
       - { series: 'kaiwa_voice_bridge_events_total{tenant="t",line="b",event="busy"}', values: '3x20' }
     alert_rule_test:
       - eval_time: 15m
-        alertname: KaiwaVoiceBridgeFull
+        alertname: KaiwaOverloaded
         exp_alerts:
-          - exp_labels: { tenant: 't', line: 'a', severity: ticket }
+          - exp_labels: { tenant: 't', line: 'a', severity: ticket, cause: KaiwaVoiceBridgeFull }
             exp_annotations:
               summary: A bridge of voice line a of t rejects calls as busy
               runbook: docs/operators/runbooks.md#kaiwavoicebridgefull
@@ -983,9 +933,9 @@ tests:
       - { series: 'kaiwa_voice_bridge_events_total{tenant="t",line="b",event="late_frames"}', values: '0+5x20' }
     alert_rule_test:
       - eval_time: 15m
-        alertname: KaiwaVoiceAudioLate
+        alertname: KaiwaOverloaded
         exp_alerts:
-          - exp_labels: { tenant: 't', line: 'a', severity: ticket }
+          - exp_labels: { tenant: 't', line: 'a', severity: ticket, cause: KaiwaVoiceAudioLate }
             exp_annotations:
               summary: Audio on voice line a of t is choppy
               runbook: docs/operators/runbooks.md#kaiwavoiceaudiolate
@@ -997,9 +947,9 @@ tests:
       - { series: 'kaiwa_voice_bridge_events_total{tenant="t",line="b",event="recordings_lost"}', values: '3x20' }
     alert_rule_test:
       - eval_time: 15m
-        alertname: KaiwaVoiceRecordingsLost
+        alertname: KaiwaIntegrationFailing
         exp_alerts:
-          - exp_labels: { tenant: 't', line: 'a', severity: ticket }
+          - exp_labels: { tenant: 't', line: 'a', severity: ticket, cause: KaiwaVoiceRecordingsLost }
             exp_annotations:
               summary: Voice line a of t lost recorded audio
               runbook: docs/operators/runbooks.md#kaiwavoicerecordingslost
@@ -1010,11 +960,11 @@ tests:
       - { series: 'kaiwa_voice_events_total{event="ivr_failed"}', values: '0x9 1+1x10' }
       - { series: 'kaiwa_voice_events_total{event="ivr_started"}', values: '0+9x20' }
     alert_rule_test:
-      - { eval_time: 9m, alertname: KaiwaIvrFailing, exp_alerts: [] }
+      - { eval_time: 9m, alertname: KaiwaTenantProblem, exp_alerts: [] }
       - eval_time: 15m
-        alertname: KaiwaIvrFailing
+        alertname: KaiwaTenantProblem
         exp_alerts:
-          - exp_labels: { severity: ticket }
+          - exp_labels: { severity: ticket, cause: KaiwaIvrFailing }
             exp_annotations:
               summary: IVR flows are failing
               runbook: docs/operators/runbooks.md#kaiwaivrfailing
@@ -1025,11 +975,11 @@ tests:
       - { series: 'kaiwa_voice_events_total{event="outbound_blocked"}', values: '0x9 10+10x10' }
       - { series: 'kaiwa_voice_events_total{event="ivr_started"}', values: '0+9x20' }
     alert_rule_test:
-      - { eval_time: 9m, alertname: KaiwaBlockedDialAttempts, exp_alerts: [] }
+      - { eval_time: 9m, alertname: KaiwaSuspiciousActivity, exp_alerts: [] }
       - eval_time: 15m
-        alertname: KaiwaBlockedDialAttempts
+        alertname: KaiwaSuspiciousActivity
         exp_alerts:
-          - exp_labels: { severity: ticket }
+          - exp_labels: { severity: ticket, cause: KaiwaBlockedDialAttempts }
             exp_annotations:
               summary: Many calls to forbidden destinations were attempted
               runbook: docs/operators/runbooks.md#kaiwablockeddialattempts
@@ -1041,9 +991,296 @@ tests:
       - { series: 'kaiwa_speech_requests_total{operation="b",outcome="failed"}', values: '0x7 1x12' }
     alert_rule_test:
       - eval_time: 15m
-        alertname: KaiwaSpeechFailing
+        alertname: KaiwaIntegrationFailing
         exp_alerts:
-          - exp_labels: { operation: 'a', severity: ticket }
+          - exp_labels: { operation: 'a', severity: ticket, cause: KaiwaSpeechFailing }
             exp_annotations:
               summary: Speech requests (a) are failing
               runbook: docs/operators/runbooks.md#kaiwaspeechfailing
+
+  - name: one node that is down is a ticket, and the loss of all nodes is a page
+    interval: 1m
+    input_series:
+      - { series: 'up{job="kaiwa", instance="a"}', values: '0x20' }
+      - { series: 'up{job="kaiwa", instance="b"}', values: '1x9 0x5 1x4' }
+      - { series: 'kaiwa_ready{job="kaiwa", instance="b"}', values: '1x9 stale _x5 1x4' }
+    alert_rule_test:
+      - { eval_time: 1m, alertname: KaiwaRedundancyReduced }
+      - eval_time: 9m
+        alertname: KaiwaRedundancyReduced
+        exp_alerts:
+          - exp_labels: { job: kaiwa, instance: a, severity: ticket, cause: KaiwaNodeDown }
+            exp_annotations:
+              summary: 'a is down'
+              runbook: docs/operators/runbooks.md#kaiwanodedown
+      - { eval_time: 9m, alertname: KaiwaUnavailable }
+      - { eval_time: 11m, alertname: KaiwaUnavailable }
+      - eval_time: 13m
+        alertname: KaiwaUnavailable
+        exp_alerts:
+          - exp_labels: { job: kaiwa, severity: page, cause: KaiwaNoNodeReady }
+            exp_annotations:
+              summary: 'No node is ready'
+              runbook: docs/operators/runbooks.md#kaiwanonodeready
+      - { eval_time: 17m, alertname: KaiwaUnavailable }
+
+  - name: a node that is not ready is a ticket unless it drains, and no ready node is a page
+    interval: 1m
+    input_series:
+      - { series: 'up{job="kaiwa", instance="a"}', values: '1x15' }
+      - { series: 'kaiwa_ready{job="kaiwa", instance="a"}', values: '0x15' }
+      - { series: 'kaiwa_draining{job="kaiwa", instance="a"}', values: '0x15' }
+      - { series: 'kaiwa_ready{job="kaiwa", instance="b"}', values: '1x4 0x10' }
+      - { series: 'kaiwa_draining{job="kaiwa", instance="b"}', values: '0x4 1x10' }
+    alert_rule_test:
+      - { eval_time: 4m, alertname: KaiwaUnavailable }
+      - { eval_time: 4m, alertname: KaiwaRedundancyReduced }
+      - eval_time: 12m
+        alertname: KaiwaRedundancyReduced
+        exp_alerts:
+          - exp_labels: { job: kaiwa, instance: a, severity: ticket, cause: KaiwaNodeNotReady }
+            exp_annotations:
+              summary: 'a is not ready'
+              runbook: docs/operators/runbooks.md#kaiwanodenotready
+      - eval_time: 12m
+        alertname: KaiwaUnavailable
+        exp_alerts:
+          - exp_labels: { job: kaiwa, severity: page, cause: KaiwaNoNodeReady }
+            exp_annotations:
+              summary: 'No node is ready'
+              runbook: docs/operators/runbooks.md#kaiwanonodeready
+
+  - name: a repair fires an alert for an hour, even if it began before the first scrape or repeats after a restart
+    interval: 1m
+    input_series:
+      - { series: 'kaiwa_storage_repairs_total{instance="running", part="rows"}', values: '0x9 1x70' }
+      - { series: 'process_start_time_seconds{instance="running"}', values: '-9000x80' }
+      - { series: 'kaiwa_storage_repairs_total{instance="started", part="log"}', values: '_x10 1x70' }
+      - { series: 'kaiwa_storage_repairs_total{instance="started", part="rows"}', values: '_x10 0x70' }
+      - { series: 'process_start_time_seconds{instance="started"}', values: '_x10 590x70' }
+      - { series: 'kaiwa_storage_repairs_total{instance="restarted", part="snapshot"}', values: '1x80' }
+      - { series: 'process_start_time_seconds{instance="restarted"}', values: '-9000x9 590x70' }
+    alert_rule_test:
+      - { eval_time: 9m, alertname: KaiwaDiskProblem }
+      - eval_time: 11m
+        alertname: KaiwaDiskProblem
+        exp_alerts:
+          - exp_labels: { instance: running, part: rows, severity: ticket, cause: KaiwaStorageRepaired }
+            exp_annotations:
+              summary: 'Check the disk of running, which had damaged files: rows'
+              runbook: docs/operators/runbooks.md#kaiwastoragerepaired
+          - exp_labels: { instance: started, part: log, severity: ticket, cause: KaiwaStorageRepaired }
+            exp_annotations:
+              summary: 'Check the disk of started, which had damaged files: log'
+              runbook: docs/operators/runbooks.md#kaiwastoragerepaired
+          - exp_labels: { instance: restarted, part: snapshot, severity: ticket, cause: KaiwaStorageRepaired }
+            exp_annotations:
+              summary: 'Check the disk of restarted, which had damaged files: snapshot'
+              runbook: docs/operators/runbooks.md#kaiwastoragerepaired
+      - { eval_time: 75m, alertname: KaiwaDiskProblem }
+
+  - name: a long repair fires an alert, but a short one does not
+    interval: 1m
+    input_series:
+      - { series: 'kaiwa_replica_repairing{instance="a", shard="1"}', values: '1x40 0x5' }
+      - { series: 'kaiwa_replica_repairing{instance="a", shard="2"}', values: '0x10 1x25 0x9' }
+    alert_rule_test:
+      - { eval_time: 29m, alertname: KaiwaRedundancyReduced }
+      - eval_time: 35m
+        alertname: KaiwaRedundancyReduced
+        exp_alerts:
+          - exp_labels: { instance: a, shard: '1', severity: ticket, cause: KaiwaReplicaRepairing }
+            exp_annotations:
+              summary: 'a has been repairing shard 1 for 30 minutes'
+              runbook: docs/operators/runbooks.md#kaiwareplicarepairing
+      - { eval_time: 45m, alertname: KaiwaRedundancyReduced }
+
+  - name: a closed replica fires an alert, but not during a promotion
+    interval: 1m
+    input_series:
+      - { series: 'kaiwa_raft_closed_replicas{instance="a", reason="disk_full"}', values: '2x5' }
+      - { series: 'kaiwa_raft_closed_replicas{instance="b", reason="promoting"}', values: '2x5' }
+    alert_rule_test:
+      - eval_time: 3m
+        alertname: KaiwaRedundancyReduced
+        exp_alerts:
+          - exp_labels: { instance: a, reason: disk_full, severity: ticket, cause: KaiwaReplicaClosed }
+            exp_annotations:
+              summary: 'A replica on a is closed: disk_full'
+              runbook: docs/operators/runbooks.md#kaiwareplicaclosed
+
+  - name: a follower that stays behind fires an alert
+    interval: 1m
+    input_series:
+      - { series: 'kaiwa_raft_replication_lag_entries{shard="1", peer="2"}', values: '20000x10' }
+      - { series: 'kaiwa_raft_replication_lag_entries{shard="1", peer="3"}', values: '9000x10' }
+    alert_rule_test:
+      - { eval_time: 4m, alertname: KaiwaRedundancyReduced }
+      - eval_time: 6m
+        alertname: KaiwaRedundancyReduced
+        exp_alerts:
+          - exp_labels: { shard: '1', peer: '2', severity: ticket, cause: KaiwaReplicationLagHigh }
+            exp_annotations:
+              summary: 'Node 2 lags behind on shard 1'
+              runbook: docs/operators/runbooks.md#kaiwareplicationlaghigh
+
+  - name: a clock that is behind fires an alert
+    interval: 1m
+    input_series:
+      - { series: 'kaiwa_raft_clock_skew_seconds{instance="a"}', values: '-0.6x5' }
+      - { series: 'kaiwa_raft_clock_skew_seconds{instance="b"}', values: '0.4x5' }
+    alert_rule_test:
+      - eval_time: 3m
+        alertname: KaiwaRedundancyReduced
+        exp_alerts:
+          - exp_labels: { instance: a, severity: ticket, cause: KaiwaClockSkew }
+            exp_annotations:
+              summary: 'The clock of a is skewed'
+              runbook: docs/operators/runbooks.md#kaiwaclockskew
+
+  - name: a divergence, a corrupt file and a violated invariant each fire an alert at once
+    interval: 1m
+    input_series:
+      - { series: 'kaiwa_raft_divergences_total{shard="1"}', values: '_x2 1x15' }
+      - { series: 'kaiwa_storage_corruptions_total{instance="a", file="kv"}', values: '_x2 1x15' }
+      - { series: 'kaiwa_storage_corruptions_total{instance="a", file="log"}', values: '_x2 0x15' }
+      - { series: 'kaiwa_invariant_violations_total{instance="a"}', values: '0 0 1x15' }
+    alert_rule_test:
+      - eval_time: 2m
+        alertname: KaiwaDataDamaged
+        exp_alerts:
+          - exp_labels: { shard: '1', severity: page, cause: KaiwaReplicasDiverged }
+            exp_annotations:
+              summary: 'Replicas of shard 1 have diverged'
+              runbook: docs/operators/runbooks.md#kaiwareplicasdiverged
+      - eval_time: 2m
+        alertname: KaiwaDiskProblem
+        exp_alerts:
+          - exp_labels: { instance: a, file: kv, severity: ticket, cause: KaiwaDataCorruption }
+            exp_annotations:
+              summary: 'Corrupt data files on a'
+              runbook: docs/operators/runbooks.md#kaiwadatacorruption
+      - eval_time: 2m
+        alertname: KaiwaInternalError
+        exp_alerts:
+          - exp_labels: { instance: a, severity: ticket, cause: KaiwaInvariantViolated }
+            exp_annotations:
+              summary: 'An agent exceeded their capacity, or a conversation had two assignees'
+              runbook: docs/operators/runbooks.md#kaiwainvariantviolated
+      - { eval_time: 15m, alertname: KaiwaDataDamaged }
+      - { eval_time: 15m, alertname: KaiwaDiskProblem }
+      - { eval_time: 15m, alertname: KaiwaInternalError }
+
+  - name: a disk that fills within hours fires an alert, but one that takes days does not
+    interval: 1m
+    input_series:
+      - { series: 'kaiwa_storage_free_bytes{instance="a"}', values: '1000-10x20' }
+      - { series: 'kaiwa_storage_free_bytes{instance="b"}', values: '100000-10x20' }
+    alert_rule_test:
+      - eval_time: 15m
+        alertname: KaiwaDiskProblem
+        exp_alerts:
+          - exp_labels: { instance: a, severity: ticket, cause: KaiwaDiskFillingUp }
+            exp_annotations:
+              summary: 'The disk of a will be full within four hours'
+              runbook: docs/operators/runbooks.md#kaiwadiskfillingup
+
+  - name: frequent elections fire an alert, but one failover does not
+    interval: 1m
+    input_series:
+      - { series: 'kaiwa_raft_leader_changes_total{shard="1"}', values: '0+1x20' }
+      - { series: 'kaiwa_raft_leader_changes_total{shard="2"}', values: '0x5 2x14' }
+    alert_rule_test:
+      - eval_time: 15m
+        alertname: KaiwaOverloaded
+        exp_alerts:
+          - exp_labels: { shard: '1', severity: ticket, cause: KaiwaFrequentLeaderChanges }
+            exp_annotations:
+              summary: 'The leader of shard 1 changes frequently'
+              runbook: docs/operators/runbooks.md#kaiwafrequentleaderchanges
+
+  - name: a shortage of file descriptors fires an alert
+    interval: 1m
+    input_series:
+      - { series: 'process_open_fds{job="kaiwa", instance="a"}', values: '700x4 900x15' }
+      - { series: 'process_max_fds{job="kaiwa", instance="a"}', values: '1000x20' }
+    alert_rule_test:
+      - { eval_time: 12m, alertname: KaiwaOverloaded }
+      - eval_time: 16m
+        alertname: KaiwaOverloaded
+        exp_alerts:
+          - exp_labels: { job: kaiwa, instance: a, severity: ticket, cause: KaiwaFileDescriptorsLow }
+            exp_annotations:
+              summary: 'a is running out of file descriptors'
+              runbook: docs/operators/runbooks.md#kaiwafiledescriptorslow
+
+  - name: requests that keep failing fire an alert, but those of a failover do not
+    interval: 1m
+    input_series:
+      - { series: 'kaiwa_requests_failed_total{instance="a", reason="no_leader"}', values: '0+60x10' }
+      - { series: 'kaiwa_requests_failed_total{instance="b", reason="no_leader"}', values: '0 0 100x8' }
+    alert_rule_test:
+      - eval_time: 9m
+        alertname: KaiwaRequestErrors
+        exp_alerts:
+          - exp_labels: { instance: a, reason: no_leader, severity: page, cause: KaiwaRequestsFailing }
+            exp_annotations:
+              summary: 'Valid requests are failing on a: no_leader'
+              runbook: docs/operators/runbooks.md#kaiwarequestsfailing
+
+  - name: lasting slow commits fire a burn rate alert
+    interval: 1m
+    input_series:
+      - { series: 'kaiwa_raft_commit_duration_seconds_bucket{le="0.25"}', values: '0+95x10' }
+      - { series: 'kaiwa_raft_commit_duration_seconds_count', values: '0+100x10' }
+    alert_rule_test:
+      - eval_time: 10m
+        alertname: KaiwaMessagesSlow
+        exp_alerts:
+          - exp_labels: { severity: page, cause: KaiwaLatencyBudgetBurn }
+            exp_annotations:
+              summary: 'Slow commits are exhausting the monthly latency budget'
+              runbook: docs/operators/runbooks.md#kaiwalatencybudgetburn
+
+  - name: an unfinished upgrade fires an alert after four hours
+    interval: 1m
+    input_series:
+      - { series: 'kaiwa_build_info{instance="a", version="1.0.0", commit="x"}', values: '1x245' }
+      - { series: 'kaiwa_build_info{instance="b", version="1.1.0", commit="y"}', values: '1x245' }
+    alert_rule_test:
+      - { eval_time: 235m, alertname: KaiwaMaintenanceDue }
+      - eval_time: 245m
+        alertname: KaiwaMaintenanceDue
+        exp_alerts:
+          - exp_labels: { severity: ticket, cause: KaiwaVersionMismatch }
+            exp_annotations:
+              summary: 'Nodes are running different builds'
+              runbook: docs/operators/runbooks.md#kaiwaversionmismatch
+
+  - name: many rejected tokens fire an alert, but a few do not
+    interval: 1m
+    input_series:
+      - { series: 'kaiwa_auth_failures_total{reason="bad_signature"}', values: '0+1200x15' }
+      - { series: 'kaiwa_auth_failures_total{reason="expired"}', values: '0+60x15' }
+    alert_rule_test:
+      - eval_time: 12m
+        alertname: KaiwaSuspiciousActivity
+        exp_alerts:
+          - exp_labels: { reason: bad_signature, severity: ticket, cause: KaiwaAuthFailuresHigh }
+            exp_annotations:
+              summary: 'High rate of authentication failures: bad_signature'
+              runbook: docs/operators/runbooks.md#kaiwaauthfailureshigh
+
+  - name: a webhook that is an hour behind fires an alert
+    interval: 1m
+    input_series:
+      - { series: 'kaiwa_webhook_lag_seconds{tenant="acme"}', values: '3300+60x15' }
+    alert_rule_test:
+      - { eval_time: 5m, alertname: KaiwaIntegrationFailing }
+      - eval_time: 12m
+        alertname: KaiwaIntegrationFailing
+        exp_alerts:
+          - exp_labels: { tenant: acme, severity: ticket, cause: KaiwaWebhookLagHigh }
+            exp_annotations:
+              summary: 'A webhook of acme is more than an hour behind'
+              runbook: docs/operators/runbooks.md#kaiwawebhooklaghigh

@@ -21,6 +21,7 @@ const PYTHON: Prerequisite = Program("python3", "Python 3.11 or later");
 /// pytest, and the packages that `node/acceptance/harness` imports.
 const PYTEST: &[Prerequisite] = &[PYTHON, PyPi("--requirement node/acceptance/requirements.txt")];
 const PROMETHEUS: Prerequisite = Extracted("prometheus", "prometheus");
+const ALERTMANAGER: Prerequisite = Extracted("prometheus-alertmanager", "prometheus-alertmanager");
 const BOTO3: Prerequisite = PyPi("boto3==1.45.8");
 const SEAWEEDFS: Prerequisite = Conda("weed", "seaweedfs=4.18");
 const CARGO_DENY: Prerequisite = Conda("cargo-deny", "cargo-deny=0.19");
@@ -755,6 +756,8 @@ impl Suites<'_> {
                 "promtool test rules ops/prometheus/alerts.test.yml",
                 &[Extracted("promtool", "prometheus")],
             ),
+            self.pytest("alertmanager", "ops/tests/monitoring/test_alertmanager.py")
+                .needs(&[Root, Debian("ip", "iproute2"), ALERTMANAGER]),
             chart("kubernetes", "ops/tests/deploy/test_chart.py"),
             chart("helm-monitoring", "ops/tests/deploy/test_monitoring.py").needs(&[
                 PyPi("cloudcoil-models-prometheus-operator==0.80.1.0"),

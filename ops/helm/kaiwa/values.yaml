@@ -114,7 +114,7 @@ serviceMonitor:
 prometheusRule:
   enabled: false
   labels: {}
-  # The names of alerts to leave out.
+  # The alerts or single causes to leave out, by name.
   disabled: []
 
 # A CronJob that takes a full, encrypted backup, verifies it and deletes old ones.

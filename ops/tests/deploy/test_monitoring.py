@@ -37,8 +37,7 @@ def alert_tests(labels):
         for case in test["alert_rule_test"]:
             for alert in case.get("exp_alerts", []):
                 alert["exp_labels"] |= labels
-    tests["tests"] += missing_pod_tests(labels)
-    return tests
+    return tests["tests"]
 
 
 def missing_pod_tests(labels):
@@ -46,17 +45,29 @@ def missing_pod_tests(labels):
     page = "docs/operators/kubernetes.md"
     assert "# Missing pods\n" in (ROOT / page).read_text(), "the runbook is missing"
 
-    def expect(name, fires, summary, **extra):
-        alert = {
-            "exp_labels": labels | extra,
-            "exp_annotations": {"summary": summary, "runbook": f"{page}#missing-pods"},
-        }
-        return {"eval_time": "10m", "alertname": name, "exp_alerts": [alert] if fires else []}
+    def alert(cause, summary, runbook=f"{page}#missing-pods", **extra):
+        annotations = {"summary": summary, "runbook": runbook}
+        return {"exp_labels": labels | extra | {"cause": cause}, "exp_annotations": annotations}
+
+    def expected(pods, found):
+        tickets, pages, ticket = [], [], {"severity": "ticket"}
+        if found < 5:
+            tickets.append(alert("KaiwaPodsMissing", f"Prometheus finds {found} of 5 pods", **ticket))
+        if down in pods:
+            runbook = "docs/operators/runbooks.md#kaiwanodedown"
+            tickets.append(alert("KaiwaNodeDown", "4 is down", runbook, job="kaiwa", instance="4", **ticket))
+        if found == 0:
+            pages.append(alert("KaiwaAllPodsMissing", "Prometheus finds no pods", severity="page", job="kaiwa"))
+        return [
+            {"eval_time": "10m", "alertname": "KaiwaRedundancyReduced", "exp_alerts": tickets},
+            {"eval_time": "10m", "alertname": "KaiwaUnavailable", "exp_alerts": pages},
+        ]
 
     def targets(pods, release):
         return [
-            with_labels({"series": f'up{{job="kaiwa",instance="{index}"}}', "values": pod}, release)
+            with_labels({"series": f'{metric}{{job="kaiwa",instance="{index}"}}', "values": pod}, release)
             for index, pod in enumerate(pods)
+            for metric in ("up", "kaiwa_ready")
         ]
 
     up, down, gone, restarting = "1x10", "0x10", "1 stale", "1x8 stale"
@@ -65,10 +76,7 @@ def missing_pod_tests(labels):
         {
             "interval": "1m",
             "input_series": targets(pods, labels) + targets([up] * 5, labels | {"helm_release": "other"}),
-            "alert_rule_test": [
-                expect("KaiwaPodsMissing", found < 5, f"Prometheus finds {found} of 5 pods", severity="ticket"),
-                expect("KaiwaAllPodsMissing", found == 0, "Prometheus finds no pods", severity="page", job="kaiwa"),
-            ],
+            "alert_rule_test": expected(pods, found),
         }
         for pods, found in cases
     ]
@@ -93,13 +101,17 @@ def test_resource_is_valid(resources, kind):
     assert parsed.model_dump(mode="json", by_alias=True, exclude_unset=True) == resource
 
 
-def test_alerts_can_be_disabled():
-    fewer = str(render({"prometheusRule": {"enabled": True, "disabled": ["KaiwaNodeDown", "KaiwaPodsMissing"]}}))
-    assert "KaiwaNodeDown" not in fewer and "KaiwaPodsMissing" not in fewer and "KaiwaNodeNotReady" in fewer
+def test_alerts_and_causes_can_be_disabled():
+    disabled = ["KaiwaNodeDown", "KaiwaPodsMissing", "KaiwaTenantProblem"]
+    fewer = str(render({"prometheusRule": {"enabled": True, "disabled": disabled}}))
+    assert not any(name in fewer for name in disabled) and "KaiwaNodeNotReady" in fewer
 
 
-def test_alerts_are_limited_to_their_release(sandbox, resources):
+@pytest.mark.parametrize(("tests", "skipped_group"), [(alert_tests, "kaiwa-pods"), (missing_pod_tests, None)])
+def test_alerts_are_limited_to_their_release(sandbox, resources, tests, skipped_group):
     labels = target_labels(of_kind("ServiceMonitor", resources), resources)
-    (sandbox.folder / "alerts.yml").write_text(yaml.safe_dump(of_kind("PrometheusRule", resources)["spec"]))
-    (sandbox.folder / "tests.yml").write_text(yaml.safe_dump(alert_tests(labels)))
+    # The standard tests define no pods, so the chart's own causes would fire in all of them.
+    groups = [one for one in of_kind("PrometheusRule", resources)["spec"]["groups"] if one["name"] != skipped_group]
+    (sandbox.folder / "alerts.yml").write_text(yaml.safe_dump({"groups": groups}))
+    (sandbox.folder / "tests.yml").write_text(yaml.safe_dump({"rule_files": ["alerts.yml"], "tests": tests(labels)}))
     run("promtool", "test", "rules", sandbox.folder / "tests.yml")

@@ -22,6 +22,7 @@ THRESHOLDS = {
     "export_lag_seconds > 10800": "export_lag_seconds > 15",
     "log_archive_lag_seconds) > 600": "log_archive_lag_seconds) > 15",
     "job_age_seconds > 3600": "job_age_seconds > 3",
+    "start_time_seconds < 3600": "start_time_seconds < 60",
     "index_lag_seconds > 300": "index_lag_seconds > 10",
 }
 # An LD_PRELOAD library that delays or fails fdatasync while a marker file exists.
@@ -143,7 +144,7 @@ scrape_configs:
             return str(error)
 
     def diagnose(self):
-        """Returns the alerts whose runbooks `kaiwa doctor` recommends."""
+        """Returns the causes whose runbooks `kaiwa doctor` recommends."""
         urls = ",".join(node.admin_url for node in self.nodes)
         command = [self.sandbox.kaiwa, "doctor", "--json", "--remote", "--admin", urls]
         report = json.loads(subprocess.run(command, env=self.node(1).environment, capture_output=True).stdout)

@@ -20,6 +20,6 @@ class Prometheus:
         """Returns the series that match `expression`. Raises `HttpError` if it is invalid."""
         return request("GET", f"{self.url}/api/v1/query?{urlencode({'query': expression})}")["data"]["result"]
 
-    def fires(self, alert):
+    def fires(self, cause):
         alerts = request("GET", f"{self.url}/api/v1/alerts")["data"]["alerts"]
-        return any(one["labels"]["alertname"] == alert and one["state"] == "firing" for one in alerts)
+        return any(one["labels"]["cause"] == cause and one["state"] == "firing" for one in alerts)

@@ -1,6 +1,6 @@
 """Tests the alerts in ops/prometheus/alerts.yml and their runbooks in docs/operators/runbooks.md.
 
-For each alert, injects a fault into a three-node cluster, waits for the alert to fire, applies the fix and waits for
+For each cause, injects a fault into a three-node cluster, waits for the alert to fire, applies the fix and waits for
 the alert to resolve. Requires root, a C compiler to inject disk faults, and a build with failpoints.
 """
 
@@ -11,7 +11,6 @@ import resource
 import secrets
 import shutil
 import signal
-import socket
 import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
@@ -19,7 +18,7 @@ from contextlib import closing, contextmanager, suppress
 
 import pytest
 
-from harness import ROOT, FakeServer, Node, Reply, fake_clock, note, request, within
+from harness import ROOT, FakeServer, Node, Reply, fake_clock, note, within
 from harness.load import Customer, create_tenant, plan, stop_and_verify
 from monitoring import voice_faults
 from monitoring.monitored_cluster import MonitoredCluster
@@ -221,6 +220,22 @@ def files_damaged(cluster):
     yield
 
 
+def log_lost(cluster):
+    node = cluster.nodes[2]
+    node.kill()
+    shutil.rmtree(node.data / "shards/1/log")
+    node.start()
+    yield
+
+
+def log_lost_while_peers_hang(cluster):
+    for peer in cluster.nodes[:2]:
+        peer.process.send_signal(signal.SIGSTOP)
+    yield from log_lost(cluster)
+    for peer in cluster.nodes[:2]:
+        peer.process.send_signal(signal.SIGCONT)
+
+
 def build_differs(cluster):
     node = cluster.nodes[2]
     node.kill()
@@ -340,43 +355,15 @@ def requests_failing(cluster):
         node.start()
 
 
-def deaf(cluster, token, conversation):
-    """Opens a WebSocket that follows a conversation but never reads from it, and returns the socket."""
-    line = socket.socket()
-    line.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 4096)
-    line.connect(("127.0.0.1", cluster.nodes[1].api_port))
-    words = ["GET /v1/ws HTTP/1.1", "Host: x", "Connection: Upgrade", "Upgrade: websocket", "Sec-WebSocket-Version: 13"]
-    line.sendall("\r\n".join([*words, "Sec-WebSocket-Key: AAAAAAAAAAAAAAAAAAAAAA==", "", ""]).encode())
-    assert b"101" in line.recv(16)
-    hello = {"v": 1, "type": "hello", "token": token, "instance": 1}
-    for frame in (hello, {"v": 1, "type": "follow", "conversation": conversation, "cursor": 0}):
-        text = json.dumps(frame).encode()
-        line.sendall(b"\x81\xfe" + len(text).to_bytes(2, "big") + bytes(4) + text)
-    return line
-
-
-def clients_cut_off(cluster):
-    customer, boss = cluster.token("customer", "visitor-9"), cluster.token("supervisor", "hana")
-    conversation = begin(cluster, customer)
-    lines = [deaf(cluster, token, conversation) for token in (customer, boss) for _ in range(15)]
-    long = {"body": {"text": "x" * 30_000}}
-    for _ in range(190):
-        cluster.call("POST", f"/v1/conversations/{conversation}/messages", customer, long)
-    yield
-    for line in lines:
-        line.close()
-    cluster.call("POST", f"/v1/conversations/{conversation}/close", customer, {})
-
-
 class HttpConnection:
-    """A client that uses the HTTP transports. It reads only when `poll` is called."""
+    """A client that uses the HTTP transports. It never reads."""
 
     def __init__(self, cluster, token):
         self.cluster, self.offset = cluster, 0
         hello = {"v": 1, "type": "hello", "token": token, "instance": secrets.randbits(48)}
         batch = cluster.call("POST", "/v1/connections", body=hello)
         assert batch["frames"][0]["type"] == "welcome", batch
-        self.id, self.cursor = batch["connection"], batch["cursor"]
+        self.id = batch["connection"]
 
     def send(self, *frames, close=False):
         body = {
@@ -387,16 +374,6 @@ class HttpConnection:
         }
         if self.cluster.call("POST", "/v1/connections/send", body=body).ok:
             self.offset += len(frames)
-
-    def poll(self):
-        body = {"connection": self.id, "cursor": self.cursor, "wait": False}
-        batch = self.cluster.call("POST", "/v1/connections/receive", body=body).json
-        self.cursor = batch.get("cursor", self.cursor)
-        return batch.get("frames", [])
-
-    def follow(self, conversation):
-        self.send({"type": "follow", "conversation": conversation, "cursor": 0})
-        assert within(10, lambda: any(frame["type"] == "entry" for frame in self.poll())), "no transcript arrived"
 
 
 @contextmanager
@@ -424,50 +401,6 @@ def websockets_blocked(cluster):
         yield
     for client in clients:
         client.send(close=True)
-
-
-def polling_in_a_loop(cluster):
-    token = cluster.token("customer", "impatient")
-
-    def flood():
-        client = HttpConnection(cluster, token)
-        for _ in range(20):
-            client.poll()
-
-    # A debug build on a busy machine cannot reach the limit of 500 requests per second.
-    fail(cluster, "gateway::fallback_limit", "return")
-    with repeating(flood):
-        yield
-    fail(cluster, "gateway::fallback_limit", "off")
-
-
-def cobrowsing_agent_behind(cluster):
-    agent, customer = cluster.token("agent", "you"), cluster.token("customer", "visitor-sharing")
-    cluster.call("POST", "/v1/me/sign-in", agent, {})
-    conversation = begin(cluster, customer)
-
-    def offers():
-        return [
-            offer
-            for offer in cluster.call("GET", "/v1/me", agent)["conversations"]
-            if offer["conversation"] == conversation
-        ]
-
-    assert eventually(offers, 20), "the conversation was not offered"
-    cluster.call("POST", f"/v1/conversations/{conversation}/offer/accept", agent, {"epoch": offers()[0]["epoch"]})
-    viewer, sharer = HttpConnection(cluster, agent), HttpConnection(cluster, customer)
-    for client in (viewer, sharer):
-        client.follow(conversation)
-
-    def share():
-        sharer.send(*[{"type": "signal", "conversation": conversation, "signal": "x" * 16_000}] * 20)
-        viewer.send({"type": "ping"})
-        viewer.poll()
-
-    with repeating(share):
-        yield
-    cluster.call("POST", f"/v1/conversations/{conversation}/close", customer, {})
-    cluster.call("POST", "/v1/me/sign-out", agent, {})
 
 
 def decisions_slow(cluster):
@@ -736,40 +669,6 @@ def search_engine_down(cluster):
         reconfigure(node)
 
 
-def mcp_search_fails(cluster):
-    node = cluster.nodes[1]
-    key = node.ask(
-        "POST", f"/v1/admin/tenants/{cluster.tenant}/api-keys", {"name": "assistant", "scopes": ["conversations:read"]}
-    )
-    headers = {"Accept": "application/json, text/event-stream"}
-    call = {
-        "jsonrpc": "2.0",
-        "id": 1,
-        "method": "tools/call",
-        "params": {"name": "find_conversations", "arguments": {"text": "order"}},
-    }
-
-    def search():
-        with suppress(OSError):
-            request("POST", f"{node.api_url}/mcp", key["secret"], call, headers, timeout_s=30)
-
-    for _ in search_engine_down(cluster):
-        eventually(lambda: search() or cluster.fires("KaiwaMcpToolsFailing"), FIRES_WITHIN)
-        yield
-
-
-def responses_not_stored(cluster):
-    node = cluster.nodes[1]
-    key = node.ask(
-        "POST", f"/v1/admin/tenants/{cluster.tenant}/api-keys", {"name": "importer", "scopes": ["contacts:write"]}
-    )
-    fail(cluster, "idempotency::seal", "return")
-    headers = {"Idempotency-Key": "acme"}
-    request("POST", f"{node.api_url}/v1/companies", key["secret"], {"name": "Acme"}, headers, timeout_s=30).require()
-    yield
-    fail(cluster, "idempotency::seal", "off")
-
-
 def token_endpoint_down(cluster):
     node, tenant = cluster.nodes[0], f"/v1/admin/tenants/{cluster.tenant}"
     oauth = {"token_url": "http://127.0.0.1:9/token", "client_id": "kaiwa", "client_secret": "client"}
@@ -830,7 +729,7 @@ def resume_log_archive(cluster, location):
     node.run("backup", "create", location)
     assert eventually(lambda: "restorable from" in node.run("backup", "list", location), 60), "no window has started"
     # The alerts must resolve because of the fix, not because archiving is turned off.
-    firing = 'ALERTS{alertname=~"KaiwaLogArchive.*"}'
+    firing = 'ALERTS{cause=~"KaiwaLogArchive.*"}'
     assert eventually(lambda: not cluster.query(firing), OVER_WITHIN), cluster.query(firing)
     for node in cluster.nodes:
         reconfigure(node)
@@ -931,16 +830,6 @@ def planning_job_stuck(cluster):
     cluster.nodes[2].restart()
 
 
-def balancer_left_off(cluster):
-    node = cluster.nodes[0]
-    node.run("cluster", "balance", "--disable")
-    for shard in node.ask("GET", "/v1/admin/cluster/status")["shards"]:
-        node.run("cluster", "transfer-leader", str(shard["shard"]), "1")
-    yield
-    for transfer in json.loads(node.run("cluster", "balance", "--enable", "--json"))["transfers"]:
-        node.run("cluster", "transfer-leader", str(transfer["shard"]), str(transfer["to"]))
-
-
 def move_hangs(cluster):
     node = cluster.nodes[0]
     create_tenant(node, "moving")
@@ -1023,7 +912,7 @@ def two_sites(cluster):
         cluster.also_monitor(east, west, witness)
         yield east, west, witness.process
         # The alerts must resolve because of the fix, not because this cluster ends.
-        firing = 'ALERTS{alertname=~"Kaiwa(Standby|Witness|Site|DivergedData).*"}'
+        firing = 'ALERTS{cause=~"Kaiwa(Standby|Witness|Site|DivergedData).*"}'
         assert eventually(lambda: not cluster.query(firing), OVER_WITHIN), cluster.query(firing)
 
 
@@ -1070,7 +959,10 @@ SCENARIOS = {
     "KaiwaBackupTooOld": never_backed_up,
     # Must run first, while the log is complete. After compaction, the node could not rebuild its key-value store.
     "KaiwaDataCorruption": files_damaged,
+    "KaiwaStorageRepaired": log_lost,
+    "KaiwaReplicaRepairing": log_lost_while_peers_hang,
     "KaiwaNodeDown": node_down,
+    "KaiwaNoNodeReady": majority_lost,
     "KaiwaShardWithoutLeader": majority_lost,
     "KaiwaNodeNotReady": majority_lost,
     "KaiwaNodeLeftDraining": left_draining,
@@ -1087,7 +979,6 @@ SCENARIOS = {
     "KaiwaFileDescriptorsLow": files_run_out,
     "KaiwaReplicasDiverged": replicas_differ,
     "KaiwaReplicationLagHigh": replica_lags,
-    "KaiwaCommitLatencyHigh": commits_slow,
     "KaiwaLatencyBudgetBurn": commits_slow,
     "KaiwaStorageErrors": storage_fails,
     "KaiwaQueueStuck": queue_stuck,
@@ -1099,10 +990,7 @@ SCENARIOS = {
     "KaiwaRequestsFailing": requests_failing,
     "KaiwaAiToolsFailing": ai_tool_unreachable,
     "KaiwaEmbeddingModelDown": embedding_model_missing,
-    "KaiwaSlowConsumers": clients_cut_off,
     "KaiwaWebSocketsBlocked": websockets_blocked,
-    "KaiwaFallbackRequestsRejected": polling_in_a_loop,
-    "KaiwaSignalsDropped": cobrowsing_agent_behind,
     "KaiwaRoutingLatencyHigh": decisions_slow,
     "KaiwaMailboxFailing": mailbox_unreachable,
     "KaiwaChannelFailing": xmpp_unreachable,
@@ -1123,8 +1011,6 @@ SCENARIOS = {
     "KaiwaArchiveDamaged": archive_damaged,
     "KaiwaIndexLagHigh": search_engine_down,
     "KaiwaIndexErrors": search_engine_down,
-    "KaiwaMcpToolsFailing": mcp_search_fails,
-    "KaiwaIdempotentResponsesNotStored": responses_not_stored,
     "KaiwaOAuthTokenFetchFailing": token_endpoint_down,
     "KaiwaAnalyticsExportLagHigh": export_blocked,
     "KaiwaBackupFailing": backup_fails,
@@ -1132,8 +1018,6 @@ SCENARIOS = {
     "KaiwaLogArchiveGap": log_archive_gap,
     "KaiwaSlaAttainmentLow": slas_breached,
     "KaiwaAutomationFailing": rule_fails,
-    # Must not follow a restart or a transfer, which leaves the leaders unbalanced for a while.
-    "KaiwaLeadersUnbalanced": balancer_left_off,
     **voice_faults.SCENARIOS,
     "KaiwaPlanningJobsFailing": planning_job_fails,
     "KaiwaPlanningJobsDelayed": planning_job_stuck,
@@ -1155,29 +1039,29 @@ def cluster(module_sandbox):
     return MonitoredCluster(module_sandbox)
 
 
-def test_every_alert_has_a_scenario():
-    assert set(re.findall(r"- alert: (\w+)", (ROOT / "ops/prometheus/alerts.yml").read_text())) == set(SCENARIOS)
+def test_every_cause_has_a_scenario():
+    assert set(re.findall(r"cause: (\w+) }", (ROOT / "ops/prometheus/alerts.yml").read_text())) == set(SCENARIOS)
 
 
 @pytest.mark.isolated
 @pytest.mark.timeout(1800)
-@pytest.mark.parametrize("alert", SCENARIOS)
-def test_runbook_resolves_alert(cluster, alert):
+@pytest.mark.parametrize("cause", SCENARIOS)
+def test_runbook_resolves_alert(cluster, cause):
     assert not cluster.has_fault, "an earlier scenario failed before it applied its fix"
-    if SCENARIOS[alert] is not never_backed_up:
-        assert eventually(lambda: not cluster.fires(alert), OVER_WITHIN), "the alert fires without its fault"
-    with closing(SCENARIOS[alert](cluster)) as steps:
+    if SCENARIOS[cause] is not never_backed_up:
+        assert eventually(lambda: not cluster.fires(cause), OVER_WITHIN), "the alert fires without its fault"
+    with closing(SCENARIOS[cause](cluster)) as steps:
         cluster.has_fault = True
         next(steps)
         note("injected the fault")
-        fired = eventually(lambda: cluster.fires(alert), FIRES_WITHIN)
+        fired = eventually(lambda: cluster.fires(cause), FIRES_WITHIN)
         note("the alert fires" if fired else "the alert does not fire")
-        diagnosed = alert not in DIAGNOSED or eventually(lambda: alert in cluster.diagnose(), FIRES_WITHIN)
+        diagnosed = cause not in DIAGNOSED or eventually(lambda: cause in cluster.diagnose(), FIRES_WITHIN)
         # The fix comes before the assertions, because the next scenarios need a healthy cluster.
         next(steps, None)
         cluster.has_fault = False
     note("applied the fix")
-    resolved = eventually(lambda: not cluster.fires(alert) and not cluster.problems(), OVER_WITHIN)
+    resolved = eventually(lambda: not cluster.fires(cause) and not cluster.problems(), OVER_WITHIN)
     assert fired, "the alert did not fire"
     assert diagnosed, "`kaiwa doctor` did not report the fault"
     assert resolved, f"the fix did not resolve the alert, or the cluster is unhealthy: {cluster.problems()}"

@@ -127,7 +127,7 @@ class Deployment:
 
     def expect_healthy(self):
         self.expect(f"count(kaiwa_ready == 1 and timestamp(kaiwa_ready) > {time.time()}) == 3")
-        self.expect('absent(ALERTS{alertname=~"KaiwaNode.*|KaiwaShard.*|KaiwaBackup.*|KaiwaReplicasDiverged"})')
+        self.expect('absent(ALERTS{cause=~"KaiwaNo.*|KaiwaShard.*|KaiwaBackup.*|KaiwaReplicasDiverged"})')
 
     def wait_for_scheduled_backup(self):
         """Waits until a backup that the timer starts from now on has succeeded."""
@@ -217,7 +217,7 @@ def restore(site):
         for node in site.nodes:
             outage.enter_context(node.killed())
             node.replace_disk()
-        site.expect('count(ALERTS{alertname="KaiwaNodeDown", alertstate="firing"}) == 3')
+        site.expect('count(ALERTS{cause="KaiwaNodeDown", alertstate="firing"}) == 3')
     with step("restored the last scheduled backup on new hosts"):
         # The guide asks for the version that took the backup.
         site.replacements = {

@@ -64,7 +64,7 @@ pub(super) struct Finding {
     /// Text from the deployment, such as a path or an error message. The support bundle omits it.
     detail: Option<String>,
     remedy: &'static str,
-    /// The alert whose runbook applies.
+    /// The `cause` label of the alert whose runbook applies.
     runbook: Option<&'static str>,
 }
 

@@ -297,7 +297,7 @@ mod tests {
         let alerts = include_str!("../../../../ops/prometheus/alerts.yml");
         for rule in THRESHOLDS {
             let (_, rest) = alerts
-                .split_once(&format!("alert: {}\n", rule.alert))
+                .split_once(&format!("cause: {} }}\n", rule.alert))
                 .expect(rule.alert);
             let expression = rest.lines().next().unwrap();
             assert!(expression.contains(rule.metric), "{expression}");

@@ -19,7 +19,8 @@ spec:
     {{- range tpl (.Files.Get "files/pod-alerts.yml") . | fromYaml | append $standard }}
     {{- $rules := list }}
     {{- range .rules }}
-    {{- if not (has .alert $.Values.prometheusRule.disabled) }}
+    {{- $disabled := $.Values.prometheusRule.disabled }}
+    {{- if not (or (has .alert $disabled) (has (dig "labels" "cause" "" .) $disabled)) }}
     {{- $expr := regexReplaceAll $selector .expr $scoped | replace ",}" "}" }}
     {{- $rules = append $rules (mergeOverwrite . (dict "expr" $expr "labels" $labels)) }}
     {{- end }}

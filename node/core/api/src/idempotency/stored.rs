@@ -193,7 +193,6 @@ impl Attempt {
 
     /// Encrypts a response like any other secret, because it may contain one.
     async fn seal(&self, parts: &response::Parts, body: &[u8]) -> Option<String> {
-        cluster::fail_point!("idempotency::seal", |_| None);
         let body = str::from_utf8(body)
             .ok()
             .filter(|body| body.len() <= RESPONSE_MAX_BYTES)?;

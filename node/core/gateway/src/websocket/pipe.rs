@@ -80,7 +80,6 @@ impl State {
     }
 
     fn count_request(&mut self) -> Result<(), Refusal> {
-        cluster::fail_point!("gateway::fallback_limit", |_| Err(Refusal::Busy));
         let current = self
             .requests
             .filter(|(start, _)| start.elapsed() < Duration::from_secs(1));

@@ -391,6 +391,14 @@ fn alerts_name_metrics_that_exist_and_have_runbooks() {
     let names = after(&alerts, "- alert: ");
     assert!(!names.is_empty());
     assert_eq!(names, after(&runbooks, "## "));
+    let causes_in = |text: &str| -> BTreeSet<String> {
+        let names = text.split("cause: ").skip(1).filter_map(|rest| rest.split(' ').next());
+        names.map(str::to_owned).collect()
+    };
+    let causes = causes_in(&alerts);
+    assert_eq!(causes.len(), alerts.matches("- alert: ").count());
+    assert_eq!(causes, after(&runbooks, "### "));
+    assert_eq!(causes, causes_in(&read("ops/prometheus/alerts.test.yml")));
     let is_word = |c: char| c.is_ascii_alphanumeric() || c == '_';
     for expression in after(&alerts, "expr: ") {
         for word in expression

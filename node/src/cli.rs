@@ -245,7 +245,7 @@ enum ConfigCommand {
         #[arg(long)]
         dry_run: bool,
     },
-    /// Print a complete configuration file with comments
+    /// Print a configuration file with the essential settings and comments
     Default,
     /// Print reference documentation for all node settings as Markdown
     Reference,

@@ -107,7 +107,7 @@ struct Site {
 impl Site {
     async fn start(options: &RunOptions, dir: PathBuf) -> Result<Self> {
         let settings = Command::new(&options.binary)
-            .args(["config", "default"])
+            .args(["config", "reference"])
             .output()
             .await?;
         let voters = match String::from_utf8_lossy(&settings.stdout).contains("non_voting") {

@@ -50,7 +50,7 @@ fn configure(dir: &Path, file: &Path) -> std::io::Result<()> {
         .and_then(|address| address.parse::<SocketAddr>().ok());
     let port = listen.map_or(DEFAULT_API_PORT, |address| address.port());
     let text = format!(
-        "# Written by `kaiwa start`. Run `kaiwa config default` to see all settings.\n\n\
+        "# Written by `kaiwa start`. Run `kaiwa config reference` to see all settings.\n\n\
          [node]\nid = 1\ndata_dir = {data_dir}\n\n\
          # A single node has no peer traffic. Configure TLS certificates before adding nodes.\n\
          [tls]\ninsecure_plaintext = true\n\n\

@@ -297,7 +297,7 @@ impl LocalCluster {
             false => String::new(),
         };
         format!(
-            r#"# Generated for a local cluster. Run `kaiwa config default` to list all settings.
+            r#"# Generated for a local cluster. Run `kaiwa config reference` to list all settings.
 [cluster]
 shard_count = {shards}
 

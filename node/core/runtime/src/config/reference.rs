@@ -2,27 +2,77 @@
 
 use std::fmt::Write;
 
-use super::settings::{SECTIONS, SETTINGS, Setting};
+use super::settings::{ADMIN_KEYS, ENCRYPTION_KEYS, SECTIONS, SETTINGS, Setting};
 
-/// Returns the commented configuration file that `kaiwa config default` prints.
-///
-/// Required settings have example values that suit a single machine. Optional settings without a default are commented
-/// out.
+/// The settings that most deployments set, with their lines in the default file. The values suit a single machine.
+pub(super) const ESSENTIAL: &[(&str, &str)] = &[
+    ("node.id", "id = 1"),
+    ("node.data_dir", r#"data_dir = "./data/node-1""#),
+    ("node.cluster_listen", r#"cluster_listen = "127.0.0.1:7000""#),
+    ("node.api_listen", r#"api_listen = "127.0.0.1:8000""#),
+    ("node.api_advertise", r#"# api_advertise = "https://chat.example""#),
+    ("node.trusted_proxies", r#"# trusted_proxies = ["10.0.0.9"]"#),
+    ("node.admin_listen", r#"admin_listen = "127.0.0.1:9000""#),
+    ("tls.ca_file", r#"ca_file = "./certs/ca.pem""#),
+    ("tls.cert_file", r#"cert_file = "./certs/node-1.pem""#),
+    ("tls.key_file", r#"key_file = "./certs/node-1.key""#),
+    (
+        ADMIN_KEYS,
+        r#"# admin_keys = [{ name = "ops", key_env = "KAIWA_ADMIN_KEY" }]"#,
+    ),
+    ("auth.public_url", r#"# public_url = "https://chat.example""#),
+    (
+        ENCRYPTION_KEYS,
+        r#"# keys = [{ name = "first", key_env = "KAIWA_ENCRYPTION_KEY" }]"#,
+    ),
+    ("egress.allow", r#"# allow = ["10.1.0.0/16", "mail.internal"]"#),
+];
+
+/// The sections that only adjust timeouts and limits.
+const TUNING_SECTIONS: &[&str] = &["cluster", "limits", "abuse"];
+
+/// A part of the reference.
+#[derive(Clone, Copy, PartialEq)]
+enum Part {
+    Essential,
+    Optional,
+    Tuning,
+}
+
+/// The parts in page order, with their headings and introductions.
+const PARTS: [(Part, &str, &str); 3] = [
+    (
+        Part::Essential,
+        "Essential settings",
+        "Most deployments set only these. [Installation](../operators/installation.md#install-the-nodes) has an example.",
+    ),
+    (
+        Part::Optional,
+        "Optional features",
+        "Set these only if you use the feature or the kind of deployment that they describe.",
+    ),
+    (
+        Part::Tuning,
+        "Tuning",
+        "Keep these defaults unless a guide, a [runbook](../operators/runbooks.md) or a load test gives you a reason to change one.",
+    ),
+];
+
+/// Returns the commented configuration file that `kaiwa config default` prints. It has only the essential settings.
 pub fn default_file() -> String {
     let mut text = String::from(
-        "# Configuration of a kaiwa node. Override any setting with an environment variable named KAIWA_<SECTION>__<KEY>,\n\
-         # for example KAIWA_NODE__ID=2. Run `kaiwa config check FILE` to validate this file.\n",
+        "# The essential settings of a kaiwa node. `kaiwa config reference` describes all others.\n\
+         # Override any setting with an environment variable named KAIWA_<SECTION>__<KEY>, for example KAIWA_NODE__ID=2.\n\
+         # Run `kaiwa config check FILE` to validate this file.\n",
     );
-    for (section, doc) in SECTIONS {
+    for (section, doc, settings) in sections(Part::Essential) {
         let _ = write!(text, "\n# {doc}\n[{section}]\n");
-        for setting in SETTINGS.iter().filter(|setting| setting.section == *section) {
+        for setting in settings {
             let _ = writeln!(text);
             for line in wrapped(setting.doc, 110) {
                 let _ = writeln!(text, "# {line}");
             }
-            let _ = writeln!(text, "# {}.", sentence(&setting.kind.expected()));
-            let (mark, value) = shown(setting);
-            let _ = writeln!(text, "{mark}{} = {value}", setting.key);
+            let _ = writeln!(text, "{}", example(setting).unwrap_or_default());
         }
     }
     text
@@ -32,93 +82,69 @@ pub fn default_file() -> String {
 pub fn document() -> String {
     let mut text = String::from(
         "# Configuration\n\n\
-         Each node reads one TOML file. `kaiwa config default` prints a complete, commented example, and\n\
+         Each node reads one TOML file. Start with the [essential settings](#essential-settings), which `kaiwa config default`\n\
+         prints as a commented file. The others are for [optional features](#optional-features) and [tuning](#tuning).\n\
          `kaiwa config check FILE` validates a file and reports all errors at once.\n\n\
          You can override any setting with an environment variable named `KAIWA_<SECTION>__<KEY>`, for example\n\
          `KAIWA_NODE__ID=2`. In a variable, separate list items with commas. The exceptions are lists of keys, which use\n\
          the same TOML syntax as in the file.\n\n\
          This page is generated from `node/core/runtime/src/config/settings.rs`.\n",
     );
-    for (section, doc) in SECTIONS {
-        let _ = write!(
-            text,
-            "\n## [{section}]\n\n{doc}\n\n| Key | Type | Default | Description |\n|---|---|---|---|\n"
-        );
-        for setting in SETTINGS.iter().filter(|setting| setting.section == *section) {
-            let default = match (setting.needed, setting.default) {
-                (true, _) => "required".to_owned(),
-                (false, "") => "–".to_owned(),
-                (false, default) => format!("`{default}`"),
-            };
-            let kind = setting.kind.expected().replace('|', "\\|");
-            let _ = writeln!(
+    for (part, heading, introduction) in PARTS {
+        let _ = write!(text, "\n## {heading}\n\n{introduction}\n");
+        for (section, doc, settings) in sections(part) {
+            let _ = write!(
                 text,
-                "| `{}` | {kind} | {default} | {} |",
-                setting.key,
-                setting.doc.replace('|', "\\|")
+                "\n### [{section}]\n\n{doc}\n\n| Key | Type | Default | Description |\n|---|---|---|---|\n"
             );
+            for setting in settings {
+                let default = match (setting.needed, setting.default) {
+                    (true, _) => "required".to_owned(),
+                    (false, "") => "–".to_owned(),
+                    (false, default) => format!("`{default}`"),
+                };
+                let kind = setting.kind.expected().replace('|', "\\|");
+                let _ = writeln!(
+                    text,
+                    "| `{}` | {kind} | {default} | {} |",
+                    setting.key,
+                    setting.doc.replace('|', "\\|")
+                );
+            }
         }
     }
     text
 }
 
-fn shown(setting: &Setting) -> (&'static str, &'static str) {
-    match (setting.path().as_str(), setting.default) {
-        ("node.id", _) => ("", "1"),
-        ("node.data_dir", _) => ("", "\"./data/node-1\""),
-        ("tls.ca_file", _) => ("", "\"./certs/ca.pem\""),
-        ("tls.cert_file", _) => ("", "\"./certs/node-1.pem\""),
-        ("tls.key_file", _) => ("", "\"./certs/node-1.key\""),
-        ("node.cluster_advertise", _) => ("# ", "\"10.0.0.1:7000\""),
-        ("node.api_advertise", _) => ("# ", "\"https://chat-1.example\""),
-        ("auth.public_url", _) => ("# ", "\"https://chat.example\""),
-        ("node.api_tls_cert_file", _) => ("# ", "\"./certs/chat.example.pem\""),
-        ("node.api_tls_key_file", _) => ("# ", "\"./certs/chat.example.key\""),
-        ("node.lmtp_listen", _) => ("# ", "\"127.0.0.1:2424\""),
-        ("node.zone", _) => ("# ", "\"eu-west-1a\""),
-        ("site.name", _) => ("# ", "\"frankfurt\""),
-        ("site.witness_id", _) => ("# ", "100"),
-        ("site.witness_address", _) => ("# ", "\"10.0.2.1:7000\""),
-        ("quotas.agents", _) => ("# ", "100"),
-        ("quotas.open_conversations", _) => ("# ", "10000"),
-        ("quotas.file_bytes", _) => ("# ", "1073741824"),
-        ("quotas.resources", _) => ("# ", "1000"),
-        ("quotas.api_keys", _) => ("# ", "20"),
-        ("quotas.requests_per_second", _) => ("# ", "1000"),
-        ("files.bucket", _) => ("# ", "\"files\""),
-        ("files.endpoint_url", _) => ("# ", "\"http://127.0.0.1:8333\""),
-        ("files.access_key" | "files.secret_key", _) => ("# ", "\"…\""),
-        ("archive.url", _) => ("# ", "\"s3://archive/kaiwa\""),
-        ("archive.endpoint_url", _) => ("# ", "\"http://127.0.0.1:8333\""),
-        ("archive.access_key" | "archive.secret_key", _) => ("# ", "\"…\""),
-        ("search.opensearch_url", _) => ("# ", "\"https://search.example:9200\""),
-        ("search.username" | "search.password", _) => ("# ", "\"…\""),
-        ("search.ca_file", _) => ("# ", "\"/etc/kaiwa/search-ca.pem\""),
-        ("embeddings.model", _) => ("# ", "\"sentence-transformers/all-MiniLM-L6-v2\""),
-        ("embeddings.download_dir", _) => ("# ", "\"/var/cache/kaiwa/models\""),
-        ("embeddings.url", _) => ("# ", "\"https://api.openai.com/v1\""),
-        ("embeddings.api_key", _) => ("# ", "\"…\""),
-        ("log_archive.url", _) => ("# ", "\"s3://backups/kaiwa\""),
-        ("log_archive.endpoint_url", _) => ("# ", "\"http://127.0.0.1:8333\""),
-        ("log_archive.access_key" | "log_archive.secret_key" | "log_archive.backup_key", _) => ("# ", "\"…\""),
-        ("analytics.url", _) => ("# ", "\"s3://warehouse/kaiwa\""),
-        ("analytics.endpoint_url", _) => ("# ", "\"http://127.0.0.1:8333\""),
-        ("analytics.access_key" | "analytics.secret_key", _) => ("# ", "\"…\""),
-        ("files.clamd", _) => ("# ", "\"/run/clamav/clamd.ctl\""),
-        ("mail.smtp_url", _) => ("# ", "\"smtps://mail.example\""),
-        ("mail.from", _) => ("# ", "\"kaiwa <no-reply@chat.example>\""),
-        ("mail.username" | "mail.password", _) => ("# ", "\"…\""),
-        ("tracing.otlp_url", _) => ("# ", "\"http://127.0.0.1:4318\""),
-        (_, default) => ("", default),
+/// Returns the name and description of each section that has settings in `part`, and those settings.
+fn sections(part: Part) -> Vec<(&'static str, &'static str, Vec<&'static Setting>)> {
+    let mut found = Vec::new();
+    for &(section, doc) in SECTIONS {
+        let settings: Vec<&Setting> = SETTINGS
+            .iter()
+            .filter(|setting| setting.section == section && part_of(setting) == part)
+            .collect();
+        if !settings.is_empty() {
+            found.push((section, doc, settings));
+        }
+    }
+    found
+}
+
+fn part_of(setting: &Setting) -> Part {
+    if example(setting).is_some() {
+        Part::Essential
+    } else if TUNING_SECTIONS.contains(&setting.section) {
+        Part::Tuning
+    } else {
+        Part::Optional
     }
 }
 
-fn sentence(text: &str) -> String {
-    let mut chars = text.chars();
-    match chars.next() {
-        Some(first) => first.to_uppercase().chain(chars).collect(),
-        None => String::new(),
-    }
+/// Returns an essential setting's line in the default file.
+fn example(setting: &Setting) -> Option<&'static str> {
+    let path = setting.path();
+    ESSENTIAL.iter().find(|(name, _)| *name == path).map(|(_, line)| *line)
 }
 
 fn wrapped(text: &str, width: usize) -> Vec<String> {

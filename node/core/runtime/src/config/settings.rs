@@ -112,7 +112,7 @@ pub const SECTIONS: &[(&str, &str)] = &[
     ),
 ];
 
-/// All node settings, in the order of the default configuration file.
+/// All node settings, in the order in which their sections list them.
 pub const SETTINGS: &[Setting] = &[
     Setting {
         section: "cluster",

@@ -23,13 +23,19 @@ fn the_default_file_is_a_valid_configuration() {
     assert_eq!(config.node.id, NodeId(1));
     assert_eq!(config.cluster.shard_count, 4);
     assert!(config.tls.is_some());
-    for setting in SETTINGS {
-        assert!(
-            file.contains(&format!("{} = ", setting.key)),
-            "{} is missing",
-            setting.path()
-        );
+}
+
+#[test]
+fn the_default_file_has_a_valid_example_of_each_essential_setting() {
+    let mut file = reference::default_file();
+    for (path, line) in reference::ESSENTIAL {
+        assert!(file.contains(line), "{path} is missing");
+        file = file.replace(line, line.trim_start_matches("# "));
     }
+    let key = "0123456789abcdef0123456789abcdef";
+    let keys = environment(&[("KAIWA_ADMIN_KEY", key), ("KAIWA_ENCRYPTION_KEY", key)]);
+    let config = NodeConfig::parse("default", &file, keys).unwrap_or_else(|errors| panic!("{errors}"));
+    assert_eq!(config.auth.admin_keys.len(), 1);
 }
 
 #[test]

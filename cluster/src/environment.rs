@@ -9,6 +9,7 @@ use std::thread;
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
+use serde::{Deserialize, Serialize};
 use tokio::sync::oneshot;
 
 use crate::error::StartError;
@@ -54,6 +55,14 @@ pub trait SnapshotFiles: Send + Sync + 'static {
     ///
     /// Returns an error if there is no such snapshot.
     fn check_covers(&self, _purged: Option<LogPosition>) -> io::Result<()> {
+        Ok(())
+    }
+    /// Reads the newest snapshot from the disk. If it is damaged, publishing another one still works.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the snapshot is missing, damaged or unreadable.
+    fn verify(&self) -> io::Result<()> {
         Ok(())
     }
     /// Deletes all snapshots except the newest.
@@ -121,6 +130,15 @@ pub trait Spool: Write + Send {
     fn read(&mut self) -> io::Result<Box<dyn Read + '_>>;
 }
 
+/// How sure a node is that its log of a shard lacks votes or entries that it has acknowledged.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum LogLoss {
+    /// The log is valid, but nothing shows that it is the latest. It may be a copy, for example.
+    Suspected,
+    /// The log was missing or damaged, and was replaced with an empty one.
+    Certain,
+}
+
 /// A small, atomically replaced file that records which cluster this node belongs to, and which shards it has logs for.
 ///
 /// A shard's log is created before the file lists the shard, and is never deleted. A listed shard without a log has
@@ -138,6 +156,41 @@ pub trait IdentityFile: Send + Sync + 'static {
     ///
     /// Returns an error if the file cannot be written or synced.
     fn save(&self, bytes: &[u8]) -> io::Result<()>;
+    /// Writes the file again unless the disk has `bytes`, which were last saved. Returns whether it was damaged.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the file cannot be written or synced.
+    fn mend(&self, _bytes: &[u8]) -> io::Result<bool> {
+        Ok(false)
+    }
+    /// Returns the loss that is recorded for the log of `shard`. Opening the log can record one.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the record cannot be read.
+    fn log_loss(&self, _shard: ShardId) -> io::Result<Option<LogLoss>> {
+        Ok(None)
+    }
+    /// Durably records or clears a loss for the log of `shard`, which must exist.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if a disk operation fails. The default implementation always returns
+    /// [`io::ErrorKind::Unsupported`].
+    fn set_log_loss(&self, _shard: ShardId, _loss: Option<LogLoss>) -> io::Result<()> {
+        Err(io::ErrorKind::Unsupported.into())
+    }
+    /// Quarantines what is left of the log of `shard`, and creates an empty one with a [`LogLoss::Certain`]. A crash
+    /// never leaves the empty log without that record.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if a disk operation fails. The default implementation always returns
+    /// [`io::ErrorKind::Unsupported`].
+    fn replace_log(&self, _shard: ShardId) -> io::Result<()> {
+        Err(io::ErrorKind::Unsupported.into())
+    }
     /// Durably creates an empty log for `shard`, unless it has one. Never call it for a shard whose log may have been
     /// used and lost.
     ///

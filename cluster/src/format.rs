@@ -4,16 +4,19 @@
 //! peers. Data directories, backups and connection handshakes record it, and a build rejects any number but its own.
 //! Compatible changes within a format are log versions; see [`crate::version`].
 
-use std::fs::{self, File};
-use std::io::{self, Write};
+use std::fs;
+use std::io;
 use std::path::Path;
 
 use crate::error::StartError;
-use crate::storage::durable_file::{retry_on_fd_exhaustion, sync_dir};
+use crate::storage::durable_file::replace;
+use crate::storage::instruments::{self, Part};
 use crate::version::UNRECORDED;
 
 /// The file in a data directory that holds its format as decimal text.
 const FILE: &str = "format";
+/// A copy of that file with a checksum. A flipped bit can turn one format number into another.
+const COPY: &str = "format.copy";
 /// The file and subdirectory names that mark a data directory as nonempty. If any of them exists, a node has stored
 /// data there.
 const DATA: [&str; 3] = ["identity", "rows", "shards"];
@@ -42,7 +45,20 @@ pub fn check_data_dir(dir: &Path, format: u16) -> Result<(), StartError> {
     }
 }
 
+fn with_checksum(format: u16) -> String {
+    format!("{format} {:08x}\n", crc32fast::hash(&format.to_be_bytes()))
+}
+
+fn copied_format(dir: &Path) -> Option<u16> {
+    let text = fs::read_to_string(dir.join(COPY)).ok()?;
+    let format = text.split_once(' ')?.0.parse().ok()?;
+    (text == with_checksum(format)).then_some(format)
+}
+
 fn format_of(dir: &Path) -> io::Result<Option<u16>> {
+    if let Some(format) = copied_format(dir) {
+        return Ok(Some(format));
+    }
     let file = dir.join(FILE);
     let in_file = |error: io::Error| io::Error::new(error.kind(), format!("{}: {error}", file.display()));
     let unusable = |problem: &str| {
@@ -75,17 +91,25 @@ fn format_of(dir: &Path) -> io::Result<Option<u16>> {
 /// format number is synced to disk before the caller writes any data.
 pub(crate) fn prepare_data_dir(dir: &Path, format: u16) -> Result<(), StartError> {
     check_data_dir(dir, format)?;
-    let file = dir.join(FILE);
-    if !file.exists() {
-        fs::create_dir_all(dir)?;
-        let partial = file.with_extension("partial");
-        let mut out = retry_on_fd_exhaustion(|| File::create(&partial))?;
-        writeln!(out, "{format}")?;
-        out.sync_all()?;
-        fs::rename(&partial, &file)?;
-        sync_dir(dir)?;
-    }
+    fs::create_dir_all(dir)?;
+    mend(dir, format)?;
     Ok(())
+}
+
+/// Writes the format file and its copy, unless they already hold `format`. Returns whether one of them was damaged.
+pub(crate) fn mend(dir: &Path, format: u16) -> io::Result<bool> {
+    // The copy is written last, and not by version 1.0.0.
+    let (was_complete, mut is_written) = (dir.join(COPY).exists(), false);
+    for (name, text) in [(FILE, format!("{format}\n")), (COPY, with_checksum(format))] {
+        if !fs::read_to_string(dir.join(name)).is_ok_and(|found| found == text) {
+            replace(dir, name, text.as_bytes())?;
+            is_written = true;
+        }
+    }
+    if was_complete && is_written {
+        instruments::repair(Part::Identity, &"the format file is missing or damaged");
+    }
+    Ok(was_complete && is_written)
 }
 
 #[cfg(test)]
@@ -122,7 +146,23 @@ mod tests {
     }
 
     #[test]
-    fn a_damaged_format_file_is_an_error() {
+    fn each_format_file_is_repaired_from_the_other() {
+        let dir = tempfile::tempdir().unwrap();
+        prepare_data_dir(dir.path(), 2).unwrap();
+        for path in [FILE, COPY].map(|name| dir.path().join(name)) {
+            let whole = fs::read(&path).unwrap();
+            for bit in 0..whole.len() * 8 {
+                let mut damaged = whole.clone();
+                damaged[bit / 8] ^= 1 << (bit % 8);
+                fs::write(&path, damaged).unwrap();
+                prepare_data_dir(dir.path(), 2).unwrap();
+                assert_eq!(fs::read(&path).unwrap(), whole);
+            }
+        }
+    }
+
+    #[test]
+    fn a_damaged_format_file_without_a_copy_is_an_error() {
         let dir = tempfile::tempdir().unwrap();
         fs::write(dir.path().join(FILE), "").unwrap();
         let error = prepare_data_dir(dir.path(), 2).unwrap_err().to_string();

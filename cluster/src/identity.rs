@@ -14,6 +14,7 @@ use crate::format::IDENTITY_MAGIC as MAGIC;
 use crate::sites::state::SiteState;
 use crate::state_machine::ShardId;
 use crate::status::ClusterId;
+use crate::storage::instruments::{self, Part};
 use crate::transport::{NodeId, PeerAddress};
 
 const MAX_BYTES: usize = 1 << 20;
@@ -40,7 +41,7 @@ impl Membership {
 
 /// A node's identity file, with its content cached in memory.
 pub(crate) struct Identity {
-    file: Arc<dyn IdentityFile>,
+    pub(crate) file: Arc<dyn IdentityFile>,
     known: Mutex<Option<Membership>>,
     nodes_changed: Notify,
 }
@@ -68,15 +69,31 @@ impl Identity {
         })
     }
 
-    /// Checks that `node` still has its log of every listed shard or, without an identity, that no log has been used.
+    /// Checks that a single node still has its log of every listed shard or, without an identity, that no log has been
+    /// used. A node with peers repairs a log when it opens it.
     pub(crate) fn check_logs(&self, node: NodeId) -> io::Result<()> {
         match self.get() {
+            Some(_) if self.has_peers() => Ok(()),
             Some(known) => known
                 .shards
                 .iter()
                 .try_for_each(|shard| self.file.check_log(*shard, node)),
             None => self.file.check_unused(node),
         }
+    }
+
+    /// Returns whether the cluster has other nodes, from which this one can be repaired.
+    pub(crate) fn has_peers(&self) -> bool {
+        self.read(|known| known.is_some_and(|known| known.nodes.keys().any(|node| *node != known.node)))
+    }
+
+    /// Writes the identity again if its file is damaged. Returns whether it was.
+    pub(crate) fn mend(&self) -> io::Result<bool> {
+        let is_damaged = self.read(|known| known.map_or(Ok(false), |known| self.file.mend(&encode(known))))?;
+        if is_damaged {
+            instruments::repair(Part::Identity, &"the identity file is missing or damaged");
+        }
+        Ok(is_damaged)
     }
 
     /// Creates the log of a shard that is about to be listed. Does nothing if it is listed, so that a lost log is never
@@ -135,11 +152,7 @@ impl Identity {
             for &shard in &wanted.shards {
                 self.create_unlisted(known.as_ref(), shard)?;
             }
-            let content = codec::encode(&wanted);
-            let mut bytes = MAGIC.to_vec();
-            bytes.extend_from_slice(&crc32fast::hash(&content).to_le_bytes());
-            bytes.extend_from_slice(&content);
-            self.file.save(&bytes)?;
+            self.file.save(&encode(&wanted))?;
             let has_other_nodes = known.as_ref().is_none_or(|known| known.nodes != wanted.nodes);
             *known = Some(wanted);
             if has_other_nodes {
@@ -150,12 +163,23 @@ impl Identity {
     }
 }
 
+fn encode(known: &Membership) -> Vec<u8> {
+    let content = codec::encode(known);
+    [&MAGIC[..], &crc32fast::hash(&content).to_le_bytes(), &content].concat()
+}
+
+/// Returns whether `bytes` are an identity file with a valid checksum.
+pub(crate) fn is_intact(bytes: &[u8]) -> bool {
+    checked(bytes).is_ok()
+}
+
 /// Verifies the magic number and checksum of an identity file, and returns the content that follows them.
 fn checked(bytes: &[u8]) -> Result<&[u8], String> {
     match bytes.strip_prefix(MAGIC).and_then(|rest| rest.split_first_chunk()) {
         Some((sum, content)) if u32::from_le_bytes(*sum) == crc32fast::hash(content) => Ok(content),
         _ => Err(
-            "it is damaged (checksum mismatch); restore the file, or replace this node with one that has a new id"
+            "it is damaged, and so is its copy. Empty the data directory: a node with peers is then repaired from them, \
+             and a single node needs `kaiwa restore`"
                 .to_owned(),
         ),
     }

@@ -198,6 +198,13 @@ impl Replica {
 
     /// Returns the voters that recently acknowledged a heartbeat, including this node.
     fn responsive_voters(&self) -> BTreeSet<u64> {
+        let (unresponsive, mut voters) = (self.unresponsive_members(), self.member_sets().1);
+        voters.retain(|&voter| !unresponsive.contains(&NodeId(voter)));
+        voters
+    }
+
+    /// Returns the other members that have not acknowledged a heartbeat recently. On a follower, that is all of them.
+    pub(crate) fn unresponsive_members(&self) -> BTreeSet<NodeId> {
         let recent = Duration::from_millis(3 * self.raft.config().election_timeout_max);
         let metrics = self.raft.metrics();
         let metrics = metrics.borrow_watched();
@@ -207,9 +214,10 @@ impl Replica {
             .flatten()
             .map(|(&peer, at)| (peer, at.is_some_and(|at| at.elapsed() < recent)))
             .collect();
-        let voters = metrics.membership_config.voter_ids();
-        voters
-            .filter(|voter| *voter == metrics.id || heard.get(voter) == Some(&true))
+        let members = metrics.membership_config.nodes().map(|(&node, _)| node);
+        members
+            .filter(|member| *member != metrics.id && heard.get(member) != Some(&true))
+            .map(NodeId)
             .collect()
     }
 

@@ -12,6 +12,7 @@
 //! acknowledged writes. `cluster/tests/known_bugs.rs` injects this and other bugs to prove that the simulation finds
 //! them.
 
+pub(crate) mod abstention;
 pub(crate) mod digests;
 pub(crate) mod entry;
 pub(crate) mod failure;
@@ -123,6 +124,8 @@ pub(crate) fn settings(config: &Config, leader_restore: Option<bool>) -> Result<
         quorum_loss_probe_interval: Some(2 * times.election_max_ms),
         backoff: "20ms 50ms 100ms 200ms ...500ms".into(),
         enable_leader_restore: leader_restore,
+        // A follower that has lost its log is sent it again. `abstention.rs` makes that safe.
+        allow_log_reversion: Some(true),
         ..Default::default()
     };
     settings

@@ -17,7 +17,7 @@ use rand::Rng;
 
 use crate::config::Config;
 use crate::environment::disk::IdentityOnDisk;
-use crate::environment::{Environment, IdentityFile};
+use crate::environment::{Environment, IdentityFile, LogLoss};
 use crate::error::StartError;
 use crate::identity::{self, Identity};
 use crate::raft::log::{entry_bytes, term_of_vote, vote_bytes};
@@ -40,6 +40,9 @@ pub enum RecoveryError {
     /// This node has no replica of the listed shards, so recovering from it would lose their data.
     #[error("cannot recover the cluster from this node because it has no replica of {0}: restore a backup instead")]
     Partial(String),
+    /// This node's replica of the shard was damaged, and its repair has not finished.
+    #[error("cannot recover the cluster from this node because its replica of shard {0} is damaged: use another node")]
+    Repairing(ShardId),
     /// The data directory could not be opened, for example because the node is still running.
     #[error(transparent)]
     Open(#[from] StartError),
@@ -78,7 +81,11 @@ fn surviving_logs(
 ) -> Result<BTreeMap<ShardId, SurvivingLog>, RecoveryError> {
     let left = known.held().map(|shard| {
         let state = (environment.open_log)(shard)?.state()?;
-        (environment.open_snapshots)(shard)?.check_covers(state.purged)?;
+        let snapshots = (environment.open_snapshots)(shard)?;
+        snapshots.check_covers(state.purged)?;
+        if snapshots.is_resync_pending()?.is_some() || environment.identity.log_loss(shard)? == Some(LogLoss::Certain) {
+            return Err(RecoveryError::Repairing(shard));
+        }
         let index = |at: Option<LogPosition>| at.map_or(0, |at| at.index);
         let left = SurvivingLog {
             last_index: index(state.last),

@@ -13,12 +13,13 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use crate::clock::{ShardClock, WallClock};
-use crate::environment::{Blocking, SnapshotFiles};
+use crate::environment::{Blocking, LogLoss, SnapshotFiles};
 use crate::error::{InvalidCommand, StartError};
 use crate::handover::Handover;
 use crate::limits::COMMAND_MAX_BYTES;
 use crate::log_retention::{LogRetention, RetentionPolicy};
 use crate::proposer::{Answer, Proposer};
+use crate::raft::abstention::Abstention;
 use crate::raft::digests::Digests;
 use crate::raft::failure::{FailureCause, FailureSlot};
 use crate::raft::followers::{Followers, Replication};
@@ -85,6 +86,8 @@ pub(crate) struct Parts {
     /// The free space on the data directory's disk, in bytes.
     pub(crate) free_bytes: Arc<AtomicU64>,
     pub(crate) engine: Arc<dyn LogEngine>,
+    /// Whether the log may lack votes or entries that this node has acknowledged.
+    pub(crate) loss: Option<LogLoss>,
     pub(crate) snapshots: Arc<dyn SnapshotFiles>,
     pub(crate) rows: Arc<dyn RowStore>,
     pub(crate) transport: Arc<dyn Transport>,
@@ -154,7 +157,7 @@ pub(crate) struct Replica {
     /// The replica is stalled until it has applied this index. The health check sets it.
     pub(crate) stalled_below: AtomicU64,
     /// Whether the log lacks the latest promotion's membership. The replica must not start an election until it has it.
-    pub(crate) awaits_epoch: Arc<AtomicBool>,
+    pub(crate) awaits_epoch: AtomicBool,
     /// Whether client commands are rejected because the disk is nearly full and no other node can lead.
     pub(crate) refuses_clients: AtomicBool,
     stop: CancellationToken,
@@ -217,7 +220,7 @@ impl Replica {
             raft.run();
         }
         let receiver = Receiver::new(shard, links.rows.clone(), links.snapshots.clone(), links.blocking);
-        let inbound = Inbound::new(shard, raft.clone(), receiver, parts.tasks.clone());
+        let inbound = Inbound::new(shard, raft.clone(), receiver, Abstention::new(parts.loss), parts.tasks.clone());
         let archived = watch::Sender::new(parts.retention.initially_archived());
         let retention = LogRetention {
             archived: archived.subscribe(),
@@ -264,7 +267,7 @@ impl Replica {
             ended: AtomicBool::new(false),
             is_served: AtomicBool::new(true),
             stalled_below: AtomicU64::new(0),
-            awaits_epoch: Arc::default(),
+            awaits_epoch: AtomicBool::new(false),
             refuses_clients: AtomicBool::new(false),
             stop: parts.stop.clone(),
             node,
@@ -406,6 +409,30 @@ impl Replica {
     /// vote is durable, so a leader with a hung disk still appears to lead after it has been replaced.
     pub(crate) fn is_superseded(&self) -> bool {
         self.promised.term() > self.leadership.borrow().term
+    }
+
+    /// Returns whether this replica may have forgotten votes or entries, and has yet to make up for them.
+    pub(crate) fn abstains(&self) -> bool {
+        self.inbound.abstention.loss().is_some()
+    }
+
+    /// Returns a term above which this replica has promised nothing.
+    pub(crate) fn promised_at_most(&self) -> u64 {
+        match self.inbound.abstention.is_silent() {
+            true => u64::MAX,
+            false => self.promised.term(),
+        }
+    }
+
+    pub(crate) fn may_campaign(&self) -> bool {
+        !self.abstains() && !self.awaits_epoch.load(Ordering::SeqCst)
+    }
+
+    /// Enables elections, unless something still forbids them. Call it after lifting a reason that did.
+    pub(crate) fn resume_elections(&self) {
+        if self.may_campaign() {
+            self.raft.runtime_config().elect(true);
+        }
     }
 
     /// Validates and proposes a bundle of commands without waiting. Each response is sent to its [`Answer`].

@@ -36,8 +36,8 @@ use self::maintenance::address_change::Addresses;
 pub use self::maintenance::placement::{PlacementPolicy, Placer, Step};
 use self::maintenance::resync::Resyncs;
 use self::maintenance::{
-    address_change, compaction, consistency_check, disk_space, failure_detector, heartbeats, placement,
-    replica_recovery, slow_disk,
+    address_change, compaction, consistency_check, disk_space, failure_detector, heartbeats, placement, repair,
+    replica_recovery, scrub, slow_disk,
 };
 pub use self::outcomes::{Outcome, Outcomes};
 use self::router::Router;
@@ -49,6 +49,7 @@ use crate::config::Config;
 use crate::environment::{Blocking, Environment, Links, OpenLog, OpenSnapshots};
 use crate::error::{InitError, MembershipError, ProposeError, ReadError, StartError};
 use crate::identity::Identity;
+use crate::known_bugs::is_injected;
 use crate::limits::COMMAND_MAX_BYTES;
 use crate::log_retention::RetentionPolicy;
 use crate::raft::frames::{ChangeFrame, ChangeResponse, ReadResponse};
@@ -203,7 +204,7 @@ pub(crate) struct Inner {
     commit_thread: CommitThread,
     service: Arc<dyn Service>,
     links: Box<dyn Links>,
-    identity: Identity,
+    identity: Arc<Identity>,
     opening: Opening,
     rows: Arc<dyn RowStore>,
     clock: NodeClock,
@@ -316,7 +317,7 @@ impl Inner {
     }
 
     /// Opens the local replica of `shard`, unless it is already open.
-    async fn open(&self, shard: ShardId) -> Result<(), StartError> {
+    async fn open(self: &Arc<Self>, shard: ShardId) -> Result<(), StartError> {
         let _one_at_a_time = self.opening.open_lock.lock().await;
         if self.stop.is_cancelled() || self.replicas.read().contains_key(&shard) {
             return Ok(());
@@ -327,23 +328,27 @@ impl Inner {
             return Ok(());
         }
         let (open_log, open_snapshots) = (self.opening.log.clone(), self.opening.snapshots.clone());
-        let opened = self
-            .blocking
-            .run(move || Ok::<_, std::io::Error>((open_log(shard)?, open_snapshots(shard)?)))
-            .await?;
-        let (engine, snapshots) = opened?;
+        let identity = self.identity.clone();
+        let open = move || {
+            let engine = open_log(shard)?;
+            let snapshots = repair::open_covering_snapshots(&open_snapshots, &identity, shard, engine.state()?.purged)?;
+            std::io::Result::Ok((engine, snapshots, identity.file.log_loss(shard)?))
+        };
+        let (engine, snapshots, loss) = self.blocking.run(open).await??;
+        let loss = loss.filter(|_| !is_injected("cluster::vote_while_repairing"));
         if snapshots.is_resync_pending()?.is_some() {
             return Err(StartError::ResyncPending);
         }
-        // Without the snapshot, openraft may take an empty state for the result of the purged entries.
-        snapshots.check_covers(engine.state()?.purged)?;
+        if let Some(snapshot) = snapshots.newest()? {
+            repair::discard_conflicts(&*engine, snapshot).await?;
+        }
         let leadership = self.leaderships.lock().entry(shard).or_default().clone();
         // A slow clock must not date an entry before the promotion that it follows.
         let promoted_at_ms = self.site_state(|state| state.plan.as_ref().map_or(0, |plan| plan.report.at_ms));
         let wall_clock = self.clock.corrected();
         let awaited_start = self.awaited_epoch_start(shard, &*engine)?;
         let mut settings = self.opening.settings.clone();
-        if awaited_start.is_some() {
+        if awaited_start.is_some() || loss.is_some() {
             Arc::make_mut(&mut settings).enable_elect = false;
         }
         let replica = Replica::open(Parts {
@@ -352,6 +357,7 @@ impl Inner {
             retention: self.opening.retention,
             free_bytes: self.opening.free_bytes.clone(),
             engine,
+            loss,
             snapshots,
             rows: self.rows.clone(),
             transport: self.transport.clone(),
@@ -372,7 +378,10 @@ impl Inner {
         if let Some(start) = awaited_start {
             self.allow_elections_from(start, &replica);
         }
-        self.replicas.write().insert(shard, replica);
+        self.replicas.write().insert(shard, replica.clone());
+        if loss.is_some() {
+            self.spawn_maintenance(self.clone().end_abstention(Arc::downgrade(&replica)));
+        }
         Ok(())
     }
 
@@ -430,7 +439,7 @@ impl Shards {
     /// # Errors
     ///
     /// Returns an error if the configuration is invalid, the data directory belongs to another node, has an
-    /// incompatible format or has lost a part of a replica, or the storage, the peer listener or a replica cannot be
+    /// incompatible format or has lost a part that no peer can replace, or the storage, the peer listener or a replica cannot be
     /// opened.
     pub fn start(
         config: Config,
@@ -456,8 +465,9 @@ impl Shards {
             inner.spawn_maintenance(consistency_check::watch(inner.clone()));
             if let Some(within) = erasure_deadline {
                 inner.spawn_maintenance(compaction::watch(inner.clone(), within));
-                inner.spawn_maintenance(maintenance::quarantine::watch(data, within));
+                inner.spawn_maintenance(maintenance::quarantine::watch(inner.clone(), data.clone(), within));
             }
+            inner.spawn_maintenance(scrub::watch(inner.clone(), data));
             inner.spawn_maintenance(address_change::watch(inner.clone(), peer_addresses));
             inner.spawn_maintenance(health::watch(shards.clone()));
             Ok(shards)
@@ -481,7 +491,7 @@ impl Shards {
         Box::pin(async move {
             let settings = settings(&config, environment.leader_restore)?;
             Sites::validate(&config)?;
-            let identity = Identity::load(environment.identity)?;
+            let identity = Arc::new(Identity::load(environment.identity)?);
             let known = identity.get();
             if let Some(known) = known.as_ref().filter(|known| known.node != config.node) {
                 let (node, disk) = (config.node, known.node);
@@ -493,6 +503,7 @@ impl Shards {
                 non_voting::check_role(&config, known)?;
             }
             identity.check_logs(config.node)?;
+            identity.mend()?;
             let router = Arc::new(Router::default());
             let (tasks, commit_thread) = (TaskTracker::new(), CommitThread::start(environment.blocking)?);
             let links = {
@@ -509,13 +520,13 @@ impl Shards {
                 commit_thread,
                 service,
                 links,
-                identity,
+                identity: identity.clone(),
                 opening: Opening {
                     settings,
                     retention: RetentionPolicy::of(&config),
                     free_bytes: Arc::new(AtomicU64::new(u64::MAX)),
                     factory,
-                    log: environment.open_log,
+                    log: repair::replacing_lost_logs(environment.open_log, identity),
                     snapshots: environment.open_snapshots,
                     ended: Arc::default(),
                     members_changed: Arc::default(),
@@ -570,6 +581,7 @@ impl Shards {
                 inner.stop.child_token(),
             ));
             inner.spawn_maintenance(replica_recovery::follow_leaders(inner.clone()));
+            inner.spawn_maintenance(repair::watch_members(inner.clone()));
             inner.start_site_tasks();
             let heartbeat_interval = Duration::from_millis(config.raft.heartbeat_ms);
             inner.spawn_on_commit_thread(heartbeats::run(inner.clone(), heartbeat_interval));
@@ -841,6 +853,11 @@ impl Shards {
             catching_up: self.inner.known_catch_ups(),
             repairing: self.inner.repairing(),
         }
+    }
+
+    /// Returns the shards whose local replica is being rebuilt from its peers, or may not vote yet.
+    pub fn repairing(&self) -> BTreeSet<ShardId> {
+        self.inner.repairing()
     }
 
     /// Returns the shards whose local replica is closed, each with the reason.

@@ -78,9 +78,9 @@ pub enum Closed {
     /// This build cannot read the replica's log or snapshot. The replica reopens under a newer build.
     #[error(transparent)]
     Unreadable(Unreadable),
-    /// The replica's state diverged from the other replicas. It reopens once it has been rebuilt from the leader's
-    /// state.
-    #[error("the replica diverged from the others and is being resynchronized from the leader")]
+    /// The replica's state diverged from the other replicas, or its snapshots or rows are damaged. It reopens once it has
+    /// been rebuilt from another replica.
+    #[error("the replica is damaged or has diverged, and is being resynchronized from another node")]
     Resync,
     /// An internal error stopped the replica. It reopens when the node restarts.
     #[error("an internal error stopped the replica: restart the node and report the bug with the node's log")]

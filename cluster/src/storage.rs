@@ -20,17 +20,16 @@
 //! | Disk full | The replica closes, and reopens from disk when there is space. If sled failed, all replicas do, to rebuild unwritten rows from their logs. |
 //! | Any other storage error | The node stops, and `kaiwa` exits with code 4. |
 //! | An internal error | The replica stays closed until the node restarts. Clients are served through other nodes. |
-//! | A corrupt log | The node must rejoin under a new ID. |
-//! | A corrupt row store | It is set aside with the local snapshots and rebuilt from the node's logs. If they are incomplete, the node must be replaced. |
+//! | Damage | The node stops likewise, and repairs it when it starts (`shards/maintenance/repair.rs`). |
 //!
 //! A node with a nearly full disk leads only if no other can, and a leader with a slow disk transfers leadership to a
 //! much faster voter. `docs/operators/storage.md` describes the same for operators.
 //!
 //! # Missing files
 //!
-//! A replica that has forgotten a vote or an entry must not vote, so the node refuses to start unless it can rebuild
-//! the part. The evidence for each part is outside it, and is written after the part is durable and before anything
-//! depends on it. A crash in between is therefore never mistaken for a loss.
+//! A replica that has forgotten a vote or an entry must know that, so that it abstains (`raft/abstention.rs`). The
+//! evidence for each part is outside it, and is written after the part is durable and before anything depends on it. A
+//! crash in between is therefore never mistaken for a loss.
 //!
 //! | Part | Evidence that it existed |
 //! |---|---|
@@ -39,7 +38,8 @@
 //! | Older segments | Offsets are consecutive, and the first entry follows the purge position. |
 //! | A snapshot | The log's purge position (`SnapshotFiles::check_covers`) |
 //! | Rows | The newest snapshot's index. A complete log rebuilds them. |
-//! | The identity file | A log that has been used, or rows |
+//! | The identity file | Its copy, a log that has been used, or rows |
+//! | The whole data directory | The peers list the node as a member. |
 //!
 //! Version 1.0.0 writes the same identity file and ignores the watermark, so a rollback leaves no stale record. A
 //! rejoining node creates empty logs before it saves its new epoch. The application's archive and search index need no
@@ -47,7 +47,7 @@
 
 pub(crate) mod durable_file;
 pub(crate) mod flush_times;
-mod instruments;
+pub(crate) mod instruments;
 pub mod log;
 mod pin;
 pub mod rows;
@@ -55,6 +55,7 @@ mod rows_codec;
 pub mod simulated;
 pub mod snapshot;
 
+pub use instruments::Part;
 pub use pin::RowPin;
 pub(crate) use rows_codec::{rows_newer_than, rows_that};
 
@@ -70,11 +71,6 @@ use crate::state_machine::{Row, ShardId};
 
 /// Number of rows that [`RowStore::count`] reads per page.
 const COUNT_PAGE_ROWS: usize = 1_000;
-
-/// The instructions for the operator of a node whose data cannot be rebuilt locally.
-const REPLACE_NODE: &str = "remove this node from the cluster with `kaiwa cluster remove-node`, empty its data \
-    directory, and let it rejoin under a new node id. If there are no other nodes, or they cannot regain a quorum, run \
-    `kaiwa cluster recover` on an intact node or `kaiwa restore` into an empty directory";
 
 /// Returns whether `error` was caused by a lack of disk space, disk quota or file descriptors.
 pub fn is_full(error: &io::Error) -> bool {
@@ -100,10 +96,7 @@ fn lacks_descriptors(error: &io::Error) -> bool {
 #[derive(Debug, thiserror::Error)]
 pub enum StorageError {
     /// The Raft log is damaged beyond an incomplete last write, so votes or acknowledged entries may be lost.
-    #[error(
-        "the log in {folder} is damaged ({reason}); it cannot be repaired in place, because votes and acknowledged \
-         entries may be missing: {REPLACE_NODE}"
-    )]
+    #[error("the log in {folder} is damaged ({reason}), so votes and acknowledged entries may be missing")]
     DamagedLog {
         /// The shard's log directory.
         folder: PathBuf,
@@ -111,10 +104,7 @@ pub enum StorageError {
         reason: String,
     },
     /// A file or directory that the node had is gone, and cannot be rebuilt from the rest of its data.
-    #[error(
-        "{what} is missing from {path}, so this node may have lost votes or acknowledged data. If it was moved or is not \
-         mounted, put it back, but never use an older copy. Otherwise, {REPLACE_NODE}"
-    )]
+    #[error("{what} is missing from {path}")]
     Missing {
         /// A description of the missing part.
         what: String,
@@ -122,10 +112,7 @@ pub enum StorageError {
         path: PathBuf,
     },
     /// The log was written by another node or for another shard, or has lost its ID.
-    #[error(
-        "the log in {folder} is not the one that this node wrote for the shard ({reason}). If directories were swapped, \
-         put them back, but never use an older copy. Otherwise, {REPLACE_NODE}"
-    )]
+    #[error("the log in {folder} is not the one that this node wrote for the shard ({reason})")]
     ForeignLog {
         /// The shard's log directory.
         folder: PathBuf,
@@ -146,6 +133,18 @@ pub enum StorageError {
         /// The underlying I/O error.
         source: io::Error,
     },
+}
+
+impl StorageError {
+    /// Returns whether data is missing or damaged, as opposed to being out of reach.
+    pub fn is_loss(&self) -> bool {
+        !matches!(self, Self::InUse { .. } | Self::Io { .. })
+    }
+
+    /// Returns the error inside `error` if it [is a loss](Self::is_loss).
+    pub fn loss_within(error: &io::Error) -> Option<&Self> {
+        error.get_ref()?.downcast_ref::<Self>().filter(|inner| inner.is_loss())
+    }
 }
 
 impl From<StorageError> for io::Error {
@@ -176,6 +175,13 @@ pub fn flushed(call: impl FnOnce(OnFlushed) -> io::Result<()>) -> io::Result<()>
     let (done, is_done) = mpsc::channel();
     call(Box::new(move |result| _ = done.send(result)))?;
     is_done.recv().map_err(io::Error::other)?
+}
+
+/// Works like [`flushed`] without blocking.
+pub(crate) async fn durably(call: impl FnOnce(OnFlushed) -> io::Result<()>) -> io::Result<()> {
+    let (done, flushed) = tokio::sync::oneshot::channel();
+    call(Box::new(move |result| _ = done.send(result)))?;
+    flushed.await.map_err(io::Error::other)?
 }
 
 /// Injects the deliberate test bug `cluster::ack_before_fsync` (see [`crate::known_bugs`]), which reports a write as
@@ -272,6 +278,15 @@ pub trait LogEngine: Send + Sync + 'static {
     ///
     /// Returns an error if a write fails or the engine has stopped.
     fn begin_file(&self) -> io::Result<()> {
+        Ok(())
+    }
+    /// Reads the log's files from the disk and checks them, without stopping the engine. A concurrent purge can make it
+    /// fail once.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if a file is missing, damaged or unreadable.
+    fn verify(&self) -> io::Result<()> {
         Ok(())
     }
     /// Returns the log's size on disk, in bytes.
@@ -520,6 +535,17 @@ pub trait RowStore: Send + Sync + 'static {
     ///
     /// Returns the failure that stopped the store.
     fn check(&self) -> io::Result<()> {
+        Ok(())
+    }
+    /// Reads the store's files from the disk and checks them, without stopping the store. The next opening finds the same
+    /// damage. A concurrent compaction can make it fail once.
+    ///
+    /// `go_on` is called between steps, and ends the check if it returns `false`.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if a file is missing, damaged or unreadable.
+    fn verify(&self, _go_on: &dyn Fn() -> bool) -> io::Result<()> {
         Ok(())
     }
     /// Reopens the store after a failure. As in crash recovery, rows that were not yet durable may be lost. All

@@ -3,6 +3,7 @@
 //! ```text
 //!   <data>/format                the data format, written first
 //!   <data>/identity              the cluster ID, the shards that have a log, and the local replicas
+//!   <data>/*.copy                a second copy of each of those two
 //!   <data>/shards/<n>/log        the Raft log and vote (raft-log), kept after the replica has moved away
 //!   <data>/shards/<n>/snapshots
 //!   <data>/shards/<n>/refill     the scope of a pending resync, if any
@@ -24,15 +25,17 @@ use futures::FutureExt;
 use futures::future::BoxFuture;
 use rand::Rng;
 
-use super::{Blocking, Environment, IdentityFile, Links, Resync, SnapshotFiles, Spool};
+use super::{Blocking, Environment, IdentityFile, Links, LogLoss, Resync, SnapshotFiles, Spool};
 use crate::config::Config;
 use crate::error::StartError;
 use crate::format::prepare_data_dir;
+use crate::identity::{self, Identity};
 use crate::scheduling::block_in_place;
 use crate::state_machine::{ShardId, SnapshotWriter};
 use crate::status::ClusterId;
 use crate::storage::durable_file::{replace, retry_on_fd_exhaustion, sync_dir};
-use crate::storage::log::WalLog;
+use crate::storage::instruments::{self, Part};
+use crate::storage::log::{WalLog, loss};
 use crate::storage::rows::{ReopenedRows, RowsOpened, SledRows};
 use crate::storage::snapshot::{SnapshotMeta, SnapshotStore};
 use crate::storage::{LogEngine, LogPosition, LogState, RowStore, StorageError};
@@ -41,6 +44,8 @@ use crate::transport::tls::TlsError;
 use crate::transport::{NodeId, Transport};
 
 const IDENTITY: &str = "identity";
+/// A copy of the identity file. Without either, a node cannot tell which cluster its data belongs to.
+const IDENTITY_COPY: &str = "identity.copy";
 /// The name of a marker file that says a replica must be rebuilt from the leader. It lists the data to fetch and is
 /// stored next to the shard's snapshot directory.
 const RESYNC_MARKER: &str = "refill";
@@ -55,8 +60,8 @@ impl Environment {
     /// # Errors
     ///
     /// Returns [`StartError::IncompatibleFormat`] if the directory has another data format. Returns
-    /// [`StartError::Storage`] if it is in use, cannot be read or written, or has lost rows that the logs cannot
-    /// rebuild.
+    /// [`StartError::Storage`] if it is in use, cannot be read or written, or has lost rows that neither its logs
+    /// nor another node can rebuild.
     pub fn open(config: &Config) -> Result<Self, StartError> {
         let data = config.data_dir.clone();
         prepare_data_dir(&data, config.format)?;
@@ -66,9 +71,7 @@ impl Environment {
         Ok(Self {
             open_log: Arc::new(move |shard| Ok(Arc::new(open_log(&log_data, shard, node)?) as Arc<dyn LogEngine>)),
             open_snapshots: Arc::new(move |shard| {
-                let folder = shard_dir(&snapshot_data, shard).join("snapshots");
-                let store = SnapshotStore::open(&folder, shard)?;
-                Ok(Arc::new(DirSnapshots { store, folder }) as Arc<dyn SnapshotFiles>)
+                Ok(Arc::new(DirSnapshots::open(&snapshot_data, shard)?) as Arc<dyn SnapshotFiles>)
             }),
             rows,
             identity: Arc::new(IdentityOnDisk { folder: data }),
@@ -107,32 +110,33 @@ fn open_log(data: &Path, shard: ShardId, node: NodeId) -> Result<WalLog, Storage
     WalLog::open_existing(&log_dir(data, shard), &watermark_file(data, shard), node)
 }
 
-/// Returns the shards whose log was created completely and is still there.
-fn shards_with_logs(data: &Path) -> io::Result<Vec<ShardId>> {
+/// Returns the shards that have the directory `name`.
+fn shards_with(data: &Path, name: &str) -> io::Result<Vec<ShardId>> {
     let dirs = match fs::read_dir(data.join("shards")) {
         Ok(dirs) => dirs.collect::<io::Result<Vec<_>>>()?,
         Err(error) if error.kind() == io::ErrorKind::NotFound => Vec::new(),
         Err(error) => return Err(error),
     };
-    let shards = dirs
-        .iter()
-        .filter_map(|dir| dir.file_name().to_str()?.parse().ok().map(ShardId));
-    Ok(shards.filter(|shard| WalLog::exists(&log_dir(data, *shard))).collect())
+    let dirs = dirs.iter().filter(|dir| dir.path().join(name).is_dir());
+    let shards = dirs.filter_map(|dir| dir.file_name().to_str()?.parse().ok().map(ShardId));
+    Ok(shards.collect())
 }
 
 fn missing_identity(data: &Path) -> io::Error {
-    let missing = StorageError::Missing {
-        what: format!("the file `{IDENTITY}`"),
-        path: data.to_owned(),
-    };
-    let why = format!("{missing}. If a restore into this directory was interrupted, run it again");
+    let why = format!(
+        "the file `{IDENTITY}` and its copy are missing from {}, so its data belongs to no known cluster. If they were \
+         moved, put them back. If a restore into this directory was interrupted, run it again. Otherwise, empty the \
+         directory: a node with peers is then repaired from them, and a single node needs `kaiwa restore`",
+        data.display()
+    );
     io::Error::new(io::ErrorKind::InvalidData, why)
 }
 
 /// Opens the node's on-disk key-value store (the row store).
 ///
 /// If the store is damaged or missing, it is moved aside together with the snapshots that depend on it. Its data is then
-/// rebuilt by replaying the Raft logs. Opening fails if a log lacks entries that the replay needs.
+/// rebuilt by replaying the Raft logs. A shard whose log lacks entries that the replay needs is marked for a resync, which
+/// fails on a single node.
 fn open_rows(data: &Path, node: NodeId) -> Result<Arc<dyn RowStore>, StartError> {
     let existed = data.join("rows").try_exists()?;
     let (rows, is_lost) = match SledRows::open(&data.join("rows")).map_err(io::Error::from)? {
@@ -146,24 +150,31 @@ fn open_rows(data: &Path, node: NodeId) -> Result<Arc<dyn RowStore>, StartError>
             (rows, true)
         }
     };
+    let folder = data.to_owned();
+    let identity = Identity::load(Arc::new(IdentityOnDisk { folder }))?;
     // A new cluster would reuse the log indexes of these rows.
-    if !rows.is_empty() && !data.join("shards").try_exists()? && !data.join(IDENTITY).try_exists()? {
+    if !rows.is_empty() && !data.join("shards").try_exists()? && identity.get().is_none() {
         return Err(missing_identity(data).into());
     }
-    for shard in shards_with_logs(data)? {
-        let dir = shard_dir(data, shard);
-        if dir.join(RESYNC_MARKER).exists() {
+    let mut is_repaired = is_lost;
+    for shard in shards_with(data, "snapshots")? {
+        let snapshots = DirSnapshots::open(data, shard)?;
+        let newest = snapshots.newest()?.map_or(0, |newest| newest.index);
+        if rows.durable_index(shard)? >= newest {
             continue;
         }
-        let snapshots = SnapshotStore::open(&dir.join("snapshots"), shard).map_err(io::Error::from)?;
-        let newest = snapshots.latest().map_or(0, |newest| newest.meta.position.index);
-        if !is_lost && rows.durable_index(shard)? >= newest {
-            continue;
-        }
-        let log = open_log(data, shard, node).map_err(io::Error::from)?;
-        let state = log.state()?;
         // A snapshot from a leader or a backup is ahead of the log until the log is purged.
-        if state.purged.is_some() || state.last.map_or(0, |last| last.index) < newest {
+        let is_complete = |state: LogState| state.purged.is_none() && state.last.is_some_and(|last| last.index >= newest);
+        let can_replay = match open_log(data, shard, node) {
+            Ok(log) => is_complete(log.state()?),
+            Err(error) if error.is_loss() => false,
+            Err(error) => return Err(io::Error::from(error).into()),
+        };
+        if can_replay {
+            snapshots.store.quarantine_all()?;
+        } else if identity.has_peers() {
+            snapshots.mark_resync_pending(Resync::StateAndRows)?;
+        } else {
             if !existed {
                 // The new, empty store would be in the way of the one that the operator puts back.
                 drop(rows);
@@ -173,7 +184,10 @@ fn open_rows(data: &Path, node: NodeId) -> Result<Arc<dyn RowStore>, StartError>
             let path = data.join("rows");
             return Err(io::Error::from(StorageError::Missing { what, path }).into());
         }
-        snapshots.quarantine_all()?;
+        is_repaired = true;
+    }
+    if is_repaired {
+        instruments::repair(Part::Rows, &"rows are missing or damaged");
     }
     Ok(Arc::new(ReopenedRows::new(data.join("rows"), rows)))
 }
@@ -210,6 +224,12 @@ struct DirSnapshots {
 }
 
 impl DirSnapshots {
+    fn open(data: &Path, shard: ShardId) -> io::Result<Self> {
+        let folder = shard_dir(data, shard).join("snapshots");
+        let store = SnapshotStore::open(&folder, shard)?;
+        Ok(Self { store, folder })
+    }
+
     fn resync_marker(&self) -> PathBuf {
         self.folder.with_file_name(RESYNC_MARKER)
     }
@@ -242,6 +262,10 @@ impl SnapshotFiles for DirSnapshots {
         let what = format!("an intact snapshot of the log up to entry {}", purged.index);
         let path = self.folder.clone();
         Err(StorageError::Missing { what, path }.into())
+    }
+
+    fn verify(&self) -> io::Result<()> {
+        self.store.verify_latest()
     }
 
     fn keep_newest(&self) -> io::Result<()> {
@@ -325,17 +349,50 @@ pub(crate) struct IdentityOnDisk {
     pub(crate) folder: PathBuf,
 }
 
-impl IdentityFile for IdentityOnDisk {
-    fn load(&self) -> io::Result<Option<Bytes>> {
-        match fs::read(self.folder.join(IDENTITY)) {
+impl IdentityOnDisk {
+    fn read(&self, name: &str) -> io::Result<Option<Bytes>> {
+        match fs::read(self.folder.join(name)) {
             Ok(bytes) => Ok(Some(bytes.into())),
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
             Err(error) => Err(error),
         }
     }
+}
+
+impl IdentityFile for IdentityOnDisk {
+    fn load(&self) -> io::Result<Option<Bytes>> {
+        let original = self.read(IDENTITY);
+        if matches!(&original, Ok(Some(bytes)) if identity::is_intact(bytes)) {
+            return original;
+        }
+        self.read(IDENTITY_COPY)?.map_or(original, |copy| Ok(Some(copy)))
+    }
 
     fn save(&self, bytes: &[u8]) -> io::Result<()> {
-        replace(&self.folder, IDENTITY, bytes)
+        replace(&self.folder, IDENTITY, bytes)?;
+        replace(&self.folder, IDENTITY_COPY, bytes)
+    }
+
+    fn mend(&self, bytes: &[u8]) -> io::Result<bool> {
+        let [original, copy] = [IDENTITY, IDENTITY_COPY].map(|name| self.read(name).ok().flatten());
+        let is_current = |found: &Option<Bytes>| found.as_deref() == Some(bytes);
+        if !is_current(&original) || !is_current(&copy) {
+            self.save(bytes)?;
+        }
+        // A crash while saving, or version 1.0.0, leaves the copy behind or absent.
+        Ok(!is_current(&original) || copy.is_some_and(|copy| !identity::is_intact(&copy)))
+    }
+
+    fn log_loss(&self, shard: ShardId) -> io::Result<Option<LogLoss>> {
+        loss::read(&log_dir(&self.folder, shard))
+    }
+
+    fn set_log_loss(&self, shard: ShardId, loss: Option<LogLoss>) -> io::Result<()> {
+        loss::write(&log_dir(&self.folder, shard), loss)
+    }
+
+    fn replace_log(&self, shard: ShardId) -> io::Result<()> {
+        loss::replace_log(&log_dir(&self.folder, shard), &watermark_file(&self.folder, shard))
     }
 
     fn create_log(&self, shard: ShardId) -> io::Result<()> {
@@ -354,10 +411,14 @@ impl IdentityFile for IdentityOnDisk {
 
     fn check_unused(&self, node: NodeId) -> io::Result<()> {
         // A crash while joining a cluster leaves empty logs.
-        for shard in shards_with_logs(&self.folder)? {
-            if open_log(&self.folder, shard, node)?.state()? != LogState::default() {
+        for shard in shards_with(&self.folder, "log")? {
+            if WalLog::exists(&log_dir(&self.folder, shard))
+                && open_log(&self.folder, shard, node)?.state()? != LogState::default()
+            {
                 return Err(missing_identity(&self.folder));
             }
+            // The node may now become a new member instead.
+            self.set_log_loss(shard, None)?;
         }
         Ok(())
     }

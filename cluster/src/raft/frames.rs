@@ -81,6 +81,8 @@ pub(crate) mod kind {
     pub(crate) const LOAD: u16 = 121;
     /// A request for the condition of the peer's replicas and disk.
     pub(crate) const HEALTH: u16 = 129;
+    /// A request for the peer's term, last log entry and membership, from a replica that may have lost part of its log.
+    pub(crate) const LOG_REPORT: u16 = 128;
     /// The lowest frame kind number that the application may use for its own messages. Lower numbers are reserved for
     /// this crate.
     pub(crate) const USER: u16 = 1000;
@@ -175,7 +177,7 @@ pub(crate) struct OpenFrame {
     pub(crate) cluster: ClusterId,
     pub(crate) shards: Vec<ShardId>,
     pub(crate) nodes: BTreeMap<NodeId, PeerAddress>,
-    /// Whether the receiver is already a cluster member, in which case its data directory must not be empty.
+    /// Whether the receiver is already a cluster member. If its data directory is empty, it has then lost its logs.
     pub(crate) is_member: bool,
     /// Whether the cluster's nodes have sites.
     pub(crate) has_sites: bool,

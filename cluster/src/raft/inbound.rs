@@ -12,6 +12,7 @@ use openraft::raft::{AppendEntriesRequest, StreamAppendResult, TransferLeaderReq
 use tokio::sync::watch;
 use tokio::time::Instant;
 
+use super::abstention::Abstention;
 use super::frames::{kind, pack, unpack};
 use super::network::transfer::Receiver;
 use super::{Raft, TypeConfig};
@@ -26,6 +27,7 @@ pub(crate) struct Inbound {
     shard: ShardId,
     raft: Raft,
     pub(crate) snapshots: Arc<Receiver>,
+    pub(crate) abstention: Abstention,
     heartbeat_accepted: Arc<AtomicBool>,
     /// When this replica last denied a pre-vote, unless that has been reported.
     denied_at: watch::Sender<Option<Instant>>,
@@ -33,11 +35,12 @@ pub(crate) struct Inbound {
 }
 
 impl Inbound {
-    pub(crate) fn new(shard: ShardId, raft: Raft, snapshots: Receiver, tasks: TaskTracker) -> Self {
+    pub(crate) fn new(shard: ShardId, raft: Raft, snapshots: Receiver, abstention: Abstention, tasks: TaskTracker) -> Self {
         Self {
             shard,
             raft,
             snapshots: Arc::new(snapshots),
+            abstention,
             heartbeat_accepted: Arc::default(),
             denied_at: watch::Sender::default(),
             tasks,
@@ -47,6 +50,9 @@ impl Inbound {
     /// Dispatches an incoming Raft request to its handler without blocking. If the request is discarded, for example
     /// because it is malformed, the sender's call fails.
     pub(crate) fn take(&self, from: NodeId, frame: u16, body: Bytes, reply: Reply) {
+        if self.abstention.is_silent() {
+            return;
+        }
         match frame {
             kind::APPEND => {
                 // Only release 1.0 needs the stream's number.
@@ -75,7 +81,9 @@ impl Inbound {
 
     /// Handles a [`kind::COMMIT`] frame.
     pub(crate) fn take_commit(&self, body: &[u8]) {
-        if let Some((_, request)) = unpack(body) {
+        if !self.abstention.is_silent()
+            && let Some((_, request)) = unpack(body)
+        {
             self.append(request, None, None);
         }
     }
@@ -113,6 +121,9 @@ impl Inbound {
         let Some((shard, request)) = unpack::<VoteRequest<TypeConfig>>(body) else {
             return;
         };
+        if !self.abstention.is_covered_by(request.last_log_id) {
+            return;
+        }
         let (raft, denied_at) = (self.raft.clone(), self.denied_at.clone());
         run_inline(async move {
             let response = if pre_vote {
@@ -133,6 +144,10 @@ impl Inbound {
         let Some((shard, request)) = unpack::<TransferLeaderRequest<TypeConfig>>(body) else {
             return;
         };
+        // The target of a transfer starts an election at once, and votes for itself.
+        if self.abstention.loss().is_some() && *request.to_node_id() == *self.raft.node_id() {
+            return;
+        }
         let raft = self.raft.clone();
         self.tasks.spawn(async move {
             if let Ok(response) = raft.handle_transfer_leader(request).await {

@@ -10,6 +10,7 @@ use tokio::time::Instant;
 
 use super::non_voting::REFUSES_TO_VOTE;
 use super::{CHANGE_TIMEOUT, Inner};
+use crate::environment::LogLoss;
 use crate::error::{InitError, MembershipError, StartError};
 use crate::identity::Membership;
 use crate::raft::frames::{ChangeFrame, ChangeResponse, OpenFrame, OpenResponse, kind, pack, unpack};
@@ -17,6 +18,7 @@ use crate::raft::members_at;
 use crate::sites::state::SiteState;
 use crate::state_machine::ShardId;
 use crate::status::ClusterId;
+use crate::storage::instruments::{self, Part};
 use crate::transport::{CallError, NodeId, PeerAddress, Purpose};
 use crate::version::{FIRST, NON_VOTING_NODES};
 
@@ -30,7 +32,7 @@ const RETRY: Duration = Duration::from_millis(100);
 const OPEN_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The reason why a request to open replicas on another node got no response.
-enum PeerError {
+pub(super) enum PeerError {
     Unreachable(String),
     Incompatible(String),
 }
@@ -65,14 +67,7 @@ impl Inner {
             sites: SiteState::joining(frame.promotion),
         };
         let known = self.identity.get();
-        if known.is_none() && frame.is_member {
-            // This node has lost its votes and log entries. Rejoining under the same ID could violate Raft's safety
-            // guarantees.
-            return OpenResponse::Failed(format!(
-                "node {} is a member, but its data directory is empty: remove it and add it again with a new node ID",
-                self.node
-            ));
-        }
+        let has_lost_logs = known.is_none() && frame.is_member;
         if let Some(known) = known.as_ref().filter(|known| known.cluster != wanted.cluster) {
             return OpenResponse::OtherCluster(known.cluster);
         }
@@ -89,14 +84,38 @@ impl Inner {
                 wanted.nodes.entry(node).or_insert(address);
             }
         }
+        if has_lost_logs && let Err(error) = self.record_lost_logs(&wanted.shards) {
+            return OpenResponse::Failed(error.to_string());
+        }
         match self.join(wanted).await {
             Ok(()) => OpenResponse::Open,
             Err(error) => OpenResponse::Failed(error.to_string()),
         }
     }
 
+    /// Creates the logs of a member whose data directory is empty. They are marked before the identity lists them.
+    fn record_lost_logs(&self, shards: &BTreeSet<ShardId>) -> std::io::Result<()> {
+        instruments::repair(Part::Log, &"this node is a member, but its data directory is empty");
+        shards.iter().try_for_each(|&shard| {
+            self.identity.prepare(shard)?;
+            self.identity.file.set_log_loss(shard, Some(LogLoss::Certain))
+        })
+    }
+
+    /// Returns the request that makes another node part of the cluster `known`.
+    pub(super) fn open_frame(&self, known: Membership, is_member: bool) -> OpenFrame {
+        OpenFrame {
+            cluster: known.cluster,
+            shards: known.shards.into_iter().collect(),
+            nodes: known.nodes,
+            has_sites: self.sites.config.is_some(),
+            promotion: known.sites.plan,
+            is_member,
+        }
+    }
+
     /// Asks `node` to open the replicas listed in `frame`, retrying until it responds or `deadline` passes.
-    async fn request_open(
+    pub(super) async fn request_open(
         &self,
         node: NodeId,
         frame: &OpenFrame,
@@ -141,7 +160,7 @@ impl Inner {
             Some(known) if known.nodes == nodes && known.shards == shards => known,
             // No shard is initialized yet, so the node list can still change, for example to correct a mistyped
             // address.
-            Some(known) if self.replicas().iter().all(|replica| replica.members().is_empty()) => {
+            Some(known) if self.repairing().is_empty() && self.replicas().iter().all(|replica| replica.members().is_empty()) => {
                 Membership { shards, nodes, ..known }
             }
             Some(_) => return Err(InitError::AlreadyInCluster(self.node)),
@@ -158,15 +177,9 @@ impl Inner {
             }
         };
         self.join(known.clone()).await?;
-        let frame = OpenFrame {
-            cluster: known.cluster,
-            shards: known.shards.iter().copied().collect(),
-            nodes: known.nodes.clone(),
-            has_sites: self.sites.config.is_some(),
-            promotion: known.sites.plan.clone(),
-            // A shard is initialized only after every node has opened its replicas.
-            is_member: self.replicas().iter().any(|replica| !replica.members().is_empty()),
-        };
+        // A shard is initialized only after every node has opened its replicas.
+        let is_member = self.replicas().iter().any(|replica| !replica.members().is_empty());
+        let frame = self.open_frame(known.clone(), is_member);
         for &node in known.nodes.keys().filter(|node| **node != self.node) {
             match self.request_open(node, &frame, deadline).await {
                 Ok(OpenResponse::Open) => {}
@@ -258,7 +271,7 @@ impl Inner {
             let Some(replica) = self.replica(shard) else {
                 break;
             };
-            if matches!(replica.raft.is_initialized().await, Ok(false)) {
+            if !replica.abstains() && matches!(replica.raft.is_initialized().await, Ok(false)) {
                 // This fails if a peer initialized the shard first. The wait below then finds its leader.
                 if let Err(error) = replica.raft.initialize(members.clone()).await {
                     tracing::debug!(%shard, %error, "failed to initialize the shard");
@@ -392,17 +405,8 @@ impl Inner {
             }
         }
         let mut address = address.with_non_voting(self.is_non_voting(node));
-        let mut frame = OpenFrame {
-            cluster: known.cluster,
-            shards: known.shards.iter().copied().collect(),
-            nodes: known.nodes,
-            has_sites: self.sites.config.is_some(),
-            promotion: known.sites.plan,
-            is_member: self
-                .replicas()
-                .iter()
-                .any(|replica| replica.members().contains_key(&node)),
-        };
+        let is_member = self.replicas().iter().any(|replica| replica.members().contains_key(&node));
+        let mut frame = self.open_frame(known.clone(), is_member);
         let deadline = Instant::now() + OPEN_TIMEOUT;
         if node != self.node {
             frame.nodes.insert(node, address.clone());

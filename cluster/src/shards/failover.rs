@@ -142,7 +142,7 @@ async fn campaign(replica: Arc<Replica>, node: NodeId, dead: NodeId, low: bool) 
         let earlier = survivors().filter(|&voter| voter < node.0);
         (metrics.vote, earlier.count() as u32, survivors().count())
     };
-    if replica.awaits_epoch.load(Ordering::Relaxed) {
+    if !replica.may_campaign() {
         return;
     }
     // Several events can report the same failure. Campaign only once per term.

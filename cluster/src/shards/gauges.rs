@@ -41,6 +41,11 @@ pub(super) fn report(inner: &Inner) {
         let count = closed.iter().filter(|why| **why == reason).count();
         gauge!("kaiwa_raft_closed_replicas", "reason" => reason).set(count as f64);
     }
+    let repairing = inner.repairing();
+    for shard in inner.statuses().into_iter().map(|status| status.shard) {
+        let is_repairing = u8::from(repairing.contains(&shard));
+        gauge!("kaiwa_replica_repairing", "shard" => shard.to_string()).set(is_repairing);
+    }
     for replica in inner.replicas() {
         let status = replica.status();
         let shard = status.shard.to_string();

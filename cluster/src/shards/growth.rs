@@ -58,7 +58,7 @@ impl Shards {
             let Some(replica) = self.inner.replica(shard) else {
                 return;
             };
-            if !founders.contains_key(&self.inner.node) || !replica.members().is_empty() {
+            if !founders.contains_key(&self.inner.node) || !replica.members().is_empty() || replica.abstains() {
                 return;
             }
             let mut hosts = self.inner.all_hosted().await;

@@ -9,6 +9,8 @@ pub(super) mod heartbeats;
 pub(super) mod placement;
 pub(super) mod quarantine;
 pub(super) mod rebalance;
+pub(super) mod repair;
 pub(super) mod replica_recovery;
 pub(super) mod resync;
+pub(super) mod scrub;
 pub(super) mod slow_disk;

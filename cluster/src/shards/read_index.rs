@@ -73,7 +73,7 @@ impl Inner {
     /// read that started before this call. If no leader is known, `hint` is asked.
     async fn request_read_index(&self, replica: &Replica, hint: NodeId) -> ReadResponse {
         let (shard, leader) = (replica.shard, replica.leader().unwrap_or(hint));
-        let question = pack(shard, &replica.promised.term());
+        let question = pack(shard, &replica.promised_at_most());
         let mut leadership = replica.leadership.subscribe();
         let answer = tokio::select! {
             biased;

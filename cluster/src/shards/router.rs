@@ -74,7 +74,7 @@ impl Handler for Router {
             // This call accompanies every read round, so it is also handled inline.
             kind::PROMISED => {
                 if let Some(replica) = shard_of(&body).and_then(|shard| inner.replica(shard)) {
-                    reply.send(pack(replica.shard, &replica.promised.term()));
+                    reply.send(pack(replica.shard, &replica.promised_at_most()));
                 }
             }
             kind::USER.. => {
@@ -203,6 +203,10 @@ async fn answer(inner: &Arc<Inner>, from: NodeId, kind: u16, body: &[u8]) -> Opt
             inner.spawn_maintenance(async move { here.resync(shard, with_rows).await });
             packed(shard, ())
         }
+        kind::LOG_REPORT => {
+            let (shard, ()) = unpack::<()>(body)?;
+            packed(shard, inner.replica(shard)?.log_report().await?)
+        }
         kind::RESYNC_REQUEST => {
             let (shard, ()) = unpack::<()>(body)?;
             packed(shard, inner.resync_peer(shard, from).await)
@@ -225,7 +229,7 @@ impl Inner {
     /// Returns the nodes that this node should be connected to, with their addresses. These are the members of every
     /// shard that it hosts.
     ///
-    /// While any replica is closed or has no membership yet, the nodes listed in the identity file are included too.
+    /// While any replica is closed, abstains or has no membership yet, the nodes listed in the identity file are included too.
     fn desired_peers(&self) -> BTreeMap<NodeId, PeerAddress> {
         let known = self.identity.get();
         let mut all = BTreeMap::new();
@@ -235,7 +239,8 @@ impl Inner {
             .is_some_and(|known| known.held().count() == replicas.len());
         for replica in replicas {
             let members = replica.members();
-            complete &= !members.is_empty();
+            // A replica that replays its log passes through memberships that may lack the leader.
+            complete &= !members.is_empty() && !replica.abstains();
             all.extend(members);
         }
         if let Some(known) = known.filter(|_| !complete) {

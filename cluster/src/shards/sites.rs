@@ -201,7 +201,7 @@ impl Inner {
         }
     }
 
-    fn all_nodes(&self) -> BTreeSet<NodeId> {
+    pub(super) fn all_nodes(&self) -> BTreeSet<NodeId> {
         let nodes = self.identity.read(|known| Some(known?.nodes.keys().copied().collect()));
         nodes.unwrap_or_default()
     }

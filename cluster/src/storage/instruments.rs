@@ -24,8 +24,33 @@ pub(super) fn failed(op: &'static str, error: &io::Error) {
 }
 
 /// Increments the counter of detected data corruption. `file` is `log`, `kv` or `snapshot`.
-pub(super) fn corruption(file: &'static str) {
+pub(crate) fn corruption(file: &'static str) {
     metrics::counter!("kaiwa_storage_corruptions_total", "file" => file).increment(1);
+}
+
+/// A part of the data directory that can be repaired.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Part {
+    /// A shard's Raft log.
+    Log,
+    /// A shard's newest snapshot.
+    Snapshot,
+    /// The row store.
+    Rows,
+    /// The identity file or the format file.
+    Identity,
+}
+
+/// Counts and logs the start of a repair.
+pub(crate) fn repair(part: Part, damage: &dyn std::fmt::Display) {
+    let part = match part {
+        Part::Log => "log",
+        Part::Snapshot => "snapshot",
+        Part::Rows => "rows",
+        Part::Identity => "identity",
+    };
+    tracing::error!(part, %damage, "repairing this node's data; check its disk");
+    metrics::counter!("kaiwa_storage_repairs_total", "part" => part).increment(1);
 }
 
 /// Sets the gauges that tell whether a compaction of the row store is due or running, and whether its last attempt

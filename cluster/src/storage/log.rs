@@ -10,7 +10,8 @@
 //! ```
 
 use std::io;
-use std::path::Path;
+use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Weak, mpsc};
 use std::time::{Duration, Instant};
 
@@ -42,6 +43,9 @@ pub struct WalLog {
 }
 
 struct Shared {
+    folder: PathBuf,
+    /// The offset at which the last completed flush ends.
+    durable_end: AtomicU64,
     watermark: Option<Watermark>,
     inner: RwLock<Inner>,
     /// Buffered writes that will share the next flush. Never lock `inner` while holding this lock.
@@ -114,6 +118,7 @@ impl raft_log::Callback for FlushDone {
             }
             Ok(()) => {
                 shared.fsync_seconds.record(self.started.elapsed());
+                shared.durable_end.store(self.end, Ordering::Relaxed);
                 shared.start_next_flush();
                 shared.settle(waiters, Ok(()));
             }
@@ -267,6 +272,8 @@ impl WalLog {
             ));
         }
         let shared = Shared {
+            folder: folder.to_owned(),
+            durable_end: AtomicU64::new(0),
             watermark: open_watermark().map_err(failed)?,
             inner: RwLock::new(Inner {
                 log: Some(log),
@@ -548,6 +555,18 @@ impl LogEngine for WalLog {
         Ok(())
     }
 
+    fn verify(&self) -> io::Result<()> {
+        let durable_end = self.shared.durable_end.load(Ordering::Relaxed);
+        let stat = self.with_log(|log| Ok(log.stat()))?;
+        for chunk in stat.closed_chunks.iter().chain([&stat.open_chunk]) {
+            let bytes = chunk.global_end.min(durable_end).saturating_sub(chunk.global_start);
+            if bytes > 0 {
+                segments::verify(&segments::path(&self.shared.folder, chunk.global_start), bytes)?;
+            }
+        }
+        Ok(())
+    }
+
     fn bytes(&self) -> u64 {
         self.with_log(|log| Ok(log.on_disk_size())).unwrap_or(0)
     }
@@ -610,6 +629,7 @@ fn open_error(folder: &Path, error: io::Error) -> StorageError {
 }
 
 mod log_codec;
+pub(crate) mod loss;
 mod segments;
 mod torn;
 mod watermark;

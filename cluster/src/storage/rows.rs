@@ -31,6 +31,7 @@ mod lsm;
 mod opening;
 mod pairs;
 mod reopen;
+mod verify;
 mod write_batch;
 mod writer;
 
@@ -263,6 +264,7 @@ impl Shared {
         instruments::failed(op, error);
         if error.kind() == io::ErrorKind::InvalidData {
             instruments::corruption("kv");
+            verify::mark_suspect(&self.folder);
         }
         tracing::error!(op, %error, "the row store failed and rejects requests until it is reopened");
         let first = self.fail_stop.fail(error);
@@ -727,6 +729,10 @@ impl RowStore for SledRows {
 
     fn check(&self) -> io::Result<()> {
         self.shared.fail_stop.check()
+    }
+
+    fn verify(&self, go_on: &dyn Fn() -> bool) -> io::Result<()> {
+        verify::verify(&self.shared, go_on).inspect_err(|_| verify::mark_suspect(&self.shared.folder))
     }
 }
 

@@ -18,7 +18,7 @@ use bytes::Bytes;
 use parking_lot::Mutex;
 
 use self::format::{Hashing, Header};
-use super::durable_file::{FailStop, create_directory, open, retry_on_fd_exhaustion, sync_dir};
+use super::durable_file::{FailStop, create_directory, forget_cached, open, retry_on_fd_exhaustion, sync_dir};
 use super::{LogPosition, StorageError, instruments};
 use crate::limits;
 use crate::state_machine::{ShardId, SnapshotWriter};
@@ -105,6 +105,21 @@ impl SnapshotStore {
     /// Returns the newest complete snapshot on disk, if any.
     pub fn latest(&self) -> Option<SnapshotInfo> {
         self.inner.published.lock().last().cloned()
+    }
+
+    /// Reads the newest snapshot from the disk and checks it. Creates the directory again if it is missing.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the snapshot is missing, damaged or unreadable.
+    pub fn verify_latest(&self) -> io::Result<()> {
+        create_directory(&self.inner.folder)?;
+        let _reader = self.inner.readers.clone();
+        let Some(SnapshotInfo { path, .. }) = self.latest() else {
+            return Ok(());
+        };
+        let verified = forget_cached(&path).and_then(|()| verify(&path, self.inner.shard).map(drop));
+        verified.map_err(|error| io::Error::new(error.kind(), format!("{}: {error}", path.display())))
     }
 
     /// Writes a snapshot and blocks until it is durable. The row store must already be durable up to the snapshot's log

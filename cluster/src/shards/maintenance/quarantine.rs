@@ -1,17 +1,22 @@
-//! Deletes quarantined snapshots and row stores before the erasure deadline, because they can contain erased data and
+//! Deletes quarantined logs, snapshots and row stores before the erasure deadline, because they can contain erased data and
 //! its keys.
 
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use std::{fs, io};
 
+use crate::shards::Inner;
+
 /// Deletes the files in the data directory `data` that were quarantined more than half of `deadline` ago.
-pub(crate) async fn watch(data: PathBuf, deadline: Duration) {
+pub(crate) async fn watch(inner: Arc<Inner>, data: PathBuf, deadline: Duration) {
     loop {
         let (data, cutoff) = (data.clone(), SystemTime::now().checked_sub(deadline / 2));
         let sweep = move || delete_before(&data, cutoff.unwrap_or(UNIX_EPOCH));
-        if let Ok(Err(error)) = crate::task::spawn_blocking(sweep).await {
+        // Until a repair has succeeded, they may be the last copy of acknowledged writes.
+        if inner.repairing().is_empty()
+            && let Ok(Err(error)) = crate::task::spawn_blocking(sweep).await {
             tracing::warn!(%error, "failed to delete quarantined files; will retry");
         }
         tokio::time::sleep(deadline / 4).await;
@@ -20,7 +25,7 @@ pub(crate) async fn watch(data: PathBuf, deadline: Duration) {
 
 fn delete_before(data: &Path, cutoff: SystemTime) -> io::Result<()> {
     let shards = list(&data.join("shards"))?.into_iter();
-    for dir in shards.map(|shard| shard.join("snapshots")).chain([data.join("rows")]) {
+    for dir in shards.flat_map(|shard| [shard.join("snapshots"), shard]).chain([data.join("rows")]) {
         for path in list(&dir)?.into_iter().filter(|path| is_quarantined(path)) {
             let metadata = fs::metadata(&path)?;
             // Renaming a file updates its change time, but not its modification time.
@@ -63,6 +68,7 @@ mod tests {
             "shards/1/snapshots/2.snapshot.aside",
             "shards/1/snapshots/3.snapshot.damaged",
             "rows/sled.damaged-17/db",
+            "shards/1/log.damaged-17/log-id",
         ];
         let paths = paths.map(|path| data.path().join(path));
         for path in &paths {
@@ -73,6 +79,6 @@ mod tests {
         delete_before(data.path(), now - hour).unwrap();
         assert!(paths.iter().all(|path| path.exists()));
         delete_before(data.path(), now + hour).unwrap();
-        assert_eq!(paths.map(|path| path.exists()), [true, true, false, false, false]);
+        assert_eq!(paths.map(|path| path.exists()), [true, true, false, false, false, false]);
     }
 }

@@ -81,10 +81,15 @@ pub(crate) async fn recover_replicas(inner: Arc<Inner>, stop: CancellationToken)
     }
 }
 
-/// Periodically refreshes the known leaders of shards that are closed or not hosted on this node.
+/// Periodically refreshes the known leaders of shards that are closed or not hosted on this node, and checks the row
+/// store.
 pub(crate) async fn follow_leaders(inner: Arc<Inner>) {
     loop {
         crate::ticks::sleep_to_tick(CHECK_INTERVAL).await;
+        // A read can fail the row store while no replica writes to it.
+        if inner.rows.check().is_err_and(|error| !is_full(&error)) {
+            inner.opening.ended.notify_one();
+        }
         if !inner.closed.lock().is_empty() {
             inner.learn_leaders().await;
         }

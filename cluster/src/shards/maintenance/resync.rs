@@ -1,4 +1,4 @@
-//! Rebuilds a replica whose state differs from the majority's.
+//! Rebuilds a replica whose state differs from the majority's, or that has lost its snapshots or rows.
 //!
 //! ```text
 //!   diverged replica: closed ──► is there a leader? ── no ──► reopened unchanged: its vote is needed, and the next leader detects it again
@@ -11,12 +11,15 @@
 //!
 //! The vote and the log are kept, so the replica keeps its Raft promises. Only data derived from the log is rebuilt. Meanwhile the replica
 //! neither votes nor accepts entries, like a node that restarts. After a crash, the marker makes it resume the rebuild.
+//!
+//! Every replica's state is committed, so any other can send it if the shard has no leader, as when two are damaged.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::future::join_all;
 use openraft::async_runtime::WatchReceiver;
 use parking_lot::Mutex;
 use tokio::time::Instant;
@@ -24,7 +27,7 @@ use tokio::time::Instant;
 use crate::environment::{Resync, SnapshotFiles};
 use crate::error::StartError;
 use crate::limits::{RECOVERY_BACKOFF_MAX, RECOVERY_BACKOFF_MIN, RESYNC_BACKOFF};
-use crate::raft::frames::{kind, pack, unpack};
+use crate::raft::frames::{FlushesResponse, kind, pack, unpack};
 use crate::raft::network::transfer::{self, Receiver};
 use crate::raft::{LogId, Snapshot};
 use crate::shard::Replica;
@@ -44,6 +47,8 @@ const SNAPSHOT_REQUEST_INTERVAL: Duration = Duration::from_secs(5);
 /// How long a diverged replica stays closed while its shard has no leader. It is then reopened, because its vote may be
 /// needed to elect one.
 const LEADERLESS: Duration = Duration::from_secs(5);
+/// The timeout for a peer to report how much it has applied.
+const REPORT_TIMEOUT: Duration = Duration::from_secs(1);
 /// The polling interval while waiting for a leader or for pending writes.
 const CHECK_INTERVAL: Duration = Duration::from_millis(50);
 
@@ -214,13 +219,25 @@ impl Inner {
         }
     }
 
+    /// Returns the shard's leader or, if there is none for a while, the peer that has applied the most.
+    async fn resync_source(&self, shard: ShardId) -> Option<NodeId> {
+        if self.is_led_for(shard, Duration::ZERO).await {
+            return self.leader_elsewhere(shard);
+        }
+        let others = self.all_nodes().into_iter().filter(|&node| node != self.node);
+        let asked = others.map(|node| async move {
+            let report: FlushesResponse = self.ask_peer(node, shard, kind::FLUSHES, &(), REPORT_TIMEOUT).await?;
+            Some((report.applied, node))
+        });
+        join_all(asked).await.into_iter().flatten().max().map(|(_, node)| node)
+    }
+
     async fn request_resync(&self, shard: ShardId) -> io::Result<()> {
-        let leader = self
-            .leader_elsewhere(shard)
-            .ok_or_else(|| io::Error::other("the shard has no known leader to copy the replica from"))?;
+        let source = self.resync_source(shard).await;
+        let source = source.ok_or_else(|| io::Error::other("no other node has an open replica to copy"))?;
         let question = pack(shard, &());
         let asked = self.transport.call(
-            leader,
+            source,
             Purpose::Snapshots,
             kind::RESYNC_REQUEST,
             question,
@@ -234,11 +251,11 @@ impl Inner {
         }
     }
 
-    /// Sends a current snapshot and any missing rows to `peer`, which is rebuilding its replica. Fails if this node is
-    /// not the leader.
+    /// Sends a current snapshot and any missing rows to `peer`, which is rebuilding its replica. Fails if this node has
+    /// no open replica.
     pub(crate) async fn resync_peer(&self, shard: ShardId, peer: NodeId) -> Result<(), String> {
-        let replica = self.replica(shard).filter(|replica| self.leads(replica));
-        let replica = replica.ok_or("this node is not the shard's leader")?;
+        let replica = self.replica(shard).filter(|replica| replica.is_member());
+        let replica = replica.ok_or("this node has no open replica of the shard")?;
         // The snapshot must cover every entry that the peer has purged from its log.
         let applied = replica.mark.borrow().index;
         let snapshot = replica.fresh_snapshot(applied).await?;

@@ -10,7 +10,6 @@ use std::time::Duration;
 
 use futures::future::BoxFuture;
 use openraft::raft::VoteRequest;
-use tokio::sync::oneshot;
 use tokio::time::Instant;
 
 use super::{INTERVAL, RPC_TIMEOUT};
@@ -30,7 +29,7 @@ use crate::sites::plan::{Epoch, FrozenReplica, Plan};
 use crate::sites::state::{Phase, SiteState};
 use crate::state_machine::ShardId;
 use crate::status::{Closed, ShardStatus};
-use crate::storage::{LogEngine, LogPosition, OnFlushed};
+use crate::storage::{LogEngine, LogPosition, durably};
 use crate::transport::NodeId;
 
 const RETRY_DELAY: Duration = Duration::from_secs(1);
@@ -98,13 +97,6 @@ pub(super) async fn rejoin_shards(inner: Arc<Inner>) {
     }
 }
 
-/// Runs a log operation and waits until it is durable.
-async fn durably(operation: impl FnOnce(OnFlushed) -> io::Result<()>) -> io::Result<()> {
-    let (done, flushed) = oneshot::channel();
-    operation(Box::new(move |result| _ = done.send(result)))?;
-    flushed.await.map_err(io::Error::other)?
-}
-
 /// The storage of a closed replica.
 struct Stored {
     log: Arc<dyn LogEngine>,
@@ -136,17 +128,18 @@ impl Inner {
         }
     }
 
-    pub(in crate::shards) fn allow_elections_from(&self, start: LogPosition, replica: &Replica) {
-        let (raft, log) = (replica.raft.clone(), replica.log.clone());
-        let awaits_epoch = replica.awaits_epoch.clone();
-        awaits_epoch.store(true, Ordering::Relaxed);
+    pub(in crate::shards) fn allow_elections_from(&self, start: LogPosition, replica: &Arc<Replica>) {
+        replica.awaits_epoch.store(true, Ordering::SeqCst);
+        let (log, replica) = (replica.log.clone(), Arc::downgrade(replica));
         self.spawn_maintenance(async move {
             let state = || log.upgrade()?.state().ok();
             while state().is_some_and(|state| state.last < Some(start)) {
                 tokio::time::sleep(INTERVAL).await;
             }
-            awaits_epoch.store(false, Ordering::Relaxed);
-            raft.runtime_config().elect(true);
+            if let Some(replica) = replica.upgrade() {
+                replica.awaits_epoch.store(false, Ordering::SeqCst);
+                replica.resume_elections();
+            }
         });
     }
 

@@ -1,12 +1,15 @@
 //! The files of a log: its segments and a marker.
 
 use std::fs;
-use std::io;
+use std::io::{self, BufReader, Read};
 use std::path::{Path, PathBuf};
 
-use raft_log::ChunkId;
 use raft_log::chunked_wal::Config;
+use raft_log::codeq::Decode;
+use raft_log::{ChunkId, RaftLogRecord};
 
+use super::log_codec::WalTypes;
+use crate::storage::durable_file::{forget_cached, open};
 use crate::storage::{StorageError, instruments};
 
 /// The marker file, next to the WAL directory. It exists once the log has been created completely.
@@ -68,6 +71,19 @@ pub(super) fn is_created(folder: &Path) -> Result<bool, StorageError> {
         folder,
         format!("its files in `{WAL_DIR}` are missing or empty"),
     ))
+}
+
+/// Reads the first `bytes` of a segment from the disk, and checks that they are whole records.
+pub(super) fn verify(segment: &Path, bytes: u64) -> io::Result<()> {
+    let read = || {
+        forget_cached(segment)?;
+        let mut rest = BufReader::with_capacity(256 << 10, open(segment)?).take(bytes);
+        while rest.limit() > 0 {
+            RaftLogRecord::<WalTypes>::decode(&mut rest)?;
+        }
+        Ok(())
+    };
+    read().map_err(|error: io::Error| io::Error::new(error.kind(), format!("{}: {error}", segment.display())))
 }
 
 /// Counts a corruption and returns its error.

@@ -5,32 +5,46 @@
 //! before the flush is acknowledged, but is synced only for a new segment. It is therefore exact after a crash of the
 //! process, can lag within the newest segment after a power failure, and is never ahead.
 //!
+//! An older copy of the whole data directory brings its own watermark. The file therefore also holds its own creation
+//! time, which no tool that copies files can preserve. A log without a watermark, or with a copied one, may be complete,
+//! so it is kept, with a [`LogLoss::Suspected`]. A rollback below the file system cannot be detected here.
+//!
 //! Version 1.0.0 ignores the file, which also only makes it lag.
 
 use std::fs::{self, File};
 use std::io;
 use std::os::unix::fs::FileExt;
 use std::path::Path;
+use std::time::UNIX_EPOCH;
 
 use rand::Rng;
 
-use super::segments;
+use super::{loss, segments};
+use crate::environment::LogLoss;
 use crate::storage::StorageError;
 use crate::storage::durable_file::{self, replace, retry_on_fd_exhaustion};
 use crate::transport::NodeId;
 
 /// The file in the log's directory that holds its ID.
 const ID_FILE: &str = "log-id";
-/// The size of the file: the two IDs, the offset and a CRC-32 of them.
-const FILE_BYTES: usize = 8 + 8 + 8 + 4;
+/// The size of the file: the two IDs, the offset, the creation time and a CRC-32 of them.
+const FILE_BYTES: usize = 8 + 8 + 8 + 8 + 4;
 /// The number of bytes before the watermark that must not all be zero. They include the checksum of a record.
 const TAIL_BYTES: u64 = 32;
 
 /// The open watermark file of a log.
 pub(super) struct Watermark {
     file: File,
+    content: Content,
+}
+
+#[derive(Clone, Copy)]
+struct Content {
     node: NodeId,
     id: [u8; 8],
+    end: u64,
+    /// When the file was created, in Unix nanoseconds, or 0 if that is unknown.
+    created: u64,
 }
 
 impl Watermark {
@@ -41,7 +55,7 @@ impl Watermark {
             folder: folder.to_owned(),
             source,
         };
-        let Some((owner, id, end)) = decode(&read_or_empty(path).map_err(failed)?) else {
+        let Some(Content { node: owner, id, end, .. }) = decode(&read_or_empty(path).map_err(failed)?) else {
             return Ok(0);
         };
         let foreign = |reason| StorageError::ForeignLog {
@@ -76,30 +90,43 @@ impl Watermark {
     }
 
     /// Opens the file at `path`, after [`Self::check`] has passed and the log in `folder` is locked. If the check found no
-    /// watermark, gives the log a new ID and creates the file.
+    /// watermark, gives the log a new ID and creates the file. Records a suspected loss first, if there is one.
     pub(super) fn open(folder: &Path, path: &Path, node: NodeId) -> io::Result<Self> {
-        let id = match decode(&read_or_empty(path)?) {
-            Some((_, id, _)) => id,
+        let suspect = |why: &str| match loss::read(folder)? {
+            Some(_) => Ok(()),
+            None => {
+                tracing::warn!(path = %path.display(), why, "the log may be older than what this node has acknowledged");
+                loss::write(folder, Some(LogLoss::Suspected))
+            }
+        };
+        let found = match decode(&read_or_empty(path)?) {
+            Some(found) => found,
             None => {
                 // A log without an ID is new, or was written by version 1.0.0.
                 if folder.join(ID_FILE).try_exists()? {
-                    let path = path.display();
-                    tracing::warn!(%path, "the watermark is missing or damaged; assuming that the log is complete");
+                    suspect("the watermark is missing or damaged")?;
                 }
-                let id: [u8; 8] = rand::rng().random();
+                let (id, end, created) = (rand::rng().random(), 0, 0);
+                let new = Content { node, id, end, created };
                 replace(folder, ID_FILE, &id)?;
                 let (dir, name) = path.parent().zip(path.file_name()).expect("the path names a file");
-                replace(dir, &name.to_string_lossy(), &encode(node, id, 0))?;
-                id
+                replace(dir, &name.to_string_lossy(), &encode(new))?;
+                new
             }
         };
         let file = retry_on_fd_exhaustion(|| File::options().write(true).open(path))?;
-        Ok(Self { file, node, id })
+        let since_epoch = file.metadata()?.created().ok().and_then(|at| at.duration_since(UNIX_EPOCH).ok());
+        let created = since_epoch.map_or(0, |since| since.as_nanos() as u64);
+        if created != found.created && created != 0 && found.created != 0 {
+            suspect("the watermark is a copy")?;
+        }
+        let content = Content { created, ..found };
+        Ok(Self { file, content })
     }
 
     /// Records that the log is durable up to the offset `end`. With `sync`, the record survives a power failure.
     pub(super) fn advance(&self, end: u64, sync: bool) -> io::Result<()> {
-        self.file.write_all_at(&encode(self.node, self.id, end), 0)?;
+        self.file.write_all_at(&encode(Content { end, ..self.content }), 0)?;
         if sync { self.file.sync_data() } else { Ok(()) }
     }
 }
@@ -111,20 +138,21 @@ fn read_or_empty(path: &Path) -> io::Result<Vec<u8>> {
     }
 }
 
-fn encode(node: NodeId, id: [u8; 8], end: u64) -> [u8; FILE_BYTES] {
+fn encode(Content { node, id, end, created }: Content) -> [u8; FILE_BYTES] {
     let mut bytes = [0; FILE_BYTES];
-    bytes[..24].copy_from_slice([node.0.to_be_bytes(), id, end.to_be_bytes()].as_flattened());
-    let checksum = crc32fast::hash(&bytes[..24]);
-    bytes[24..].copy_from_slice(&checksum.to_be_bytes());
+    bytes[..32].copy_from_slice([node.0.to_be_bytes(), id, end.to_be_bytes(), created.to_be_bytes()].as_flattened());
+    let checksum = crc32fast::hash(&bytes[..32]);
+    bytes[32..].copy_from_slice(&checksum.to_be_bytes());
     bytes
 }
 
-fn decode(bytes: &[u8]) -> Option<(NodeId, [u8; 8], u64)> {
-    let &[node, id, end] = bytes.as_chunks().0 else {
+fn decode(bytes: &[u8]) -> Option<Content> {
+    let &[node, id, end, created] = bytes.as_chunks().0 else {
         return None;
     };
-    let (node, end) = (NodeId(u64::from_be_bytes(node)), u64::from_be_bytes(end));
-    (bytes == encode(node, id, end)).then_some((node, id, end))
+    let [node, end, created] = [node, end, created].map(u64::from_be_bytes);
+    let node = NodeId(node);
+    Some(Content { node, id, end, created }).filter(|content| bytes == encode(*content))
 }
 
 #[cfg(test)]

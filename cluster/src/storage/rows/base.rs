@@ -14,7 +14,7 @@
 //! the uncompressed rows. Blocks are kept in a [`BlockCache`].
 
 use std::collections::BTreeMap;
-use std::fs::{self, File};
+use std::fs::File;
 use std::io::{self, Write};
 use std::ops::Bound;
 use std::os::unix::fs::FileExt;
@@ -40,13 +40,13 @@ const SCAN_CACHED_BLOCKS: usize = 2;
 /// The compression level of base files and import files.
 pub(super) const ZSTD_LEVEL: i32 = 3;
 const TRAILER_BYTES: u64 = 24;
-/// The extension of a marker file that makes the next opening verify every block.
-const SUSPECT_EXTENSION: &str = "suspect";
 
 /// An open base file, import file or sorted file. The key ranges of its blocks do not overlap.
 pub(super) struct BlockFile {
     path: PathBuf,
     file: File,
+    /// Whether the file ends with its index, as all but the import file do.
+    has_trailer: bool,
     /// The blocks by their first key.
     index: RwLock<Index>,
     cache: Arc<BlockCache>,
@@ -117,7 +117,8 @@ impl BlockFile {
         if xxh3_64(&index) != u64::from_be_bytes(checksum) {
             return Err(invalid());
         }
-        Self::new(path, file, [(0, index)], cache)
+        let opened = Self::new(path, file, [(0, index)], cache)?;
+        Ok(Self { has_trailer: true, ..opened })
     }
 
     /// Opens an import file. `entries` holds the offset and index entry of each block. Returns an `InvalidData` error
@@ -136,19 +137,24 @@ impl BlockFile {
         let opened = Self {
             path: path.to_owned(),
             file,
+            has_trailer: false,
             index: RwLock::default(),
             cache: cache.clone(),
         };
         opened.publish(entries)?;
-        let marker = path.with_extension(SUSPECT_EXTENSION);
-        if marker.exists() {
-            forget_cached(path)?;
-            for location in opened.index.read().values() {
-                opened.read_block(location)?;
-            }
-            fs::remove_file(marker)?;
-        }
         Ok(opened)
+    }
+
+    /// Reads the file from the disk and checks it, until `go_on` returns `false`.
+    pub(super) fn verify(&self, go_on: &dyn Fn() -> bool) -> io::Result<()> {
+        super::verify::check_linked(&self.file, &self.path)?;
+        forget_cached(&self.path)?;
+        if self.has_trailer {
+            Self::open_base(&self.path, &self.cache)?;
+        }
+        let locations: Vec<BlockLocation> = self.index.read().values().cloned().collect();
+        let mut locations = locations.iter().take_while(|_| go_on());
+        locations.try_for_each(|location| self.read_stored(location).map(drop))
     }
 
     /// Appends blocks durably, and returns the offset and index entry of each. Calls must not overlap.
@@ -179,15 +185,23 @@ impl BlockFile {
         Ok(self.file.metadata()?.len())
     }
 
-    fn read_block(&self, location: &BlockLocation) -> io::Result<Block> {
+    fn read_stored(&self, location: &BlockLocation) -> io::Result<Vec<u8>> {
         let mut stored = vec![0; location.stored_len as usize];
-        self.file.read_exact_at(&mut stored, location.offset)?;
+        match self.file.read_exact_at(&mut stored, location.offset) {
+            Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => {
+                return Err(damage_in(&self.path, "is truncated"));
+            }
+            read => read?,
+        }
         if xxh3_64(&stored) != location.checksum {
-            // Without the marker, the node would start again and stop at the same block.
-            let _ = fs::write(self.path.with_extension(SUSPECT_EXTENSION), b"");
             let what = format!("has an invalid checksum in the block at byte {}", location.offset);
             return Err(damage_in(&self.path, &what));
         }
+        Ok(stored)
+    }
+
+    fn read_block(&self, location: &BlockLocation) -> io::Result<Block> {
+        let stored = self.read_stored(location)?;
         let bytes = self.cache.decompress(&stored, location.original_len as usize)?;
         Block::parse(bytes).ok_or_else(|| damage_in(&self.path, "has a truncated block"))
     }

@@ -54,6 +54,9 @@ const SLED_RELEASE_TIMEOUT: Duration = Duration::from_secs(5);
 /// How much of an unused base file is freed at a time.
 const SHRINK_STEP_BYTES: u64 = 64 << 20;
 
+/// The number of keys that [`Database::read_sled_page`] reads.
+const SLED_PAGE_KEYS: usize = 1_000;
+
 /// A key and its new value, or `None` to remove it.
 pub(super) type Change = (IVec, Option<IVec>);
 
@@ -221,6 +224,25 @@ impl Database {
 
     fn files(&self) -> impl Iterator<Item = &Arc<BlockFile>> {
         self.base.get().into_iter().chain([&self.imports])
+    }
+
+    /// Returns the base file, the import file and the sorted files.
+    pub(super) fn block_files(&self) -> Vec<Arc<BlockFile>> {
+        let sorted = self.lsm().into_iter().flat_map(Lsm::block_files);
+        self.files().cloned().chain(sorted).collect()
+    }
+
+    /// Checks that sled's file is still there, and reads the journal from the disk.
+    pub(super) fn verify_recent(&self) -> io::Result<()> {
+        super::verify::check_linked(&self.file, &self.path.join(SLED_FILE))?;
+        self.lsm().map_or(Ok(()), Lsm::verify_journal)
+    }
+
+    /// Reads a limited number of sled's pairs, starting at the key `from`. Returns the key at which to continue.
+    pub(super) fn read_sled_page(&self, from: &[u8]) -> sled::Result<Option<Vec<u8>>> {
+        let page = self.sled.range(from..).keys().take(SLED_PAGE_KEYS);
+        let keys = page.collect::<sled::Result<Vec<_>>>()?;
+        Ok(keys.get(SLED_PAGE_KEYS - 1).map(|last| [&last[..], &[0]].concat()))
     }
 
     /// Returns the size of the base file and the import file.

@@ -171,6 +171,16 @@ impl Lsm {
         self.layers.read().sorted.len()
     }
 
+    pub(super) fn block_files(&self) -> Vec<Arc<BlockFile>> {
+        self.layers.read().sorted.iter().map(|file| file.blocks.clone()).collect()
+    }
+
+    /// Reads the journal from the disk and checks it.
+    pub(super) fn verify_journal(&self) -> io::Result<()> {
+        let Manifest { journal, committed, .. } = self.manifest();
+        journal::read(&path_of(&self.folder, journal, JOURNAL_EXTENSION), committed, drop).map(drop)
+    }
+
     pub(super) fn memtable(&self) -> Arc<Memtable> {
         self.layers.read().memtable.clone()
     }

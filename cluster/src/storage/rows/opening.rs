@@ -14,7 +14,7 @@ use parking_lot::{Condvar, Mutex, RwLock};
 use super::super::durable_file::{FailStop, create_directory, sync_dir};
 use super::super::{StorageError, instruments, is_full, rows_codec};
 use super::database::{self, Database, run_sled};
-use super::{Queue, RowsOpened, Shared, SledRows, SyncState, compaction, writer};
+use super::{Queue, RowsOpened, Shared, SledRows, SyncState, compaction, verify, writer};
 use crate::state_machine::ShardId;
 
 const LOCK_FILE: &str = "lock";
@@ -78,6 +78,7 @@ impl SledRows {
 
     /// Syncs the database, so that everything an earlier process wrote is durable, and starts the background threads.
     fn start(folder: &Path, db: Database, applied: BTreeMap<ShardId, u64>, lock: File) -> io::Result<Self> {
+        verify::clear_suspect(folder);
         let queue = Queue {
             applied_queued: applied.clone(),
             newest_row: applied.clone(),
@@ -154,6 +155,7 @@ fn open_current(folder: &Path) -> io::Result<Option<(Database, BTreeMap<ShardId,
         database::remove_generations(folder, Some(generation))?;
     }
     let db = Database::open(folder, generation)?;
+    verify::verify_suspect(folder, &db)?;
     let applied = read_applied(&db)?;
     Ok(Some((db, applied)))
 }

@@ -181,6 +181,12 @@ impl RowStore for ReopenedRows {
         self.rows()?.check()
     }
 
+    fn verify(&self, go_on: &dyn Fn() -> bool) -> io::Result<()> {
+        let rows = self.rows()?;
+        // A store that has failed must be released, so that it can be reopened.
+        rows.verify(&|| go_on() && rows.check().is_ok())
+    }
+
     fn reopen(&self) -> io::Result<()> {
         let _one_at_a_time = self.opening.lock();
         if self.check().is_ok() {

@@ -44,24 +44,9 @@ impl Journal {
 
     /// Opens a journal, calls `replay` with each record in its first `committed` bytes, and removes the rest. Returns
     /// an `InvalidData` error if the file is missing or those records are damaged.
-    pub(super) fn open(path: &Path, committed: u64, mut replay: impl FnMut(Vec<Pair>)) -> io::Result<Self> {
-        let opened = retry_on_fd_exhaustion(|| File::options().read(true).write(true).open(path));
-        let file = existing(path, opened)?;
-        forget_cached(path)?;
-        let length = file.metadata()?.len();
-        if length < committed {
-            return Err(damage_in(path, &format!("has {length} of its {committed} bytes")));
-        }
-        let mut content = vec![0; committed as usize];
-        file.read_exact_at(&mut content, 0)?;
-        let mut offset = 0;
-        while offset < content.len() {
-            let invalid = || damage_in(path, &format!("has an invalid record at byte {offset}"));
-            let (pairs, end) = read_record(&content, offset).ok_or_else(invalid)?;
-            replay(pairs);
-            offset = end;
-        }
-        if length > committed {
+    pub(super) fn open(path: &Path, committed: u64, replay: impl FnMut(Vec<Pair>)) -> io::Result<Self> {
+        let file = read(path, committed, replay)?;
+        if file.metadata()?.len() > committed {
             file.set_len(committed)?;
         }
         Ok(Self { file, bytes: committed })
@@ -95,6 +80,27 @@ impl Journal {
         self.bytes = end;
         Ok(())
     }
+}
+
+/// Works like [`Journal::open`], but changes nothing and returns the file.
+pub(super) fn read(path: &Path, committed: u64, mut replay: impl FnMut(Vec<Pair>)) -> io::Result<File> {
+        let opened = retry_on_fd_exhaustion(|| File::options().read(true).write(true).open(path));
+        let file = existing(path, opened)?;
+        forget_cached(path)?;
+        let length = file.metadata()?.len();
+        if length < committed {
+            return Err(damage_in(path, &format!("has {length} of its {committed} bytes")));
+        }
+        let mut content = vec![0; committed as usize];
+        file.read_exact_at(&mut content, 0)?;
+        let mut offset = 0;
+        while offset < content.len() {
+            let invalid = || damage_in(path, &format!("has an invalid record at byte {offset}"));
+            let (pairs, end) = read_record(&content, offset).ok_or_else(invalid)?;
+            replay(pairs);
+            offset = end;
+        }
+    Ok(file)
 }
 
 /// Returns the pairs of the record at `offset` and the offset at which it ends, or `None` if it is damaged.

@@ -334,6 +334,10 @@ pub trait Part: Send + Sync + 'static {
     fn has_all_rows(&self) -> bool {
         false
     }
+    /// Returns the log version that the output of [`Self::state`] needs. The restore enables it in every shard.
+    fn log_version(&self) -> u16 {
+        crate::version::FIRST
+    }
     /// Reads a shard's serialized state from `whole` and writes the selected subset to `part`, in the same format.
     ///
     /// # Errors
@@ -596,6 +600,7 @@ fn restore_shard(
         last_membership,
         ..meta
     };
+    let version = part.as_ref().map_or(version, |part| version.max(part.log_version()));
     let head = (version, meta, at_ms);
     let reads = config.reads;
     let write: SnapshotWriter = Box::new(move |out| {

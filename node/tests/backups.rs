@@ -8,7 +8,7 @@ use protocol::token::Role;
 use reqwest::Method;
 use serde_json::json;
 
-use super::real_nodes::{Nodes, TIMEOUT, token};
+use super::real_nodes::{Nodes, PLAIN, TENANT, TIMEOUT, token};
 
 const POLICY: &str = r#"
 [tenant]
@@ -31,7 +31,10 @@ const OTHER_SECRET: &str = "another secret that is long enough, too";
 fn kaiwa(nodes: &Nodes, secret: &str, arguments: &[&str]) -> (bool, String) {
     let done = Command::new(env!("CARGO_BIN_EXE_kaiwa"))
         .args(arguments)
-        .env("KAIWA_ADMIN_URL", nodes.cluster.admin_url(2).unwrap())
+        .env(
+            "KAIWA_ADMIN_URL",
+            nodes.cluster.admin_url(2).or(nodes.cluster.admin_url(1)).unwrap(),
+        )
         .env("KAIWA_ADMIN_KEY", nodes.cluster.admin_key())
         .env("KAIWA_BACKUP_KEY", secret)
         .output()
@@ -152,6 +155,61 @@ async fn cluster_is_restored_from_backup_after_losing_all_data() {
         texts(&nodes, &path, &ann).await,
         ["before the first", "after it", "after the second"]
     );
+}
+
+/// Starts a conversation of `customer`, and returns its API path and its number.
+async fn start(nodes: &Nodes, customer: &str) -> (String, u64) {
+    let (customer, body) = (
+        token("k", Role::Customer, customer),
+        json!({ "message": { "text": "Hello" } }),
+    );
+    let (status, started) = nodes.call(Method::POST, "conversations", &customer, Some(&body)).await;
+    assert!(status < 300, "{started}");
+    let path = format!("conversations/{}", started["receipt"]["conversation"].as_str().unwrap());
+    let conversation = nodes.admin(Method::GET, &path, None).await;
+    (path, conversation["number"].as_u64().unwrap())
+}
+
+/// Returns the ID of each `conversation.started` event, oldest first.
+async fn start_events(nodes: &Nodes) -> Vec<String> {
+    let page = nodes.admin(Method::GET, "feed?types=conversation.started", None).await;
+    let events = page["events"].as_array().unwrap().iter();
+    events.map(|event| event["id"].as_str().unwrap().to_owned()).collect()
+}
+
+/// Runs `kaiwa backup` against node 1, and returns its output.
+async fn backup_command(nodes: &Nodes, command: &str, location: &str) -> String {
+    let arguments = ["backup", command, location, "--backup-key", SECRET];
+    nodes.cluster.kaiwa(1, &arguments).await.unwrap()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn restoring_a_backup_twice_reuses_no_number_or_event_id() {
+    let mut nodes = Nodes::with_tenant(1, PLAIN).await;
+    let backup = nodes.dir().join("backup").display().to_string();
+    start(&nodes, "ann").await;
+    backup_command(&nodes, "create", &backup).await;
+    let mut numbers = vec![start(&nodes, "bo").await.1];
+    let mut ids = start_events(&nodes).await;
+    for customer in ["cy", "di"] {
+        restored(&mut nodes, &backup, &[1], &[]).await;
+        let (_, number) = start(&nodes, customer).await;
+        assert!(numbers.iter().all(|lost| *lost < number), "{number} after {numbers:?}");
+        numbers.push(number);
+        assert_eq!(start(&nodes, "ed").await.1, number + 1);
+        numbers.push(number + 1);
+
+        let events = start_events(&nodes).await;
+        assert_eq!((events.len(), &events[0]), (3, &ids[0]));
+        assert!(!events[1..].iter().any(|id| ids.contains(id)), "{events:?} {ids:?}");
+        nodes.admin(Method::GET, &format!("feed?after={}", ids[0]), None).await;
+        for lost in &ids[1..] {
+            let path = format!("/v1/admin/tenants/{TENANT}/feed?after={lost}");
+            let error = nodes.cluster.admin(1, Method::GET, &path, None).await.unwrap_err();
+            assert!(error.to_string().contains("cursor_expired"), "{error}");
+        }
+        ids.extend_from_slice(&events[1..]);
+    }
 }
 
 /// Backs up a cluster of three nodes that has archive objects, and replaces it with one that is restored from the backup.

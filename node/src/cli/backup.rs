@@ -36,7 +36,7 @@ use super::{CliError, block_on, counted, print_line, warn};
 use engine::metadata::read_state;
 use engine::metadata::{BackupRun, ClusterMetadata, METADATA_SHARD, TenantRecord};
 use engine::moves::Cut;
-use engine::store::tenant_filter::{AllTenants, TenantFilter};
+use engine::store::tenant_filter::Restoration;
 use protocol::status::StatusBody;
 use runtime::config::{BACKUP_KEY_MIN_BYTES, NodeConfig};
 
@@ -189,6 +189,10 @@ pub(super) struct RestoreArgs {
     /// nodes. Without it, the latest backup is restored
     #[arg(long, value_name = "TIME", value_parser = point_in_time::parse_time)]
     time: Option<u64>,
+    /// Keep a backup of release 1.0 readable by that release, for a rollback. Conversation numbers can then repeat, and
+    /// events get new IDs
+    #[arg(long)]
+    rollback: bool,
     #[command(flatten)]
     key: SecretArg,
     #[command(flatten)]
@@ -258,6 +262,8 @@ struct BackupStates {
     metadata: Arc<ClusterMetadata>,
     cut: Cut,
     shards: BTreeSet<ShardId>,
+    /// The header of each shard's file. Only a restore collects them.
+    headers: BTreeMap<ShardId, BackupInfo>,
 }
 
 impl BackupStates {
@@ -720,7 +726,7 @@ async fn restore_node(args: &RestoreArgs) -> Result<(), CliError> {
     let nodes: BTreeMap<_, _> = nodes.collect::<Result<_, _>>()?;
     let (store, secret) = (Store::at(&args.location)?, args.key.get()?);
     let (mut replays, mut point) = (BTreeMap::new(), None);
-    let (streams, metadata, mut needed) = if let Some(target_ms) = args.time {
+    let (streams, metadata, mut needed, (source, until_ms)) = if let Some(target_ms) = args.time {
         let point = point.insert(PointInTime::plan(&store, secret, target_ms).await?);
         let metadata = point.metadata(&store, secret).await?;
         let mut files = BTreeMap::new();
@@ -728,7 +734,8 @@ async fn restore_node(args: &RestoreArgs) -> Result<(), CliError> {
             files.insert(shard, plan.backups.clone());
             replays.insert(shard, point.replayer.shard(shard, plan.files.clone()));
         }
-        (streams(&store, files, secret).await?.0, metadata, Vec::new())
+        let (streams, _, _) = streams(&store, files, secret).await?;
+        (streams, metadata, Vec::new(), (point.replayer.timeline(), target_ms))
     } else {
         let (streams, states, needed) = streams(&store, some_files(&store, &args.location).await?, secret).await?;
         if streams.contains_key(&METADATA_SHARD) {
@@ -737,17 +744,19 @@ async fn restore_node(args: &RestoreArgs) -> Result<(), CliError> {
         if !::backup::log::timelines(&*store.root()?).await?.is_empty() {
             warn("restoring the latest backup without the archived log; to include later writes, pass --time");
         }
-        (streams, states.metadata, needed)
+        let ends = states.headers.values();
+        let end = ends
+            .map(|about| (about.timeline, about.at_ms.max(about.last_entry_ms)))
+            .max();
+        (streams, states.metadata, needed, end.context("no backup found")?)
     };
     let tenant = args
         .tenant
         .as_deref()
         .map(|name| find_tenant(&metadata, name))
         .transpose()?;
-    let part: Arc<dyn Part> = match tenant {
-        Some(tenant) => Arc::new(TenantFilter(tenant)),
-        None => Arc::new(AllTenants),
-    };
+    let ended = (!args.rollback).then_some((source, until_ms + 1));
+    let part: Arc<dyn Part> = Arc::new(Restoration { tenant, ended });
     let complete = |cluster| {
         let restored = tokio::runtime::Handle::current().block_on(async {
             if let Some(point) = &point {
@@ -851,7 +860,8 @@ async fn streams(
     let (mut streams, mut states, mut needed) = (Streams::new(), BackupStates::default(), Vec::new());
     for (shard, files) in files {
         let chain = verified_chain(store, &files, secret).await?;
-        if let Some((_, newest)) = chain.last() {
+        if let Some((about, newest)) = chain.last() {
+            states.headers.insert(shard, about.clone());
             needed.extend(states.add(shard, newest, secret)?);
         }
         let progress = Progress::new(format!("shard {shard}: restoring"), 0);

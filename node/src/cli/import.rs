@@ -116,14 +116,22 @@ pub(super) fn run(args: &ImportArgs) -> Result<(), CliError> {
                 "the report would become part of the input; pass --report with a path outside it".to_owned(),
             ));
         }
-        let mut report = Report::open(
-            path,
-            (format.is_some() && !args.dry_run).then(|| run_key(args, &client)),
-        )?;
-        let result = match format {
+        let timeline = if args.dry_run { None } else { client.timeline().await? };
+        let key = timeline.as_deref().filter(|_| format.is_some());
+        let mut report = Report::open(path, key.map(|timeline| run_key(args, &client, timeline)))?;
+        let mut result = match format {
             Some(format) => import(args, format, &client, &mut report).await,
             None => native::import(&args.input, &client, &mut report).await,
         };
+        // Requests are retried, so a run can outlast the loss of what it has imported.
+        if result.is_ok() && timeline.is_some() {
+            result = client.timeline().await.and_then(|now| match now == timeline {
+                true => Ok(()),
+                false => Err(CliError::Failed(anyhow::anyhow!(
+                    "the cluster was restored or its site was promoted during the import: run the command again"
+                ))),
+            });
+        }
         let summary = report.finish(result.is_ok(), args.dry_run)?;
         match &result {
             Err(CliError::Usage(_)) => {}
@@ -147,7 +155,7 @@ fn is_within(file: &Path, input: &Path) -> bool {
 }
 
 /// Returns what must be unchanged for a run to continue an interrupted one.
-fn run_key(args: &ImportArgs, client: &Client) -> String {
+fn run_key(args: &ImportArgs, client: &Client, timeline: &str) -> String {
     let modified = std::fs::metadata(&args.input)
         .and_then(|metadata| metadata.modified())
         .ok();
@@ -156,6 +164,7 @@ fn run_key(args: &ImportArgs, client: &Client) -> String {
         (
             &args.admin.admin,
             client.tenant,
+            timeline,
             &args.from,
             &args.input,
             modified,

@@ -142,6 +142,9 @@ pub async fn probe(engine: &Engine) -> Readiness {
     if engine.draining() {
         reasons.push("the node is draining".to_owned());
     }
+    if engine.metadata().restores.is_pending() {
+        reasons.push("the restored cluster has not begun its timeline yet".to_owned());
+    }
     let failing = engine.workers().failing();
     reasons.extend(
         failing

@@ -8,7 +8,7 @@ use std::io;
 use std::sync::Arc;
 
 use anyhow::{Result, ensure};
-use cluster::log_archive::{CommittedEntry, Replay};
+use cluster::log_archive::{CommittedEntry, Replay, Timeline};
 use cluster::state_machine::ShardId;
 use engine::metadata::{ClusterMetadata, SharedMetadata};
 use engine::moves::Cut;
@@ -85,6 +85,11 @@ impl Replayer {
                 Err(error) => vec![Err(error)],
             }
         })
+    }
+
+    /// Returns the timeline that is replayed.
+    pub fn timeline(&self) -> Timeline {
+        self.log.timeline
     }
 
     /// Returns the cluster metadata, once shard 0 has been replayed.

@@ -19,6 +19,7 @@ use utoipa::ToSchema;
 
 pub use self::changes::{ContactAddressChange, ContactMergeChange, ConversationChanges, OrderRecorded, SurveyAnswered};
 pub use self::payload::EventPayload;
+use crate::metadata::Restores;
 use crate::query::FeedRecord;
 
 /// An event in a tenant's feed, in the CloudEvents 1.0 JSON format.
@@ -39,8 +40,8 @@ pub struct FeedEvent {
     pub subject: String,
     /// The time of the event, in RFC 3339 format.
     pub time: String,
-    /// The number of site failovers before the event. It is omitted while it is 0. An increase means that the last
-    /// events of the previous timeline may have been undone.
+    /// A number that increases with each site failover or restore before the event. It is omitted while it is 0. An
+    /// increase means that the last events of the previous timeline may have been undone.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub timeline: Option<usize>,
@@ -55,9 +56,10 @@ pub struct FeedEvent {
 pub struct Feed {
     /// The tenant that owns the feed.
     pub tenant: TenantId,
-    /// A prefix of the cluster ID, included in every cursor. A restore from a backup changes it, which invalidates old
-    /// cursors because event numbers may be reused.
-    incarnation: String,
+    /// The cluster's ID, a prefix of which is in every cursor.
+    cluster: String,
+    /// Each restore starts a timeline, because it reuses the numbers of the events that it lost.
+    restores: Restores,
     /// The time of each promotion of a standby site, in Unix milliseconds. A promotion reuses the numbers of the events
     /// that it lost, so each one starts a timeline whose number is part of later cursors.
     pub promotions: Vec<u64>,
@@ -66,44 +68,66 @@ pub struct Feed {
 impl Feed {
     /// Creates the converter for `tenant`. `cluster` is the cluster's ID, which ties cursors to this cluster.
     pub fn of(tenant: TenantId, cluster: Option<impl ToString>, promotions: Vec<u64>) -> Self {
-        let cluster = cluster.map(|id| id.to_string()).unwrap_or_default();
         Self {
             tenant,
-            incarnation: cluster.chars().take(8).collect(),
+            cluster: cluster.map(|id| id.to_string()).unwrap_or_default(),
+            restores: Restores::default(),
             promotions,
         }
     }
 
+    /// Adds the timelines that precede the cluster's promotions. Events must not be published while the last restore
+    /// [is pending](Restores::is_pending).
+    #[must_use]
+    pub fn with_restores(self, restores: Restores) -> Self {
+        Self { restores, ..self }
+    }
+
+    /// Returns the index of the current timeline.
+    pub fn timeline(&self) -> usize {
+        self.restores.count() + self.promotions.len()
+    }
+
+    /// Returns the time at which each earlier timeline ended, in Unix milliseconds.
+    pub fn ends(&self) -> impl Iterator<Item = u64> {
+        self.restores.ends().chain(self.promotions.iter().copied())
+    }
+
     /// Returns the cursor from which a client resumes reading after event `number`.
     pub fn cursor(&self, number: u64) -> String {
-        format!("{}-{number}", self.prefix(self.promotions.len()))
+        format!("{}-{number}", self.prefix(self.timeline()))
     }
 
     fn prefix(&self, timeline: usize) -> String {
-        match timeline {
-            0 => self.incarnation.clone(),
-            _ => format!("{}t{timeline}", self.incarnation),
+        if let Some(prefix) = self.restores.ended_prefix(timeline) {
+            return prefix.to_owned();
+        }
+        let prefix = self.restores.prefix(&self.cluster);
+        match timeline - self.restores.count() {
+            0 => prefix,
+            promotions => format!("{prefix}t{promotions}"),
         }
     }
 
-    /// Returns an event's ID. An event that survives a promotion keeps it, so that receivers recognize a redelivery.
+    /// Returns an event's ID. An event that survives a promotion or a restore keeps it, so that receivers recognize a
+    /// redelivery.
     fn event_id(&self, number: u64, at_ms: u64) -> String {
         format!("{}-{number}", self.prefix(self.timeline_at(at_ms)))
     }
 
     fn timeline_at(&self, at_ms: u64) -> usize {
-        self.promotions.partition_point(|promoted_ms| *promoted_ms <= at_ms)
+        self.ends().take_while(|end_ms| *end_ms <= at_ms).count()
     }
 
-    /// Returns the timeline and event number in a cursor, or `None` if the cursor has another cluster ID, for example
-    /// from before a restore. The event of an earlier timeline may have been lost.
+    /// Returns the timeline and event number in a cursor, or `None` if that timeline is not in this cluster's history.
+    /// The event of an earlier timeline may have been lost.
     ///
     /// # Errors
     /// Returns an error if the cursor is malformed.
     pub fn position(&self, cursor: &str) -> Result<Option<(usize, u64)>, std::num::ParseIntError> {
         let (prefix, number) = cursor.split_once('-').unwrap_or_default();
         let number: u64 = number.parse()?;
-        let timeline = (0..=self.promotions.len()).find(|timeline| self.prefix(*timeline) == prefix);
+        let timeline = (0..=self.timeline()).find(|timeline| self.prefix(*timeline) == prefix);
         Ok(timeline.map(|timeline| (timeline, number)))
     }
 
@@ -113,7 +137,7 @@ impl Feed {
     /// Returns an error if the cursor is malformed.
     pub fn number(&self, cursor: &str) -> Result<Option<u64>, std::num::ParseIntError> {
         let position = self.position(cursor)?;
-        Ok(position.and_then(|(timeline, number)| (timeline == self.promotions.len()).then_some(number)))
+        Ok(position.and_then(|(timeline, number)| (timeline == self.timeline()).then_some(number)))
     }
 
     /// Converts a stored feed record to its public CloudEvent.
@@ -129,7 +153,8 @@ impl Feed {
             kind,
             subject,
             time: written(record.at_ms),
-            timeline: Some(self.timeline_at(record.at_ms)).filter(|timeline| *timeline > 0),
+            timeline: Some(self.restores.number(self.timeline_at(record.at_ms)) as usize)
+                .filter(|timeline| *timeline > 0),
             datacontenttype: "application/json",
             data,
         };
@@ -378,5 +403,25 @@ mod tests {
         assert_eq!(after.number(&before.cursor(8)), Ok(None));
         assert_eq!(after.number(&after.event_id(8, 1_000)), Ok(Some(8)));
         assert_eq!(before.position(&after.cursor(8)), Ok(None));
+    }
+
+    #[test]
+    fn restores_of_one_backup_keep_surviving_event_ids_and_share_no_new_one() {
+        let restored = |epoch: u64, began_ms: u64| {
+            let (cluster, mut restores) = (cluster::status::ClusterId(7), Restores::default());
+            restores.push(cluster::log_archive::Timeline { cluster, epoch }, 1_000);
+            restores.begin(began_ms);
+            Feed::of(TenantId(1), Some("c2"), Vec::new()).with_restores(restores)
+        };
+        let before = Feed::of(TenantId(1), Some(cluster::status::ClusterId(7)), Vec::new());
+        let (first, second) = (restored(0, 2_000), restored(0, 3_000));
+        assert_eq!(first.event_id(7, 999), before.event_id(7, 999));
+        assert_ne!(first.event_id(8, 1_000), before.event_id(8, 1_000));
+        assert_ne!(first.event_id(8, 4_000), second.event_id(8, 4_000));
+        assert_eq!(first.position(&before.cursor(8)), Ok(Some((0, 8))));
+        assert_eq!(first.number(&before.cursor(8)), Ok(None));
+        assert_eq!(second.position(&first.cursor(8)), Ok(None));
+        // A promotion may have lost another event 7.
+        assert_ne!(restored(1, 2_000).event_id(7, 999), before.event_id(7, 999));
     }
 }

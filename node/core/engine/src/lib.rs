@@ -50,7 +50,7 @@
 //! | The numbers of reports | `measures.rs`, `reports.rs` |
 //! | Placement, new shards and tenant load | `placement.rs`, `engine/growth.rs`, `traffic.rs` |
 //! | Moving a tenant | `moves.rs` |
-//! | Timelines after the promotion of a site | `sites.rs` |
+//! | Timelines after a restore or the promotion of a site | `sites.rs` |
 
 pub mod access_log;
 pub mod actors;

@@ -7,6 +7,7 @@ mod backups;
 mod balancing;
 mod growth;
 pub(crate) mod moves;
+mod restores;
 mod sso;
 mod staff;
 
@@ -15,6 +16,7 @@ use std::io::{self, Read, Write};
 use std::sync::Arc;
 
 use cluster::codec::{self, CodecError};
+use cluster::log_archive::Timeline;
 use cluster::state_machine::{Applied, Batch, ShardId, SnapshotWriter, StateMachine, Validator};
 use parking_lot::RwLock;
 use protocol::access::RightsVersion;
@@ -33,6 +35,7 @@ pub use self::backups::{BackupHistory, BackupRun};
 pub use self::balancing::{BalancerSettings, BalancerUpdate, PlacementMode};
 pub use self::growth::{Growth, PendingShards, SHARDS_MAX};
 pub use self::moves::{MoveChange, MovePhase, TenantMove};
+pub use self::restores::Restores;
 pub use self::sso::SsoConfig;
 pub use self::staff::{Member, Staff};
 
@@ -95,6 +98,9 @@ pub struct ClusterMetadata {
     pub moves: BTreeMap<TenantId, TenantMove>,
     /// The shards that were added after initialization.
     pub growth: Growth,
+    /// The restores that led to this cluster. From log version 2, a snapshot appends them if there are any.
+    #[serde(skip)]
+    pub restores: Restores,
 }
 
 /// The settings that determine which nodes hold replicas of tenant shards.
@@ -620,6 +626,7 @@ impl MetadataStateMachine {
 impl MetadataStateMachine {
     fn apply_to_copy(&mut self, batch: Batch<'_>) -> Result<Applied, CodecError> {
         let mut next = ClusterMetadata::clone(&self.own);
+        next.restores.begin(batch.at_ms);
         let mut applied = Applied::default();
         let decoded = batch.commands.iter().map(|bytes| MetadataCommand::decode(bytes));
         let decoded: Vec<_> = decoded.collect::<Result<_, _>>()?;
@@ -651,15 +658,21 @@ impl StateMachine for MetadataStateMachine {
 
     fn snapshot(&mut self) -> SnapshotWriter {
         let (state, digest) = (self.own.clone(), self.digest);
-        Box::new(move |to| to.write_all(&codec::encode(&(digest, state))))
+        Box::new(move |to| match state.restores.count() {
+            0 => to.write_all(&codec::encode(&(digest, &*state))),
+            _ => to.write_all(&codec::encode(&(digest, &*state, &state.restores))),
+        })
     }
 
     fn restore(&mut self, from: &mut dyn Read) -> io::Result<()> {
         let mut bytes = Vec::new();
         from.read_to_end(&mut bytes)?;
-        let (digest, state) = codec::decode(&bytes, usize::MAX >> 1).map_err(io::Error::other)?;
+        let decoded: Result<(u64, ClusterMetadata, Restores), _> = codec::decode(&bytes, usize::MAX >> 1)
+            .map(|(digest, state): (u64, ClusterMetadata)| (digest, state, Restores::default()))
+            .or_else(|_| codec::decode(&bytes, usize::MAX >> 1));
+        let (digest, state, restores) = decoded.map_err(io::Error::other)?;
         self.digest = digest;
-        self.show(state);
+        self.show(ClusterMetadata { restores, ..state });
         Ok(())
     }
 }
@@ -674,33 +687,29 @@ pub fn read_state(from: &mut dyn Read) -> io::Result<Arc<ClusterMetadata>> {
     Ok(host.own)
 }
 
-/// Copies the metadata snapshot in `whole` to `to`, leaving out the data of all tenants except `tenant`, and all
-/// sessions.
-///
-/// # Errors
-/// Returns an error if reading or writing fails, or the snapshot is malformed.
-pub fn write_single_tenant(tenant: TenantId, whole: &mut dyn Read, to: &mut dyn Write) -> io::Result<()> {
+/// Copies the metadata snapshot in `whole` to `to` for a restored cluster. It leaves out the backup history, and the
+/// sessions, which may have been revoked since. `only` selects a tenant, and `ended` is the timeline that the restore
+/// ends, with the time from which events belong to the new one.
+pub(crate) fn write_restored(
+    only: Option<TenantId>,
+    ended: Option<(Timeline, u64)>,
+    whole: &mut dyn Read,
+    to: &mut dyn Write,
+) -> io::Result<()> {
     let mut host = MetadataStateMachine::new(SharedMetadata::default(), RightsVersion::default());
     host.restore(whole)?;
     let mut state = ClusterMetadata::clone(&host.own);
-    state.retain_tenants(|id| id == tenant);
-    state.moves.retain(|id, _| *id == tenant);
+    if let Some(tenant) = only {
+        state.retain_tenants(|id| id == tenant);
+        state.moves.retain(|id, _| *id == tenant);
+    }
     state.accounts.end_all_sessions();
     state.backups = BackupHistory::default();
-    host.show(state);
-    host.snapshot()(to)
-}
-
-/// Copies the metadata snapshot in `whole` to `to`, leaving out all sessions and the backup history.
-///
-/// # Errors
-/// Returns an error if reading or writing fails, or the snapshot is malformed.
-pub fn write_without_sessions(whole: &mut dyn Read, to: &mut dyn Write) -> io::Result<()> {
-    let mut host = MetadataStateMachine::new(SharedMetadata::default(), RightsVersion::default());
-    host.restore(whole)?;
-    let mut state = ClusterMetadata::clone(&host.own);
-    state.accounts.end_all_sessions();
-    state.backups = BackupHistory::default();
+    if let Some((source, from_ms)) = ended {
+        state.restores.push(source, from_ms);
+        // Every node then registers again, and the first of these entries names the timeline.
+        state.nodes.clear();
+    }
     host.show(state);
     host.snapshot()(to)
 }

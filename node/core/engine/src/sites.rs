@@ -2,16 +2,19 @@
 //!
 //! # Timelines
 //!
-//! The promotion of a standby site can lose the end of each log, and then reuses sequence numbers. IDs are random and
-//! are not reused. The number of promotions is the **timeline**, and whatever keeps a position outside the replicas
-//! carries it.
+//! A restore, or the promotion of a standby site, loses the end of each log and then reuses sequence numbers. IDs are
+//! random and are not reused. Each such loss begins a **timeline**, and whatever keeps a position outside the replicas
+//! carries it. Restores are recorded in the metadata (`metadata/restores.rs`), and promotions in each node's identity.
 //!
 //! | Holder | On another timeline |
 //! |---|---|
 //! | A WebSocket client | Both ends rewind all cursors in the handshake (`Resume::enter_timeline`). |
 //! | A feed reader | An event belongs to the timeline of its timestamp, so survivors keep their IDs. The cursor of a lost event is refused (`node/core/api/src/admin/feed.rs`). |
 //! | A webhook or stream | New events carry the `timeline` attribute. |
-//! | OpenSearch and the analytics export | They start over. |
+//! | OpenSearch, incremental sync, the analytics export and an import's checkpoint | They start over. |
+//! | A customer who knows a conversation's number | After a restore, numbers skip ahead (`routing/src/state/restored.rs`). |
+//! | A sink or an IMAP mailbox | Its checkpoint is replicated, so it goes back with the data. |
+//! | The archive | Objects have random IDs. |
 //! | A rejoining node | It sets its index and archive aside with its replicas, and replaces its process to drop all caches (`node/core/server/src/sites.rs`). |
 //!
 //! A leader without a lease is not ready, which ends its actors and sinks. The `site_redirect` worker sends `drain`
@@ -21,10 +24,13 @@ use cluster::shards::Shards;
 use cluster::sites::{SiteRole, SiteStatus};
 use cluster::transport::NodeId;
 
-/// Returns the number of promotions so far. Sequence numbers are unique only within one timeline, because a promotion
-/// reuses those of the entries that it lost.
-pub fn timeline(shards: &Shards) -> u64 {
-    shards.promotions().len() as u64
+use crate::metadata::ClusterMetadata;
+
+/// Returns the number of the current timeline, which increases with each promotion or restore. Sequence numbers are
+/// unique only within one timeline.
+pub fn timeline(shards: &Shards, metadata: &ClusterMetadata) -> u64 {
+    let restores = &metadata.restores;
+    restores.number(restores.count() + shards.promotions().len())
 }
 
 /// Returns the reachable nodes that have `role`.

@@ -22,7 +22,7 @@ pub trait SearchIndex: Send + Sync + 'static {
     /// Returns whether all nodes use the same index. If so, only the leader of the tenant's shard should write.
     fn is_shared(&self) -> bool;
 
-    /// Sets the number of times that a standby site was promoted. A shared index from another timeline counts as
+    /// Sets the timeline, which changes with a promotion or restore. A shared index from another timeline counts as
     /// missing, because it may hold changes that were lost. A local index always matches its replica.
     fn set_timeline(&self, _timeline: u64) {}
 

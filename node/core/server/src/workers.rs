@@ -64,7 +64,9 @@ async fn announce(engine: Engine, url: String, zone: String) {
     let node = engine.shards().node().0;
     let mut changes = engine.metadata_changes();
     loop {
-        tokio::time::sleep(ANNOUNCE_DELAY).await;
+        // A restored cluster is not ready until a node has registered.
+        let is_urgent = engine.metadata().restores.is_pending();
+        tokio::time::sleep(if is_urgent { ANNOUNCE_DELAY / 20 } else { ANNOUNCE_DELAY }).await;
         changes.mark_unchanged();
         let directory = engine.metadata();
         let has_zone = directory.placement.zones.get(&node).map_or("", String::as_str) == zone;

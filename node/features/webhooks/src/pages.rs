@@ -194,6 +194,17 @@ impl FeedCache {
         tenant.map_or_else(Weak::new, |tenant| Arc::downgrade(tenant.keys()))
     }
 
+    /// Returns the converter for events. After a restore, it waits until the new timeline has the name that their IDs need.
+    async fn named_feed(&self) -> Feed {
+        loop {
+            let restores = self.metadata.read().restores.clone();
+            if !restores.is_pending() {
+                return self.feed.clone().with_restores(restores);
+            }
+            tokio::time::sleep(Duration::from_millis(50)).await;
+        }
+    }
+
     async fn page(&self, begin: u64) -> io::Result<(u64, CachedPage)> {
         let (keys, (first, last)) = {
             let state = self.state.read();
@@ -222,9 +233,10 @@ impl FeedCache {
                 break;
             };
             after = until;
+            let feed = self.named_feed().await;
             events.extend(read.items.into_iter().map(|record| {
                 let (number, at_ms) = (record.number, record.at_ms);
-                let event = self.feed.event(record);
+                let event = feed.event(record);
                 Arc::new(OutboundEvent {
                     number,
                     at_ms,

@@ -75,6 +75,16 @@ impl Client {
         }
     }
 
+    /// Returns a name for the tenant's history, which changes when a restore or a promotion loses writes. Returns `None`
+    /// if the key may not read the event feed.
+    pub(super) async fn timeline(&self) -> Result<Option<String>, CliError> {
+        let cursor: String = match self.get("feed?after=latest&limit=1").await {
+            Err(CliError::Refused(refusal)) if refusal.status == 403 => return Ok(None),
+            page => read(page?["next"].take())?,
+        };
+        Ok(cursor.split_once('-').map(|(timeline, _)| timeline.to_owned()))
+    }
+
     pub(super) async fn accounts(&self) -> Result<Vec<Account>, CliError> {
         read(self.get("accounts").await?["accounts"].take())
     }

@@ -38,6 +38,8 @@ const WAIT_MAX_S: u64 = 60;
 /// How long a request may spend skipping events that do not match its type filter. A request that asks to wait longer
 /// can scan until its own deadline.
 const SEARCH_MAX: Duration = Duration::from_secs(10);
+/// How long a request waits for the first metadata entry of a restored cluster.
+const TIMELINE_TIMEOUT: Duration = Duration::from_secs(5);
 /// The maximum size of a WebSocket message from the client. Such messages are ignored, but must be buffered first.
 const CLIENT_MESSAGE_MAX_BYTES: usize = 4 << 10;
 /// The header that a server-sent events client sends when it reconnects. It contains the ID of the last event that the
@@ -102,6 +104,14 @@ impl FeedReader {
             let known = state.extension::<FeatureEventTypes>().check_filter(wanted);
             known.map_err(|detail| Problem::bad_request("bad_parameter", detail))?;
         }
+        // Just after a restore, new events have no IDs yet.
+        let deadline = Instant::now() + TIMELINE_TIMEOUT;
+        while state.backend.metadata().restores.is_pending() {
+            if Instant::now() >= deadline {
+                return Err(runtime::error::EngineError::NoLeader.into());
+            }
+            tokio::time::sleep(Duration::from_millis(50)).await;
+        }
         let mut reader = Self {
             types,
             limit: page_limit(params.limit, PAGE_MAX)?,
@@ -148,13 +158,13 @@ impl FeedReader {
         Ok(reader)
     }
 
-    /// Fails if event `number` of `timeline` was lost in the promotion that ended this timeline.
+    /// Fails if event `number` of `timeline` was lost in the promotion or restore that ended this timeline.
     async fn check_survived(&self, timeline: usize, number: u64) -> Result<(), Problem> {
-        let Some(&promoted_ms) = self.feed.promotions.get(timeline) else {
+        let Some(end_ms) = self.feed.ends().nth(timeline) else {
             return Ok(());
         };
         let FeedPage { first, last, .. } = self.read(u64::MAX).await?;
-        // A binary search for the last event before the promotion. Event times never decrease.
+        // A binary search for the last event of the timeline. Event times never decrease.
         let (mut survived, mut limit) = (first - 1, last.min(number));
         while survived < limit {
             let after = survived + (limit - survived) / 2;
@@ -162,7 +172,7 @@ impl FeedReader {
                 .state
                 .query(self.feed.tenant, query::Feed { after, limit: 1 })
                 .await?;
-            match page.items.first().is_some_and(|item| item.at_ms < promoted_ms) {
+            match page.items.first().is_some_and(|item| item.at_ms < end_ms) {
                 true => survived = after + 1,
                 false => limit = after,
             }
@@ -171,7 +181,7 @@ impl FeedReader {
             return Ok(());
         }
         let lost = number - survived;
-        let why = format!("the last {lost} events up to the cursor were lost when the standby site was promoted");
+        let why = format!("the last {lost} events up to the cursor were lost in a restore or a site failover");
         Err(self.gone(survived + 1, &why))
     }
 
@@ -203,7 +213,7 @@ impl FeedReader {
         loop {
             let page = self.read(self.after).await?;
             self.access.check().await?;
-            let timeline = self.feed.promotions.len();
+            let timeline = self.feed.timeline();
             self.feed.promotions = self.state.backend.promotions();
             self.check_survived(timeline, self.after).await?;
             if let Some(first) = page.items.first().filter(|item| item.number != self.after + 1) {
@@ -243,8 +253,8 @@ impl FeedReader {
 /// server-sent events, or upgrade to a WebSocket to receive one text message per event.
 ///
 /// # Errors
-/// Returns `cursor_expired` if the cursor is older than the retained events, predates a restore from backup, or names
-/// an event that was lost when a standby site was promoted. The
+/// Returns `cursor_expired` if the cursor is older than the retained events, or names an event that was lost when a backup
+/// was restored or a standby site was promoted. The
 /// error's `detail` contains the cursor from which to resume. Returns `bad_cursor` if the cursor is malformed or beyond
 /// the end of the feed, and `bad_parameter` if `limit` or `wait_s` is out of range or `types` has an unknown type.
 #[utoipa::path(

@@ -71,10 +71,14 @@ async fn update(engine: Engine, open: OpenIndex) {
         sleep(OPEN_INTERVAL).await;
     }
     loop {
+        if indexer.is_shared() && engine.metadata().restores.is_pending() {
+            sleep(OPEN_INTERVAL).await;
+            continue;
+        }
         // A node knows its timeline before it leads a shard, so read the timeline second.
         let tenants = engine.indexed_tenants();
         if let Some(index) = indexer.index() {
-            index.set_timeline(crate::sites::timeline(engine.shards()));
+            index.set_timeline(crate::sites::timeline(engine.shards(), &engine.metadata()));
         }
         indexer.run_once(&engine, tenants).await;
     }

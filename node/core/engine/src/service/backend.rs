@@ -134,7 +134,8 @@ pub trait Backend: CommandExecutor {
     }
     /// Returns the converter for a tenant's feed events and cursors.
     fn feed(&self, tenant: TenantId) -> crate::feed::Feed {
-        crate::feed::Feed::of(tenant, self.status().cluster, self.promotions())
+        let restores = self.metadata().restores.clone();
+        crate::feed::Feed::of(tenant, self.status().cluster, self.promotions()).with_restores(restores)
     }
     /// Asks every node for its condition. Waits at most two seconds.
     fn survey_health(&self) -> BoxFuture<'_, BTreeMap<NodeId, NodeHealth>> {

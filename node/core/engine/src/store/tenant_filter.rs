@@ -1,58 +1,57 @@
-//! Filters that select what is restored from a backup.
+//! What a restore selects from a backup, and what it changes in the restored states.
 
 use std::io::{self, Read, Write};
 
 use cluster::backup::Part;
+use cluster::codec;
+use cluster::log_archive::Timeline;
 use cluster::state_machine::ShardId;
-use routing::ids::TenantId;
-use routing::state::State;
+use routing::ids::{Millis, TenantId};
+use routing::state::{State, TIMELINES_SINCE};
+use xxhash_rust::xxh3::xxh3_128;
 
 use crate::metadata;
 use crate::metadata::METADATA_SHARD;
 
-/// A backup filter that retains only the given tenant's data.
-pub struct TenantFilter(pub TenantId);
+/// The application's part in a restore. It must be the same on all nodes.
+pub struct Restoration {
+    /// The only tenant to restore, or `None` for all.
+    pub tenant: Option<TenantId>,
+    /// The [timeline](crate::sites) that the restore ends, and a time in Unix milliseconds that is later than all restored
+    /// entries. With `None`, no new timeline begins, and release 1.0 can read a restored state that it has written.
+    pub ended: Option<(Timeline, Millis)>,
+}
 
-impl Part for TenantFilter {
+impl Part for Restoration {
     fn id(&self) -> u128 {
-        self.0.0
+        xxh3_128(&codec::encode(&(self.tenant, self.ended)))
     }
 
     fn has_row(&self, _: ShardId, _: u8, key: &[u8]) -> bool {
         // Every row key starts with the tenant's ID. See `tables.rs`.
-        key.starts_with(&self.0.0.to_be_bytes())
-    }
-
-    fn state(&self, shard: ShardId, whole: &mut dyn Read, part: &mut dyn Write) -> io::Result<()> {
-        if shard == METADATA_SHARD {
-            return metadata::write_single_tenant(self.0, whole, part);
-        }
-        let mut state = State::read(whole)?;
-        state.retain_only_tenant(self.0);
-        state.capture().write(part)
-    }
-}
-
-/// A backup filter that retains all tenants. It drops their sessions, which may have been revoked since the backup.
-pub struct AllTenants;
-
-impl Part for AllTenants {
-    fn id(&self) -> u128 {
-        0
-    }
-
-    fn has_row(&self, _: ShardId, _: u8, _: &[u8]) -> bool {
-        true
+        self.tenant
+            .is_none_or(|tenant| key.starts_with(&tenant.0.to_be_bytes()))
     }
 
     fn has_all_rows(&self) -> bool {
-        true
+        self.tenant.is_none()
+    }
+
+    fn log_version(&self) -> u16 {
+        self.ended.map_or(cluster::version::FIRST, |_| TIMELINES_SINCE)
     }
 
     fn state(&self, shard: ShardId, whole: &mut dyn Read, part: &mut dyn Write) -> io::Result<()> {
         if shard == METADATA_SHARD {
-            return metadata::write_without_sessions(whole, part);
+            return metadata::write_restored(self.tenant, self.ended, whole, part);
         }
-        io::copy(whole, part).map(drop)
+        let mut state = State::read(whole)?;
+        if let Some(tenant) = self.tenant {
+            state.retain_only_tenant(tenant);
+        }
+        if let Some((_, from_ms)) = self.ended {
+            state.begin_timeline(from_ms);
+        }
+        state.capture().write(part)
     }
 }

@@ -167,7 +167,7 @@ pub trait GatewayBackend: CommandExecutor {
     fn is_stalled_for(&self, _tenant: TenantId) -> bool {
         false
     }
-    /// Returns the number of times that a standby site was promoted.
+    /// Returns the number of the current timeline, which increases with each promotion or restore.
     fn timeline(&self) -> u64 {
         0
     }

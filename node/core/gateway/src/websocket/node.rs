@@ -334,7 +334,7 @@ impl GatewayBackend for NodeBackend {
     }
 
     fn timeline(&self) -> u64 {
-        engine::sites::timeline(self.engine.shards())
+        engine::sites::timeline(self.engine.shards(), &self.engine.metadata())
     }
 
     fn serve_peers(&self, handler: GatewayHandler) {

@@ -347,7 +347,7 @@ pub struct Welcome {
     /// `ping` frames.
     #[serde(default)]
     pub ping_ms: u64,
-    /// The number of times that a standby site was promoted after a disaster. Recent entries may be lost then, and
+    /// A number that increases when a standby site is promoted or a backup is restored. Recent entries may be lost then, and
     /// their sequence numbers are reused. A client that sees this value change must discard its transcripts and cursors.
     #[serde(default)]
     pub timeline: u64,

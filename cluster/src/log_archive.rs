@@ -7,6 +7,7 @@
 
 use std::io::{self, Read};
 
+use bytes::Bytes;
 use openraft::EntryPayload;
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
@@ -15,7 +16,7 @@ use crate::codec;
 use crate::raft::SnapshotMeta;
 use crate::raft::entry::CommandBatch;
 use crate::raft::log::{decode_entry, log_id};
-use crate::raft::machine::{Head, index_of, read_head};
+use crate::raft::machine::{Head, index_of, position_of, read_head};
 use crate::shards::Shards;
 use crate::state_machine::{Batch, Row, ShardId, StateMachine};
 use crate::status::ClusterId;
@@ -152,6 +153,16 @@ pub struct Replay {
     pub entries: Box<dyn Iterator<Item = io::Result<CommittedEntry>>>,
     /// The replay stops before the first entry with a later timestamp, in Unix milliseconds.
     pub until_ms: u64,
+    /// The application's own entries, which follow the archived ones.
+    pub epilogue: Option<Epilogue>,
+}
+
+/// Entries that a restore adds to the end of a [`Replay`]. They must be the same on all nodes.
+pub struct Epilogue {
+    /// The timestamp of the entries, in Unix milliseconds.
+    pub at_ms: u64,
+    /// Returns the commands of the next entry once all earlier ones are applied, or an empty list at the end.
+    pub next: Box<dyn FnMut() -> io::Result<Vec<Bytes>>>,
 }
 
 impl Replay {
@@ -200,6 +211,23 @@ impl Replay {
             });
             let applied = applied.map_err(|error| invalid(format!("archived log entry {index}: {error}")))?;
             write(index, applied.rows)?;
+            meta.last_log_id = Some(log_id(LogPosition { term, leader: 0, index }));
+        }
+        while let Some(epilogue) = &mut self.epilogue {
+            let commands = (epilogue.next)()?;
+            if commands.is_empty() {
+                break;
+            }
+            let (index, term) = (index_of(&meta) + 1, position_of(&meta).term.max(1));
+            at_ms = at_ms.max(epilogue.at_ms);
+            let applied = self.machine.apply(Batch {
+                index,
+                term,
+                at_ms,
+                version,
+                commands: &commands,
+            });
+            write(index, applied.map_err(|error| invalid(error.to_string()))?.rows)?;
             meta.last_log_id = Some(log_id(LogPosition { term, leader: 0, index }));
         }
         Ok((version, meta, at_ms))

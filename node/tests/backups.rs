@@ -212,6 +212,67 @@ async fn restoring_a_backup_twice_reuses_no_number_or_event_id() {
     }
 }
 
+fn now() -> String {
+    format!("{:.3}", jiff::Timestamp::now())
+}
+
+async fn is_found(nodes: &Nodes, path: &str) -> bool {
+    let path = format!("/v1/admin/tenants/{TENANT}/{path}");
+    match nodes.cluster.admin(1, Method::GET, &path, None).await {
+        Ok(_) => true,
+        Err(error) if error.to_string().contains("status 404") => false,
+        Err(error) => panic!("{error}"),
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn restore_repeats_the_erasures_in_the_archived_log() {
+    let location = tempfile::tempdir().unwrap();
+    let backup = location.path().display().to_string();
+    let archiving = [
+        ("KAIWA_LOG_ARCHIVE__URL", backup.as_str()),
+        ("KAIWA_LOG_ARCHIVE__BACKUP_KEY", SECRET),
+        ("KAIWA_LOG_ARCHIVE__INTERVAL_S", "1"),
+    ];
+    let mut nodes = Nodes::with_tenant_in(1, PLAIN, &archiving).await;
+    let ((erased, _), (kept, _)) = (start(&nodes, "ann").await, start(&nodes, "bo").await);
+    let name = json!({ "fields": { "name": "Ann Lee" } });
+    nodes.admin(Method::PATCH, "contacts/ann", Some(name)).await;
+    backup_command(&nodes, "create", &backup).await;
+    let wait_until_archived = async |nodes: &Nodes| {
+        let (time, deadline) = (now(), std::time::Instant::now() + TIMEOUT);
+        loop {
+            let list = backup_command(nodes, "list", &backup).await;
+            let window = list.lines().rfind(|line| line.starts_with("restorable from"));
+            if window.and_then(|line| line.split(' ').next_back()) > Some(time.as_str()) {
+                return time;
+            }
+            assert!(std::time::Instant::now() < deadline, "{list}");
+            tokio::time::sleep(std::time::Duration::from_millis(100)).await;
+        }
+    };
+    // The conversation is still open at this time.
+    let before = wait_until_archived(&nodes).await;
+    let (ann, close) = (token("k", Role::Customer, "ann"), format!("{erased}/close"));
+    let (status, closed) = nodes.call(Method::POST, &close, &ann, Some(&json!({}))).await;
+    assert!(status < 300, "{closed}");
+    nodes.admin(Method::DELETE, "contacts/ann", None).await;
+    wait_until_archived(&nodes).await;
+
+    let cases: [(&[&str], bool); 3] = [
+        (&["--time", before.as_str()], false),
+        (&[], false),
+        (&["--time", before.as_str(), "--undo-erasures"], true),
+    ];
+    for (options, is_back) in cases {
+        restored(&mut nodes, &backup, &[1], options).await;
+        assert_eq!(is_found(&nodes, "contacts/ann").await, is_back, "{options:?}");
+        assert_eq!(is_found(&nodes, &erased).await, is_back, "{options:?}");
+        assert!(is_found(&nodes, &kept).await);
+        assert_eq!(start_events(&nodes).await.len(), 2, "the feed has no gap");
+    }
+}
+
 /// Backs up a cluster of three nodes that has archive objects, and replaces it with one that is restored from the backup.
 pub(super) async fn back_up_and_restore_archive(nodes: &mut Nodes) {
     let backup = nodes.dir().join("backup").display().to_string();
@@ -281,6 +342,7 @@ async fn restored(nodes: &mut Nodes, backup: &str, ids: &[u64], more: &[&str]) -
         arguments.extend(members.iter().map(String::as_str).chain(more.iter().copied()));
         let (done, output) = kaiwa(nodes, SECRET, &arguments);
         assert!(done && output.contains("of cluster"), "{output}");
+        assert!(output.contains("erased"), "{output}");
     }
     for id in ids {
         nodes.cluster.start_node(*id).unwrap();

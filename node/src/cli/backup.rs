@@ -1,5 +1,6 @@
 //! `kaiwa backup` and `kaiwa restore`: create, verify, prune and restore backups.
 
+mod erasures;
 mod point_in_time;
 mod syncing;
 
@@ -13,6 +14,7 @@ use std::time::{Duration, Instant};
 use ::backup::encryption;
 use ::backup::error::RecoveryError;
 use ::backup::inventory::Inventory;
+use ::backup::later::{Later, RestorePoint};
 use ::backup::objects::{self, BackupObjects, DamagedCopy, TenantObject};
 use ::backup::progress::Progress;
 use ::backup::store::{BackupFile, PendingFile, Store};
@@ -36,6 +38,7 @@ use super::{CliError, block_on, counted, print_line, warn};
 use engine::metadata::read_state;
 use engine::metadata::{BackupRun, ClusterMetadata, METADATA_SHARD, TenantRecord};
 use engine::moves::Cut;
+use engine::store::repeated_erasures::RepeatedErasures;
 use engine::store::tenant_filter::Restoration;
 use protocol::status::StatusBody;
 use runtime::config::{BACKUP_KEY_MIN_BYTES, NodeConfig};
@@ -193,6 +196,10 @@ pub(super) struct RestoreArgs {
     /// events get new IDs
     #[arg(long)]
     rollback: bool,
+    /// Bring back the contacts and conversations that were erased after the restored time, instead of erasing them again.
+    /// Use it on all nodes or on none
+    #[arg(long)]
+    undo_erasures: bool,
     #[command(flatten)]
     key: SecretArg,
     #[command(flatten)]
@@ -726,7 +733,7 @@ async fn restore_node(args: &RestoreArgs) -> Result<(), CliError> {
     let nodes: BTreeMap<_, _> = nodes.collect::<Result<_, _>>()?;
     let (store, secret) = (Store::at(&args.location)?, args.key.get()?);
     let (mut replays, mut point) = (BTreeMap::new(), None);
-    let (streams, metadata, mut needed, (source, until_ms)) = if let Some(target_ms) = args.time {
+    let (streams, metadata, mut needed, backups, (source, until_ms)) = if let Some(target_ms) = args.time {
         let point = point.insert(PointInTime::plan(&store, secret, target_ms).await?);
         let metadata = point.metadata(&store, secret).await?;
         let mut files = BTreeMap::new();
@@ -734,8 +741,14 @@ async fn restore_node(args: &RestoreArgs) -> Result<(), CliError> {
             files.insert(shard, plan.backups.clone());
             replays.insert(shard, point.replayer.shard(shard, plan.files.clone()));
         }
-        let (streams, _, _) = streams(&store, files, secret).await?;
-        (streams, metadata, Vec::new(), (point.replayer.timeline(), target_ms))
+        let (streams, states, _) = streams(&store, files, secret).await?;
+        (
+            streams,
+            metadata,
+            Vec::new(),
+            states.headers,
+            (point.replayer.timeline(), target_ms),
+        )
     } else {
         let (streams, states, needed) = streams(&store, some_files(&store, &args.location).await?, secret).await?;
         if streams.contains_key(&METADATA_SHARD) {
@@ -748,7 +761,13 @@ async fn restore_node(args: &RestoreArgs) -> Result<(), CliError> {
         let end = ends
             .map(|about| (about.timeline, about.at_ms.max(about.last_entry_ms)))
             .max();
-        (streams, states.metadata, needed, end.context("no backup found")?)
+        (
+            streams,
+            states.metadata,
+            needed,
+            states.headers,
+            end.context("no backup found")?,
+        )
     };
     let tenant = args
         .tenant
@@ -756,7 +775,27 @@ async fn restore_node(args: &RestoreArgs) -> Result<(), CliError> {
         .map(|name| find_tenant(&metadata, name))
         .transpose()?;
     let ended = (!args.rollback).then_some((source, until_ms + 1));
-    let part: Arc<dyn Part> = Arc::new(Restoration { tenant, ended });
+    let restored = RestorePoint {
+        timeline: source,
+        until_ms,
+        backups: &backups,
+        metadata: &metadata,
+        tenant,
+    };
+    let (mut later, mut repeated) = (None, RepeatedErasures::default());
+    if !args.undo_erasures {
+        let keys = std::mem::take(&mut later.insert(Later::read(&store, secret, &restored).await).keys);
+        if !keys.is_empty() {
+            repeated = RepeatedErasures::new(keys);
+            let replayer = point.as_ref().map(|point| &point.replayer);
+            erasures::attach(&repeated, &restored, replayer, &mut replays);
+        }
+    }
+    let part: Arc<dyn Part> = Arc::new(Restoration {
+        tenant,
+        ended,
+        erasures: repeated.clone(),
+    });
     let complete = |cluster| {
         let restored = tokio::runtime::Handle::current().block_on(async {
             if let Some(point) = &point {
@@ -790,6 +829,10 @@ async fn restore_node(args: &RestoreArgs) -> Result<(), CliError> {
         RestoreError::Open(cause) => anyhow!("{cause}"),
         other => anyhow::Error::from(other),
     })?;
+    match &later {
+        Some(later) => erasures::report(&repeated, later, &metadata),
+        None => warn(&format!("data that was erased after {} is back", when(until_ms))),
+    }
     print_line(&format!("{dir}: restored node {} of cluster {cluster}", config.node.id));
     print_line("restore the other nodes with the same --node options, then start all nodes");
     Ok(())

@@ -27,7 +27,7 @@ use aes::cipher::{BlockEncrypt, KeyInit};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
-pub use self::erased::{ErasedKeys, Expiry};
+pub use self::erased::{ErasedKeys, Erasures, Expiry};
 pub use self::path_seeds::PathSeeds;
 use crate::ids::{ConversationId, CustomerId, Millis, Seq};
 use crate::util::chunked_map::ChunkedMap;

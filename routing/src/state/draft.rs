@@ -350,7 +350,7 @@ impl<'a> Draft<'a> {
     }
 
     pub(super) fn next_number(&mut self) -> u64 {
-        self.changes.last_number = super::restored::number_after(self.changes.last_number, self.at_ms);
+        self.changes.last_number = super::numbers::number_after(self.changes.last_number, self.at_ms);
         self.changes.last_number
     }
 

@@ -1,27 +1,18 @@
 //! The changes that a restore makes to a shard's state before the new cluster starts.
-//!
-//! Each node is restored separately, and all must reach the same state, so a restore cannot read a clock. The same backup
-//! can also be restored twice. The restore therefore only marks each tenant, and the next conversation takes its number
-//! from the log's time: the milliseconds since [`CLOCK_ORIGIN_MS`]. That exceeds every number on any other timeline, unless
-//! the tenant has averaged more than 1,000 new conversations per second since an earlier restore.
 
-use super::State;
-use crate::ids::Millis;
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use super::numbers::NUMBERS_LOST;
+use super::rows::conversation::Stage;
+use super::{State, Tenant};
+use crate::command::{Author, Command, Principal};
+use crate::ids::{ConversationId, CustomerId, Millis, TenantId};
+use crate::limits::ERASE_BATCH_MAX;
+use crate::platform::keys::Erasures;
 
 /// The log version that introduced the timelines of restores.
 pub const TIMELINES_SINCE: u16 = 2;
-/// The start of 2026 in Unix milliseconds. Numbers that come from the clock count from here, which keeps them short.
-pub const CLOCK_ORIGIN_MS: Millis = 1_767_225_600_000;
-/// The bit of a tenant's `last_number` that says that later numbers may have been issued and lost.
-const NUMBERS_LOST: u64 = 1 << 63;
-
-/// Returns the number of a conversation that starts at `at_ms`, given the tenant's `last_number`.
-pub(super) fn number_after(last_number: u64, at_ms: Millis) -> u64 {
-    match last_number & NUMBERS_LOST {
-        0 => last_number + 1,
-        _ => ((last_number ^ NUMBERS_LOST) + 1).max(at_ms.saturating_sub(CLOCK_ORIGIN_MS)),
-    }
-}
 
 impl State {
     /// Starts a new timeline in a restored copy of the state, and enables [`TIMELINES_SINCE`]. No later event is dated
@@ -33,18 +24,76 @@ impl State {
             tenant.stored.last_number |= NUMBERS_LOST;
         }
     }
+
+    /// Destroys the keys of `erasures` in a restored copy of the state, without events, like a retention rule. First
+    /// apply the commands of [`Tenant::commands_to_repeat`].
+    pub fn repeat_erasures(&mut self, tenant: TenantId, erasures: &Erasures) {
+        let Some(Tenant { stored, .. }) = self.tenants.get_mut(&tenant) else {
+            return;
+        };
+        erasures.repeat(Arc::make_mut(&mut stored.keys));
+        let mut erased = Vec::new();
+        for (agent, stream) in stored.streams.iter() {
+            let named = stream.items().filter_map(|item| item.kind.customer());
+            let named = named.filter(|customer| erasures.has_customer(&stored.keys, customer));
+            erased.push((*agent, named.cloned().collect::<Vec<CustomerId>>()));
+        }
+        for (agent, customers) in erased.into_iter().filter(|(_, customers)| !customers.is_empty()) {
+            stored.streams.change(agent, |stream| stream.erase(&customers));
+        }
+    }
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn numbers_skip_to_the_clock_once_and_never_go_back() {
-        let now_ms = CLOCK_ORIGIN_MS + 5_000;
-        assert_eq!(number_after(7, now_ms), 8);
-        let first = number_after(7 | NUMBERS_LOST, now_ms);
-        assert_eq!((first, number_after(first, now_ms + 900)), (5_000, 5_001));
-        assert_eq!(number_after(9_000 | NUMBERS_LOST, now_ms), 9_001);
+impl Tenant {
+    /// Returns the next commands that remove the conversations of `erasures` from memory, or none if that is done.
+    ///
+    /// Data that was erased later can still be open or under a legal hold here. The commands end that first, as someone
+    /// must have done before the erasure.
+    pub fn commands_to_repeat(&self, erasures: &Erasures) -> Vec<Command> {
+        let (stored, by) = (&self.stored, || Principal::Admin("restore".to_owned()));
+        let mut commands = Vec::new();
+        for (target, hold) in stored.holds.iter() {
+            let own = hold.customers.iter().flat_map(|id| self.conversations_of_customer(id));
+            let mut protected = hold.conversations.iter().copied().chain(own);
+            if protected.any(|id| erasures.has_conversation(id))
+                || hold.customers.iter().any(|id| erasures.has_customer(&stored.keys, id))
+            {
+                let target = target.clone();
+                commands.push(Command::ReleaseHold { target, by: by() });
+            }
+        }
+        for (id, row) in stored.conversations.iter() {
+            let conversation = *id;
+            match row.stage {
+                _ if !erasures.has_conversation(conversation) => {}
+                Stage::Closed { .. } => {}
+                Stage::WrapUp { agent, .. } => commands.push(Command::FinishWrapUp {
+                    conversation,
+                    agent,
+                    epoch: row.epoch,
+                    disposition: None,
+                }),
+                _ => commands.push(Command::Close {
+                    conversation,
+                    by: Author::System,
+                    disposition: None,
+                    resolved: None,
+                }),
+            }
+        }
+        if !commands.is_empty() {
+            return commands;
+        }
+        let in_memory = stored.conversations.iter().map(|(id, _)| *id);
+        let evicted = stored.tombstones.rows().iter().map(|(id, _)| *id);
+        let mentioned = stored.mentions.values().flatten().map(|mention| mention.conversation);
+        let all: BTreeSet<ConversationId> = in_memory.chain(evicted).chain(mentioned).collect();
+        let erased: Vec<_> = all.into_iter().filter(|id| erasures.has_conversation(*id)).collect();
+        let erase = |some: &[ConversationId]| Command::Erase {
+            conversations: some.to_vec(),
+            customers: Vec::new(),
+            by: by(),
+        };
+        erased.chunks(ERASE_BATCH_MAX).map(erase).collect()
     }
 }

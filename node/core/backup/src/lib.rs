@@ -22,6 +22,8 @@
 //! writes a snapshot (`cluster/src/log_archive.rs`). All shards stop at the same log time. A time within a move's
 //! pause, or at which clock skew splits a move or deletion, is refused (`replay.rs`).
 //!
+//! A restore also reads what the location knows about later times (`later.rs`), and repeats the erasures that it finds.
+//!
 //! A **timeline** is a cluster ID and a site epoch. It is in every backup's header and every log file's checksum, so
 //! diverged histories cannot be combined.
 
@@ -30,6 +32,7 @@ mod destination;
 pub mod encryption;
 pub mod error;
 pub mod inventory;
+pub mod later;
 pub mod log;
 pub mod objects;
 pub mod progress;

@@ -13,6 +13,7 @@ use cluster::state_machine::ShardId;
 use engine::metadata::{ClusterMetadata, SharedMetadata};
 use engine::moves::Cut;
 use engine::replicas::Replicas;
+use engine::store::state_machine::SharedState;
 use futures::StreamExt;
 use parking_lot::Mutex;
 use routing::ids::TenantId;
@@ -31,7 +32,8 @@ const SKEW_MAX_MS: u64 = 60_000;
 
 /// The state machines of a point-in-time restore.
 pub struct Replayer {
-    log: ArchivedLog,
+    log: Option<ArchivedLog>,
+    timeline: Timeline,
     target_ms: u64,
     runtime: Handle,
     metadata: SharedMetadata,
@@ -41,11 +43,13 @@ pub struct Replayer {
 }
 
 impl Replayer {
-    /// Prepares a replay up to `target_ms`, in Unix milliseconds. Call it on a multi-threaded Tokio runtime.
-    pub fn new(log: ArchivedLog, target_ms: u64) -> Self {
+    /// Prepares a replay up to `target_ms`, in Unix milliseconds. Call it on a multi-threaded Tokio runtime. Without
+    /// a `log`, it applies no archived entries.
+    pub fn new(log: Option<ArchivedLog>, timeline: Timeline, target_ms: u64) -> Self {
         let metadata = SharedMetadata::default();
         Self {
             log,
+            timeline,
             target_ms,
             runtime: Handle::current(),
             replicas: Replicas::new(metadata.clone()).0,
@@ -67,17 +71,24 @@ impl Replayer {
             }
         });
         Replay {
-            timeline: self.log.timeline,
+            timeline: self.timeline,
             machine,
             entries: Box::new(entries),
             until_ms: self.target_ms,
+            epilogue: None,
         }
+    }
+
+    /// Returns the state of a tenant shard, once [`Self::shard`] has been called for it.
+    pub fn state(&self, shard: ShardId) -> Option<SharedState> {
+        self.replicas.state(shard)
     }
 
     fn entries(&self, shard: ShardId, files: Vec<LogFile>) -> impl Iterator<Item = io::Result<CommittedEntry>> + use<> {
         let (log, runtime) = (self.log.clone(), self.runtime.clone());
         let progress = Progress::new(format!("shard {shard}: replaying the log"), files.len());
-        let download = move |file| runtime::task::spawn(read(log.clone(), shard, file, progress.clone()));
+        let files = files.into_iter().filter_map(move |file| Some((log.clone()?, file)));
+        let download = move |(log, file)| runtime::task::spawn(read(log, shard, file, progress.clone()));
         let mut downloads = futures::stream::iter(files).map(download).buffered(PREFETCH);
         std::iter::from_fn(move || runtime.block_on(downloads.next())).flat_map(|download| {
             match download.unwrap_or_else(|panic| Err(io::Error::other(panic))) {
@@ -89,7 +100,7 @@ impl Replayer {
 
     /// Returns the timeline that is replayed.
     pub fn timeline(&self) -> Timeline {
-        self.log.timeline
+        self.timeline
     }
 
     /// Returns the cluster metadata, once shard 0 has been replayed.

@@ -44,7 +44,7 @@ impl ShardHistory {
 
     /// Follows the log from `index` until it covers `target_ms` or breaks off. Returns the files on the way and the
     /// latest time that they cover.
-    fn follow(&self, mut index: u64, target_ms: u64) -> (Vec<LogFile>, Option<u64>) {
+    pub(crate) fn follow(&self, mut index: u64, target_ms: u64) -> (Vec<LogFile>, Option<u64>) {
         let (mut files, mut covered) = (Vec::new(), None);
         for file in &self.files {
             if file.after > index {

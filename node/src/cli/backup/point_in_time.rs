@@ -125,7 +125,8 @@ pub(super) struct PointInTime {
 impl PointInTime {
     pub(super) async fn plan(store: &Store, secret: Option<&str>, target_ms: u64) -> Result<Self> {
         let (log, plans) = inventory(store, secret).await?.plan(target_ms)?;
-        let replayer = Replayer::new(log, target_ms);
+        let timeline = log.timeline;
+        let replayer = Replayer::new(Some(log), timeline, target_ms);
         Ok(Self {
             target_ms,
             plans,

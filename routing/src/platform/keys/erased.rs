@@ -1,7 +1,12 @@
-//! Describes what a key tree has lost, so that derived data can follow retention, which has no feed item.
+//! Describes what a key tree has lost, so that derived data can follow retention, which has no feed item, and so that
+//! a restore can repeat erasures.
 
-use super::{KeyPath, Keys, MILLIS, MILLIS_BITS, RuleNumber};
-use crate::ids::{ConversationId, Millis};
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde::Serialize;
+
+use super::{KeyPath, Keys, MILLIS, MILLIS_BITS, RuleNumber, number};
+use crate::ids::{ConversationId, CustomerId, Millis};
 
 /// The depth of the subtree that holds the conversations of one retention rule.
 const RULE_DEPTH: u32 = 1 + RuleNumber::BITS;
@@ -30,7 +35,94 @@ pub enum ErasedKeys {
     All,
 }
 
+/// The conversations and contacts that were erased on request between two states of a tenant's key tree.
+///
+/// It omits what retention rules have erased, because a restore may be meant to undo a wrong rule.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+pub struct Erasures {
+    /// The subtree of each erased conversation.
+    conversations: BTreeSet<KeyPath>,
+    /// The erased subtrees that hold customers' keys.
+    customers: BTreeSet<KeyPath>,
+    /// The increased values of [`Keys::erasure_count`].
+    counts: BTreeMap<u128, u32>,
+    /// The conversations with new redactions. These cannot be repeated, because the keys lack the replacements.
+    #[serde(skip)]
+    pub redacted: BTreeSet<ConversationId>,
+}
+
+impl Erasures {
+    /// Adds what `later` has erased and `earlier` has not. Does nothing unless both derive from the same seed.
+    pub fn add(&mut self, earlier: &Keys, later: &Keys) {
+        if !earlier.any() || earlier.hash_key != later.hash_key {
+            return;
+        }
+        let expiries = later.expiries();
+        let is_expired = |place: KeyPath| {
+            let rule = RuleNumber((place.0 >> (128 - RULE_DEPTH)) as u32);
+            let at_ms = (place.0 >> (128 - MILLISECOND_DEPTH)) as Millis & MILLIS;
+            expiries.iter().any(|one| one.rule == rule && at_ms < one.before_ms)
+        };
+        let mut places = KeyPath::ALL.halves().to_vec();
+        while let Some(place) = places.pop() {
+            if later.above(place).is_some() {
+                continue;
+            }
+            if later.has_seed_inside(place) {
+                // Redactions split a conversation's subtree without erasing it.
+                if place.bits() < KeyPath::CONVERSATION_BITS {
+                    places.extend(place.halves());
+                }
+            } else if earlier.above(place).is_some() || earlier.has_seed_inside(place) {
+                if place.0 >> 127 == 1 {
+                    self.customers.insert(place);
+                } else if place.bits() == KeyPath::CONVERSATION_BITS && !is_expired(place) {
+                    self.conversations.insert(place);
+                }
+            }
+        }
+        for (customer, count) in &later.erasure_count {
+            if earlier.erasure_count.get(customer) < Some(count) {
+                let known = self.counts.entry(*customer).or_default();
+                *known = (*known).max(*count);
+            }
+        }
+        let redacted = later.redacted.iter();
+        let redacted = redacted.filter(|(entry, slot)| earlier.redacted.get(*entry) != Some(*slot));
+        self.redacted.extend(redacted.map(|((id, _), _)| *id));
+    }
+
+    /// Returns the number of erased conversations, and that of erased customer IDs.
+    pub fn counts(&self) -> (usize, usize) {
+        (self.conversations.len(), self.counts.len())
+    }
+
+    pub(crate) fn has_conversation(&self, id: ConversationId) -> bool {
+        self.conversations.contains(&KeyPath::subtree(id))
+    }
+
+    pub(crate) fn has_customer(&self, keys: &Keys, id: &CustomerId) -> bool {
+        let first = number(&keys.hash_key, [id.0.as_bytes(), &[]]);
+        self.counts.contains_key(&first)
+    }
+
+    /// Erases the same keys in `keys`.
+    pub(crate) fn repeat(&self, keys: &mut Keys) {
+        for place in self.conversations.iter().chain(&self.customers) {
+            keys.erase(*place);
+        }
+        keys.redacted.retain(|(id, _), _| !self.has_conversation(*id));
+        keys.erasure_count.extend(self.counts.clone());
+    }
+}
+
 impl Keys {
+    fn has_seed_inside(&self, place: KeyPath) -> bool {
+        let (low, high) = place.span().into_inner();
+        let mut near = self.seeds_around(KeyPath(low)).take_while(|(known, _)| known.0 <= high);
+        near.any(|(known, _)| place.covers(known))
+    }
+
     /// Returns how many keys of the conversations from `first` to `last` are erased. Both must have the same retention
     /// rule. The time is proportional to the number of erasures in the range, not to the number of conversations.
     pub fn erased_between(&self, first: ConversationId, last: ConversationId) -> ErasedKeys {
@@ -97,7 +189,37 @@ impl Keys {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::ids::CustomerId;
+
+    #[test]
+    fn repeating_erasures_leaves_out_retention_and_redactions() {
+        let started = |at_ms: u128| ConversationId(at_ms << 80 | 0x7abc << 64);
+        let (old, held, erased, redacted) = (started(10), started(20), started(2_000), started(3_000));
+        let hana = CustomerId("hana".to_owned());
+        let mut earlier = Keys::of([1; 16]);
+        earlier.erase_conversation(started(4_000));
+        let mut later = earlier.clone();
+        later.purge_before(RuleNumber::default(), 1_000, &[held]);
+        later.erase_conversation(erased);
+        later.redact(redacted, 1, 1 << 14);
+        later.erase_customer(&hana);
+        later.erase_customer(&hana);
+
+        let mut erasures = Erasures::default();
+        erasures.add(&Keys::of([2; 16]), &later);
+        assert_eq!(erasures, Erasures::default());
+        erasures.add(&earlier, &later);
+        assert_eq!(erasures.counts(), (1, 1));
+        assert_eq!(erasures.redacted, BTreeSet::from([redacted]));
+
+        let mut keys = earlier.clone();
+        erasures.repeat(&mut keys);
+        let is_erased = [old, held, erased, redacted].map(|id| keys.is_erased(id));
+        assert_eq!(is_erased, [false, false, true, false]);
+        assert!(keys.key(KeyPath::message(redacted, 1)).is_some());
+        assert!(keys.is_customer_erased(earlier.customer(&hana)));
+        assert_eq!(keys.customer(&hana), later.customer(&hana));
+        assert!(!keys.is_customer_erased(keys.customer(&hana)));
+    }
 
     #[test]
     fn erased_keys_are_counted_within_the_range_and_rule() {

@@ -10,6 +10,7 @@ use routing::ids::{Millis, TenantId};
 use routing::state::{State, TIMELINES_SINCE};
 use xxhash_rust::xxh3::xxh3_128;
 
+use super::repeated_erasures::RepeatedErasures;
 use crate::metadata;
 use crate::metadata::METADATA_SHARD;
 
@@ -20,11 +21,16 @@ pub struct Restoration {
     /// The [timeline](crate::sites) that the restore ends, and a time in Unix milliseconds that is later than all restored
     /// entries. With `None`, no new timeline begins, and release 1.0 can read a restored state that it has written.
     pub ended: Option<(Timeline, Millis)>,
+    /// The erasures that the shards' replays repeat.
+    pub erasures: RepeatedErasures,
 }
 
 impl Part for Restoration {
     fn id(&self) -> u128 {
-        xxh3_128(&codec::encode(&(self.tenant, self.ended)))
+        // The location can grow between the restores of two nodes. If they then differ, they must not form a cluster.
+        let mut erasures = self.erasures.found();
+        erasures.retain(|_, erasures| erasures.counts() != (0, 0));
+        xxh3_128(&codec::encode(&(self.tenant, self.ended, erasures)))
     }
 
     fn has_row(&self, _: ShardId, _: u8, key: &[u8]) -> bool {

@@ -212,6 +212,26 @@ async fn restoring_a_backup_twice_reuses_no_number_or_event_id() {
     }
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn older_backup_is_restored_with_the_erasures_of_a_later_one() {
+    let mut nodes = Nodes::with_tenant(1, PLAIN).await;
+    let backup = nodes.dir().join("backup").display().to_string();
+    for contact in ["contacts/ann", "contacts/bo"] {
+        let name = json!({ "fields": { "name": "Lee" } });
+        nodes.admin(Method::PATCH, contact, Some(name)).await;
+    }
+    backup_command(&nodes, "create", &backup).await;
+    nodes.admin(Method::DELETE, "contacts/ann", None).await;
+    let (lost, _) = start(&nodes, "cy").await;
+    backup_command(&nodes, "create", &backup).await;
+    let list = backup_command(&nodes, "list", &backup).await;
+    let first = list.lines().find_map(|line| line.strip_prefix("backup at ")).unwrap();
+
+    restored(&mut nodes, &backup, &[1], &["--backup", first]).await;
+    assert!(is_found(&nodes, "contacts/bo").await);
+    assert!(!is_found(&nodes, "contacts/ann").await && !is_found(&nodes, &lost).await);
+}
+
 fn now() -> String {
     format!("{:.3}", jiff::Timestamp::now())
 }

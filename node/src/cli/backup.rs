@@ -80,7 +80,7 @@ pub(super) enum BackupCommand {
         #[command(flatten)]
         admin_key: KeyArg,
     },
-    /// Print the periods that `kaiwa restore --time` can restore, and any gaps in the archived log
+    /// Print the backups, the periods that `kaiwa restore --time` can restore, and any gaps in the archived log
     List {
         /// Backup location: a directory or `s3://bucket/prefix`
         #[arg(value_name = "LOCATION")]
@@ -192,6 +192,10 @@ pub(super) struct RestoreArgs {
     /// nodes. Without it, the latest backup is restored
     #[arg(long, value_name = "TIME", value_parser = point_in_time::parse_time)]
     time: Option<u64>,
+    /// Restore the last backup that began at or before this time, instead of the latest one. `kaiwa backup list` prints
+    /// the times. Use the same value on all nodes
+    #[arg(long, value_name = "TIME", value_parser = point_in_time::parse_time, conflicts_with = "time")]
+    backup: Option<u64>,
     /// Keep a backup of release 1.0 readable by that release, for a rollback. Conversation numbers can then repeat, and
     /// events get new IDs
     #[arg(long)]
@@ -750,12 +754,16 @@ async fn restore_node(args: &RestoreArgs) -> Result<(), CliError> {
             (point.replayer.timeline(), target_ms),
         )
     } else {
-        let (streams, states, needed) = streams(&store, some_files(&store, &args.location).await?, secret).await?;
+        let files = match args.backup {
+            Some(at_ms) => point_in_time::inventory(&store, secret).await?.backup_at(at_ms)?,
+            None => some_files(&store, &args.location).await?,
+        };
+        let (streams, states, needed) = streams(&store, files, secret).await?;
         if streams.contains_key(&METADATA_SHARD) {
             states.check().context(INTERRUPTED_BACKUP)?;
         }
         if !::backup::log::timelines(&*store.root()?).await?.is_empty() {
-            warn("restoring the latest backup without the archived log; to include later writes, pass --time");
+            warn("restoring a backup without the archived log; to include later writes, pass --time");
         }
         let ends = states.headers.values();
         let end = ends

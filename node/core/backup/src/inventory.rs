@@ -8,7 +8,7 @@ use engine::metadata::METADATA_SHARD;
 
 use crate::error::RecoveryError;
 use crate::log::{self, ArchivedLog};
-use crate::store::Store;
+use crate::store::{BackupFile, Store};
 use crate::window::{ShardHistory, ShardPlan, Window, format_time, intersect};
 
 /// The backups and the archived log of all shards.
@@ -66,6 +66,36 @@ impl Inventory {
             shards,
             unreadable,
         })
+    }
+
+    /// Returns the time at which each backup began, in ascending Unix milliseconds. Every run starts with shard 0, which
+    /// has changed because it records the previous run.
+    pub fn backup_times(&self) -> Vec<u64> {
+        let backups = self.shards.get(&METADATA_SHARD).map(|metadata| &metadata.backups);
+        backups.into_iter().flatten().map(|(_, info)| info.at_ms).collect()
+    }
+
+    /// Returns each shard's files up to the last backup that began at or before `at_ms`, in Unix milliseconds.
+    ///
+    /// # Errors
+    /// Fails if the location has no such backup.
+    pub fn backup_at(&self, at_ms: u64) -> Result<BTreeMap<ShardId, Vec<BackupFile>>> {
+        let times = self.backup_times();
+        if times.first().is_none_or(|first_ms| *first_ms > at_ms) {
+            let (time, windows) = (
+                format_time(at_ms),
+                "no backup is that old: see `kaiwa backup list`".to_owned(),
+            );
+            bail!(RecoveryError::NotRestorable { time, windows });
+        }
+        let next_ms = times.into_iter().find(|began_ms| *began_ms > at_ms).unwrap_or(u64::MAX);
+        let mut files: BTreeMap<ShardId, Vec<BackupFile>> = BTreeMap::new();
+        for (file, info) in self.shards.values().flat_map(|history| &history.backups) {
+            if info.at_ms < next_ms {
+                files.entry(file.shard).or_default().push(*file);
+            }
+        }
+        Ok(files)
     }
 
     /// Returns the periods to which all shards can be restored, in ascending order.

@@ -8,7 +8,7 @@ use ::backup::error::RecoveryError;
 use ::backup::inventory::Inventory;
 use ::backup::replay::Replayer;
 use ::backup::store::Store;
-use ::backup::window::ShardPlan;
+use ::backup::window::{ShardPlan, format_time};
 use ::cluster::backup::replay_in_memory;
 use ::cluster::state_machine::ShardId;
 use anyhow::{Context, Result};
@@ -48,6 +48,9 @@ pub(super) async fn list(location: &str, secret: Option<&str>) -> Result<()> {
     let inventory = inventory(&Store::at(location)?, secret).await?;
     if let Some(log) = &inventory.log {
         print_line(&format!("timeline {}", log.timeline));
+    }
+    for at_ms in inventory.backup_times() {
+        print_line(&format!("backup at {}", format_time(at_ms)));
     }
     for (shard, history) in &inventory.shards {
         let (backups, files) = (

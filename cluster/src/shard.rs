@@ -220,7 +220,13 @@ impl Replica {
             raft.run();
         }
         let receiver = Receiver::new(shard, links.rows.clone(), links.snapshots.clone(), links.blocking);
-        let inbound = Inbound::new(shard, raft.clone(), receiver, Abstention::new(parts.loss), parts.tasks.clone());
+        let inbound = Inbound::new(
+            shard,
+            raft.clone(),
+            receiver,
+            Abstention::new(parts.loss),
+            parts.tasks.clone(),
+        );
         let archived = watch::Sender::new(parts.retention.initially_archived());
         let retention = LogRetention {
             archived: archived.subscribe(),

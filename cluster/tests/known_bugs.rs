@@ -23,7 +23,7 @@ struct Bug {
     seed: u64,
 }
 
-const BUGS: [Bug; 10] = [
+const BUGS: [Bug; 11] = [
     Bug {
         name: "cluster::ack_before_fsync",
         what: "the log acknowledges a write before flushing it",
@@ -42,6 +42,11 @@ const BUGS: [Bug; 10] = [
     Bug {
         name: "cluster::vote_not_durable",
         what: "votes are stored only in memory",
+        seed: 0,
+    },
+    Bug {
+        name: "cluster::vote_while_repairing",
+        what: "a replica that has lost its log votes at once",
         seed: 0,
     },
     Bug {

@@ -164,7 +164,8 @@ fn open_rows(data: &Path, node: NodeId) -> Result<Arc<dyn RowStore>, StartError>
             continue;
         }
         // A snapshot from a leader or a backup is ahead of the log until the log is purged.
-        let is_complete = |state: LogState| state.purged.is_none() && state.last.is_some_and(|last| last.index >= newest);
+        let is_complete =
+            |state: LogState| state.purged.is_none() && state.last.is_some_and(|last| last.index >= newest);
         let can_replay = match open_log(data, shard, node) {
             Ok(log) => is_complete(log.state()?),
             Err(error) if error.is_loss() => false,

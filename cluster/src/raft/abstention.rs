@@ -72,14 +72,21 @@ impl Floor {
             true => newest.voters.iter().flatten().copied().collect(),
             false => nodes.clone(),
         };
-        let unreported = Vec::from_iter(asked.iter().filter(|node| !reports.contains_key(node)).map(|node| node.0));
+        let unreported = Vec::from_iter(
+            asked
+                .iter()
+                .filter(|node| !reports.contains_key(node))
+                .map(|node| node.0),
+        );
         if !unreported.is_empty() {
             return Err(Unbounded::Unreported(unreported));
         }
         let has_lost = |node: &&NodeId| reports[node].loss == Some(LogLoss::Certain);
         let is_majority = |voters: &BTreeSet<NodeId>| voters.iter().filter(has_lost).count() > voters.len() / 2;
         if newest.voters.iter().any(is_majority) || (!is_founded && is_majority(nodes)) {
-            return Err(Unbounded::NoCopy(asked.iter().filter(has_lost).map(|node| node.0).collect()));
+            return Err(Unbounded::NoCopy(
+                asked.iter().filter(has_lost).map(|node| node.0).collect(),
+            ));
         }
         Ok(Self {
             term: reports.values().map(|report| report.term).max().unwrap_or(0),
@@ -165,7 +172,11 @@ mod tests {
     #[test]
     fn floor_has_the_highest_term_and_the_most_recent_log() {
         let all: &[&[u64]] = &[&[1, 2, 3]];
-        let found = floor([empty(LOST), report(None, 9, at(2, 50), all), report(None, 3, at(3, 7), all)]);
+        let found = floor([
+            empty(LOST),
+            report(None, 9, at(2, 50), all),
+            report(None, 3, at(3, 7), all),
+        ]);
         let last = at(3, 7);
         assert_eq!(found, Ok(Floor { term: 9, last }));
     }
@@ -176,7 +187,10 @@ mod tests {
         let waiting = |ids: &[u64]| Err(Unbounded::Unreported(ids.to_vec()));
         assert_eq!(floor([empty(LOST), of(at(2, 5), &[&[1, 2, 3]])]), waiting(&[3]));
         let changing = of(at(2, 6), &[&[1, 2, 3], &[2, 3, 4]]);
-        assert_eq!(floor([empty(LOST), of(at(2, 5), &[&[1, 2, 3]]), changing]), waiting(&[4]));
+        assert_eq!(
+            floor([empty(LOST), of(at(2, 5), &[&[1, 2, 3]]), changing]),
+            waiting(&[4])
+        );
         assert!(floor([empty(LOST), of(at(2, 5), &[&[1, 2]])]).is_ok());
         // The copy may be from before the shard had members.
         assert_eq!(floor([empty(COPIED)]), waiting(&[2, 3]));
@@ -185,7 +199,10 @@ mod tests {
     #[test]
     fn majority_of_lost_logs_has_no_floor_but_a_copied_cluster_has() {
         let of = |loss| report(loss, 2, at(2, 5), &[&[1, 2, 3]]);
-        assert_eq!(floor([empty(LOST), of(None), of(LOST)]), Err(Unbounded::NoCopy(vec![1, 3])));
+        assert_eq!(
+            floor([empty(LOST), of(None), of(LOST)]),
+            Err(Unbounded::NoCopy(vec![1, 3]))
+        );
         assert!(floor([empty(LOST), empty(LOST), empty(None)]).is_err());
         assert!(floor([of(COPIED), of(COPIED), of(COPIED)]).is_ok());
     }

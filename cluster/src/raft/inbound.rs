@@ -35,7 +35,13 @@ pub(crate) struct Inbound {
 }
 
 impl Inbound {
-    pub(crate) fn new(shard: ShardId, raft: Raft, snapshots: Receiver, abstention: Abstention, tasks: TaskTracker) -> Self {
+    pub(crate) fn new(
+        shard: ShardId,
+        raft: Raft,
+        snapshots: Receiver,
+        abstention: Abstention,
+        tasks: TaskTracker,
+    ) -> Self {
         Self {
             shard,
             raft,

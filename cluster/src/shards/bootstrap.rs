@@ -160,7 +160,10 @@ impl Inner {
             Some(known) if known.nodes == nodes && known.shards == shards => known,
             // No shard is initialized yet, so the node list can still change, for example to correct a mistyped
             // address.
-            Some(known) if self.repairing().is_empty() && self.replicas().iter().all(|replica| replica.members().is_empty()) => {
+            Some(known)
+                if self.repairing().is_empty()
+                    && self.replicas().iter().all(|replica| replica.members().is_empty()) =>
+            {
                 Membership { shards, nodes, ..known }
             }
             Some(_) => return Err(InitError::AlreadyInCluster(self.node)),
@@ -405,7 +408,10 @@ impl Inner {
             }
         }
         let mut address = address.with_non_voting(self.is_non_voting(node));
-        let is_member = self.replicas().iter().any(|replica| replica.members().contains_key(&node));
+        let is_member = self
+            .replicas()
+            .iter()
+            .any(|replica| replica.members().contains_key(&node));
         let mut frame = self.open_frame(known.clone(), is_member);
         let deadline = Instant::now() + OPEN_TIMEOUT;
         if node != self.node {

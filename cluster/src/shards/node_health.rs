@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use super::{Inner, Shards};
 use crate::raft::frames::kind;
 use crate::state_machine::ShardId;
-use crate::status::{Closed, NodeHealth, NodeState, ShardStatus};
+use crate::status::{NodeHealth, NodeState, ShardStatus};
 use crate::transport::NodeId;
 use crate::version::FIRST;
 
@@ -56,13 +56,6 @@ impl Shards {
 }
 
 impl Inner {
-    /// Returns the shards whose local replica is being repaired from its peers.
-    pub(super) fn repairing(&self) -> BTreeSet<ShardId> {
-        let closed = self.closed.lock();
-        let resyncing = closed.values().filter(|status| status.closed == Some(Closed::Resync));
-        resyncing.map(|status| status.shard).collect()
-    }
-
     pub(super) fn health_report(&self) -> HealthReport {
         let is_member =
             |status: &ShardStatus| status.voters.contains(&self.node) || status.learners.contains(&self.node);

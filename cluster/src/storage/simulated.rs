@@ -163,6 +163,11 @@ impl SimulatedDisk {
         self.disk.lock().logs.entry(shard).or_default().damage();
     }
 
+    /// Replaces a shard's log with an empty one. It must not be open.
+    pub fn empty_log(&self, shard: ShardId) {
+        self.disk.lock().logs.insert(shard, LogFile::default());
+    }
+
     /// Marks the row store as damaged.
     pub fn damage_rows(&self) {
         self.disk.lock().rows.damage();

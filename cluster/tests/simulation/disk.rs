@@ -9,10 +9,10 @@ use bytes::Bytes;
 use parking_lot::Mutex;
 
 use super::oracle::Oracle;
-use cluster::environment::{IdentityFile, Resync, SnapshotFiles, Spool};
+use cluster::environment::{IdentityFile, LogLoss, Resync, SnapshotFiles, Spool};
 use cluster::state_machine::{ShardId, SnapshotWriter};
-use cluster::storage::LogPosition;
 use cluster::storage::simulated::SimulatedDisk;
+use cluster::storage::{LogPosition, StorageError};
 
 /// The number of snapshots retained: the newest, and a fallback in case it is corrupt.
 const RETAINED_SNAPSHOTS: usize = 2;
@@ -31,6 +31,7 @@ struct Files {
     /// Each shard's snapshots, oldest first.
     snapshots: BTreeMap<ShardId, Vec<Snapshot>>,
     resyncs: BTreeMap<ShardId, Resync>,
+    losses: BTreeMap<ShardId, LogLoss>,
 }
 
 /// A simulated node's snapshots and identity file, which survive crashes.
@@ -74,6 +75,17 @@ impl NodeFiles {
         let mut files = self.0.lock();
         files.snapshots.clear();
         files.resyncs.clear();
+    }
+
+    pub(super) fn mark_resync_pending(&self, shard: ShardId, what: Resync) {
+        self.0.lock().resyncs.insert(shard, what);
+        self.quarantine_all(shard);
+    }
+
+    /// Returns whether the node has an identity and no unfinished repair.
+    pub(super) fn is_intact(&self) -> bool {
+        let files = self.0.lock();
+        files.identity.is_some() && files.resyncs.is_empty() && files.losses.is_empty()
     }
 
     pub(super) fn quarantine_all(&self, shard: ShardId) {
@@ -122,6 +134,25 @@ impl IdentityFile for LifeFiles {
     fn save(&self, bytes: &[u8]) -> io::Result<()> {
         self.check_disk_space()?;
         self.files.0.lock().identity = Some(Bytes::copy_from_slice(bytes));
+        Ok(())
+    }
+
+    fn log_loss(&self, shard: ShardId) -> io::Result<Option<LogLoss>> {
+        self.check()?;
+        Ok(self.files.0.lock().losses.get(&shard).copied())
+    }
+
+    fn set_log_loss(&self, shard: ShardId, loss: Option<LogLoss>) -> io::Result<()> {
+        self.check()?;
+        let losses = &mut self.files.0.lock().losses;
+        losses.remove(&shard);
+        losses.extend(loss.map(|loss| (shard, loss)));
+        Ok(())
+    }
+
+    fn replace_log(&self, shard: ShardId) -> io::Result<()> {
+        self.set_log_loss(shard, Some(LogLoss::Certain))?;
+        self.disk.empty_log(shard);
         Ok(())
     }
 }
@@ -174,9 +205,17 @@ impl SnapshotFiles for ShardSnapshots {
     fn mark_resync_pending(&self, what: Resync) -> io::Result<()> {
         self.files.check()?;
         self.files.oracle.fired("resync");
-        self.files.files.0.lock().resyncs.insert(self.shard, what);
-        self.files.files.quarantine_all(self.shard);
+        self.files.files.mark_resync_pending(self.shard, what);
         Ok(())
+    }
+
+    fn check_covers(&self, purged: Option<LogPosition>) -> io::Result<()> {
+        let index = |at: Option<LogPosition>| at.map(|at| at.index);
+        if index(self.newest()?) >= index(purged) || self.is_resync_pending()?.is_some() {
+            return Ok(());
+        }
+        let (what, path) = ("a snapshot".to_owned(), "snapshots".into());
+        Err(StorageError::Missing { what, path }.into())
     }
 
     fn mark_resynced(&self) -> io::Result<()> {

@@ -14,7 +14,7 @@ use tokio::time::Instant;
 use super::world::{World, pause};
 
 /// The names of all simulated faults. The simulation test fails if any of them occurs too rarely.
-pub(crate) const FAULTS: [&str; 27] = [
+pub(crate) const FAULTS: [&str; 28] = [
     "bridge",
     "clock drifts",
     "clock jumps",
@@ -22,6 +22,7 @@ pub(crate) const FAULTS: [&str; 27] = [
     "crash",
     "cut off",
     "disk full",
+    "disk lost",
     "disk slow",
     "frame repeated",
     "fsync fails",

@@ -117,7 +117,9 @@ impl World {
         let (states, members) = (self.states(), self.members.all());
         let wanted: Vec<NodeId> = members.iter().copied().map(NodeId).collect();
         let first = states.first().map(|state| (state.applied_index, state.digest));
+        let is_repaired = |&node: &u64| self.with_node(node, |node| node.files.is_intact());
         states.len() == members.len()
+            && members.iter().all(is_repaired)
             && states
                 .iter()
                 .all(|state| Some((state.applied_index, state.digest)) == first && state.voters == wanted)

@@ -179,6 +179,19 @@ impl Oracle {
         seen.mirrors.insert(node, now);
     }
 
+    /// Records that a fault has destroyed a node's log. The other invariants must hold without it.
+    pub(super) fn log_lost(&self, node: u64) {
+        let mut seen = self.seen.lock();
+        let cuts = seen.mirrors.get(&node).map_or(0, |log| log.cuts);
+        seen.mirrors.insert(
+            node,
+            Mirror {
+                cuts,
+                ..Mirror::default()
+            },
+        );
+    }
+
     /// Returns how many times a node's log has been truncated or reopened.
     pub(super) fn cuts(&self, node: u64) -> u64 {
         self.seen.lock().mirrors.get(&node).map_or(0, |log| log.cuts)

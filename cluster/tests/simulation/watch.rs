@@ -8,7 +8,7 @@ use tokio::time::Instant;
 
 use super::invariants::{fail_stop, raft, time};
 use super::world::{Life, SHARD, World};
-use cluster::status::{Role, ShardStatus};
+use cluster::status::{Closed, Role, ShardStatus};
 use cluster::transport::NodeId;
 
 const INTERVAL: Duration = Duration::from_millis(5);
@@ -54,6 +54,10 @@ impl Watch {
     fn look(&mut self) {
         let status = self.life.shards.status();
         for status in status.shards.into_iter().filter(|status| status.shard == SHARD) {
+            if status.closed == Some(Closed::Resync) {
+                self.failures_before = self.world.with_node(self.node, |node| node.disk.failures());
+                continue;
+            }
             if status.role == Role::Leader {
                 self.world.oracle.leads(self.node, status.term);
             }

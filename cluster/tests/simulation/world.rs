@@ -1,7 +1,6 @@
 //! The simulated cluster and the lifecycle of its nodes.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -25,7 +24,7 @@ use super::run::{Report, Settings};
 use super::watch;
 use super::watched_log::WatchedLog;
 use cluster::config::Config;
-use cluster::environment::{Blocking, Environment, Gate, Links};
+use cluster::environment::{Blocking, Environment, Gate, Links, Resync};
 use cluster::error::StartError;
 use cluster::shards::{Service, Shards};
 use cluster::state_machine::{ShardId, StateMachine};
@@ -317,19 +316,17 @@ impl World {
 }
 
 /// Recovers a simulated node's row store at startup, as `environment/disk.rs` does for a real node. If rows are corrupt
-/// or missing, the snapshots are quarantined too. Fails if the rows cannot be rebuilt because the log has been purged.
+/// or missing, the snapshots are quarantined too. A resync is needed unless the log can rebuild both.
 fn open_rows(disk: &SimulatedDisk, files: &NodeFiles) -> Result<(), StartError> {
-    let lost = disk.quarantine_damaged_rows();
+    disk.quarantine_damaged_rows();
     let newest = files.set_damaged_aside(SHARD).map_or(0, |newest| newest.index);
-    let durable = cluster::storage::RowStore::durable_index(&disk.open_rows(), SHARD)?;
-    if !lost && durable >= newest {
+    if cluster::storage::RowStore::durable_index(&disk.open_rows(), SHARD)? >= newest {
         return Ok(());
     }
-    files.quarantine_all(SHARD);
-    let log = disk.open_log(SHARD).map_err(io::Error::from)?;
-    if log.state()?.purged.is_some() {
-        let reason = "rows are missing, and the log has been purged, so they cannot be rebuilt";
-        return Err(io::Error::new(io::ErrorKind::InvalidData, reason).into());
+    let state = disk.open_log(SHARD).ok().and_then(|log| log.state().ok());
+    match state.filter(|state| state.purged.is_none() && state.last.is_some_and(|last| last.index >= newest)) {
+        Some(_) => files.quarantine_all(SHARD),
+        None => files.mark_resync_pending(SHARD, Resync::StateAndRows),
     }
     Ok(())
 }

@@ -107,7 +107,9 @@ async fn lost_files_of_a_restored_node_are_refused_before_its_first_start() {
     // A restore must not keep the entries of a node that has lost its identity file.
     cluster.close(1).await;
     let config = cluster.nodes[&1].config.clone();
-    std::fs::remove_file(config.data_dir.join("identity")).unwrap();
+    for name in ["identity", "identity.copy"] {
+        std::fs::remove_file(config.data_dir.join(name)).unwrap();
+    }
     let refused = restore(&config, &cluster.addresses(), streams(), None);
     assert!(matches!(refused, Err(RestoreError::NotEmpty)), "{refused:?}");
 }

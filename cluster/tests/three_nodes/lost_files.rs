@@ -1,20 +1,27 @@
-//! Tests for a node that has lost a part of its data directory. It must rebuild that part or refuse to start.
+//! Tests for a node that has lost a part of its data directory. It repairs itself from its peers, and refuses to start
+//! if it has none.
 //!
 //! The tests for single log segments are in `cluster/src/storage/log/tests.rs`.
 
 use std::fs;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
 
+use bytes::Bytes;
 use cluster::environment::Environment;
-use cluster::recovery::force_new_cluster;
+use cluster::recovery::{RecoveryError, force_new_cluster};
+use cluster::shards::Lane;
 use cluster::state_machine::ShardId;
+use cluster::storage::Part;
 use cluster::transport::NodeId;
 
-use super::harness::{Cluster, propose_each, propose_surely};
+use super::harness::{Cluster, DEADLINE, propose_each, propose_surely};
 
 const SHARD: ShardId = ShardId(1);
 /// The node that loses data.
 const NODE: u64 = 2;
+/// Several election timeouts.
+const ELECTIONS: Duration = Duration::from_secs(3);
 
 /// How much of the history is in the log of [`SHARD`].
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -25,9 +32,9 @@ enum Log {
     Purged,
 }
 
-/// Returns a cluster in which [`NODE`] has stopped, and the acknowledged commands.
-async fn with_stopped_node(log: Log) -> (Cluster, Vec<String>) {
-    let mut cluster = Cluster::start_changed(1, move |config| {
+/// Returns a running cluster and the acknowledged commands.
+async fn with_history(log: Log) -> (Cluster, Vec<String>) {
+    let cluster = Cluster::start_changed(1, move |config| {
         config.snapshot_entries = 10;
         config.retained_log_entries = if log == Log::Complete { 10_000 } else { 5 };
     })
@@ -39,245 +46,358 @@ async fn with_stopped_node(log: Log) -> (Cluster, Vec<String>) {
         acked.extend(propose_each(&cluster.shards(1), SHARD, 12..13).await);
     }
     cluster.assert_equal(SHARD, &[1, 2, 3], &acked).await;
-    cluster
-        .wait_until("a snapshot", || cluster.status(NODE, SHARD).snapshot_index > 0)
-        .await;
-    cluster.close(NODE).await;
+    let has_snapshot = |node| cluster.status(node, SHARD).snapshot_index > 0;
+    cluster.wait_until("snapshots", || (1..=3).all(has_snapshot)).await;
     (cluster, acked)
 }
 
-fn path(cluster: &Cluster, part: &str) -> PathBuf {
-    cluster.nodes[&NODE].config.data_dir.join(part)
+/// Returns a cluster whose only member is [`NODE`], which has stopped, and the acknowledged commands.
+async fn single_node(log: Log) -> (Cluster, Vec<String>) {
+    let (mut cluster, acked) = with_history(log).await;
+    for node in 1..=3 {
+        cluster.close(node).await;
+    }
+    force_new_cluster(&cluster.nodes[&NODE].config).unwrap();
+    (cluster, acked)
+}
+
+fn path(cluster: &Cluster, node: u64, part: &str) -> PathBuf {
+    cluster.nodes[&node].config.data_dir.join(part).components().collect()
 }
 
 /// Moves a file or directory out of the data directory, and returns its new path.
-fn lose(cluster: &Cluster, part: &str) -> PathBuf {
-    let name = format!("lost-{}", part.replace('/', "-"));
-    let aside = cluster.nodes[&NODE].config.data_dir.with_file_name(name);
-    fs::rename(path(cluster, part), &aside).unwrap();
+fn lose(cluster: &Cluster, node: u64, part: &str) -> PathBuf {
+    let parent = path(cluster, node, "").with_file_name("");
+    let aside = tempfile::tempdir_in(parent).unwrap().keep().join("lost");
+    fs::rename(path(cluster, node, part), &aside).unwrap();
     aside
 }
 
-/// Asserts that [`NODE`] refuses to start with a message that contains each of `expected`. It tries twice, because a
-/// service manager restarts the node, and the first attempt must not hide the loss.
-async fn assert_refused(cluster: &mut Cluster, expected: &[&str]) {
-    for _ in 0..2 {
-        let message = cluster.try_open(NODE).await.unwrap_err().to_string();
-        assert!(expected.iter().all(|text| message.contains(*text)), "{message}");
+fn copy_tree(from: &Path, to: &Path) {
+    fs::create_dir(to).unwrap();
+    for entry in fs::read_dir(from).unwrap().map(Result::unwrap) {
+        match entry.path().is_dir() {
+            true => copy_tree(&entry.path(), &to.join(entry.file_name())),
+            false => drop(fs::copy(entry.path(), to.join(entry.file_name())).unwrap()),
+        }
     }
 }
 
-/// Asserts that the node refuses to start without `part`, names `named`, and starts once the part is back.
-async fn is_refused_until_put_back(log: Log, part: &str, named: &str) {
-    let (mut cluster, acked) = with_stopped_node(log).await;
-    let aside = lose(&cluster, part);
-    let data = cluster.nodes[&NODE].config.data_dir.display().to_string();
-    assert_refused(&mut cluster, &[data.as_str(), named, "kaiwa cluster remove-node"]).await;
-    // `mv` would put the part inside a directory that the refused start has left.
-    assert!(!path(&cluster, part).exists());
-    fs::rename(aside, path(&cluster, part)).unwrap();
-    cluster.open(NODE).await;
-    cluster.assert_equal(SHARD, &[1, 2, 3], &acked).await;
+/// Returns the last file in a directory whose name ends with `suffix`.
+fn last_file(dir: &Path, suffix: &str) -> PathBuf {
+    let paths = fs::read_dir(dir).unwrap().map(|entry| entry.unwrap().path());
+    paths
+        .filter(|path| path.to_string_lossy().ends_with(suffix))
+        .max()
+        .unwrap()
 }
 
-/// Asserts that the node rebuilds each of `parts` from a complete log.
-async fn is_rebuilt(parts: &[&str]) {
-    let (mut cluster, acked) = with_stopped_node(Log::Complete).await;
-    for part in parts {
-        lose(&cluster, part);
-        cluster.open(NODE).await;
-        cluster.assert_equal(SHARD, &[1, 2, 3], &acked).await;
+fn flip_a_bit(file: &Path) {
+    use std::os::unix::fs::FileExt;
+    let file = fs::File::options().read(true).write(true).open(file).unwrap();
+    let (offset, mut byte) = (file.metadata().unwrap().len() / 2, [0]);
+    file.read_exact_at(&mut byte, offset).unwrap();
+    file.write_all_at(&[byte[0] ^ 4], offset).unwrap();
+}
+
+/// Waits until `node` has finished its repairs, and has the same data as the other running nodes.
+async fn assert_repaired(cluster: &Cluster, node: u64, acked: &[String]) {
+    let shards = cluster.shards(node);
+    let is_repaired = || shards.local_shards().len() == 2 && shards.repairing().is_empty();
+    cluster.wait_until("the repair", is_repaired).await;
+    cluster.assert_equal(SHARD, &cluster.running(), acked).await;
+}
+
+/// Asserts that [`NODE`] repairs the loss of each of `parts`, and can then lead.
+async fn is_repaired(log: Log, parts: &[&str]) {
+    let (mut cluster, mut acked) = with_history(log).await;
+    for (part, number) in parts.iter().zip(100..) {
         cluster.close(NODE).await;
+        lose(&cluster, NODE, part);
+        acked.extend(propose_each(&cluster.shards(1), SHARD, number..number + 1).await);
+        cluster.open(NODE).await;
+        assert_repaired(&cluster, NODE, &acked).await;
+        cluster.shards(1).transfer_leader(SHARD, NodeId(NODE)).await.unwrap();
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn voter_without_its_log_loses_no_message() {
+async fn lost_parts_are_repaired_with_a_complete_log() {
+    let parts = [
+        "shards/1/snapshots",
+        "rows",
+        "rows/rows-created",
+        "rows/sled/db",
+        "rows/sled/imports",
+    ];
+    is_repaired(Log::Complete, &[&parts[..], &["shards/1/log", "shards/1", ""]].concat()).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn lost_logs_are_repaired_after_a_purge() {
+    let files = ["log", "log/wal", "log/log-created", "log/log-id"].map(|part| format!("shards/1/{part}"));
+    let mut parts = Vec::from_iter(files.iter().map(String::as_str));
+    parts.extend(["shards/1.watermark", "shards/0", "shards"]);
+    is_repaired(Log::Purged, &parts).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn other_lost_parts_are_repaired_after_a_purge() {
+    let parts = [
+        "shards/1/snapshots",
+        "rows",
+        "rows/sled/db",
+        "identity",
+        "identity.copy",
+        "format",
+        "",
+    ];
+    is_repaired(Log::Purged, &parts).await;
+}
+
+/// Leaves the command `second` only on node 1, which is down, and on [`NODE`], which `damage` then takes it from. The
+/// closure gets a copy of that node's data directory from before the command.
+async fn loses_no_message(damage: impl FnOnce(&Cluster, &Path)) {
     let mut cluster = Cluster::start(1, 1_000).await;
     let acked = ["first", "second", "third"].map(str::to_owned);
     propose_surely(&cluster.shards(1), SHARD, "first").await;
     cluster.assert_equal(SHARD, &[1, 2, 3], &acked[..1]).await;
     cluster.close(3).await;
+    cluster.close(NODE).await;
+    let older = path(&cluster, NODE, "").with_file_name("older");
+    copy_tree(&path(&cluster, NODE, ""), &older);
+    cluster.open(NODE).await;
     propose_surely(&cluster.shards(1), SHARD, "second").await;
     cluster.close(1).await;
     cluster.close(NODE).await;
-    lose(&cluster, "shards/1/log");
+    damage(&cluster, &older);
 
-    // With an empty log, the node would elect node 3, which lacks the second message.
-    cluster.open(3).await;
-    assert_refused(&mut cluster, &["shards/1/log", "kaiwa cluster remove-node"]).await;
-    cluster.open(1).await;
-    propose_surely(&cluster.shards(3), SHARD, "third").await;
-    cluster.assert_equal(SHARD, &[1, 3], &acked).await;
-
-    // Follow the instructions in the message.
-    cluster.remove_node(1, NODE).await;
-    cluster.add_config(4);
-    cluster.open(4).await;
-    let address = cluster.addresses()[&NodeId(4)].clone();
-    cluster.shards(1).add_node(NodeId(4), address).await.unwrap();
-    cluster.assert_equal(SHARD, &[1, 3, 4], &acked).await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn lost_replica_directory_is_refused() {
-    is_refused_until_put_back(Log::Complete, "shards/1", "shards/1/log").await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn lost_shards_directory_is_refused() {
-    is_refused_until_put_back(Log::Complete, "shards", "shards/0/log").await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn lost_metadata_shard_is_refused() {
-    is_refused_until_put_back(Log::Complete, "shards/0", "shards/0/log").await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn lost_segment_directory_is_refused() {
-    is_refused_until_put_back(Log::Complete, "shards/1/log/wal", "shards/1/log").await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn lost_log_marker_is_refused() {
-    is_refused_until_put_back(Log::Complete, "shards/1/log/log-created", "log-created").await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn lost_identity_is_refused() {
-    is_refused_until_put_back(Log::Complete, "identity", "`identity`").await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn lost_identity_and_shards_are_refused() {
-    let (mut cluster, _) = with_stopped_node(Log::Complete).await;
-    lose(&cluster, "identity");
-    lose(&cluster, "shards");
-    assert_refused(&mut cluster, &["`identity`", "kaiwa cluster remove-node"]).await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn lost_identity_and_format_are_not_mistaken_for_an_old_format() {
-    let (mut cluster, _) = with_stopped_node(Log::Complete).await;
-    lose(&cluster, "identity");
-    lose(&cluster, "format");
-    assert_refused(&mut cluster, &["/format", "is missing"]).await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn lost_format_is_refused_until_it_is_copied() {
-    let (mut cluster, acked) = with_stopped_node(Log::Complete).await;
-    lose(&cluster, "format");
-    assert_refused(&mut cluster, &["/format", "copy it from another node"]).await;
-    let original = cluster.nodes[&1].config.data_dir.join("format");
-    fs::copy(original, path(&cluster, "format")).unwrap();
-    cluster.open(NODE).await;
-    cluster.assert_equal(SHARD, &[1, 2, 3], &acked).await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn lost_snapshots_are_refused_after_a_purge() {
-    is_refused_until_put_back(Log::Purged, "shards/1/snapshots", "shards/1/snapshots").await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn lost_snapshots_are_rebuilt_from_a_complete_log() {
-    is_rebuilt(&["shards/1/snapshots"]).await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn lost_rows_are_refused_after_a_purge() {
-    is_refused_until_put_back(Log::Purged, "rows", "/rows").await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn lost_row_database_is_refused_after_a_purge() {
-    let (mut cluster, _) = with_stopped_node(Log::Purged).await;
-    lose(&cluster, "rows/sled/db");
-    assert_refused(&mut cluster, &["/rows", "kaiwa cluster remove-node"]).await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn log_of_another_shard_or_node_is_refused() {
-    let (mut cluster, _) = with_stopped_node(Log::Complete).await;
-    cluster.close(1).await;
-    lose(&cluster, "shards/1/log");
-    let (own, foreign) = (
-        path(&cluster, "shards/1/log"),
-        cluster.nodes[&1].config.data_dir.join("shards/1/log"),
-    );
-    fs::rename(&foreign, &own).unwrap();
-    assert_refused(&mut cluster, &["shards/1/log", "another log"]).await;
-    fs::rename(&own, &foreign).unwrap();
-    fs::rename(path(&cluster, "shards/0/log"), &own).unwrap();
-    fs::rename(&foreign, path(&cluster, "shards/0/log")).unwrap();
-    assert_refused(&mut cluster, &["another log"]).await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn shards_directory_of_another_node_is_refused() {
-    let (mut cluster, _) = with_stopped_node(Log::Complete).await;
-    cluster.close(1).await;
-    lose(&cluster, "shards");
-    fs::rename(
-        cluster.nodes[&1].config.data_dir.join("shards"),
-        path(&cluster, "shards"),
-    )
-    .unwrap();
-    assert_refused(&mut cluster, &["belongs to node 1", "kaiwa cluster remove-node"]).await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn older_copy_of_a_log_is_refused() {
-    let (mut cluster, _) = with_stopped_node(Log::Complete).await;
-    let segments = || {
-        fs::read_dir(path(&cluster, "shards/1/log/wal"))
-            .unwrap()
-            .map(|entry| entry.unwrap().path())
-    };
-    let copies = Vec::from_iter(segments().map(|segment| (fs::read(&segment).unwrap(), segment)));
+    // The node would elect node 3, which lacks the second command. A restart must not make it forget that it may not.
     cluster.open(NODE).await;
     cluster.close(NODE).await;
-    for (content, segment) in copies {
-        fs::write(segment, content).unwrap();
-    }
-    assert_refused(
-        &mut cluster,
-        &["shards/1/log", "older copy", "kaiwa cluster remove-node"],
-    )
+    cluster.open(NODE).await;
+    cluster.open(3).await;
+    let (shards, command) = (cluster.shards(3), Bytes::from("too early"));
+    assert!(
+        shards
+            .propose(SHARD, 1, Lane::Client, command, ELECTIONS)
+            .await
+            .is_err()
+    );
+    assert!(cluster.shards(NODE).repairing().contains(&SHARD));
+
+    cluster.open(1).await;
+    assert_repaired(&cluster, NODE, &acked[..2]).await;
+    cluster.close(1).await;
+    propose_surely(&cluster.shards(3), SHARD, "third").await;
+    cluster.assert_equal(SHARD, &[NODE, 3], &acked).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn voter_without_its_log_loses_no_message() {
+    loses_no_message(|cluster, _| drop(lose(cluster, NODE, "shards/1/log"))).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn voter_with_an_older_log_loses_no_message() {
+    loses_no_message(|cluster, older| {
+        lose(cluster, NODE, "shards/1/log");
+        fs::rename(older.join("shards/1/log"), path(cluster, NODE, "shards/1/log")).unwrap();
+    })
     .await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn lost_rows_are_rebuilt_from_a_complete_log() {
-    is_rebuilt(&["rows", "rows/rows-created", "rows/sled/db", "rows/sled/imports"]).await;
+async fn voter_with_an_older_data_directory_loses_no_message() {
+    loses_no_message(|cluster, older| {
+        lose(cluster, NODE, "");
+        fs::rename(older, path(cluster, NODE, "")).unwrap();
+    })
+    .await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn lost_log_of_an_added_shard_is_refused() {
-    let mut cluster = Cluster::start(0, 1_000).await;
-    cluster.shards(NODE).open_shards(SHARD).await.unwrap();
+async fn voter_with_the_logs_of_another_node_loses_no_message() {
+    loses_no_message(|cluster, _| {
+        lose(cluster, NODE, "shards");
+        copy_tree(&path(cluster, 3, "shards"), &path(cluster, NODE, "shards"));
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn whole_cluster_can_be_copied_to_other_disks() {
+    let (mut cluster, acked) = with_history(Log::Purged).await;
+    for node in 1..=3 {
+        cluster.close(node).await;
+    }
+    for node in 1..=3 {
+        copy_tree(&lose(&cluster, node, ""), &path(&cluster, node, ""));
+        cluster.open(node).await;
+    }
+    for node in 1..=3 {
+        assert_repaired(&cluster, node, &acked).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn one_intact_row_store_repairs_two_without_a_leader() {
+    let (mut cluster, acked) = with_history(Log::Purged).await;
+    for node in 1..=3 {
+        cluster.close(node).await;
+    }
+    for node in [1, NODE] {
+        lose(&cluster, node, "rows");
+    }
+    for node in 1..=3 {
+        cluster.open(node).await;
+    }
+    assert_repaired(&cluster, NODE, &acked).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn two_lost_logs_stop_the_shard_until_an_operator_decides() {
+    let (mut cluster, acked) = with_history(Log::Complete).await;
+    for node in 1..=3 {
+        cluster.close(node).await;
+    }
+    for node in [1, NODE] {
+        lose(&cluster, node, "shards/1/log");
+    }
+    for node in 1..=3 {
+        cluster.open(node).await;
+    }
+    // Nothing shows that node 3 was not behind.
+    assert!(cluster.shards(3).read_barrier(SHARD, ELECTIONS).await.is_err());
+    for node in 1..=3 {
+        cluster.close(node).await;
+    }
+    let refused = force_new_cluster(&cluster.nodes[&NODE].config);
+    assert!(matches!(refused, Err(RecoveryError::Repairing(SHARD))), "{refused:?}");
+    force_new_cluster(&cluster.nodes[&3].config).unwrap();
+    cluster.open(3).await;
+    cluster.shards(3).read_barrier(SHARD, DEADLINE).await.unwrap();
+    cluster.assert_equal(SHARD, &[3], &acked).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn one_of_two_voters_is_repaired_from_the_other() {
+    let (mut cluster, acked) = single_node(Log::Purged).await;
+    lose(&cluster, 1, "");
+    cluster.open(1).await;
+    cluster.open(NODE).await;
+    let address = cluster.addresses()[&NodeId(1)].clone();
+    cluster.shards(NODE).add_node(NodeId(1), address).await.unwrap();
+    for part in ["shards/1/log", ""] {
+        cluster.shards(1).transfer_leader(SHARD, NodeId(NODE)).await.unwrap();
+        cluster.close(NODE).await;
+        lose(&cluster, NODE, part);
+        cluster.open(NODE).await;
+        assert_repaired(&cluster, NODE, &acked).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn single_node_is_refused_until_the_part_is_put_back() {
+    let (mut cluster, acked) = single_node(Log::Purged).await;
+    let parts = [
+        ("shards", "shards/0/log"),
+        ("shards/1", "shards/1/log"),
+        ("shards/1/log/wal", "shards/1/log"),
+        ("shards/1/log/log-created", "log-created"),
+        ("shards/1/snapshots", "shards/1/snapshots"),
+        ("rows", "/rows"),
+    ];
+    for (part, named) in parts {
+        let aside = lose(&cluster, NODE, part);
+        // A service manager restarts the node, and the first attempt must not hide the loss.
+        for _ in 0..2 {
+            let message = cluster.try_open(NODE).await.unwrap_err().to_string();
+            assert!(message.contains(named), "{part}: {message}");
+        }
+        // `mv` would put the part inside a directory that the refused start has left.
+        assert!(!path(&cluster, NODE, part).exists(), "{part}");
+        fs::rename(aside, path(&cluster, NODE, part)).unwrap();
+    }
+    // These need no peer.
+    for part in ["identity", "format", "shards/1.watermark"] {
+        lose(&cluster, NODE, part);
+    }
+    cluster.open(NODE).await;
+    cluster.shards(NODE).read_barrier(SHARD, DEADLINE).await.unwrap();
+    assert_repaired(&cluster, NODE, &acked).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn data_without_any_identity_is_refused() {
+    let (mut cluster, _) = with_history(Log::Complete).await;
     cluster.close(NODE).await;
-    lose(&cluster, "shards/1");
-    assert_refused(&mut cluster, &["shards/1/log"]).await;
+    lose(&cluster, NODE, "identity");
+    for part in ["identity.copy", "shards"] {
+        lose(&cluster, NODE, part);
+        let message = cluster.try_open(NODE).await.unwrap_err().to_string();
+        assert!(message.contains("`identity`"), "{message}");
+    }
 }
 
-/// A running node reopens a log after a full disk, a resync or a promotion, and a recovery opens it offline.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn lost_log_is_not_recreated_by_reopening_or_recovery() {
-    let (mut cluster, acked) = with_stopped_node(Log::Complete).await;
-    let (aside, config) = (lose(&cluster, "shards/1/log"), cluster.nodes[&NODE].config.clone());
+async fn lost_log_is_not_recreated_by_a_recovery() {
+    let (mut cluster, acked) = with_history(Log::Complete).await;
+    cluster.close(NODE).await;
+    let (aside, config) = (
+        lose(&cluster, NODE, "shards/1/log"),
+        cluster.nodes[&NODE].config.clone(),
+    );
     let environment = Environment::open(&config).unwrap();
     assert!((environment.open_log)(SHARD).is_err());
     drop(environment);
     let message = force_new_cluster(&config).unwrap_err().to_string();
     assert!(message.contains("shards/1/log"), "{message}");
-    assert!(!path(&cluster, "shards/1/log").exists());
 
-    fs::rename(aside, path(&cluster, "shards/1/log")).unwrap();
+    fs::rename(aside, path(&cluster, NODE, "shards/1/log")).unwrap();
     cluster.open(NODE).await;
     cluster.assert_equal(SHARD, &[1, 2, 3], &acked).await;
     let is_unchanged = || cluster.status(NODE, ShardId(0)).voters == [1, 2, 3].map(NodeId);
     cluster.wait_until("the voters of shard 0", is_unchanged).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn scrub_writes_an_identity_and_a_snapshot_again() {
+    let (cluster, _) = with_history(Log::Purged).await;
+    let (shards, data) = (cluster.shards(NODE), path(&cluster, NODE, ""));
+    assert_eq!(shards.scrub(&data).await, []);
+    flip_a_bit(&data.join("identity"));
+    flip_a_bit(&last_file(&data.join("shards/1/snapshots"), ".snapshot"));
+    assert_eq!(shards.scrub(&data).await, [Part::Identity, Part::Snapshot]);
+    let is_intact = async { while !shards.scrub(&data).await.is_empty() {} };
+    tokio::time::timeout(DEADLINE, is_intact).await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn scrub_stops_a_damaged_node_only_while_its_peers_are_up() {
+    let (mut cluster, acked) = with_history(Log::Purged).await;
+    let data = path(&cluster, NODE, "");
+    for part in [Part::Log, Part::Rows] {
+        cluster.close(3).await;
+        match part {
+            Part::Log => flip_a_bit(&last_file(&data.join("shards/1/log/wal"), ".wal")),
+            _ => drop(lose(&cluster, NODE, "rows/sled/db")),
+        }
+        let shards = cluster.shards(NODE);
+        let is_stopping = || futures::FutureExt::now_or_never(shards.broken()).is_some();
+        assert_eq!(shards.scrub(&data).await, [part]);
+        assert!(!is_stopping());
+        cluster.open(3).await;
+        let stopping = async {
+            while !is_stopping() {
+                shards.scrub(&data).await;
+            }
+        };
+        tokio::time::timeout(DEADLINE, stopping).await.unwrap();
+        drop(shards);
+        cluster.close(NODE).await;
+        cluster.open(NODE).await;
+        assert_repaired(&cluster, NODE, &acked).await;
+        assert_eq!(cluster.shards(NODE).scrub(&data).await, []);
+    }
 }

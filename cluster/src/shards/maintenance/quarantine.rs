@@ -16,7 +16,8 @@ pub(crate) async fn watch(inner: Arc<Inner>, data: PathBuf, deadline: Duration) 
         let sweep = move || delete_before(&data, cutoff.unwrap_or(UNIX_EPOCH));
         // Until a repair has succeeded, they may be the last copy of acknowledged writes.
         if inner.repairing().is_empty()
-            && let Ok(Err(error)) = crate::task::spawn_blocking(sweep).await {
+            && let Ok(Err(error)) = crate::task::spawn_blocking(sweep).await
+        {
             tracing::warn!(%error, "failed to delete quarantined files; will retry");
         }
         tokio::time::sleep(deadline / 4).await;
@@ -25,7 +26,10 @@ pub(crate) async fn watch(inner: Arc<Inner>, data: PathBuf, deadline: Duration) 
 
 fn delete_before(data: &Path, cutoff: SystemTime) -> io::Result<()> {
     let shards = list(&data.join("shards"))?.into_iter();
-    for dir in shards.flat_map(|shard| [shard.join("snapshots"), shard]).chain([data.join("rows")]) {
+    for dir in shards
+        .flat_map(|shard| [shard.join("snapshots"), shard])
+        .chain([data.join("rows")])
+    {
         for path in list(&dir)?.into_iter().filter(|path| is_quarantined(path)) {
             let metadata = fs::metadata(&path)?;
             // Renaming a file updates its change time, but not its modification time.
@@ -79,6 +83,9 @@ mod tests {
         delete_before(data.path(), now - hour).unwrap();
         assert!(paths.iter().all(|path| path.exists()));
         delete_before(data.path(), now + hour).unwrap();
-        assert_eq!(paths.map(|path| path.exists()), [true, true, false, false, false, false]);
+        assert_eq!(
+            paths.map(|path| path.exists()),
+            [true, true, false, false, false, false]
+        );
     }
 }

@@ -117,7 +117,10 @@ impl Replica {
         });
         // The log is read first, so that the membership is at least as recent as its last entry.
         let last = self.log.upgrade()?.state().ok()?.last.map(log_id);
-        Some(LogReport { last, ..report.await.ok()? })
+        Some(LogReport {
+            last,
+            ..report.await.ok()?
+        })
     }
 
     /// Durably refuses to vote in `term` or an earlier one, or to follow the leader of an earlier one.
@@ -150,10 +153,14 @@ impl Inner {
 
     /// Returns the reports of all nodes that answer and have an open replica of the shard, including this one.
     pub(super) async fn log_reports(&self, replica: &Replica) -> BTreeMap<NodeId, LogReport> {
-        let asked = self.all_nodes().into_iter().filter(|&node| node != self.node).map(|node| async move {
-            let report = self.ask_peer(node, replica.shard, kind::LOG_REPORT, &(), RPC_TIMEOUT);
-            Some((node, report.await?))
-        });
+        let asked = self
+            .all_nodes()
+            .into_iter()
+            .filter(|&node| node != self.node)
+            .map(|node| async move {
+                let report = self.ask_peer(node, replica.shard, kind::LOG_REPORT, &(), RPC_TIMEOUT);
+                Some((node, report.await?))
+            });
         let mut reports: BTreeMap<_, _> = join_all(asked).await.into_iter().flatten().collect();
         reports.extend(replica.log_report().await.map(|own| (self.node, own)));
         reports
@@ -227,10 +234,13 @@ impl Inner {
             return None;
         }
         for node in replica.unresponsive_members() {
-            let cluster: Option<Option<ClusterId>> =
-                self.ask_peer(node, replica.shard, kind::CLUSTER, &(), RPC_TIMEOUT).await;
+            let cluster: Option<Option<ClusterId>> = self
+                .ask_peer(node, replica.shard, kind::CLUSTER, &(), RPC_TIMEOUT)
+                .await;
             // A node that was left behind by a recovery must not claim one that is about to join the new cluster.
-            if cluster == Some(None) && (is_pair() || matches!(self.round(&replica, None).await, ReadResponse::Index(_))) {
+            if cluster == Some(None)
+                && (is_pair() || matches!(self.round(&replica, None).await, ReadResponse::Index(_)))
+            {
                 tracing::warn!(%node, "a member has lost its data directory; repairing it");
                 let frame = self.open_frame(self.identity.get()?, true);
                 if let Ok(OpenResponse::Failed(why)) = self.request_open(node, &frame, Instant::now()).await {

@@ -56,8 +56,16 @@ impl Inner {
             Ok(is_damaged) => found.extend(is_damaged.then_some(Part::Identity)),
             Err(error) => tracing::warn!(%error, "failed to write the identity or the format again"),
         }
-        for shard in self.replicas().into_iter().map(|replica| replica.shard).collect::<Vec<_>>() {
-            let Some((log, snapshots)) = self.replica(shard).map(|it| (it.log.clone(), it.links.snapshots.clone())) else {
+        for shard in self
+            .replicas()
+            .into_iter()
+            .map(|replica| replica.shard)
+            .collect::<Vec<_>>()
+        {
+            let Some((log, snapshots)) = self
+                .replica(shard)
+                .map(|it| (it.log.clone(), it.links.snapshots.clone()))
+            else {
                 continue;
             };
             if let Some(error) = self.damage(move || snapshots.verify()).await
@@ -89,7 +97,10 @@ impl Inner {
         metrics::counter!("kaiwa_storage_scrubs_total", "result" => result).increment(1);
         match needs_restart {
             Some(why) if self.are_other_voters_intact().await => {
-                tracing::error!(why, "stopping this node, so that its next start repairs it from its peers");
+                tracing::error!(
+                    why,
+                    "stopping this node, so that its next start repairs it from its peers"
+                );
                 self.broken.send_replace(Some(why));
             }
             Some(why) => tracing::error!(
@@ -120,7 +131,12 @@ impl Inner {
     async fn are_other_voters_intact(&self) -> bool {
         for replica in self.replicas().into_iter().filter(|replica| replica.is_member()) {
             let reports = self.log_reports(&replica).await;
-            let mut others = replica.voter_sets().into_iter().flatten().filter(|&voter| voter != self.node).peekable();
+            let mut others = replica
+                .voter_sets()
+                .into_iter()
+                .flatten()
+                .filter(|&voter| voter != self.node)
+                .peekable();
             let is_intact = |voter| reports.get(&voter).is_some_and(|report| report.loss.is_none());
             if others.peek().is_none() || !others.all(is_intact) {
                 return false;

@@ -55,7 +55,10 @@ impl Watermark {
             folder: folder.to_owned(),
             source,
         };
-        let Some(Content { node: owner, id, end, .. }) = decode(&read_or_empty(path).map_err(failed)?) else {
+        let Some(Content {
+            node: owner, id, end, ..
+        }) = decode(&read_or_empty(path).map_err(failed)?)
+        else {
             return Ok(0);
         };
         let foreign = |reason| StorageError::ForeignLog {
@@ -115,7 +118,11 @@ impl Watermark {
             }
         };
         let file = retry_on_fd_exhaustion(|| File::options().write(true).open(path))?;
-        let since_epoch = file.metadata()?.created().ok().and_then(|at| at.duration_since(UNIX_EPOCH).ok());
+        let since_epoch = file
+            .metadata()?
+            .created()
+            .ok()
+            .and_then(|at| at.duration_since(UNIX_EPOCH).ok());
         let created = since_epoch.map_or(0, |since| since.as_nanos() as u64);
         if created != found.created && created != 0 && found.created != 0 {
             suspect("the watermark is a copy")?;

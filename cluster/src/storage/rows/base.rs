@@ -118,7 +118,10 @@ impl BlockFile {
             return Err(invalid());
         }
         let opened = Self::new(path, file, [(0, index)], cache)?;
-        Ok(Self { has_trailer: true, ..opened })
+        Ok(Self {
+            has_trailer: true,
+            ..opened
+        })
     }
 
     /// Opens an import file. `entries` holds the offset and index entry of each block. Returns an `InvalidData` error

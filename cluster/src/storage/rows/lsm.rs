@@ -172,7 +172,12 @@ impl Lsm {
     }
 
     pub(super) fn block_files(&self) -> Vec<Arc<BlockFile>> {
-        self.layers.read().sorted.iter().map(|file| file.blocks.clone()).collect()
+        self.layers
+            .read()
+            .sorted
+            .iter()
+            .map(|file| file.blocks.clone())
+            .collect()
     }
 
     /// Reads the journal from the disk and checks it.

@@ -7,21 +7,23 @@ use rand::Rng;
 use rand::rngs::SmallRng;
 use tokio::time::Instant;
 
+use super::super::disk::NodeFiles;
 use super::super::world::{SHARD, World, disk_behaviour, pause};
 use cluster::shards::Shards;
 use cluster::status::Role;
+use cluster::storage::simulated::SimulatedDisk;
 use cluster::transport::NodeId;
 
 pub(super) async fn run(world: &World, mut random: SmallRng, end: Instant) {
     let random = &mut random;
     while let Some(choice) = super::next(world, random, end).await {
         match choice {
-            0..38 => crash_one(world, random).await,
+            0..30 => crash_one(world, random).await,
+            30..38 | 80..92 => corrupt_storage(world, random).await,
             38..53 => crash_several(world, random).await,
             53..63 => slow_disk(world, random),
             63..72 => disk_fault(world, random, "disk full").await,
             72..80 => disk_fault(world, random, "fsync fails").await,
-            80..92 => corrupt_storage(world, random).await,
             _ => hand_over(world, random),
         }
     }
@@ -116,10 +118,12 @@ fn has_stopped(shards: &Shards) -> bool {
     shards.status().shards.iter().any(|shard| shard.role == Role::Stopped)
 }
 
-/// Crashes a node, corrupts its log, snapshot or row store, and restarts it. The node must either recover without the
-/// corrupt data or refuse to start. If it refuses, a new node replaces it.
+/// Crashes a node and damages its log, its snapshot, its row store or its whole disk. Then restarts it, so that it
+/// repairs itself while other faults continue, or leaves it to be replaced with a new node.
 async fn corrupt_storage(world: &World, random: &mut SmallRng) {
-    if !world.members.may_lose_one() {
+    // Two damaged nodes can have had the only copies of an entry.
+    let is_intact = |node| world.with_node(node, |node| node.files.is_intact());
+    if !world.members.may_lose_one() || !world.members.all().into_iter().all(is_intact) {
         return;
     }
     let node = world.any_node(random, 0.3);
@@ -127,13 +131,30 @@ async fn corrupt_storage(world: &World, random: &mut SmallRng) {
         return;
     }
     world.crash(node, random.random_bool(0.5), random.random_bool(0.5));
-    let kind = ["log rotten", "snapshot rotten", "rows rotten"][random.random_range(0..3)];
+    let kinds = [
+        "log rotten",
+        "log rotten",
+        "disk lost",
+        "snapshot rotten",
+        "rows rotten",
+        "node destroyed",
+    ];
+    let kind = kinds[random.random_range(0..kinds.len())];
+    match kind {
+        "node destroyed" => return world.members.destroy(node),
+        "log rotten" | "disk lost" => world.oracle.log_lost(node),
+        _ => {}
+    }
     let fired = world.with_node(node, |node| {
         node.rots = true;
         match kind {
             "log rotten" => node.disk.damage_log(SHARD),
             "rows rotten" => node.disk.damage_rows(),
-            _ => return node.files.damage_newest_snapshot(SHARD),
+            "snapshot rotten" => return node.files.damage_newest_snapshot(SHARD),
+            _ => {
+                node.disk = SimulatedDisk::new(random.random(), disk_behaviour(2_000));
+                node.files = NodeFiles::default();
+            }
         }
         true
     });
@@ -142,20 +163,7 @@ async fn corrupt_storage(world: &World, random: &mut SmallRng) {
     }
     pause(random, 1..300).await;
     world.with_node(node, |node| node.rots = false);
-    match world.start(node).await {
-        Ok(()) => {
-            if kind == "log rotten" {
-                world
-                    .oracle
-                    .violated(format!("K: node {node} started on a damaged log"));
-            }
-            announce_later(world, node, random);
-        }
-        Err(error) => {
-            tracing::debug!(node, %error, kind, "node failed to start after disk corruption");
-            world.members.destroy(node);
-        }
-    }
+    bring_back(world, node, random).await;
 }
 
 /// Requests a graceful leadership transfer to a random node.

@@ -169,9 +169,14 @@ pub async fn probe(engine: &Engine) -> Readiness {
             .iter()
             .map(|(shard, why)| format!("shard {shard} is closed: {why}")),
     );
+    let repairing = shards
+        .repairing()
+        .into_iter()
+        .filter(|shard| !closed.contains_key(shard));
+    reasons.extend(repairing.map(|shard| format!("shard {shard} is being repaired")));
     let (mut local, metadata) = (shards.local_shards(), engine.metadata());
     local.retain(|shard| !metadata.growth.is_pending(shard.0));
-    if local.is_empty() && closed.is_empty() {
+    if local.is_empty() && closed.is_empty() && shards.repairing().is_empty() {
         reasons.push("the node has no shards; check that the cluster is initialized".to_owned());
     }
     if shards.is_non_voting(shards.node()) {

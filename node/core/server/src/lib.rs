@@ -26,6 +26,7 @@ mod balancer;
 mod drain;
 mod features;
 mod flood_control;
+mod last_backup;
 #[cfg(feature = "full")]
 mod mcp_endpoint;
 pub mod reload;
@@ -94,7 +95,7 @@ pub const STORAGE_FAILED: &str = "storage-failed";
 /// disk.
 #[derive(Debug, thiserror::Error)]
 #[error(
-    "storage has failed ({0}) and the node has stopped; check the disk and restart the node, which will report whether it must be replaced"
+    "storage has failed ({0}) and the node has stopped; check the disk and restart the node, which then repairs damaged data from its peers"
 )]
 pub struct StorageFailed(String);
 
@@ -301,6 +302,7 @@ async fn start_engine(config: &NodeConfig) -> Result<(Engine, Replicas, OpenedRe
     };
     let shards = Shards::start(config.to_cluster_config(), replicas.factory(), Arc::new(service))
         .await
+        .map_err(|error| last_backup::with_remedy(error, &config.node.data_dir))
         .context("the node cannot start")?;
     subscriptions.connect(shards.clone(), replicas.workers().clone());
     // The cluster layer has locked the data directory by now.

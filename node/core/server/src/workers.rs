@@ -51,6 +51,10 @@ pub(crate) fn start(engine: &Engine, config: &NodeConfig, https: Option<TlsCerti
     let open: indexing::OpenIndex = Arc::new(move |cluster| search::open(&settings, &data_dir, &cluster.to_string()));
     indexing::start(engine, open, config.to_cluster_config().erasure_deadline);
     backup::shipper::start(engine, config);
+    let data_dir = config.node.data_dir.clone();
+    workers.spawn_with("last_backup", (engine.clone(), data_dir), |(engine, data_dir)| {
+        crate::last_backup::record(engine, data_dir)
+    });
     engine::archiver::start(engine, config);
     workers.spawn_with("feed_retention", engine.clone(), purge_old_feeds);
     workers.spawn_with("clock", (engine.clone(), https), |(engine, https)| {

@@ -84,22 +84,22 @@ impl Journal {
 
 /// Works like [`Journal::open`], but changes nothing and returns the file.
 pub(super) fn read(path: &Path, committed: u64, mut replay: impl FnMut(Vec<Pair>)) -> io::Result<File> {
-        let opened = retry_on_fd_exhaustion(|| File::options().read(true).write(true).open(path));
-        let file = existing(path, opened)?;
-        forget_cached(path)?;
-        let length = file.metadata()?.len();
-        if length < committed {
-            return Err(damage_in(path, &format!("has {length} of its {committed} bytes")));
-        }
-        let mut content = vec![0; committed as usize];
-        file.read_exact_at(&mut content, 0)?;
-        let mut offset = 0;
-        while offset < content.len() {
-            let invalid = || damage_in(path, &format!("has an invalid record at byte {offset}"));
-            let (pairs, end) = read_record(&content, offset).ok_or_else(invalid)?;
-            replay(pairs);
-            offset = end;
-        }
+    let opened = retry_on_fd_exhaustion(|| File::options().read(true).write(true).open(path));
+    let file = existing(path, opened)?;
+    forget_cached(path)?;
+    let length = file.metadata()?.len();
+    if length < committed {
+        return Err(damage_in(path, &format!("has {length} of its {committed} bytes")));
+    }
+    let mut content = vec![0; committed as usize];
+    file.read_exact_at(&mut content, 0)?;
+    let mut offset = 0;
+    while offset < content.len() {
+        let invalid = || damage_in(path, &format!("has an invalid record at byte {offset}"));
+        let (pairs, end) = read_record(&content, offset).ok_or_else(invalid)?;
+        replay(pairs);
+        offset = end;
+    }
     Ok(file)
 }
 

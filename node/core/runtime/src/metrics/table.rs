@@ -953,6 +953,18 @@ pub const METRICS: &[Metric] = &[
         "Corrupt files detected, by file: log, kv, snapshot.",
     ),
     counter(
+        "kaiwa_storage_repairs_total",
+        "Repairs of missing or damaged files that this node has begun, by part: log, snapshot, rows, identity.",
+    ),
+    counter(
+        "kaiwa_storage_scrubs_total",
+        "Background checks of the logs, the snapshots and the key-value store, by result: intact, damaged.",
+    ),
+    expiring_gauge(
+        "kaiwa_replica_repairing",
+        "1 while this node's replica is being rebuilt from its peers, or may not vote yet.",
+    ),
+    counter(
         "kaiwa_link_bytes_total",
         "Bytes sent and received on connections between nodes.",
     ),
@@ -1177,6 +1189,10 @@ pub const INITIAL_COUNTERS: &[(&str, &[(&str, &str)])] = &[
     ("kaiwa_storage_corruptions_total", &[("file", "log")]),
     ("kaiwa_storage_corruptions_total", &[("file", "kv")]),
     ("kaiwa_storage_corruptions_total", &[("file", "snapshot")]),
+    ("kaiwa_storage_repairs_total", &[("part", "log")]),
+    ("kaiwa_storage_repairs_total", &[("part", "snapshot")]),
+    ("kaiwa_storage_repairs_total", &[("part", "rows")]),
+    ("kaiwa_storage_repairs_total", &[("part", "identity")]),
     (
         "kaiwa_storage_errors_total",
         &[("op", "log_flush"), ("kind", "other error")],

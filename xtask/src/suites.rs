@@ -336,6 +336,8 @@ impl Suites<'_> {
                 .needs(LAB)
                 .needs(&[CURL])
                 .load(Load::Exclusive),
+            self.repair("repair", "test_matrix.py"),
+            self.repair("repair-single-node", "test_single_node.py"),
         ]
     }
 
@@ -362,6 +364,7 @@ impl Suites<'_> {
             simulated("cluster"),
             simulated("routing"),
             optimized_test("moves", "--package kaiwa-engine --test moves", "known_bug"),
+            self.repair("repair", "test_known_bug.py"),
         ]
     }
 
@@ -954,6 +957,13 @@ impl Suites<'_> {
     /// Returns a check that runs pytest against the binary under test. `tests` are paths or node IDs, separated by spaces.
     fn pytest(&self, name: &str, tests: &str) -> Check {
         self.after_build(pytest(name, tests).env("KAIWA_BIN", self.kaiwa().display()))
+    }
+
+    /// Returns a check that runs one `file` of the drills that damage a node's data directory.
+    fn repair(&self, name: &str, file: &str) -> Check {
+        let tests = format!("chaos-tests/drills/repair/{file} --seed={}", self.seed);
+        let check = self.with_failpoints().pytest(name, &tests);
+        check.in_memory().load(Load::Exclusive)
     }
 
     /// Like [`Self::pytest`], for `tests` that are relative to `node/acceptance`.

@@ -1,0 +1,1 @@
+"""Damage to each kind of file in a data directory, which the node must repair from its peers."""

@@ -177,8 +177,6 @@ impl RunState {
         );
         let mut first: Vec<_> = weights.iter().map(|(kind, _)| *kind).collect();
         first.shuffle(&mut dice);
-        // Bit rot comes last: it replaces nodes, and with them the disks and clocks that other faults need.
-        first.sort_by_key(|kind| family(kind) != "rot");
         Ok(Self {
             dice,
             end: Instant::now() + options.faults_for,

@@ -261,7 +261,7 @@ impl Watch {
         *self.targets.lock() = targets;
     }
 
-    /// Discards the recorded Raft term and indexes of a node that was removed or whose disk was replaced.
+    /// Discards the recorded Raft term and indexes of a node that was removed, or whose disk was replaced or damaged.
     pub fn forget(&self, node: u64) {
         self.watched.lock().progress.retain(|(of, _), _| *of != node);
     }

@@ -1,7 +1,7 @@
 //! Bit flips in the files of a stopped node.
 //!
-//! The node must either detect the corruption and exit, or quarantine the file and rebuild it. A node that exits is
-//! replaced with a new one. A node with a corrupt Raft log must always be replaced.
+//! The node must start under the same ID and repair itself. Some flips are in unused space, but one in the Raft log
+//! must always be noticed. `drills/repair` covers every kind of file and of damage, without load.
 
 use std::time::Duration;
 
@@ -11,12 +11,12 @@ use rand::Rng;
 
 use super::{Fault, FaultEffect, FaultRng, Impact, Kind, any};
 use crate::lab::disk::damage::{self, Target};
-use crate::testbed::{Disk, SHARD, Testbed, WAIT_TIMEOUT};
+use crate::testbed::{SHARD, Testbed, WAIT_TIMEOUT};
 
 pub(super) const KINDS: &[Kind] = &[
     Kind {
         name: "rot-log",
-        about: "a bit flips in the Raft log of a stopped node, which is then replaced",
+        about: "a bit flips in the Raft log of a stopped node",
         holds: "AHK",
         takes: Impact::Node,
         lasts_ms: (200, 1500),
@@ -52,8 +52,9 @@ pub(super) const KINDS: &[Kind] = &[
     },
 ];
 
-/// The time within which a node with a corrupt file must either exit or become ready.
-const NOTICES_WITHIN: Duration = Duration::from_secs(60);
+/// The time within which a node with a corrupt file must be ready and vote again.
+const REPAIRS_WITHIN: Duration = Duration::from_secs(60);
+const REPAIRS: &str = "kaiwa_storage_repairs_total";
 
 struct Corruption {
     target: Target,
@@ -106,40 +107,44 @@ impl Fault for Corruption {
         let Some(node) = self.node else {
             return Ok(FaultEffect::new(0, "nodes affected"));
         };
-        testbed.start_node(node)?;
-        // The node must either report the corruption and exit, or become ready.
-        let decided = async |testbed: &mut Testbed| testbed.is_ready(node).await || !testbed.awake().contains(&node);
-        testbed
-            .until("the corrupted node exits or is ready", NOTICES_WITHIN, decided)
-            .await?;
-        testbed.distrust.looked += 1;
-        if testbed.awake().contains(&node) {
-            let in_log = matches!(self.target, Target::LogRecords { .. });
-            if in_log {
-                testbed
-                    .distrust
-                    .violations
-                    .push(format!("node {node} is running with a corrupt log"));
+        // A node that finds the damage only after it has started may exit once, for its supervisor to restart it.
+        for _ in 0..2 {
+            // A replica that discards its log also forgets its term.
+            testbed.watch.forget(node);
+            testbed.start_node(node)?;
+            let is_settled =
+                async |testbed: &mut Testbed| is_repaired(testbed, node).await || !testbed.awake().contains(&node);
+            testbed
+                .until("the corrupted node is repaired", REPAIRS_WITHIN, is_settled)
+                .await?;
+            if testbed.awake().contains(&node) {
+                break;
             }
-            return Ok(FaultEffect::new(
-                1,
-                "file corrupted; the node quarantined it or was not affected",
-            ));
         }
-        let log_tail = testbed.world.cluster.log_tail(node);
         ensure!(
-            log_tail.contains("damaged") || log_tail.contains("remove this node"),
-            "node {node} exited without reporting corrupt files; its log ends with:\n{log_tail}"
+            testbed.awake().contains(&node),
+            "node {node} exited instead of repairing itself; its log ends with:\n{}",
+            testbed.world.cluster.log_tail(node)
         );
-        // Replace the node with one that has a new ID and an empty disk.
-        let added = testbed.add_node().await?;
-        testbed.remove_node(node).await?;
-        *testbed.disk(node) = Disk::Plain;
-        let ready = async |testbed: &mut Testbed| testbed.is_ready(added).await;
-        testbed.until("the new node is ready", WAIT_TIMEOUT, ready).await?;
+        let metrics = testbed.world.cluster.metrics(node).await?;
+        testbed.distrust.looked += 1;
+        if matches!(self.target, Target::LogRecords { .. }) && metrics.sum(REPAIRS, "part=\"log\"") < 1.0 {
+            let violation = format!("node {node} is running with a corrupt log");
+            testbed.distrust.violations.push(violation);
+        }
+        let repairs = metrics.sum(REPAIRS, "");
         Ok(FaultEffect::new(
             1,
-            format!("file corrupted; node {node} exited and was replaced by node {added}"),
+            format!("file corrupted; node {node} counted {repairs} repairs"),
         ))
     }
+}
+
+/// Returns whether `node` is ready, and none of its replicas is being repaired.
+async fn is_repaired(testbed: &Testbed, node: u64) -> bool {
+    if !testbed.is_ready(node).await {
+        return false;
+    }
+    let metrics = testbed.world.cluster.metrics(node).await;
+    metrics.is_ok_and(|metrics| metrics.sum("kaiwa_replica_repairing", "") < 1.0)
 }

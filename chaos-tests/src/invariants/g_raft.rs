@@ -1,5 +1,5 @@
-//! Invariant G: each shard has at most one leader per term. A node's term never decreases, and its commit and applied
-//! indexes do not decrease while it runs.
+//! Invariant G: each shard has at most one leader per term. A node's term never decreases unless its files are damaged,
+//! and its commit and applied indexes do not decrease while it runs.
 //!
 //! This check relies on samples of the nodes' status. The simulation in `cluster` checks every step.
 

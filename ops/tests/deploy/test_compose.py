@@ -124,7 +124,7 @@ def cluster_survives_a_crash_of_all_nodes(project):
     project.chat.verify()
 
 
-def empty_first_node_starts_no_second_cluster(project):
+def empty_first_node_waits_for_its_peers_and_is_repaired(project):
     project.kill(*NODES, "backup")
     project.delete_volumes("data-1")
     project.containers["kaiwa-1"].log.unlink()
@@ -132,12 +132,15 @@ def empty_first_node_starts_no_second_cluster(project):
     project.wait_for_log("kaiwa-1", "kaiwa-2:9000 is unreachable")
     project.start("kaiwa-2")
     project.start("kaiwa-3")
-    project.wait_for_log("kaiwa-1", "with a new node ID")
-    assert cluster_status(project.containers["kaiwa-1"])["cluster"] is None and not project.is_healthy("kaiwa-1")
+    project.wait_until_healthy("kaiwa-1")
+    status = project.up()
+    assert status["cluster"] == project.status["cluster"] and list(status["nodes"]) == ["1", "2", "3"]
+    project.chat.verify()
 
 
 def new_id_replaces_the_lost_node(project):
-    project.kill("kaiwa-1")
+    project.kill("kaiwa-1", "backup")
+    project.delete_volumes("data-1")
     project.configure(NODE_1_ID=4)
     status = project.up()
     assert status["cluster"] == project.status["cluster"] and list(status["nodes"]) == ["2", "3", "4"]
@@ -172,7 +175,7 @@ STEPS = [
     first_start_forms_a_cluster_and_backs_it_up,
     proxy_hides_a_failed_node,
     cluster_survives_a_crash_of_all_nodes,
-    empty_first_node_starts_no_second_cluster,
+    empty_first_node_waits_for_its_peers_and_is_repaired,
     new_id_replaces_the_lost_node,
     interrupted_initialization_resumes,
     backup_restores,

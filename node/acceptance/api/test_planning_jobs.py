@@ -192,6 +192,18 @@ def check_tenant_deletion(cluster):
     note("deleting the tenant stopped its job")
 
 
+def test_tenant_moves_while_a_job_runs(sandbox):
+    """The job starts again on the new shard, as it does after a failover."""
+    cluster = ContactCenter(sandbox, 1).open("web_chat")
+    (node,) = cluster.nodes
+    planner = set_up(cluster, agents=2, queues=2)
+    forecast = planner.finish(planner.ask("POST", "forecasts", {"start": str(START), "days": 126}))
+    job = planner.start_long_job(forecast)
+    node.run("tenant", "move", cluster.tenant, "--to", 2 if cluster.shard == 1 else 1)
+    assert planner.finish(job)["attempts"] == 2
+    assert planner.staffing_plans() == [job["id"]]
+
+
 # With many agents, each job may take half an hour.
 @pytest.mark.timeout(3 * 3600)
 def test_jobs_survive_a_failover_and_a_restore(sandbox, parameter):

@@ -37,7 +37,22 @@
 //!   shard's leader.
 //! - Placement, the agent cache, calendars, retention and the archive's workers run on timers. The indexer follows the
 //!   local feed on its own, also on followers.
+//!
+//! # Cancellation
+//!
+//! The code that runs a worker, subscription or effect cancels it by dropping its future, so none of them can delay an
+//! operation by ignoring a request to stop. The next run recovers as it would after a crash.
+//!
+//! | Cause | A subscription is dropped | With `Sink::finishes_work`, and an effect |
+//! |---|---|---|
+//! | Its resource changes or is deleted | After 1 s | Runs to its end |
+//! | The tenant moves | After 1 s | Is dropped after 16 s (`moves/worker.rs`) |
+//! | The term ends, as in a drain or a shutdown | At once | Is dropped at once. It can delay a planned transfer by 4 s (`Shards::hold_leadership`). |
+//!
+//! Dropping a future does not stop a thread that it has started. A long computation therefore checks a flag that a guard
+//! sets when it is dropped, as planning jobs do. No operation waits for such a thread.
 
+mod activity;
 pub mod agent;
 pub mod backlog;
 pub mod calendars;

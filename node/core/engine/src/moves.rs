@@ -17,8 +17,8 @@
 //! 1. **Copy.** The coordinator sends a snapshot of the tenant and its rows through the target's log, and then a
 //!    journal of the commands and rows since. The target replays the commands on a parked copy and compares each
 //!    receipt, so the pause does not depend on the tenant's size.
-//! 2. **Cut over.** The tenant's sinks finish their work in flight and write their checkpoints. The source freezes the
-//!    tenant, and the rest of the journal prepares the target.
+//! 2. **Cut over.** The tenant's sinks finish their work in flight and write their checkpoints, or are
+//!    [canceled](crate::actors#cancellation). The source freezes the tenant, and the rest of the journal prepares the target.
 //! 3. **Commit.** The metadata shard names the new owner, and the target activates the tenant. A request that either
 //!    shard refused meanwhile waits and is sent again (`engine/moving.rs`). Each node registers the tenant's sockets
 //!    with the new leader, and they read from their cursors.

@@ -58,6 +58,10 @@ impl Sink for RuleSink {
         true
     }
 
+    fn finishes_work(&self) -> bool {
+        true
+    }
+
     fn run<'a>(&'a self, subscription: &'a mut Subscription) -> BoxFuture<'a, anyhow::Result<()>> {
         Box::pin(async move {
             // An alert sees an increase only in a series that already exists.

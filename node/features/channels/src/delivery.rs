@@ -36,6 +36,10 @@ impl Sink for OutboundChannels {
         &[Secret::KIND, ChannelAccount::KIND]
     }
 
+    fn finishes_work(&self) -> bool {
+        true
+    }
+
     fn run<'a>(&'a self, subscription: &'a mut Subscription) -> BoxFuture<'a, anyhow::Result<()>> {
         Box::pin(async move {
             let (leader, tenant) = (subscription.leader.clone(), subscription.tenant);

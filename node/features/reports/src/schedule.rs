@@ -247,6 +247,10 @@ impl Sink for Scheduler {
         ReportSchedule::KIND
     }
 
+    fn finishes_work(&self) -> bool {
+        true
+    }
+
     fn run<'a>(&'a self, subscription: &'a mut Subscription) -> BoxFuture<'a, anyhow::Result<()>> {
         Box::pin(async move {
             let failed = |problem: Problem| anyhow::anyhow!("{}", problem.detail);

@@ -37,6 +37,10 @@ impl Sink for StreamSink {
         &[Secret::KIND]
     }
 
+    fn finishes_work(&self) -> bool {
+        true
+    }
+
     fn run<'a>(&'a self, subscription: &'a mut Subscription) -> BoxFuture<'a, anyhow::Result<()>> {
         Box::pin(async move {
             let tenant = subscription.tenant;

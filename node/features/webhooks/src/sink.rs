@@ -38,6 +38,10 @@ impl Sink for WebhookSink {
         &[Secret::KIND]
     }
 
+    fn finishes_work(&self) -> bool {
+        true
+    }
+
     fn run<'a>(&'a self, subscription: &'a mut Subscription) -> BoxFuture<'a, anyhow::Result<()>> {
         Box::pin(async move {
             let tenant = subscription.tenant;

@@ -8,7 +8,7 @@
 use std::collections::{BTreeSet, HashMap};
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use futures::FutureExt;
 use parking_lot::Mutex;
@@ -23,6 +23,7 @@ use tokio::sync::broadcast::error::RecvError;
 use tokio::sync::{broadcast, watch};
 use tokio_util::sync::{CancellationToken, DropGuard};
 
+use super::activity::Activity;
 use super::effect::Effects;
 use super::leader_context::LeaderContext;
 use super::mailbox::Mailbox;
@@ -36,6 +37,9 @@ const BATCHES_MAX: usize = 1_024;
 /// The maximum number of change notifications queued for a subscription. Dropped notifications are reported through
 /// [`Changes::overflowed`].
 const CHANGES_MAX: usize = 256;
+/// How long a subscription may run after it is asked to stop, unless its sink [finishes its work](Sink::finishes_work).
+/// A sink that is stopped by its own commit, such as the deletion of its last record, needs the time to get the reply.
+const STOP_GRACE: Duration = Duration::from_secs(1);
 
 /// Dispatches a shard's events to subscribers, such as webhooks, while this node leads the shard. It starts a task for
 /// each subscription and wakes it when there are new events.
@@ -51,8 +55,7 @@ pub struct Consumer {
     /// A per-resource lock that keeps a restarted subscription from running until its predecessor has finished any
     /// delivery in progress.
     exclusive: KeyedMutex<(TenantId, SubscriptionKey)>,
-    /// A token that each of a tenant's subscriptions and side effects holds while it runs.
-    activity: PerTenant<()>,
+    activity: PerTenant<Activity>,
     /// The tenants whose subscriptions are stopped for a move.
     suspended: Mutex<BTreeSet<TenantId>>,
 }
@@ -118,7 +121,17 @@ impl Consumer {
 
     /// Returns whether any of the tenant's subscriptions or side effects is still running.
     pub fn has_effects(&self, tenant: TenantId) -> bool {
-        Arc::strong_count(&self.activity.get_or_create(tenant, || ())) > 1
+        Arc::strong_count(&self.activity(tenant)) > 1
+    }
+
+    /// Drops the subscriptions and side effects of a tenant that is leaving, as the end of the term would.
+    pub fn cancel_effects(&self, tenant: TenantId) {
+        self.activity(tenant).cancel_if(|| self.must_suspend(tenant));
+    }
+
+    fn activity(&self, tenant: TenantId) -> Arc<Activity> {
+        self.activity
+            .get_or_create(tenant, || Activity::new(&self.leader.ended))
     }
 
     /// Returns whether the tenant's sinks must not run, because it is about to be frozen or belongs to another shard.
@@ -226,7 +239,7 @@ impl Consumer {
     /// channel accounts.
     fn reconcile(self: &Arc<Self>, tenant: TenantId, tenants: &mut Tenants) {
         // Taken before the check, so that a move that finds no holder knows that no subscription is about to start.
-        let activity = self.activity.get_or_create(tenant, || ());
+        let activity = self.activity(tenant);
         let mut wanted = self.resources(tenant);
         if !wanted.is_empty() && self.must_suspend(tenant) {
             self.suspended.lock().insert(tenant);
@@ -248,14 +261,14 @@ impl Consumer {
             let running = match previous.remove(&key) {
                 Some(running) if running.versions == versions => running,
                 outdated => {
-                    let stop = CancellationToken::new();
+                    let (stop, canceled) = (CancellationToken::new(), activity.token());
                     let subscription = Subscription {
                         leader: self.leader.clone(),
                         tenant,
                         resource: resource.clone(),
                         effects: Effects {
                             supervisor: self.supervisor.clone(),
-                            term_ended: self.leader.ended.clone(),
+                            canceled: canceled.clone(),
                             activity: Arc::downgrade(&activity),
                             tenant,
                             kind: self.sinks[*sink_index].kind(),
@@ -267,14 +280,20 @@ impl Consumer {
                         stop: stop.clone(),
                     };
                     let supervised = self.clone().supervise(*sink_index, subscription);
-                    let (term_ended, activity) = (self.leader.ended.clone(), activity.clone());
+                    let (activity, stopping) = (activity.clone(), stop.clone());
+                    let finishes_work = self.sinks[*sink_index].finishes_work();
                     runtime::task::spawn(async move {
                         let _activity = activity;
-                        // One more poll after the term would record its canceled effects as never started.
+                        let overdue = async {
+                            stopping.cancelled().await;
+                            tokio::time::sleep(STOP_GRACE).await;
+                        };
+                        // One more poll after the cancellation would record its canceled effects as never started.
                         tokio::select! {
                             biased;
-                            () = term_ended.cancelled() => {}
+                            () = canceled.cancelled() => {}
                             () = supervised => {}
+                            () = overdue, if !finishes_work => {}
                         }
                     });
                     Running {

@@ -16,6 +16,7 @@ use runtime::metrics;
 use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
 
+use super::activity::Activity;
 use super::mailbox::Mailbox;
 use super::supervisor_mailbox::{Effect, SupervisorMessage, post_when_ready};
 
@@ -38,10 +39,10 @@ pub enum EffectError {
 #[derive(Clone)]
 pub struct Effects {
     pub(super) supervisor: Mailbox<SupervisorMessage>,
-    pub(super) term_ended: CancellationToken,
+    pub(super) canceled: CancellationToken,
     pub(super) tenant: TenantId,
     /// The token that a move of the tenant waits for. An effect holds it, because it can outlive its subscription.
-    pub(super) activity: Weak<()>,
+    pub(super) activity: Weak<Activity>,
     pub(super) kind: &'static str,
     pub(super) destination: Arc<ResourceId>,
 }
@@ -51,7 +52,8 @@ impl Effects {
     /// necessary.
     ///
     /// The effect starts after the conversation's earlier effects for the same resource have ended. Once started, it is
-    /// canceled only by the end of the leadership term, and not by a failure of the actor or by dropping this future.
+    /// canceled only by the end of the leadership term or by a move of the tenant that it delays for too long, and not
+    /// by a failure of the actor or by dropping this future.
     /// `attempt` is called again, with backoff, after a panic.
     ///
     /// # Errors
@@ -79,12 +81,12 @@ impl Effects {
         attempt: Attempt<T>,
     ) -> Result<T, EffectError> {
         let (reply, result) = oneshot::channel();
-        let (pending, term_ended) = (Pending::new(self.kind), self.term_ended.clone());
+        let (pending, canceled) = (Pending::new(self.kind), self.canceled.clone());
         let activity = self.activity.upgrade();
         let work = async move {
             tokio::select! {
                 biased;
-                () = term_ended.cancelled() => {}
+                () = canceled.cancelled() => {}
                 outcome = retry_panics(pending.kind, conversation, attempt) => {
                     // A sink that stopped waiting derives the effect again.
                     let _ = reply.send(outcome);

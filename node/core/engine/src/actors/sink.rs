@@ -45,11 +45,18 @@ pub trait Sink: Send + Sync + 'static {
         None
     }
 
+    /// Returns whether a stopping subscription may finish its work in flight, such as a delivery that the next run would
+    /// repeat or report as unconfirmed. The next run for the same resource waits for that. Otherwise, [`Self::run`] is
+    /// dropped one second after the request to stop.
+    fn finishes_work(&self) -> bool {
+        false
+    }
+
     /// Processes events for one resource, such as a webhook, starting from its checkpoint and the current state.
     ///
-    /// When the subscription is stopping, finish the work in flight and return, because the next run for the same
-    /// resource waits for this one. Returning earlier means that there is nothing to do until the resource changes. The
-    /// future is dropped when the leadership term ends.
+    /// The future [can be dropped](super#cancellation) at any `await`, so the next run must be able to continue from
+    /// the replicated state. It needs to check for a request to stop only if the sink [finishes its
+    /// work](Self::finishes_work). Returning without one means that there is nothing to do until the resource changes.
     ///
     /// # Errors
     /// Returns an error if the sink cannot continue. After an error or a panic, the consumer calls `run` again with
@@ -88,7 +95,7 @@ pub struct Subscription {
 
 impl Subscription {
     /// Returns whether this subscription has been asked to stop. That happens when its resource is changed or deleted,
-    /// or when the event consumer restarts.
+    /// when the tenant moves, or when the event consumer restarts.
     pub fn is_stopping(&self) -> bool {
         self.stop.is_cancelled()
     }

@@ -588,6 +588,11 @@ impl Actor for ShardSupervisor {
                     let _ = reply.send(actors.consumer.has_effects(tenant));
                 }
             }
+            SupervisorMessage::CancelEffects(tenant) => {
+                if let Some(actors) = &state.actors {
+                    actors.consumer.cancel_effects(tenant);
+                }
+            }
             SupervisorMessage::Tick(posted_at) => {
                 self.tick(posted_at, state);
                 Box::pin(self.sweep_missing_customers(posted_at, state)).await;

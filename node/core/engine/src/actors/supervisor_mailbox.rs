@@ -44,6 +44,8 @@ pub enum SupervisorMessage {
     Ask(TenantId, QueueManagerMessage),
     /// Asks whether any of a tenant's subscriptions or side effects is still running.
     HasEffects(TenantId, oneshot::Sender<bool>),
+    /// Drops the subscriptions and side effects that delay a tenant's move.
+    CancelEffects(TenantId),
     /// A periodic timer that expires unresponsive nodes and missing customers, updates metrics and checks a sample of
     /// the state for consistency. It holds the time at which it was posted.
     Tick(Instant),

@@ -30,8 +30,8 @@ const BACKLOG_BYTES: usize = 16 << 20;
 /// The size of the journal at which the target has caught up.
 const CAUGHT_UP_BYTES: usize = 2 * REPLAY_BYTES;
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(120);
-/// How long the tenant's sinks may take to finish their work in flight.
-const DRAIN_TIMEOUT: Duration = Duration::from_secs(20);
+/// How long [`Port::drain`] may take. It cancels the sinks' work well before that.
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(30);
 /// How long the tenant may be frozen before the target is prepared.
 const FREEZE_TIMEOUT: Duration = Duration::from_secs(3);
 /// How long the activation waits for a standby site to have the commit.
@@ -76,7 +76,8 @@ pub trait Port: Sync {
     /// # Errors
     /// Fails if the rows cannot be read.
     fn read_rows(&self, cursor: RowCursor) -> BoxFuture<'_, Result<Option<RowPage>>>;
-    /// Waits until the tenant's sinks, which stop in the phase [`MovePhase::Cutover`], have no work in flight.
+    /// Waits until the tenant's sinks, which stop in the phase [`MovePhase::Cutover`], have no work in flight. Cancels
+    /// work that takes too long.
     ///
     /// # Errors
     /// Fails if this node no longer leads the source.

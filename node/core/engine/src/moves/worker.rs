@@ -15,7 +15,7 @@ use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use routing::ids::TenantId;
 use routing::state::{CapturedState, MoveRefusal};
-use runtime::limits::COMMAND_DEADLINE;
+use runtime::limits::{COMMAND_DEADLINE, WEBHOOK_RESPONSE_TIMEOUT};
 use runtime::metrics;
 use runtime::task::spawn_blocking;
 use tokio::sync::oneshot;
@@ -36,6 +36,8 @@ const TICK: Duration = Duration::from_millis(100);
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// The timeout of one proposal. It is short so that a retry reaches a new leader soon.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(2);
+/// How long a cutover waits for work in flight before it cancels that work. A webhook has time to respond.
+const FINISH_TIMEOUT: Duration = Duration::from_secs(WEBHOOK_RESPONSE_TIMEOUT.as_secs() + 1);
 const STANDBY_TIMEOUT: Duration = Duration::from_secs(30);
 const REMOVAL_INTERVAL: Duration = Duration::from_secs(2);
 /// How often to look again for rows of stays that have ended. A snapshot from another replica can bring them back.
@@ -245,6 +247,7 @@ impl Port for NodePort {
         Box::pin(async move {
             // Once this node knows of the cutover, it starts no more sinks.
             self.engine.refresh_metadata().await?;
+            let started = Instant::now();
             loop {
                 ensure!(
                     self.engine.metadata().is_cutting_over(self.tenant),
@@ -256,6 +259,12 @@ impl Port for NodePort {
                     self.engine.replicas().supervisor(self.from),
                     SupervisorMessage::HasEffects(self.tenant, reply),
                 );
+                if started.elapsed() >= FINISH_TIMEOUT
+                    && let Some(supervisor) = &supervisor
+                {
+                    // The next round repeats it.
+                    let _ = supervisor.post(SupervisorMessage::CancelEffects(self.tenant));
+                }
                 if supervisor.is_some_and(|supervisor| supervisor.post(ask).is_ok()) && has_effects.await == Ok(false) {
                     return Ok(());
                 }

@@ -63,6 +63,10 @@ impl Sink for AssistantSink {
         &[Assistant::KIND]
     }
 
+    fn finishes_work(&self) -> bool {
+        true
+    }
+
     fn run<'a>(&'a self, subscription: &'a mut Subscription) -> BoxFuture<'a, anyhow::Result<()>> {
         Box::pin(async move {
             let followed = self.follow(subscription).await;

@@ -49,6 +49,10 @@ impl Sink for Dispatcher {
         VoiceLine::KIND
     }
 
+    fn finishes_work(&self) -> bool {
+        true
+    }
+
     fn run<'a>(&'a self, subscription: &'a mut Subscription) -> BoxFuture<'a, anyhow::Result<()>> {
         Box::pin(async move {
             let mut line = Line {

@@ -159,7 +159,7 @@ impl Attempt {
 }
 
 impl Drop for Attempt {
-    // The end of a leadership term drops the attempt's future.
+    // The end of a leadership term, or a move of the tenant, drops the attempt's future.
     fn drop(&mut self) {
         metrics::workforce::job_ended(self.job.kind.as_str(), self.outcome, self.began.elapsed());
     }

@@ -1,6 +1,7 @@
 //! `kaiwa cluster shards` and `moves`, and `kaiwa tenant move` and `placement`.
 
-use std::time::Duration;
+use std::sync::OnceLock;
+use std::time::{Duration, Instant};
 
 use anyhow::anyhow;
 use clap::Args;
@@ -12,6 +13,8 @@ use super::balance::section;
 use super::{CliError, print_line};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
+/// How long `tenant move` follows a move whose target already serves the tenant. The rest can wait for a standby site.
+const CLEANUP_WAIT: Duration = Duration::from_secs(15);
 
 #[derive(Debug, Args)]
 pub(super) struct MoveArgs {
@@ -97,7 +100,13 @@ pub(super) async fn move_tenant(admin: &Admin, tenant: &str, args: &MoveArgs) ->
         None => admin.call(Method::GET, &path, None).await?,
     };
     let epoch = first["epoch"].clone();
-    let is_done = |now: &Value| args.no_wait || now["epoch"] != epoch || !now["finished_at_ms"].is_null();
+    let served_since = OnceLock::<Instant>::new();
+    let is_cleanup_slow = |now: &Value| {
+        let is_served = now["phase"] == "committed" && !now["pause_ms"].is_null();
+        is_served && served_since.get_or_init(Instant::now).elapsed() >= CLEANUP_WAIT
+    };
+    let is_done =
+        |now: &Value| args.no_wait || now["epoch"] != epoch || !now["finished_at_ms"].is_null() || is_cleanup_slow(now);
     let last = follow(admin, &path, first, describe_move, is_done).await?;
     if last["epoch"] != epoch {
         return Err(CliError::Failed(anyhow!(
@@ -109,6 +118,13 @@ pub(super) async fn move_tenant(admin: &Admin, tenant: &str, args: &MoveArgs) ->
         return Err(CliError::Failed(anyhow!(
             "the move was rolled back, and the tenant stays on shard {from}: {why}"
         )));
+    }
+    if is_cleanup_slow(&last) {
+        let (from, to) = (&last["from"], &last["to"]);
+        print_line(&format!(
+            "shard {to} serves the tenant; shard {from} keeps its copy until the archive is handed over and any \
+             standby site has caught up"
+        ));
     }
     Ok(())
 }

@@ -276,7 +276,13 @@ impl MetadataCommand {
     /// Returns the log version that introduced this command. The cluster must have enabled that version before it can
     /// use the command. See [`routing::command::Command::since`].
     pub fn since(&self) -> u16 {
-        1
+        match self {
+            Self::Move {
+                change: MoveChange::Revert { .. },
+                ..
+            } => moves::REVERT_SINCE,
+            _ => 1,
+        }
     }
 }
 

@@ -37,7 +37,16 @@
 //! | Time | Activation advances the target's time to the source's. A lead of more than 2 s rolls the move back. |
 //! | The embedded search index | It follows the feed, which continues. A node that had no replica builds it after the move, and meanwhile forwards queries to a voter that has it. |
 //! | Backups | Shards are captured at different moments, and a combination that straddles a step is refused (`moves/cut.rs`). |
-//! | A standby site | The commit and the cleanup wait until the standby has the steps before them, so a promoted site can finish or roll back. The activation waits at most 500 ms. A site that has it without the commit rolls back, loses the tenant's writes since, and reports that in the move's `error`. |
+//! | A standby site | Each step waits briefly until the standby has those before it. Only the release and the end of the move insist on that, so a promoted site always has a copy of the tenant. |
+//!
+//! Shards reach a standby separately, so a promoted site can have any combination of the steps before the release. A
+//! rollback then loses the tenant's writes since the cutover. Under log version 1, the commit also insists on the standby.
+//!
+//! | The promoted metadata | Recovery |
+//! |---|---|
+//! | Has no record of the move | Each shard's leader undoes its part (`moves/forgotten.rs`). |
+//! | Lacks the commit | The move rolls back, even if the target was activated. Its `error` reports that loss. |
+//! | Has the commit | The source is frozen if it was not. The move completes if the target is prepared. Otherwise the commit is reverted, and `error` reports the loss. |
 //!
 //! The snapshot crosses the target's log as it is, with the tenant's key seeds, so the erasure deadline counts from the
 //! end of a move (`docs/operators/moving-tenants.md`). Encrypting it would gain little, because `apply` would need the
@@ -48,10 +57,12 @@
 
 mod coordinator;
 mod cut;
+mod forgotten;
 mod rows;
 mod worker;
 
 pub use self::coordinator::{Port, Source, drive};
 pub use self::cut::Cut;
+pub use self::forgotten::undo_forgotten;
 pub use self::rows::RowCursor;
 pub use self::worker::{remove_rows, run};

@@ -7,6 +7,9 @@ use utoipa::ToSchema;
 
 use super::ClusterMetadata;
 
+/// The log version that has [`MoveChange::Revert`], and in which a move therefore need not wait for a standby site.
+pub(crate) const REVERT_SINCE: u16 = 2;
+
 /// The progress of a move.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
@@ -125,6 +128,13 @@ pub enum MoveChange {
         /// The current time, in Unix milliseconds.
         at_ms: u64,
     },
+    /// Takes back the commit, because the target lacks the tenant. Only a forced promotion leads to this.
+    Revert {
+        /// The move's epoch.
+        epoch: u64,
+        /// The tenant's epoch on the source.
+        source_epoch: u64,
+    },
 }
 
 pub(crate) fn invalid(what: &str, why: impl Into<String>) -> Rejection {
@@ -146,6 +156,14 @@ impl ClusterMetadata {
     /// Returns whether the tenant is known to have another epoch, so that a copy with `epoch` must not be worked on.
     pub(crate) fn is_elsewhere(&self, tenant: TenantId, epoch: u64) -> bool {
         self.tenants.get(&tenant).is_some_and(|record| record.epoch != epoch)
+    }
+
+    /// Returns whether there is no record of the move `epoch` in which `shard` has taken part. A move is recorded before
+    /// its first step, so only a forced promotion leads to this, unless this metadata is older than that step.
+    pub(crate) fn has_forgotten(&self, tenant: TenantId, epoch: u64, shard: u32) -> bool {
+        let is_other_move = |last: &TenantMove| last.epoch == epoch && last.from != shard && last.to != shard;
+        let is_ahead = self.tenants.get(&tenant).is_some_and(|record| record.epoch < epoch);
+        (is_ahead && epoch >= self.next_epoch(tenant)) || self.moves.get(&tenant).is_some_and(is_other_move)
     }
 
     /// Returns whether the tenant is in the phase in which it pauses.
@@ -208,6 +226,23 @@ impl ClusterMetadata {
                 };
                 current.finished_at_ms.get_or_insert(at_ms);
                 self.end_move_if_deleted(tenant);
+            }
+            MoveChange::Revert { epoch, source_epoch } => {
+                let current = self.current_move(tenant, epoch)?;
+                match current.phase {
+                    Committed => current.phase = RollingBack,
+                    RollingBack | RolledBack => return Ok(()),
+                    Pending | Copying | Cutover | Completed => return wrong_phase(current.phase),
+                }
+                let error = "a forced promotion lost the target's copy, and the tenant's writes since the cutover";
+                current.error = Some(error.to_owned());
+                let from = current.from;
+                if let Some(record) = self.tenants.get_mut(&tenant) {
+                    (record.shard, record.epoch) = (from, source_epoch);
+                }
+                if let Some(shard) = self.deleted.get_mut(&tenant) {
+                    *shard = from;
+                }
             }
         }
         Ok(())

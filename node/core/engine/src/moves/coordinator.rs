@@ -34,7 +34,9 @@ const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(120);
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(30);
 /// How long the tenant may be frozen before the target is prepared.
 const FREEZE_TIMEOUT: Duration = Duration::from_secs(3);
-/// How long the activation waits for a standby site to have the commit.
+/// How long a standby site may take to have the start of a move. One that takes longer is not waited for until the end.
+const STANDBY_PATIENCE: Duration = Duration::from_secs(3);
+/// How long a frozen tenant waits for a standby site to have the copy, and then the commit.
 pub(super) const STANDBY_GRACE: Duration = Duration::from_millis(500);
 /// The interval between progress reports. A refused report is how the coordinator learns of a cancellation.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
@@ -93,6 +95,8 @@ pub trait Port: Sync {
     /// # Errors
     /// Fails if the standby does not catch up.
     fn wait_for_standby(&self) -> BoxFuture<'_, Result<()>>;
+    /// Returns whether the cluster has enabled [`MoveChange::Revert`].
+    fn can_revert(&self) -> bool;
     /// Reports that a step is done, so that tests can inject a fault.
     ///
     /// # Errors
@@ -114,6 +118,7 @@ pub async fn drive(port: &dyn Port, tenant: TenantId, found: TenantMove, token: 
         parts: 0,
         reported_at: Instant::now(),
         frozen_at: None,
+        is_standby_behind: false,
     };
     loop {
         match coordinator.record.phase {
@@ -137,6 +142,8 @@ struct Coordinator<'a> {
     parts: u64,
     reported_at: Instant,
     frozen_at: Option<Instant>,
+    /// Whether the move has gone on without the standby site.
+    is_standby_behind: bool,
 }
 
 impl Coordinator<'_> {
@@ -157,14 +164,14 @@ impl Coordinator<'_> {
     /// Leaves the tenant frozen on the source, and an exact copy on the target.
     async fn prepare(&mut self) -> Result<()> {
         self.port.reached("claimed").await?;
-        self.port.wait_for_standby().await?;
+        self.keep_standby_close(STANDBY_PATIENCE).await?;
         self.step(self.record.to, Step::Begin).await?;
         self.port.reached("begun").await?;
         let journal = self.copy().await?;
         self.port.reached("copied").await?;
         self.catch_up(&journal).await?;
         // The standby catches up on the bulk of the copy before the tenant waits for it.
-        self.port.wait_for_standby().await?;
+        self.keep_standby_close(CATCH_UP_TIMEOUT).await?;
         self.advance(MovePhase::Cutover).await?;
         let drained = timeout(DRAIN_TIMEOUT, self.port.drain()).await;
         drained.context("the tenant's outbound work did not finish in time")??;
@@ -231,24 +238,76 @@ impl Coordinator<'_> {
             is_complete = records.iter().any(|record| matches!(record, Record::Frozen { .. }));
             self.send(records).await?;
         }
-        self.port.wait_for_standby().await?;
+        self.keep_standby_close(STANDBY_GRACE).await?;
         self.port.reached("prepared").await
+    }
+
+    /// Waits up to `limit` for the standby site, so that a promotion would lose little. The move goes on without a
+    /// standby that is down or behind, provided that a promoted site could undo it.
+    async fn keep_standby_close(&mut self, limit: Duration) -> Result<()> {
+        if !self.port.can_revert() {
+            return self.port.wait_for_standby().await;
+        }
+        if !self.is_standby_behind {
+            let caught_up = timeout(limit, self.port.wait_for_standby()).await;
+            self.is_standby_behind = !matches!(caught_up, Ok(Ok(())));
+        }
+        Ok(())
     }
 
     async fn complete(&mut self) -> Result<()> {
         self.port.reached("committed").await?;
-        // A standby that lacks the commit would discard the target's writes, but the tenant cannot wait long for it.
-        let _ = timeout(STANDBY_GRACE, self.port.wait_for_standby()).await;
-        self.step(self.record.to, Step::Activate).await?;
+        if self.frozen_at.is_none() {
+            self.stop_source().await?;
+        }
+        if !self.is_standby_behind {
+            // A standby that lacks the commit would discard the target's writes, but the tenant cannot wait long for it.
+            let _ = timeout(STANDBY_GRACE, self.port.wait_for_standby()).await;
+        }
+        match self.step(self.record.to, Step::Activate).await {
+            Err(error) if error.downcast_ref() == Some(&MoveRefusal::OutOfOrder) => return self.revert().await,
+            result => result?,
+        }
         let pause_ms = self.frozen_at.map(|at| at.elapsed().as_millis() as u64);
         self.record.pause_ms = self.record.pause_ms.or(pause_ms);
         self.advance(MovePhase::Committed).await?;
         self.port.reached("activated").await?;
         self.port.copy_archive().await.context("handing over the archive")?;
+        // Until the standby has the target's copy, a promoted site needs the source's.
         self.port.wait_for_standby().await?;
         self.step(self.record.from, Step::Release).await?;
         self.port.reached("released").await?;
         self.finish(MovePhase::Completed).await
+    }
+
+    /// Repeats the freeze of a committed move, because the source of a promoted site can lack it.
+    async fn stop_source(&self) -> Result<()> {
+        let Err(error) = self.step(self.record.from, Step::Freeze).await else {
+            return Ok(());
+        };
+        match error.downcast_ref::<MoveRefusal>().copied() {
+            // It even lacks the tenant's creation, so it has nothing to release.
+            Some(MoveRefusal::Misplaced) => self.step(self.record.from, Step::RollBack).await,
+            // It has finished its part.
+            Some(_) => Ok(()),
+            None => Err(error),
+        }
+    }
+
+    /// Returns the tenant to the source, because a promoted site has the commit without the target's copy.
+    async fn revert(&mut self) -> Result<()> {
+        let (tenant, epoch) = (self.tenant, self.record.epoch);
+        let source_epoch = {
+            let state = self.port.source().state.read();
+            let is_current = state.moves().get(&tenant).is_some_and(|known| known.epoch == epoch);
+            ensure!(is_current, "the source replica was out of date");
+            state.parked(tenant).map_or(1, |frozen| frozen.residence().epoch)
+        };
+        tracing::error!(%tenant, epoch, "a promotion lost a move's copy; returning the tenant to the source");
+        self.port.record(MoveChange::Revert { epoch, source_epoch }).await?;
+        self.record.phase = MovePhase::RollingBack;
+        self.record.error = Some("a forced promotion lost the target's copy".to_owned());
+        Ok(())
     }
 
     async fn abort(&mut self, error: String) -> Result<()> {

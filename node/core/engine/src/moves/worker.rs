@@ -23,9 +23,11 @@ use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
 use super::coordinator::{Port, STANDBY_GRACE, Source, drive};
+use super::forgotten::undo_forgotten;
 use super::rows::RowCursor;
 use crate::actors::supervisor_mailbox::SupervisorMessage;
 use crate::engine::Engine;
+use crate::metadata::moves::REVERT_SINCE;
 use crate::metadata::{METADATA_SHARD, MetadataCommand, MetadataReply, MoveChange, MovePhase, TenantMove};
 use crate::store::journal::Record;
 use crate::store::move_steps::{MoveCommand, Step};
@@ -304,6 +306,10 @@ impl Port for NodePort {
         })
     }
 
+    fn can_revert(&self) -> bool {
+        self.engine.shards().version(METADATA_SHARD) >= REVERT_SINCE
+    }
+
     fn reached(&self, step: &'static str) -> BoxFuture<'_, Result<()>> {
         Box::pin(async move {
             let mut is_held = false;
@@ -327,12 +333,36 @@ fn failpoint(name: &str) -> Option<String> {
     None
 }
 
-/// Removes this node's rows of tenants that have left a shard, or never arrived. Runs until the future is dropped.
+/// Undoes the moves that a forced promotion has left without a record, on the shards that this node leads.
+async fn end_forgotten_moves(engine: &Engine) -> Result<()> {
+    for (shard, state) in engine.replicas().states() {
+        let metadata = engine.metadata();
+        let commands = undo_forgotten(shard, &state.read(), &metadata);
+        if commands.is_empty() || !leads(engine, shard.0) {
+            continue;
+        }
+        engine.refresh_metadata().await?;
+        for command in commands {
+            let (tenant, epoch) = (command.tenant, command.epoch);
+            if engine.metadata().has_forgotten(tenant, epoch, shard.0) {
+                tracing::error!(%tenant, %shard, epoch, "a promotion lost a move's record; undoing the move and the tenant's writes since the cutover");
+                commit(engine, shard, Lane::Decision, command.encode()).await?;
+            }
+        }
+    }
+    Ok(())
+}
+
+/// Removes this node's rows of tenants that have left a shard, or never arrived, and ends moves that have no record.
+/// Runs until the future is dropped.
 pub fn remove_rows(engine: Engine) -> BoxFuture<'static, ()> {
     Box::pin(async move {
         let (mut removed, mut removed_since) = (BTreeSet::new(), Instant::now());
         loop {
             sleep(REMOVAL_INTERVAL).await;
+            if let Err(error) = end_forgotten_moves(&engine).await {
+                tracing::warn!(%error, "failed to check for tenant moves without a record; will retry");
+            }
             if removed_since.elapsed() > RECHECK_INTERVAL {
                 (removed, removed_since) = (BTreeSet::new(), Instant::now());
             }

@@ -9,7 +9,7 @@ use bytes::Bytes;
 use cluster::codec;
 use cluster::state_machine::ShardId;
 use engine::metadata::{MetadataCommand, MetadataReply, MoveChange, MovePhase, TenantMove};
-use engine::moves::{Port, RowCursor, Source, drive};
+use engine::moves::{Port, RowCursor, Source, drive, undo_forgotten};
 use engine::query::Replica;
 use engine::store::journal::Record;
 use engine::store::move_steps::MoveCommand;
@@ -175,15 +175,19 @@ impl Port for SimulatedPort {
                 .metadata(0)
                 .running_move(TENANT)
                 .is_some_and(|running| running.phase == MovePhase::Committed);
-            ensure!(
-                !self.world.lock().fault(if is_committed { 30 } else { 2 }),
-                "the standby is behind"
-            );
+            // A move that cannot go on without the standby would seldom get far.
+            let percent = if is_committed || self.can_revert() { 30 } else { 2 };
+            ensure!(!self.world.lock().is_standby_down, "the standby is down");
+            ensure!(!self.world.lock().fault(percent), "the standby is behind");
             for (shard, length) in self.world.lock().shards.iter_mut().zip(*self.committed.lock()) {
                 shard.on_standby = shard.on_standby.max(length);
             }
             Ok(())
         })
+    }
+
+    fn can_revert(&self) -> bool {
+        self.world.lock().can_revert
     }
 
     fn reached(&self, step: &'static str) -> BoxFuture<'_, Result<()>> {
@@ -453,17 +457,52 @@ pub(crate) async fn delete_during_a_move(world: &Shared) {
     driving.abort();
 }
 
+/// Takes the standby site down, and checks that a move gets as far as serving the tenant from the target.
+pub(crate) async fn move_without_standby(world: &Shared) -> Result<()> {
+    {
+        let mut world = world.lock();
+        (world.has_faults, world.can_revert, world.is_standby_down) = (false, true, true);
+    }
+    let record = start_move(world).await?;
+    let target = record.to as usize;
+    let ended = attempt(world, record, 0).await;
+    ensure!(ended.is_err(), "the move ended without the standby: {ended:?}");
+    let owners = world.lock().owners();
+    ensure!(owners == [target], "the tenant is on {owners:?}: {ended:?}");
+    world.lock().verdict()
+}
+
+/// Does what the `moved_rows` worker does for moves that have no record.
+async fn end_forgotten_moves(world: &Shared) -> Result<()> {
+    for shard in 1..SHARDS {
+        let metadata = world.lock().metadata(0);
+        let state = world.lock().shards[shard].replicas[0].state.clone();
+        let commands = undo_forgotten(ShardId(shard as u32), &state.read(), &metadata);
+        for command in commands {
+            world.lock().count("forgotten move");
+            propose(world, shard, command.encode(), false).await?;
+        }
+    }
+    Ok(())
+}
+
 /// Ends the faults, and checks that the running move ends and that the tenant can move again.
 pub(crate) async fn settle(world: &Shared) -> Result<()> {
     world.lock().has_faults = false;
     sleep(Duration::from_millis(2 * DELAY_MAX_MS)).await;
+    end_forgotten_moves(world).await?;
     world.lock().verdict()?;
     let metadata = world.lock().metadata(0);
     if let Some(record) = metadata.running_move(TENANT) {
-        let loses_writes = record.phase.is_undecided() && world.lock().owners().contains(&(record.to as usize));
+        let is_revoked = record.phase.is_undecided() && world.lock().owners().contains(&(record.to as usize));
         let ended = attempt(world, record.clone(), 0).await;
         world.lock().verdict()?;
-        ended.context("a move is stuck")?;
+        let ended = ended.context("a move is stuck")?;
+        let is_reverted = record.phase == MovePhase::Committed && ended.phase == MovePhase::RolledBack;
+        if is_reverted {
+            world.lock().count("reverted move");
+        }
+        let loses_writes = is_revoked || is_reverted;
         let error = world
             .lock()
             .metadata(0)

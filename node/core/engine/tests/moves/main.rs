@@ -122,6 +122,35 @@ fn a_tenant_has_one_owner_and_loses_nothing() {
 }
 
 #[test]
+fn a_tenant_moves_while_the_standby_is_down_and_survives_every_promotion() {
+    let _shared = FAILPOINTS.read();
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_time()
+        .start_paused(true)
+        .build()
+        .unwrap();
+    runtime.block_on(async {
+        let world = Arc::new(Mutex::new(World::new(0)));
+        actors::move_without_standby(&world).await.unwrap();
+
+        // The standby returns, and is promoted when it has received any part of each log.
+        let (promotions, mut covered) = (world.lock().promotions(), Coverage::new());
+        for (number, promoted) in promotions.into_iter().enumerate() {
+            let promoted = Arc::new(Mutex::new(promoted));
+            let settled = actors::settle(&promoted).await;
+            settled.unwrap_or_else(|error| panic!("promotion {number}: {error:#}"));
+            covered.append(&mut promoted.lock().coverage);
+        }
+        for what in ["forgotten move", "reverted move", "reported loss"] {
+            assert!(covered.contains_key(what), "no promotion covered: {what}");
+        }
+
+        world.lock().is_standby_down = false;
+        actors::settle(&world).await.unwrap();
+    });
+}
+
+#[test]
 fn a_seed_reproduces_its_run() {
     let _shared = FAILPOINTS.read();
     assert_eq!(simulate(seeds().start).unwrap(), simulate(seeds().start).unwrap());

@@ -170,6 +170,9 @@ pub(crate) struct World {
     pub rng: SmallRng,
     pub shards: Vec<Shard>,
     pub has_faults: bool,
+    /// Whether moves may go on without the standby site, as they do from log version 2.
+    pub can_revert: bool,
+    pub is_standby_down: bool,
     pub coverage: Coverage,
     /// The tenant as it would be without moves. A recovered cluster has none, because it may have lost commands.
     oracle: Option<Replica>,
@@ -198,6 +201,8 @@ impl World {
             shards: (0..SHARDS).map(shard).collect(),
             rng,
             has_faults: true,
+            can_revert: !seed.is_multiple_of(3),
+            is_standby_down: false,
             coverage: Coverage::new(),
             oracle: None,
             cipher: None,
@@ -439,6 +444,29 @@ impl World {
             }
         }
         Ok(())
+    }
+
+    /// Returns every cluster that a forced promotion could lead to now.
+    pub(crate) fn promotions(&self) -> Vec<Self> {
+        let mut cuts: Vec<Vec<usize>> = vec![Vec::new()];
+        for shard in &self.shards {
+            for cut in std::mem::take(&mut cuts) {
+                for length in shard.on_standby..=shard.log.len() {
+                    cuts.push(cut.iter().copied().chain([length]).collect());
+                }
+            }
+        }
+        let mut all = Vec::new();
+        for (seed, cut) in (0..).zip(cuts) {
+            let mut promoted = Self::empty(seed);
+            promoted.started = self.started;
+            for (number, shard) in promoted.shards.iter_mut().enumerate() {
+                shard.log = self.shards[number].log[..cut[number]].to_vec();
+                shard.catch_up();
+            }
+            all.push(promoted);
+        }
+        all
     }
 
     /// Returns clusters that start from prefixes of the logs, as after a forced promotion or a restore.

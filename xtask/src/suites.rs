@@ -24,6 +24,7 @@ const PROMETHEUS: Prerequisite = Extracted("prometheus", "prometheus");
 const ALERTMANAGER: Prerequisite = Extracted("prometheus-alertmanager", "prometheus-alertmanager");
 const BOTO3: Prerequisite = PyPi("boto3==1.45.8");
 const SEAWEEDFS: Prerequisite = Conda("weed", "seaweedfs=4.18");
+const OPENSEARCH: Prerequisite = Conda("opensearch", "opensearch=3.5");
 const CARGO_DENY: Prerequisite = Conda("cargo-deny", "cargo-deny=0.19");
 const MDBOOK: Prerequisite = Conda("mdbook", "mdbook=0.5.2");
 const LYCHEE: Prerequisite = Conda("lychee", "lychee=0.23.0");
@@ -263,7 +264,7 @@ fn opensearch() -> Check {
         .after(Step::new(&format!("{test} --no-run")))
         .env("PYTHONPATH", "node/acceptance")
         .needs(PYTEST)
-        .needs(&[Conda("opensearch", "opensearch=3.5")])
+        .needs(&[OPENSEARCH])
         .load(Load::Exclusive)
 }
 
@@ -744,6 +745,10 @@ impl Suites<'_> {
         let tool = |name, line, needs: &[Prerequisite]| {
             Check::new(name, [Step::new(line)]).needs(needs).load(Load::Background)
         };
+        let operations = "chaos-tests/drills/busy/test_operations.py";
+        let with_storage = Step::new(&format!(
+            "python3 -m history.opensearch pytest --verbose {operations} --set with=bucket,opensearch"
+        ));
         let runbook_tools = [Root, FAKETIME, OPENSSL, Debian("ip", "iproute2")];
         vec![
             prometheus(&self.with_failpoints(), "runbooks").needs(&runbook_tools),
@@ -753,6 +758,16 @@ impl Suites<'_> {
             drill(&self.with_failpoints(), "sharding"),
             drill(self, "tenant_balancer"),
             drill(self, "flood"),
+            self.pytest("busy", "chaos-tests/drills/busy").load(Load::Exclusive),
+            self.after_build(Check::new("busy-storage", [with_storage]))
+                .env("KAIWA_BIN", self.kaiwa().display())
+                .env("PYTHONPATH", "node/acceptance")
+                .needs(PYTEST)
+                .needs(&[SEAWEEDFS, BOTO3, OPENSEARCH])
+                .load(Load::Exclusive),
+            self.pytest("busy-calls", &format!("{operations} --set with=call"))
+                .needs(&PHONE_SYSTEM)
+                .load(Load::Exclusive),
             prometheus(self, "dashboards"),
             tool(
                 "alerts",

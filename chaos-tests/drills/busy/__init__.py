@@ -1,0 +1,1 @@
+"""Cluster operations while a tenant has long-running work in progress."""

@@ -899,7 +899,7 @@ pub fn feed_items_read(source: &'static str, count: usize) {
     counter!("kaiwa_feed_items_read_total", "source" => source).increment(count as u64);
 }
 
-/// Counts a failed operation on the search index: `open`, `read`, `write`, `query`, `purge` or `remove`.
+/// Counts a failed operation on the search index: `open`, `read`, `write`, `query`, `purge`, `scrub` or `remove`.
 pub fn index_error(op: &'static str) {
     counter!("kaiwa_index_errors_total", "op" => op).increment(1);
 }
@@ -917,6 +917,11 @@ pub fn unseal_failure(reason: &'static str) {
 /// Counts an embedded search index that was deleted because it was unusable.
 pub fn search_index_discarded() {
     counter!("kaiwa_search_indexes_discarded_total").increment(1);
+}
+
+/// Counts an embedded search index that was found damaged, and will be copied or rebuilt.
+pub fn search_index_damaged() {
+    counter!("kaiwa_storage_repairs_total", "part" => "index").increment(1);
 }
 
 /// Counts a tenant move that this node finished, by outcome: `completed` or `rolled_back`.

@@ -2,6 +2,7 @@
 
 mod collector;
 mod directory;
+mod integrity;
 mod schema;
 mod slot;
 mod tenant_index;
@@ -9,10 +10,12 @@ mod tenant_index;
 mod tests;
 mod zones;
 
+use std::any::Any;
 use std::collections::BTreeMap;
 use std::num::NonZero;
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::time::Duration;
 use std::{fs, io, thread};
 
 use async_trait::async_trait;
@@ -21,6 +24,7 @@ use routing::ids::{ConversationId, CustomerId, TenantId};
 use tokio::sync::Semaphore;
 
 use self::slot::Slot;
+use self::tenant_index::TenantIndex;
 use crate::document::{Change, Position};
 use crate::error::SearchError;
 use crate::index::{FactsVisitor, SearchIndex};
@@ -36,6 +40,9 @@ const SEARCH_NICENESS: i32 = 5;
 
 /// How far below the node's priority writes run. It is less than for searches, because lists fail if writes starve.
 const WRITE_NICENESS: i32 = 1;
+
+/// The average rate of a scrub, in bytes per millisecond (50 MB/s).
+const SCRUB_BYTES_PER_MS: u64 = 50_000;
 
 /// The embedded search engine.
 ///
@@ -62,6 +69,12 @@ impl TantivyIndex {
         Self::with_root(None)
     }
 
+    /// Returns `index` if it is this engine and keeps its indexes in files.
+    pub fn on_disk(index: &dyn SearchIndex) -> Option<&Self> {
+        let index: &dyn Any = index;
+        index.downcast_ref::<Self>().filter(|engine| engine.root.is_some())
+    }
+
     fn with_root(root: Option<PathBuf>) -> Self {
         let cores = thread::available_parallelism().map_or(1, NonZero::get);
         Self {
@@ -72,6 +85,28 @@ impl TantivyIndex {
             scans: Arc::new(Semaphore::new((cores / 4).clamp(2, 4))),
             writes: Arc::new(Semaphore::new(CONCURRENT_WRITES)),
         }
+    }
+
+    /// Checks the files of a tenant's index against their checksums, slowly. Searches and writes continue meanwhile.
+    ///
+    /// # Errors
+    /// Returns [`SearchError::Missing`] if the index does not exist, or was damaged and is now deleted.
+    pub async fn scrub(&self, tenant: TenantId) -> Result<(), SearchError> {
+        for (bytes, file) in self.run(tenant, TenantIndex::files).await? {
+            self.run(tenant, move |index| index.verify_file(&file)).await?;
+            tokio::time::sleep(Duration::from_millis(bytes / SCRUB_BYTES_PER_MS)).await;
+        }
+        Ok(())
+    }
+
+    /// Runs a job that need not wait for its turn among the writes or searches.
+    async fn run<T: Send + 'static>(
+        &self,
+        tenant: TenantId,
+        job: impl FnOnce(&TenantIndex) -> tantivy::Result<T> + Send + 'static,
+    ) -> Result<T, SearchError> {
+        let slot = self.slot(tenant);
+        run_blocking(WRITE_NICENESS, move || slot.run(job)).await
     }
 
     fn slot(&self, tenant: TenantId) -> Arc<Slot> {
@@ -160,8 +195,7 @@ impl SearchIndex for TantivyIndex {
     async fn purge(&self) -> Result<(), SearchError> {
         let mut result = Ok(());
         for tenant in self.tenants().await? {
-            let slot = self.slot(tenant);
-            match run_blocking(WRITE_NICENESS, move || slot.run(|index| index.purge())).await {
+            match self.run(tenant, TenantIndex::purge).await {
                 // An unusable index was deleted, which also removes its documents.
                 Ok(()) | Err(SearchError::Missing) => {}
                 Err(error) => result = Err(error),

@@ -1,5 +1,6 @@
 //! The interface that both engines implement.
 
+use std::any::Any;
 use std::sync::Arc;
 
 use async_trait::async_trait;
@@ -18,7 +19,7 @@ pub type FactsVisitor = Arc<dyn Fn(&[u8]) + Send + Sync>;
 /// therefore starts with [`position`](Self::position). If that returns `None`, or any call fails with
 /// [`SearchError::Missing`], it calls `clear` and rebuilds.
 #[async_trait]
-pub trait SearchIndex: Send + Sync + 'static {
+pub trait SearchIndex: Any + Send + Sync + 'static {
     /// Returns whether all nodes use the same index. If so, only the leader of the tenant's shard should write.
     fn is_shared(&self) -> bool;
 

@@ -30,6 +30,10 @@ const CLEANUP_INTERVAL: Duration = Duration::from_secs(60);
 const ORPHAN_GRACE: Duration = Duration::from_secs(600);
 /// The longest delay before the first purge, so that frequent restarts cannot postpone it forever, and before a retry.
 const EARLY_PURGE_DELAY: Duration = Duration::from_secs(600);
+/// The delay before the first scrub. It is short, because only a part of a large index is verified when it is opened.
+const FIRST_SCRUB_DELAY: Duration = Duration::from_secs(600);
+/// The pause between scrubs.
+const SCRUB_INTERVAL: Duration = Duration::from_secs(86_400);
 /// How long a query waits for a peer to describe its index.
 const PEER_STATUS_TIMEOUT: Duration = Duration::from_secs(1);
 /// The erasure deadline of a cluster that has none.
@@ -43,6 +47,7 @@ pub fn start(engine: &Engine, open: OpenIndex, erasure_deadline: Option<Duration
     let workers = engine.workers();
     workers.spawn_with("indexer", (engine.clone(), open), |(engine, open)| update(engine, open));
     workers.spawn_with("index_upkeep", engine.clone(), upkeep);
+    workers.spawn_with("index_scrub", engine.clone(), scrub);
     // The other half of the deadline is for the purge itself.
     let interval = (erasure_deadline.unwrap_or(DEFAULT_DEADLINE) / 2).max(Duration::from_secs(1));
     workers.spawn_with("index_purge", engine.clone(), move |engine| purge(engine, interval));
@@ -110,6 +115,14 @@ async fn upkeep(engine: Engine) {
                 tracing::warn!(%error, "failed to remove unused search indexes; will retry");
             }
         }
+    }
+}
+
+async fn scrub(engine: Engine) {
+    sleep(FIRST_SCRUB_DELAY).await;
+    loop {
+        engine.inner.indexer.scrub().await;
+        sleep(SCRUB_INTERVAL).await;
     }
 }
 

@@ -86,6 +86,11 @@ impl Indexer {
         self.index.get().map(|index| &**index)
     }
 
+    /// Returns the embedded engine, if it is open and this node uses it.
+    pub(crate) fn on_disk(&self) -> Option<&TantivyIndex> {
+        TantivyIndex::on_disk(self.index()?)
+    }
+
     /// Returns whether all nodes use one index, which only the leader of a tenant's shard writes and queries.
     pub(crate) fn is_shared(&self) -> bool {
         self.index().is_some_and(|index| index.is_shared())
@@ -146,6 +151,24 @@ impl Indexer {
                 purged.inspect_err(|_| self.must_purge.store(true, Ordering::Relaxed))
             }
             _ => Ok(()),
+        }
+    }
+
+    /// Checks the files of each embedded index, and has the damaged ones replaced.
+    pub(crate) async fn scrub(&self) {
+        let Some(files) = self.on_disk() else {
+            return;
+        };
+        let states = self.tenants.lock().clone();
+        for (tenant, state) in states {
+            match files.scrub(tenant).await {
+                Ok(()) => {}
+                Err(SearchError::Missing) => state.must_reopen.store(true, Ordering::Relaxed),
+                Err(error) => {
+                    runtime::metrics::index_error("scrub");
+                    tracing::warn!(%tenant, %error, "failed to verify the search index");
+                }
+            }
         }
     }
 

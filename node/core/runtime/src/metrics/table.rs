@@ -690,7 +690,7 @@ pub const METRICS: &[Metric] = &[
     ),
     counter(
         "kaiwa_index_errors_total",
-        "Failed operations of the search index, by op: open, read, write, query, purge, remove.",
+        "Failed operations of the search index, by op: open, read, write, query, purge, scrub, remove.",
     ),
     histogram(
         "kaiwa_index_query_duration_seconds",

@@ -12,11 +12,14 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use parking_lot::Mutex;
+use tantivy::TantivyError;
 use tantivy::directory::error::{DeleteError, LockError, OpenReadError, OpenWriteError};
 use tantivy::directory::{
-    AntiCallToken, Directory, DirectoryLock, FileHandle, Lock, ManagedDirectory, MmapDirectory, TerminatingWrite,
-    WatchCallback, WatchHandle, WritePtr,
+    AntiCallToken, Directory, DirectoryLock, FileHandle, Lock, MmapDirectory, TerminatingWrite, WatchCallback,
+    WatchHandle, WritePtr,
 };
+
+use super::integrity;
 
 /// The file that lists a commit's segments and holds its payload.
 pub(super) const META_FILE: &str = "meta.json";
@@ -53,6 +56,8 @@ struct State {
 struct Backlog {
     unsynced: Vec<PathBuf>,
     obsolete: Vec<PathBuf>,
+    /// Whether the first checkpoint has begun. It deletes the incomplete files that a crash left.
+    is_recovered: bool,
 }
 
 impl CheckpointedDirectory {
@@ -62,7 +67,8 @@ impl CheckpointedDirectory {
         for entry in fs::read_dir(path)? {
             let name = entry?.file_name().to_string_lossy().into_owned();
             if name == META_FILE {
-                state.metadata.insert(META_FILE.into(), fs::read(path.join(META_FILE))?);
+                let meta = integrity::without_checksum(&fs::read(path.join(META_FILE))?)?;
+                state.metadata.insert(META_FILE.into(), meta);
             } else if !name.starts_with('.') {
                 managed.insert(name);
             }
@@ -98,6 +104,7 @@ impl CheckpointedDirectory {
     /// Makes the latest commit durable, and deletes the files that only earlier commits needed.
     pub(super) fn checkpoint(&self) -> io::Result<()> {
         let mut backlog = self.backlog.lock();
+        let is_recovered = std::mem::replace(&mut backlog.is_recovered, true);
         let meta = {
             let mut state = self.state.lock();
             state.check_open()?;
@@ -113,7 +120,12 @@ impl CheckpointedDirectory {
             backlog.obsolete.append(&mut state.obsolete);
             state.metadata.get(Path::new(META_FILE)).cloned().unwrap_or_default()
         };
-        let result = self.persist(&mut backlog, &meta);
+        // A merge gives corrupt data a valid checksum, so its inputs are checked before they are deleted.
+        if is_recovered && let Err(error @ TantivyError::DataCorruption(_)) = self.verify(&backlog.obsolete) {
+            self.state.lock().is_closed = true;
+            return Err(io::Error::other(error.to_string()));
+        }
+        let result = self.persist(&mut backlog, &integrity::with_checksum(&meta));
         if result.is_err() {
             self.state.lock().is_dirty = true;
         }
@@ -145,18 +157,16 @@ impl CheckpointedDirectory {
         Ok(())
     }
 
-    /// Returns whether those of the files that exist match their checksums.
-    pub(super) fn verify(&self, files: impl IntoIterator<Item = PathBuf>) -> tantivy::Result<bool> {
-        // Separate mappings keep the pages from staying in the resident memory of the process.
-        let disk = ManagedDirectory::wrap(Box::new(MmapDirectory::open(&self.path)?))?;
-        for file in files {
-            match disk.validate_checksum(&file) {
-                Ok(true) | Err(OpenReadError::FileDoesNotExist(_)) => {}
-                Ok(false) => return Ok(false),
-                Err(error) => return Err(error.into()),
-            }
-        }
-        Ok(true)
+    /// Checks those of the files that exist against their checksums.
+    fn verify(&self, files: &[PathBuf]) -> tantivy::Result<()> {
+        let disk = integrity::open(&self.path)?;
+        files
+            .iter()
+            .try_for_each(|file| integrity::verify(&disk, file).map(drop))
+    }
+
+    pub(super) fn path(&self) -> &Path {
+        &self.path
     }
 }
 

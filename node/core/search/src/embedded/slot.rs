@@ -1,7 +1,7 @@
 //! Opens a tenant's index on demand, closes it when it is idle, and deletes it when it is unusable.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 use std::{fmt, fs, io, thread};
@@ -11,7 +11,8 @@ use routing::ids::TenantId;
 use tantivy::TantivyError;
 use tantivy::directory::error::{LockError, OpenDirectoryError, OpenReadError, OpenWriteError};
 
-use super::directory::has_index;
+use super::directory::{META_FILE, has_index};
+use super::integrity;
 use super::tenant_index::TenantIndex;
 use crate::document::Position;
 use crate::error::SearchError;
@@ -24,6 +25,12 @@ const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The minimum interval at which errors cause the checksums to be verified.
 const VERIFY_INTERVAL: Duration = Duration::from_secs(60);
+
+/// How much of an index is verified before its first use, which queries wait for. The rest is left to the scrub.
+const VERIFY_AT_OPEN_BYTES: u64 = 1 << 30;
+
+/// Why an index that was open is no longer usable.
+const LOST: &str = "its files were deleted or damaged, or could not be synced";
 
 /// The place of a tenant's index. All methods but `new` block.
 pub(super) struct Slot {
@@ -122,15 +129,28 @@ impl Slot {
                 *last_used = Instant::now();
                 return Ok(Arc::clone(index));
             }
-            State::Open(..) => return Err(self.discard(state, &"its files were deleted or could not be synced")),
+            State::Open(..) => return Err(self.discard(state, &LOST)),
             State::Unknown | State::Idle(_) => {}
         }
         let Some(path) = self.path.as_deref().filter(|path| path.try_exists().unwrap_or(true)) else {
             return Err(SearchError::Missing);
         };
-        match catch_panic(|| TenantIndex::open(path)) {
+        let opened = catch_panic(|| {
+            let index = TenantIndex::open(path)?;
+            match &*state {
+                // The writer would continue from its own position, and the changes in between would be lost.
+                State::Idle(position) if *position != index.position() => {
+                    return Err(integrity::corrupt(Path::new(META_FILE)));
+                }
+                State::Idle(_) => {}
+                _ => index.verify_up_to(VERIFY_AT_OPEN_BYTES)?,
+            }
+            Ok(index)
+        });
+        match opened {
             Ok(index) => self.install(state, index),
             Err(error) if is_transient(&error) => Err(SearchError::unavailable(error)),
+            Err(error @ TantivyError::SchemaError(_)) => Err(self.discard_intact(state, &error)),
             Err(error) => Err(self.discard(state, &error)),
         }
     }
@@ -157,7 +177,7 @@ impl Slot {
             return;
         }
         if !index.is_usable() {
-            self.discard(&mut state, &"its files were deleted or could not be synced");
+            self.discard(&mut state, &LOST);
             return;
         }
         // A third reference, besides the slot's and the caller's, belongs to a running job.
@@ -191,8 +211,14 @@ impl Slot {
         catch_panic(|| index.verify()).is_err_and(|error| !is_transient(&error))
     }
 
-    /// Deletes an unusable index, and returns the error for the caller.
+    /// Deletes a damaged index, and returns the error for the caller.
     fn discard(&self, state: &mut State, cause: &dyn fmt::Display) -> SearchError {
+        runtime::metrics::search_index_damaged();
+        self.discard_intact(state, cause)
+    }
+
+    /// Like [`Self::discard`], for an index that this version cannot use.
+    fn discard_intact(&self, state: &mut State, cause: &dyn fmt::Display) -> SearchError {
         tracing::warn!(tenant = %self.tenant, %cause, "the search index is unusable and must be rebuilt");
         runtime::metrics::search_index_discarded();
         self.delete(state).err().unwrap_or(SearchError::Missing)

@@ -8,13 +8,13 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use tantivy::directory::RamDirectory;
-use tantivy::error::DataCorruption;
 use tantivy::index::SegmentId;
 use tantivy::indexer::{IndexWriterOptions, LogMergePolicy};
 use tantivy::{Index, IndexReader, IndexSettings, IndexWriter, ReloadPolicy, TantivyError, Term};
 
 use super::collector::collect;
 use super::directory::CheckpointedDirectory;
+use super::integrity;
 use super::schema::{self, Fields};
 use super::zones::ZoneCache;
 use crate::document::{Change, Position};
@@ -205,23 +205,59 @@ impl TenantIndex {
             }
         }
         if !outdated.is_empty() {
-            self.with_writer(|writer| {
-                self.reader.reload()?;
-                writer.garbage_collect_files().wait()
-            })?;
+            self.collect_garbage()?;
         }
         self.checkpoint()
     }
 
+    /// Deletes the files that the latest commit does not need, or leaves them for the next checkpoint to delete.
+    pub(super) fn collect_garbage(&self) -> tantivy::Result<()> {
+        self.with_writer(|writer| {
+            self.reader.reload()?;
+            writer.garbage_collect_files().wait().map(drop)
+        })
+    }
+
     /// Reads all files and checks their checksums.
     pub(super) fn verify(&self) -> tantivy::Result<()> {
+        self.verify_up_to(u64::MAX)?;
+        open_reader(&self.index).map(drop)
+    }
+
+    /// Checks the smallest files that together have at most `bytes`. A missing file is always among them.
+    pub(super) fn verify_up_to(&self, mut bytes: u64) -> tantivy::Result<()> {
+        for (size, file) in self.files()? {
+            let Some(rest) = bytes.checked_sub(size) else {
+                break;
+            };
+            bytes = rest;
+            self.verify_file(&file)?;
+        }
+        Ok(())
+    }
+
+    /// Returns the size and the name of each file of the latest commit, smallest first.
+    pub(super) fn files(&self) -> tantivy::Result<Vec<(u64, PathBuf)>> {
+        let Some(directory) = &self.directory else {
+            return Ok(Vec::new());
+        };
+        let size = |file: &Path| fs::metadata(directory.path().join(file)).map_or(0, |about| about.len());
+        let names = integrity::required_files(&self.index.load_metas()?);
+        let mut files: Vec<_> = names.into_iter().map(|file| (size(&file), file)).collect();
+        files.sort_unstable();
+        Ok(files)
+    }
+
+    /// Checks one of [`Self::files`], unless a later commit has deleted it.
+    pub(super) fn verify_file(&self, file: &Path) -> tantivy::Result<()> {
         let Some(directory) = &self.directory else {
             return Ok(());
         };
-        if !directory.verify(self.index.load_metas()?.list_segment_files())? {
-            return Err(DataCorruption::comment_only("a file does not match its checksum").into());
+        let exists = integrity::verify(&integrity::open(directory.path())?, file)?;
+        if !exists && integrity::required_files(&self.index.load_metas()?).contains(file) {
+            return Err(integrity::corrupt(file));
         }
-        open_reader(&self.index).map(drop)
+        Ok(())
     }
 
     /// Returns `false` if the index was closed, or its directory was deleted or lost a write.

@@ -1,4 +1,5 @@
 use std::fs;
+use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -6,7 +7,7 @@ use routing::ids::TenantId;
 use tantivy::Term;
 use tempfile::TempDir;
 
-use super::TantivyIndex;
+use super::{TantivyIndex, integrity};
 use crate::document::Change;
 use crate::error::SearchError;
 use crate::index::SearchIndex;
@@ -56,6 +57,21 @@ fn crash_copy(root: &TempDir) -> (TempDir, TantivyIndex) {
     }
     let engine = TantivyIndex::new(copy.path().to_owned());
     (copy, engine)
+}
+
+/// Changes a file in place, because it may be mapped.
+fn flip_bit(path: &Path) {
+    let byte = fs::read(path).unwrap()[1] ^ 1;
+    let file = fs::OpenOptions::new().write(true).open(path).unwrap();
+    file.write_all_at(&[byte], 1).unwrap();
+}
+
+/// Makes `meta.json` what release 1.0 writes.
+fn remove_checksum(directory: &Path) {
+    let stored = fs::read(directory.join("meta.json")).unwrap();
+    let meta = integrity::without_checksum(&stored).unwrap();
+    assert!(meta.len() < stored.len());
+    fs::write(directory.join("meta.json"), meta).unwrap();
 }
 
 async fn count(engine: &TantivyIndex, text: &str) -> Result<usize, SearchError> {
@@ -130,12 +146,21 @@ async fn a_damaged_or_outdated_index_has_no_position() {
         assert!(meta.contains(from), "{meta}");
         fs::write(directory.join("meta.json"), meta.replace(from, to)).unwrap();
     }
-    let damages: [fn(&Path); 5] = [
+    fn write_other_version(directory: &Path, from: &str, to: &str) {
+        remove_checksum(directory);
+        replace_in_meta(directory, from, to);
+    }
+    let damages: [fn(&Path); 9] = [
+        |directory| replace_in_meta(directory, r#"feed\":1"#, r#"feed\":3"#),
+        |directory| flip_bit(&files(directory, "pos")[0]),
+        |directory| fs::write(&files(directory, "store")[0], "short").unwrap(),
+        // tantivy would take the segment for one without positions.
+        |directory| fs::remove_file(&files(directory, "pos")[0]).unwrap(),
         |directory| fs::write(directory.join("meta.json"), "{").unwrap(),
         |directory| fs::remove_file(&files(directory, "idx")[0]).unwrap(),
         |directory| fs::write(&files(directory, "term")[0], "truncated").unwrap(),
-        |directory| replace_in_meta(directory, "\"keywords\"", "\"labels\""),
-        |directory| replace_in_meta(directory, r#"version\":"#, r#"version\":9"#),
+        |directory| write_other_version(directory, "\"keywords\"", "\"labels\""),
+        |directory| write_other_version(directory, r#"version\":"#, r#"version\":9"#),
     ];
     let (root, _engine) = filled().await;
     for (index, damage) in damages.into_iter().enumerate() {
@@ -147,15 +172,50 @@ async fn a_damaged_or_outdated_index_has_no_position() {
 }
 
 #[tokio::test]
-async fn purge_finds_a_flipped_bit() {
+async fn an_index_of_release_1_0_is_kept() {
     let (root, _engine) = filled().await;
     let (copy, engine) = crash_copy(&root);
-    let file = files(&directory(&copy), "pos").remove(0);
-    let mut bytes = fs::read(&file).unwrap();
-    bytes[1] ^= 1;
-    fs::write(&file, bytes).unwrap();
-    engine.purge().await.unwrap();
+    remove_checksum(&directory(&copy));
+    assert_eq!(count(&engine, "hello").await, Ok(4));
+}
+
+#[tokio::test]
+async fn purge_and_scrub_find_a_bit_that_flips_while_the_index_is_open() {
+    for is_scrub in [false, true] {
+        let (root, engine) = filled().await;
+        assert_eq!(engine.scrub(TENANT).await, Ok(()));
+        flip_bit(&files(&directory(&root), "pos")[0]);
+        match is_scrub {
+            true => assert_eq!(engine.scrub(TENANT).await, Err(SearchError::Missing)),
+            false => engine.purge().await.unwrap(),
+        }
+        assert_eq!(engine.position(TENANT).await, Ok(None));
+    }
+}
+
+#[tokio::test]
+async fn damage_is_found_when_a_segment_is_replaced() {
+    let (root, engine) = filled().await;
+    flip_bit(&files(&directory(&root), "pos")[0]);
+    let changes = (1..=4).map(|number| put(number, "hello")).collect();
+    engine.apply(TENANT, changes, position(2)).await.unwrap();
+    // This deletes the old segment, if the commit has not, and writes a checkpoint.
+    let slot = engine.slot(TENANT);
+    let _ = slot.run(|index| index.collect_garbage());
+    let _ = slot.run(|index| index.checkpoint());
     assert_eq!(engine.position(TENANT).await, Ok(None));
+}
+
+#[tokio::test]
+async fn an_idle_index_that_is_rolled_back_is_discarded() {
+    let (root, engine) = filled().await;
+    let (older, _) = crash_copy(&root);
+    engine.apply(TENANT, vec![put(5, "later")], position(2)).await.unwrap();
+    let slot = engine.slot(TENANT);
+    slot.maintain(&slot.index(), Duration::ZERO);
+    fs::remove_dir_all(directory(&root)).unwrap();
+    fs::rename(directory(&older), directory(&root)).unwrap();
+    assert_eq!(count(&engine, "later").await, Err(SearchError::Missing));
 }
 
 #[tokio::test]

@@ -56,6 +56,11 @@ const ADDED: &[(&str, &str)] = &[
     ("engine::WireQuery.Versions", "`AnyQuery::since`"),
     ("frame kind 13", "`QUERY_STALE_SINCE`"),
     ("frame kind 14", "`LISTEN_V2_SINCE`"),
+    (
+        "frame kind 15",
+        "the empty reply of an older node means that it has no index to copy",
+    ),
+    ("root engine::IndexCall", "only `rpc::INDEX` carries it"),
     ("root engine::ListenCallV2", "`LISTEN_V2_SINCE`"),
     ("routing::EntryKind.feature", "only a transaction writes it"),
     ("routing::FeedItem.Feature", "only a transaction writes it"),

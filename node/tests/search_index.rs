@@ -1,11 +1,12 @@
-//! Tests that real nodes keep their search indexes current, and rebuild them.
+//! Tests that real nodes keep their search indexes current, and copy or rebuild them.
 
+use std::fs;
 use std::process::Command;
 use std::time::{Duration, Instant};
 
 use protocol::token::Role;
 use reqwest::Method;
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::real_nodes::{Nodes, TENANT, TIMEOUT, token};
 use super::tenant_files::file;
@@ -83,4 +84,102 @@ async fn crash_and_reindex(nodes: &mut Nodes) {
         "{output:?}"
     );
     assert_eq!(total(nodes, 3).await, 3);
+}
+
+/// The number of conversations in [`with_history`]. Their events make an index worth copying.
+const HISTORY: u64 = 40;
+
+/// Starts a cluster with [`HISTORY`] closed conversations. That of `customer-N` has the words `wisteria` and `wordN`.
+async fn with_history(count: u64) -> Nodes {
+    let nodes = Nodes::with_tenant(count, &file("\"support\"")).await;
+    futures::future::join_all((0..HISTORY).map(|number| add_closed(&nodes, number))).await;
+    for node in 1..=count {
+        assert_eq!(total(&nodes, node).await, HISTORY);
+    }
+    nodes
+}
+
+async fn add_closed(nodes: &Nodes, number: u64) {
+    let token = token("ours", Role::Customer, &format!("customer-{number}"));
+    let body = json!({"message": {"text": format!("wisteria word{number}")}});
+    let (status, started) = nodes.call(Method::POST, "conversations", &token, Some(&body)).await;
+    assert_eq!(status, 201, "{started}");
+    let id = started["receipt"]["conversation"].as_str().unwrap();
+    let close = format!("conversations/{id}/close");
+    assert_eq!(nodes.call(Method::POST, &close, &token, Some(&json!({}))).await.0, 200);
+}
+
+/// Returns the totals and the sorted IDs that a node finds for several searches.
+async fn results(nodes: &Nodes, node: u64) -> Vec<(Value, Vec<String>)> {
+    total(nodes, node).await;
+    let mut all = Vec::new();
+    for text in ["wisteria", "word1*", "%22wisteria%20word7%22", "word0"] {
+        let path = format!("/v1/admin/tenants/{TENANT}/conversations?limit=100&text={text}");
+        let page = nodes.cluster.admin(node, Method::GET, &path, None).await.unwrap();
+        let found = page["conversations"].as_array().unwrap().iter();
+        let mut ids: Vec<String> = found
+            .map(|one| one["conversation"].as_str().unwrap().to_owned())
+            .collect();
+        ids.sort_unstable();
+        all.push((page["total"].clone(), ids));
+    }
+    all
+}
+
+/// Returns how many indexes a node has copied, and how many conversations it has indexed itself, since it started.
+async fn work(nodes: &Nodes, node: u64) -> (u64, u64) {
+    let metrics = nodes.metrics(node).await;
+    let written = metrics.sum("kaiwa_index_documents_written_total", "kind=\"conversation\"");
+    (metrics.sum("kaiwa_index_copies_total", "") as u64, written as u64)
+}
+
+/// Checks that a node's results stay the same when it rebuilds its index, which it must do from history.
+async fn assert_equals_rebuilt(nodes: &Nodes, node: u64) {
+    let (found, conversations) = (results(nodes, node).await, total(nodes, node).await);
+    let before = work(nodes, node).await;
+    nodes.cluster.kaiwa(node, &["reindex"]).await.unwrap();
+    assert_eq!(results(nodes, node).await, found);
+    let after = work(nodes, node).await;
+    assert!(
+        after.0 == before.0 && after.1 >= before.1 + conversations,
+        "{before:?} {after:?}"
+    );
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn new_node_and_damaged_node_copy_the_index_from_a_peer() {
+    let mut nodes = with_history(1).await;
+    nodes.admin(Method::DELETE, "contacts/customer-0", None).await;
+    nodes.cluster.add_non_voting(2).await.unwrap();
+    assert_eq!(total(&nodes, 2).await, HISTORY - 1);
+    let (copies, written) = work(&nodes, 2).await;
+    assert!(copies == 1 && written < HISTORY / 2, "{copies} {written}");
+    // The copy follows the feed.
+    add_closed(&nodes, HISTORY).await;
+    assert_eq!(total(&nodes, 2).await, HISTORY);
+
+    nodes.cluster.kill(2).unwrap();
+    let directory = nodes.dir().join(format!("node-2/search/{TENANT}"));
+    for path in fs::read_dir(directory).unwrap().map(|entry| entry.unwrap().path()) {
+        let mut bytes = fs::read(&path).unwrap();
+        if path.extension().is_some_and(|extension| extension == "pos") && !bytes.is_empty() {
+            bytes[0] ^= 1;
+            fs::write(&path, bytes).unwrap();
+        }
+    }
+    nodes.cluster.start_node(2).unwrap();
+    assert_eq!(total(&nodes, 2).await, HISTORY);
+    let (copies, written) = work(&nodes, 2).await;
+    assert!(copies == 1 && written < HISTORY / 2, "{copies} {written}");
+    let metrics = nodes.metrics(2).await;
+    assert_eq!(metrics.sum("kaiwa_storage_repairs_total", "part=\"index\""), 1.0);
+    assert_equals_rebuilt(&nodes, 2).await;
+
+    // Neither node waits for the other when both have lost the index.
+    nodes.cluster.kill_all().unwrap();
+    for node in 1..=2 {
+        fs::remove_dir_all(nodes.dir().join(format!("node-{node}/search"))).unwrap();
+        nodes.cluster.start_node(node).unwrap();
+    }
+    assert_eq!((total(&nodes, 1).await, total(&nodes, 2).await), (HISTORY, HISTORY));
 }

@@ -89,6 +89,7 @@ fn add_frames(all: &mut Description<'_>) {
     all.visit::<routing::state::ShardMove>();
     all.visit::<Option<engine::traffic::TenantLimits>>();
     all.visit::<engine::traffic::TrafficReport>();
+    all.visit::<rpc::IndexCall>();
     all.visit::<rpc::ListenCall>();
     all.visit::<rpc::ListenCallV2>();
     all.visit::<rpc::ListenReply>();
@@ -116,6 +117,7 @@ fn add_frames(all: &mut Description<'_>) {
         rpc::TRAFFIC,
         rpc::QUERY_STALE,
         rpc::LISTEN_V2,
+        rpc::INDEX,
     ];
     for (position, kind) in kinds.iter().enumerate() {
         all.add(format!("frame kind {position:02}"), format!("{kind:?}"));

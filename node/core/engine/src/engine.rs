@@ -9,6 +9,7 @@ mod busy_shards;
 pub mod disk_reserve;
 pub mod followed;
 pub mod growth;
+mod index_copy;
 pub mod indexing;
 mod leader;
 pub(crate) mod local_tenants;
@@ -1080,6 +1081,10 @@ impl Service for NodeService {
                 WAIT_FOR_FEED => codec::encode(&self.wait_for_feed(&body).await),
                 ARCHIVE => match self.engine.get() {
                     Some(engine) => Box::pin(engine.archive().handle(from, &body)).await,
+                    None => Bytes::new(),
+                },
+                crate::rpc::INDEX => match self.engine.get() {
+                    Some(engine) => Box::pin(engine.serve_index(&body)).await,
                     None => Bytes::new(),
                 },
                 GATEWAY => match self.engine.get().and_then(|engine| engine.inner.gateway.get().cloned()) {

@@ -4,7 +4,9 @@
 //! contacts that changed. It works in batches, and defers an open conversation until it closes or goes quiet
 //! (`index/pending.rs`). Meanwhile it keeps the conversation's tokens in memory. A search or report waits until the
 //! deferred conversations that it can match are indexed up to the feed position at its read barrier (`index/probe.rs`).
-//! An index that is missing, or does not fit the feed, is rebuilt in the background.
+//! An index that is missing, or does not fit the feed, is rebuilt in the background. The rebuild pauses after the open
+//! conversations while the node tries to copy another replica's files (`index/checkpoints.rs`). A copy replaces it, and
+//! continues from the feed like an index after a restart.
 //!
 //! The indexer keeps its durable position behind the conversations that it defers. Permissions are part of a query's
 //! filter, and each hit is checked again against the replica. A small row per closed conversation stays out of the
@@ -18,6 +20,7 @@
 
 mod answer;
 mod batch;
+pub(crate) mod checkpoints;
 mod conditions;
 mod conversations;
 mod counts;
@@ -28,6 +31,7 @@ mod gaps;
 mod hits;
 mod indexer;
 mod insights;
+mod leases;
 mod lists;
 mod memory;
 mod paging;
@@ -44,5 +48,6 @@ mod tokens;
 mod tracker;
 mod writer;
 
+pub use self::checkpoints::Offer;
 pub use self::indexer::Indexer;
 pub use self::source::ReplicaSource;

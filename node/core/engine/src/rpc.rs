@@ -53,6 +53,20 @@ pub const VIEWING: u16 = 1011;
 /// The RPC that copies objects of the archive between nodes and controls its workers.
 pub const ARCHIVE: u16 = 1020;
 
+/// The RPC that copies a tenant's embedded search index from another node. It takes an [`IndexCall`].
+///
+/// An empty reply means that the node cannot provide it, which is also what a node replies that lacks this RPC.
+pub const INDEX: u16 = 1025;
+
+/// A request of the RPC [`INDEX`].
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub enum IndexCall {
+    /// Returns a [`crate::index::Offer`] as JSON, or `null` if the node has no complete index.
+    Offer(TenantId),
+    /// Returns a chunk, given an offer's lease, the file's position in its manifest, and an offset in bytes.
+    Read(u32, u32, u64),
+}
+
 /// The RPC that forwards a client's HTTP request to the node that holds its connection. `kaiwa-gateway` defines the
 /// request and the reply.
 pub const GATEWAY: u16 = 1030;

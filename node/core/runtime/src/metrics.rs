@@ -894,12 +894,22 @@ pub fn index_written(conversations: usize, contacts: usize, entries: usize) {
     counter!("kaiwa_index_entries_written_total").increment(entries as u64);
 }
 
+/// Counts a search index that was copied from another node and installed.
+pub fn index_copied() {
+    counter!("kaiwa_index_copies_total").increment(1);
+}
+
+/// Counts bytes of a search index that were received from another node.
+pub fn index_bytes_copied(bytes: usize) {
+    counter!("kaiwa_index_copied_bytes_total").increment(bytes as u64);
+}
+
 /// Counts the feed items that the indexer or the search for repeat contacts read from `applied` events or from `rows`.
 pub fn feed_items_read(source: &'static str, count: usize) {
     counter!("kaiwa_feed_items_read_total", "source" => source).increment(count as u64);
 }
 
-/// Counts a failed operation on the search index: `open`, `read`, `write`, `query`, `purge`, `scrub` or `remove`.
+/// Counts a failed operation on the search index: `open`, `read`, `write`, `query`, `purge`, `scrub`, `copy` or `remove`.
 pub fn index_error(op: &'static str) {
     counter!("kaiwa_index_errors_total", "op" => op).increment(1);
 }

@@ -1,5 +1,6 @@
 //! The embedded engine, with one tantivy index per tenant.
 
+mod checkpoint;
 mod collector;
 mod directory;
 mod integrity;
@@ -23,6 +24,7 @@ use parking_lot::Mutex;
 use routing::ids::{ConversationId, CustomerId, TenantId};
 use tokio::sync::Semaphore;
 
+pub use self::checkpoint::{Checkpoint, IndexFile, Manifest, StagedIndex, VerifiedIndex};
 use self::slot::Slot;
 use self::tenant_index::TenantIndex;
 use crate::document::{Change, Position};
@@ -40,6 +42,9 @@ const SEARCH_NICENESS: i32 = 5;
 
 /// How far below the node's priority writes run. It is less than for searches, because lists fail if writes starve.
 const WRITE_NICENESS: i32 = 1;
+
+/// The subdirectory for the copies that are not installed yet.
+const STAGING_DIRECTORY: &str = "staging";
 
 /// The average rate of a scrub, in bytes per millisecond (50 MB/s).
 const SCRUB_BYTES_PER_MS: u64 = 50_000;
@@ -59,8 +64,14 @@ pub struct TantivyIndex {
 }
 
 impl TantivyIndex {
-    /// Returns an engine that stores each tenant's index in a subdirectory of `root`.
+    /// Returns an engine that stores each tenant's index in a subdirectory of `root`. It deletes the unfinished copies
+    /// that a crash has left there, which no erasure would reach.
     pub fn new(root: PathBuf) -> Self {
+        if let Err(error) = fs::remove_dir_all(root.join(STAGING_DIRECTORY))
+            && error.kind() != io::ErrorKind::NotFound
+        {
+            tracing::warn!(%error, "failed to delete unfinished copies of the search index");
+        }
         Self::with_root(Some(root))
     }
 
@@ -99,6 +110,44 @@ impl TantivyIndex {
         Ok(())
     }
 
+    /// Works like [`SearchIndex::purge`], for one tenant.
+    ///
+    /// # Errors
+    /// Returns an error if the index is missing or cannot be written.
+    pub async fn purge_tenant(&self, tenant: TenantId) -> Result<(), SearchError> {
+        self.run(tenant, TenantIndex::purge).await
+    }
+
+    /// Makes a tenant's latest changes durable, and returns them for copying. Returns `None` if nothing was written yet.
+    ///
+    /// # Errors
+    /// Returns an error if the index is missing or cannot be synced.
+    pub async fn checkpoint(&self, tenant: TenantId) -> Result<Option<Checkpoint>, SearchError> {
+        let opened = self
+            .run(tenant, |index| index.with_checkpoint(Checkpoint::open))
+            .await?;
+        Ok(opened.flatten())
+    }
+
+    /// Starts a copy of the checkpoint that `manifest` describes.
+    ///
+    /// # Errors
+    /// Returns [`SearchError::Unavailable`] if the checkpoint has another version, or the disk cannot be written.
+    pub async fn stage(&self, manifest: Manifest) -> Result<StagedIndex, SearchError> {
+        let parent = self.root.as_ref().map(|root| root.join(STAGING_DIRECTORY));
+        let parent = parent.ok_or_else(|| SearchError::unavailable("the index is in memory"))?;
+        run_in_background(move || StagedIndex::create(&parent, manifest)).await
+    }
+
+    /// Replaces a tenant's index, if there is one, with a copy. A crash leaves one of the two, or none.
+    ///
+    /// # Errors
+    /// Returns [`SearchError::Unavailable`] if the disk cannot be written.
+    pub async fn install(&self, tenant: TenantId, copy: VerifiedIndex) -> Result<(), SearchError> {
+        self.write(tenant, move |slot| slot.replace(|path| copy.move_to(path)))
+            .await
+    }
+
     /// Runs a job that need not wait for its turn among the writes or searches.
     async fn run<T: Send + 'static>(
         &self,
@@ -106,7 +155,7 @@ impl TantivyIndex {
         job: impl FnOnce(&TenantIndex) -> tantivy::Result<T> + Send + 'static,
     ) -> Result<T, SearchError> {
         let slot = self.slot(tenant);
-        run_blocking(WRITE_NICENESS, move || slot.run(job)).await
+        run_in_background(move || slot.run(job)).await
     }
 
     fn slot(&self, tenant: TenantId) -> Arc<Slot> {
@@ -195,7 +244,7 @@ impl SearchIndex for TantivyIndex {
     async fn purge(&self) -> Result<(), SearchError> {
         let mut result = Ok(());
         for tenant in self.tenants().await? {
-            match self.run(tenant, TenantIndex::purge).await {
+            match self.purge_tenant(tenant).await {
                 // An unusable index was deleted, which also removes its documents.
                 Ok(()) | Err(SearchError::Missing) => {}
                 Err(error) => result = Err(error),
@@ -243,6 +292,13 @@ impl SearchIndex for TantivyIndex {
         })
         .await
     }
+}
+
+/// Runs a job with the priority of a write.
+async fn run_in_background<T: Send + 'static>(
+    job: impl FnOnce() -> Result<T, SearchError> + Send + 'static,
+) -> Result<T, SearchError> {
+    run_blocking(WRITE_NICENESS, job).await
 }
 
 /// Runs a job on a new thread with a lower priority, which the threads that tantivy starts inherit. Tokio's blocking

@@ -8,7 +8,8 @@
 //!
 //! Documents and queries are reduced to the same records and conditions for both engines, which only translate them.
 //!
-//! The embedded engine commits without fsync and writes periodic checkpoints (`embedded/directory.rs`).
+//! The embedded engine commits without fsync and writes periodic checkpoints (`embedded/directory.rs`). A
+//! checkpoint can be copied to another node as files (`embedded/checkpoint.rs`).
 
 #[cfg(test)]
 mod conformance;
@@ -30,7 +31,7 @@ use std::sync::Arc;
 use runtime::config::search::SearchSettings;
 
 pub use self::document::{Change, ContactDocument, ConversationDocument, Position};
-pub use self::embedded::TantivyIndex;
+pub use self::embedded::{Checkpoint, IndexFile, Manifest, StagedIndex, TantivyIndex, VerifiedIndex};
 pub use self::error::SearchError;
 pub use self::index::{FactsVisitor, SearchIndex};
 pub use self::opensearch::OpenSearchIndex;

@@ -12,7 +12,7 @@ use routing::ids::TenantId;
 use routing::platform::keys::Keys;
 use runtime::error::EngineError;
 use runtime::metrics;
-use search::{SearchError, SearchIndex};
+use search::{SearchError, SearchIndex, VerifiedIndex};
 use tokio::time::{sleep, timeout};
 
 use super::Engine;
@@ -94,6 +94,7 @@ async fn upkeep(engine: Engine) {
     loop {
         sleep(REPORT_INTERVAL).await;
         engine.inner.indexer.expire_lists();
+        engine.inner.indexer.leases.expire();
         let metadata = engine.metadata();
         for tenant in engine.indexed_tenants().into_keys() {
             let report = engine.inner.indexer.report(&engine, tenant).await;
@@ -254,6 +255,10 @@ impl ReplicaSource for Engine {
 
     fn events(&self, tenant: TenantId) -> Option<EventFeed> {
         self.inner.replicas.events(self.metadata().shard_of(tenant)?)
+    }
+
+    fn copy_index(&self, tenant: TenantId) -> Option<BoxFuture<'static, Option<VerifiedIndex>>> {
+        Some(Box::pin(self.clone().copy_index_from_peers(tenant)))
     }
 
     fn catch_up(&self, tenant: TenantId) -> BoxFuture<'_, Result<(), EngineError>> {

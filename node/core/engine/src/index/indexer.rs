@@ -14,6 +14,7 @@ use tokio::sync::{Notify, Semaphore, SemaphorePermit};
 use tokio::time::{Instant, timeout};
 
 use super::batch::WaitingQueries;
+use super::leases::Leases;
 use super::lists::Lists;
 use super::pending::Coverage;
 use super::probe::Probe;
@@ -29,6 +30,8 @@ const REBUILD_GRACE: Duration = Duration::from_secs(5);
 const CONCURRENT_QUERIES: usize = 4;
 /// The number of queries that load their results at a time. Each has a thread, which may wait for the archive.
 const CONCURRENT_LOADS: usize = 32;
+/// The number of indexes that are copied from other nodes at a time.
+const CONCURRENT_COPIES: usize = 2;
 
 /// A node's search index, with the state of indexing each tenant.
 pub struct Indexer {
@@ -43,6 +46,8 @@ pub struct Indexer {
     pub(super) queries: Semaphore,
     loads: Semaphore,
     pub(super) lists: Lists,
+    pub(crate) copies: Semaphore,
+    pub(crate) leases: Leases,
 }
 
 impl Default for Indexer {
@@ -57,6 +62,8 @@ impl Default for Indexer {
             queries: Semaphore::new(CONCURRENT_QUERIES),
             loads: Semaphore::new(CONCURRENT_LOADS),
             lists: Lists::default(),
+            copies: Semaphore::new(CONCURRENT_COPIES),
+            leases: Leases::default(),
         }
     }
 }
@@ -147,8 +154,16 @@ impl Indexer {
     pub async fn purge(&self) -> Result<(), SearchError> {
         match self.index() {
             Some(index) if self.must_purge.swap(false, Ordering::Relaxed) => {
+                let states = self.tenants.lock().clone().into_values();
+                let before: Vec<_> = states
+                    .map(|state| (state.erasures.load(Ordering::SeqCst), state))
+                    .collect();
                 let purged = index.purge().await;
-                purged.inspect_err(|_| self.must_purge.store(true, Ordering::Relaxed))
+                purged.inspect_err(|_| self.must_purge.store(true, Ordering::Relaxed))?;
+                for (erasures, state) in before {
+                    state.purged.fetch_max(erasures, Ordering::SeqCst);
+                }
+                Ok(())
             }
             _ => Ok(()),
         }

@@ -36,6 +36,16 @@ impl Probe {
         }
     }
 
+    /// Returns a probe that matches nothing, so the next step that has read the feed up to `feed` meets it.
+    pub(super) fn next_step(feed: u64) -> Self {
+        Self {
+            feed,
+            filter: Filter::default(),
+            clauses: None,
+            is_met: AtomicBool::new(false),
+        }
+    }
+
     pub(super) fn is_met(&self) -> bool {
         self.is_met.load(Ordering::Acquire)
     }

@@ -3,6 +3,7 @@
 use futures::future::BoxFuture;
 use routing::ids::TenantId;
 use runtime::error::EngineError;
+use search::VerifiedIndex;
 
 use crate::query::Replica;
 use crate::store::applied_events::EventFeed;
@@ -23,6 +24,12 @@ pub trait ReplicaSource: Send + Sync {
 
     /// Returns the events that the tenant's local replica applies. Without them, the indexer reads the feed's rows.
     fn events(&self, _tenant: TenantId) -> Option<EventFeed> {
+        None
+    }
+
+    /// Returns the task that copies the tenant's index from another replica, or `None` if there can be no copy. The
+    /// task returns `None` if no replica provides one.
+    fn copy_index(&self, _tenant: TenantId) -> Option<BoxFuture<'static, Option<VerifiedIndex>>> {
         None
     }
 

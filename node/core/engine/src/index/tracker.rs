@@ -34,6 +34,8 @@ const MERGED_HISTORY_MAX: usize = 50;
 const RETRY_DELAY: Duration = Duration::from_secs(10);
 /// A read that times out delays all queries, so its retry waits for this multiple of the step's duration.
 const RETRY_FACTOR: u32 = 6;
+/// The number of feed events below which a tenant's index is rebuilt sooner than it could be copied.
+pub(super) const COPY_EVENTS_MIN: u64 = 100;
 
 /// What the waiting queries need from a step.
 #[derive(Clone, Default)]
@@ -78,6 +80,9 @@ struct Unfinished {
     #[serde(default)]
     settled: u64,
     rebuild: Option<Rebuild>,
+    /// See [`Tracker::awaits_copy`]. Release 1.0 ignores it, and continues the rebuild.
+    #[serde(default)]
+    awaits_copy: bool,
 }
 
 /// The result of [`Tracker::prepare`].
@@ -138,6 +143,8 @@ pub(super) struct Tracker {
     erased_contacts: Vec<CustomerNumber>,
     retention: Retention,
     rebuild: Option<Rebuild>,
+    /// Whether the rebuild pauses after the open conversations, because a copy from another replica may replace it.
+    pub awaits_copy: bool,
     /// The last feed event that the rebuild must cover, until its rows are stored.
     rebuild_waits_for: Option<u64>,
     /// When the rebuild and retention are tried again after an error.
@@ -162,6 +169,7 @@ impl Tracker {
             retention: Retention::default(),
             rebuild_waits_for: rebuild.is_some().then_some(seen),
             rebuild,
+            awaits_copy: false,
             rebuild_retry_at: None,
             retention_retry_at: None,
             error: None,
@@ -169,8 +177,11 @@ impl Tracker {
     }
 
     /// Returns the tracker of an empty index. `feed` is the number of the feed's latest event.
-    pub(super) fn rebuilding(feed: u64) -> Self {
-        Self::new(feed, feed, Some(Rebuild::START))
+    pub(super) fn rebuilding(feed: u64, may_copy: bool) -> Self {
+        Self {
+            awaits_copy: may_copy && feed >= COPY_EVENTS_MIN,
+            ..Self::new(feed, feed, Some(Rebuild::START))
+        }
     }
 
     /// Returns the tracker of an existing index, or `None` if the position cannot be decoded.
@@ -181,8 +192,14 @@ impl Tracker {
         let unfinished: Unfinished = serde_json::from_str(encoded).ok()?;
         Some(Self {
             settled: unfinished.settled,
+            awaits_copy: unfinished.awaits_copy,
             ..Self::new(position.feed, unfinished.resume_after, unfinished.rebuild)
         })
+    }
+
+    /// Returns whether a feed whose oldest event is `first` has everything that the index lacks.
+    pub(super) fn needs_only_feed_from(&self, first: u64) -> bool {
+        self.rebuild.is_none() && self.pending.read + 1 >= first
     }
 
     /// Takes new events from `events` instead of the feed's rows. They change when the tenant moves to another shard.
@@ -260,6 +277,7 @@ impl Tracker {
             resume_after: self.pending.durable(),
             settled: self.pending.settled().max(self.settled),
             rebuild: self.rebuild.clone(),
+            awaits_copy: self.awaits_copy,
         };
         let is_needed = unfinished.resume_after < self.seen || unfinished.rebuild.is_some();
         let encoded = is_needed.then(|| serde_json::to_string(&unfinished)).transpose();
@@ -541,6 +559,9 @@ impl Tracker {
         self.rebuild_retry_at = None;
         let start = batch.changes.len();
         while let Some(rebuild) = &mut self.rebuild {
+            if self.awaits_copy && !rebuild.is_adding_open_conversations() {
+                break;
+            }
             match rebuild.advance(replica, batch) {
                 Ok(Advance::Done) => self.rebuild = None,
                 Ok(Advance::More) => {}

@@ -1,7 +1,7 @@
 //! Writes one tenant's index, and tells queries how current it is.
 
 use std::sync::Weak;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use parking_lot::Mutex;
@@ -10,9 +10,10 @@ use routing::platform::keys::Keys;
 use routing::state::Tenant;
 use runtime::error::EngineError;
 use runtime::metrics;
-use search::{Change, Position, SearchError, SearchIndex};
+use search::{Change, Position, SearchError, SearchIndex, TantivyIndex, VerifiedIndex};
 use tokio::sync::watch;
 use tokio::time::Instant;
+use tokio_util::task::AbortOnDropHandle;
 
 use super::batch::WaitingQueries;
 use super::source::ReplicaSource;
@@ -30,6 +31,8 @@ const FLUSH_PAUSE_MAX: Duration = Duration::from_secs(1);
 /// How much idle time counts toward later pauses. One search can need three flushes in a row: for contacts, for its
 /// text, and for the conversations of the contacts that it found.
 const FLUSH_CREDIT_MAX: Duration = Duration::from_millis(750);
+/// How often the writer checks whether a copy has arrived.
+const COPY_POLL: Duration = Duration::from_millis(100);
 /// How often the position is written while no document changes.
 const POSITION_INTERVAL: Duration = Duration::from_secs(60);
 
@@ -63,6 +66,8 @@ struct Writer {
     flush: Option<Flush>,
     next_flush: Option<Instant>,
     next_step: Option<Instant>,
+    /// The task that copies the index from another replica. It runs beside the steps, which serve all tenants in turn.
+    copy: Option<AbortOnDropHandle<Option<VerifiedIndex>>>,
 }
 
 /// The steps that serve the waiting queries.
@@ -90,12 +95,16 @@ pub(super) struct TenantIndex {
     pub status: watch::Sender<Status>,
     /// What the queries need that arrived since the last step of a flush began.
     pub wanted: Mutex<Demand>,
-    /// Set to discard the index and rebuild it.
+    /// Set to discard the index and rebuild it from history, without trying to copy it.
     pub must_rebuild: AtomicBool,
     /// Set to read the index's position again, because the index may be lost.
     pub must_reopen: AtomicBool,
     /// Set when erased data was deleted from the index, until it is purged from the files.
     pub must_purge: AtomicBool,
+    /// The number of writes that have deleted erased data.
+    pub erasures: AtomicU64,
+    /// How many of these writes a purge has followed.
+    pub purged: AtomicU64,
     /// The numbers of conversations and contacts, until the next write.
     pub documents: Mutex<Option<(u64, u64)>>,
     /// When this process last emptied the index to rebuild it.
@@ -113,6 +122,8 @@ impl TenantIndex {
             must_rebuild: AtomicBool::new(false),
             must_reopen: AtomicBool::new(false),
             must_purge: AtomicBool::new(false),
+            erasures: AtomicU64::new(0),
+            purged: AtomicU64::new(0),
             documents: Mutex::default(),
             cleared_at: Mutex::default(),
         }
@@ -148,7 +159,14 @@ impl TenantIndex {
             let has_more = self.step(&mut writer, source, index).await;
             writer.next_step = Some(Instant::now() + if has_more { BUSY_PAUSE } else { INTERVAL });
         }
-        let next_step = writer.next_step.unwrap_or(now + INTERVAL);
+        let mut next_step = writer.next_step.unwrap_or(now + INTERVAL);
+        // After a failed step, the copy waits for the retry.
+        if let Some(copy) = writer.copy.as_ref().filter(|_| writer.tracker.is_some()) {
+            if copy.is_finished() {
+                writer.next_step = None;
+            }
+            next_step = next_step.min(now + COPY_POLL);
+        }
         let is_awaited = writer.flush.is_none() && !self.wanted.lock().is_empty();
         match is_awaited {
             true => next_step.min(writer.next_flush.unwrap_or(now)),
@@ -190,7 +208,8 @@ impl TenantIndex {
             self.status
                 .send_modify(|status| status.failure = Some(error.to_string()));
         }
-        if matches!(error, StepError::Index(SearchError::Missing)) {
+        // An index on disk now has no position, so the next step replaces it, and may copy it.
+        if matches!(error, StepError::Index(SearchError::Missing)) && TantivyIndex::on_disk(index).is_none() {
             self.must_rebuild.store(true, Ordering::Relaxed);
         }
         false
@@ -208,18 +227,22 @@ impl TenantIndex {
         let must_reopen = self.must_reopen.swap(false, Ordering::Relaxed);
         let mut tracker = match writer.tracker.take().filter(|_| !must_reopen) {
             _ if self.must_rebuild.load(Ordering::Relaxed) => {
-                self.clear(source, index, "it was requested or lost").await?
+                self.clear(source, index, "it was requested or lost", false).await?
             }
             Some(tracker) => tracker,
             None => match index.position(self.tenant).await?.as_ref().and_then(Tracker::resuming) {
                 Some(tracker) => tracker,
-                None => self.clear(source, index, "it does not exist").await?,
+                None => self.clear(source, index, "it does not exist", true).await?,
             },
         };
         let demand = writer.flush.as_ref().map(|flush| flush.demand.clone());
         let demand = demand.unwrap_or_default();
-        let mut has_caught_up = false;
+        let (mut has_caught_up, mut may_copy) = (false, true);
         let step = loop {
+            if let Some(copied) = self.follow_copy(writer, source, index, &mut tracker).await? {
+                // If this copy does not fit the feed, neither would the next.
+                (tracker, may_copy) = (copied, false);
+            }
             if let Some(events) = source.events(self.tenant) {
                 tracker.follow(&events, self.tenant);
             }
@@ -232,13 +255,53 @@ impl TenantIndex {
                     source.catch_up(self.tenant).await?;
                     has_caught_up = true;
                 }
-                Prepared::Ahead => tracker = self.clear(source, index, "it is ahead of the feed").await?,
-                Prepared::Expired => tracker = self.clear(source, index, "its feed position has expired").await?,
+                Prepared::Ahead => tracker = self.clear(source, index, "it is ahead of the feed", may_copy).await?,
+                Prepared::Expired => {
+                    tracker = self
+                        .clear(source, index, "its feed position has expired", may_copy)
+                        .await?
+                }
             }
         };
         let has_more = self.write(writer, index, step).await?;
         writer.tracker = Some(tracker);
         Ok(has_more)
+    }
+
+    /// Starts the copy that `tracker` waits for, or installs it and returns its tracker. If there is none, it lets the
+    /// rebuild continue.
+    async fn follow_copy(
+        &self,
+        writer: &mut Writer,
+        source: &impl ReplicaSource,
+        index: &dyn SearchIndex,
+        tracker: &mut Tracker,
+    ) -> Result<Option<Tracker>, SearchError> {
+        let Some(files) = TantivyIndex::on_disk(index).filter(|_| tracker.awaits_copy) else {
+            (writer.copy, tracker.awaits_copy) = (None, false);
+            return Ok(None);
+        };
+        if writer.copy.is_none() {
+            let task = source.copy_index(self.tenant);
+            writer.copy = task.map(|task| AbortOnDropHandle::new(runtime::task::spawn(task)));
+            tracker.awaits_copy = writer.copy.is_some();
+        }
+        let Some(task) = writer.copy.take_if(|task| task.is_finished()) else {
+            return Ok(None);
+        };
+        let Ok(Some(copy)) = task.await else {
+            tracing::info!(tenant = %self.tenant, "no other node provided the search index; continuing the rebuild");
+            tracker.awaits_copy = false;
+            return Ok(None);
+        };
+        self.status.send_modify(|status| status.is_valid = false);
+        files.install(self.tenant, copy).await?;
+        *self.documents.lock() = None;
+        metrics::index_copied();
+        tracing::info!(tenant = %self.tenant, "copied the search index from another node");
+        let position = index.position(self.tenant).await?;
+        let copied = position.as_ref().and_then(Tracker::resuming);
+        copied.map(Some).ok_or(SearchError::Missing)
     }
 
     /// Empties the index and returns the tracker that rebuilds it.
@@ -247,6 +310,7 @@ impl TenantIndex {
         source: &impl ReplicaSource,
         index: &dyn SearchIndex,
         reason: &'static str,
+        may_copy: bool,
     ) -> Result<Tracker, StepError> {
         tracing::info!(tenant = %self.tenant, reason, "rebuilding the search index");
         self.status.send_modify(|status| {
@@ -260,7 +324,7 @@ impl TenantIndex {
         let (_, last) = source
             .read(self.tenant, |replica| replica.with_tenant(Tenant::feed))
             .await?;
-        Ok(Tracker::rebuilding(last))
+        Ok(Tracker::rebuilding(last, may_copy))
     }
 
     /// Writes a step's batch and publishes its progress. Returns whether more work is due now.
@@ -287,6 +351,7 @@ impl TenantIndex {
             *self.documents.lock() = None;
         }
         self.must_purge.fetch_or(batch.erases, Ordering::Relaxed);
+        self.erasures.fetch_add(u64::from(batch.erases), Ordering::SeqCst);
         if has_finished_rebuild {
             let incomplete = progress.lacks_conversations || progress.lacks_contacts;
             tracing::info!(tenant = %self.tenant, incomplete, "rebuilt the search index");

@@ -673,6 +673,14 @@ pub const METRICS: &[Metric] = &[
         "Estimated progress of rebuilding the search index, by tenant. It is 1 when the index is complete.",
     ),
     counter(
+        "kaiwa_index_copies_total",
+        "Embedded search indexes that were copied from another node instead of being rebuilt.",
+    ),
+    counter(
+        "kaiwa_index_copied_bytes_total",
+        "Bytes of embedded search indexes received from other nodes.",
+    ),
+    counter(
         "kaiwa_index_writes_total",
         "Batches written to the search index. Each is one commit of the embedded engine.",
     ),
@@ -690,7 +698,7 @@ pub const METRICS: &[Metric] = &[
     ),
     counter(
         "kaiwa_index_errors_total",
-        "Failed operations of the search index, by op: open, read, write, query, purge, scrub, remove.",
+        "Failed operations of the search index, by op: open, read, write, query, purge, scrub, copy, remove.",
     ),
     histogram(
         "kaiwa_index_query_duration_seconds",

@@ -136,6 +136,8 @@ fn report_everything() {
     index_state("acme", (3, ms), Some((2, 1)), Some(50));
     index_bytes("acme", 1_000);
     index_written(1, 1, 20);
+    index_copied();
+    index_bytes_copied(1_000);
     feed_items_read("applied", 20);
     index_error("write");
     index_query("conversations", ms);

@@ -132,6 +132,13 @@ impl CheckpointedDirectory {
         result
     }
 
+    /// Calls `read` with the directory's path while no checkpoint is written, so that all files of the last one exist.
+    pub(super) fn hold_checkpoint<T>(&self, read: fn(&Path) -> tantivy::Result<T>) -> tantivy::Result<T> {
+        let _checkpoint = self.backlog.lock();
+        self.state.lock().check_open()?;
+        read(&self.path)
+    }
+
     fn persist(&self, backlog: &mut Backlog, meta: &[u8]) -> io::Result<()> {
         while let Some(file) = backlog.unsynced.last() {
             let outcome = match File::open(self.path.join(file)) {

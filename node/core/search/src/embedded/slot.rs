@@ -118,6 +118,14 @@ impl Slot {
         self.install(&mut state, index).map(drop)
     }
 
+    /// Deletes the index, and lets `create` put another one at its path.
+    pub(super) fn replace(&self, create: impl FnOnce(&Path) -> io::Result<()>) -> Result<(), SearchError> {
+        let path = self.path.as_deref().ok_or(SearchError::Missing)?;
+        let mut state = self.state.lock();
+        self.delete(&mut state)?;
+        create(path).map_err(SearchError::unavailable)
+    }
+
     pub(super) fn remove(&self) -> Result<(), SearchError> {
         self.delete(&mut self.state.lock())
     }

@@ -23,9 +23,9 @@ use crate::record::VERSION;
 
 /// The payload of a commit.
 #[derive(Serialize, Deserialize)]
-struct Payload {
-    version: u32,
-    position: Position,
+pub(super) struct Payload {
+    pub(super) version: u32,
+    pub(super) position: Position,
 }
 
 pub(super) struct TenantIndex {
@@ -172,6 +172,14 @@ impl TenantIndex {
             .directory
             .as_ref()
             .map_or(Ok(()), CheckpointedDirectory::checkpoint)?)
+    }
+
+    /// Writes a checkpoint, and calls `read` with the directory before the next one can change it. Returns `None` if the
+    /// index is in memory.
+    pub(super) fn with_checkpoint<T>(&self, read: fn(&Path) -> tantivy::Result<T>) -> tantivy::Result<Option<T>> {
+        self.checkpoint()?;
+        let directory = self.directory.as_ref();
+        directory.map(|directory| directory.hold_checkpoint(read)).transpose()
     }
 
     /// Makes the latest changes durable, and closes the writer if it has been idle for the given time.

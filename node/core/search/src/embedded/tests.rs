@@ -1,13 +1,14 @@
 use std::fs;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::Duration;
 
 use routing::ids::TenantId;
 use tantivy::Term;
 use tempfile::TempDir;
 
-use super::{TantivyIndex, integrity};
+use super::{Checkpoint, StagedIndex, TantivyIndex, integrity};
 use crate::document::Change;
 use crate::error::SearchError;
 use crate::index::SearchIndex;
@@ -243,4 +244,66 @@ async fn frequent_commits_leave_few_segments() {
     assert!(segments < 12, "{segments}");
     assert!(files(&directory(&root), "term").len() < 20);
     assert_eq!(count(&engine, "hello").await, Ok(29));
+}
+
+async fn checkpoint_of(engine: &TantivyIndex) -> Arc<Checkpoint> {
+    Arc::new(engine.checkpoint(TENANT).await.unwrap().unwrap())
+}
+
+/// Copies all files to `target`, and lets `alter` change each chunk.
+async fn stage(target: &TantivyIndex, checkpoint: &Arc<Checkpoint>, alter: fn(&mut [u8])) -> StagedIndex {
+    let mut staged = target.stage(checkpoint.manifest.clone()).await.unwrap();
+    while let Some((file, offset)) = staged.missing() {
+        let mut chunk = Arc::clone(checkpoint).read(file, offset).await.unwrap();
+        alter(&mut chunk);
+        staged = staged.write(chunk).await.unwrap();
+    }
+    staged
+}
+
+#[tokio::test]
+async fn a_checkpoint_outlives_its_files_and_replaces_another_index() {
+    let (root, source) = filled().await;
+    let delete = vec![Change::DeleteConversation(id(1))];
+    source.apply(TENANT, delete, position(2)).await.unwrap();
+    let (checkpoint, old_terms) = (checkpoint_of(&source).await, files(&directory(&root), "term"));
+    source.apply(TENANT, vec![put(5, "later")], position(3)).await.unwrap();
+    source.purge().await.unwrap();
+    assert!(old_terms.iter().all(|file| !file.exists()));
+
+    for must_purge in [false, true] {
+        let (target_root, target) = filled().await;
+        let copy = stage(&target, &checkpoint, |_| {}).await.verify(must_purge).await;
+        assert_eq!(count(&target, "walrus").await, Ok(1));
+        target.install(TENANT, copy.unwrap()).await.unwrap();
+        assert_eq!(doc_freq(&target, "walrus"), u64::from(!must_purge));
+        let (_copy, restarted) = crash_copy(&target_root);
+        assert_eq!(restarted.position(TENANT).await, Ok(Some(position(2))));
+
+        target.apply(TENANT, vec![put(6, "hello")], position(3)).await.unwrap();
+        for (text, expected) in [("walrus", 0), ("later", 0), ("hello", 4)] {
+            assert_eq!(count(&target, text).await, Ok(expected), "{text}");
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_damaged_or_unfinished_copy_leaves_nothing_behind() {
+    let (root, engine) = filled().await;
+    let copies = || fs::read_dir(root.path().join("staging")).into_iter().flatten().count();
+    let checkpoint = checkpoint_of(&engine).await;
+    let damaged = stage(&engine, &checkpoint, |chunk| chunk[1] ^= 1).await;
+    assert!(damaged.verify(false).await.is_err());
+    let unfinished = engine.stage(checkpoint.manifest.clone()).await.unwrap();
+    assert!(unfinished.verify(false).await.is_err());
+    assert_eq!(copies(), 0);
+
+    let _interrupted = stage(&engine, &checkpoint, |_| {}).await;
+    assert_eq!((copies(), engine.tenants().await), (1, Ok(vec![TENANT])));
+    let _restarted = TantivyIndex::new(root.path().to_owned());
+    assert_eq!(copies(), 0);
+
+    // The source does not send a damaged file either.
+    flip_bit(&directory(&root).join(&checkpoint.manifest.files[0].name));
+    assert!(checkpoint.read(0, 0).await.is_err());
 }

@@ -25,7 +25,7 @@ name = "general"
 [fallback]
 queues = ["general"]
 "#;
-const SECRET: &str = "the secret of the backups, which is long enough";
+pub(super) const SECRET: &str = "the secret of the backups, which is long enough";
 const OTHER_SECRET: &str = "another secret that is long enough, too";
 
 fn kaiwa(nodes: &Nodes, secret: &str, arguments: &[&str]) -> (bool, String) {
@@ -349,7 +349,7 @@ fn assert_create_refused(nodes: &Nodes, secret: &str, arguments: &[&str], expect
 
 /// Kills all nodes, deletes their data, and restores the nodes `ids` from `backup` with the extra arguments `more`.
 /// Returns the output of `kaiwa tenant show`.
-async fn restored(nodes: &mut Nodes, backup: &str, ids: &[u64], more: &[&str]) -> String {
+pub(super) async fn restored(nodes: &mut Nodes, backup: &str, ids: &[u64], more: &[&str]) -> String {
     nodes.cluster.kill_all().unwrap();
     let at = |id: &u64| format!("--node={id}={}", nodes.cluster.cluster_address(*id).unwrap());
     let members: Vec<String> = ids.iter().map(at).collect();

@@ -1,6 +1,8 @@
 //! Tests that real nodes keep their search indexes current, and copy or rebuild them.
 
+use std::collections::BTreeSet;
 use std::fs;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::{Duration, Instant};
 
@@ -8,6 +10,7 @@ use protocol::token::Role;
 use reqwest::Method;
 use serde_json::{Value, json};
 
+use super::backups::{SECRET, restored};
 use super::real_nodes::{Nodes, TENANT, TIMEOUT, token};
 use super::tenant_files::file;
 
@@ -182,4 +185,66 @@ async fn new_node_and_damaged_node_copy_the_index_from_a_peer() {
         nodes.cluster.start_node(node).unwrap();
     }
     assert_eq!((total(&nodes, 1).await, total(&nodes, 2).await), (HISTORY, HISTORY));
+}
+
+/// Runs `kaiwa backup`, and returns its output.
+async fn backup(nodes: &Nodes, location: &str, command: &[&str]) -> String {
+    let mut arguments = vec!["backup"];
+    arguments.extend_from_slice(command);
+    arguments.extend([location, "--backup-key", SECRET]);
+    nodes.cluster.kaiwa(1, &arguments).await.unwrap()
+}
+
+/// Returns the index files in a backup location whose names contain `part`.
+fn stored(location: &str, part: &str) -> BTreeSet<PathBuf> {
+    let list = |dir: &Path| Vec::from_iter(fs::read_dir(dir).unwrap().map(|entry| entry.unwrap().path()));
+    let has = |path: &Path, part: &str| path.file_name().unwrap().to_string_lossy().contains(part);
+    let directories = list(Path::new(location)).into_iter().filter(|dir| has(dir, "search-"));
+    let files = directories.flat_map(|dir| list(&dir));
+    files.filter(|file| has(file, part)).collect()
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn backup_has_the_index_without_erased_text_and_a_restore_installs_it() {
+    let mut nodes = with_history(1).await;
+    let location = nodes.dir().join("backup").display().to_string();
+    let first = backup(&nodes, &location, &["create"]).await;
+    assert!(first.contains("search index") && !first.contains("stored 0"), "{first}");
+    let second = backup(&nodes, &location, &["create"]).await;
+    assert!(second.contains("stored 0 files"), "{second}");
+
+    // The index's files now hold erased text, so the next backup relies on the earlier checkpoint and the feed.
+    nodes.admin(Method::DELETE, "contacts/customer-0", None).await;
+    add_closed(&nodes, HISTORY).await;
+    let (expected, before) = (results(&nodes, 1).await, stored(&location, ""));
+    backup(&nodes, &location, &["create"]).await;
+    assert_eq!(stored(&location, ""), before);
+    add_closed(&nodes, HISTORY + 1).await;
+    restored(&mut nodes, &location, &[1], &[]).await;
+    assert_eq!(results(&nodes, 1).await, expected);
+    assert!(work(&nodes, 1).await.1 < HISTORY / 2);
+
+    // A full backup has the index purged, and pruning then deletes the files with the erased text.
+    let location = nodes.dir().join("second-backup").display().to_string();
+    backup(&nodes, &location, &["create"]).await;
+    let old_terms = stored(&location, ".term.");
+    nodes.admin(Method::DELETE, "contacts/customer-1", None).await;
+    backup(&nodes, &location, &["create", "--full"]).await;
+    assert_equals_rebuilt(&nodes, 1).await;
+    // The first backup's index has text that the restore erases again, so it is not used.
+    let list = backup(&nodes, &location, &["list"]).await;
+    let first = list.lines().find_map(|line| line.strip_prefix("backup at ")).unwrap();
+    restored(&mut nodes, &location, &[1], &["--backup", first]).await;
+    assert_eq!(total(&nodes, 1).await, HISTORY - 1);
+    assert!(work(&nodes, 1).await.1 >= HISTORY - 1);
+    backup(&nodes, &location, &["prune"]).await;
+    assert!(!old_terms.is_subset(&stored(&location, ".term.")));
+    let counts = [".del.", ".manifest"].map(|part| stored(&location, part).len());
+    assert_eq!(counts, [0, 1]);
+
+    // Damage to the index in a backup costs only a rebuild.
+    fs::write(stored(&location, ".term.").first().unwrap(), "damaged content").unwrap();
+    restored(&mut nodes, &location, &[1], &[]).await;
+    assert_eq!(total(&nodes, 1).await, HISTORY - 1);
+    assert!(work(&nodes, 1).await.1 >= HISTORY - 1);
 }

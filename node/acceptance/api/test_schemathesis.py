@@ -15,8 +15,9 @@ from harness import ROOT, Node, note, request, run
 pytestmark = pytest.mark.timeout(2 * 3600)
 
 # Excluded because these operations disrupt the node under test or change cluster membership. `backup-object` takes
-# objects from a backup's catalog, so it reports a generated one as a failure of the archive.
-NOT_ASKED = r"^/v1/admin/(cluster/(backup-object|init|nodes|shards|version)|node/drain|failpoints)"
+# objects from a backup's catalog, so it reports a generated one as a failure of the archive. So does
+# `backup-index-chunk` with a generated lease.
+NOT_ASKED = r"^/v1/admin/(cluster/(backup-index|backup-object|init|nodes|shards|version)|node/drain|failpoints)"
 
 # These run with an owner's session cookie, because a supervisor's token has no session and lacks their permissions.
 WITH_SESSION = (

@@ -2,6 +2,7 @@
 
 mod erasures;
 mod point_in_time;
+mod search_index;
 mod syncing;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -415,7 +416,7 @@ async fn prune(location: &str, keep: Option<Duration>, key: &SecretArg, damaged:
         counted(older.len(), "file"),
         counted(deleted, "archive object")
     ));
-    Ok(())
+    Ok(search_index::prune(&store, secret).await?)
 }
 
 /// Verifies a shard's latest full backup and the incremental backups after it, and returns their metadata, oldest
@@ -638,6 +639,7 @@ async fn create(location: &str, full: bool, key: &SecretArg, admins: &[Admin]) -
              A restored cluster is a new cluster"
         )));
     }
+    let checkpoints = search_index::copy(&store, secret, &holders, full || files.is_empty()).await?;
     // No file is added until all shards are known to fit the location and each other.
     let mut states = BackupStates::default();
     let mut pending: Vec<(PendingFile, BackupFile, u64)> = Vec::new();
@@ -703,6 +705,7 @@ async fn create(location: &str, full: bool, key: &SecretArg, admins: &[Admin]) -
     }
     states.check().map_err(anyhow::Error::from)?;
     commit_all(&store, pending).await?;
+    checkpoints.commit(&store, secret).await?;
     if lost_objects > 0 {
         return Err(CliError::Failed(anyhow!(
             "the backup was written, but lacks {}: see `kaiwa archive status`. Restoring it requires --skip-damaged",
@@ -841,6 +844,7 @@ async fn restore_node(args: &RestoreArgs) -> Result<(), CliError> {
         Some(later) => erasures::report(&repeated, later, &metadata),
         None => warn(&format!("data that was erased after {} is back", when(until_ms))),
     }
+    search_index::restore(&store, secret, (&config, cluster), &restored, &repeated).await;
     print_line(&format!("{dir}: restored node {} of cluster {cluster}", config.node.id));
     print_line("restore the other nodes with the same --node options, then start all nodes");
     Ok(())

@@ -156,7 +156,7 @@ pub(super) struct LoadArgs {
 pub(super) struct TenantRow {
     pub(super) id: TenantId,
     pub(super) name: String,
-    shard: u32,
+    pub(super) shard: u32,
 }
 
 pub(super) fn run(command: TenantCommand) -> Result<(), CliError> {

@@ -4,6 +4,7 @@
 //! |---|---|---|
 //! | `shard-N/` | `kaiwa backup create` | [`store`] |
 //! | `archive/` | `kaiwa backup create` and the nodes | [`objects`] |
+//! | `search/` | `kaiwa backup create` | [`index_files`] |
 //! | `log/` | The nodes | [`log`] |
 //! | `deleted-attachments/` | The nodes | [`deleted`] |
 //!
@@ -31,6 +32,7 @@ pub mod deleted;
 mod destination;
 pub mod encryption;
 pub mod error;
+pub mod index_files;
 pub mod inventory;
 pub mod later;
 pub mod log;

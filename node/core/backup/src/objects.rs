@@ -69,6 +69,23 @@ pub fn hex(bytes: &[u8]) -> String {
         .concat()
 }
 
+/// Returns the name of the directory for what is encrypted with `secret`, given its name without a key.
+pub(crate) fn key_directory(plain: &str, secret: Option<&str>) -> String {
+    match secret {
+        None => plain.to_owned(),
+        Some(secret) => {
+            let digest = archive::sha256(format!("kaiwa backup key fingerprint {secret}").as_bytes());
+            format!("{plain}-{}", hex(&digest[..4]))
+        }
+    }
+}
+
+/// Returns whether `name` is the [`key_directory`] of `plain` for any key, or for none.
+pub(crate) fn is_key_directory(plain: &str, name: &str) -> bool {
+    name.strip_prefix(plain)
+        .is_some_and(|rest| rest.is_empty() || (rest.len() == 9 && rest.starts_with('-')))
+}
+
 /// Runs `step` for each object, a few at a time, and reports the progress under `name`. Returns the objects for
 /// which `step` returned `true`.
 ///
@@ -115,13 +132,7 @@ impl BackupObjects {
     }
 
     pub(crate) fn new(root: Arc<dyn ObjectStore>, secret: Option<&str>) -> Self {
-        let directory = match secret {
-            None => PLAIN_DIRECTORY.to_owned(),
-            Some(secret) => {
-                let digest = archive::sha256(format!("kaiwa backup key fingerprint {secret}").as_bytes());
-                format!("{PLAIN_DIRECTORY}-{}", hex(&digest[..4]))
-            }
-        };
+        let directory = key_directory(PLAIN_DIRECTORY, secret);
         let secret = secret.map(str::to_owned);
         Self {
             root,
@@ -211,13 +222,9 @@ impl BackupObjects {
     /// # Errors
     /// Fails if the location is unavailable.
     pub async fn retain(&self, needed: &[TenantObject], keep_from_ms: u64) -> Result<usize> {
-        let is_archive = |name: &str| match name.strip_prefix(PLAIN_DIRECTORY) {
-            Some(rest) => rest.is_empty() || (rest.len() == 9 && rest.starts_with('-')),
-            None => false,
-        };
         let mut unused = BTreeSet::new();
         for directory in self.root.list_with_delimiter(None).await?.common_prefixes {
-            if is_archive(directory.as_ref()) {
+            if is_key_directory(PLAIN_DIRECTORY, directory.as_ref()) {
                 unused.extend(self.list(&directory).await?);
             }
         }

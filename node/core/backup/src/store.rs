@@ -251,7 +251,7 @@ async fn files_in_bucket(bucket: &Arc<dyn ObjectStore>) -> Result<Vec<BackupFile
 }
 
 /// Uploads a local file in parts. The object becomes visible only when it is complete.
-async fn upload(bucket: &Arc<dyn ObjectStore>, name: &str, from: &Path) -> Result<()> {
+pub(crate) async fn upload(bucket: &Arc<dyn ObjectStore>, name: &str, from: &Path) -> Result<()> {
     let file = File::open(from)?;
     let part_bytes = PART_BYTES.max(file.metadata()?.len().div_ceil(PARTS_MAX));
     let mut upload = bucket.put_multipart(&ObjectPath::from(name)).await?;
@@ -276,7 +276,7 @@ async fn upload_parts(upload: &mut dyn MultipartUpload, mut file: File, part_byt
 }
 
 /// Downloads an object to a temporary file, which is deleted when it is closed.
-async fn download(bucket: &Arc<dyn ObjectStore>, name: &str) -> Result<File> {
+pub(crate) async fn download(bucket: &Arc<dyn ObjectStore>, name: &str) -> Result<File> {
     let mut chunks = bucket.get(&ObjectPath::from(name)).await?.into_stream();
     let mut file = tempfile::tempfile()?;
     while let Some(chunk) = chunks.try_next().await? {

@@ -40,6 +40,7 @@ pub fn routes() -> OpenApiRouter<AppState> {
         .routes(routes!(enable_version))
         .routes(routes!(backup))
         .routes(routes!(backup_object))
+        .merge(super::backup_index::routes())
 }
 
 /// A cluster node and the address at which its peers reach it.

@@ -25,6 +25,7 @@ use super::auth::{AdminKeys, AuthError, VerifiedToken, Verifier};
 use crate::access_log::AccessLogDedup;
 use crate::engine::Engine;
 use crate::executor::CommandExecutor;
+use crate::index::Offer;
 use crate::metadata::{ClusterMetadata, METADATA_SHARD, MetadataCommand, TenantMove};
 use crate::placement;
 use crate::query::{AnyOutput, AnyQuery, Query};
@@ -209,6 +210,21 @@ pub trait Backend: CommandExecutor {
         tenant: TenantId,
         object: &'a ArchiveObject,
     ) -> BoxFuture<'a, Result<Bytes, EngineError>>;
+    /// Offers a checkpoint of this node's embedded index of a tenant, or returns `None` if it has none that is worth
+    /// copying. With `may_purge`, it first removes erased text from the files.
+    ///
+    /// # Errors
+    /// Returns an error if the replica or the index is unavailable.
+    fn offer_index(&self, _tenant: TenantId, _may_purge: bool) -> BoxFuture<'_, Result<Option<Offer>, EngineError>> {
+        Box::pin(async { Ok(None) })
+    }
+    /// Returns the chunk at `offset` of the file at position `file` in the manifest of an [`Offer`].
+    ///
+    /// # Errors
+    /// Returns [`EngineError::SearchUnavailable`] if the lease has ended, or the file is damaged or has no such byte.
+    fn read_offered_index(&self, _lease: u32, _file: u32, _offset: u64) -> BoxFuture<'_, Result<Bytes, EngineError>> {
+        Box::pin(async { Err(EngineError::SearchUnavailable) })
+    }
     /// Returns the number of local rows in `table` whose keys start with `prefix`, and their size in bytes.
     ///
     /// # Errors
@@ -425,6 +441,14 @@ impl Backend for Engine {
         object: &'a ArchiveObject,
     ) -> BoxFuture<'a, Result<Bytes, EngineError>> {
         Box::pin(self.object_for_backup(tenant, object))
+    }
+
+    fn offer_index(&self, tenant: TenantId, may_purge: bool) -> BoxFuture<'_, Result<Option<Offer>, EngineError>> {
+        Box::pin(Engine::offer_index(self, tenant, may_purge))
+    }
+
+    fn read_offered_index(&self, lease: u32, file: u32, offset: u64) -> BoxFuture<'_, Result<Bytes, EngineError>> {
+        Box::pin(Engine::read_offered_index(self, lease, file, offset))
     }
 
     fn count_rows(&self, shard: ShardId, table: u8, prefix: &[u8]) -> std::io::Result<(u64, u64)> {

@@ -197,7 +197,7 @@ impl Replica {
     }
 
     /// Returns the voters that recently acknowledged a heartbeat, including this node.
-    fn responsive_voters(&self) -> BTreeSet<u64> {
+    pub(crate) fn responsive_voters(&self) -> BTreeSet<u64> {
         let (unresponsive, mut voters) = (self.unresponsive_members(), self.member_sets().1);
         voters.retain(|&voter| !unresponsive.contains(&NodeId(voter)));
         voters

@@ -94,9 +94,10 @@ pub trait Service: Send + Sync + 'static {
 pub trait CatchUp: Send + Sync {
     /// Returns how many bytes the local replica of `shard` still has to fetch, according to its currently applied state.
     ///
-    /// A learner is promoted to voter only when this is zero, so return a positive number while the answer is unknown.
-    /// A decreasing number counts as progress. The method is called several times per second while a learner waits for
-    /// its promotion, and should return within a second.
+    /// A replica counts as a copy of the shard's history only when this is zero, so return a positive number while the
+    /// answer is unknown. It may vote and lead before that, and must then read what it lacks from its peers. A
+    /// decreasing number counts as progress. The method is called several times per second while a membership change
+    /// waits for the replica, and should return within a second.
     fn missing_bytes(&self, shard: ShardId) -> BoxFuture<'_, u64>;
 }
 
@@ -401,10 +402,10 @@ impl Inner {
             ChangeFrame::AddLearner(..) | ChangeFrame::Switch(_) | ChangeFrame::Move(..) => {
                 Some(replica.one_step.lock().await)
             }
+            // These steps count the complete voters, which must not change before the step is taken.
+            ChangeFrame::Promote(_) | ChangeFrame::Remove(_) => Some(replica.one_step.lock().await),
             // A learner must not become a voter at a site that the other voters are leaving.
-            ChangeFrame::Promote(_) | ChangeFrame::MoveVoters(_) if self.sites.config.is_some() => {
-                Some(replica.one_step.lock().await)
-            }
+            ChangeFrame::MoveVoters(_) if self.sites.config.is_some() => Some(replica.one_step.lock().await),
             _ => None,
         };
         // Boxing keeps the futures of callers within the compiler's nesting limit.
@@ -420,6 +421,7 @@ impl Inner {
                 may
             }
             ChangeFrame::Promote(learner) => self.may_vote(&replica, *learner).boxed().await,
+            ChangeFrame::Remove(old) => self.may_remove(&replica, *old).boxed().await,
             ChangeFrame::MoveVoters(nodes) => self.may_move_voters(&replica, nodes).boxed().await,
             ChangeFrame::Switch(to) => self.may_enable(&replica, *to).await,
             _ => Ok(()),
@@ -952,7 +954,8 @@ impl Shards {
     }
 
     /// Adds `node` as a voter of every shard, one shard at a time. It joins as a learner and is promoted once it has
-    /// caught up. This may take any time, as long as the learner makes progress, which [`Self::status`] reports.
+    /// the log. The call returns once it also has the shards' history. This may take any time, as long as the node makes
+    /// progress, which [`Self::status`] reports.
     ///
     /// A [non-voting](Config::non_voting) node, or one at another site than the voters, stays a learner.
     ///
@@ -983,6 +986,7 @@ impl Shards {
     }
 
     /// Removes `node` from every shard. If the node leads a shard, leadership is first transferred to another voter.
+    /// Waits for voters that are still copying the shard's history.
     ///
     /// # Errors
     ///

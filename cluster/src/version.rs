@@ -31,6 +31,9 @@ pub const NON_VOTING_NODES: u16 = 2;
 /// The version from which a leader's commit notices get no response.
 pub const ONE_WAY_COMMITS: u16 = 2;
 
+/// The version from which a replica votes before it has copied the shard's history.
+pub const EARLY_VOTES: u16 = 2;
+
 /// The inclusive range of Raft log format versions that a build can read and write.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Versions {

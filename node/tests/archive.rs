@@ -295,39 +295,52 @@ async fn retention_frees_the_space() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn new_node_votes_only_after_it_has_the_objects() {
-    let mut nodes = start(1).await;
-    converse(&nodes, "hana").await;
+async fn new_node_votes_before_it_has_the_objects_and_no_other_node_is_removed() {
+    let mut nodes = start(3).await;
+    let id = converse(&nodes, "hana").await;
     seal(&nodes, 1).await;
-    nodes.cluster.prepare(2).unwrap();
-    nodes.cluster.start_node(2).unwrap();
+    nodes.cluster.prepare(4).unwrap();
+    nodes.cluster.start_node(4).unwrap();
     nodes.cluster.wait_live(TIMEOUT).await.unwrap();
     // A file in the place of the tenant's directory keeps the node from storing objects.
-    let obstacle = directory(&nodes, 2);
+    let obstacle = directory(&nodes, 4);
     fs::create_dir_all(obstacle.parent().unwrap()).unwrap();
     fs::write(&obstacle, "").unwrap();
 
-    let is_voter = async || {
+    let is_voter = async |node: u64| {
         let status = nodes.cluster.status(1).await.unwrap();
-        status.replica(1).unwrap().voters.contains(&2)
+        status.replica(1).unwrap().voters.contains(&node)
     };
-    let observe = async {
-        until("the node fails to fetch the objects", async || {
-            let metrics = nodes.cluster.metrics(2).await;
-            metrics.is_ok_and(|metrics| metrics.sum("kaiwa_archive_errors_total", "fetch") > 0.0)
-        })
-        .await;
-        assert!(!is_voter().await);
-        fs::remove_file(&obstacle).unwrap();
-        until("the node votes", async || is_voter().await).await;
+    let failures = async || {
+        let metrics = nodes.cluster.metrics(4).await.unwrap();
+        metrics.sum("kaiwa_archive_errors_total", "fetch")
+    };
+    let assert_complete = || {
         for original in objects(&nodes, 1) {
             let copy = obstacle.join(original.file_name().unwrap());
             assert_eq!(fs::read(copy).unwrap(), fs::read(original).unwrap());
         }
     };
-    let address = nodes.cluster.cluster_address(2).unwrap().to_string();
-    let add = ["cluster", "add-node", "2", &address];
-    tokio::join!(async { nodes.cluster.kaiwa(1, &add).await.unwrap() }, observe);
+    let address = nodes.cluster.cluster_address(4).unwrap().to_string();
+    let add = async {
+        let arguments = ["cluster", "add-node", "4", &address];
+        nodes.cluster.kaiwa(1, &arguments).await.unwrap();
+        assert_complete();
+    };
+    let remove = async {
+        until("the node votes", async || is_voter(4).await).await;
+        let arguments = ["cluster", "remove-node", "3"];
+        nodes.cluster.kaiwa(1, &arguments).await.unwrap();
+        assert_complete();
+    };
+    let observe = async {
+        until("the node votes", async || is_voter(4).await).await;
+        let before = failures().await;
+        until("the node fails to fetch again", async || failures().await > before).await;
+        assert!(is_voter(3).await && is_readable(&nodes, "hana", &id).await);
+        fs::remove_file(&obstacle).unwrap();
+    };
+    tokio::join!(add, remove, observe);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

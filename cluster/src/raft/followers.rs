@@ -3,10 +3,11 @@
 //! A replica that receives the snapshot at index S needs the log after S. openraft would purge it during a long
 //! transfer and then start another, so the log is held until the replica has caught up or stops making progress.
 //!
-//! A learner is promoted once the application's `CatchUp` hook reports nothing left to fetch.
+//! A voter that is still copying the shard's history is listed while a membership change waits for it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::time::Duration;
 
 use openraft::async_runtime::WatchReceiver;
 use parking_lot::Mutex;
@@ -17,6 +18,9 @@ use crate::limits::{CATCH_UP_STALL_TIMEOUT, CAUGHT_UP_ENTRIES};
 use crate::state_machine::ShardId;
 use crate::status::{CatchUpPhase, CatchUpProgress};
 use crate::transport::NodeId;
+
+/// How long a voter stays listed after it has reported that it is incomplete.
+const REPORT_LIFETIME: Duration = Duration::from_secs(10);
 
 /// The state of log replication on a leader. It is empty on other replicas.
 #[derive(Default)]
@@ -68,6 +72,8 @@ struct Follower {
     applied: u64,
     /// What the replica still has to fetch outside Raft, or `None` while it is applying the log.
     missing_bytes: Option<u64>,
+    /// When the replica last reported that it is incomplete, unless it has since reported otherwise.
+    incomplete_at: Option<Instant>,
     /// When the replica last made progress.
     advanced: Option<Instant>,
 }
@@ -103,7 +109,7 @@ impl Followers {
         }
     }
 
-    /// Records a learner's applied index and the bytes that it still has to fetch outside Raft.
+    /// Records a member's applied index and the bytes that it still has to fetch outside Raft.
     pub(crate) fn record_report(&self, node: NodeId, applied: u64, missing_bytes: Option<u64>) {
         let mut all = self.all.lock();
         let follower = all.entry(node).or_default();
@@ -115,6 +121,9 @@ impl Followers {
             follower.advanced = Some(Instant::now());
         }
         (follower.applied, follower.missing_bytes) = (applied, missing_bytes);
+        if let Some(bytes) = missing_bytes {
+            follower.incomplete_at = (bytes > 0).then(Instant::now);
+        }
     }
 
     /// Records the progress of log replication, and ends the holds of replicas that have caught up or stalled.
@@ -142,7 +151,10 @@ impl Followers {
                     self.abandon(node, follower, "stalled");
                 }
             }
-            follower.transfer.is_some() || follower.hold.is_some() || replication.learners.contains(&node)
+            follower.transfer.is_some()
+                || follower.hold.is_some()
+                || replication.learners.contains(&node)
+                || follower.incomplete_at.is_some_and(|at| at.elapsed() < REPORT_LIFETIME)
         });
     }
 

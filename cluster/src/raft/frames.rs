@@ -201,7 +201,7 @@ pub(crate) enum OpenResponse {
 pub(crate) enum ChangeFrame {
     /// Adds the node as a learner, unless it is already a member.
     AddLearner(NodeId, PeerAddress),
-    /// Promotes a learner to voter once it has caught up.
+    /// Promotes a learner to voter once it has the log. For a voter, succeeds once it has the history too.
     Promote(NodeId),
     /// Removes a voter or learner from the shard.
     Remove(NodeId),

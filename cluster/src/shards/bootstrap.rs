@@ -435,16 +435,21 @@ impl Inner {
                 Err(PeerError::Incompatible(reason)) => return Err(MembershipError::Incompatible(node, reason)),
             }
         }
-        for shard in known
-            .shards
-            .into_iter()
-            .filter(|shard| address.is_non_voting() || of(*shard))
-        {
-            self.add_member(shard, node, &address).await?;
+        let mut shards = known.shards;
+        shards.retain(|shard| address.is_non_voting() || of(*shard));
+        // The node votes in all shards before this waits for the history of any.
+        for &shard in &shards {
+            self.change(shard, ChangeFrame::AddLearner(node, address.clone()))
+                .await?;
+            self.promote(shard, node).await?;
+        }
+        for &shard in &shards {
+            self.promote(shard, node).await?;
         }
         Ok(())
     }
 
+    /// Adds `node` to one shard, and waits until its replica is complete.
     pub(super) async fn add_member(
         &self,
         shard: ShardId,
@@ -453,6 +458,12 @@ impl Inner {
     ) -> Result<(), MembershipError> {
         self.change(shard, ChangeFrame::AddLearner(node, address.clone()))
             .await?;
+        self.promote(shard, node).await?;
+        self.promote(shard, node).await
+    }
+
+    /// Waits until a learner votes, or until a voter is complete.
+    async fn promote(&self, shard: ShardId, node: NodeId) -> Result<(), MembershipError> {
         let promoted = self.change(shard, ChangeFrame::Promote(node)).await;
         self.catch_up_reports.forget(shard, node);
         promoted

@@ -97,7 +97,7 @@ impl Inner {
                 "node {learner} did not report its site"
             )));
         }
-        self.may_promote(replica, learner).await?;
+        self.may_promote_early(replica, learner).await?;
         if has_sites && !replica.voter_sets().iter().all(|voters| voters.contains(&self.node)) {
             return Err(ChangeResponse::Failed("a switchover is in progress".into()));
         }

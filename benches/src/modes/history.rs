@@ -90,8 +90,8 @@ pub(crate) struct HistoryArgs {
     /// The report.json of an earlier run of the same build. Adds the sizes that this run lacks. Can be repeated
     #[arg(long, value_name = "FILE")]
     include: Vec<PathBuf>,
-    /// Do not wait for the restored node to rebuild its search index, which takes as long as the fill. The rebuild then
-    /// continues during the `add-node` step
+    /// Do not wait for the search indexes of the restored and the added node. The restored node may then still build its
+    /// index during the `add-node` step
     #[arg(long)]
     skip_reindex: bool,
     /// Fail if the build refuses a step
@@ -250,7 +250,7 @@ async fn run_step(args: &HistoryArgs, site: &mut Site, step: Step, values: &mut 
         Step::Latency => queries::latency(site, Duration::from_millis(args.length), values).await,
         Step::Backup => recovery::backup(site, values).await,
         Step::Restore => recovery::restore(site, args.skip_reindex, values).await,
-        Step::AddNode => recovery::add_node(site, values).await,
+        Step::AddNode => recovery::add_node(site, args.skip_reindex, values).await,
         Step::Restart => recovery::restart(site, values).await,
         Step::Year => long_range::year(site, args.per_agent, values).await,
         Step::Contacts => long_range::contacts(site, args.fill, args.contacts, values).await,

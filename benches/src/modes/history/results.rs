@@ -121,12 +121,16 @@ metrics! {
     BusyP99Ratio: Latency, "message p99 while ten agents search and list, times the calm p99";
     BusyRequests: Latency, "searches and lists completed meanwhile";
     BackupStallMs: Backup, "longest stall during snapshot and backup, ms";
+    CalmStallMs: Backup, "longest stall in as much time without a backup, ms";
     BackupS: Backup, "full backup, s";
     BackupMb: Backup, "full backup, MB";
     IncrementalBackupS: Backup, "incremental backup, s";
     RestoreS: Restore, "restore until it serves, s";
     RestoreIndexS: Restore, "restore until the index is complete, s";
     AddNodeS: AddNode, "adding a node until it votes, s";
+    AddNodeMb: AddNode, "received by the new node until it votes, MB";
+    AddNodeCompleteS: AddNode, "adding a node until it has the history, s";
+    AddNodeIndexS: AddNode, "adding a node until its index is complete, s";
     RestartS: Restart, "restart, s";
     SecondRestartS: Restart, "second restart, s";
     MemoryAfterRestartMb: Restart, "resident memory after the restart, MB";

@@ -349,7 +349,8 @@ async fn copy_objects(
     let copies = &BackupObjects::open(store, secret)?;
     let missing = copies.missing(needed).await?;
     let copy = |object| copy_object(admin, copies, object);
-    let copied = objects::for_each(&format!("shard {shard}: copying"), &missing, copy).await?;
+    let name = format!("shard {shard}: copying");
+    let copied = objects::for_each_limited(&name, &missing, copies.copy_concurrency(), copy).await?;
     print_line(&format!("shard {shard}: copied {}", summary(&copied)));
     Ok(missing.len() - copied.len())
 }

@@ -96,6 +96,19 @@ pub async fn for_each<'a, E, F: Future<Output = Result<bool, E>>>(
     objects: &'a [TenantObject],
     step: impl Fn(&'a TenantObject) -> F,
 ) -> Result<Vec<TenantObject>, E> {
+    for_each_limited(name, objects, CONCURRENCY, step).await
+}
+
+/// Works like [`for_each`] with at most `concurrency` objects at a time.
+///
+/// # Errors
+/// Returns the first error of `step`.
+pub async fn for_each_limited<'a, E, F: Future<Output = Result<bool, E>>>(
+    name: &str,
+    objects: &'a [TenantObject],
+    concurrency: usize,
+    step: impl Fn(&'a TenantObject) -> F,
+) -> Result<Vec<TenantObject>, E> {
     let progress = Progress::new(name, objects.len());
     let steps = objects.iter().map(|object| {
         let (step, progress) = (step(object), &progress);
@@ -105,7 +118,7 @@ pub async fn for_each<'a, E, F: Future<Output = Result<bool, E>>>(
             Ok::<_, E>(Vec::from_iter(is_done.then(|| object.clone())))
         }
     });
-    let results = futures::stream::iter(steps).buffer_unordered(CONCURRENCY);
+    let results = futures::stream::iter(steps).buffer_unordered(concurrency);
     results.try_concat().await
 }
 
@@ -140,6 +153,14 @@ impl BackupObjects {
             secret,
             directory,
         }
+    }
+
+    /// Returns how many objects to copy from a running cluster at a time.
+    ///
+    /// Copies to a directory never wait for a network. Several of them would keep the node's cores busy with hashing
+    /// and its disk with syncs, and messages would wait for both.
+    pub fn copy_concurrency(&self) -> usize {
+        if self.local_root.is_some() { 1 } else { CONCURRENCY }
     }
 
     fn path(directory: &str, (tenant, object): &TenantObject) -> Path {

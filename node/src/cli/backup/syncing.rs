@@ -4,7 +4,7 @@
 use std::fs::File;
 use std::io::{self, Write};
 
-const SYNC_INTERVAL_BYTES: usize = 2 << 20;
+const SYNC_INTERVAL_BYTES: usize = 1 << 20;
 
 /// Syncs `file` after every [`SYNC_INTERVAL_BYTES`]. The caller must sync the remainder.
 pub(super) struct SyncingFile {

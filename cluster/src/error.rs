@@ -143,6 +143,9 @@ pub enum ReadError {
     /// The local replica did not catch up within the deadline.
     #[error("the local replica of shard {0} did not catch up in time")]
     Lagging(ShardId),
+    /// The local replica is up to date, but has not copied the shard's older rows yet.
+    #[error("this node is still copying the data of shard {0}: use another node")]
+    Incomplete(ShardId),
     /// This node is shutting down.
     #[error("the node is shutting down")]
     Stopped,

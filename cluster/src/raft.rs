@@ -22,6 +22,7 @@ pub(crate) mod inbound;
 pub(crate) mod log;
 pub(crate) mod log_growth;
 pub(crate) mod machine;
+pub(crate) mod missing_rows;
 pub(crate) mod network;
 pub(crate) mod runtime;
 

@@ -21,6 +21,7 @@ use crate::environment::{Environment, IdentityFile, LogLoss};
 use crate::error::StartError;
 use crate::identity::{self, Identity};
 use crate::raft::log::{entry_bytes, term_of_vote, vote_bytes};
+use crate::raft::missing_rows::RowGap;
 use crate::raft::{Payload, Vote, all_voters};
 use crate::sites::state::{Phase, SiteState};
 use crate::state_machine::ShardId;
@@ -140,6 +141,13 @@ pub fn force_new_cluster(config: &Config) -> Result<ClusterId, RecoveryError> {
     }
     // No shard may be changed unless all are intact.
     surviving_logs(&environment, &known)?;
+    for &shard in &known.shards {
+        if RowGap::saved(&*environment.rows, shard)?.is_some() {
+            return Err(RecoveryError::Partial(format!(
+                "shard {shard} that has copied all data"
+            )));
+        }
+    }
     let nodes = BTreeMap::from([(config.node, config.advertise.clone())]);
     for &shard in &known.shards {
         let newest = (environment.open_snapshots)(shard)?.newest()?;

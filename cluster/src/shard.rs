@@ -1,5 +1,7 @@
 //! A replica of one shard, with its Raft instance, proposer, clock and leadership state.
 
+mod backfill;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
@@ -28,6 +30,7 @@ use crate::raft::inbound::Inbound;
 use crate::raft::log::{LogStore, Promised};
 use crate::raft::log_growth::LogGrowth;
 use crate::raft::machine::{AppliedMark, Machine, Stores};
+use crate::raft::missing_rows::MissingRows;
 use crate::raft::network::Links;
 use crate::raft::network::transfer::Receiver;
 use crate::raft::{Raft, StoredMembership, address_of};
@@ -60,6 +63,8 @@ pub(crate) enum TransferReason {
     Rebalance,
     /// The voters have moved to another site.
     Switchover,
+    /// The leader has not copied all rows yet.
+    MissingRows,
 }
 
 impl TransferReason {
@@ -74,6 +79,7 @@ impl TransferReason {
             Self::Diverged => "diverged",
             Self::Rebalance => "rebalance",
             Self::Switchover => "switchover",
+            Self::MissingRows => "missing_rows",
         }
     }
 }
@@ -90,6 +96,8 @@ pub(crate) struct Parts {
     pub(crate) loss: Option<LogLoss>,
     pub(crate) snapshots: Arc<dyn SnapshotFiles>,
     pub(crate) rows: Arc<dyn RowStore>,
+    /// Whether an empty replica may install a snapshot before it has copied the rows.
+    pub(crate) may_copy_rows_later: bool,
     pub(crate) transport: Arc<dyn Transport>,
     pub(crate) user: Box<dyn StateMachine>,
     pub(crate) wall_clock: WallClock,
@@ -170,9 +178,12 @@ impl Replica {
         let shard = parts.shard;
         let node = parts.transport.node();
         let (mark, _) = watch::channel(AppliedMark::default());
+        let rows = parts.rows.clone();
+        let missing_rows = parts.blocking.run(move || MissingRows::load(&*rows, shard)).await??;
         let stores = Stores {
             shard,
             rows: parts.rows.clone(),
+            missing_rows: missing_rows.clone(),
             snapshots: parts.snapshots.clone(),
             blocking: parts.blocking,
             failure: FailureSlot::default(),
@@ -189,6 +200,7 @@ impl Replica {
             shard,
             transport: parts.transport,
             rows: parts.rows,
+            missing_rows: missing_rows.clone(),
             snapshots: parts.snapshots,
             blocking: parts.blocking,
             streams: parts.streams,
@@ -220,13 +232,13 @@ impl Replica {
             raft.run();
         }
         let receiver = Receiver::new(shard, links.rows.clone(), links.snapshots.clone(), links.blocking);
-        let inbound = Inbound::new(
-            shard,
-            raft.clone(),
-            receiver,
-            Abstention::new(parts.loss),
-            parts.tasks.clone(),
-        );
+        // A snapshot replaces the log, whose entries may be the only other copy of the rows.
+        let (is_allowed, own_log) = (parts.may_copy_rows_later, log_engine.clone());
+        let receiver = receiver.with_rows_later(missing_rows, move || {
+            let state = own_log.upgrade().and_then(|log| log.state().ok());
+            is_allowed && state.is_some_and(|state| state.last.is_none())
+        });
+        let inbound = Inbound::new(shard, raft.clone(), receiver, Abstention::new(parts.loss), parts.tasks.clone());
         let archived = watch::Sender::new(parts.retention.initially_archived());
         let retention = LogRetention {
             archived: archived.subscribe(),
@@ -278,6 +290,14 @@ impl Replica {
             stop: parts.stop.clone(),
             node,
         });
+        let (stop, backfill) = (parts.stop.clone(), replica.clone().backfill());
+        parts.tasks.spawn(async move {
+            tokio::select! {
+                biased;
+                () = stop.cancelled() => {}
+                () = backfill => {}
+            }
+        });
         let commit_tasks = parts.tasks.on(&parts.commit);
         commit_tasks.spawn(replica.proposer.clone().run_timer());
         commit_tasks.spawn(
@@ -299,9 +319,11 @@ impl Replica {
     ) {
         let mut server = self.raft.server_metrics();
         let mut mark = self.mark.subscribe();
+        let mut missing_rows = self.links.missing_rows.subscribe();
         let mut members = None;
         loop {
             let is_serving = *serving.borrow_and_update();
+            let lacks_rows = *missing_rows.borrow_and_update();
             let (now, is_member) = {
                 let server = server.borrow_and_update();
                 let known = server.membership_config.log_id();
@@ -317,7 +339,7 @@ impl Replica {
                         .map(NodeId)
                         .filter(|&leader| leads || leader != self.node),
                     term,
-                    ready: leads && mark.borrow_and_update().term == term && is_serving,
+                    ready: leads && mark.borrow_and_update().term == term && is_serving && !lacks_rows,
                 };
                 (now, has(&server.membership_config, self.node))
             };
@@ -334,6 +356,7 @@ impl Replica {
                 () = self.failure.failed() => break,
                 changed = server.changed() => if changed.is_err() { break },
                 changed = serving.changed() => if changed.is_err() { break },
+                changed = missing_rows.changed() => if changed.is_err() { break },
                 changed = mark.changed(), if waits_for_first_entry => if changed.is_err() { break },
             }
         }

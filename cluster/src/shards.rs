@@ -361,6 +361,7 @@ impl Inner {
             loss,
             snapshots,
             rows: self.rows.clone(),
+            may_copy_rows_later: self.may_copy_rows_later(),
             transport: self.transport.clone(),
             user: (self.opening.factory)(shard),
             wall_clock: Arc::new(move || wall_clock().max(promoted_at_ms)),
@@ -715,7 +716,8 @@ impl Shards {
     /// # Errors
     ///
     /// Returns an error if this node has no open replica of the shard or is stopping. Also fails if the `deadline`
-    /// timeout expires before a leader confirms the read index and the replica catches up.
+    /// timeout expires before a leader confirms the read index and the replica catches up, or if the replica
+    /// [lacks rows](Self::lacks_rows).
     pub async fn read_barrier(&self, shard: ShardId, deadline: Duration) -> Result<u64, ReadError> {
         let deadline = Instant::now() + deadline;
         let epoch = self.inner.sites.gate.state.read().epoch;
@@ -736,7 +738,12 @@ impl Shards {
             match answer {
                 // Another site may have been promoted, and have acknowledged newer commands.
                 ReadResponse::Index(_) if self.inner.sites.permit() != epoch => {}
-                ReadResponse::Index(index) if replica.wait_applied(index, deadline).await => return Ok(index),
+                ReadResponse::Index(index) if replica.wait_applied(index, deadline).await => {
+                    return match replica.lacks_rows() {
+                        true => Err(ReadError::Incomplete(shard)),
+                        false => Ok(index),
+                    };
+                }
                 ReadResponse::Index(_) => return Err(ReadError::Lagging(shard)),
                 ReadResponse::NotLeader(leader) => hint = leader,
             }
@@ -844,10 +851,13 @@ impl Shards {
     /// Returns this node's view of the cluster and the status of its local replicas.
     pub fn status(&self) -> ClusterStatus {
         let known = self.inner.identity.get();
+        let mut remote_shards = self.inner.remote_shards();
+        let copying = self.inner.replicas().into_iter().filter(|replica| replica.lacks_rows());
+        remote_shards.extend(copying.map(|replica| replica.shard));
         ClusterStatus {
             node: self.node(),
             cluster: known.as_ref().map(|known| known.cluster),
-            remote_shards: self.inner.remote_shards(),
+            remote_shards,
             nodes: known.map(|known| known.nodes).unwrap_or_default(),
             versions: self.inner.versions.reported_versions(),
             upgrade: self.inner.upgrade(),
@@ -909,9 +919,17 @@ impl Shards {
         })
     }
 
-    /// Returns whether this node is a member of the shard and has an open replica of it.
+    /// Returns whether this node is a member of the shard and has an open replica of it, with all rows.
     pub fn is_here(&self, shard: ShardId) -> bool {
-        self.inner.is_here(shard)
+        let replica = self.inner.replica(shard);
+        // Rows are known to be missing before the snapshot makes the node a member, so this order leaves no gap.
+        replica.is_some_and(|replica| replica.is_member() && !replica.lacks_rows())
+    }
+
+    /// Returns whether the local replica of `shard` is still copying the rows of its first snapshot. It votes and
+    /// applies the log meanwhile, but its rows must be neither read nor removed.
+    pub fn lacks_rows(&self, shard: ShardId) -> bool {
+        self.inner.lacks_rows(shard)
     }
 
     /// Returns whether the data directory's disk is nearly full. In that case, this node leads a shard only if no other

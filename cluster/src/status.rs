@@ -48,7 +48,8 @@ pub struct Leadership {
     /// The current Raft term.
     pub term: u64,
     /// Whether this node is the leader and has caught up. A new leader has caught up once it has applied the first log
-    /// entry of its own term. It is `false` while the node lacks its [site's](crate::sites) lease.
+    /// entry of its own term. It is `false` while the node lacks its [site's](crate::sites) lease, or the replica
+    /// [lacks rows](crate::shards::Shards::lacks_rows).
     pub ready: bool,
 }
 
@@ -272,7 +273,7 @@ pub struct ClusterStatus {
     pub upgrade: Option<Upgrade>,
     /// The replicas on this node.
     pub shards: Vec<ShardStatus>,
-    /// The shards that have no replica on this node.
+    /// The shards that have no replica on this node, or one that is still copying its rows.
     pub remote_shards: BTreeSet<ShardId>,
     /// The replicas that are catching up, in the shards that this node leads or whose membership it is changing.
     pub catching_up: Vec<CatchUpProgress>,

@@ -1,5 +1,7 @@
 //! Tests with three real nodes in one process, using loopback TCP and on-disk storage.
 
+#[path = "three_nodes/backfill.rs"]
+mod backfill;
 #[path = "three_nodes/backup.rs"]
 mod backup;
 #[path = "three_nodes/formats.rs"]

@@ -68,6 +68,8 @@ struct Follower {
     /// The index of the snapshot after which the log is held, and when the hold began.
     hold: Option<(u64, Instant)>,
     sent_bytes: u64,
+    /// Whether the replica is copying the rows that it lacks after a transfer.
+    is_copying_rows: bool,
     matched: Option<u64>,
     applied: u64,
     /// What the replica still has to fetch outside Raft, or `None` while it is applying the log.
@@ -124,6 +126,15 @@ impl Followers {
         if let Some(bytes) = missing_bytes {
             follower.incomplete_at = (bytes > 0).then(Instant::now);
         }
+    }
+
+    /// Records that `node` was sent a page of the rows that it lacks after a transfer.
+    pub(crate) fn record_rows(&self, node: NodeId, bytes: u64, is_last: bool) {
+        let mut all = self.all.lock();
+        let follower = all.entry(node).or_default();
+        follower.sent_bytes += bytes;
+        follower.is_copying_rows = !is_last;
+        follower.advanced = Some(Instant::now());
     }
 
     /// Records the progress of log replication, and ends the holds of replicas that have caught up or stalled.
@@ -188,6 +199,7 @@ impl Followers {
             node,
             phase: match (follower.transfer, follower.missing_bytes, follower.matched) {
                 (Some((_, phase)), _, _) => phase,
+                (None, Some(1..), _) if follower.is_copying_rows => CatchUpPhase::Rows,
                 (None, Some(1..), _) => CatchUpPhase::Fetch,
                 (None, _, Some(_)) => CatchUpPhase::Log,
                 (None, _, None) => CatchUpPhase::Waiting,

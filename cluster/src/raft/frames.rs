@@ -79,10 +79,12 @@ pub(crate) mod kind {
     pub(crate) const CATCH_UP: u16 = 120;
     /// A request for the load of the peer's replicas and their fitness to lead.
     pub(crate) const LOAD: u16 = 121;
-    /// A request for the condition of the peer's replicas and disk.
-    pub(crate) const HEALTH: u16 = 129;
+    /// A request for a page of rows, sent by a replica that has installed a snapshot without them.
+    pub(crate) const ROWS: u16 = 122;
     /// A request for the peer's term, last log entry and membership, from a replica that may have lost part of its log.
-    pub(crate) const LOG_REPORT: u16 = 128;
+    pub(crate) const LOG_REPORT: u16 = 123;
+    /// A request for the condition of the peer's replicas and disk.
+    pub(crate) const HEALTH: u16 = 124;
     /// The lowest frame kind number that the application may use for its own messages. Lower numbers are reserved for
     /// this crate.
     pub(crate) const USER: u16 = 1000;
@@ -297,7 +299,7 @@ pub(crate) struct DigestsResponse {
 pub(crate) struct FlushesResponse {
     /// The typical flush latency of the shard's log in milliseconds, or `None` if there are too few samples.
     pub(crate) took_ms: Option<u64>,
-    /// Whether the node can take over as leader: it has enough free disk space and is not draining.
+    /// Whether the node can take over as leader: it has enough free disk space and all rows, and is not draining.
     pub(crate) has_disk_space: bool,
     /// Milliseconds since the node last transferred leadership of the shard because its disk was slow, or `None` if it
     /// never has.

@@ -27,6 +27,7 @@ use super::digests::{self, DigestAt, Digests};
 use super::entry::{CommandBatch, Replies};
 use super::failure::{FailureSlot, Panicked};
 use super::log_growth::LogGrowth;
+use super::missing_rows::MissingRows;
 use super::{Entry, LogId, Snapshot, SnapshotMeta, StoredMembership, TypeConfig};
 use crate::codec;
 use crate::environment::{Blocking, SnapshotFiles, Spool};
@@ -90,6 +91,7 @@ pub(crate) enum SnapshotFile {
 pub(crate) struct Stores {
     pub(crate) shard: ShardId,
     pub(crate) rows: Arc<dyn RowStore>,
+    pub(crate) missing_rows: MissingRows,
     pub(crate) snapshots: Arc<dyn SnapshotFiles>,
     pub(crate) blocking: Blocking,
     pub(crate) failure: FailureSlot,
@@ -425,6 +427,10 @@ impl RaftStateMachine<TypeConfig> for Machine {
                 tokio::task::yield_now().await;
                 yield_at = Instant::now() + APPLY_SLICE;
             }
+            let _turn = match self.stores.missing_rows.any() {
+                true => Some(self.stores.missing_rows.turn().await),
+                false => None,
+            };
             let applied = self.apply_entry(entry);
             let replies = self.stores.failure.note(applied)?;
             if let Some(responder) = responder {

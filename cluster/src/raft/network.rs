@@ -26,6 +26,7 @@ use tokio::sync::watch;
 use super::followers::Followers;
 use super::frames::{kind, pack, unpack};
 use super::machine::{AppliedMark, SnapshotFile};
+use super::missing_rows::MissingRows;
 use super::{CommittedLeaderId, LogId, NodeRecord, Snapshot, TypeConfig, Vote};
 use crate::environment::{Blocking, SnapshotFiles};
 use crate::limits::APPENDS_IN_FLIGHT;
@@ -40,6 +41,7 @@ pub(crate) struct Links {
     pub(crate) shard: ShardId,
     pub(crate) transport: Arc<dyn Transport>,
     pub(crate) rows: Arc<dyn RowStore>,
+    pub(crate) missing_rows: MissingRows,
     pub(crate) snapshots: Arc<dyn SnapshotFiles>,
     pub(crate) blocking: Blocking,
     /// A counter that gives each stream of AppendEntries requests a higher number. Followers of release 1.0 use it to

@@ -154,6 +154,16 @@ impl Inner {
         missing_bytes
     }
 
+    pub(super) fn lacks_rows(&self, shard: ShardId) -> bool {
+        self.replica(shard).is_some_and(|replica| replica.lacks_rows())
+    }
+
+    /// Returns whether this node's empty replicas may copy their rows after the snapshot. A non-voting node would gain
+    /// nothing, and the promotion of a site compares replicas by their log indexes alone.
+    pub(super) fn may_copy_rows_later(&self) -> bool {
+        !self.non_voting && self.sites.config.is_none()
+    }
+
     /// Reports what the local replica lacks once it has applied the log up to `index`.
     pub(super) async fn catch_up_here(&self, shard: ShardId, index: u64) -> Option<CatchUpResponse> {
         let replica = self.replica(shard)?;
@@ -164,6 +174,8 @@ impl Inner {
             Some(hook) => Some(hook.missing_bytes(shard).await),
             None => Some(0),
         };
+        // The size of the missing rows is unknown.
+        let missing_bytes = missing_bytes.map(|bytes| bytes + u64::from(replica.lacks_rows()));
         let applied = replica.mark.borrow().index;
         Some(CatchUpResponse { applied, missing_bytes })
     }

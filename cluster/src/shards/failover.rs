@@ -124,7 +124,7 @@ fn leader_is_gone(inner: &Arc<Inner>, dead: NodeId) {
 /// Starts an election in the background if the failed node `dead` is the replica's current leader.
 pub(crate) fn campaign_against(inner: &Inner, replica: Arc<Replica>, dead: NodeId) {
     if replica.leader() == Some(dead) && replica.is_member() {
-        let low = inner.disk_low.load(Ordering::Relaxed);
+        let low = inner.disk_low.load(Ordering::Relaxed) || replica.lacks_rows();
         inner.commit_tasks.spawn(campaign(replica, inner.node, dead, low));
     }
 }

@@ -53,6 +53,7 @@ pub(super) fn report(inner: &Inner) {
         set("kaiwa_raft_is_leader", (status.role == Role::Leader).into());
         set("kaiwa_raft_has_leader", status.leader.is_some().into());
         set("kaiwa_raft_replica_stalled", replica.is_stalled().into());
+        set("kaiwa_raft_replica_lacks_rows", replica.lacks_rows().into());
         set("kaiwa_raft_term", status.term);
         set("kaiwa_raft_last_log_index", status.last_index);
         set("kaiwa_raft_commit_index", status.commit_index);

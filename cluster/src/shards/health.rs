@@ -15,6 +15,7 @@ use std::time::Duration;
 use futures::future::{Either, join_all, select};
 
 use super::Shards;
+use crate::error::ReadError;
 use crate::shard::Replica;
 use crate::state_machine::ShardId;
 use crate::transport::NodeId;
@@ -82,9 +83,10 @@ impl Shards {
             let peers = self.probe_voters(shard, PROBE_DELAY).await.peers;
             peers.into_values().max().unwrap_or(0)
         });
+        let has_passed = |read: Result<u64, ReadError>| matches!(read, Ok(_) | Err(ReadError::Incomplete(_)));
         let (is_served, applied_elsewhere) = match select(read, probe).await {
-            Either::Left((result, _)) => (result.is_ok(), 0),
-            Either::Right((index, read)) => (read.await.is_ok(), index),
+            Either::Left((result, _)) => (has_passed(result), 0),
+            Either::Right((index, read)) => (has_passed(read.await), index),
         };
         replica.is_served.store(is_served, Ordering::Relaxed);
         let applied = replica.mark.borrow().index;

@@ -13,6 +13,7 @@ use tokio_util::sync::CancellationToken;
 use super::Inner;
 use crate::limits::READ_INDEX_TIMEOUT;
 use crate::raft::frames::{ChangeFrame, OpenFrame, PlacementFrame, kind, pack, shard_of, unpack};
+use crate::raft::missing_rows::RowGap;
 use crate::shard::Replica;
 use crate::sites::messages::SITE;
 use crate::sites::plan::Epoch;
@@ -153,13 +154,22 @@ async fn answer(inner: &Arc<Inner>, from: NodeId, kind: u16, body: &[u8]) -> Opt
             let (shard, index) = unpack::<u64>(body)?;
             packed(shard, inner.catch_up_here(shard, index).await?)
         }
+        kind::ROWS => {
+            let (shard, gap) = unpack::<RowGap>(body)?;
+            let replica = inner.replica(shard)?;
+            let page = replica.export_page(from, gap).await;
+            packed(shard, page.map_err(|error| error.to_string()))
+        }
         kind::TIME => {
             let (shard, ()) = unpack::<()>(body)?;
             packed(shard, inner.clock.wall_ms())
         }
         kind::DISK_SPACE => {
             let (shard, ()) = unpack::<()>(body)?;
-            packed(shard, !inner.disk_low.load(Ordering::Relaxed))
+            packed(
+                shard,
+                !inner.disk_low.load(Ordering::Relaxed) && !inner.lacks_rows(shard),
+            )
         }
         kind::FLUSHES => {
             let (shard, ()) = unpack::<()>(body)?;

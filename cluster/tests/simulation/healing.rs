@@ -118,8 +118,10 @@ impl World {
         let wanted: Vec<NodeId> = members.iter().copied().map(NodeId).collect();
         let first = states.first().map(|state| (state.applied_index, state.digest));
         let is_repaired = |&node: &u64| self.with_node(node, |node| node.files.is_intact());
+        let lacks_rows = |&node: &u64| self.shards(node).is_some_and(|shards| shards.lacks_rows(SHARD));
         states.len() == members.len()
             && members.iter().all(is_repaired)
+            && !members.iter().any(lacks_rows)
             && states
                 .iter()
                 .all(|state| Some((state.applied_index, state.digest)) == first && state.voters == wanted)

@@ -220,6 +220,10 @@ impl World {
             // A purge would shorten the log that the new leader searches.
             config.snapshot_entries = 1_000_000;
         }
+        if self.settings.slow_catch_up.is_some() {
+            // The rows then precede the snapshot, as they always do for a replica that is behind but not empty.
+            config.reads = Versions::up_to(cluster::version::FIRST);
+        }
         let starting = Shards::start_in(config, factory, Arc::new(NoService), environment);
         let started = gate.within(starting).await;
         if started.is_err() {

@@ -514,7 +514,10 @@ async fn holders(admins: &[Admin]) -> Result<(BTreeMap<ShardId, &Admin>, String)
         };
         clusters.insert(cluster);
         for shard in status.shards.iter().filter(|shard| shard.closed.is_none()) {
-            holders.entry(ShardId(shard.shard)).or_insert(admin);
+            // A replica that is still being copied cannot serve a backup.
+            if !status.remote_shards.contains(&shard.shard) {
+                holders.entry(ShardId(shard.shard)).or_insert(admin);
+            }
         }
         remote_shards.extend(status.remote_shards.into_iter().map(ShardId));
     }

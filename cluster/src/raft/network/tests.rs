@@ -118,6 +118,7 @@ async fn connect(last_index: u64) -> (Peer, Arc<FakeFollower>) {
         shard: SHARD,
         transport: follower.clone(),
         rows: Arc::new(SimulatedDisk::new(0, DiskBehavior::default()).open_rows()),
+        missing_rows: Default::default(),
         snapshots: Arc::new(NoFiles),
         blocking: Blocking::Inline,
         streams: Arc::default(),

@@ -10,6 +10,9 @@
 //!           Finish{vote, meta} ──► Raft::install_full_snapshot ──► restore, rows barrier, publish
 //! ```
 //!
+//! From log version 2, an empty replica answers that it needs no rows, and copies them once it votes
+//! (`shard/backfill.rs`).
+//!
 //! After an interruption, imported rows are not sent again, even if the receiver restarted or the leader changed. The
 //! file continues only if the same leader sends the same snapshot to the same process.
 //!
@@ -33,7 +36,7 @@ use openraft::network::RPCTypes;
 use openraft::raft::SnapshotResponse;
 
 use self::coverage::Coverage;
-pub(crate) use self::coverage::highest_row_index;
+pub(crate) use self::coverage::{highest_imported_index, highest_row_index};
 use self::messages::{CHUNK_TIMEOUT, Chunk, MESSAGE_TIMEOUT, TransferFrame, TransferId, TransferResponse};
 pub(crate) use self::receiver::Receiver;
 use super::Links;
@@ -47,10 +50,14 @@ use crate::scheduling::block_in_place;
 use crate::status::CatchUpPhase;
 use crate::storage::rows_newer_than;
 use crate::transport::{CallError, NodeId, Purpose};
+use crate::version::EARLY_VOTES;
 
 /// The timeout for the final step of a snapshot transfer, in which the receiver restores its state and syncs its
 /// key-value rows.
 const FINISH_TIMEOUT: Duration = Duration::from_secs(60);
+/// The size below which a shard's rows always precede its snapshot. The metadata shard, which has none, is therefore
+/// never incomplete.
+const FEW_ROWS_BYTES: usize = 256;
 
 type Sent<T> = Result<T, StreamingError<TypeConfig>>;
 
@@ -131,6 +138,11 @@ async fn send_all(links: &Links, target: NodeId, kind: u16, vote: Vote, snapshot
             "cannot send the snapshot because it has not been saved to the snapshot store",
         )));
     };
+    if links.missing_rows.any() {
+        return Err(local_error(io::Error::other(
+            "this replica has not copied all rows yet",
+        )));
+    }
     let (index, shard) = (position.index, links.shard.to_string());
     let started = tokio::time::Instant::now();
     let id = TransferId {
@@ -146,7 +158,11 @@ async fn send_all(links: &Links, target: NodeId, kind: u16, vote: Vote, snapshot
     };
     // Open the file before sending the rows, so that it stays readable if a newer snapshot replaces it.
     let content = block_in_place(|| links.snapshots.open(position)).map_err(local_error)?;
-    let begun = route.call(&TransferFrame::Begin { index }, MESSAGE_TIMEOUT);
+    let begin = match may_send_rows_later(links, index).await.map_err(local_error)? {
+        true => TransferFrame::BeginWithRowsLater { index },
+        false => TransferFrame::Begin { index },
+    };
+    let begun = route.call(&begin, MESSAGE_TIMEOUT);
     let TransferResponse::Resume { rows, state_bytes } = begun.await? else {
         return Err(NetworkError::from_string("unexpected response to the start of a snapshot transfer").into());
     };
@@ -173,6 +189,18 @@ async fn send_all(links: &Links, target: NodeId, kind: u16, vote: Vote, snapshot
     metrics::histogram!("kaiwa_raft_snapshot_duration_seconds", "shard" => shard, "op" => "send")
         .record(started.elapsed().as_secs_f64());
     Ok(answer)
+}
+
+/// Returns whether the receiver may copy the rows up to log index `up_to` after the transfer.
+async fn may_send_rows_later(links: &Links, up_to: u64) -> io::Result<bool> {
+    let version = links.mark.borrow().version;
+    if version < EARLY_VOTES || is_injected("cluster::snapshot_without_rows") {
+        return Ok(false);
+    }
+    let (rows, shard) = (links.rows.clone(), links.shard);
+    let export = move || rows.export(shard, 1, up_to, None, FEW_ROWS_BYTES);
+    let (_, next) = links.blocking.run(export).await??;
+    Ok(next.is_some())
 }
 
 /// Sends chunks without waiting for each response, so that reading, sending and writing overlap.

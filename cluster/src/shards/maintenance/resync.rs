@@ -199,12 +199,10 @@ impl Inner {
 
     /// Fetches the leader's snapshot and rows into the storage of a closed replica.
     async fn take_state(&self, shard: ShardId, snapshots: Arc<dyn SnapshotFiles>) -> io::Result<()> {
-        let receiver = Arc::new(Receiver::new(
-            shard,
-            self.rows.clone(),
-            snapshots.clone(),
-            self.blocking,
-        ));
+        let receiver = Receiver::new(shard, self.rows.clone(), snapshots.clone(), self.blocking);
+        // The replica finds out from the row store which rows it lacks when it opens.
+        let is_allowed = self.may_copy_rows_later();
+        let receiver = Arc::new(receiver.with_rows_later(Default::default(), move || is_allowed));
         self.resyncs.receivers.lock().insert(shard, receiver.clone());
         let asked = self.request_resync(shard).await;
         self.resyncs.receivers.lock().remove(&shard);

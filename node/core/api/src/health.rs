@@ -176,6 +176,8 @@ pub async fn probe(engine: &Engine) -> Readiness {
     reasons.extend(repairing.map(|shard| format!("shard {shard} is being repaired")));
     let (mut local, metadata) = (shards.local_shards(), engine.metadata());
     local.retain(|shard| !metadata.growth.is_pending(shard.0));
+    // Other nodes answer for a replica that is still copying its rows.
+    local.retain(|shard| !shards.lacks_rows(*shard));
     if local.is_empty() && closed.is_empty() && shards.repairing().is_empty() {
         reasons.push("the node has no shards; check that the cluster is initialized".to_owned());
     }

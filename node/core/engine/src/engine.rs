@@ -437,6 +437,9 @@ impl Engine {
     /// Returns an error if the row store fails.
     pub fn purge_old_feeds(&self) -> std::io::Result<()> {
         for (shard, state) in self.inner.replicas.states() {
+            if self.inner.shards.lacks_rows(shard) {
+                continue;
+            }
             let kept = |(id, tenant): (TenantId, &Tenant)| {
                 let epoch = tenant.residence().epoch;
                 [(id, epoch, FEED, tenant.feed().0), (id, epoch, AUDIT, tenant.audit().0)]

@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::codec;
 use crate::limits::ROW_VALUE_MAX_BYTES;
+use crate::raft::missing_rows::RowGap;
 use crate::state_machine::{RESERVED_TABLE, Row, ShardId};
 use crate::storage::RowStore;
 
@@ -43,10 +44,19 @@ impl Imported {
 }
 
 /// Returns the highest log index of which a replica may have rows, including those of an interrupted transfer.
+/// Fails if it lacks older rows.
 pub(crate) fn highest_row_index(rows: &dyn RowStore, shard: ShardId) -> io::Result<u64> {
+    if RowGap::saved(rows, shard)?.is_some() {
+        return Err(io::Error::other("the replica has not copied all rows yet"));
+    }
     let applied = Coverage::current(rows, shard)?.base;
+    Ok(applied.max(highest_imported_index(rows, shard)?))
+}
+
+/// Returns the highest log index up to which the latest transfers have imported rows, or 0 if they have imported none.
+pub(crate) fn highest_imported_index(rows: &dyn RowStore, shard: ShardId) -> io::Result<u64> {
     let imported = Coverage::saved(rows, shard)?.into_iter().flat_map(|saved| saved.ranges);
-    Ok(imported.map(|range| range.index).fold(applied, u64::max))
+    Ok(imported.map(|range| range.index).fold(0, u64::max))
 }
 
 impl Coverage {

@@ -40,6 +40,10 @@ pub(super) enum TransferFrame {
         vote: Vote,
         meta: SnapshotMeta,
     },
+    /// Works like `Begin`, and allows an empty replica to copy the rows after the transfer. It needs log version 2.
+    BeginWithRowsLater {
+        index: u64,
+    },
 }
 
 #[derive(Serialize, Deserialize)]

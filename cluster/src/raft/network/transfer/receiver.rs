@@ -13,6 +13,7 @@ use crate::environment::{Blocking, SnapshotFiles, Spool};
 use crate::limits::ROWS_IMPORT_SYNC_BYTES;
 use crate::raft::frames::{pack, unpack};
 use crate::raft::machine::{SnapshotFile, copy_of, index_of, position_of};
+use crate::raft::missing_rows::MissingRows;
 use crate::raft::{Raft, Snapshot, SnapshotMeta, Vote};
 use crate::state_machine::ShardId;
 use crate::storage::RowStore;
@@ -36,6 +37,9 @@ pub(crate) struct Receiver {
     rows: Arc<dyn RowStore>,
     snapshots: Arc<dyn SnapshotFiles>,
     blocking: Blocking,
+    missing_rows: MissingRows,
+    /// Returns whether the replica may install a snapshot without its rows, provided that it has none.
+    may_copy_rows_later: Box<dyn Fn() -> bool + Send + Sync>,
     /// Held during disk I/O, so only blocking threads lock it.
     incoming: Mutex<Option<Incoming>>,
     /// The current transfer and the sequence number of its next chunk, for the chunks that wait for their turn.
@@ -58,9 +62,22 @@ impl Receiver {
             rows,
             snapshots,
             blocking,
+            missing_rows: MissingRows::default(),
+            may_copy_rows_later: Box::new(|| false),
             incoming: Mutex::new(None),
             turn: watch::channel(None).0,
         }
+    }
+
+    /// Lets a replica without rows install a snapshot before it has copied them, whenever `is_allowed` returns `true`.
+    pub(crate) fn with_rows_later(
+        mut self,
+        missing_rows: MissingRows,
+        is_allowed: impl Fn() -> bool + Send + Sync + 'static,
+    ) -> Self {
+        self.missing_rows = missing_rows;
+        self.may_copy_rows_later = Box::new(is_allowed);
+        self
     }
 
     /// Handles one snapshot transfer message and returns the encoded response, or `None` if the message is invalid.
@@ -73,7 +90,10 @@ impl Receiver {
             return None;
         }
         let answer = match frame {
-            TransferFrame::Begin { index } => self.locked(move |this, slot| this.begin(slot, id, index)).await,
+            TransferFrame::Begin { index } => self.locked(move |this, slot| this.begin(slot, id, index, false)).await,
+            TransferFrame::BeginWithRowsLater { index } => {
+                self.locked(move |this, slot| this.begin(slot, id, index, true)).await
+            }
             TransferFrame::Chunk { sequence, chunk } => {
                 self.wait_for_turn(id, sequence).await;
                 self.locked(move |this, slot| this.write(slot, id, sequence, chunk))
@@ -100,8 +120,10 @@ impl Receiver {
         self: &Arc<Self>,
         step: impl FnOnce(&Self, &mut Option<Incoming>) -> io::Result<T> + Send + 'static,
     ) -> io::Result<T> {
+        let rows_turn = self.missing_rows.turn().await;
         let this = self.clone();
         let run = move || {
+            let _rows_turn = rows_turn;
             let mut slot = this.incoming.lock();
             let result = step(&this, &mut slot);
             this.turn
@@ -120,7 +142,13 @@ impl Receiver {
         let _ = tokio::time::timeout(CHUNK_TIMEOUT, ready).await;
     }
 
-    fn begin(&self, slot: &mut Option<Incoming>, id: TransferId, index: u64) -> io::Result<TransferResponse> {
+    fn begin(
+        &self,
+        slot: &mut Option<Incoming>,
+        id: TransferId,
+        index: u64,
+        offers_rows_later: bool,
+    ) -> io::Result<TransferResponse> {
         if slot.as_ref().is_some_and(|current| current.id.term > id.term) {
             return Err(io::Error::other("a newer leader is sending a snapshot"));
         }
@@ -131,16 +159,24 @@ impl Receiver {
             None => (self.snapshots.spool()?, 0),
         };
         rows.save(&*self.rows, self.shard)?;
+        let mut not_needed = rows.clone();
+        if offers_rows_later && rows.base == 0 && !rows.has_imports() && (self.may_copy_rows_later)() {
+            self.missing_rows.begin(&*self.rows, self.shard, index)?;
+            not_needed.base = index;
+        }
         *slot = Some(Incoming {
             id,
             index,
             next: 0,
-            rows: rows.clone(),
+            rows,
             unsynced_bytes: 0,
             spool,
             state_bytes,
         });
-        Ok(TransferResponse::Resume { rows, state_bytes })
+        Ok(TransferResponse::Resume {
+            rows: not_needed,
+            state_bytes,
+        })
     }
 
     fn write(
@@ -243,7 +279,7 @@ mod tests {
             term: 1,
             number: 0,
         };
-        receiver.begin(&mut receiver.incoming.lock(), id, 10).unwrap();
+        receiver.begin(&mut receiver.incoming.lock(), id, 10, false).unwrap();
         receiver.discard_up_to(9).await.unwrap();
         assert!(receiver.incoming.lock().is_some());
         receiver.discard_up_to(10).await.unwrap();

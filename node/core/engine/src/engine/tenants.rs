@@ -107,7 +107,7 @@ impl Engine {
             let shard = ShardId(shard);
             let state = self.inner.replicas.state(shard);
             let is_gone = state.is_some_and(|state| state.read().tenant(tenant).is_none());
-            if !is_gone || purged.contains(&tenant) {
+            if !is_gone || purged.contains(&tenant) || self.inner.shards.lacks_rows(shard) {
                 continue;
             }
             let rows = self.inner.shards.rows();

@@ -374,7 +374,7 @@ pub fn remove_rows(engine: Engine) -> BoxFuture<'static, ()> {
             }
             for stay @ (shard, tenant, epoch) in retired {
                 // A running backup may have a snapshot in which the tenant is still here.
-                if removed.contains(&stay) || engine.archive().is_held() {
+                if removed.contains(&stay) || engine.archive().is_held() || engine.shards().lacks_rows(shard) {
                     continue;
                 }
                 let store = engine.shards().rows();

@@ -809,7 +809,7 @@ pub const METRICS: &[Metric] = &[
     ),
     counter(
         "kaiwa_raft_leadership_transfers_total",
-        "Leadership transfers from this node, by reason: requested, drain, low_disk, slow_disk, clock_skew, diverged, rebalance.",
+        "Leadership transfers from this node, by reason: requested, drain, low_disk, slow_disk, clock_skew, diverged, rebalance, missing_rows.",
     ),
     expiring_gauge(
         "kaiwa_raft_command_rate",
@@ -908,6 +908,10 @@ pub const METRICS: &[Metric] = &[
     counter(
         "kaiwa_raft_catch_up_resumptions_total",
         "Snapshot transfers that continued an interrupted one.",
+    ),
+    expiring_gauge(
+        "kaiwa_raft_replica_lacks_rows",
+        "1 while this replica votes but is still copying the key-value store. Other nodes answer its reads.",
     ),
     expiring_gauge(
         "kaiwa_raft_log_held",

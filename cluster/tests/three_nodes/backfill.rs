@@ -1,0 +1,171 @@
+//! Tests of a replica that votes before it has copied the rows.
+
+use std::io;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use bytes::Bytes;
+use cluster::error::ReadError;
+use cluster::recovery::{RecoveryError, force_new_cluster};
+use cluster::state_machine::{Row, ShardId};
+use cluster::storage::{Eviction, RowStore, RowVersion};
+use cluster::transport::NodeId;
+use cluster::version::{EARLY_VOTES, Versions};
+use tokio::time::timeout;
+
+use super::harness::{Cluster, DEADLINE, LONG_TIMEOUTS, propose_each, propose_surely};
+
+const SHARD: ShardId = ShardId(1);
+const NEW: u64 = 4;
+/// How long a test waits for something that must not succeed.
+const PATIENCE: Duration = Duration::from_secs(1);
+
+/// A row store that refuses to import rows of [`SHARD`] until a flag is set.
+struct Obstructed(Arc<dyn RowStore>, Arc<AtomicBool>);
+
+impl RowStore for Obstructed {
+    fn import(&self, shard: ShardId, exported: &[u8]) -> io::Result<()> {
+        match shard != SHARD || self.1.load(Ordering::Relaxed) {
+            true => self.0.import(shard, exported),
+            false => Err(io::Error::other("the test allows no imports yet")),
+        }
+    }
+
+    fn write(&self, shard: ShardId, index: u64, rows: Vec<Row>) -> io::Result<()> {
+        self.0.write(shard, index, rows)
+    }
+
+    fn write_local(&self, shard: ShardId, row: Row) -> io::Result<()> {
+        self.0.write_local(shard, row)
+    }
+
+    fn get(&self, shard: ShardId, table: u8, key: &[u8]) -> io::Result<Option<Bytes>> {
+        self.0.get(shard, table, key)
+    }
+
+    fn scan(
+        &self,
+        shard: ShardId,
+        table: u8,
+        from: &[u8],
+        until: &[u8],
+        limit: usize,
+    ) -> io::Result<Vec<(Vec<u8>, Bytes)>> {
+        self.0.scan(shard, table, from, until, limit)
+    }
+
+    fn barrier(&self, shard: ShardId, index: u64) -> io::Result<()> {
+        self.0.barrier(shard, index)
+    }
+
+    fn durable_index(&self, shard: ShardId) -> io::Result<u64> {
+        self.0.durable_index(shard)
+    }
+
+    fn export(
+        &self,
+        shard: ShardId,
+        after: u64,
+        up_to: u64,
+        cursor: Option<Vec<u8>>,
+        max_bytes: usize,
+    ) -> io::Result<(Vec<u8>, Option<Vec<u8>>)> {
+        self.0.export(shard, after, up_to, cursor, max_bytes)
+    }
+
+    fn clear(&self, shard: ShardId) -> io::Result<()> {
+        self.0.clear(shard)
+    }
+
+    fn forget_runs(&self, shard: ShardId, table: u8, from: &[u8], until: &[u8]) -> io::Result<()> {
+        self.0.forget_runs(shard, table, from, until)
+    }
+
+    fn versions(
+        &self,
+        shard: ShardId,
+        table: u8,
+        from: &[u8],
+        until: &[u8],
+        limit: usize,
+    ) -> io::Result<Vec<RowVersion>> {
+        self.0.versions(shard, table, from, until, limit)
+    }
+
+    fn evict_all(&self, shard: ShardId, evictions: &[Eviction]) -> io::Result<usize> {
+        self.0.evict_all(shard, evictions)
+    }
+
+    fn bytes(&self) -> u64 {
+        self.0.bytes()
+    }
+}
+
+async fn open_new(cluster: &mut Cluster, may_import: &Arc<AtomicBool>) {
+    cluster
+        .open_with(NEW, |environment| {
+            environment.rows = Arc::new(Obstructed(environment.rows.clone(), may_import.clone()));
+        })
+        .await;
+}
+
+async fn assert_serves_nothing(cluster: &Cluster) {
+    let new = cluster.shards(NEW);
+    assert_eq!(
+        new.read_barrier(SHARD, DEADLINE).await,
+        Err(ReadError::Incomplete(SHARD))
+    );
+    assert!(!new.is_here(SHARD) && new.back_up(SHARD, 0).await.is_err());
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn new_replica_votes_first_and_serves_nothing_until_it_has_the_rows() {
+    let mut cluster = Cluster::start_changed(1, |config| {
+        config.reads = Versions::up_to(EARLY_VOTES);
+        config.raft = LONG_TIMEOUTS;
+        config.snapshot_entries = 50;
+    })
+    .await;
+    let first = cluster.shards(1);
+    // These rows take several pages.
+    for number in 0..3_000 {
+        let (first, command) = (first.clone(), format!("{number:01000}"));
+        let proposal = tokio::spawn(async move { propose_surely(&first, SHARD, &command).await });
+        if number % 100 == 99 {
+            proposal.await.unwrap();
+        }
+    }
+    let mut acked = propose_each(&first, SHARD, 0..10).await;
+    let written = cluster.status(1, SHARD).last_index;
+    acked.extend(cluster.propose_until_purged(SHARD, written).await);
+
+    let may_import = Arc::new(AtomicBool::new(false));
+    cluster.add_config(NEW);
+    open_new(&mut cluster, &may_import).await;
+    let (via, address) = (first.clone(), cluster.nodes[&NEW].config.advertise.clone());
+    let added = tokio::spawn(async move { via.add_node(NodeId(NEW), address).await });
+    let votes = |node: u64| first.status().shards[1].voters.contains(&NodeId(node));
+    cluster.wait_until("the new node to vote", || votes(NEW)).await;
+    assert_serves_nothing(&cluster).await;
+    assert!(timeout(PATIENCE, cluster.remove_node(1, 3)).await.is_err() && votes(3));
+
+    // Only a leader that is ready counts, so this waits until the new node has passed the leadership on.
+    let _ = timeout(PATIENCE, first.transfer_leader(SHARD, NodeId(NEW))).await;
+    assert_ne!(cluster.leader(SHARD).await, NEW);
+
+    cluster.close(NEW).await;
+    let recovered = force_new_cluster(&cluster.nodes[&NEW].config);
+    assert!(matches!(recovered, Err(RecoveryError::Partial(_))), "{recovered:?}");
+    open_new(&mut cluster, &may_import).await;
+    assert_serves_nothing(&cluster).await;
+
+    propose_surely(&first, SHARD, "c0").await;
+    assert!(!added.is_finished());
+    may_import.store(true, Ordering::Relaxed);
+    timeout(DEADLINE, added).await.unwrap().unwrap().unwrap();
+    cluster.assert_equal(SHARD, &[1, 2, 3, NEW], &acked).await;
+    let rows = |node: u64| cluster.shards(node).rows().scan(SHARD, 1, &[], &[u8::MAX], usize::MAX);
+    assert!(rows(NEW).unwrap() == rows(1).unwrap(), "the rows differ");
+    cluster.shards(NEW).read_barrier(SHARD, DEADLINE).await.unwrap();
+}

@@ -238,7 +238,13 @@ impl Replica {
             let state = own_log.upgrade().and_then(|log| log.state().ok());
             is_allowed && state.is_some_and(|state| state.last.is_none())
         });
-        let inbound = Inbound::new(shard, raft.clone(), receiver, Abstention::new(parts.loss), parts.tasks.clone());
+        let inbound = Inbound::new(
+            shard,
+            raft.clone(),
+            receiver,
+            Abstention::new(parts.loss),
+            parts.tasks.clone(),
+        );
         let archived = watch::Sender::new(parts.retention.initially_archived());
         let retention = LogRetention {
             archived: archived.subscribe(),

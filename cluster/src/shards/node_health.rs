@@ -66,7 +66,9 @@ impl Inner {
                 let health = ReplicaHealth {
                     applied: status.applied_index,
                     closed: status.closed.as_ref().map(ToString::to_string),
-                    is_stalled: self.replica(status.shard).is_some_and(|replica| replica.is_stalled()),
+                    is_stalled: self
+                        .replica(status.shard)
+                        .is_some_and(|replica| replica.is_stalled() || replica.lacks_rows()),
                     lacks_leader: status.leader.is_none(),
                 };
                 (status.shard, health)

@@ -103,7 +103,8 @@ fn flip_a_bit(file: &Path) {
 /// Waits until `node` has finished its repairs, and has the same data as the other running nodes.
 async fn assert_repaired(cluster: &Cluster, node: u64, acked: &[String]) {
     let shards = cluster.shards(node);
-    let is_repaired = || shards.local_shards().len() == 2 && shards.repairing().is_empty();
+    let is_repaired =
+        || [ShardId(0), SHARD].into_iter().all(|shard| shards.is_here(shard)) && shards.repairing().is_empty();
     cluster.wait_until("the repair", is_repaired).await;
     cluster.assert_equal(SHARD, &cluster.running(), acked).await;
 }

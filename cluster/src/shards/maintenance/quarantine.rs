@@ -16,6 +16,7 @@ pub(crate) async fn watch(inner: Arc<Inner>, data: PathBuf, deadline: Duration) 
         let sweep = move || delete_before(&data, cutoff.unwrap_or(UNIX_EPOCH));
         // Until a repair has succeeded, they may be the last copy of acknowledged writes.
         if inner.repairing().is_empty()
+            && !inner.replicas().iter().any(|replica| replica.lacks_rows())
             && let Ok(Err(error)) = crate::task::spawn_blocking(sweep).await
         {
             tracing::warn!(%error, "failed to delete quarantined files; will retry");

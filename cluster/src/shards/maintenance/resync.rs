@@ -225,9 +225,10 @@ impl Inner {
         let others = self.all_nodes().into_iter().filter(|&node| node != self.node);
         let asked = others.map(|node| async move {
             let report: FlushesResponse = self.ask_peer(node, shard, kind::FLUSHES, &(), REPORT_TIMEOUT).await?;
-            Some((report.applied, node))
+            // A replica that lacks rows cannot lead either.
+            Some((report.has_disk_space, report.applied, node))
         });
-        join_all(asked).await.into_iter().flatten().max().map(|(_, node)| node)
+        join_all(asked).await.into_iter().flatten().max().map(|(.., node)| node)
     }
 
     async fn request_resync(&self, shard: ShardId) -> io::Result<()> {

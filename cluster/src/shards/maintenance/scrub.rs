@@ -4,6 +4,7 @@
 //! at startup, so the node stops, but only while all other voters are intact. Until then, and on a single node, it keeps
 //! serving what it can, so that an operator can still take a backup.
 
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,8 +14,10 @@ use tokio::time::Instant;
 
 use crate::failpoints::is_set;
 use crate::limits::SNAPSHOT_NICE;
+use crate::raft::frames::{CatchUpResponse, kind};
 use crate::shards::{Inner, Shards};
 use crate::storage::instruments::{self, Part};
+use crate::transport::NodeId;
 
 /// The shortest and the longest pause between two passes.
 const PAUSE_MIN: Duration = Duration::from_secs(10 * 60);
@@ -24,6 +27,8 @@ const PAUSE_FACTOR: u32 = 200;
 /// The delay before a failed check is repeated. A purge or a compaction can delete a file that is being read.
 const CONFIRM_DELAY: Duration = Duration::from_millis(200);
 const ATTEMPTS: u32 = 3;
+/// The timeout for a voter to report whether it has the shard's history.
+const REPORT_TIMEOUT: Duration = Duration::from_secs(3);
 /// A failpoint that shortens the pause to a second.
 const OFTEN: &str = "scrub::often";
 
@@ -130,16 +135,21 @@ impl Inner {
     /// Returns whether every local replica could be repaired now, and its shard would stay available meanwhile.
     async fn are_other_voters_intact(&self) -> bool {
         for replica in self.replicas().into_iter().filter(|replica| replica.is_member()) {
-            let reports = self.log_reports(&replica).await;
-            let mut others = replica
-                .voter_sets()
-                .into_iter()
-                .flatten()
-                .filter(|&voter| voter != self.node)
-                .peekable();
-            let is_intact = |voter| reports.get(&voter).is_some_and(|report| report.loss.is_none());
-            if others.peek().is_none() || !others.all(is_intact) {
+            let (shard, reports) = (replica.shard, self.log_reports(&replica).await);
+            let mut others: BTreeSet<NodeId> = replica.voter_sets().into_iter().flatten().collect();
+            others.remove(&self.node);
+            if others.is_empty() {
                 return false;
+            }
+            for voter in others {
+                let has_log = reports.get(&voter).is_some_and(|report| report.loss.is_none());
+                let applied = replica.mark.borrow().index;
+                let history: Option<CatchUpResponse> = self
+                    .ask_peer(voter, shard, kind::CATCH_UP, &applied, REPORT_TIMEOUT)
+                    .await;
+                if !has_log || history.is_none_or(|history| history.missing_bytes != Some(0)) {
+                    return false;
+                }
             }
         }
         self.identity.has_peers()

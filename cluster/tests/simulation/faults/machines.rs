@@ -122,7 +122,8 @@ fn has_stopped(shards: &Shards) -> bool {
 /// repairs itself while other faults continue, or leaves it to be replaced with a new node.
 async fn corrupt_storage(world: &World, random: &mut SmallRng) {
     // Two damaged nodes can have had the only copies of an entry.
-    let is_intact = |node| world.with_node(node, |node| node.files.is_intact());
+    let has_rows = |node| world.shards(node).is_some_and(|shards| !shards.lacks_rows(SHARD));
+    let is_intact = |node| has_rows(node) && world.with_node(node, |node| node.files.is_intact());
     if !world.members.may_lose_one() || !world.members.all().into_iter().all(is_intact) {
         return;
     }

@@ -341,7 +341,7 @@ impl Inner {
             return Err(StartError::ResyncPending);
         }
         if let Some(snapshot) = snapshots.newest()? {
-            repair::discard_conflicts(&*engine, snapshot).await?;
+            repair::align_log(&*engine, snapshot).await?;
         }
         let leadership = self.leaderships.lock().entry(shard).or_default().clone();
         // A slow clock must not date an entry before the promotion that it follows.

@@ -229,20 +229,16 @@ async fn replication_works_over_mutual_tls() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn member_with_a_wiped_disk_cannot_rejoin() {
+async fn member_with_a_wiped_disk_can_be_added_again() {
     let mut cluster = Cluster::start(0, 1_000).await;
-    propose_surely(&cluster.shards(1), ShardId(0), "before").await;
+    let acked = ["before".to_owned()];
+    propose_surely(&cluster.shards(1), ShardId(0), &acked[0]).await;
     cluster.close(3).await;
     std::fs::remove_dir_all(&cluster.nodes[&3].config.data_dir).unwrap();
     cluster.open(3).await;
     let address = cluster.addresses()[&NodeId(3)].clone();
-    let refused = cluster.shards(1).add_node(NodeId(3), address).await;
-    assert!(
-        matches!(refused, Err(MembershipError::Unreachable(NodeId(3), _))),
-        "{refused:?}"
-    );
-    assert!(cluster.shards(3).local_shards().is_empty());
-    propose_surely(&cluster.shards(1), ShardId(0), "after").await;
+    cluster.shards(1).add_node(NodeId(3), address).await.unwrap();
+    cluster.assert_equal(ShardId(0), &[1, 2, 3], &acked).await;
 }
 
 /// Checks that a deposed leader does not confirm a read with responses to requests that it sent before the read began.

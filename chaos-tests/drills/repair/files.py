@@ -53,7 +53,9 @@ GENERATION = r"rows/sled(-\d+)?"
 KINDS = [
     Kind("data", r"\.", BUSY_DIRECTORY),
     Kind("identity", "identity"),
+    Kind("identity_copy", r"identity\.copy"),
     Kind("format", "format", CONSTANT),
+    Kind("format_copy", r"format\.copy", CONSTANT),
     Kind("shards", "shards", BUSY_DIRECTORY),
     *kinds_of_shard("metadata", "0"),
     *kinds_of_shard("tenant", r"[1-9]\d*"),

@@ -118,8 +118,10 @@ impl Inner {
             }
             let since = leaderless.iter().find(|(shard, _)| *shard == replica.shard);
             let long = since.is_some_and(|(_, since)| since.elapsed() >= DISK_LOW_ELECTION_DELAY);
-            let awaits_epoch = replica.awaits_epoch.load(Ordering::Relaxed);
-            replica.raft.runtime_config().elect(!awaits_epoch && (!is_low || long));
+            replica
+                .raft
+                .runtime_config()
+                .elect(replica.may_campaign() && (!is_low || long));
         }
     }
 

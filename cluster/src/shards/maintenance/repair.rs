@@ -78,22 +78,20 @@ pub(crate) fn open_covering_snapshots(
     }
 }
 
-/// Removes the uncommitted entries of `log` if they conflict with a snapshot that a resync has fetched.
-pub(crate) async fn discard_conflicts(log: &dyn LogEngine, snapshot: LogPosition) -> io::Result<()> {
+/// Makes `log` continue from `snapshot`. A snapshot that a resync has fetched, or that has outlived a lost log, can be
+/// ahead of the log or conflict with its uncommitted entries.
+pub(crate) async fn align_log(log: &dyn LogEngine, snapshot: LogPosition) -> io::Result<()> {
     let state = log.state()?;
     let settled = state.committed.max(state.purged);
-    let conflicts = match state.last {
-        _ if settled.is_some_and(|settled| settled.index >= snapshot.index) => false,
-        Some(last) if last.index >= snapshot.index => {
-            let found = log.read(snapshot.index, snapshot.index + 1)?;
-            found.first().is_some_and(|(at, _)| at.term != snapshot.term)
+    if settled.is_none_or(|settled| settled.index < snapshot.index) {
+        let found = log.read(snapshot.index, snapshot.index + 1)?;
+        if found.first().is_none_or(|(at, _)| at.term != snapshot.term) {
+            durably(|done| log.truncate_after(settled, done)).await?;
+            durably(|done| log.purge(snapshot, done)).await?;
         }
-        last => last.is_some_and(|last| last.term > snapshot.term),
-    };
-    match conflicts {
-        true => durably(|done| log.truncate_after(settled, done)).await,
-        false => Ok(()),
     }
+    // openraft expects every purged entry to be committed, but does not conclude that from the snapshot.
+    log.save_committed(Some(snapshot))
 }
 
 impl Replica {

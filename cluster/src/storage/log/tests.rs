@@ -314,7 +314,6 @@ fn missing_log_files_are_reported_as_damage() {
     fs::remove_dir_all(dir.path().join("wal")).unwrap();
     let error = WalLog::open(dir.path()).err().unwrap();
     assert!(matches!(error, StorageError::DamagedLog { .. }), "{error}");
-    assert!(error.to_string().contains("rejoin under a new node id"), "{error}");
 }
 
 /// Writes a log with the entries 0 to 3 in three segments. Only the newest segment has the vote.
@@ -340,7 +339,7 @@ fn reopen(dir: &Path) -> Result<WalLog, StorageError> {
 fn refusal(dir: &Path) -> String {
     let [_, message] = [(); 2].map(|()| reopen(dir).err().expect("a refusal").to_string());
     assert!(message.contains(dir.to_str().unwrap()), "{message}");
-    assert!(message.contains("kaiwa cluster remove-node"), "{message}");
+    assert!(reopen(dir).is_err_and(|error| error.is_loss()), "{message}");
     message
 }
 

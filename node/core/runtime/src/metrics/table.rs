@@ -1205,6 +1205,7 @@ pub const INITIAL_COUNTERS: &[(&str, &[(&str, &str)])] = &[
     ("kaiwa_storage_repairs_total", &[("part", "snapshot")]),
     ("kaiwa_storage_repairs_total", &[("part", "rows")]),
     ("kaiwa_storage_repairs_total", &[("part", "identity")]),
+    ("kaiwa_storage_repairs_total", &[("part", "index")]),
     (
         "kaiwa_storage_errors_total",
         &[("op", "log_flush"), ("kind", "other error")],

@@ -86,8 +86,10 @@ pub(crate) async fn align_log(log: &dyn LogEngine, snapshot: LogPosition) -> io:
     if settled.is_none_or(|settled| settled.index < snapshot.index) {
         let found = log.read(snapshot.index, snapshot.index + 1)?;
         if found.first().is_none_or(|(at, _)| at.term != snapshot.term) {
-            durably(|done| log.truncate_after(settled, done)).await?;
-            durably(|done| log.purge(snapshot, done)).await?;
+            // A purge drops conflicting entries only once no committed one is left.
+            for position in settled.into_iter().chain([snapshot]) {
+                durably(|done| log.purge(position, done)).await?;
+            }
         }
     }
     // openraft expects every purged entry to be committed, but does not conclude that from the snapshot.

@@ -8,7 +8,7 @@ import { dashboard } from "./support/live";
 
 const goTo = (page: Page, name: string) => page.getByRole("link", { name, exact: true }).click();
 
-test("an operator initializes a cluster, and sees a node fail", async ({ page }) => {
+test("an operator initializes a cluster, and sees nodes fail", async ({ page }) => {
   const cluster = new Cluster();
   try {
     await cluster.startNodes(3);
@@ -29,12 +29,21 @@ test("an operator initializes a cluster, and sees a node fail", async ({ page })
     await expect(stat("Nodes online")).toHaveText("3 of 3", { timeout: 30_000 });
     await expect(row("Shards", "Shard 1")).toContainText("Healthy");
     await expect(stat("Last backup")).toHaveText("Never");
+    const state = (id: number) => row("Nodes", `Node ${id}`).getByRole("cell").first();
+    for (const { id } of cluster.nodes) await expect(state(id)).toHaveText("Healthy", { timeout: 30_000 });
 
     await cluster.node(3).kill();
     await page.reload();
-    await expect(row("Nodes", "Node 3")).toContainText("Unreachable", { timeout: 30_000 });
+    await expect(state(3)).toHaveText("Down", { timeout: 30_000 });
+    await expect(stat("Nodes online")).toHaveText("2 of 3");
+    for (const id of [1, 2]) await expect(state(id)).toHaveText("Healthy", { timeout: 30_000 });
     await expect(row("Shards", "Shard 1")).toContainText("Degraded");
     await checkScreen(page, "system-cluster");
+
+    await cluster.node(2).kill();
+    await expect(state(1)).toHaveText("No leader Metadata, Shard 1", { timeout: 30_000 });
+    await expect(state(2)).toHaveText("Down");
+    await checkScreen(page, "system-cluster-no-quorum");
 
     await press(page, "Sign out");
     expect(await page.evaluate(() => JSON.stringify([sessionStorage, localStorage]))).not.toContain(cluster.adminKey);

@@ -4,35 +4,31 @@ import { Stat, Stats } from "@/charts";
 import { t } from "@/i18n";
 import { Badge, Banner, formatBytes, formatNumber, RelativeTime } from "@/ui";
 import { backupsQuery, clusterQuery, tenantsQuery } from "./api";
+import { nodeHealth, type State, shardState, TONES } from "./health";
 import { Heading, List, Loaded } from "./parts";
 import styles from "./System.module.css";
 
 type Status = Schemas["StatusBody"];
 
-const TONES = {
-  online: "success",
-  healthy: "success",
-  draining: "warning",
-  degraded: "warning",
-  unreachable: "danger",
-  leaderless: "danger",
-  stopped: "danger",
-} as const;
+const NAMED_SHARDS_MAX = 4;
 
-function nodeHealth({ versions, draining }: Status, node: number) {
-  // The responding node reports versions only for the nodes that it can reach.
-  if (!versions?.[node]) return "unreachable";
-  return draining.includes(node) ? "draining" : "online";
-}
-
-function shardHealth(status: Status, { closed, leader, voters }: Schemas["ShardBody"]) {
-  if (closed) return "stopped";
-  if (leader == null) return "leaderless";
-  return voters.some((node) => nodeHealth(status, node) === "unreachable") ? "degraded" : "healthy";
-}
-
-export function Health({ state }: { state: keyof typeof TONES }) {
+export function Health({ state }: { state: State }) {
   return <Badge tone={TONES[state]}>{t(`system.health.${state}`)}</Badge>;
+}
+
+function NodeStatus({ status, node }: { status: Status; node: number }) {
+  const { state, shards, reason } = nodeHealth(status, node);
+  const affected =
+    shards.length > NAMED_SHARDS_MAX
+      ? t("system.shardCount", { count: shards.length })
+      : shards.map((id) => t("system.shardName", { id })).join(", ");
+  return (
+    <>
+      <Health state={state} /> {status.draining.includes(node) && <Health state="draining" />}{" "}
+      {affected && <span className={styles.muted}>{affected}</span>}
+      {reason && <p className={styles.failure}>{reason}</p>}
+    </>
+  );
 }
 
 export function ClusterPage() {
@@ -52,7 +48,7 @@ function Overview({ status }: { status: Status }) {
   const nodes = Object.keys(status.nodes).map(Number);
   const share = (count: number, total: number) =>
     ({ value: t("system.share", { count, total }), tone: count < total ? "danger" : undefined }) as const;
-  const reachable = nodes.filter((node) => nodeHealth(status, node) !== "unreachable");
+  const reachable = nodes.filter((node) => nodeHealth(status, node).state !== "down");
   const available = shards.filter(({ leader, closed }) => leader != null && !closed);
   return (
     <>
@@ -93,7 +89,7 @@ function Overview({ status }: { status: Status }) {
               {id === status.node && <span className={styles.muted}>{t("system.thisNode")}</span>}
             </th>
             <td>
-              <Health state={nodeHealth(status, id)} />
+              <NodeStatus status={status} node={id} />
             </td>
             <td>{status.nodes[id]}</td>
             <td>{status.public_urls[id] ?? "–"}</td>
@@ -123,7 +119,7 @@ function Overview({ status }: { status: Status }) {
           <tr key={shard.shard}>
             <th scope="row">{t("system.shardName", { id: shard.shard })}</th>
             <td>
-              <Health state={shardHealth(status, shard)} />
+              <Health state={shardState(status, shard)} />
               {shard.closed && <p className={styles.failure}>{shard.closed}</p>}
             </td>
             <td>{shard.leader == null ? "–" : t("system.nodeName", { id: shard.leader })}</td>

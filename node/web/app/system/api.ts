@@ -34,7 +34,11 @@ export const tenantPath = (tenant: string) => ({ params: { path: { tenant } } })
 const polled = <Data>(name: string, queryFn: () => Promise<Data>, refetchInterval = 5000) =>
   queryOptions({ queryKey: ["system", name], queryFn, refetchInterval, staleTime: 1000 });
 
-export const clusterQuery = polled("cluster", () => unwrap(operator.GET("/v1/admin/cluster/status")), 2000);
+export const clusterQuery = polled(
+  "cluster",
+  () => unwrap(operator.GET("/v1/admin/cluster/status", { params: { query: { probe: true } } })),
+  2000,
+);
 export const backupsQuery = polled("backups", () => unwrap(operator.GET("/v1/admin/cluster/backups")));
 export const archiveQuery = polled("archive", () => unwrap(operator.GET("/v1/admin/archive")));
 export const tenantsQuery = polled("tenants", async () => {

@@ -89,7 +89,7 @@ impl Joiner {
             };
             let reason = error.to_string();
             if reason != logged {
-                // A refusal may need an operator, as when a node has lost its disk but kept its ID.
+                // A refusal may need an operator.
                 if matches!(error, CliError::Refused(_)) {
                     tracing::warn!(%reason, "waiting to join the cluster");
                 } else {

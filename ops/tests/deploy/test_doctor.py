@@ -240,10 +240,12 @@ def storage_faults(nodes):
     third.finds(
         "error storage: the data directory belongs to node 2, not 3", "--offline", KAIWA_NODE__DATA_DIR=second.data
     )
-    with replaced(third.data / "format", b"2"):
-        third.finds("error storage: this build", "--offline")
-    with replaced(third.data / "identity", b"damaged"):
-        third.finds("error storage: the data directory's identity file", "--offline")
+    for name, expected in [("format", "this build"), ("identity", "the data directory's identity file")]:
+        with replaced(third.data / name, b"2"):
+            # The node repairs the file from its copy.
+            assert not [one for one in third.doctor("--offline")[1] if one.startswith("error storage")]
+            with replaced(third.data / f"{name}.copy", b"damaged"):
+                third.finds(f"error storage: {expected}", "--offline")
     second.start()
     third.start()
     first.is_healthy(ALL)
@@ -317,9 +319,15 @@ def proxy_without(node, blocked):
 
 def site_faults_and_missing_responses(nodes):
     first, second, third = nodes
-    third.kill()
+    # Its peers would repair the empty node before it forms a cluster of its own.
+    for node in nodes:
+        node.kill()
     shutil.rmtree(third.data)
     third.start(join="127.0.0.3", KAIWA_SITE__NAME="east")
+    status = f"{third.admin_url}/v1/admin/cluster/status"
+    until("node 3 forms a cluster", lambda: json.loads(request("GET", status, KEY).require().text)["cluster"], 60)
+    first.start()
+    second.start()
     third.finds("error sites: node 3 reports")
     first.finds("error peers: the nodes belong to different clusters", ALL)
     admin = proxy_without(third, "/v1/admin/cluster/backups")

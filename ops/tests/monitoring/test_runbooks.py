@@ -41,6 +41,7 @@ DIAGNOSED = {
     "KaiwaReplicaClosed",
     "KaiwaReplicasDiverged",
     "KaiwaStorageErrors",
+    "KaiwaStorageRepaired",
     "KaiwaVersionMismatch",
 }
 
@@ -957,7 +958,6 @@ def commands_undecryptable(cluster):
 SCENARIOS = {
     # Must run first, because its fault is the state of a new cluster.
     "KaiwaBackupTooOld": never_backed_up,
-    # Must run first, while the log is complete. After compaction, the node could not rebuild its key-value store.
     "KaiwaDataCorruption": files_damaged,
     "KaiwaStorageRepaired": log_lost,
     "KaiwaReplicaRepairing": log_lost_while_peers_hang,

@@ -244,7 +244,8 @@ fn storage(config: &NodeConfig, found: &mut CheckFindings) {
             found
                 .error(
                     "the data directory's identity file cannot be read",
-                    "If the file is damaged, replace the node with one that has a new ID.",
+                    "Check that this user can read it. If it and its copy are damaged, empty the data directory. A node \
+                     with peers is then repaired from them, and a single node needs `kaiwa restore`.",
                 )
                 .detail(error)
                 .runbook("KaiwaDataCorruption");
@@ -254,7 +255,7 @@ fn storage(config: &NodeConfig, found: &mut CheckFindings) {
         found
             .error(
                 "a storage failure stopped the node",
-                "Check the disk, and then start the node.",
+                "Check the disk, and then start the node. It repairs damaged files from its peers.",
             )
             .detail(reason)
             .runbook("KaiwaStorageErrors");

@@ -156,10 +156,12 @@ fn quorum(status: &StatusBody, found: &mut CheckFindings) {
 
 fn replicas(status: &StatusBody, found: &mut CheckFindings) {
     if !status.repairing.is_empty() {
-        found.warning(
-            format!("node {} is repairing shards {:?}", status.node, status.repairing),
-            "Follow its progress with `kaiwa cluster status`, and restart no other node meanwhile.",
-        );
+        found
+            .warning(
+                format!("node {} is repairing shards {:?}", status.node, status.repairing),
+                "Follow its progress with `kaiwa cluster status`, and restart no other node meanwhile.",
+            )
+            .runbook("KaiwaReplicaRepairing");
     }
     for replica in &status.shards {
         if let Some(reason) = &replica.closed

@@ -41,12 +41,12 @@ const THRESHOLDS: &[Threshold] = &[
     },
     Threshold {
         check: Check::Storage,
-        severity: Status::Error,
+        severity: Status::Warning,
         metric: "kaiwa_storage_corruptions_total",
         state: None,
         above: 0.0,
         problem: "has found corrupt files since it started",
-        remedy: "Check the disk, and replace the node.",
+        remedy: "Check the disk. A node with peers repairs itself. On a single node, take a backup before a restart.",
         alert: "KaiwaDataCorruption",
     },
     Threshold {
@@ -222,7 +222,8 @@ pub(super) fn check(node: u64, scrape: &Scrape, findings: &mut Findings) {
                 format!("node {node} has repaired damaged files since it started"),
                 "Check the disk and the kernel log. Replace the disk if this recurs.",
             )
-            .detail(repairs.join("\n"));
+            .detail(repairs.join("\n"))
+            .runbook("KaiwaStorageRepaired");
     }
     let found = findings.of(Check::Certificates);
     for sample in scrape.series("kaiwa_tls_cert_not_after_timestamp_seconds") {

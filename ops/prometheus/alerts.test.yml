@@ -1084,6 +1084,10 @@ tests:
     input_series:
       - { series: 'kaiwa_replica_repairing{instance="a", shard="1"}', values: '1x40 0x5' }
       - { series: 'kaiwa_replica_repairing{instance="a", shard="2"}', values: '0x10 1x25 0x9' }
+      # A repair whose last phase is the copy of the rows, and a new replica that copies them quickly.
+      - { series: 'kaiwa_replica_repairing{instance="b", shard="1"}', values: '1x15 0x30' }
+      - { series: 'kaiwa_raft_replica_lacks_rows{instance="b", shard="1"}', values: '0x14 1x25 0x5' }
+      - { series: 'kaiwa_raft_replica_lacks_rows{instance="b", shard="2"}', values: '0x10 1x25 0x9' }
     alert_rule_test:
       - { eval_time: 29m, alertname: KaiwaRedundancyReduced }
       - eval_time: 35m
@@ -1091,7 +1095,11 @@ tests:
         exp_alerts:
           - exp_labels: { instance: a, shard: '1', severity: ticket, cause: KaiwaReplicaRepairing }
             exp_annotations:
-              summary: 'a has been repairing shard 1 for 30 minutes'
+              summary: 'a has been repairing or copying shard 1 for 30 minutes'
+              runbook: docs/operators/runbooks.md#kaiwareplicarepairing
+          - exp_labels: { instance: b, shard: '1', severity: ticket, cause: KaiwaReplicaRepairing }
+            exp_annotations:
+              summary: 'b has been repairing or copying shard 1 for 30 minutes'
               runbook: docs/operators/runbooks.md#kaiwareplicarepairing
       - { eval_time: 45m, alertname: KaiwaRedundancyReduced }
 

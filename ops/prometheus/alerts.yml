@@ -168,10 +168,10 @@ groups:
           runbook: docs/operators/runbooks.md#kaiwareplicaclosed
       - alert: KaiwaRedundancyReduced
         labels: { severity: ticket, cause: KaiwaReplicaRepairing }
-        expr: 'kaiwa_replica_repairing > 0'
+        expr: 'kaiwa_replica_repairing > 0 or kaiwa_raft_replica_lacks_rows == 1'
         for: 30m
         annotations:
-          summary: '{{ $labels.instance }} has been repairing shard {{ $labels.shard }} for 30 minutes'
+          summary: '{{ $labels.instance }} has been repairing or copying shard {{ $labels.shard }} for 30 minutes'
           runbook: docs/operators/runbooks.md#kaiwareplicarepairing
       - alert: KaiwaRedundancyReduced
         labels: { severity: ticket, cause: KaiwaReplicationLagHigh }

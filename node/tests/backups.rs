@@ -232,6 +232,32 @@ async fn older_backup_is_restored_with_the_erasures_of_a_later_one() {
     assert!(!is_found(&nodes, "contacts/ann").await && !is_found(&nodes, &lost).await);
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn single_node_without_its_log_names_its_latest_backup() {
+    let mut nodes = Nodes::with_tenant(1, POLICY).await;
+    let data = nodes.dir().join("node-1");
+    let [older, latest] = ["older", "latest"].map(|name| nodes.dir().join(name).display().to_string());
+    for location in [&older, &latest] {
+        let (done, output) = kaiwa(&nodes, SECRET, &["backup", "create", location]);
+        assert!(done, "{output}");
+    }
+    let recorded = async {
+        while !std::fs::read_to_string(data.join("last-backup")).is_ok_and(|note| note.contains(&latest)) {
+            tokio::time::sleep(std::time::Duration::from_millis(20)).await;
+        }
+    };
+    tokio::time::timeout(TIMEOUT, recorded).await.unwrap();
+
+    nodes.cluster.kill(1).unwrap();
+    std::fs::remove_dir_all(data.join("shards/0/log")).unwrap();
+    nodes.cluster.start_node(1).unwrap();
+    let error = nodes.cluster.wait_ready(TIMEOUT).await.unwrap_err().to_string();
+    let backup = format!("The latest backup is in {latest}, taken at ");
+    for expected in ["node 1 exited", "is missing from", "`kaiwa restore`", backup.as_str()] {
+        assert!(error.contains(expected), "{error}");
+    }
+}
+
 fn now() -> String {
     format!("{:.3}", jiff::Timestamp::now())
 }

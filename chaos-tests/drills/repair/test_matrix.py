@@ -7,11 +7,16 @@ The seed also chooses where a file is truncated or a bit flips.
 import shutil
 from random import Random
 
+import pytest
+
 from drills.repair.files import KINDS, unknown_files
 from drills.repair.matrix import MATRIX, run
-from harness import note
+from drills.repair.prepared import DEADLINE_S, STORAGE_FAILED
+from harness import note, require
 
 ALIASES = {"tenant_log-missing-follower-behind": "voter_without_its_log_loses_no_message"}
+# A byte in the first records of a log segment, and in the first block of a compressed file.
+SCRUB_OFFSET = 100
 
 
 def pytest_generate_tests(metafunc):
@@ -27,6 +32,36 @@ def test_every_file_has_a_kind(cluster):
     for node in cluster.nodes:
         assert unknown_files(cluster.copies(node)[0]) == []
     assert [kind.name for kind in KINDS if not kind.find(cluster.copies(cluster.victim)[0])] == []
+
+
+@pytest.mark.parametrize("name", ["tenant_log_segment", "rows_base"])
+def test_scrub(cluster, name):
+    """A running node finds a flipped bit that no request reads, exits, and is repaired by its next start."""
+    cluster.reset()
+    victim, ledger, (kind,) = cluster.victim, cluster.ledger, [one for one in KINDS if one.name == name]
+    # The first pause is chosen at startup.
+    victim.kill()
+    victim.start(wait=False, FAILPOINTS="scrub::often=return")
+    cluster.start_all()
+    cluster.require(ledger.writes(), [victim])
+    cluster.wait("a pass has ended", lambda: cluster.metric(victim, "kaiwa_storage_scrubs_total") > 0)
+    assert cluster.metric(victim, "kaiwa_storage_corruptions_total") == 0
+
+    # Only one byte is written, because the node may be appending to the file.
+    with open(victim.data / require(kind.find(victim.data), "the file exists")[0], "r+b") as file:
+        byte = file.read(SCRUB_OFFSET + 1)[SCRUB_OFFSET]
+        file.seek(SCRUB_OFFSET)
+        file.write(bytes([byte ^ 1]))
+    assert victim.process.wait(DEADLINE_S) == STORAGE_FAILED
+    assert "so that its next start repairs it" in victim.log()
+
+    victim.kill()
+    victim.start(wait=False)
+    cluster.start_all()
+    cluster.require(ledger.writes(), [victim])
+    cluster.require(ledger.reads(), cluster.nodes)
+    cluster.wait("the victim is repaired", lambda: cluster.metric(victim, "kaiwa_replica_repairing") == 0)
+    assert cluster.metric(victim, "kaiwa_storage_repairs_total") > 0
 
 
 def test_repair(cluster, combination, seed, record_property):

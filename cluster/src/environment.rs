@@ -161,7 +161,7 @@ pub trait IdentityFile: Send + Sync + 'static {
     /// # Errors
     ///
     /// Returns an error if the file cannot be written or synced.
-    fn mend(&self, _bytes: &[u8]) -> io::Result<bool> {
+    fn repair(&self, _bytes: &[u8]) -> io::Result<bool> {
         Ok(false)
     }
     /// Returns the loss that is recorded for the log of `shard`. Opening the log can record one.

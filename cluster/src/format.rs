@@ -92,12 +92,12 @@ fn format_of(dir: &Path) -> io::Result<Option<u16>> {
 pub(crate) fn prepare_data_dir(dir: &Path, format: u16) -> Result<(), StartError> {
     check_data_dir(dir, format)?;
     fs::create_dir_all(dir)?;
-    mend(dir, format)?;
+    repair(dir, format)?;
     Ok(())
 }
 
 /// Writes the format file and its copy, unless they already hold `format`. Returns whether one of them was damaged.
-pub(crate) fn mend(dir: &Path, format: u16) -> io::Result<bool> {
+pub(crate) fn repair(dir: &Path, format: u16) -> io::Result<bool> {
     // The copy is written last, and not by version 1.0.0.
     let (was_complete, mut is_written) = (dir.join(COPY).exists(), false);
     for (name, text) in [(FILE, format!("{format}\n")), (COPY, with_checksum(format))] {

@@ -88,8 +88,8 @@ impl Identity {
     }
 
     /// Writes the identity again if its file is damaged. Returns whether it was.
-    pub(crate) fn mend(&self) -> io::Result<bool> {
-        let is_damaged = self.read(|known| known.map_or(Ok(false), |known| self.file.mend(&encode(known))))?;
+    pub(crate) fn repair(&self) -> io::Result<bool> {
+        let is_damaged = self.read(|known| known.map_or(Ok(false), |known| self.file.repair(&encode(known))))?;
         if is_damaged {
             instruments::repair(Part::Identity, &"the identity file is missing or damaged");
         }

@@ -506,7 +506,7 @@ impl Shards {
                 non_voting::check_role(&config, known)?;
             }
             identity.check_logs(config.node)?;
-            identity.mend()?;
+            identity.repair()?;
             let router = Arc::new(Router::default());
             let (tasks, commit_thread) = (TaskTracker::new(), CommitThread::start(environment.blocking)?);
             let links = {

@@ -1,4 +1,4 @@
-"""Work that stays in progress until it is told to finish."""
+"""Work that stays in progress until the test finishes it."""
 
 import datetime
 import signal

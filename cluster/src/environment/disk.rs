@@ -374,7 +374,7 @@ impl IdentityFile for IdentityOnDisk {
         replace(&self.folder, IDENTITY_COPY, bytes)
     }
 
-    fn mend(&self, bytes: &[u8]) -> io::Result<bool> {
+    fn repair(&self, bytes: &[u8]) -> io::Result<bool> {
         let [original, copy] = [IDENTITY, IDENTITY_COPY].map(|name| self.read(name).ok().flatten());
         let is_current = |found: &Option<Bytes>| found.as_deref() == Some(bytes);
         if !is_current(&original) || !is_current(&copy) {

@@ -18,7 +18,7 @@ use super::{probe, queries, storage};
 const RESTORED: u64 = 2;
 /// The node that joins [`RESTORED`].
 const ADDED: u64 = 3;
-/// The interval is short, because a node goes on receiving history once it votes.
+/// The interval is short, because a node keeps receiving history after it starts to vote.
 const VOTE_POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 fn backup_dir(site: &Site) -> PathBuf {

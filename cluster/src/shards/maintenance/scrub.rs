@@ -56,8 +56,8 @@ impl Inner {
     async fn scrub(self: &Arc<Self>, data: &Path) -> Vec<Part> {
         let (mut found, mut needs_restart) = (Vec::new(), None);
         let (identity, data, format) = (self.identity.clone(), data.to_owned(), self.format);
-        let mend = move || io::Result::Ok(crate::format::mend(&data, format)? | identity.mend()?);
-        match self.blocking.run(mend).await.and_then(|mended| mended) {
+        let repair = move || io::Result::Ok(crate::format::repair(&data, format)? | identity.repair()?);
+        match self.blocking.run(repair).await.and_then(|repaired| repaired) {
             Ok(is_damaged) => found.extend(is_damaged.then_some(Part::Identity)),
             Err(error) => tracing::warn!(%error, "failed to write the identity or the format again"),
         }

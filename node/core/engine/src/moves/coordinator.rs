@@ -242,7 +242,7 @@ impl Coordinator<'_> {
         self.port.reached("prepared").await
     }
 
-    /// Waits up to `limit` for the standby site, so that a promotion would lose little. The move goes on without a
+    /// Waits up to `limit` for the standby site, so that a promotion would lose little. The move continues without a
     /// standby that is down or behind, provided that a promoted site could undo it.
     async fn keep_standby_close(&mut self, limit: Duration) -> Result<()> {
         if !self.port.can_revert() {

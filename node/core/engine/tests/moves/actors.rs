@@ -175,7 +175,7 @@ impl Port for SimulatedPort {
                 .metadata(0)
                 .running_move(TENANT)
                 .is_some_and(|running| running.phase == MovePhase::Committed);
-            // A move that cannot go on without the standby would seldom get far.
+            // A move that cannot continue without the standby would rarely finish.
             let percent = if is_committed || self.can_revert() { 30 } else { 2 };
             ensure!(!self.world.lock().is_standby_down, "the standby is down");
             ensure!(!self.world.lock().fault(percent), "the standby is behind");

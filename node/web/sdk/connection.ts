@@ -183,7 +183,7 @@ export class Connection {
     if (this.transcripts.receive(frame)) this.frames.emit(frame);
   }
 
-  /** The promotion of a standby site can lose recent entries, and reuses their sequence numbers. */
+  /** A restore or the promotion of a standby site can lose recent entries, and reuses their sequence numbers. */
   #enterTimeline(timeline: number | undefined): void {
     if (this.#timeline !== undefined && this.#timeline !== timeline) {
       this.#agentSeq = undefined;

@@ -1110,7 +1110,11 @@ impl Shards {
             let until = Instant::now() + STORAGE_RELEASE_TIMEOUT;
             let is_held =
                 || in_use.iter().any(|in_use| in_use.strong_count() > 0) || Arc::strong_count(&inner.rows) > 1;
-            while inner.blocking == Blocking::Threads && is_held() && Instant::now() < until {
+            while inner.blocking == Blocking::Threads && is_held() {
+                if Instant::now() >= until {
+                    tracing::warn!("timed out waiting for the storage to be released");
+                    break;
+                }
                 tokio::time::sleep(Duration::from_millis(5)).await;
             }
         })

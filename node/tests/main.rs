@@ -33,6 +33,7 @@ mod replica_placement;
 mod search_index;
 mod sessions;
 mod short_path;
+mod shutdown;
 mod subscriptions;
 mod tenant_files;
 mod toy_channel;

@@ -111,6 +111,11 @@ impl Workers {
         self.stop.cancel();
     }
 
+    /// Waits until this group is stopped.
+    pub async fn stopped(&self) {
+        self.stop.cancelled().await;
+    }
+
     /// Returns the sorted names of the node's workers that keep failing.
     pub fn failing(&self) -> Vec<&'static str> {
         let failing = self.failing.lock();

@@ -36,7 +36,7 @@ impl Restarts {
 }
 
 impl ShardSupervisor {
-    /// Runs the supervisor, and the workers that feed it events and leadership changes, for the lifetime of the node.
+    /// Runs the supervisor, and the workers that feed it events and leadership changes, until the node's workers stop.
     ///
     /// If the supervisor fails, its children stop and it is rebuilt from the shard's replicated state. Repeated
     /// failures transfer leadership to another node. `started` receives the new mailbox after each start.
@@ -45,6 +45,7 @@ impl ShardSupervisor {
         loop {
             match Actor::spawn(None, self.clone(), ()).await {
                 Ok((actor, ended)) => {
+                    let cell = actor.get_cell();
                     let mailbox = Mailbox::new(actor, ACTOR_TYPE);
                     started(mailbox.clone());
                     let pumps = self.workers.child();
@@ -54,9 +55,12 @@ impl ShardSupervisor {
                     pumps.spawn("shard_leadership", move || {
                         pump_leadership(shards.clone(), shard, mailbox.clone())
                     });
-                    // The exit reason has already been logged.
-                    let _ = ended.await;
-                    pumps.stop();
+                    tokio::select! {
+                        // The exit reason has already been logged.
+                        _ = ended => pumps.stop(),
+                        // Nothing reports the end of the term any longer, and its actors hold the row store.
+                        () = self.workers.stopped() => return cell.stop(None),
+                    }
                 }
                 Err(error) => tracing::error!(shard = %self.shard, %error, "failed to start the shard supervisor"),
             }

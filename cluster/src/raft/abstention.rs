@@ -23,6 +23,7 @@ use serde::{Deserialize, Serialize};
 
 use super::LogId;
 use crate::environment::LogLoss;
+use crate::state_machine::ShardId;
 use crate::transport::{NodeId, PeerAddress};
 
 /// What a replica reports about its log to one that abstains.
@@ -35,6 +36,8 @@ pub(crate) struct LogReport {
     /// The voters according to the log. There are two sets during a membership change.
     pub(crate) voters: Vec<BTreeSet<NodeId>>,
     pub(crate) members: BTreeMap<NodeId, PeerAddress>,
+    /// All shards that the replica's node knows.
+    pub(crate) shards: BTreeSet<ShardId>,
 }
 
 /// The bounds of what a replica can have promised.
@@ -156,7 +159,7 @@ mod tests {
             term,
             last,
             voters: voters.iter().copied().map(nodes).collect(),
-            members: BTreeMap::new(),
+            ..LogReport::default()
         }
     }
 

@@ -78,6 +78,13 @@ impl Inner {
             });
         }
         if let Some(known) = known {
+            if let Err(error) = wanted
+                .shards
+                .iter()
+                .try_for_each(|&shard| self.prepare_new_shard(shard))
+            {
+                return OpenResponse::Failed(error.to_string());
+            }
             wanted.shards.extend(known.shards);
             wanted.remote_shards = known.remote_shards;
             for (node, address) in known.nodes {

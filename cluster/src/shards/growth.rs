@@ -42,7 +42,7 @@ impl Shards {
             };
             for shard in (1..=last.0).map(ShardId).filter(|shard| !known.shards.contains(shard)) {
                 // The identity is saved last, so that a replica that cannot open does not keep the node from starting.
-                self.inner.identity.prepare(shard)?;
+                self.inner.prepare_new_shard(shard)?;
                 self.inner.open_or_close(shard).await?;
                 self.inner.identity.change(|known| known.shards.insert(shard))?;
                 tracing::info!(%shard, "opened a replica of a new shard");

@@ -215,7 +215,7 @@ async fn answer(inner: &Arc<Inner>, from: NodeId, kind: u16, body: &[u8]) -> Opt
         }
         kind::LOG_REPORT => {
             let (shard, ()) = unpack::<()>(body)?;
-            packed(shard, inner.replica(shard)?.log_report().await?)
+            packed(shard, inner.replica(shard)?.log_report(&inner.identity).await?)
         }
         kind::RESYNC_REQUEST => {
             let (shard, ()) = unpack::<()>(body)?;

@@ -402,3 +402,27 @@ async fn scrub_stops_a_damaged_node_only_while_its_peers_are_up() {
         assert_eq!(cluster.shards(NODE).scrub(&data).await, []);
     }
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn older_data_directory_abstains_in_a_shard_that_was_added_since() {
+    let (mut cluster, added) = (Cluster::start(1, 1_000).await, ShardId(2));
+    cluster.close(NODE).await;
+    let older = path(&cluster, NODE, "").with_file_name("older");
+    copy_tree(&path(&cluster, NODE, ""), &older);
+    cluster.open(NODE).await;
+    for node in 1..=3 {
+        cluster.shards(node).open_shards(added).await.unwrap();
+    }
+    cluster.close(NODE).await;
+    lose(&cluster, NODE, "");
+    fs::rename(older, path(&cluster, NODE, "")).unwrap();
+    cluster.open(NODE).await;
+    assert_repaired(&cluster, NODE, &[]).await;
+
+    cluster.close(1).await;
+    let shards = cluster.shards(NODE);
+    shards.open_shards(added).await.unwrap();
+    assert!(shards.repairing().contains(&added));
+    cluster.open(1).await;
+    cluster.wait_until("the repair", || shards.repairing().is_empty()).await;
+}

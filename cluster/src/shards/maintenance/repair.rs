@@ -19,7 +19,7 @@ use futures::future::join_all;
 use openraft::raft::VoteRequest;
 use tokio::time::Instant;
 
-use crate::environment::{OpenLog, OpenSnapshots, Resync, SnapshotFiles};
+use crate::environment::{LogLoss, OpenLog, OpenSnapshots, Resync, SnapshotFiles};
 use crate::identity::Identity;
 use crate::raft::abstention::{Floor, LogReport, most_recent};
 use crate::raft::frames::{OpenResponse, ReadResponse, kind};
@@ -98,7 +98,7 @@ pub(crate) async fn align_log(log: &dyn LogEngine, snapshot: LogPosition) -> io:
 
 impl Replica {
     /// Returns the report for a peer that abstains, or `None` if the replica has stopped.
-    pub(crate) async fn log_report(&self) -> Option<LogReport> {
+    pub(crate) async fn log_report(&self, identity: &Identity) -> Option<LogReport> {
         // Read first, so that the report of a log that is still incomplete says so.
         let loss = self.inbound.abstention.loss();
         let report = self.raft.with_raft_state(move |state| {
@@ -108,17 +108,19 @@ impl Replica {
             LogReport {
                 loss,
                 term: state.vote_ref().leader_id.term,
-                last: None,
                 voters: voters.map(|set| set.iter().copied().map(NodeId).collect()).collect(),
                 members: members
                     .filter_map(|(&node, at)| Some((NodeId(node), address_of(at)?)))
                     .collect(),
+                ..LogReport::default()
             }
         });
         // The log is read first, so that the membership is at least as recent as its last entry.
         let last = self.log.upgrade()?.state().ok()?.last.map(log_id);
+        let shards = identity.read(|known| Some(known?.shards.clone()))?;
         Some(LogReport {
             last,
+            shards,
             ..report.await.ok()?
         })
     }
@@ -151,6 +153,23 @@ impl Inner {
         shards.chain(self.closed_for(Closed::Resync)).collect()
     }
 
+    /// Creates the log of a shard that the identity does not list yet. While shard 0 abstains, the data directory may be
+    /// a copy from before this node first opened the shard, so the new log is suspected too.
+    pub(crate) fn prepare_new_shard(&self, shard: ShardId) -> io::Result<()> {
+        let is_listed = self
+            .identity
+            .read(|known| known.is_some_and(|known| known.shards.contains(&shard)));
+        if is_listed {
+            return Ok(());
+        }
+        let is_suspected = self.replica(ShardId(0)).is_some_and(|replica| replica.abstains());
+        self.identity.prepare(shard)?;
+        if is_suspected && self.identity.file.log_loss(shard)?.is_none() {
+            self.identity.file.set_log_loss(shard, Some(LogLoss::Suspected))?;
+        }
+        Ok(())
+    }
+
     /// Returns the reports of all nodes that answer and have an open replica of the shard, including this one.
     pub(super) async fn log_reports(&self, replica: &Replica) -> BTreeMap<NodeId, LogReport> {
         let asked = self
@@ -162,7 +181,7 @@ impl Inner {
                 Some((node, report.await?))
             });
         let mut reports: BTreeMap<_, _> = join_all(asked).await.into_iter().flatten().collect();
-        reports.extend(replica.log_report().await.map(|own| (self.node, own)));
+        reports.extend(replica.log_report(&self.identity).await.map(|own| (self.node, own)));
         reports
     }
 
@@ -198,6 +217,12 @@ impl Inner {
                 }
             })?;
             self.refresh_peers();
+        }
+        if replica.shard == ShardId(0) {
+            // The application may open them only after the abstention has ended.
+            for &shard in reports.values().flat_map(|report| &report.shards) {
+                self.prepare_new_shard(shard)?;
+            }
         }
         let floor = Floor::of(&reports, &nodes);
         if let Ok(mut floor) = floor {

@@ -17,7 +17,7 @@ use crate::raft::frames::{ChangeFrame, ChangeResponse, OpenFrame, OpenResponse, 
 use crate::raft::members_at;
 use crate::sites::state::SiteState;
 use crate::state_machine::ShardId;
-use crate::status::ClusterId;
+use crate::status::{Closed, ClusterId};
 use crate::storage::instruments::{self, Part};
 use crate::transport::{CallError, NodeId, PeerAddress, Purpose};
 use crate::version::{FIRST, NON_VOTING_NODES};
@@ -109,6 +109,15 @@ impl Inner {
         })
     }
 
+    /// Returns whether a replica is being refilled, and may therefore not know the shard's members.
+    fn has_lost_replicas(&self) -> bool {
+        let mut losses = self
+            .replicas()
+            .into_iter()
+            .map(|replica| replica.inbound.abstention.loss());
+        losses.any(|loss| loss == Some(LogLoss::Certain)) || !self.closed_for(Closed::Resync).is_empty()
+    }
+
     /// Returns the request that makes another node part of the cluster `known`.
     pub(super) fn open_frame(&self, known: Membership, is_member: bool) -> OpenFrame {
         OpenFrame {
@@ -188,7 +197,7 @@ impl Inner {
         };
         self.join(known.clone()).await?;
         // A shard is initialized only after every node has opened its replicas.
-        let is_member = self.replicas().iter().any(|replica| !replica.members().is_empty());
+        let is_member = self.has_lost_replicas() || self.replicas().iter().any(|replica| !replica.members().is_empty());
         let frame = self.open_frame(known.clone(), is_member);
         for &node in known.nodes.keys().filter(|node| **node != self.node) {
             match self.request_open(node, &frame, deadline).await {
@@ -415,10 +424,11 @@ impl Inner {
             }
         }
         let mut address = address.with_non_voting(self.is_non_voting(node));
-        let is_member = self
-            .replicas()
-            .iter()
-            .any(|replica| replica.members().contains_key(&node));
+        let is_member = (self.has_lost_replicas() && known.nodes.contains_key(&node))
+            || self
+                .replicas()
+                .iter()
+                .any(|replica| replica.members().contains_key(&node));
         let mut frame = self.open_frame(known.clone(), is_member);
         let deadline = Instant::now() + OPEN_TIMEOUT;
         if node != self.node {

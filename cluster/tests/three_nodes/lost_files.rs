@@ -426,3 +426,26 @@ async fn older_data_directory_abstains_in_a_shard_that_was_added_since() {
     cluster.open(1).await;
     cluster.wait_until("the repair", || shards.repairing().is_empty()).await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn node_without_logs_does_not_take_an_empty_member_for_a_new_one() {
+    let mut cluster = Cluster::start(1, 1_000).await;
+    for node in 1..=3 {
+        cluster.close(node).await;
+    }
+    lose(&cluster, 1, "");
+    lose(&cluster, NODE, "shards");
+    cluster.open(1).await;
+    cluster.open(NODE).await;
+    let (via, empty) = (cluster.shards(NODE), cluster.shards(1));
+    let address = cluster.addresses()[&NodeId(1)].clone();
+    // No shard has a leader, so the addition cannot finish.
+    let add = async {
+        let _ = via.add_node(NodeId(1), address).await;
+        std::future::pending::<()>().await;
+    };
+    tokio::select! {
+        () = add => {}
+        () = cluster.wait_until("the abstention", || empty.repairing().contains(&SHARD)) => {}
+    }
+}

@@ -9,7 +9,7 @@
 //!
 //! - Each term that it voted in is known to that term's candidate. It now refuses to vote in any term up to the highest.
 //! - Each entry that it helped to commit is on a majority, and so on a voter that has lost nothing, as long as fewer than
-//!   a majority have. It now votes only for a log that is as recent as the most recent one, the **floor**.
+//!   a majority have. It now votes only for a log that is as recent as every voter's, the **floor**.
 //!
 //! This is the recovery protocol of Liskov and Cowling, "Viewstamped Replication Revisited" (2012), with two changes. It
 //! needs no leader, so a shard with two voters recovers too. And it hears from every voter instead of a majority, because
@@ -33,6 +33,8 @@ pub(crate) struct LogReport {
     /// The highest term in which the replica has voted or accepted a leader.
     pub(crate) term: u64,
     pub(crate) last: Option<LogId>,
+    /// The last entry that the replica knows to be committed.
+    pub(crate) committed: Option<LogId>,
     /// The voters according to the log. There are two sets during a membership change.
     pub(crate) voters: Vec<BTreeSet<NodeId>>,
     pub(crate) members: BTreeMap<NodeId, PeerAddress>,
@@ -71,7 +73,7 @@ impl Floor {
     pub(crate) fn of(reports: &BTreeMap<NodeId, LogReport>, nodes: &BTreeSet<NodeId>) -> Result<Self, Unbounded> {
         let newest = most_recent(reports).cloned().unwrap_or_default();
         let is_founded = !newest.voters.is_empty();
-        let asked = match is_founded {
+        let asked: BTreeSet<NodeId> = match is_founded {
             true => newest.voters.iter().flatten().copied().collect(),
             false => nodes.clone(),
         };
@@ -91,9 +93,14 @@ impl Floor {
                 asked.iter().filter(has_lost).map(|node| node.0).collect(),
             ));
         }
+        // An uncommitted entry that only a learner has would keep every voter from being elected.
+        let needed = reports.iter().map(|(node, report)| match asked.contains(node) {
+            true => report.last,
+            false => report.committed,
+        });
         Ok(Self {
             term: reports.values().map(|report| report.term).max().unwrap_or(0),
-            last: newest.last,
+            last: needed.max().flatten(),
         })
     }
 }
@@ -208,6 +215,19 @@ mod tests {
         );
         assert!(floor([empty(LOST), empty(LOST), empty(None)]).is_err());
         assert!(floor([of(COPIED), of(COPIED), of(COPIED)]).is_ok());
+    }
+
+    #[test]
+    fn learner_raises_the_floor_only_with_committed_entries() {
+        let of = |loss, index| report(loss, 2, at(2, index), &[&[1, 2]]);
+        for (committed, expected) in [(4, 5), (6, 6)] {
+            let learner = LogReport {
+                committed: at(2, committed),
+                ..of(None, 7)
+            };
+            let found = floor([empty(LOST), of(COPIED, 5), learner]);
+            assert_eq!(found.map(|floor| floor.last), Ok(at(2, expected)));
+        }
     }
 
     #[test]

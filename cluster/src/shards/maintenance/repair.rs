@@ -116,10 +116,11 @@ impl Replica {
             }
         });
         // The log is read first, so that the membership is at least as recent as its last entry.
-        let last = self.log.upgrade()?.state().ok()?.last.map(log_id);
+        let state = self.log.upgrade()?.state().ok()?;
         let shards = identity.read(|known| Some(known?.shards.clone()))?;
         Some(LogReport {
-            last,
+            last: state.last.map(log_id),
+            committed: state.committed.map(log_id),
             shards,
             ..report.await.ok()?
         })

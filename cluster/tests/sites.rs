@@ -226,3 +226,50 @@ async fn placed_replicas_survive_a_promotion_and_lost_writes_are_set_aside() {
     assert_eq!(keys(&node).await, ["kept", "lost"]);
     node.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn site_can_be_promoted_although_most_of_its_replicas_have_lost_their_logs() {
+    let dir = tempfile::tempdir().unwrap();
+    let config = |node: u64| Config {
+        site: Some(SiteConfig {
+            name: if node == 1 { "east" } else { "west" }.to_owned(),
+            witness: None,
+        }),
+        ..harness::config(node, dir.path(), harness::free_address())
+    };
+    let configs: Vec<Config> = (1..=4).map(config).collect();
+    let mut nodes = Vec::new();
+    for config in &configs {
+        nodes.push(start(config).await);
+    }
+    let addresses = configs.iter().map(|config| (config.node, config.advertise.clone()));
+    nodes[0].init(addresses.collect(), 1).await.unwrap();
+    write(&nodes[0], "kept").await;
+    for node in &nodes[1..] {
+        assert_eq!(keys(node).await, ["kept"]);
+    }
+    futures::future::join_all(nodes.iter().map(Shards::stop)).await;
+    nodes.clear();
+
+    for config in &configs[2..] {
+        std::fs::remove_dir_all(config.data_dir.join("shards/1/log")).unwrap();
+    }
+    for config in &configs[1..] {
+        nodes.push(start(config).await);
+    }
+    let options = |dry_run| PromoteOptions {
+        dry_run,
+        confirm_down: true,
+    };
+    until("the site is connected", async || {
+        let estimate = nodes[0].promote_site(options(true)).await;
+        estimate.is_ok_and(|report| report.missing_nodes.is_empty())
+    })
+    .await;
+    nodes[0].promote_site(options(false)).await.unwrap();
+    write(&nodes[0], "new").await;
+    for node in &nodes {
+        assert_eq!(keys(node).await, ["kept", "new"]);
+    }
+    futures::future::join_all(nodes.iter().map(Shards::stop)).await;
+}

@@ -22,6 +22,7 @@ use crate::raft::machine::read_head;
 use crate::raft::network::transfer::highest_row_index;
 use crate::raft::{Payload, TypeConfig, Vote, members_at};
 use crate::shard::Replica;
+use crate::shards::maintenance::repair::open_covering_snapshots;
 use crate::shards::{Inner, RETRY, STORAGE_RELEASE_TIMEOUT, Shards};
 use crate::sites::SiteError;
 use crate::sites::messages::{Frozen, Request};
@@ -315,6 +316,15 @@ impl Inner {
             }
             durably(|done| log.append(entries, done)).await?;
         }
+        // The replica has promised nothing in the new epoch, and the plan has accepted what it lost before. It could
+        // otherwise wait forever for a voter that has lost nothing.
+        let has_kept_entries = !is_source || replica.last.index >= cut;
+        if has_kept_entries && self.identity.file.log_loss(shard)?.is_some() {
+            let identity = self.identity.clone();
+            self.blocking
+                .run(move || identity.file.set_log_loss(shard, None))
+                .await??;
+        }
         Ok(kept.voters.contains(&self.node))
     }
 
@@ -334,9 +344,10 @@ impl Inner {
     async fn inspect(&self, shard: ShardId) -> io::Result<Stored> {
         let log = self.open_released_log(shard).await?;
         let (open_snapshots, rows, reads) = (self.opening.snapshots.clone(), self.rows.clone(), self.versions.reads);
+        let identity = self.identity.clone();
         let inspect = move || {
-            let (snapshots, state) = (open_snapshots(shard)?, log.state()?);
-            snapshots.check_covers(state.purged)?;
+            let state = log.state()?;
+            let snapshots = open_covering_snapshots(&open_snapshots, &identity, shard, state.purged)?;
             let snapshot = snapshots.newest()?;
             let last = state.last.max(snapshot).unwrap_or_default();
             let after_snapshot = snapshot.max(state.purged).map_or(0, |at| at.index + 1)..=last.index;

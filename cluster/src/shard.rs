@@ -451,6 +451,11 @@ impl Replica {
         self.inbound.abstention.loss().is_some()
     }
 
+    /// Returns whether the replica neither abstains nor lacks rows. Only then can it serve, lead or count as a copy.
+    pub(crate) fn is_whole(&self) -> bool {
+        !self.abstains() && !self.lacks_rows()
+    }
+
     /// Returns a term above which this replica has promised nothing.
     pub(crate) fn promised_at_most(&self) -> u64 {
         match self.inbound.abstention.is_silent() {

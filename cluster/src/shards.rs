@@ -919,11 +919,12 @@ impl Shards {
         })
     }
 
-    /// Returns whether this node is a member of the shard and has an open replica of it, with all rows.
+    /// Returns whether this node is a member of the shard and has an open replica of it, with all rows. A replica whose
+    /// log is being repaired does not count, because its state may be empty or long outdated.
     pub fn is_here(&self, shard: ShardId) -> bool {
         let replica = self.inner.replica(shard);
         // Rows are known to be missing before the snapshot makes the node a member, so this order leaves no gap.
-        replica.is_some_and(|replica| replica.is_member() && !replica.lacks_rows())
+        replica.is_some_and(|replica| replica.is_member() && replica.is_whole())
     }
 
     /// Returns whether the local replica of `shard` is still copying the rows of its first snapshot. It votes and

@@ -299,7 +299,7 @@ pub(crate) struct DigestsResponse {
 pub(crate) struct FlushesResponse {
     /// The typical flush latency of the shard's log in milliseconds, or `None` if there are too few samples.
     pub(crate) took_ms: Option<u64>,
-    /// Whether the node can take over as leader: it has enough free disk space and all rows, and is not draining.
+    /// Whether the node can take over as leader: it has enough free disk space and a whole replica, and is not draining.
     pub(crate) has_disk_space: bool,
     /// Milliseconds since the node last transferred leadership of the shard because its disk was slow, or `None` if it
     /// never has.

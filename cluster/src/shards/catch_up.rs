@@ -174,8 +174,8 @@ impl Inner {
             Some(hook) => Some(hook.missing_bytes(shard).await),
             None => Some(0),
         };
-        // The size of the missing rows is unknown.
-        let missing_bytes = missing_bytes.map(|bytes| bytes + u64::from(replica.lacks_rows()));
+        // The size of the missing rows or entries is unknown.
+        let missing_bytes = missing_bytes.map(|bytes| bytes + u64::from(!replica.is_whole()));
         let applied = replica.mark.borrow().index;
         Some(CatchUpResponse { applied, missing_bytes })
     }

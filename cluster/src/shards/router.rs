@@ -168,7 +168,8 @@ async fn answer(inner: &Arc<Inner>, from: NodeId, kind: u16, body: &[u8]) -> Opt
             let (shard, ()) = unpack::<()>(body)?;
             packed(
                 shard,
-                !inner.disk_low.load(Ordering::Relaxed) && !inner.lacks_rows(shard),
+                !inner.disk_low.load(Ordering::Relaxed)
+                    && inner.replica(shard).is_none_or(|replica| replica.is_whole()),
             )
         }
         kind::FLUSHES => {

@@ -186,6 +186,9 @@ async fn loses_no_message(damage: impl FnOnce(&Cluster, &Path)) {
             .is_err()
     );
     assert!(cluster.shards(NODE).repairing().contains(&SHARD));
+    // Neither a stale read nor a drain may rely on the replica.
+    assert!(!cluster.shards(NODE).is_here(SHARD));
+    assert!(shards.probe_voters(SHARD, ELECTIONS).await.peers.is_empty());
 
     cluster.open(1).await;
     assert_repaired(&cluster, NODE, &acked[..2]).await;

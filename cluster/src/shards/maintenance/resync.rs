@@ -217,23 +217,33 @@ impl Inner {
         }
     }
 
-    /// Returns the shard's leader or, if there is none for a while, the peer that has applied the most.
-    async fn resync_source(&self, shard: ShardId) -> Option<NodeId> {
+    /// Returns the shard's leader or, if there is none for a while, the peers in order of how much they have applied.
+    async fn resync_sources(&self, shard: ShardId) -> Vec<NodeId> {
         if self.is_led_for(shard, Duration::ZERO).await {
-            return self.leader_elsewhere(shard);
+            return Vec::from_iter(self.leader_elsewhere(shard));
         }
         let others = self.all_nodes().into_iter().filter(|&node| node != self.node);
         let asked = others.map(|node| async move {
             let report: FlushesResponse = self.ask_peer(node, shard, kind::FLUSHES, &(), REPORT_TIMEOUT).await?;
-            // A replica that lacks rows cannot lead either.
-            Some((report.has_disk_space, report.applied, node))
+            Some((report.applied, node))
         });
-        join_all(asked).await.into_iter().flatten().max().map(|(.., node)| node)
+        let ranked: BTreeSet<(u64, NodeId)> = join_all(asked).await.into_iter().flatten().collect();
+        ranked.into_iter().rev().map(|(_, node)| node).collect()
     }
 
+    /// Asks one source after another, because a replica that lacks rows or is no member refuses.
     async fn request_resync(&self, shard: ShardId) -> io::Result<()> {
-        let source = self.resync_source(shard).await;
-        let source = source.ok_or_else(|| io::Error::other("no other node has an open replica to copy"))?;
+        let mut result = Err(io::Error::other("no other node has an open replica to copy"));
+        for source in self.resync_sources(shard).await {
+            result = self.request_resync_from(shard, source).await;
+            if result.is_ok() {
+                break;
+            }
+        }
+        result
+    }
+
+    async fn request_resync_from(&self, shard: ShardId, source: NodeId) -> io::Result<()> {
         let question = pack(shard, &());
         let asked = self.transport.call(
             source,

@@ -56,7 +56,7 @@ impl Inner {
             took_ms: took.map(|took| took.as_millis() as u64),
             has_disk_space: !self.disk_low.load(Ordering::Relaxed)
                 && !self.leaves.load(Ordering::Relaxed)
-                && !replica.lacks_rows(),
+                && replica.is_whole(),
             stepped_down_ms_ago: self.since_step_down(shard).map(|ago| ago.as_millis() as u64),
         })
     }

@@ -172,8 +172,11 @@ impl Cleanup {
                     .leadership(shard)
                     .is_some_and(|leadership| leadership.borrow().ready)
         } else {
-            // A removed replica's rows are cleared, whereas one that is only closed keeps them.
-            is_deleted || (!shards.is_here(shard) && shards.rows().durable_index(shard)? == 0)
+            // A removed replica's rows are cleared, whereas one that is only closed keeps them, unless it is being repaired.
+            is_deleted
+                || (!shards.is_here(shard)
+                    && !shards.repairing().contains(&shard)
+                    && shards.rows().durable_index(shard)? == 0)
         };
         if !is_ours {
             return Ok(());

@@ -107,7 +107,12 @@ impl Engine {
             let shard = ShardId(shard);
             let state = self.inner.replicas.state(shard);
             let is_gone = state.is_some_and(|state| state.read().tenant(tenant).is_none());
-            if !is_gone || purged.contains(&tenant) || self.inner.shards.lacks_rows(shard) {
+            if !is_gone || !self.inner.shards.is_here(shard) {
+                // A replica that is filled from the log or from a peer can receive the tenant's rows again.
+                purged.remove(&tenant);
+                continue;
+            }
+            if purged.contains(&tenant) {
                 continue;
             }
             let rows = self.inner.shards.rows();

@@ -11,6 +11,7 @@ use std::path::Path;
 use crate::error::StartError;
 use crate::storage::durable_file::replace;
 use crate::storage::instruments::{self, Part};
+use crate::storage::is_full;
 use crate::version::UNRECORDED;
 
 /// The file in a data directory that holds its format as decimal text.
@@ -92,8 +93,11 @@ fn format_of(dir: &Path) -> io::Result<Option<u16>> {
 pub(crate) fn prepare_data_dir(dir: &Path, format: u16) -> Result<(), StartError> {
     check_data_dir(dir, format)?;
     fs::create_dir_all(dir)?;
-    repair(dir, format)?;
-    Ok(())
+    match repair(dir, format) {
+        // The format is recorded, and the scrub writes the other file once there is space.
+        Err(error) if is_full(&error) && format_of(dir)?.is_some() => Ok(()),
+        repaired => Ok(repaired.map(drop)?),
+    }
 }
 
 /// Writes the format file and its copy, unless they already hold `format`. Returns whether one of them was damaged.
@@ -159,6 +163,19 @@ mod tests {
                 assert_eq!(fs::read(&path).unwrap(), whole);
             }
         }
+    }
+
+    #[test]
+    #[cfg(target_os = "linux")]
+    fn a_full_disk_delays_only_the_copy() {
+        let dir = tempfile::tempdir().unwrap();
+        for name in ["format.partial", "format.copy.partial"] {
+            std::os::unix::fs::symlink("/dev/full", dir.path().join(name)).unwrap();
+        }
+        assert!(prepare_data_dir(dir.path(), 2).is_err());
+        fs::write(dir.path().join(FILE), "2\n").unwrap();
+        prepare_data_dir(dir.path(), 2).unwrap();
+        assert!(!dir.path().join(COPY).exists());
     }
 
     #[test]

@@ -506,7 +506,12 @@ impl Shards {
                 non_voting::check_role(&config, known)?;
             }
             identity.check_logs(config.node)?;
-            identity.repair()?;
+            // One of the two files is intact, and the scrub writes the other once there is space.
+            if let Err(error) = identity.repair()
+                && !crate::storage::is_full(&error)
+            {
+                return Err(error.into());
+            }
             let router = Arc::new(Router::default());
             let (tasks, commit_thread) = (TaskTracker::new(), CommitThread::start(environment.blocking)?);
             let links = {

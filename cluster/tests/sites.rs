@@ -263,7 +263,7 @@ async fn site_can_be_promoted_although_most_of_its_replicas_have_lost_their_logs
     };
     until("the site is connected", async || {
         let estimate = nodes[0].promote_site(options(true)).await;
-        estimate.is_ok_and(|report| report.missing_nodes.is_empty())
+        estimate.is_ok_and(|report| report.nodes.len() == 3)
     })
     .await;
     nodes[0].promote_site(options(false)).await.unwrap();

@@ -44,7 +44,7 @@
 //!
 //! | The promoted metadata | Recovery |
 //! |---|---|
-//! | Has no record of the move | Each shard's leader undoes its part (`moves/forgotten.rs`). |
+//! | Has no record of the move | Each shard's leader undoes its part (`moves/forgotten.rs`). The target waits until the source serves the tenant. |
 //! | Lacks the commit | The move rolls back, even if the target was activated. Its `error` reports that loss. |
 //! | Has the commit | The source is frozen if it was not. The move completes if the target is prepared. Otherwise the commit is reverted, and `error` reports the loss. |
 //!

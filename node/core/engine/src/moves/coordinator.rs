@@ -325,6 +325,10 @@ impl Coordinator<'_> {
         match self.step(self.record.to, Step::RollBack).await {
             Err(error) if error.downcast_ref() == Some(&MoveRefusal::Misplaced) => {
                 let (tenant, epoch) = (self.tenant, self.record.epoch);
+                ensure!(
+                    !self.is_released(),
+                    "the source has released the tenant, so the target's copy is kept"
+                );
                 tracing::error!(%tenant, epoch, "a promotion lost a move's commit; discarding the tenant's writes since the cutover");
                 self.port.record(MoveChange::ReportLoss { epoch }).await?;
                 self.step(self.record.to, Step::Revoke).await?;
@@ -333,6 +337,16 @@ impl Coordinator<'_> {
         }
         self.port.reached("discarded").await?;
         self.finish(MovePhase::RolledBack).await
+    }
+
+    /// Returns whether the source has dropped the tenant. The survivor of `kaiwa cluster recover` can have that step
+    /// without the commit.
+    fn is_released(&self) -> bool {
+        let state = self.port.source().state.read();
+        let known = state.moves().get(&self.tenant);
+        let has_left = known
+            .is_some_and(|known| known.epoch == self.record.epoch && known.is_settled() && !known.retired.is_empty());
+        has_left && state.tenant(self.tenant).is_none()
     }
 
     async fn finish(&mut self, phase: MovePhase) -> Result<()> {

@@ -29,6 +29,7 @@ use crate::actors::supervisor_mailbox::SupervisorMessage;
 use crate::engine::Engine;
 use crate::metadata::moves::REVERT_SINCE;
 use crate::metadata::{METADATA_SHARD, MetadataCommand, MetadataReply, MoveChange, MovePhase, TenantMove};
+use crate::query;
 use crate::store::journal::Record;
 use crate::store::move_steps::{MoveCommand, Step};
 use crate::store::tenant_rows::remove_stay;
@@ -344,13 +345,31 @@ async fn end_forgotten_moves(engine: &Engine) -> Result<()> {
         engine.refresh_metadata().await?;
         for command in commands {
             let (tenant, epoch) = (command.tenant, command.epoch);
-            if engine.metadata().has_forgotten(tenant, epoch, shard.0) {
+            let is_safe = leaves_a_copy(engine, shard, &command).await;
+            if !engine.metadata().has_forgotten(tenant, epoch, shard.0) {
+                continue;
+            }
+            if is_safe {
                 tracing::error!(%tenant, %shard, epoch, "a promotion lost a move's record; undoing the move and the tenant's writes since the cutover");
                 commit(engine, shard, Lane::Decision, command.encode()).await?;
+            } else {
+                tracing::warn!(%tenant, %shard, epoch, "a move has no record; keeping its copy, because no other shard serves the tenant");
             }
         }
     }
     Ok(())
+}
+
+/// Returns whether the tenant still has a copy after `shard` has undone its part in a move.
+///
+/// A standby site never has a release without the record of its move, but the survivor of `kaiwa cluster recover` can.
+async fn leaves_a_copy(engine: &Engine, shard: ShardId, undo: &MoveCommand) -> bool {
+    if engine.metadata().shard_of(undo.tenant) == Some(shard) {
+        return matches!(undo.step, Step::RollBack);
+    }
+    // Any query fails unless the shard that the metadata names serves the tenant.
+    let answer = timeout(ATTEMPT_TIMEOUT, engine.query(undo.tenant, query::TimeZone)).await;
+    matches!(answer, Ok(Ok(_)))
 }
 
 /// Removes this node's rows of tenants that have left a shard, or never arrived, and ends moves that have no record.

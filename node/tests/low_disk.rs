@@ -30,6 +30,18 @@ async fn post(nodes: &Nodes, path: &str, token: Option<&str>, body: Value) -> u1
     request.send().await.unwrap().status().as_u16()
 }
 
+/// Makes the disk seem nearly full, and waits until new content is refused.
+async fn fill_disk(nodes: &Nodes) {
+    let (failpoint, on) = ("/v1/admin/failpoints/disk::low", json!({"actions": "return"}));
+    nodes.cluster.admin(1, Method::PUT, failpoint, Some(&on)).await.unwrap();
+    until("settings are refused", async || {
+        let tag = format!("/v1/admin/tenants/{TENANT}/resources/tag/t{}", rand::random::<u32>());
+        let saved = nodes.cluster.admin(1, Method::PUT, &tag, Some(&json!({}))).await;
+        saved.is_err_and(|error| error.to_string().contains("disk_full"))
+    })
+    .await;
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn people_can_sign_in_read_erase_and_delete_on_a_nearly_full_disk() {
     let nodes = Nodes::with_tenant(1, PLAIN).await;
@@ -43,8 +55,7 @@ async fn people_can_sign_in_read_erase_and_delete_on_a_nearly_full_disk() {
     let accept = json!({"token": secret, "password": PASSWORD});
     assert!(post(&nodes, "invitations/accept", None, accept).await < 300);
 
-    let (failpoint, on) = ("/v1/admin/failpoints/disk::low", json!({"actions": "return"}));
-    nodes.cluster.admin(1, Method::PUT, failpoint, Some(&on)).await.unwrap();
+    fill_disk(&nodes).await;
     let messages = format!("conversations/{id}/messages");
     let say = async || {
         post(
@@ -97,4 +108,26 @@ async fn people_can_sign_in_read_erase_and_delete_on_a_nearly_full_disk() {
         log.contains("removed a deleted tenant's state and keys from its shard")
     })
     .await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn staff_can_resolve_and_shorten_retention_on_a_nearly_full_disk() {
+    let nodes = Nodes::with_tenant(1, PLAIN).await;
+    let (ann, boss) = (token("k", Role::Customer, "ann"), token("k", Role::Supervisor, "boss"));
+    let hello = json!({"message": {"text": "hello"}});
+    let (_, started) = nodes.call(Method::POST, "conversations", &ann, Some(&hello)).await;
+    let path = format!("conversations/{}", started["receipt"]["conversation"].as_str().unwrap());
+    fill_disk(&nodes).await;
+
+    for (update, expected) in [
+        (json!({"status": "resolved", "subject": "new content"}), 507),
+        (json!({"status": "resolved"}), 200),
+    ] {
+        let (status, body) = nodes.call(Method::PATCH, &path, &boss, Some(&update)).await;
+        assert_eq!(status, expected, "{update}: {body}");
+    }
+    let rule = json!({"retention_days": 30});
+    nodes
+        .admin(Method::PUT, "resources/retention_rule/all", Some(rule))
+        .await;
 }

@@ -4,7 +4,9 @@
 //! refused command again in that lane if it is listed here, so a healthy cluster treats it like any other. The list has
 //! what people need to sign in, read, delete data and repair the cluster, and nothing that brings new content.
 
+use policy::resources::{Resource as _, RetentionRule};
 use routing::command::{Command, Reader};
+use routing::helpdesk::{StatusChange, Update};
 use routing::platform::contacts::ContactUpdate;
 use routing::platform::records::RecordWrite;
 
@@ -33,6 +35,7 @@ pub(super) fn admits(command: &Command) -> bool {
         | Command::FinishWrapUp { .. }
         | Command::PlaceHold { .. }
         | Command::ReleaseHold { .. } => true,
+        Command::UpdateConversation { update, .. } => only_resolves(update),
         // Deletion, retention and sealing.
         Command::DeleteTenant
         | Command::DeleteFile { .. }
@@ -48,7 +51,9 @@ pub(super) fn admits(command: &Command) -> bool {
         | Command::SetQuotas { .. } => true,
         // These follow only a command that was accepted, and found its conversation evicted.
         Command::Restore { .. } | Command::SkipRestore { .. } => true,
-        Command::ChangeResources { changes, .. } => changes.iter().all(|change| change.content.is_none()),
+        Command::ChangeResources { changes, .. } => changes
+            .iter()
+            .all(|change| change.content.is_none() || change.resource.kind == RetentionRule::KIND),
         Command::UpdateContacts { updates, .. } => updates.iter().all(|(_, update)| only_removes(update)),
         // A write without changes stages a large value.
         Command::WriteRecords(write) => !write.changes.is_empty() && admits_records(write),
@@ -60,6 +65,15 @@ pub(super) fn admits(command: &Command) -> bool {
         }
         _ => false,
     }
+}
+
+fn only_resolves(update: &Update) -> bool {
+    let resolve = Update {
+        status: Some(StatusChange::Resolved),
+        disposition: update.disposition.clone(),
+        ..Update::default()
+    };
+    *update == resolve
 }
 
 fn only_removes(update: &ContactUpdate) -> bool {

@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 use super::real_nodes::{Nodes, PLAIN, TENANT, TIMEOUT, token};
 
 /// Starts a cluster that evicts closed conversations after a second, and deletes replaced objects after two.
-async fn start(nodes: u64) -> Nodes {
+pub(super) async fn start(nodes: u64) -> Nodes {
     let file = format!("{PLAIN}\n[routing]\nevict_after = \"1s\"\n");
     Nodes::with_tenant_in(nodes, &file, &[("KAIWA_CLUSTER__ERASURE_DEADLINE_S", "8")]).await
 }
@@ -23,7 +23,7 @@ fn directory(nodes: &Nodes, node: u64) -> PathBuf {
 }
 
 /// Returns the objects in a node's directory.
-fn objects(nodes: &Nodes, node: u64) -> BTreeSet<PathBuf> {
+pub(super) fn objects(nodes: &Nodes, node: u64) -> BTreeSet<PathBuf> {
     let files = fs::read_dir(directory(nodes, node)).into_iter().flatten().flatten();
     // An unfinished write has a `#` in its name.
     let complete = files.filter(|file| !file.file_name().to_string_lossy().contains('#'));
@@ -39,7 +39,7 @@ async fn until(what: &str, is_so: impl AsyncFn() -> bool) {
 }
 
 /// Seals until the archive has `count` conversations and no node has a transcript in its database.
-async fn seal(nodes: &Nodes, count: u64) {
+pub(super) async fn seal(nodes: &Nodes, count: u64) {
     let (path, empty) = (format!("/v1/admin/tenants/{TENANT}/disk-usage"), json!({}));
     for node in nodes.cluster.ids() {
         until("the conversations are archived", async || {
@@ -67,7 +67,7 @@ async fn restart(nodes: &mut Nodes) {
 }
 
 /// Starts and closes a conversation, and returns its ID.
-async fn converse(nodes: &Nodes, customer: &str) -> String {
+pub(super) async fn converse(nodes: &Nodes, customer: &str) -> String {
     let token = token("k", Role::Customer, customer);
     let request = json!({ "message": { "text": format!("hello from {customer}") } });
     let (status, started) = nodes.call(Method::POST, "conversations", &token, Some(&request)).await;
@@ -86,7 +86,7 @@ async fn transcript(nodes: &Nodes, customer: &str, id: &str) -> (u16, Value) {
     nodes.call(Method::GET, &path, &token, None).await
 }
 
-async fn is_readable(nodes: &Nodes, customer: &str, id: &str) -> bool {
+pub(super) async fn is_readable(nodes: &Nodes, customer: &str, id: &str) -> bool {
     let (status, entries) = transcript(nodes, customer, id).await;
     status == 200 && entries.to_string().matches(&format!("hello from {customer}")).count() == 1
 }

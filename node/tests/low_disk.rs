@@ -6,6 +6,7 @@ use protocol::token::Role;
 use reqwest::Method;
 use serde_json::{Value, json};
 
+use super::archive::{self, converse, is_readable, objects, seal};
 use super::real_nodes::{Nodes, PLAIN, TENANT, TIMEOUT, token};
 
 const EMAIL: &str = "ada@example.org";
@@ -130,4 +131,30 @@ async fn staff_can_resolve_and_shorten_retention_on_a_nearly_full_disk() {
     nodes
         .admin(Method::PUT, "resources/retention_rule/all", Some(rule))
         .await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_evicted_conversation_is_sealed_read_and_erased_on_a_nearly_full_disk() {
+    let nodes = archive::start(1).await;
+    let (hanas, mias) = (converse(&nodes, "hana").await, converse(&nodes, "mia").await);
+    fill_disk(&nodes).await;
+    seal(&nodes, 2).await;
+
+    let boss = token("k", Role::Supervisor, "boss");
+    let transcript = format!("conversations/{hanas}/entries");
+    let (status, entries) = nodes.call(Method::GET, &transcript, &boss, None).await;
+    assert_eq!(status, 200, "{entries}");
+    assert!(entries.to_string().contains("hello from hana"), "{entries}");
+    let audit = nodes.cluster.kaiwa(1, &["audit", "export", "plain"]).await.unwrap();
+    let viewed = format!("\"action\":\"view\",\"conversation\":\"{hanas}\"");
+    assert!(audit.contains(&viewed), "{audit}");
+
+    let before = objects(&nodes, 1);
+    nodes.admin(Method::DELETE, "contacts/hana", None).await;
+    assert_eq!(nodes.call(Method::GET, &transcript, &boss, None).await.0, 404);
+    until("the erased conversation's segment is deleted", async || {
+        before.iter().any(|path| !path.exists())
+    })
+    .await;
+    assert!(is_readable(&nodes, "mia", &mias).await);
 }

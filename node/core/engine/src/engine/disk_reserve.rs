@@ -3,6 +3,9 @@
 //! A leader with a nearly full disk refuses every command outside the lane of routing decisions. The engine proposes a
 //! refused command again in that lane if it is listed here, so a healthy cluster treats it like any other. The list has
 //! what people need to sign in, read, delete data and repair the cluster, and nothing that brings new content.
+//!
+//! Checkpoints are left out on purpose. Deliveries propose theirs as decisions. Model calls and scheduled reports write
+//! one before their side effect, so the refusal pauses them.
 
 use policy::resources::{Resource as _, RetentionRule};
 use routing::command::{Command, Reader};
@@ -49,6 +52,9 @@ pub(super) fn admits(command: &Command) -> bool {
         | Command::PurgeBefore { .. }
         | Command::UpdateArchive { .. }
         | Command::SetQuotas { .. } => true,
+        // A bot has already called other systems when it proposes a turn, and would repeat that after each refusal. A
+        // turn needs an offer or a message that was accepted earlier.
+        Command::ApplyTurn(_) => true,
         // These follow only a command that was accepted, and found its conversation evicted.
         Command::Restore { .. } | Command::SkipRestore { .. } => true,
         Command::ChangeResources { changes, .. } => changes

@@ -158,6 +158,11 @@ pub fn disk_low_bytes(total_bytes: u64) -> u64 {
     (total_bytes / DISK_LOW_DIVISOR).clamp(DISK_LOW_MIN_BYTES, DISK_LOW_MAX_BYTES)
 }
 
+/// Returns the free space at which a disk that fell below the threshold `low_bytes` is no longer low, in bytes.
+pub(crate) fn disk_recovered_bytes(low_bytes: u64) -> u64 {
+    low_bytes + low_bytes / 2
+}
+
 /// How long a shard must be without a leader before a node that is low on disk space stands for election.
 pub const DISK_LOW_ELECTION_DELAY: Duration = Duration::from_secs(3);
 /// Number of one-second samples kept to estimate the flush latency of a shard's log. The estimate is their median.

@@ -17,7 +17,9 @@ use tokio_util::sync::CancellationToken;
 
 use crate::environment::disk;
 use crate::failpoints::is_set;
-use crate::limits::{DISK_CHECK_INTERVAL, DISK_LOW_ELECTION_DELAY, DISK_USAGE_INTERVAL, disk_low_bytes};
+use crate::limits::{
+    DISK_CHECK_INTERVAL, DISK_LOW_ELECTION_DELAY, DISK_USAGE_INTERVAL, disk_low_bytes, disk_recovered_bytes,
+};
 use crate::raft::frames::kind;
 use crate::shard::{Replica, TransferReason};
 use crate::shards::{Inner, LEADERSHIP_TRANSFER_TIMEOUT};
@@ -47,7 +49,7 @@ impl DiskSpace {
     /// prevent flapping.
     fn is_low(self, was_low: bool) -> bool {
         let mark = disk_low_bytes(self.total_bytes);
-        self.free_bytes < if was_low { mark + mark / 2 } else { mark }
+        self.free_bytes < if was_low { disk_recovered_bytes(mark) } else { mark }
     }
 }
 

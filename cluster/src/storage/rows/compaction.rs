@@ -224,10 +224,14 @@ fn disk_space(shared: &Shared) -> io::Result<(u64, u64)> {
 
 /// Returns the space that a copy must leave, given the `low` space at which the node gives up its leadership.
 ///
-/// A copy must not bring the node near that point. Once the node is past it, only a compaction returns the space of
-/// deleted rows, so the copy leaves just enough for the logs.
+/// A copy must not bring the node near that point. Once the node may be past it, only a compaction returns the space of
+/// deleted rows, so the copy leaves just enough for the logs. That lasts until the node would accept writes again.
 fn reserved_bytes(free: u64, low: u64) -> u64 {
-    if free < low { low / 4 } else { 2 * low }
+    if free < limits::disk_recovered_bytes(low) {
+        low / 4
+    } else {
+        2 * low
+    }
 }
 
 /// Returns how many bytes can be written without using the reserve.

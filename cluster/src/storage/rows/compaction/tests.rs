@@ -675,5 +675,5 @@ fn a_busy_node_compacts_late_and_a_long_compaction_earns_a_long_pause() {
 #[test]
 fn a_copy_may_use_the_reserve_only_of_a_disk_that_is_already_low() {
     let spare = |free: u64| free.saturating_sub(reserved_bytes(free, 64));
-    assert_eq!([200, 128, 64, 63, 16].map(spare), [72, 0, 0, 47, 0]);
+    assert_eq!([200, 128, 96, 95, 63, 16].map(spare), [72, 0, 0, 79, 47, 0]);
 }

@@ -309,7 +309,7 @@ fn shard_row(node: u64, shard: &ShardBody) -> Vec<String> {
 }
 
 /// Returns a message for each problem that the status responses show: uninitialized, unreachable or outdated
-/// nodes, shards without a leader, and replicas that are closed, being repaired or diverged.
+/// nodes, nearly full disks, shards without a leader, and replicas that are closed, being repaired or diverged.
 pub(super) fn problems(bodies: &[StatusBody]) -> Vec<String> {
     let mut wrong = outdated_nodes(bodies);
     for body in bodies {
@@ -333,7 +333,9 @@ pub(super) fn problems(bodies: &[StatusBody]) -> Vec<String> {
                 "down" => _ = wrong.insert(format!("node {node} is unreachable")),
                 // The closed replicas of that node are already listed.
                 "closed" if is_asked => {}
-                "closed" | "repairing" => _ = wrong.insert(format!("node {node}: {}", describe_health(health))),
+                "closed" | "repairing" | "low_disk" => {
+                    _ = wrong.insert(format!("node {node}: {}", describe_health(health)));
+                }
                 _ => {}
             }
         }

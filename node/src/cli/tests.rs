@@ -126,6 +126,7 @@ fn status_shows_the_condition_of_each_node() {
         ("behind", vec![0, 1], None, "behind (shards 0 1)", 0),
         ("repairing", vec![1], None, "repairing (shard 1)", 1),
         ("closed", vec![1], Some("why"), "closed (shard 1: why)", 1),
+        ("low_disk", vec![], None, "low disk", 1),
         ("down", vec![], None, "down", 1),
     ] {
         let (state, reason) = (state.to_owned(), reason.map(str::to_owned));

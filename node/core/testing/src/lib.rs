@@ -772,6 +772,7 @@ impl TestNode {
                     Readiness {
                         reasons,
                         is_standby: false,
+                        is_disk_low: false,
                     }
                 })
             }),

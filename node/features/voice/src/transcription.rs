@@ -100,6 +100,10 @@ impl Job {
 
 async fn attempt(state: &AppState, tenant: TenantId, record: Record<Job>) -> Result<(), Problem> {
     let (mut job, mut batch) = (record.value, Batch::default());
+    // The provider charges for each attempt, so make none while the result would be refused, as on a nearly full disk.
+    let mut unchanged = Batch::default();
+    unchanged.put(JOBS, &record.key, &job);
+    state.records(tenant).commit(unchanged).await?;
     batch.delete(JOBS, &record.key);
     match job.transcribe(state, tenant).await {
         Ok(Some(transcript)) => job.finish(state, tenant, transcript).await?,

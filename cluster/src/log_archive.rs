@@ -16,12 +16,12 @@ use crate::codec;
 use crate::raft::SnapshotMeta;
 use crate::raft::entry::CommandBatch;
 use crate::raft::log::{decode_entry, log_id};
-use crate::raft::machine::{Head, index_of, position_of, read_head};
+use crate::raft::machine::{Head, index_of, is_forced, position_of, read_head};
 use crate::shards::Shards;
 use crate::state_machine::{Batch, Row, ShardId, StateMachine};
 use crate::status::ClusterId;
 use crate::storage::{LogEngine, LogPosition};
-use crate::version::{FIRST, Versions};
+use crate::version::{FIRST, LOG_CUTS, Versions};
 
 /// The number of entries that are read at a time. Appends wait meanwhile.
 const READ_STEP: u64 = 16;
@@ -60,8 +60,14 @@ pub struct CommittedEntry {
     pub index: u64,
     /// The term of the leader that proposed the entry.
     pub term: u64,
-    /// `None` for Raft's own entries. A restored cluster has a new membership, so their content is not needed.
+    /// `None` for Raft's own entries. A restored cluster has a new membership, so their content is not needed. The
+    /// entry with which a promotion or a recovery has cut the log is [`cut_marker`].
     batch: Option<CommandBatch>,
+}
+
+/// Returns a value that is not a valid batch, and has no timestamp.
+fn cut_marker() -> CommandBatch {
+    CommandBatch::from(Bytes::new())
 }
 
 impl CommittedEntry {
@@ -109,7 +115,7 @@ impl Shards {
         if applied.first().is_none_or(|(position, _)| position.term != mark.term) {
             return Ok(Vec::new());
         }
-        read_consecutive(&*log, from, mark.index, max_bytes)
+        read_consecutive(&*log, from, (mark.index, mark.version), max_bytes)
     }
 
     /// Allows the local replica to purge its log up to `index`. A replica forgets this when it is reopened.
@@ -120,7 +126,20 @@ impl Shards {
     }
 }
 
-fn read_consecutive(log: &dyn LogEngine, from: u64, last: u64, max_bytes: usize) -> io::Result<Vec<CommittedEntry>> {
+/// Returns the term of the entry before `index`, or `None` if there is none, or a later one has been purged.
+fn term_before(log: &dyn LogEngine, index: u64) -> io::Result<Option<u64>> {
+    let stored = log.read(index.saturating_sub(1), index)?.pop();
+    let known = stored.map(|(position, _)| position).or(log.state()?.purged);
+    Ok(known.filter(|known| known.index + 1 == index).map(|known| known.term))
+}
+
+/// `last` is the applied index, and `version` the log version that is enabled there.
+fn read_consecutive(
+    log: &dyn LogEngine,
+    from: u64,
+    (last, version): (u64, u16),
+    max_bytes: usize,
+) -> io::Result<Vec<CommittedEntry>> {
     let mut next = from.max(log.state()?.purged.map_or(0, |purged| purged.index + 1));
     let (mut entries, mut bytes) = (Vec::new(), 0);
     while next <= last && bytes < max_bytes {
@@ -133,6 +152,9 @@ fn read_consecutive(log: &dyn LogEngine, from: u64, last: u64, max_bytes: usize)
             bytes += stored.len();
             let batch = match decode_entry((position, stored))?.payload {
                 EntryPayload::Normal(batch) => Some(batch),
+                EntryPayload::Membership(_) if version >= LOG_CUTS => term_before(log, position.index)?
+                    .is_some_and(|previous| is_forced(previous, position.term))
+                    .then(cut_marker),
                 EntryPayload::Blank | EntryPayload::Membership(_) => None,
             };
             let (index, term) = (position.index, position.term);
@@ -181,7 +203,7 @@ impl Replay {
         }
         self.machine.restored_at(index_of(&meta));
         let invalid = |why: String| io::Error::new(io::ErrorKind::InvalidData, why);
-        let mut next = index_of(&meta) + 1;
+        let (mut next, mut was_cut) = (index_of(&meta) + 1, false);
         for entry in &mut self.entries {
             let CommittedEntry { index, term, batch } = entry?;
             if index < next {
@@ -193,12 +215,19 @@ impl Replay {
             next += 1;
             // The final position is that of a batch, so it does not depend on how far the archive has grown.
             let Some(batch) = batch else { continue };
+            if batch == cut_marker() {
+                was_cut = true;
+                continue;
+            }
             let malformed = || invalid(format!("archived log entry {index} is not a valid command batch"));
             let batch_version = batch.version().ok_or_else(malformed)?;
             reads.must_include(batch_version)?;
             let (stamp_ms, commands) = batch.decode().ok_or_else(malformed)?;
             if stamp_ms > self.until_ms {
                 break;
+            }
+            if std::mem::take(&mut was_cut) && version >= LOG_CUTS {
+                self.machine.log_was_cut();
             }
             // As in a running replica, neither value goes backward.
             (version, at_ms) = (batch_version.max(version), stamp_ms.max(at_ms));

@@ -108,6 +108,9 @@ pub trait StateMachine: Send + 'static {
     /// Called after startup or after a snapshot is restored, with the index of the last log entry that the state
     /// includes. The index is 0 for an empty state.
     fn restored_at(&mut self, _index: u64) {}
+    /// Called at the point of the log after which the promotion of a site, or a recovery, may have lost committed
+    /// entries. From log version 2, every replica calls it between the same two batches.
+    fn log_was_cut(&mut self) {}
 }
 
 /// A function that creates a shard's state machine when its replica opens on this node.

@@ -34,6 +34,9 @@ pub const ONE_WAY_COMMITS: u16 = 2;
 /// The version from which a replica votes before it has copied the shard's history.
 pub const EARLY_VOTES: u16 = 2;
 
+/// The version from which a state machine learns where a promotion or a recovery has cut its log.
+pub(crate) const LOG_CUTS: u16 = 2;
+
 /// The inclusive range of Raft log format versions that a build can read and write.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Versions {

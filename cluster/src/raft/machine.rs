@@ -154,6 +154,10 @@ impl Machine {
             EntryPayload::Blank => Replies::default(),
             EntryPayload::Membership(membership) => {
                 self.membership = StoredMembership::new(Some(entry.log_id), membership.clone());
+                let is_cut = |last: LogId| is_forced(last.leader_id.term, entry.log_id.leader_id.term);
+                if self.version >= version::LOG_CUTS && self.last_applied.is_some_and(is_cut) {
+                    block_in_place(|| self.user.get_mut().log_was_cut());
+                }
                 Replies::default()
             }
             EntryPayload::Normal(batch) => self.apply_batch(entry.log_id, batch)?,
@@ -278,6 +282,12 @@ impl Machine {
         self.publish_mark();
         Ok(())
     }
+}
+
+/// Returns whether a membership entry of `term` was written by a promotion or a recovery, given the term of the entry
+/// before it. An elected leader begins its term with a blank entry instead.
+pub(crate) fn is_forced(previous_term: u64, term: u64) -> bool {
+    previous_term < term
 }
 
 pub(crate) fn position_of(meta: &SnapshotMeta) -> LogPosition {

@@ -1,9 +1,11 @@
-//! Conversation numbers, which count up by one and skip ahead after a restore.
+//! Conversation numbers, which count up by one and skip ahead after a restore, a recovery or a site failover.
 //!
 //! Each node is restored separately, and all must reach the same state, so a restore cannot read a clock. The same backup
 //! can also be restored twice. The restore therefore only marks each tenant, and the next conversation takes its number
 //! from the log's time: the milliseconds since [`CLOCK_ORIGIN_MS`]. That exceeds every number on any other timeline, unless
 //! the tenant has averaged more than 1,000 new conversations per second since an earlier restore.
+//!
+//! A shorter jump, from the restored number, is not safe. A restore cannot know how far other restores have jumped.
 
 use crate::ids::Millis;
 

@@ -1,4 +1,4 @@
-//! The changes that a restore makes to a shard's state before the new cluster starts.
+//! The changes that a restore makes to a shard's state before the new cluster starts. A failover also skips numbers.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -20,6 +20,12 @@ impl State {
     pub fn begin_timeline(&mut self, from_ms: Millis) {
         self.enter(TIMELINES_SINCE);
         self.at_ms = self.at_ms.max(from_ms);
+        self.skip_lost_numbers();
+    }
+
+    /// Makes each tenant's next conversation number exceed any that was issued after this state and then lost. It needs
+    /// [`TIMELINES_SINCE`], and all replicas must call it at the same point of the log.
+    pub fn skip_lost_numbers(&mut self) {
         for tenant in self.tenants.values_mut().chain(self.parked.values_mut()) {
             tenant.stored.last_number |= NUMBERS_LOST;
         }

@@ -12,7 +12,7 @@
 //! | A feed reader | An event belongs to the timeline of its timestamp, so survivors keep their IDs. The cursor of a lost event is refused (`node/core/api/src/admin/feed.rs`). |
 //! | A webhook or stream | New events carry the `timeline` attribute. |
 //! | OpenSearch, incremental sync, the analytics export and an import's checkpoint | They start over. |
-//! | A customer who knows a conversation's number | After a restore, numbers skip ahead (`routing/src/state/numbers.rs`). |
+//! | A customer who knows a conversation's number | Numbers skip ahead (`routing/src/state/numbers.rs`). |
 //! | A sink or an IMAP mailbox | Its checkpoint is replicated, so it goes back with the data. |
 //! | The archive | Objects have random IDs. |
 //! | A rejoining node | It sets its index and archive aside with its replicas, and replaces its process to drop all caches (`node/core/server/src/sites.rs`). |

@@ -96,4 +96,8 @@ impl StateMachine for NextFormat {
     fn restored_at(&mut self, index: u64) {
         self.inner.restored_at(index);
     }
+
+    fn log_was_cut(&mut self) {
+        self.inner.log_was_cut();
+    }
 }

@@ -77,7 +77,7 @@ pub(crate) struct TenantRows {
     pub arrivals: u64,
     /// The number of import batches that have been applied.
     pub imports: u64,
-    /// The number of the newest conversation. A restore sets its highest bit (`state/numbers.rs`).
+    /// The number of the newest conversation. A restore or a failover sets its highest bit (`state/numbers.rs`).
     pub last_number: u64,
     /// The time of the next cleanup of expired idempotency records, if one is scheduled. These records hold the results
     /// of clients' recent commands.

@@ -348,6 +348,10 @@ impl StateMachine for ShardStateMachine {
         Ok(())
     }
 
+    fn log_was_cut(&mut self) {
+        self.state.write().skip_lost_numbers();
+    }
+
     fn restored_at(&mut self, index: u64) {
         for journal in self.journals.all().values() {
             journal.fail("the source replica was restarted or restored from a snapshot");

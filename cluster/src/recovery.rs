@@ -13,6 +13,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::{fs, io};
 
+use bytes::Bytes;
 use rand::Rng;
 
 use crate::config::Config;
@@ -20,7 +21,10 @@ use crate::environment::disk::IdentityOnDisk;
 use crate::environment::{Environment, IdentityFile, LogLoss};
 use crate::error::StartError;
 use crate::identity::{self, Identity};
-use crate::raft::log::{entry_bytes, term_of_vote, vote_bytes};
+use crate::log_archive::Timeline;
+use crate::raft::entry::CommandBatch;
+use crate::raft::log::{decode_entry, entry_bytes, term_of_vote, vote_bytes};
+use crate::raft::machine::read_head;
 use crate::raft::missing_rows::RowGap;
 use crate::raft::{Payload, Vote, all_voters};
 use crate::sites::state::{Phase, SiteState};
@@ -29,6 +33,7 @@ use crate::status::ClusterId;
 use crate::storage::durable_file::sync_dir;
 use crate::storage::{LogPosition, flushed};
 use crate::transport::{NodeId, PeerAddress};
+use crate::version::{FIRST, Versions};
 
 const DIVERGED_PREFIX: &str = "diverged-";
 
@@ -128,6 +133,21 @@ pub fn stored_identity(data_dir: &Path) -> io::Result<Option<StoredIdentity>> {
 /// Returns an error if the data directory cannot be opened or written, does not belong to a cluster, or lacks a replica
 /// of any shard.
 pub fn force_new_cluster(config: &Config) -> Result<ClusterId, RecoveryError> {
+    force_new_cluster_with(config, |_, _| None)
+}
+
+/// Like [`force_new_cluster`], but lets the application record the recovery in shard 0.
+///
+/// `announce` receives the timeline that ends, and the log version that shard 0 has enabled. It returns the new
+/// cluster's first command, with its timestamp in Unix milliseconds. A repeated recovery appends that command again.
+///
+/// # Errors
+///
+/// Fails in the same cases as [`force_new_cluster`].
+pub fn force_new_cluster_with(
+    config: &Config,
+    announce: impl FnOnce(Timeline, u16) -> Option<(u64, Bytes)>,
+) -> Result<ClusterId, RecoveryError> {
     let environment = Environment::open(config)?;
     let identity = Identity::load(environment.identity.clone())?;
     let known = identity.get().ok_or(RecoveryError::NoCluster)?;
@@ -148,6 +168,13 @@ pub fn force_new_cluster(config: &Config) -> Result<ClusterId, RecoveryError> {
             )));
         }
     }
+    let ended = Timeline {
+        cluster: known.cluster,
+        epoch: known.sites.epoch().number,
+    };
+    let version = stored_version(&environment, ShardId(0), config.reads)?;
+    let mut first = announce(ended, version)
+        .map(|(at_ms, command)| Payload::Normal(CommandBatch::new(version, at_ms, std::iter::once(&command))));
     let nodes = BTreeMap::from([(config.node, config.advertise.clone())]);
     for &shard in &known.shards {
         let newest = (environment.open_snapshots)(shard)?.newest()?;
@@ -166,7 +193,12 @@ pub fn force_new_cluster(config: &Config) -> Result<ClusterId, RecoveryError> {
             index: last.index + 1,
         };
         flushed(|done| log.save_vote(vote_bytes(&Vote::new(term, config.node.0)), done))?;
-        flushed(|done| log.append(vec![(at, entry_bytes(&alone))], done))?;
+        let mut entries = vec![(at, entry_bytes(&alone))];
+        if let Some(first) = first.take_if(|_| shard == ShardId(0)) {
+            let index = at.index + 1;
+            entries.push((LogPosition { index, ..at }, entry_bytes(&first)));
+        }
+        flushed(|done| log.append(entries, done))?;
     }
     // A new cluster ID keeps the lost nodes out if they ever return.
     let cluster = ClusterId(rand::rng().random());
@@ -177,6 +209,25 @@ pub fn force_new_cluster(config: &Config) -> Result<ClusterId, RecoveryError> {
         ..known
     })?;
     Ok(cluster)
+}
+
+/// Returns the log version that a stopped replica will have enabled once it has applied its whole log.
+fn stored_version(environment: &Environment, shard: ShardId, reads: Versions) -> io::Result<u16> {
+    let (snapshots, log) = ((environment.open_snapshots)(shard)?, (environment.open_log)(shard)?);
+    let (mut version, mut from) = (FIRST, 0);
+    if let Some(position) = snapshots.newest()? {
+        version = read_head(&mut *snapshots.open(position)?, reads)?.0;
+        from = position.index + 1;
+    }
+    let until = log.state()?.last.map_or(0, |last| last.index + 1);
+    for index in (from..until).rev() {
+        if let Some(stored) = log.read(index, index + 1)?.pop()
+            && let Payload::Normal(batch) = decode_entry(stored)?.payload
+        {
+            return Ok(version.max(batch.version().unwrap_or(FIRST)));
+        }
+    }
+    Ok(version)
 }
 
 /// Moves the data of a node that is marked for a rejoin to `diverged-<epoch>` in `data_dir`, and returns that directory.

@@ -213,6 +213,31 @@ async fn restoring_a_backup_twice_reuses_no_number_or_event_id() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn recovery_reuses_no_number_and_keeps_surviving_event_ids() {
+    let mut nodes = Nodes::with_tenant(1, PLAIN).await;
+    start(&nodes, "ann").await;
+    let survivors = start_events(&nodes).await;
+    nodes.cluster.kill_all().unwrap();
+    let config = nodes.cluster.config_file(1).display().to_string();
+    let recover = ["cluster", "recover", "--config", &config, "--accept-data-loss"];
+    let output = Command::new(env!("CARGO_BIN_EXE_kaiwa"))
+        .args(recover)
+        .output()
+        .unwrap();
+    assert!(output.status.success(), "{output:?}");
+    let earliest = runtime::clock::now_ms() - routing::state::CLOCK_ORIGIN_MS;
+    nodes.cluster.start_node(1).unwrap();
+    nodes.cluster.wait_ready(TIMEOUT).await.unwrap();
+
+    let (_, number) = start(&nodes, "bo").await;
+    assert!(number >= earliest, "{number}");
+    assert_eq!(start_events(&nodes).await[..1], survivors[..]);
+    let path = format!("feed?types=conversation.started&after={}", survivors[0]);
+    let page = nodes.admin(Method::GET, &path, None).await;
+    assert!(page["events"][0]["timeline"].as_u64() > Some(0), "{page}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn older_backup_is_restored_with_the_erasures_of_a_later_one() {
     let mut nodes = Nodes::with_tenant(1, PLAIN).await;
     let backup = nodes.dir().join("backup").display().to_string();

@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use ::cluster::recovery::{RecoveryError, SurvivingLog, force_new_cluster, inspect};
+use ::cluster::recovery::{RecoveryError, SurvivingLog, force_new_cluster_with, inspect};
 use ::cluster::transport::certificates::{CertificateError, issue_node, make_authority};
 use ::cluster::transport::{NoAddress, NodeId, PeerAddress};
 use clap::{Args, Subcommand};
@@ -315,7 +315,11 @@ fn recover(file: &Path, accept_data_loss: bool) -> Result<(), CliError> {
         ));
         return Ok(());
     }
-    let cluster = force_new_cluster(&config).map_err(failed)?;
+    let now_ms = runtime::clock::now_ms();
+    let cluster = force_new_cluster_with(&config, |ended, version| {
+        engine::metadata::recovery_command(ended, version, now_ms).map(|command| (now_ms, command))
+    })
+    .map_err(failed)?;
     print_line(&format!(
         "\nNode {node} is now the only member of the new cluster {cluster}. Start it, then add nodes with empty data directories and new IDs"
     ));

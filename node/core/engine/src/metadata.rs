@@ -15,9 +15,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Read, Write};
 use std::sync::Arc;
 
+use bytes::Bytes;
 use cluster::codec::{self, CodecError};
 use cluster::log_archive::Timeline;
 use cluster::state_machine::{Applied, Batch, ShardId, SnapshotWriter, StateMachine, Validator};
+use cluster::status::ClusterId;
 use parking_lot::RwLock;
 use protocol::access::RightsVersion;
 use protocol::token::{TenantKey, reserved_key};
@@ -98,7 +100,7 @@ pub struct ClusterMetadata {
     pub moves: BTreeMap<TenantId, TenantMove>,
     /// The shards that were added after initialization.
     pub growth: Growth,
-    /// The restores that led to this cluster. From log version 2, a snapshot appends them if there are any.
+    /// The restores and recoveries that led to this cluster. From log version 2, a snapshot appends them if there are any.
     #[serde(skip)]
     pub restores: Restores,
 }
@@ -266,6 +268,26 @@ pub enum MetadataCommand {
         /// The highest pending shard. With any other number, the command does nothing.
         last: u32,
     },
+    /// Begins the [timeline](crate::sites) of a recovered cluster. Only [`recovery_command`] creates it.
+    BeginTimeline {
+        /// The ID of the cluster that was lost.
+        cluster: u128,
+        /// The site epoch of that cluster.
+        epoch: u64,
+        /// The time from which events belong to the new timeline, in Unix milliseconds.
+        from_ms: u64,
+    },
+}
+
+/// Returns the encoded command that ends the timeline `ended` in a recovery at `at_ms`, in Unix milliseconds. Returns
+/// `None` if the log `version` has no such command.
+pub fn recovery_command(ended: Timeline, version: u16, at_ms: u64) -> Option<Bytes> {
+    let command = MetadataCommand::BeginTimeline {
+        cluster: ended.cluster.0,
+        epoch: ended.epoch,
+        from_ms: at_ms,
+    };
+    (command.since() <= version).then(|| codec::encode(&command))
 }
 
 impl MetadataCommand {
@@ -281,6 +303,7 @@ impl MetadataCommand {
                 change: MoveChange::Revert { .. },
                 ..
             } => moves::REVERT_SINCE,
+            Self::BeginTimeline { .. } => routing::state::TIMELINES_SINCE,
             _ => 1,
         }
     }
@@ -427,6 +450,15 @@ impl ClusterMetadata {
                 self.growth.activate(last);
                 MetadataReply::Done
             }
+            MetadataCommand::BeginTimeline {
+                cluster,
+                epoch,
+                from_ms,
+            } => {
+                let cluster = ClusterId(cluster);
+                self.begin_timeline(Timeline { cluster, epoch }, from_ms);
+                MetadataReply::Done
+            }
             MetadataCommand::SetZone { node, zone } => {
                 match zone.is_empty() {
                     true => _ = self.placement.zones.remove(&node),
@@ -481,6 +513,12 @@ impl ClusterMetadata {
                 MetadataReply::Done
             }
         }
+    }
+
+    fn begin_timeline(&mut self, ended: Timeline, from_ms: u64) {
+        self.restores.push(ended, from_ms);
+        // Every node then registers again, and the first of these entries names the timeline.
+        self.nodes.clear();
     }
 
     fn change_accounts(&mut self, tenant: TenantId, command: AccountCommand) -> MetadataReply {
@@ -712,9 +750,7 @@ pub(crate) fn write_restored(
     state.accounts.end_all_sessions();
     state.backups = BackupHistory::default();
     if let Some((source, from_ms)) = ended {
-        state.restores.push(source, from_ms);
-        // Every node then registers again, and the first of these entries names the timeline.
-        state.nodes.clear();
+        state.begin_timeline(source, from_ms);
     }
     host.show(state);
     host.snapshot()(to)

@@ -2,9 +2,9 @@
 //!
 //! # Timelines
 //!
-//! A restore, or the promotion of a standby site, loses the end of each log and then reuses sequence numbers. IDs are
+//! A restore, a recovery or the promotion of a site loses the end of each log and then reuses sequence numbers. IDs are
 //! random and are not reused. Each such loss begins a **timeline**, and whatever keeps a position outside the replicas
-//! carries it. Restores are recorded in the metadata (`metadata/restores.rs`), and promotions in each node's identity.
+//! carries it. Restores and recoveries are recorded in the metadata (`metadata/restores.rs`), and promotions in each node's identity.
 //!
 //! | Holder | On another timeline |
 //! |---|---|

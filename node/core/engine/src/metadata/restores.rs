@@ -1,4 +1,4 @@
-//! The restores that led to this cluster. Each began a [timeline](crate::sites).
+//! The restores that led to this cluster. Each began a [timeline](crate::sites). A recovery counts as a restore.
 
 use cluster::log_archive::Timeline;
 use routing::ids::Millis;

@@ -283,6 +283,24 @@ async fn single_node_without_its_log_names_its_latest_backup() {
     }
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn restore_repeats_the_deletion_of_a_tenant_unless_it_is_named() {
+    let mut nodes = Nodes::with_tenant(1, PLAIN).await;
+    let backup = nodes.dir().join("backup").display().to_string();
+    let (conversation, _) = start(&nodes, "ann").await;
+    backup_command(&nodes, "create", &backup).await;
+    let delete = ["tenant", "delete", "plain", "--confirm", "plain"];
+    nodes.cluster.kaiwa(1, &delete).await.unwrap();
+    backup_command(&nodes, "create", &backup).await;
+    let list = backup_command(&nodes, "list", &backup).await;
+    let first = list.lines().find_map(|line| line.strip_prefix("backup at ")).unwrap();
+
+    restore_and_start(&mut nodes, &backup, &[1], &["--backup", first]).await;
+    assert!(!is_found(&nodes, &conversation).await);
+    restore_and_start(&mut nodes, &backup, &[1], &["--backup", first, "--undelete", "plain"]).await;
+    assert!(is_found(&nodes, &conversation).await);
+}
+
 fn now() -> String {
     format!("{:.3}", jiff::Timestamp::now())
 }
@@ -398,9 +416,14 @@ fn assert_create_refused(nodes: &Nodes, secret: &str, arguments: &[&str], expect
     assert_eq!(files_in(arguments[0]), before);
 }
 
-/// Kills all nodes, deletes their data, and restores the nodes `ids` from `backup` with the extra arguments `more`.
-/// Returns the output of `kaiwa tenant show`.
+/// Works like [`restore_and_start`], and returns the output of `kaiwa tenant show`.
 pub(super) async fn restored(nodes: &mut Nodes, backup: &str, ids: &[u64], more: &[&str]) -> String {
+    restore_and_start(nodes, backup, ids, more).await;
+    nodes.cluster.kaiwa(ids[0], &["tenant", "show"]).await.unwrap()
+}
+
+/// Kills all nodes, deletes their data, and restores the nodes `ids` from `backup` with the extra arguments `more`.
+async fn restore_and_start(nodes: &mut Nodes, backup: &str, ids: &[u64], more: &[&str]) {
     nodes.cluster.kill_all().unwrap();
     let at = |id: &u64| format!("--node={id}={}", nodes.cluster.cluster_address(*id).unwrap());
     let members: Vec<String> = ids.iter().map(at).collect();
@@ -419,7 +442,6 @@ pub(super) async fn restored(nodes: &mut Nodes, backup: &str, ids: &[u64], more:
         nodes.cluster.start_node(*id).unwrap();
     }
     nodes.cluster.wait_ready(TIMEOUT).await.unwrap();
-    nodes.cluster.kaiwa(ids[0], &["tenant", "show"]).await.unwrap()
 }
 
 /// Returns the message texts of the conversation at the API path `path`, in order.

@@ -201,10 +201,14 @@ pub(super) struct RestoreArgs {
     /// events get new IDs
     #[arg(long)]
     rollback: bool,
-    /// Bring back the contacts and conversations that were erased after the restored time, instead of erasing them again.
-    /// Use it on all nodes or on none
+    /// Bring back the contacts, conversations and tenants that were erased after the restored time, instead of erasing
+    /// them again. Use it on all nodes or on none
     #[arg(long)]
     undo_erasures: bool,
+    /// Bring back this tenant although it was deleted after the restored time. Can be repeated. Use the same values on
+    /// all nodes
+    #[arg(long, value_name = "TENANT", conflicts_with = "tenant")]
+    undelete: Vec<String>,
     #[command(flatten)]
     key: SecretArg,
     #[command(flatten)]
@@ -797,7 +801,7 @@ async fn restore_node(args: &RestoreArgs) -> Result<(), CliError> {
         metadata: &metadata,
         tenant,
     };
-    let (mut later, mut repeated) = (None, RepeatedErasures::default());
+    let (mut later, mut repeated) = (None::<Later>, RepeatedErasures::default());
     if !args.undo_erasures {
         let keys = std::mem::take(&mut later.insert(Later::read(&store, secret, &restored).await).keys);
         if !keys.is_empty() {
@@ -806,10 +810,15 @@ async fn restore_node(args: &RestoreArgs) -> Result<(), CliError> {
             erasures::attach(&repeated, &restored, replayer, &mut replays);
         }
     }
+    let mut deleted = later.as_ref().map(|later| later.deleted.clone()).unwrap_or_default();
+    for wanted in args.tenant.iter().chain(&args.undelete) {
+        deleted.remove(&find_tenant(&metadata, wanted)?);
+    }
     let part: Arc<dyn Part> = Arc::new(Restoration {
         tenant,
         ended,
         erasures: repeated.clone(),
+        deleted: deleted.clone(),
     });
     let complete = |cluster| {
         let restored = tokio::runtime::Handle::current().block_on(async {
@@ -845,10 +854,10 @@ async fn restore_node(args: &RestoreArgs) -> Result<(), CliError> {
         other => anyhow::Error::from(other),
     })?;
     match &later {
-        Some(later) => erasures::report(&repeated, later, &metadata),
+        Some(later) => erasures::report(&repeated, later, &deleted, &metadata),
         None => warn(&format!("data that was erased after {} is back", when(until_ms))),
     }
-    search_index::restore(&store, secret, (&config, cluster), &restored, &repeated).await;
+    search_index::restore(&store, secret, (&config, cluster), &restored, (&repeated, &deleted)).await;
     print_line(&format!("{dir}: restored node {} of cluster {cluster}", config.node.id));
     print_line("restore the other nodes with the same --node options, then start all nodes");
     Ok(())

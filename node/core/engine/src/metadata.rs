@@ -732,10 +732,11 @@ pub fn read_state(from: &mut dyn Read) -> io::Result<Arc<ClusterMetadata>> {
 }
 
 /// Copies the metadata snapshot in `whole` to `to` for a restored cluster. It leaves out the backup history, and the
-/// sessions, which may have been revoked since. `only` selects a tenant, and `ended` is the timeline that the restore
-/// ends, with the time from which events belong to the new one.
+/// sessions, which may have been revoked since. `only` selects a tenant, and `deleted` are deleted again. `ended` is
+/// the timeline that the restore ends, with the time from which events belong to the new one.
 pub(crate) fn write_restored(
     only: Option<TenantId>,
+    deleted: &BTreeSet<TenantId>,
     ended: Option<(Timeline, u64)>,
     whole: &mut dyn Read,
     to: &mut dyn Write,
@@ -746,6 +747,9 @@ pub(crate) fn write_restored(
     if let Some(tenant) = only {
         state.retain_tenants(|id| id == tenant);
         state.moves.retain(|id, _| *id == tenant);
+    }
+    for &tenant in deleted {
+        state.apply(MetadataCommand::DeleteTenant { tenant });
     }
     state.accounts.end_all_sessions();
     state.backups = BackupHistory::default();

@@ -1,6 +1,6 @@
 //! The part of `kaiwa restore` that repeats later erasures, and says what it could not repeat.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use ::backup::later::{Later, RestorePoint};
 use ::backup::replay::Replayer;
@@ -36,8 +36,13 @@ pub(super) fn attach(
     }
 }
 
-/// Prints what was erased again, and which erased data may be back.
-pub(super) fn report(erasures: &RepeatedErasures, later: &Later, metadata: &ClusterMetadata) {
+/// Prints what was erased again, and which erased data may be back. `deleted` are the tenants that were deleted again.
+pub(super) fn report(
+    erasures: &RepeatedErasures,
+    later: &Later,
+    deleted: &BTreeSet<TenantId>,
+    metadata: &ClusterMetadata,
+) {
     let name = |id: &TenantId| {
         metadata
             .tenants
@@ -47,7 +52,7 @@ pub(super) fn report(erasures: &RepeatedErasures, later: &Later, metadata: &Clus
     for error in &later.errors {
         warn(&format!("could not search all files for later erasures: {error:#}"));
     }
-    for (id, erasures) in erasures.found() {
+    for (id, erasures) in erasures.found().into_iter().filter(|(id, _)| !deleted.contains(id)) {
         let (tenant, (conversations, contacts)) = (name(&id), erasures.counts());
         if conversations + contacts > 0 {
             let (conversations, contacts) = (counted(conversations, "conversation"), counted(contacts, "contact"));
@@ -64,7 +69,11 @@ pub(super) fn report(erasures: &RepeatedErasures, later: &Later, metadata: &Clus
         }
     }
     for id in &later.deleted {
-        warn(&format!("tenant {} was deleted later, and is back", name(id)));
+        let outcome = match deleted.contains(id) {
+            true => "is deleted again; to bring it back, repeat the restore with --undelete",
+            false => "is back",
+        };
+        warn(&format!("tenant {} was deleted later, and {outcome}", name(id)));
     }
     warn(&format!(
         "this restore cannot know of erasures after {}: data that was erased since then is back, so erase it again. \

@@ -179,12 +179,13 @@ pub(super) async fn prune(store: &Store, secret: Option<&str>) -> anyhow::Result
 }
 
 /// Installs the indexes in the data directory of a node of the new cluster, unless the node uses OpenSearch.
+/// `repeated` holds the erasures and the tenants' deletions that the restore has repeated.
 pub(super) async fn restore(
     store: &Store,
     secret: Option<&str>,
     node: (&NodeConfig, ClusterId),
     restored: &RestorePoint<'_>,
-    repeated: &RepeatedErasures,
+    repeated: (&RepeatedErasures, &BTreeSet<TenantId>),
 ) {
     if let Err(error) = restore_all(&IndexFiles::new(store, secret), node, restored, repeated).await {
         warn(&format!("the node will rebuild its search indexes: {error:#}"));
@@ -195,7 +196,7 @@ async fn restore_all(
     files: &IndexFiles<'_>,
     (config, cluster): (&NodeConfig, ClusterId),
     restored: &RestorePoint<'_>,
-    repeated: &RepeatedErasures,
+    (repeated, deleted): (&RepeatedErasures, &BTreeSet<TenantId>),
 ) -> anyhow::Result<()> {
     let engine = search::open(&config.search, &config.node.data_dir, &cluster.to_string())?;
     let Some(engine) = TantivyIndex::on_disk(&*engine) else {
@@ -206,6 +207,7 @@ async fn restore_all(
         last.is_some_and(|last| name.index <= last.index)
             && restored.metadata.shard_of(name.tenant) == Some(name.shard)
             && restored.tenant.is_none_or(|only| only == name.tenant)
+            && !deleted.contains(&name.tenant)
     };
     let mut newest = BTreeMap::new();
     // The names are sorted by log index.

@@ -1,5 +1,6 @@
 //! What a restore selects from a backup, and what it changes in the restored states.
 
+use std::collections::BTreeSet;
 use std::io::{self, Read, Write};
 
 use cluster::backup::Part;
@@ -23,6 +24,9 @@ pub struct Restoration {
     pub ended: Option<(Timeline, Millis)>,
     /// The erasures that the shards' replays repeat.
     pub erasures: RepeatedErasures,
+    /// The tenants whose later deletion is repeated. They are deleted in the metadata, and the new cluster's workers
+    /// remove the rest, as after any deletion.
+    pub deleted: BTreeSet<TenantId>,
 }
 
 impl Part for Restoration {
@@ -30,7 +34,7 @@ impl Part for Restoration {
         // The location can grow between the restores of two nodes. If they then differ, they must not form a cluster.
         let mut erasures = self.erasures.found();
         erasures.retain(|_, erasures| erasures.counts() != (0, 0));
-        xxh3_128(&codec::encode(&(self.tenant, self.ended, erasures)))
+        xxh3_128(&codec::encode(&(self.tenant, self.ended, erasures, &self.deleted)))
     }
 
     fn has_row(&self, _: ShardId, _: u8, key: &[u8]) -> bool {
@@ -49,7 +53,7 @@ impl Part for Restoration {
 
     fn state(&self, shard: ShardId, whole: &mut dyn Read, part: &mut dyn Write) -> io::Result<()> {
         if shard == METADATA_SHARD {
-            return metadata::write_restored(self.tenant, self.ended, whole, part);
+            return metadata::write_restored(self.tenant, &self.deleted, self.ended, whole, part);
         }
         let mut state = State::read(whole)?;
         if let Some(tenant) = self.tenant {

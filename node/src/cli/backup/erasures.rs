@@ -60,6 +60,12 @@ pub(super) fn report(
                 "tenant {tenant}: repeated the later erasure of {conversations} and {contacts}"
             ));
         }
+        if contacts > 0 {
+            warn(&format!(
+                "tenant {tenant}: the erased contacts are back in call campaigns, saved views and the block list; \
+                 remove them there"
+            ));
+        }
         if !erasures.redacted.is_empty() {
             let ids: Vec<String> = erasures.redacted.iter().map(ToString::to_string).collect();
             warn(&format!(

@@ -190,9 +190,10 @@ async fn restoring_a_backup_twice_reuses_no_number_or_event_id() {
     start(&nodes, "ann").await;
     backup_command(&nodes, "create", &backup).await;
     let mut numbers = vec![start(&nodes, "bo").await.1];
-    let mut ids = start_events(&nodes).await;
+    let (mut ids, mut clusters) = (start_events(&nodes).await, Vec::new());
     for customer in ["cy", "di"] {
         restored(&mut nodes, &backup, &[1], &[]).await;
+        clusters.push(nodes.cluster.status(1).await.unwrap().cluster.unwrap());
         let (_, number) = start(&nodes, customer).await;
         assert!(numbers.iter().all(|lost| *lost < number), "{number} after {numbers:?}");
         numbers.push(number);
@@ -210,6 +211,7 @@ async fn restoring_a_backup_twice_reuses_no_number_or_event_id() {
         }
         ids.extend_from_slice(&events[1..]);
     }
+    assert_ne!(clusters[0], clusters[1]);
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -209,6 +209,10 @@ pub(super) struct RestoreArgs {
     /// all nodes
     #[arg(long, value_name = "TENANT", conflicts_with = "tenant")]
     undelete: Vec<String>,
+    /// Any text that you have not used for another restore of this backup, such as the date and time. It gives the new
+    /// cluster its own ID. Use the same value on all nodes. A single node needs none
+    #[arg(long, value_name = "TEXT")]
+    label: Option<String>,
     #[command(flatten)]
     key: SecretArg,
     #[command(flatten)]
@@ -814,11 +818,23 @@ async fn restore_node(args: &RestoreArgs) -> Result<(), CliError> {
     for wanted in args.tenant.iter().chain(&args.undelete) {
         deleted.remove(&find_tenant(&metadata, wanted)?);
     }
+    // Several nodes share nothing but their arguments and the location, so they cannot agree on a random value.
+    let label = match &args.label {
+        Some(label) => label.clone(),
+        None if nodes.len() == 1 => rand::random::<u128>().to_string(),
+        None => {
+            warn(
+                "without --label, nodes of another restore of this backup to the same addresses can join this cluster",
+            );
+            String::new()
+        }
+    };
     let part: Arc<dyn Part> = Arc::new(Restoration {
         tenant,
         ended,
         erasures: repeated.clone(),
         deleted: deleted.clone(),
+        label,
     });
     let complete = |cluster| {
         let restored = tokio::runtime::Handle::current().block_on(async {

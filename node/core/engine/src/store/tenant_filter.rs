@@ -27,6 +27,8 @@ pub struct Restoration {
     /// The tenants whose later deletion is repeated. They are deleted in the metadata, and the new cluster's workers
     /// remove the rest, as after any deletion.
     pub deleted: BTreeSet<TenantId>,
+    /// Distinguishes this restore from others that are otherwise equal.
+    pub label: String,
 }
 
 impl Part for Restoration {
@@ -34,7 +36,13 @@ impl Part for Restoration {
         // The location can grow between the restores of two nodes. If they then differ, they must not form a cluster.
         let mut erasures = self.erasures.found();
         erasures.retain(|_, erasures| erasures.counts() != (0, 0));
-        xxh3_128(&codec::encode(&(self.tenant, self.ended, erasures, &self.deleted)))
+        xxh3_128(&codec::encode(&(
+            self.tenant,
+            self.ended,
+            erasures,
+            &self.deleted,
+            &self.label,
+        )))
     }
 
     fn has_row(&self, _: ShardId, _: u8, key: &[u8]) -> bool {

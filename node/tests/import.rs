@@ -1,13 +1,15 @@
-//! Imports history into real nodes with `kaiwa import`, and checks first contact resolution across a restart.
+//! Imports history into real nodes with `kaiwa import`, across restarts and restores.
 
 use std::fs::File;
 use std::io::{BufWriter, Write};
 use std::ops::Range;
+use std::os::unix::net::UnixListener;
 use std::time::{Duration, Instant};
 
 use reqwest::Method;
 use serde_json::json;
 
+use super::backups::{SECRET, restored};
 use super::real_nodes::{Nodes, PLAIN, TIMEOUT};
 
 const DAY_MS: u64 = 86_400_000;
@@ -67,4 +69,53 @@ async fn repeats_of_the_oldest_contacts_are_counted_once_across_a_restart() {
     import(&nodes, 0..100, day_ms).await;
     import(&nodes, 0..100, day_ms + 2 * DAY_MS).await;
     assert_eq!(wait_for_repeats(&nodes, day_ms, 100, patience).await, (contacts, 100));
+}
+
+/// Imports the directory `export`, which must fail, and returns the error output.
+async fn interrupted_import(nodes: &Nodes) -> String {
+    let [export, report] = ["export", "report.ndjson"].map(|name| nodes.dir().join(name).display().to_string());
+    let arguments = [
+        "import", &export, "--from", "vcon", "--tenant", "plain", "--report", &report,
+    ];
+    let error = format!("{:#}", nodes.cluster.kaiwa(1, &arguments).await.unwrap_err());
+    assert!(error.contains("b.jsonl"), "{error}");
+    error
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn resumed_import_skips_nothing_that_a_restore_has_lost() {
+    let mut nodes = Nodes::with_tenant(1, PLAIN).await;
+    let (export, backup) = (
+        nodes.dir().join("export"),
+        nodes.dir().join("backup").display().to_string(),
+    );
+    let create = ["backup", "create", &backup, "--backup-key", SECRET];
+    nodes.cluster.kaiwa(1, &create).await.unwrap();
+    let vcon = json!({
+        "uuid": "one",
+        "parties": [{"uuid": "ann", "name": "Ann Lee", "role": "customer"}],
+        "dialog": [{"type": "text", "start": "2025-01-01T09:00:00Z", "parties": [0], "body": "Hello"}],
+    });
+    std::fs::create_dir(&export).unwrap();
+    std::fs::write(export.join("a.jsonl"), vcon.to_string()).unwrap();
+    // A socket cannot be opened as a file, so each run stops after the first file and keeps its checkpoint.
+    let _socket = UnixListener::bind(export.join("b.jsonl")).unwrap();
+
+    interrupted_import(&nodes).await;
+    let resumed = interrupted_import(&nodes).await;
+    assert!(resumed.contains("resuming after 1 "), "{resumed}");
+
+    restored(&mut nodes, &backup, &[1], &[]).await;
+    let restarted = interrupted_import(&nodes).await;
+    assert!(!restarted.contains("resuming"), "{restarted}");
+
+    // A run with another report has no checkpoint, so it asks the cluster.
+    let [input, report] =
+        [export.join("a.jsonl"), nodes.dir().join("other.ndjson")].map(|path| path.display().to_string());
+    let arguments = [
+        "import", &input, "--from", "vcon", "--tenant", "plain", "--report", &report, "--json",
+    ];
+    let output = nodes.cluster.kaiwa(1, &arguments).await.unwrap();
+    let summary: serde_json::Value = serde_json::from_str(&output).unwrap();
+    assert_eq!(summary["records"]["conversation"], json!({"exists": 1}), "{summary}");
 }

@@ -279,6 +279,24 @@ mod tests {
     }
 
     #[test]
+    fn newer_of_the_two_files_wins() {
+        for name in ["identity", "identity.copy"] {
+            let data = tempfile::tempdir().unwrap();
+            let (identity, path) = (on_disk(data.path()), data.path().join(name));
+            identity.set(membership()).unwrap();
+            let older = fs::read(&path).unwrap();
+            for shard in [2, 3].map(ShardId) {
+                identity.change(|known| known.shards.insert(shard)).unwrap();
+            }
+            fs::write(&path, &older).unwrap();
+            let reloaded = on_disk(data.path());
+            assert_eq!(reloaded.get(), identity.get(), "{name}");
+            reloaded.repair().unwrap();
+            assert_ne!(fs::read(&path).unwrap(), older);
+        }
+    }
+
+    #[test]
     fn any_flipped_bit_is_detected() {
         let file = Arc::new(InMemory::default());
         Identity::load(file.clone()).unwrap().set(membership()).unwrap();

@@ -369,6 +369,7 @@ mod tests {
         // Putting the identity back equals a crash just before it was saved.
         for _ in 0..2 {
             fs::write(data.join("identity"), &fenced).unwrap();
+            fs::remove_file(data.join("identity.copy")).unwrap();
             let aside = set_aside_diverged(data, &[]).unwrap().unwrap();
             assert!(aside.join("shards/0/diverged").exists() && !data.join("shards/0/diverged").exists());
             load().check_logs(NodeId(1)).unwrap();

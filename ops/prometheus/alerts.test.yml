@@ -1082,10 +1082,10 @@ tests:
   - name: a long repair fires an alert, but a short one does not
     interval: 1m
     input_series:
-      - { series: 'kaiwa_replica_repairing{instance="a", shard="1"}', values: '1x40 0x5' }
-      - { series: 'kaiwa_replica_repairing{instance="a", shard="2"}', values: '0x10 1x25 0x9' }
+      - { series: 'kaiwa_raft_replica_repairing{instance="a", shard="1"}', values: '1x40 0x5' }
+      - { series: 'kaiwa_raft_replica_repairing{instance="a", shard="2"}', values: '0x10 1x25 0x9' }
       # A repair whose last phase is the copy of the rows, and a new replica that copies them quickly.
-      - { series: 'kaiwa_replica_repairing{instance="b", shard="1"}', values: '1x15 0x30' }
+      - { series: 'kaiwa_raft_replica_repairing{instance="b", shard="1"}', values: '1x15 0x30' }
       - { series: 'kaiwa_raft_replica_lacks_rows{instance="b", shard="1"}', values: '0x14 1x25 0x5' }
       - { series: 'kaiwa_raft_replica_lacks_rows{instance="b", shard="2"}', values: '0x10 1x25 0x9' }
     alert_rule_test:

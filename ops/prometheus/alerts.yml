@@ -168,7 +168,7 @@ groups:
           runbook: docs/operators/runbooks.md#kaiwareplicaclosed
       - alert: KaiwaRedundancyReduced
         labels: { severity: ticket, cause: KaiwaReplicaRepairing }
-        expr: 'kaiwa_replica_repairing > 0 or kaiwa_raft_replica_lacks_rows == 1'
+        expr: 'kaiwa_raft_replica_repairing > 0 or kaiwa_raft_replica_lacks_rows == 1'
         for: 30m
         annotations:
           summary: '{{ $labels.instance }} has been repairing or copying shard {{ $labels.shard }} for 30 minutes'

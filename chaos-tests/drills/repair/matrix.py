@@ -72,7 +72,7 @@ def run(cluster, combination, seed, record, second_fault_s=SECOND_FAULT_S):
     cluster.require(ledger.writes(), [victim])
     cluster.require(ledger.reads(), cluster.nodes)
     cluster.wait("the victim has its archive", lambda: cluster.has_archive(victim))
-    cluster.wait("the victim is repaired", lambda: cluster.metric(victim, "kaiwa_replica_repairing") == 0)
+    cluster.wait("the victim is repaired", lambda: cluster.metric(victim, "kaiwa_raft_replica_repairing") == 0)
     record("repaired", cluster.metric(victim, "kaiwa_storage_repairs_total") > 0)
     for node in cluster.nodes:
         assert [sorted(one["voters"]) for one in cluster.replicas(node)] == [[1, 2, 3]] * len(SHARDS)

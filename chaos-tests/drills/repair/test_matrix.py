@@ -60,7 +60,7 @@ def test_scrub(cluster, name):
     cluster.start_all()
     cluster.require(ledger.writes(), [victim])
     cluster.require(ledger.reads(), cluster.nodes)
-    cluster.wait("the victim is repaired", lambda: cluster.metric(victim, "kaiwa_replica_repairing") == 0)
+    cluster.wait("the victim is repaired", lambda: cluster.metric(victim, "kaiwa_raft_replica_repairing") == 0)
     assert cluster.metric(victim, "kaiwa_storage_repairs_total") > 0
 
 

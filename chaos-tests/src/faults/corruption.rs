@@ -146,5 +146,5 @@ async fn is_repaired(testbed: &Testbed, node: u64) -> bool {
         return false;
     }
     let metrics = testbed.world.cluster.metrics(node).await;
-    metrics.is_ok_and(|metrics| metrics.sum("kaiwa_replica_repairing", "") < 1.0)
+    metrics.is_ok_and(|metrics| metrics.sum("kaiwa_raft_replica_repairing", "") < 1.0)
 }

@@ -13,6 +13,8 @@
 //!   <data>/storage-failed        why the node stopped, until the next start logs it (`node/core/server/src/lib.rs`)
 //! ```
 
+mod identity_copy;
+
 use std::fs::{self, File};
 use std::io::{self, Read, Seek, SeekFrom, Write};
 use std::os::unix::fs::MetadataExt;
@@ -25,6 +27,7 @@ use futures::FutureExt;
 use futures::future::BoxFuture;
 use rand::Rng;
 
+use self::identity_copy::IdentityCopy;
 use super::{Blocking, Environment, IdentityFile, Links, LogLoss, Resync, SnapshotFiles, Spool};
 use crate::config::Config;
 use crate::error::StartError;
@@ -358,30 +361,42 @@ impl IdentityOnDisk {
             Err(error) => Err(error),
         }
     }
+
+    fn intact_copy(&self) -> Option<IdentityCopy> {
+        IdentityCopy::decode(&self.read(IDENTITY_COPY).ok()??)
+    }
 }
 
 impl IdentityFile for IdentityOnDisk {
     fn load(&self) -> io::Result<Option<Bytes>> {
-        let original = self.read(IDENTITY);
-        if matches!(&original, Ok(Some(bytes)) if identity::is_intact(bytes)) {
-            return original;
+        match (self.read(IDENTITY), self.intact_copy()) {
+            (Ok(Some(original)), copy)
+                if identity::is_intact(&original) && copy.as_ref().is_none_or(|copy| !copy.has_replaced(&original)) =>
+            {
+                Ok(Some(original))
+            }
+            (_, Some(copy)) => Ok(Some(copy.content)),
+            // A damaged copy still shows that the node is not new.
+            (Ok(None), None) => self.read(IDENTITY_COPY),
+            (original, None) => original,
         }
-        self.read(IDENTITY_COPY)?.map_or(original, |copy| Ok(Some(copy)))
     }
 
     fn save(&self, bytes: &[u8]) -> io::Result<()> {
+        let copy = IdentityCopy::after(self.intact_copy(), bytes);
         replace(&self.folder, IDENTITY, bytes)?;
-        replace(&self.folder, IDENTITY_COPY, bytes)
+        replace(&self.folder, IDENTITY_COPY, &copy.encode())
     }
 
     fn repair(&self, bytes: &[u8]) -> io::Result<bool> {
-        let [original, copy] = [IDENTITY, IDENTITY_COPY].map(|name| self.read(name).ok().flatten());
-        let is_current = |found: &Option<Bytes>| found.as_deref() == Some(bytes);
-        if !is_current(&original) || !is_current(&copy) {
+        let has_original = self.read(IDENTITY).is_ok_and(|found| found.as_deref() == Some(bytes));
+        let copy = self.intact_copy();
+        // A crash while saving, or version 1.0.0, leaves the copy behind or absent.
+        let is_damaged = !has_original || (copy.is_none() && self.folder.join(IDENTITY_COPY).exists());
+        if !has_original || copy.is_none_or(|copy| copy.content != bytes) {
             self.save(bytes)?;
         }
-        // A crash while saving, or version 1.0.0, leaves the copy behind or absent.
-        Ok(!is_current(&original) || copy.is_some_and(|copy| !identity::is_intact(&copy)))
+        Ok(is_damaged)
     }
 
     fn log_loss(&self, shard: ShardId) -> io::Result<Option<LogLoss>> {

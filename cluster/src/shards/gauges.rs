@@ -44,7 +44,7 @@ pub(super) fn report(inner: &Inner) {
     let repairing = inner.repairing();
     for shard in inner.statuses().into_iter().map(|status| status.shard) {
         let is_repairing = u8::from(repairing.contains(&shard));
-        gauge!("kaiwa_replica_repairing", "shard" => shard.to_string()).set(is_repairing);
+        gauge!("kaiwa_raft_replica_repairing", "shard" => shard.to_string()).set(is_repairing);
     }
     for replica in inner.replicas() {
         let status = replica.status();

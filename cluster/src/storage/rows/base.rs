@@ -17,7 +17,7 @@ use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::{self, Write};
 use std::ops::Bound;
-use std::os::unix::fs::FileExt;
+use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -97,6 +97,14 @@ pub(super) fn existing(path: &Path, opened: io::Result<File>) -> io::Result<File
     })
 }
 
+/// Checks that the open `file` is still the one at `path`.
+pub(super) fn check_linked(file: &File, path: &Path) -> io::Result<()> {
+    match file.metadata()?.nlink() > 0 && path.try_exists()? {
+        true => Ok(()),
+        false => Err(damage_in(path, "was deleted or replaced")),
+    }
+}
+
 impl BlockFile {
     /// Opens a base file. Returns an `InvalidData` error if it is missing or damaged.
     pub(super) fn open_base(path: &Path, cache: &Arc<BlockCache>) -> io::Result<Self> {
@@ -150,7 +158,7 @@ impl BlockFile {
 
     /// Reads the file from the disk and checks it, until `go_on` returns `false`.
     pub(super) fn verify(&self, go_on: &dyn Fn() -> bool) -> io::Result<()> {
-        super::verify::check_linked(&self.file, &self.path)?;
+        check_linked(&self.file, &self.path)?;
         forget_cached(&self.path)?;
         if self.has_trailer {
             Self::open_base(&self.path, &self.cache)?;

@@ -23,7 +23,7 @@ use sled::IVec;
 
 use super::super::durable_file::{self, create_directory, forget_cached, sync_dir};
 use super::super::rows_codec;
-use super::base::{BlockFile, EncodedBlock};
+use super::base::{BlockFile, EncodedBlock, check_linked};
 use super::cache::BlockCache;
 use super::lsm::{Lsm, Manifest};
 use super::pairs::{Merged, Pair, Source, last_of};
@@ -234,7 +234,7 @@ impl Database {
 
     /// Checks that sled's file is still there, and reads the journal from the disk.
     pub(super) fn verify_recent(&self) -> io::Result<()> {
-        super::verify::check_linked(&self.file, &self.path.join(SLED_FILE))?;
+        check_linked(&self.file, &self.path.join(SLED_FILE))?;
         self.lsm().map_or(Ok(()), Lsm::verify_journal)
     }
 

@@ -3,9 +3,8 @@
 //! Opening the store reads only its indexes and its journal. After damage was found, a marker makes it read everything,
 //! or the node would start again and stop at the same row.
 
-use std::fs::{self, File};
+use std::fs;
 use std::io;
-use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
 use super::Shared;
@@ -56,12 +55,4 @@ pub(super) fn verify(shared: &Shared, go_on: &dyn Fn() -> bool) -> io::Result<()
         from = run_sled(|| shared.database().read_sled_page(&key))?;
     }
     Ok(())
-}
-
-/// Checks that the open `file` is still the one at `path`.
-pub(super) fn check_linked(file: &File, path: &Path) -> io::Result<()> {
-    match file.metadata()?.nlink() > 0 && path.try_exists()? {
-        true => Ok(()),
-        false => Err(damage_in(path, "was deleted or replaced")),
-    }
 }

@@ -976,7 +976,7 @@ pub const METRICS: &[Metric] = &[
         "Background checks of the logs, the snapshots and the key-value store, by result: intact, damaged.",
     ),
     expiring_gauge(
-        "kaiwa_replica_repairing",
+        "kaiwa_raft_replica_repairing",
         "1 while this node's replica is being rebuilt from its peers, or may not vote yet.",
     ),
     counter(

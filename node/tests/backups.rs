@@ -170,6 +170,15 @@ async fn start(nodes: &Nodes, customer: &str) -> (String, u64) {
     (path, conversation["number"].as_u64().unwrap())
 }
 
+/// Gives the contact at `path` a name, which creates it if necessary.
+async fn name_contact(nodes: &Nodes, path: &str) {
+    let key = json!({ "name": path.replace('/', "-"), "scopes": ["contacts:read", "contacts:write"] });
+    let key = nodes.admin(Method::POST, "api-keys", Some(key)).await;
+    let (key, name) = (key["secret"].as_str().unwrap(), json!({ "fields": { "name": "Lee" } }));
+    let (status, contact) = nodes.call(Method::PATCH, path, key, Some(&name)).await;
+    assert_eq!(status, 200, "{contact}");
+}
+
 /// Returns the ID of each `conversation.started` event, oldest first.
 async fn start_events(nodes: &Nodes) -> Vec<String> {
     let page = nodes.admin(Method::GET, "feed?types=conversation.started", None).await;
@@ -244,8 +253,7 @@ async fn older_backup_is_restored_with_the_erasures_of_a_later_one() {
     let mut nodes = Nodes::with_tenant(1, PLAIN).await;
     let backup = nodes.dir().join("backup").display().to_string();
     for contact in ["contacts/ann", "contacts/bo"] {
-        let name = json!({ "fields": { "name": "Lee" } });
-        nodes.admin(Method::PATCH, contact, Some(name)).await;
+        name_contact(&nodes, contact).await;
     }
     backup_command(&nodes, "create", &backup).await;
     nodes.admin(Method::DELETE, "contacts/ann", None).await;
@@ -327,8 +335,7 @@ async fn restore_repeats_the_erasures_in_the_archived_log() {
     ];
     let mut nodes = Nodes::with_tenant_in(1, PLAIN, &archiving).await;
     let ((erased, _), (kept, _)) = (start(&nodes, "ann").await, start(&nodes, "bo").await);
-    let name = json!({ "fields": { "name": "Ann Lee" } });
-    nodes.admin(Method::PATCH, "contacts/ann", Some(name)).await;
+    name_contact(&nodes, "contacts/ann").await;
     backup_command(&nodes, "create", &backup).await;
     let wait_until_archived = async |nodes: &Nodes| {
         let (time, deadline) = (now(), std::time::Instant::now() + TIMEOUT);

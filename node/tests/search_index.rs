@@ -92,10 +92,13 @@ async fn crash_and_reindex(nodes: &mut Nodes) {
 /// The number of conversations in [`with_history`]. Their events make an index worth copying.
 const HISTORY: u64 = 40;
 
-/// Starts a cluster with [`HISTORY`] closed conversations. That of `customer-N` has the words `wisteria` and `wordN`.
+/// Starts a cluster with [`HISTORY`] archived conversations. That of `customer-N` has the words `wisteria` and `wordN`.
 async fn with_history(count: u64) -> Nodes {
-    let nodes = Nodes::with_tenant(count, &file("\"support\"")).await;
+    let file = format!("{}[routing]\nevict_after = \"1s\"\n", file("\"support\""));
+    let nodes = Nodes::with_tenant(count, &file).await;
     futures::future::join_all((0..HISTORY).map(|number| add_closed(&nodes, number))).await;
+    // A node indexes the conversations that are in memory itself, before it copies an index.
+    super::archive::seal(&nodes, HISTORY).await;
     for node in 1..=count {
         assert_eq!(total(&nodes, node).await, HISTORY);
     }

@@ -66,7 +66,14 @@ class PreparedCluster(Cluster):
 
     def save(self, name):
         self.require(self.ledger.reads(), self.nodes)
-        # A node that shuts down writes a checkpoint of its index.
+        meta = f"search/{self.ledger.tenant}/meta.json"
+        earlier = contents(self.copies(self.victim)[-1] / meta)
+
+        def has_checkpoint():
+            content = contents(self.victim.data / meta)
+            return content != earlier and b'"payload"' in content
+
+        self.wait("the index has a new checkpoint", has_checkpoint)
         for node in self.nodes:
             node.process.terminate()
         for node in self.nodes:

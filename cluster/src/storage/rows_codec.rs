@@ -4,6 +4,7 @@
 //!
 //! | Key | Value |
 //! |---|---|
+//! | `"i"` | The checksum of the base file (8), if there is one |
 //! | `"j"` | The LSM tree's manifest, if there is a tree |
 //! | `"k"` | Schema version (2) |
 //! | Shard (4) | The shard's applied index (8) |
@@ -22,6 +23,7 @@ use crate::limits;
 use crate::state_machine::{RUN_TABLES_FROM, Row, ShardId};
 
 pub(super) const SCHEMA_KEY: &[u8] = b"k";
+pub(super) const BASE_KEY: &[u8] = b"i";
 pub(super) const MANIFEST_KEY: &[u8] = b"j";
 /// The schema of version 1.0.0, which refuses any other.
 pub(super) const SCHEMA: u16 = 3;

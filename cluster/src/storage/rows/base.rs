@@ -45,8 +45,8 @@ const TRAILER_BYTES: u64 = 24;
 pub(super) struct BlockFile {
     path: PathBuf,
     file: File,
-    /// Whether the file ends with its index, as all but the import file do.
-    has_trailer: bool,
+    /// The checksum of the index at the end of the file, which identifies its content. The import file has none.
+    checksum: Option<u64>,
     /// The blocks by their first key.
     index: RwLock<Index>,
     cache: Arc<BlockCache>,
@@ -127,7 +127,7 @@ impl BlockFile {
         }
         let opened = Self::new(path, file, [(0, index)], cache)?;
         Ok(Self {
-            has_trailer: true,
+            checksum: Some(u64::from_be_bytes(checksum)),
             ..opened
         })
     }
@@ -148,7 +148,7 @@ impl BlockFile {
         let opened = Self {
             path: path.to_owned(),
             file,
-            has_trailer: false,
+            checksum: None,
             index: RwLock::default(),
             cache: cache.clone(),
         };
@@ -156,12 +156,25 @@ impl BlockFile {
         Ok(opened)
     }
 
+    /// Returns a number that identifies the content of a base file or a sorted file.
+    pub(super) fn checksum(&self) -> u64 {
+        self.checksum.unwrap_or_default()
+    }
+
+    /// Checks that this is the file whose [`Self::checksum`] its owner has stored. Another one is valid in itself.
+    pub(super) fn check_is(&self, checksum: u64) -> io::Result<()> {
+        match self.checksum == Some(checksum) {
+            true => Ok(()),
+            false => Err(damage_in(&self.path, "was replaced by another file")),
+        }
+    }
+
     /// Reads the file from the disk and checks it, until `go_on` returns `false`.
     pub(super) fn verify(&self, go_on: &dyn Fn() -> bool) -> io::Result<()> {
         check_linked(&self.file, &self.path)?;
         forget_cached(&self.path)?;
-        if self.has_trailer {
-            Self::open_base(&self.path, &self.cache)?;
+        if let Some(checksum) = self.checksum {
+            Self::open_base(&self.path, &self.cache)?.check_is(checksum)?;
         }
         let locations: Vec<BlockLocation> = self.index.read().values().cloned().collect();
         let mut locations = locations.iter().take_while(|_| go_on());

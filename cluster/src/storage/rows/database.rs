@@ -95,6 +95,10 @@ impl Database {
     /// Opens the generation's base file, which must be complete. Call this before the first read.
     pub(super) fn open_base(&self) -> io::Result<()> {
         let base = BlockFile::open_base(&self.path.join(BASE_FILE), &self.cache)?;
+        // Version 1.0.0 stores no checksum.
+        if let Some(stored) = run_sled(|| self.sled.get(rows_codec::BASE_KEY))? {
+            base.check_is(rows_codec::read_number(&stored)?)?;
+        }
         self.base.get_or_init(|| Arc::new(base));
         Ok(())
     }
@@ -214,7 +218,12 @@ impl Database {
 
     pub(super) fn write_schema(&self) -> sled::Result<()> {
         let schema = self.lsm().map_or(rows_codec::SCHEMA, |_| rows_codec::SCHEMA_WITH_LSM);
-        self.apply_batch(&[schema_change(schema)])
+        let checksum = self
+            .base
+            .get()
+            .map(|base| IVec::from(&base.checksum().to_be_bytes()[..]));
+        let of_base = checksum.map(|checksum| (rows_codec::BASE_KEY.into(), Some(checksum)));
+        self.apply_batch(&Vec::from_iter(of_base.into_iter().chain([schema_change(schema)])))
     }
 
     /// Writes sled's buffers to its file, without making them durable.

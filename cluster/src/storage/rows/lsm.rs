@@ -52,8 +52,8 @@ pub(super) struct Manifest {
     journal: u64,
     /// The number of the journal's bytes that are committed.
     committed: u64,
-    /// The numbers of the sorted files, newest first.
-    sorted: Vec<u64>,
+    /// The number and the checksum of each sorted file, newest first.
+    sorted: Vec<(u64, u64)>,
 }
 
 #[derive(Clone)]
@@ -124,12 +124,12 @@ impl Lsm {
             (own, others) = pairs.into_iter().partition(|(key, _)| rows_codec::is_in_run(key));
             memtable.insert(&own);
         })?;
-        let sorted = manifest
-            .sorted
-            .iter()
-            .map(|number| open_sorted(&folder, *number, cache));
+        let sorted = manifest.sorted.iter().map(|&(number, checksum)| {
+            let file = open_sorted(&folder, number, cache)?;
+            file.blocks.check_is(checksum).map(|()| file)
+        });
         let sorted = sorted.collect::<io::Result<_>>()?;
-        let named = |number: &u64| path_of(&folder, *number, SORTED_EXTENSION);
+        let named = |(number, _): &(u64, u64)| path_of(&folder, *number, SORTED_EXTENSION);
         let named: Vec<PathBuf> = manifest.sorted.iter().map(named).chain([journal_path]).collect();
         for entry in fs::read_dir(&folder)? {
             let path = entry?.path();
@@ -140,7 +140,11 @@ impl Lsm {
         let files = Files {
             journal,
             journal_number: manifest.journal,
-            last_number: manifest.sorted.iter().copied().fold(manifest.journal, u64::max),
+            last_number: manifest
+                .sorted
+                .iter()
+                .map(|(number, _)| *number)
+                .fold(manifest.journal, u64::max),
             obsolete: Vec::new(),
         };
         let lsm = Self {
@@ -157,7 +161,13 @@ impl Lsm {
         Manifest {
             journal: files.journal_number,
             committed: files.journal.bytes(),
-            sorted: self.layers.read().sorted.iter().map(|file| file.number).collect(),
+            sorted: self
+                .layers
+                .read()
+                .sorted
+                .iter()
+                .map(|file| (file.number, file.blocks.checksum()))
+                .collect(),
         }
     }
 

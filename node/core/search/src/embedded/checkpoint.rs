@@ -22,9 +22,6 @@ use crate::record::VERSION;
 /// The most bytes that one read returns. A copy is synced after each chunk, so that it never stalls the Raft log.
 const CHUNK_BYTES: usize = 2 << 20;
 
-/// The length of a file's end that includes its footer, and so the checksum of its content.
-const TAIL_BYTES: usize = 256;
-
 /// The description of a checkpoint. It is sent to peers and stored in backups as JSON.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Manifest {
@@ -62,7 +59,7 @@ impl Checkpoint {
     /// Opens the commit in a directory from which nothing is deleted meanwhile. Returns `None` if it has no position.
     pub(super) fn open(path: &Path) -> tantivy::Result<Option<Self>> {
         let stored = fs::read_to_string(path.join(META_FILE))?;
-        integrity::without_checksum(stored.as_bytes())?;
+        integrity::without_checksum(stored.as_bytes(), path)?;
         let disk = MmapDirectory::open(path)?;
         let meta = Index::open(disk.clone())?.load_metas()?;
         let Some(payload) = &meta.payload else {
@@ -76,7 +73,7 @@ impl Checkpoint {
             files.push(IndexFile {
                 name: name.to_string_lossy().into_owned(),
                 bytes: bytes.len() as u64,
-                fingerprint: integrity::fingerprint(&bytes[bytes.len().saturating_sub(TAIL_BYTES)..]),
+                fingerprint: integrity::fingerprint(&bytes[bytes.len().saturating_sub(integrity::TAIL_BYTES)..]),
             });
             contents.push(content);
         }

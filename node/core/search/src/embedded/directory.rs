@@ -67,7 +67,7 @@ impl CheckpointedDirectory {
         for entry in fs::read_dir(path)? {
             let name = entry?.file_name().to_string_lossy().into_owned();
             if name == META_FILE {
-                let meta = integrity::without_checksum(&fs::read(path.join(META_FILE))?)?;
+                let meta = integrity::without_checksum(&fs::read(path.join(META_FILE))?, path)?;
                 state.metadata.insert(META_FILE.into(), meta);
             } else if !name.starts_with('.') {
                 managed.insert(name);
@@ -125,7 +125,7 @@ impl CheckpointedDirectory {
             self.state.lock().is_closed = true;
             return Err(io::Error::other(error.to_string()));
         }
-        let result = self.persist(&mut backlog, &integrity::with_checksum(&meta));
+        let result = integrity::with_checksum(&meta, &self.path).and_then(|meta| self.persist(&mut backlog, &meta));
         if result.is_err() {
             self.state.lock().is_dirty = true;
         }

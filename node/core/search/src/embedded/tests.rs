@@ -70,7 +70,7 @@ fn flip_bit(path: &Path) {
 /// Makes `meta.json` what release 1.0 writes.
 fn remove_checksum(directory: &Path) {
     let stored = fs::read(directory.join("meta.json")).unwrap();
-    let meta = integrity::without_checksum(&stored).unwrap();
+    let meta = integrity::without_checksum(&stored, directory).unwrap();
     assert!(meta.len() < stored.len());
     fs::write(directory.join("meta.json"), meta).unwrap();
 }
@@ -151,7 +151,9 @@ async fn a_damaged_or_outdated_index_has_no_position() {
         remove_checksum(directory);
         replace_in_meta(directory, from, to);
     }
-    let damages: [fn(&Path); 9] = [
+    let damages: [fn(&Path); 10] = [
+        // Both files are valid in themselves.
+        |directory| _ = fs::copy(&files(directory, "term")[0], &files(directory, "pos")[0]).unwrap(),
         |directory| replace_in_meta(directory, r#"feed\":1"#, r#"feed\":3"#),
         |directory| flip_bit(&files(directory, "pos")[0]),
         |directory| fs::write(&files(directory, "store")[0], "short").unwrap(),

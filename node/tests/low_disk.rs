@@ -158,16 +158,3 @@ async fn an_evicted_conversation_is_sealed_read_and_erased_on_a_nearly_full_disk
     .await;
     assert!(is_readable(&nodes, "mia", &mias).await);
 }
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_with_a_nearly_full_disk_keeps_its_traffic_and_alerts() {
-    let nodes = Nodes::with_tenant(1, PLAIN).await;
-    let is_gauge_set = async || nodes.metrics(1).await.sum("kaiwa_ready", "") > 0.0;
-    until("the node is ready", async || is_gauge_set().await).await;
-    fill_disk(&nodes).await;
-    until("the gauge shows the low disk", async || !is_gauge_set().await).await;
-    until("the node passes its readiness check", async || {
-        nodes.cluster.admin(1, Method::GET, "/readyz", None).await.is_ok()
-    })
-    .await;
-}

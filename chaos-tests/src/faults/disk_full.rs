@@ -148,13 +148,8 @@ impl Fault for LowDisks {
     async fn heal(&mut self, testbed: &mut Testbed, _: &mut FaultRng) -> Result<FaultEffect> {
         let mut served = 0;
         for node in testbed.awake() {
-            let ready = async |testbed: &mut Testbed| testbed.is_ready(node).await;
-            testbed
-                .until("a node with a nearly full disk is ready", WAIT_TIMEOUT, ready)
-                .await?;
-            let metrics = testbed.world.cluster.metrics(node).await?;
             ensure!(
-                metrics.sum("kaiwa_ready", "") < 1.0,
+                !testbed.is_ready(node).await,
                 "node {node} has not noticed that its disk is nearly full"
             );
             let read = async |testbed: &mut Testbed| read_transcript(testbed, node).await.is_ok();

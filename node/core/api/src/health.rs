@@ -47,9 +47,6 @@ pub struct Readiness {
     pub reasons: Vec<String>,
     /// Whether the node belongs to a standby site.
     pub is_standby: bool,
-    /// Whether the node's disk is nearly full. Such a node still receives traffic, because it serves reads and forwards
-    /// writes, and all nodes of a cluster tend to fill up together.
-    pub is_disk_low: bool,
 }
 
 /// A function that checks whether this node is ready for traffic. See [`probe`].
@@ -84,7 +81,7 @@ pub async fn livez() -> axum::Json<Health> {
 /// Checks that this node is ready for traffic (readiness probe).
 ///
 /// A node is ready when each of its shard replicas has caught up with the shard's leader, and that leader has a quorum.
-/// The node must also have no repeatedly failing background worker, and not be draining.
+/// The node must also have enough disk space, have no repeatedly failing background worker, and not be draining.
 ///
 /// # Errors
 /// Returns `not_ready` with status 503 if the node is not ready. The error's `detail` lists the reasons.
@@ -126,8 +123,8 @@ pub async fn readyz_active(State(state): State<AppState>) -> Result<axum::Json<H
     extensions(("x-permission" = json!("public")))
 )]
 pub async fn metrics(State(state): State<AppState>) -> Response {
-    let readiness = (state.extension::<NodeControl>().readiness)().await;
-    runtime::metrics::ready(readiness.reasons.is_empty() && !readiness.is_disk_low);
+    let Readiness { reasons, .. } = (state.extension::<NodeControl>().readiness)().await;
+    runtime::metrics::ready(reasons.is_empty());
     let text = (state.extension::<NodeControl>().metrics)();
     (
         [(header::CONTENT_TYPE, "text/plain; version=0.0.4; charset=utf-8")],
@@ -163,6 +160,9 @@ pub async fn probe(engine: &Engine) -> Readiness {
         _ => None,
     };
     reasons.extend(site_problem.map(str::to_owned));
+    if shards.disk_low() {
+        reasons.push("the disk is nearly full".to_owned());
+    }
     let closed = shards.closed_shards();
     reasons.extend(
         closed
@@ -196,11 +196,7 @@ pub async fn probe(engine: &Engine) -> Readiness {
     });
     reasons.extend(futures::future::join_all(asked).await.into_iter().flatten());
     let is_standby = shards.site_role() == Some(SiteRole::Standby);
-    Readiness {
-        reasons,
-        is_standby,
-        is_disk_low: shards.disk_low(),
-    }
+    Readiness { reasons, is_standby }
 }
 
 /// Returns a function for [`NodeControl::readiness`] that runs [`probe`] and caches the result for 500 ms.

@@ -819,7 +819,7 @@ fn time_zones() {
 /// The version of this kaiwa build, from its Cargo manifest.
 pub const VERSION: &str = env!("CARGO_PKG_VERSION");
 
-/// Sets the gauge that shows whether the node passes `/readyz` and has enough disk space.
+/// Sets the gauge that shows whether the node is ready, as reported by `/readyz`.
 pub fn ready(ready: bool) {
     gauge!("kaiwa_ready").set(f64::from(u8::from(ready)));
 }

@@ -772,7 +772,6 @@ impl TestNode {
                     Readiness {
                         reasons,
                         is_standby: false,
-                        is_disk_low: false,
                     }
                 })
             }),

@@ -635,10 +635,7 @@ pub const METRICS: &[Metric] = &[
         "kaiwa_time_zones_info",
         "Always 1. The labels hold the release and source of the time zone database.",
     ),
-    gauge(
-        "kaiwa_ready",
-        "1 if the node passes /readyz and its disk is not nearly full.",
-    ),
+    gauge("kaiwa_ready", "1 if the node is ready, as reported by /readyz."),
     counter(
         "kaiwa_tenant_moves_total",
         "Tenant moves that this node finished, by outcome: completed, rolled_back.",

@@ -9,7 +9,6 @@ use std::thread;
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
-use serde::{Deserialize, Serialize};
 use tokio::sync::oneshot;
 
 use crate::error::StartError;
@@ -17,7 +16,7 @@ use crate::scheduling::yield_to_foreground;
 pub use crate::simulation::{Gate, seed_this_thread};
 use crate::state_machine::{ShardId, SnapshotWriter};
 use crate::status::ClusterId;
-use crate::storage::{LogEngine, LogPosition, RowStore};
+use crate::storage::{LogEngine, LogLoss, LogPosition, RowStore};
 use crate::transport::tls::TlsError;
 use crate::transport::{NodeId, SharedHandler, Transport};
 
@@ -128,15 +127,6 @@ pub trait Spool: Write + Send {
     ///
     /// Returns an error if the buffer cannot be rewound.
     fn read(&mut self) -> io::Result<Box<dyn Read + '_>>;
-}
-
-/// How sure a node is that its log of a shard lacks votes or entries that it has acknowledged.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum LogLoss {
-    /// The log is valid, but nothing shows that it is the latest. It may be a copy, for example.
-    Suspected,
-    /// The log was missing or damaged, and was replaced with an empty one.
-    Certain,
 }
 
 /// A small, atomically replaced file that records which cluster this node belongs to, and which shards it has logs for.

@@ -27,6 +27,12 @@ const DATA: [&str; 3] = ["identity", "rows", "shards"];
 /// directory's format, but they refuse to start with an unknown magic number.
 pub(crate) const IDENTITY_MAGIC: &[u8; 4] = b"KAI2";
 
+/// Returns what follows the magic number and the checksum of an identity file, or `None` if they do not match.
+pub(crate) fn identity_content(file: &[u8]) -> Option<&[u8]> {
+    let (checksum, content) = file.strip_prefix(IDENTITY_MAGIC)?.split_first_chunk()?;
+    (u32::from_le_bytes(*checksum) == crc32fast::hash(content)).then_some(content)
+}
+
 /// Checks that a build with data format `format` may use the data directory `dir`, without modifying it.
 ///
 /// A directory that does not exist, or holds no data yet, passes.

@@ -10,7 +10,7 @@ use tokio::sync::Notify;
 
 use crate::codec;
 use crate::environment::IdentityFile;
-use crate::format::IDENTITY_MAGIC as MAGIC;
+use crate::format::{IDENTITY_MAGIC as MAGIC, identity_content};
 use crate::sites::state::SiteState;
 use crate::state_machine::ShardId;
 use crate::status::ClusterId;
@@ -18,6 +18,8 @@ use crate::storage::instruments::{self, Part};
 use crate::transport::{NodeId, PeerAddress};
 
 const MAX_BYTES: usize = 1 << 20;
+const DAMAGED: &str = "it is damaged, and so is its copy. Empty the data directory: a node with peers is then repaired from \
+    them, and a single node needs `kaiwa restore`";
 
 /// The content of a node's identity file: its own ID, its cluster's ID, and the cluster's shards and nodes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -57,7 +59,7 @@ impl Identity {
                         format!("cannot read the node's identity file: {what}"),
                     )
                 };
-                let content = checked(&bytes).map_err(unreadable)?;
+                let content = identity_content(&bytes).ok_or_else(|| unreadable(DAMAGED.to_owned()))?;
                 let known = codec::decode(content, MAX_BYTES);
                 Some(known.map_err(|error| unreadable(error.to_string()))?)
             }
@@ -166,23 +168,6 @@ impl Identity {
 fn encode(known: &Membership) -> Vec<u8> {
     let content = codec::encode(known);
     [&MAGIC[..], &crc32fast::hash(&content).to_le_bytes(), &content].concat()
-}
-
-/// Returns whether `bytes` are an identity file with a valid checksum.
-pub(crate) fn is_intact(bytes: &[u8]) -> bool {
-    checked(bytes).is_ok()
-}
-
-/// Verifies the magic number and checksum of an identity file, and returns the content that follows them.
-fn checked(bytes: &[u8]) -> Result<&[u8], String> {
-    match bytes.strip_prefix(MAGIC).and_then(|rest| rest.split_first_chunk()) {
-        Some((sum, content)) if u32::from_le_bytes(*sum) == crc32fast::hash(content) => Ok(content),
-        _ => Err(
-            "it is damaged, and so is its copy. Empty the data directory: a node with peers is then repaired from them, \
-             and a single node needs `kaiwa restore`"
-                .to_owned(),
-        ),
-    }
 }
 
 #[cfg(test)]

@@ -68,6 +68,7 @@ mod clock;
 pub mod codec;
 mod commit_thread;
 pub mod config;
+mod data_dir;
 pub mod descriptors;
 pub mod environment;
 pub mod error;

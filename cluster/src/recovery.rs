@@ -18,7 +18,7 @@ use rand::Rng;
 
 use crate::config::Config;
 use crate::environment::disk::IdentityOnDisk;
-use crate::environment::{Environment, IdentityFile, LogLoss};
+use crate::environment::{Environment, IdentityFile};
 use crate::error::StartError;
 use crate::identity::{self, Identity};
 use crate::log_archive::Timeline;
@@ -31,7 +31,7 @@ use crate::sites::state::{Phase, SiteState};
 use crate::state_machine::ShardId;
 use crate::status::ClusterId;
 use crate::storage::durable_file::sync_dir;
-use crate::storage::{LogPosition, flushed};
+use crate::storage::{LogLoss, LogPosition, flushed};
 use crate::transport::{NodeId, PeerAddress};
 use crate::version::{FIRST, Versions};
 

@@ -15,7 +15,7 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use crate::clock::{ShardClock, WallClock};
-use crate::environment::{Blocking, LogLoss, SnapshotFiles};
+use crate::environment::{Blocking, SnapshotFiles};
 use crate::error::{InvalidCommand, StartError};
 use crate::handover::Handover;
 use crate::limits::COMMAND_MAX_BYTES;
@@ -38,7 +38,7 @@ use crate::read_rounds::Rounds;
 use crate::state_machine::{ShardId, StateMachine, Validator};
 use crate::status::{CatchUpProgress, Leadership, PeerProgress, Role, ShardStatus};
 use crate::storage::flush_times::FlushTimes;
-use crate::storage::{LogEngine, RowStore};
+use crate::storage::{LogEngine, LogLoss, RowStore};
 use crate::task::TaskTracker;
 use crate::transport::{NodeId, PeerAddress, Transport};
 use crate::version::Versions;

@@ -220,6 +220,15 @@ pub struct LogState {
     pub last: Option<LogPosition>,
 }
 
+/// How sure a node is that its log of a shard lacks votes or entries that it has acknowledged.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+pub enum LogLoss {
+    /// The log is valid, but nothing shows that it is the latest. It may be a copy, for example.
+    Suspected,
+    /// The log was missing or damaged, and was replaced with an empty one.
+    Certain,
+}
+
 /// The durable Raft log of one shard.
 ///
 /// Votes and entries are written in call order, and recent entries are read from memory. After a failed write, the

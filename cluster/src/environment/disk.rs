@@ -28,11 +28,10 @@ use futures::future::BoxFuture;
 use rand::Rng;
 
 use self::identity_copy::IdentityCopy;
-use super::{Blocking, Environment, IdentityFile, Links, LogLoss, Resync, SnapshotFiles, Spool};
+use super::{Blocking, Environment, IdentityFile, Links, Resync, SnapshotFiles, Spool};
 use crate::config::Config;
 use crate::error::StartError;
-use crate::format::prepare_data_dir;
-use crate::identity::{self, Identity};
+use crate::format::identity_content;
 use crate::scheduling::block_in_place;
 use crate::state_machine::{ShardId, SnapshotWriter};
 use crate::status::ClusterId;
@@ -41,7 +40,7 @@ use crate::storage::instruments::{self, Part};
 use crate::storage::log::{WalLog, loss};
 use crate::storage::rows::{ReopenedRows, RowsOpened, SledRows};
 use crate::storage::snapshot::{SnapshotMeta, SnapshotStore};
-use crate::storage::{LogEngine, LogPosition, LogState, RowStore, StorageError};
+use crate::storage::{LogEngine, LogLoss, LogPosition, LogState, RowStore, StorageError};
 use crate::transport::tcp::TcpTransport;
 use crate::transport::tls::TlsError;
 use crate::transport::{NodeId, Transport};
@@ -58,17 +57,10 @@ const RESYNC_ALL: &str = "state and rows";
 const SNAPSHOTS_RETAINED: usize = 2;
 
 impl Environment {
-    /// Opens the data directory, creating it if needed, and returns the production environment.
-    ///
-    /// # Errors
-    ///
-    /// Returns [`StartError::IncompatibleFormat`] if the directory has another data format. Returns
-    /// [`StartError::Storage`] if it is in use, cannot be read or written, or has lost rows that neither its logs
-    /// nor another node can rebuild.
-    pub fn open(config: &Config) -> Result<Self, StartError> {
+    /// Opens a data directory whose format has been checked. `has_peers` says whether it can be repaired from other nodes.
+    pub(crate) fn on_disk(config: &Config, has_peers: bool) -> Result<Self, StartError> {
         let data = config.data_dir.clone();
-        prepare_data_dir(&data, config.format)?;
-        let rows = open_rows(&data, config.node)?;
+        let rows = open_rows(&data, config.node, has_peers)?;
         let (log_data, snapshot_data) = (data.clone(), data.clone());
         let (node, format, listen, tls) = (config.node, config.format, config.listen, config.tls.clone());
         Ok(Self {
@@ -140,7 +132,7 @@ fn missing_identity(data: &Path) -> io::Error {
 /// If the store is damaged or missing, it is moved aside together with the snapshots that depend on it. Its data is then
 /// rebuilt by replaying the Raft logs. A shard whose log lacks entries that the replay needs is marked for a resync, which
 /// fails on a single node.
-fn open_rows(data: &Path, node: NodeId) -> Result<Arc<dyn RowStore>, StartError> {
+fn open_rows(data: &Path, node: NodeId, has_peers: bool) -> Result<Arc<dyn RowStore>, StartError> {
     let existed = data.join("rows").try_exists()?;
     let (rows, is_lost) = match SledRows::open(&data.join("rows")).map_err(io::Error::from)? {
         RowsOpened::Ready(rows) => (rows, false),
@@ -154,9 +146,9 @@ fn open_rows(data: &Path, node: NodeId) -> Result<Arc<dyn RowStore>, StartError>
         }
     };
     let folder = data.to_owned();
-    let identity = Identity::load(Arc::new(IdentityOnDisk { folder }))?;
+    let has_identity = IdentityOnDisk { folder }.load()?.is_some();
     // A new cluster would reuse the log indexes of these rows.
-    if !rows.is_empty() && !data.join("shards").try_exists()? && identity.get().is_none() {
+    if !rows.is_empty() && !data.join("shards").try_exists()? && !has_identity {
         return Err(missing_identity(data).into());
     }
     let mut is_repaired = is_lost;
@@ -176,7 +168,7 @@ fn open_rows(data: &Path, node: NodeId) -> Result<Arc<dyn RowStore>, StartError>
         };
         if can_replay {
             snapshots.store.quarantine_all()?;
-        } else if identity.has_peers() {
+        } else if has_peers {
             snapshots.mark_resync_pending(Resync::StateAndRows)?;
         } else {
             if !existed {
@@ -371,7 +363,8 @@ impl IdentityFile for IdentityOnDisk {
     fn load(&self) -> io::Result<Option<Bytes>> {
         match (self.read(IDENTITY), self.intact_copy()) {
             (Ok(Some(original)), copy)
-                if identity::is_intact(&original) && copy.as_ref().is_none_or(|copy| !copy.has_replaced(&original)) =>
+                if identity_content(&original).is_some()
+                    && copy.as_ref().is_none_or(|copy| !copy.has_replaced(&original)) =>
             {
                 Ok(Some(original))
             }

@@ -22,8 +22,8 @@ use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
 use super::LogId;
-use crate::environment::LogLoss;
 use crate::state_machine::ShardId;
+use crate::storage::LogLoss;
 use crate::transport::{NodeId, PeerAddress};
 
 /// What a replica reports about its log to one that abstains.

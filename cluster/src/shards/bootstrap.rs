@@ -10,7 +10,6 @@ use tokio::time::Instant;
 
 use super::non_voting::REFUSES_TO_VOTE;
 use super::{CHANGE_TIMEOUT, Inner};
-use crate::environment::LogLoss;
 use crate::error::{InitError, MembershipError, StartError};
 use crate::identity::Membership;
 use crate::raft::frames::{ChangeFrame, ChangeResponse, OpenFrame, OpenResponse, kind, pack, unpack};
@@ -18,6 +17,7 @@ use crate::raft::members_at;
 use crate::sites::state::SiteState;
 use crate::state_machine::ShardId;
 use crate::status::{Closed, ClusterId};
+use crate::storage::LogLoss;
 use crate::storage::instruments::{self, Part};
 use crate::transport::{CallError, NodeId, PeerAddress, Purpose};
 use crate::version::{FIRST, NON_VOTING_NODES};

@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use std::io;
 use std::net::SocketAddr;
 use std::path::Path;
+use std::path::PathBuf;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -19,11 +20,11 @@ use super::messages::{WITNESS, WITNESS_VERSION, WitnessRequest, WitnessResponse,
 use super::plan::{Epoch, Plan};
 use crate::codec;
 use crate::environment::IdentityFile;
-use crate::environment::disk::IdentityOnDisk;
 use crate::error::StartError;
 use crate::format::prepare_data_dir;
 use crate::state_machine::ShardId;
 use crate::status::ClusterId;
+use crate::storage::durable_file::replace;
 use crate::transport::tcp::TcpTransport;
 use crate::transport::tls::{TlsError, TlsFiles};
 use crate::transport::{Caller, Handler, NodeId, Purpose, Reply};
@@ -54,6 +55,24 @@ struct State {
     records: BTreeMap<ClusterId, Record>,
     /// The highest applied indexes, for the report of a promotion. They are not stored.
     applied: BTreeMap<(ClusterId, Epoch), BTreeMap<ShardId, u64>>,
+}
+
+/// The file of a witness. It has the name of a node's identity file, so that neither can use the other's directory.
+struct RecordFile {
+    folder: PathBuf,
+}
+
+impl IdentityFile for RecordFile {
+    fn load(&self) -> io::Result<Option<Bytes>> {
+        match std::fs::read(self.folder.join("identity")) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+            read => Ok(Some(read?.into())),
+        }
+    }
+
+    fn save(&self, bytes: &[u8]) -> io::Result<()> {
+        replace(&self.folder, "identity", bytes)
+    }
 }
 
 /// The request handler of a witness. [`WitnessServer`] runs it on a real disk and network.
@@ -158,7 +177,7 @@ impl WitnessServer {
     ) -> Result<Self, StartError> {
         prepare_data_dir(data_dir, format)?;
         let folder = data_dir.to_owned();
-        let witness = Arc::new(Witness::open(Arc::new(IdentityOnDisk { folder }))?);
+        let witness = Arc::new(Witness::open(Arc::new(RecordFile { folder }))?);
         let transport = TcpTransport::start(node, format, listen, tls, rand::rng().random(), witness);
         transport
             .map(Self)

@@ -9,10 +9,10 @@ use bytes::Bytes;
 use parking_lot::Mutex;
 
 use super::oracle::Oracle;
-use cluster::environment::{IdentityFile, LogLoss, Resync, SnapshotFiles, Spool};
+use cluster::environment::{IdentityFile, Resync, SnapshotFiles, Spool};
 use cluster::state_machine::{ShardId, SnapshotWriter};
 use cluster::storage::simulated::SimulatedDisk;
-use cluster::storage::{LogPosition, StorageError};
+use cluster::storage::{LogLoss, LogPosition, StorageError};
 
 /// The number of snapshots retained: the newest, and a fallback in case it is corrupt.
 const RETAINED_SNAPSHOTS: usize = 2;

@@ -19,7 +19,7 @@ use futures::future::join_all;
 use openraft::raft::VoteRequest;
 use tokio::time::Instant;
 
-use crate::environment::{LogLoss, OpenLog, OpenSnapshots, Resync, SnapshotFiles};
+use crate::environment::{OpenLog, OpenSnapshots, Resync, SnapshotFiles};
 use crate::identity::Identity;
 use crate::raft::abstention::{Floor, LogReport, most_recent};
 use crate::raft::frames::{OpenResponse, ReadResponse, kind};
@@ -30,7 +30,7 @@ use crate::shards::Inner;
 use crate::state_machine::ShardId;
 use crate::status::{Closed, ClusterId};
 use crate::storage::instruments::{self, Part};
-use crate::storage::{LogEngine, LogPosition, StorageError, durably};
+use crate::storage::{LogEngine, LogLoss, LogPosition, StorageError, durably};
 use crate::transport::NodeId;
 
 const RPC_TIMEOUT: Duration = Duration::from_secs(1);

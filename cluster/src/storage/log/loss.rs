@@ -6,7 +6,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use std::{fs, io};
 
 use super::WalLog;
-use crate::environment::LogLoss;
+use crate::storage::LogLoss;
 use crate::storage::durable_file::{create_directory, replace, sync_dir};
 
 const FILE: &str = "log-incomplete";

@@ -20,7 +20,7 @@ use std::time::UNIX_EPOCH;
 use rand::Rng;
 
 use super::{loss, segments};
-use crate::environment::LogLoss;
+use crate::storage::LogLoss;
 use crate::storage::StorageError;
 use crate::storage::durable_file::{self, replace, retry_on_fd_exhaustion};
 use crate::transport::NodeId;

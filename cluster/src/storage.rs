@@ -549,12 +549,12 @@ pub trait RowStore: Send + Sync + 'static {
     /// Reads the store's files from the disk and checks them, without stopping the store. The next opening finds the same
     /// damage. A concurrent compaction can make it fail once.
     ///
-    /// `go_on` is called between steps, and ends the check if it returns `false`.
+    /// `should_continue` is called between steps, and ends the check if it returns `false`.
     ///
     /// # Errors
     ///
     /// Returns an error if a file is missing, damaged or unreadable.
-    fn verify(&self, _go_on: &dyn Fn() -> bool) -> io::Result<()> {
+    fn verify(&self, _should_continue: &dyn Fn() -> bool) -> io::Result<()> {
         Ok(())
     }
     /// Reopens the store after a failure. As in crash recovery, rows that were not yet durable may be lost. All

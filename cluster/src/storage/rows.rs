@@ -731,8 +731,8 @@ impl RowStore for SledRows {
         self.shared.fail_stop.check()
     }
 
-    fn verify(&self, go_on: &dyn Fn() -> bool) -> io::Result<()> {
-        verify::verify(&self.shared, go_on).inspect_err(|_| verify::mark_suspect(&self.shared.folder))
+    fn verify(&self, should_continue: &dyn Fn() -> bool) -> io::Result<()> {
+        verify::verify(&self.shared, should_continue).inspect_err(|_| verify::mark_suspect(&self.shared.folder))
     }
 }
 

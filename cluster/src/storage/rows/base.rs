@@ -169,15 +169,15 @@ impl BlockFile {
         }
     }
 
-    /// Reads the file from the disk and checks it, until `go_on` returns `false`.
-    pub(super) fn verify(&self, go_on: &dyn Fn() -> bool) -> io::Result<()> {
+    /// Reads the file from the disk and checks it, until `should_continue` returns `false`.
+    pub(super) fn verify(&self, should_continue: &dyn Fn() -> bool) -> io::Result<()> {
         check_linked(&self.file, &self.path)?;
         forget_cached(&self.path)?;
         if let Some(checksum) = self.checksum {
             Self::open_base(&self.path, &self.cache)?.check_is(checksum)?;
         }
         let locations: Vec<BlockLocation> = self.index.read().values().cloned().collect();
-        let mut locations = locations.iter().take_while(|_| go_on());
+        let mut locations = locations.iter().take_while(|_| should_continue());
         locations.try_for_each(|location| self.read_stored(location).map(drop))
     }
 

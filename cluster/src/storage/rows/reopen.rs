@@ -181,10 +181,10 @@ impl RowStore for ReopenedRows {
         self.rows()?.check()
     }
 
-    fn verify(&self, go_on: &dyn Fn() -> bool) -> io::Result<()> {
+    fn verify(&self, should_continue: &dyn Fn() -> bool) -> io::Result<()> {
         let rows = self.rows()?;
         // A store that has failed must be released, so that it can be reopened.
-        rows.verify(&|| go_on() && rows.check().is_ok())
+        rows.verify(&|| should_continue() && rows.check().is_ok())
     }
 
     fn reopen(&self) -> io::Result<()> {

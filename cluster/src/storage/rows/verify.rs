@@ -39,7 +39,7 @@ pub(super) fn clear_suspect(folder: &Path) {
 }
 
 /// Implements [`super::RowStore::verify`]. No generation is held for long, because a compaction waits for that.
-pub(super) fn verify(shared: &Shared, go_on: &dyn Fn() -> bool) -> io::Result<()> {
+pub(super) fn verify(shared: &Shared, should_continue: &dyn Fn() -> bool) -> io::Result<()> {
     let db = shared.database();
     if database::read_current(&shared.folder)? != Some(db.generation) {
         return Err(damage_in(&shared.folder, "names another generation"));
@@ -48,10 +48,10 @@ pub(super) fn verify(shared: &Shared, go_on: &dyn Fn() -> bool) -> io::Result<()
     let files = db.block_files();
     drop(db);
     for file in files {
-        file.verify(go_on)?;
+        file.verify(should_continue)?;
     }
     let mut from = Some(Vec::new());
-    while let Some(key) = from.filter(|_| go_on()) {
+    while let Some(key) = from.filter(|_| should_continue()) {
         from = run_sled(|| shared.database().read_sled_page(&key))?;
     }
     Ok(())

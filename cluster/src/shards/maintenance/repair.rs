@@ -92,7 +92,7 @@ pub(crate) async fn align_log(log: &dyn LogEngine, snapshot: LogPosition) -> io:
             }
         }
     }
-    // openraft expects every purged entry to be committed, but does not conclude that from the snapshot.
+    // openraft treats the snapshot as committed, but does not save that. Log reports read the saved position.
     log.save_committed(Some(snapshot))
 }
 

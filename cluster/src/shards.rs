@@ -219,6 +219,7 @@ pub(crate) struct Inner {
     bundles: bundles::Bundles,
     catch_up_reports: catch_up::Reports,
     silences: failure_detector::FailureDetector,
+    survey: node_health::SharedSurvey,
     /// See [`Config::format`].
     format: u16,
     /// See [`Config::non_voting`].
@@ -551,6 +552,7 @@ impl Shards {
                 bundles: Default::default(),
                 catch_up_reports: Default::default(),
                 silences: Default::default(),
+                survey: Default::default(),
                 format: config.format,
                 non_voting: config.non_voting,
                 versions: KnownVersions::new(config.reads, config.auto_upgrade_after),

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use futures::future::{BoxFuture, join_all};
 use serde::{Deserialize, Serialize};
+use tokio::time::{Instant, sleep_until};
 
 use super::{Inner, Shards};
 use crate::raft::frames::kind;
@@ -15,6 +16,8 @@ use crate::transport::NodeId;
 use crate::version::FIRST;
 
 const RPC_TIMEOUT: Duration = Duration::from_secs(1);
+/// The shortest time between the starts of two surveys.
+const SURVEY_INTERVAL: Duration = Duration::from_millis(500);
 /// The most log entries by which a healthy replica trails another. It allows for reports that are not simultaneous.
 const LAG_MAX: u64 = 1_000;
 
@@ -40,18 +43,43 @@ struct ReplicaHealth {
 /// A node's report, or its state if it has sent none.
 type Response = Result<HealthReport, NodeState>;
 
+type Survey = BTreeMap<NodeId, NodeHealth>;
+
+/// The latest survey and its start. Callers share surveys, so that the load on peers does not grow with their number.
+#[derive(Default)]
+pub(super) struct SharedSurvey(tokio::sync::Mutex<Option<(Instant, Survey)>>);
+
+impl SharedSurvey {
+    /// Returns a survey that started after this call, so it is never stale. Runs `survey` unless another caller ran one.
+    async fn next(&self, survey: impl Future<Output = Survey>) -> Survey {
+        let asked = Instant::now();
+        let mut latest = self.0.lock().await;
+        if let Some((started, result)) = &*latest {
+            if *started > asked {
+                return result.clone();
+            }
+            sleep_until(*started + SURVEY_INTERVAL).await;
+        }
+        let started = Instant::now();
+        let result = survey.await;
+        *latest = Some((started, result.clone()));
+        result
+    }
+}
+
 impl Shards {
-    /// Asks every node for its condition. It needs no quorum, and waits at most two seconds.
+    /// Asks every node for its condition. It needs no quorum. Concurrent calls share a survey, which takes at most two
+    /// seconds and may have to wait for the previous one.
     pub fn survey_health(&self) -> BoxFuture<'_, BTreeMap<NodeId, NodeHealth>> {
-        Box::pin(async move {
-            let inner = &self.inner;
+        let inner = &self.inner;
+        Box::pin(inner.survey.next(async move {
             let nodes = inner.identity.get().map(|known| known.nodes).unwrap_or_default();
             let asked = nodes
                 .into_keys()
                 .map(|node| async move { (node, inner.ask_health(node).await) });
             let responses: BTreeMap<NodeId, Response> = join_all(asked).await.into_iter().collect();
             responses.keys().map(|&node| (node, judge(node, &responses))).collect()
-        })
+        }))
     }
 }
 
@@ -144,6 +172,10 @@ fn judge(node: NodeId, responses: &BTreeMap<NodeId, Response>) -> NodeHealth {
 
 #[cfg(test)]
 mod tests {
+    use std::cell::Cell;
+
+    use tokio::time::sleep;
+
     use super::*;
 
     const SHARD: ShardId = ShardId(1);
@@ -167,6 +199,29 @@ mod tests {
             (NodeId(3), Err(NodeState::Down)),
         ];
         judge(NodeId(2), &BTreeMap::from(responses))
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn callers_share_surveys_and_get_none_that_started_before_they_asked() {
+        const INTERVALS: u32 = 4;
+        for callers in [10, 1_000] {
+            let (shared, surveys) = (&SharedSurvey::default(), &Cell::new(0));
+            let call = |caller: u32| async move {
+                sleep(SURVEY_INTERVAL * INTERVALS * caller / callers).await;
+                let earlier = surveys.get();
+                // Each survey has its number as the only node.
+                let survey = async move {
+                    surveys.set(surveys.get() + 1);
+                    let number = NodeId(surveys.get());
+                    sleep(SURVEY_INTERVAL / 5).await;
+                    Survey::from([(number, health(report(0), report(0)))])
+                };
+                let result = shared.next(survey).await;
+                assert!(result.into_keys().next() > Some(NodeId(earlier)));
+            };
+            join_all((0..callers).map(call)).await;
+            assert_eq!(surveys.get(), u64::from(INTERVALS) + 1, "{callers} callers");
+        }
     }
 
     #[test]

@@ -193,8 +193,8 @@ fn node_health(from: NodeHealth) -> NodeHealthBody {
 #[derive(Debug, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 pub struct ClusterStatusParams {
-    /// Whether to ask every node for its condition, and return it in `health`. This takes up to two seconds if a node
-    /// does not respond.
+    /// Whether to ask every node for its condition, and return it in `health`. Concurrent requests share one probe.
+    /// This takes up to four seconds if a node does not respond.
     #[serde(default)]
     #[param(value_type = Option<bool>)]
     pub probe: bool,

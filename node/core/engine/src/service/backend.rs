@@ -138,7 +138,7 @@ pub trait Backend: CommandExecutor {
         let restores = self.metadata().restores.clone();
         crate::feed::Feed::of(tenant, self.status().cluster, self.promotions()).with_restores(restores)
     }
-    /// Asks every node for its condition. Waits at most two seconds.
+    /// Asks every node for its condition. Waits at most four seconds.
     fn survey_health(&self) -> BoxFuture<'_, BTreeMap<NodeId, NodeHealth>> {
         Box::pin(async move { BTreeMap::new() })
     }

@@ -8,6 +8,7 @@
 
 mod disk_log;
 mod disk_rows;
+mod hooked_rows;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -21,6 +22,7 @@ use self::disk_log::LogFile;
 pub use self::disk_log::SimulatedLog;
 use self::disk_rows::RowFile;
 pub use self::disk_rows::SimulatedRows;
+pub use self::hooked_rows::{HookedRows, RowAccess};
 use super::StorageError;
 use crate::state_machine::ShardId;
 

@@ -5,11 +5,10 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use bytes::Bytes;
 use cluster::error::ReadError;
 use cluster::recovery::{RecoveryError, force_new_cluster};
-use cluster::state_machine::{Row, ShardId};
-use cluster::storage::{Eviction, RowStore, RowVersion};
+use cluster::state_machine::ShardId;
+use cluster::storage::simulated::{HookedRows, RowAccess};
 use cluster::transport::NodeId;
 use cluster::version::{EARLY_VOTES, Versions};
 use tokio::time::timeout;
@@ -21,91 +20,18 @@ const NEW: u64 = 4;
 /// How long a test waits for something that must not succeed.
 const PATIENCE: Duration = Duration::from_secs(1);
 
-/// A row store that refuses to import rows of [`SHARD`] until a flag is set.
-struct Obstructed(Arc<dyn RowStore>, Arc<AtomicBool>);
-
-impl RowStore for Obstructed {
-    fn import(&self, shard: ShardId, exported: &[u8]) -> io::Result<()> {
-        match shard != SHARD || self.1.load(Ordering::Relaxed) {
-            true => self.0.import(shard, exported),
-            false => Err(io::Error::other("the test allows no imports yet")),
-        }
-    }
-
-    fn write(&self, shard: ShardId, index: u64, rows: Vec<Row>) -> io::Result<()> {
-        self.0.write(shard, index, rows)
-    }
-
-    fn write_local(&self, shard: ShardId, row: Row) -> io::Result<()> {
-        self.0.write_local(shard, row)
-    }
-
-    fn get(&self, shard: ShardId, table: u8, key: &[u8]) -> io::Result<Option<Bytes>> {
-        self.0.get(shard, table, key)
-    }
-
-    fn scan(
-        &self,
-        shard: ShardId,
-        table: u8,
-        from: &[u8],
-        until: &[u8],
-        limit: usize,
-    ) -> io::Result<Vec<(Vec<u8>, Bytes)>> {
-        self.0.scan(shard, table, from, until, limit)
-    }
-
-    fn barrier(&self, shard: ShardId, index: u64) -> io::Result<()> {
-        self.0.barrier(shard, index)
-    }
-
-    fn durable_index(&self, shard: ShardId) -> io::Result<u64> {
-        self.0.durable_index(shard)
-    }
-
-    fn export(
-        &self,
-        shard: ShardId,
-        after: u64,
-        up_to: u64,
-        cursor: Option<Vec<u8>>,
-        max_bytes: usize,
-    ) -> io::Result<(Vec<u8>, Option<Vec<u8>>)> {
-        self.0.export(shard, after, up_to, cursor, max_bytes)
-    }
-
-    fn clear(&self, shard: ShardId) -> io::Result<()> {
-        self.0.clear(shard)
-    }
-
-    fn forget_runs(&self, shard: ShardId, table: u8, from: &[u8], until: &[u8]) -> io::Result<()> {
-        self.0.forget_runs(shard, table, from, until)
-    }
-
-    fn versions(
-        &self,
-        shard: ShardId,
-        table: u8,
-        from: &[u8],
-        until: &[u8],
-        limit: usize,
-    ) -> io::Result<Vec<RowVersion>> {
-        self.0.versions(shard, table, from, until, limit)
-    }
-
-    fn evict_all(&self, shard: ShardId, evictions: &[Eviction]) -> io::Result<usize> {
-        self.0.evict_all(shard, evictions)
-    }
-
-    fn bytes(&self) -> u64 {
-        self.0.bytes()
-    }
-}
-
+/// Starts node [`NEW`], which refuses to import rows of [`SHARD`] until `may_import` is set.
 async fn open_new(cluster: &mut Cluster, may_import: &Arc<AtomicBool>) {
+    let may_import = may_import.clone();
+    let obstruct = move |access: RowAccess| match access {
+        RowAccess::Import(SHARD) if !may_import.load(Ordering::Relaxed) => {
+            Err(io::Error::other("the test allows no imports yet"))
+        }
+        _ => Ok(()),
+    };
     cluster
         .open_with(NEW, |environment| {
-            environment.rows = Arc::new(Obstructed(environment.rows.clone(), may_import.clone()));
+            environment.rows = Arc::new(HookedRows::new(environment.rows.clone(), obstruct));
         })
         .await;
 }

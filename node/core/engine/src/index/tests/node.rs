@@ -1,16 +1,14 @@
 //! One replica without a log, with the indexer's worker and an index that records what is written.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 
 use async_trait::async_trait;
-use bytes::Bytes;
 use cluster::codec;
-use cluster::state_machine::{Batch, Row, ShardId, StateMachine};
-use cluster::storage::simulated::{DiskBehavior, SimulatedDisk, SimulatedRows};
-use cluster::storage::{Eviction, RowStore, RowVersion};
+use cluster::state_machine::{Batch, ShardId, StateMachine};
+use cluster::storage::RowStore;
+use cluster::storage::simulated::{DiskBehavior, HookedRows, RowAccess, SimulatedDisk};
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use protocol::access::RightsVersion;
@@ -112,88 +110,6 @@ impl SearchIndex for RecordingIndex {
     }
 }
 
-/// A row store that counts the transcript entries in its scans.
-struct CountingRows(SimulatedRows, AtomicUsize);
-
-impl RowStore for CountingRows {
-    fn write(&self, shard: ShardId, index: u64, rows: Vec<Row>) -> io::Result<()> {
-        self.0.write(shard, index, rows)
-    }
-
-    fn get(&self, shard: ShardId, table: u8, key: &[u8]) -> io::Result<Option<Bytes>> {
-        self.0.get(shard, table, key)
-    }
-
-    fn written_at(&self, shard: ShardId, table: u8, key: &[u8]) -> io::Result<Option<u64>> {
-        self.0.written_at(shard, table, key)
-    }
-
-    fn scan(
-        &self,
-        shard: ShardId,
-        table: u8,
-        from: &[u8],
-        until: &[u8],
-        limit: usize,
-    ) -> io::Result<Vec<(Vec<u8>, Bytes)>> {
-        let rows = self.0.scan(shard, table, from, until, limit)?;
-        if table == ENTRIES {
-            self.1.fetch_add(rows.len(), Ordering::Relaxed);
-        }
-        Ok(rows)
-    }
-
-    fn barrier(&self, shard: ShardId, index: u64) -> io::Result<()> {
-        self.0.barrier(shard, index)
-    }
-
-    fn durable_index(&self, shard: ShardId) -> io::Result<u64> {
-        self.0.durable_index(shard)
-    }
-
-    fn export(
-        &self,
-        _: ShardId,
-        _: u64,
-        _: u64,
-        _: Option<Vec<u8>>,
-        _: usize,
-    ) -> io::Result<(Vec<u8>, Option<Vec<u8>>)> {
-        Err(io::ErrorKind::Unsupported.into())
-    }
-
-    fn import(&self, _: ShardId, _: &[u8]) -> io::Result<()> {
-        Err(io::ErrorKind::Unsupported.into())
-    }
-
-    fn clear(&self, shard: ShardId) -> io::Result<()> {
-        self.0.clear(shard)
-    }
-
-    fn forget_runs(&self, shard: ShardId, table: u8, from: &[u8], until: &[u8]) -> io::Result<()> {
-        self.0.forget_runs(shard, table, from, until)
-    }
-
-    fn versions(
-        &self,
-        shard: ShardId,
-        table: u8,
-        from: &[u8],
-        until: &[u8],
-        limit: usize,
-    ) -> io::Result<Vec<RowVersion>> {
-        self.0.versions(shard, table, from, until, limit)
-    }
-
-    fn evict_all(&self, shard: ShardId, evictions: &[Eviction]) -> io::Result<usize> {
-        self.0.evict_all(shard, evictions)
-    }
-
-    fn bytes(&self) -> u64 {
-        self.0.bytes()
-    }
-}
-
 #[derive(Clone)]
 struct Source {
     reader: LocalReader,
@@ -226,7 +142,8 @@ pub(super) struct Node {
     pub events: EventFeed,
     machine: Mutex<ShardStateMachine>,
     state: SharedState,
-    rows: Arc<CountingRows>,
+    rows: Arc<dyn RowStore>,
+    scanned_entries: Arc<AtomicUsize>,
     withholds_feed_rows: AtomicBool,
     clock_ms: AtomicU64,
     source: Source,
@@ -243,7 +160,14 @@ impl Node {
     pub(super) async fn start_with(has_events: bool) -> Self {
         let (state, events) = (SharedState::default(), EventFeed::default());
         let rows = SimulatedDisk::new(0, DiskBehavior::default()).open_rows();
-        let rows = Arc::new(CountingRows(rows, AtomicUsize::new(0)));
+        let scanned_entries = Arc::new(AtomicUsize::new(0));
+        let scanned = scanned_entries.clone();
+        let rows: Arc<dyn RowStore> = Arc::new(HookedRows::new(Arc::new(rows), move |access: RowAccess| {
+            if let RowAccess::Scanned { table: ENTRIES, count } = access {
+                scanned.fetch_add(count, Ordering::Relaxed);
+            }
+            Ok(())
+        }));
         let machine = ShardStateMachine::new(state.clone(), events.clone(), RightsVersion::default());
         let mut node = Self {
             source: Source {
@@ -254,6 +178,7 @@ impl Node {
             machine: Mutex::new(machine),
             state,
             rows,
+            scanned_entries,
             withholds_feed_rows: AtomicBool::new(false),
             clock_ms: AtomicU64::new(1_000),
             index: Arc::new(RecordingIndex(TantivyIndex::in_memory(), Mutex::default())),
@@ -357,7 +282,7 @@ impl Node {
 
     /// Returns the number of transcript entries that were read from rows.
     pub(super) fn entries_read(&self) -> usize {
-        self.rows.1.load(Ordering::Relaxed)
+        self.scanned_entries.load(Ordering::Relaxed)
     }
 
     pub(super) fn read_now<T>(&self, read: impl FnOnce(&Replica<'_>) -> T) -> T {

@@ -300,7 +300,8 @@ pub(crate) struct FlushesResponse {
     /// The typical flush latency of the shard's log in milliseconds, or `None` if there are too few samples.
     pub(crate) took_ms: Option<u64>,
     /// Whether the node can take over as leader: it has enough free disk space and a whole replica, and is not draining.
-    pub(crate) has_disk_space: bool,
+    #[serde(rename = "has_disk_space")] // The name in the frozen format.
+    pub(crate) can_lead: bool,
     /// Milliseconds since the node last transferred leadership of the shard because its disk was slow, or `None` if it
     /// never has.
     pub(crate) stepped_down_ms_ago: Option<u64>,

@@ -234,7 +234,7 @@ impl Replica {
         while let Some((peer, response)) = responses.next().await {
             if let Ok(body) = response
                 && let Some((_, status)) = unpack::<FlushesResponse>(&body)
-                && status.has_disk_space
+                && status.can_lead
                 && status.applied + CAUGHT_UP_ENTRIES >= applied
             {
                 return Some(peer);

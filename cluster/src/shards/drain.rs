@@ -49,7 +49,7 @@ impl Shards {
             others.remove(&self.inner.node);
             let probes = others.into_iter().map(|peer| async move {
                 let response: FlushesResponse = self.inner.ask_peer(peer, shard, kind::FLUSHES, &(), timeout).await?;
-                response.has_disk_space.then_some((peer, response.applied))
+                response.can_lead.then_some((peer, response.applied))
             });
             let peers = join_all(probes).await.into_iter().flatten().collect();
             VoterProbe {

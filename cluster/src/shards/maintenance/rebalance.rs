@@ -153,7 +153,7 @@ fn is_fit_to_lead(answer: FlushesResponse) -> bool {
     let is_excluded = answer
         .stepped_down_ms_ago
         .is_some_and(|ago_ms| u128::from(ago_ms) < SLOW_DISK_EXCLUSION.as_millis());
-    answer.has_disk_space && is_fast && !is_excluded
+    answer.can_lead && is_fast && !is_excluded
 }
 
 #[cfg(test)]
@@ -165,7 +165,7 @@ mod tests {
         let is_fit = |took_ms, stepped_down_ms_ago| {
             is_fit_to_lead(FlushesResponse {
                 took_ms: Some(took_ms),
-                has_disk_space: true,
+                can_lead: true,
                 stepped_down_ms_ago,
                 applied: 0,
             })

@@ -54,7 +54,7 @@ impl Inner {
         Some(FlushesResponse {
             applied,
             took_ms: took.map(|took| took.as_millis() as u64),
-            has_disk_space: !self.disk_low.load(Ordering::Relaxed)
+            can_lead: !self.disk_low.load(Ordering::Relaxed)
                 && !self.leaves.load(Ordering::Relaxed)
                 && replica.is_whole(),
             stepped_down_ms_ago: self.since_step_down(shard).map(|ago| ago.as_millis() as u64),
@@ -111,7 +111,7 @@ fn successor(own: Duration, answers: &[(NodeId, FlushesResponse)]) -> Option<Nod
     let much_faster = |took_ms: u64| own >= Duration::from_millis(took_ms).saturating_mul(SLOW_DISK_RATIO);
     answers
         .iter()
-        .filter(|(_, answer)| answer.has_disk_space && answer.took_ms.is_none_or(much_faster))
+        .filter(|(_, answer)| answer.can_lead && answer.took_ms.is_none_or(much_faster))
         // A voter with unknown latency is eligible, but ranks last.
         .min_by_key(|(_, answer)| answer.took_ms.unwrap_or(u64::MAX))
         .map(|(node, _)| *node)
@@ -123,7 +123,7 @@ mod tests {
 
     const FAST: FlushesResponse = FlushesResponse {
         took_ms: Some(5),
-        has_disk_space: true,
+        can_lead: true,
         stepped_down_ms_ago: None,
         applied: 0,
     };
@@ -184,7 +184,7 @@ mod tests {
     #[test]
     fn full_disk_is_excluded_and_unknown_latency_ranks_last() {
         let full = FlushesResponse {
-            has_disk_space: false,
+            can_lead: false,
             ..FAST
         };
         let idle = FlushesResponse { took_ms: None, ..FAST };

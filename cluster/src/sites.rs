@@ -41,6 +41,7 @@
 //! | With a witness, two epochs never serve at once. | A node checks its lease after each commit or read and before it responds. A renewal needs the witness, or a majority of every site. Step 1 ends both, and step 2 outlasts the last renewal. |
 //! | Losing only the witness, or only the standby, stops nothing. | The other kind of renewal remains. A promoted site needs only its own majority until it learns that another site has rejoined. Until then, that site cannot be promoted without a confirmation. |
 //! | Every committed entry that a participant has is kept. | The most up-to-date log contains them all (Raft, section 5.4.1). A replica that lacks the new membership starts no election and gets no vote. |
+//! | An entry that `Shards::wait_for_standby` has reported is kept. | A replica that has lost its log counts like an absent node until it has caught up, and such nodes must not be a majority of the site. Only the operator can waive that. |
 //! | An interrupted or concurrent promotion is safe. | Any two majorities of a site share a node, which promises each epoch once. An attempt builds on the newest plan that it finds, and excludes the nodes that this plan excluded. |
 //! | An undecided promotion can be aborted. | A promise is never taken back. The old site is promoted in a higher epoch instead, from its own logs, which fences the standby. |
 //! | A rejoining node can keep its ID without its votes. | It has never voted in the new epoch. It moves its data to `diverged-<epoch>` and catches up as a learner (`recovery.rs`). |
@@ -137,6 +138,8 @@ pub struct ShardReplication {
 pub struct PromoteOptions {
     /// The operator's confirmation that the other site is down. It is required unless a witness can stop that site.
     pub confirm_down: bool,
+    /// Whether to continue despite [`SiteError::LostLogs`], which can lose writes that this site had confirmed.
+    pub accept_lost_logs: bool,
     /// Whether to estimate the report without changing anything. This needs no confirmation.
     pub dry_run: bool,
 }
@@ -205,6 +208,17 @@ pub enum SiteError {
     /// No available node of this site has a usable replica of the shard.
     #[error("no available node of this site has a usable replica of shard {0}")]
     NoReplica(ShardId),
+    /// Too few intact replicas take part in a promotion, which therefore needs [`PromoteOptions::accept_lost_logs`].
+    #[error(
+        "nodes {nodes:?} may have lost writes to shard {shard} that this site had confirmed, and too few intact nodes \
+         take part: start the site's other nodes, or accept that loss with `--accept-lost-logs`"
+    )]
+    LostLogs {
+        /// The first shard that is affected.
+        shard: ShardId,
+        /// The IDs of the nodes whose replica was damaged and has not caught up.
+        nodes: Vec<u64>,
+    },
     /// This node is fenced.
     #[error("this node is fenced because a promotion took place without it: rejoin it first")]
     Fenced,

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Read};
+use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -11,7 +12,7 @@ use cluster::config::{Config, SiteConfig, WitnessConfig};
 use cluster::recovery::{diverged_dirs, force_new_cluster, set_aside_diverged};
 use cluster::shards::{Lane, PlacementPolicy, Placer, Service, Shards};
 use cluster::sites::witness::WitnessServer;
-use cluster::sites::{PromoteOptions, SiteRole};
+use cluster::sites::{PromoteOptions, SiteError, SiteRole};
 use cluster::state_machine::{Applied, Batch, Row, ShardId, SnapshotWriter, StateMachine};
 use cluster::transport::NodeId;
 use futures::future::BoxFuture;
@@ -227,15 +228,15 @@ async fn placed_replicas_survive_a_promotion_and_lost_writes_are_set_aside() {
     node.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn site_can_be_promoted_although_most_of_its_replicas_have_lost_their_logs() {
-    let dir = tempfile::tempdir().unwrap();
+/// Replicates a write from node 1 to the standby nodes 2 to 4, stops all, and deletes the shard's log on the nodes `lost`.
+/// Returns the configurations of the standby nodes.
+async fn standby_with_lost_logs(dir: &Path, lost: &[u64]) -> Vec<Config> {
     let config = |node: u64| Config {
         site: Some(SiteConfig {
             name: if node == 1 { "east" } else { "west" }.to_owned(),
             witness: None,
         }),
-        ..harness::config(node, dir.path(), harness::free_address())
+        ..harness::config(node, dir, harness::free_address())
     };
     let configs: Vec<Config> = (1..=4).map(config).collect();
     let mut nodes = Vec::new();
@@ -251,25 +252,80 @@ async fn site_can_be_promoted_although_most_of_its_replicas_have_lost_their_logs
     futures::future::join_all(nodes.iter().map(Shards::stop)).await;
     nodes.clear();
 
-    for config in &configs[2..] {
+    for config in configs.iter().filter(|config| lost.contains(&config.node.0)) {
         std::fs::remove_dir_all(config.data_dir.join("shards/1/log")).unwrap();
     }
-    for config in &configs[1..] {
-        nodes.push(start(config).await);
-    }
-    let options = |dry_run| PromoteOptions {
-        dry_run,
-        confirm_down: true,
+    configs[1..].to_vec()
+}
+
+const CONFIRMED: PromoteOptions = PromoteOptions {
+    confirm_down: true,
+    accept_lost_logs: false,
+    dry_run: false,
+};
+
+/// Checks that a promotion is refused because of the nodes `lost`, and that it closes no replica.
+async fn assert_refused(nodes: &[Shards], lost: &[u64]) {
+    let refusal = SiteError::LostLogs {
+        shard: SHARD,
+        nodes: lost.to_vec(),
+    };
+    let dry_run = PromoteOptions {
+        dry_run: true,
+        ..CONFIRMED
+    };
+    until("the estimate is refused", async || {
+        nodes[0]
+            .promote_site(dry_run)
+            .await
+            .is_err_and(|error| error == refusal)
+    })
+    .await;
+    assert_eq!(nodes[0].promote_site(CONFIRMED).await, Err(refusal));
+    assert!(nodes.iter().all(|node| node.site_role() != Some(SiteRole::Promoting)));
+}
+
+/// Promotes the three standby nodes, checks that each has all writes, and stops them.
+async fn assert_promoted(nodes: &[Shards], options: PromoteOptions) {
+    let dry_run = PromoteOptions {
+        dry_run: true,
+        ..options
     };
     until("the site is connected", async || {
-        let estimate = nodes[0].promote_site(options(true)).await;
+        let estimate = nodes[0].promote_site(dry_run).await;
         estimate.is_ok_and(|report| report.nodes.len() == 3)
     })
     .await;
-    nodes[0].promote_site(options(false)).await.unwrap();
+    nodes[0].promote_site(options).await.unwrap();
     write(&nodes[0], "new").await;
-    for node in &nodes {
+    for node in nodes {
         assert_eq!(keys(node).await, ["kept", "new"]);
     }
     futures::future::join_all(nodes.iter().map(Shards::stop)).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn replica_that_has_lost_its_log_does_not_count_toward_a_promotion() {
+    let dir = tempfile::tempdir().unwrap();
+    let configs = standby_with_lost_logs(dir.path(), &[3]).await;
+    let mut nodes = vec![start(&configs[0]).await, start(&configs[1]).await];
+    assert_refused(&nodes, &[3]).await;
+    nodes.push(start(&configs[2]).await);
+    assert_promoted(&nodes, CONFIRMED).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn site_can_be_promoted_although_most_of_its_replicas_have_lost_their_logs() {
+    let dir = tempfile::tempdir().unwrap();
+    let configs = standby_with_lost_logs(dir.path(), &[3, 4]).await;
+    let mut nodes = Vec::new();
+    for config in &configs {
+        nodes.push(start(config).await);
+    }
+    assert_refused(&nodes, &[3, 4]).await;
+    let forced = PromoteOptions {
+        accept_lost_logs: true,
+        ..CONFIRMED
+    };
+    assert_promoted(&nodes, forced).await;
 }

@@ -252,6 +252,7 @@ impl Inner {
             Request::IsOnStandby(epoch, shard, index) => {
                 codec::encode(&(self.is_on_standby(shard, index) && self.sites.gate.is_open_to(epoch)))
             }
+            Request::LostLogs => codec::encode(&self.lost_logs().await),
         })
     }
 }

@@ -38,6 +38,9 @@ pub(crate) enum Request {
     Rejoin,
     /// Asks a shard's leader whether the entry with this index would survive any promotion.
     IsOnStandby(Epoch, ShardId, u64),
+    /// Asks for the set of shards whose log may lack entries that the node has confirmed. Release 1.0 does not answer,
+    /// and never replaces a log.
+    LostLogs,
 }
 
 /// A node's periodic report. As a response, it grants a lease to nodes in the epoch `promised` or later.

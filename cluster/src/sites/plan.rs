@@ -90,6 +90,25 @@ pub(crate) fn choose(
     Ok((kept, at))
 }
 
+/// Returns the replicas that may lack entries that they have confirmed, if such an entry could then be missing from the log
+/// that ends at `kept`. `lost` are the nodes that have lost their log, and `absent` those of `site` that take no part.
+///
+/// An entry counts as replicated once a majority of the site has it, or each of the site's replicas.
+pub(crate) fn find_untrusted(
+    site: &BTreeSet<NodeId>,
+    absent: &BTreeSet<NodeId>,
+    replicas: &BTreeMap<NodeId, FrozenReplica>,
+    mut lost: BTreeSet<NodeId>,
+    kept: LogPosition,
+) -> Option<BTreeSet<NodeId>> {
+    // A replica that awaits a resync cannot be the source, however recent its log is.
+    let passed_over = replicas.iter().filter(|(_, replica)| replica.last > kept);
+    lost.extend(passed_over.filter(|(_, it)| it.needs_resync).map(|(node, _)| *node));
+    let is_at_risk = is_majority(site, |node| lost.contains(node) || absent.contains(node))
+        || replicas.keys().all(|node| lost.contains(node));
+    (is_at_risk && !lost.is_empty()).then_some(lost)
+}
+
 impl PromotedShard {
     /// Adds what `first`, an earlier promotion of the same site, has lost. An operator may see only the last report, so
     /// repeating a promotion must never advance the recovery point.
@@ -143,6 +162,40 @@ mod tests {
             second.include_loss_of(&kept(35, 4));
             assert_eq!(second, expected);
         }
+    }
+
+    #[test]
+    fn confirmed_entries_need_an_intact_replica_in_every_majority() {
+        let nodes = |ids: &[u64]| -> BTreeSet<NodeId> { ids.iter().copied().map(NodeId).collect() };
+        let at = |index: u64| LogPosition {
+            term: 1,
+            leader: 0,
+            index,
+        };
+        // Each replica is given as its node, its last index and whether it awaits a resync. The kept log ends at 5.
+        let find = |size: u64, absent: &[u64], replicas: &[(u64, u64, bool)], lost: &[u64]| {
+            let mut frozen = BTreeMap::new();
+            for &(node, index, needs_resync) in replicas {
+                let replica = FrozenReplica {
+                    last: at(index),
+                    needs_resync,
+                    ..FrozenReplica::default()
+                };
+                frozen.insert(NodeId(node), replica);
+            }
+            let site: BTreeSet<NodeId> = (1..=size).map(NodeId).collect();
+            find_untrusted(&site, &nodes(absent), &frozen, nodes(lost), at(5))
+        };
+        let two = [(1, 5, false), (2, 0, false)];
+        assert_eq!(find(3, &[3], &two, &[]), None);
+        assert_eq!(find(3, &[3], &two, &[2]), Some(nodes(&[2])));
+        assert_eq!(find(3, &[], &two, &[2]), None);
+        // Both nodes of a pair have confirmed each entry.
+        assert_eq!(find(2, &[], &two, &[2]), None);
+        // The majority has no replica of the shard.
+        assert_eq!(find(5, &[], &two, &[1, 2]), Some(nodes(&[1, 2])));
+        assert_eq!(find(3, &[3], &[(1, 5, false), (2, 5, true)], &[]), None);
+        assert_eq!(find(3, &[3], &[(1, 5, false), (2, 6, true)], &[]), Some(nodes(&[2])));
     }
 
     #[test]

@@ -109,7 +109,7 @@ impl Sites {
     async fn abort(&self) -> CheckResult {
         let options = PromoteOptions {
             confirm_down: !self.has_witness,
-            dry_run: false,
+            ..PromoteOptions::default()
         };
         let (partition, standby) = (self.cut(&EAST.nodes, &WEST.nodes), self.running(4)?);
         let frozen = async {
@@ -231,7 +231,7 @@ impl Sites {
 
         let options = PromoteOptions {
             confirm_down: !self.has_witness,
-            dry_run: false,
+            ..PromoteOptions::default()
         };
         let promote = || self.operate(new, async |shards| shards.promote_site(options).await);
         let rival = async {
@@ -318,7 +318,13 @@ impl Sites {
                 .site_status()
                 .and_then(|status| Some(status.shards.get(&SHARDS[1])?.lag_ms))
         };
-        let promote = |confirm_down, dry_run| standby.promote_site(PromoteOptions { confirm_down, dry_run });
+        let promote = |confirm_down, dry_run| {
+            standby.promote_site(PromoteOptions {
+                confirm_down,
+                accept_lost_logs: false,
+                dry_run,
+            })
+        };
         self.serves_locally("without any fault").await?;
         ensure(
             active.transfer_leader(SHARDS[1], NodeId(4)).await.is_err(),

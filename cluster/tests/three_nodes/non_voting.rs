@@ -242,7 +242,7 @@ async fn site_does_not_count_its_non_voting_nodes() {
     }
     let options = PromoteOptions {
         confirm_down: true,
-        dry_run: false,
+        ..PromoteOptions::default()
     };
     let report = cluster.shards(4).promote_site(options).await.unwrap();
     assert_eq!(report.shards[&SHARD].voters, BTreeSet::from([NodeId(4)]));

@@ -59,6 +59,9 @@ pub(super) enum SiteCommand {
         /// Confirm that the other site is down and cannot restart. Required unless a witness responds
         #[arg(long)]
         confirm_down: bool,
+        /// Continue although too many of the site's replicas have lost their logs. This can lose writes that the site had confirmed
+        #[arg(long)]
+        accept_lost_logs: bool,
         /// Print the report as JSON
         #[arg(long)]
         json: bool,
@@ -99,11 +102,16 @@ pub(super) async fn run(command: SiteCommand) -> Result<(), CliError> {
         SiteCommand::Promote {
             accept_data_loss,
             confirm_down,
+            accept_lost_logs,
             json,
             admin,
         } => {
             let admin = Admin::new(&admin)?.without_timeout();
-            let body = json!({ "accept_data_loss": accept_data_loss, "confirm_down": confirm_down });
+            let mut body = json!({ "accept_data_loss": accept_data_loss, "confirm_down": confirm_down });
+            // A node of release 1.0 refuses the field.
+            if accept_lost_logs {
+                body["accept_lost_logs"] = json!(true);
+            }
             let before = diagnose::<SitesBody>(&admin, PATH, "whether the site is drained or already active").await;
             let report: PromotionBody = read(resume_until_done(&admin, "promote", &body).await?)?;
             if let Some(sites) = &before

@@ -199,6 +199,19 @@ impl Inner {
         shards.unwrap_or_default()
     }
 
+    /// Returns the shards whose log may lack entries that this node has confirmed, whether or not the replica is open.
+    pub(super) async fn lost_logs(&self) -> BTreeSet<ShardId> {
+        let mut lost = BTreeSet::new();
+        for shard in self.held_shards() {
+            let identity = self.identity.clone();
+            let loss = self.blocking.run(move || identity.file.log_loss(shard)).await;
+            if !matches!(loss, Ok(Ok(None))) {
+                lost.insert(shard);
+            }
+        }
+        lost
+    }
+
     /// Promises `epoch`, closes the replicas, and reports what they have on disk.
     pub(super) async fn freeze(&self, epoch: Epoch) -> io::Result<Frozen> {
         let _transition = self.sites.transition.lock().await;

@@ -20,7 +20,7 @@ use crate::limits::READ_INDEX_TIMEOUT;
 use crate::raft::frames::ReadResponse;
 use crate::shards::{Inner, Shards};
 use crate::sites::messages::{Frozen, Heartbeat, Request};
-use crate::sites::plan::{Epoch, FrozenReplica, Plan, ShardStart, choose, is_majority};
+use crate::sites::plan::{Epoch, FrozenReplica, Plan, ShardStart, choose, find_untrusted, is_majority};
 use crate::sites::state::NodeRecord;
 use crate::sites::{PromoteOptions, PromotionReport, SiteError, SiteRole};
 use crate::state_machine::ShardId;
@@ -41,8 +41,10 @@ impl Shards {
     /// # Errors
     ///
     /// Returns an error if the cluster is available, a confirmation is missing, this node is fenced, or the site lacks a
-    /// majority of its nodes or a replica of a shard. After [`SiteError::Interrupted`], nodes may remain in the role
-    /// [`SiteRole::Promoting`] until the call is repeated.
+    /// majority of its nodes or enough intact replicas of a shard.
+    ///
+    /// After [`SiteError::Interrupted`] or [`SiteError::LostLogs`], nodes may remain in the role [`SiteRole::Promoting`]
+    /// until the call is repeated.
     pub fn promote_site(&self, options: PromoteOptions) -> BoxFuture<'_, Result<PromotionReport, SiteError>> {
         Box::pin(async move {
             let inner = &self.inner;
@@ -70,6 +72,8 @@ struct Attempt<'a> {
     /// The nodes of any site that responded and are not fenced.
     reachable: BTreeMap<NodeId, Heartbeat>,
     is_witness_reachable: bool,
+    /// The shards whose log each of the site's nodes has lost.
+    lost_logs: BTreeMap<NodeId, BTreeSet<ShardId>>,
 }
 
 impl<'a> Attempt<'a> {
@@ -94,24 +98,25 @@ impl<'a> Attempt<'a> {
             local: inner.nodes_by_site().remove(&Some(site.to_owned())).unwrap_or_default(),
             reachable,
             is_witness_reachable: witness.is_some(),
+            lost_logs: BTreeMap::new(),
         })
     }
 
-    async fn run(self, options: PromoteOptions) -> Result<PromotionReport, SiteError> {
+    async fn run(mut self, options: PromoteOptions) -> Result<PromotionReport, SiteError> {
         let inner = self.inner;
         let lease = self.longest_lease();
         let witnessed = lease.is_ok();
+        let participants: BTreeSet<NodeId> = self.estimate().into_keys().collect();
+        self.ask_for_lost_logs(&participants).await;
         if options.dry_run {
-            return Ok(self.plan(self.estimate(), witnessed)?.report);
+            return Ok(self.plan(self.estimate(), witnessed, options)?.report);
         }
         if let Some(report) = self.check_needed().await? {
             return Ok(report);
         }
         // Find what can be found before anything is closed. The replicas of a frozen node cannot be estimated.
-        let estimate = self.estimate();
-        let participants = estimate.keys().copied().collect();
-        match self.plan(estimate, witnessed) {
-            Err(SiteError::NoReplica(_)) if self.has_role(SiteRole::Promoting) => {}
+        match self.plan(self.estimate(), witnessed, options) {
+            Err(SiteError::NoReplica(_) | SiteError::LostLogs { .. }) if self.has_role(SiteRole::Promoting) => {}
             estimated => drop(estimated?),
         }
         if let (Err(reason), false) = (&lease, options.confirm_down) {
@@ -119,6 +124,9 @@ impl<'a> Attempt<'a> {
         }
 
         let frozen = self.freeze(&participants).await?;
+        // Freezing opens each log again, which can reveal a loss.
+        let responded: BTreeSet<NodeId> = frozen.keys().copied().collect();
+        self.ask_for_lost_logs(&responded).await;
         self.notify_witness(None).await?;
         if let Ok(lease) = lease {
             // The margin allows for clocks that run at different rates.
@@ -126,7 +134,10 @@ impl<'a> Attempt<'a> {
             // The witness now knows how far the old site got.
             self.notify_witness(None).await?;
         }
-        let plan = self.plan(frozen, witnessed).map_err(interrupted)?;
+        let plan = self.plan(frozen, witnessed, options).map_err(|error| match error {
+            SiteError::LostLogs { .. } => error,
+            _ => interrupted(error),
+        })?;
         self.notify_witness(Some(&plan)).await?;
         tracing::warn!(report = ?plan.report, "promoting this site");
         inner.learn_plan(&plan).await;
@@ -139,6 +150,12 @@ impl<'a> Attempt<'a> {
             Some(_) => Err(interrupted("another promotion took over")),
             None => Err(interrupted("not every shard has a leader yet")),
         }
+    }
+
+    async fn ask_for_lost_logs(&mut self, nodes: &BTreeSet<NodeId>) {
+        let lost: BTreeMap<NodeId, BTreeSet<ShardId>> =
+            self.inner.ask_sites(nodes, &Request::LostLogs, RPC_TIMEOUT).await;
+        self.lost_logs.extend(lost);
     }
 
     fn has_role(&self, role: SiteRole) -> bool {
@@ -287,7 +304,12 @@ impl<'a> Attempt<'a> {
         }
     }
 
-    fn plan(&self, mut frozen: BTreeMap<NodeId, Frozen>, witnessed: bool) -> Result<Plan, SiteError> {
+    fn plan(
+        &self,
+        mut frozen: BTreeMap<NodeId, Frozen>,
+        witnessed: bool,
+        options: PromoteOptions,
+    ) -> Result<Plan, SiteError> {
         let state = &self.known.sites;
         let plans = frozen.values().filter_map(|node| node.plan.as_ref());
         let previous = plans.max_by_key(|plan| plan.epoch).cloned();
@@ -297,6 +319,8 @@ impl<'a> Attempt<'a> {
             frozen.retain(|node, it| it.plan.as_ref() == Some(previous) || previous.report.nodes.contains(node));
         }
         self.check_quorum(frozen.len())?;
+        let nodes: BTreeSet<NodeId> = frozen.keys().copied().collect();
+        let missing_nodes = &self.local - &nodes;
         let old_epoch = previous.as_ref().map(|plan| plan.epoch).unwrap_or_default();
         let is_repeat = state.is_sole_site || state.epoch() < old_epoch;
         let repeated = previous
@@ -322,6 +346,15 @@ impl<'a> Attempt<'a> {
             if kept.last_index == 0 && state.used_shards.contains(&shard) {
                 return Err(SiteError::NoReplica(shard));
             }
+            let has_lost = |node: &NodeId| self.lost_logs.get(node).is_some_and(|lost| lost.contains(&shard));
+            let lost: BTreeSet<NodeId> = nodes.iter().copied().filter(has_lost).collect();
+            let last = replicas[&kept.source].last;
+            if let Some(untrusted) = find_untrusted(&self.local, &missing_nodes, &replicas, lost, last)
+                && !options.accept_lost_logs
+            {
+                let nodes = untrusted.iter().map(|node| node.0).collect();
+                return Err(SiteError::LostLogs { shard, nodes });
+            }
             at_ms = at_ms.max(kept.last_at_ms + 1);
             if let Some(first) = repeated.and_then(|plan| plan.report.shards.get(&shard)) {
                 kept.include_loss_of(first);
@@ -334,13 +367,12 @@ impl<'a> Attempt<'a> {
             shards.insert(shard, kept);
         }
         history.push(at_ms);
-        let nodes: BTreeSet<NodeId> = frozen.into_keys().collect();
         let report = PromotionReport {
             site: self.site.to_owned(),
             epoch: self.epoch.number,
             at_ms,
             witnessed,
-            missing_nodes: &self.local - &nodes,
+            missing_nodes,
             nodes,
             shards,
         };

@@ -54,7 +54,7 @@ fn problem(error: SiteError) -> Problem {
         SiteError::UnknownSite(_) => Problem::invalid("invalid", "/site", detail),
         SiteError::ActiveSiteAvailable => Problem::new(StatusCode::CONFLICT, "site_available", detail),
         SiteError::ConfirmationRequired(_) => Problem::new(StatusCode::CONFLICT, "site_not_confirmed_down", detail),
-        SiteError::NoQuorum { .. } | SiteError::NoReplica(_) => {
+        SiteError::NoQuorum { .. } | SiteError::NoReplica(_) | SiteError::LostLogs { .. } => {
             Problem::new(StatusCode::CONFLICT, "site_incomplete", detail)
         }
         SiteError::Fenced => Problem::new(StatusCode::CONFLICT, "site_fenced", detail),
@@ -168,6 +168,8 @@ pub struct PromoteRequest {
     pub accept_data_loss: bool,
     /// The confirmation that the other site is down and stays down. It is required unless a witness responds.
     pub confirm_down: bool,
+    /// Whether to continue although too few intact replicas take part. This can lose writes that this site had confirmed.
+    pub accept_lost_logs: bool,
 }
 
 /// Promotes the responding node's site after a disaster.
@@ -177,8 +179,8 @@ pub struct PromoteRequest {
 ///
 /// # Errors
 /// Returns `site_available` if the active site still works, `site_not_confirmed_down` if no witness can stop it,
-/// `site_incomplete` if this site lacks a majority of its nodes or a shard, `site_fenced` if the node is fenced, and
-/// `site_change_interrupted` if the promotion did not finish.
+/// `site_incomplete` if this site lacks a majority of its nodes or enough intact replicas of a shard, `site_fenced` if the
+/// node is fenced, and `site_change_interrupted` if the promotion did not finish.
 #[utoipa::path(
     post, path = "/v1/admin/cluster/sites/promote", tag = "cluster", request_body = PromoteRequest,
     responses((status = 200, body = PromotionBody)),
@@ -192,6 +194,7 @@ pub async fn promote_site(
     let shards = control(&state)?.shards.clone();
     let options = PromoteOptions {
         confirm_down: request.confirm_down,
+        accept_lost_logs: request.accept_lost_logs,
         dry_run: !request.accept_data_loss,
     };
     if request.accept_data_loss {

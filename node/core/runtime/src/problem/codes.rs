@@ -174,7 +174,7 @@ const CODES: &[(&str, &[u16], Retry, &str)] = &[
     ("site_available", &[409], No, "The active site still works, so use a switchover instead of a promotion."),
     ("site_change_interrupted", &[503], Yes, "The switchover or promotion did not finish. Repeat the request to resume it."),
     ("site_fenced", &[409], Later, "Another site was promoted, and this node has not rejoined."),
-    ("site_incomplete", &[409], Later, "The site lacks a majority of its nodes, or a replica of a shard, so it cannot be promoted."),
+    ("site_incomplete", &[409], Later, "The site lacks a majority of its nodes, or enough intact replicas of a shard, so it cannot be promoted."),
     ("site_not_configured", &[409], No, "The node has no `site.name`."),
     ("site_not_confirmed_down", &[409], No, "No witness can stop the other site, so the promotion needs `confirm_down`."),
     ("site_unavailable", &[503], Yes, "The node's site is fenced, has lost its lease or is being promoted. Connect to another node."),

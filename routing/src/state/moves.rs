@@ -76,6 +76,16 @@ impl ShardMove {
     pub fn is_settled(&self) -> bool {
         self.stage == Stage::Settled
     }
+
+    /// Returns whether the shard is the source, and has parked the tenant.
+    pub fn is_frozen(&self) -> bool {
+        self.stage == Stage::Frozen
+    }
+
+    /// Returns whether the shard is the target, and has a complete copy that it has not activated.
+    pub fn is_prepared(&self) -> bool {
+        matches!(self.stage, Stage::Prepared { .. })
+    }
 }
 
 impl Tenant {
@@ -94,6 +104,13 @@ impl State {
     /// Returns a tenant that is frozen or still arriving. It may be out of date.
     pub fn parked(&self, tenant: TenantId) -> Option<&Tenant> {
         self.parked.get(&tenant)
+    }
+
+    /// Returns whether the shard has dropped the copy that has `epoch` as the tenant's epoch. That is final.
+    pub fn has_retired(&self, tenant: TenantId, epoch: u64) -> bool {
+        self.moves
+            .get(&tenant)
+            .is_some_and(|known| known.retired.contains(&epoch))
     }
 
     /// Advances the index, the clock and the digest for an encoded step of a move. Call it before applying the step.

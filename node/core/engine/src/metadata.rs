@@ -303,6 +303,10 @@ impl MetadataCommand {
                 change: MoveChange::Revert { .. },
                 ..
             } => moves::REVERT_SINCE,
+            Self::Move {
+                change: MoveChange::Adopt { .. },
+                ..
+            } => moves::ADOPT_SINCE,
             Self::BeginTimeline { .. } => routing::state::TIMELINES_SINCE,
             _ => 1,
         }

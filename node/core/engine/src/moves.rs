@@ -48,6 +48,9 @@
 //! | Lacks the commit | The move rolls back, even if the target was activated. Its `error` reports that loss. |
 //! | Has the commit | The source is frozen if it was not. The move completes if the target is prepared. Otherwise the commit is reverted, and `error` reports the loss. |
 //!
+//! The survivor of `kaiwa cluster recover` can also have the release without the commit. Nothing is undone then. A node
+//! that has both shards records the commit again (`adopt_released`), and the move completes.
+//!
 //! The snapshot crosses the target's log as it is, with the tenant's key seeds, so the erasure deadline counts from the
 //! end of a move (`docs/operators/moving-tenants.md`). Encrypting it would gain little, because `apply` would need the
 //! key from the same log. The target decodes it in one `apply`, which delays its other tenants for that long.
@@ -63,6 +66,6 @@ mod worker;
 
 pub use self::coordinator::{Port, Source, drive};
 pub use self::cut::Cut;
-pub use self::forgotten::undo_forgotten;
+pub use self::forgotten::{adopt_released, leaves_a_copy, undo_forgotten};
 pub use self::rows::RowCursor;
 pub use self::worker::{remove_rows, run};

@@ -9,6 +9,8 @@ use super::ClusterMetadata;
 
 /// The log version that has [`MoveChange::Revert`], and in which a move therefore need not wait for a standby site.
 pub(crate) const REVERT_SINCE: u16 = 2;
+/// The log version that has [`MoveChange::Adopt`].
+pub(crate) const ADOPT_SINCE: u16 = 2;
 
 /// The progress of a move.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
@@ -82,6 +84,24 @@ pub struct TenantMove {
     pub coordinator: u64,
 }
 
+impl TenantMove {
+    fn pending(epoch: u64, from: u32, to: u32, reason: String, at_ms: u64) -> Self {
+        Self {
+            epoch,
+            from,
+            to,
+            reason,
+            phase: MovePhase::Pending,
+            started_at_ms: at_ms,
+            finished_at_ms: None,
+            copied_bytes: 0,
+            pause_ms: None,
+            error: None,
+            coordinator: 0,
+        }
+    }
+}
+
 /// An idempotent change to a tenant's [`TenantMove`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum MoveChange {
@@ -134,6 +154,18 @@ pub enum MoveChange {
         epoch: u64,
         /// The tenant's epoch on the source.
         source_epoch: u64,
+    },
+    /// Records a commit that a recovery has lost, in place of the tenant's latest move. The source's release proves that
+    /// commit. Does nothing unless the tenant still has `source_epoch`.
+    Adopt {
+        /// The epoch of the surviving copy.
+        epoch: u64,
+        /// The shard that has this copy.
+        to: u32,
+        /// The epoch of the copy that the source has released.
+        source_epoch: u64,
+        /// The current time, in Unix milliseconds.
+        at_ms: u64,
     },
 }
 
@@ -244,6 +276,23 @@ impl ClusterMetadata {
                     *shard = from;
                 }
             }
+            MoveChange::Adopt {
+                epoch,
+                to,
+                source_epoch,
+                at_ms,
+            } => {
+                let record = self.tenants.get_mut(&tenant).ok_or(Rejection::UnknownTenant)?;
+                if record.epoch == source_epoch {
+                    let reason = "a recovery lost the record of this move".to_owned();
+                    let adopted = TenantMove {
+                        phase: Committed,
+                        ..TenantMove::pending(epoch, record.shard, to, reason, at_ms)
+                    };
+                    (record.shard, record.epoch) = (to, epoch);
+                    self.moves.insert(tenant, adopted);
+                }
+            }
         }
         Ok(())
     }
@@ -275,19 +324,7 @@ impl ClusterMetadata {
         if to == from {
             return Err(invalid("shard", format!("the tenant is already on shard {to}")));
         }
-        let started = TenantMove {
-            epoch,
-            from,
-            to,
-            reason,
-            phase: MovePhase::Pending,
-            started_at_ms: at_ms,
-            finished_at_ms: None,
-            copied_bytes: 0,
-            pause_ms: None,
-            error: None,
-            coordinator: 0,
-        };
+        let started = TenantMove::pending(epoch, from, to, reason, at_ms);
         self.moves.insert(tenant, started);
         Ok(())
     }

@@ -47,6 +47,8 @@ pub struct Source {
     pub state: SharedState,
     /// The journals that its state machine writes.
     pub journals: Journals,
+    /// The tenant's epoch in the metadata from which the move's record was read, or `None` if the tenant was deleted.
+    pub tenant_epoch: Option<u64>,
 }
 
 /// Some rows of a tenant, and the cursor after them.
@@ -322,13 +324,13 @@ impl Coordinator<'_> {
         self.port.reached("aborted").await?;
         self.step(self.record.from, Step::RollBack).await?;
         self.port.reached("resumed").await?;
+        ensure!(
+            !self.is_released(),
+            "the source has released the tenant, so the target's copy is kept"
+        );
         match self.step(self.record.to, Step::RollBack).await {
             Err(error) if error.downcast_ref() == Some(&MoveRefusal::Misplaced) => {
                 let (tenant, epoch) = (self.tenant, self.record.epoch);
-                ensure!(
-                    !self.is_released(),
-                    "the source has released the tenant, so the target's copy is kept"
-                );
                 tracing::error!(%tenant, epoch, "a promotion lost a move's commit; discarding the tenant's writes since the cutover");
                 self.port.record(MoveChange::ReportLoss { epoch }).await?;
                 self.step(self.record.to, Step::Revoke).await?;
@@ -339,14 +341,14 @@ impl Coordinator<'_> {
         self.finish(MovePhase::RolledBack).await
     }
 
-    /// Returns whether the source has dropped the tenant. The survivor of `kaiwa cluster recover` can have that step
-    /// without the commit.
+    /// Returns whether the source has dropped the copy that the metadata names. The survivor of `kaiwa cluster recover`
+    /// can have that step without the commit.
     fn is_released(&self) -> bool {
-        let state = self.port.source().state.read();
-        let known = state.moves().get(&self.tenant);
-        let has_left = known
-            .is_some_and(|known| known.epoch == self.record.epoch && known.is_settled() && !known.retired.is_empty());
-        has_left && state.tenant(self.tenant).is_none()
+        let source = self.port.source();
+        let state = source.state.read();
+        source
+            .tenant_epoch
+            .is_some_and(|epoch| state.has_retired(self.tenant, epoch))
     }
 
     async fn finish(&mut self, phase: MovePhase) -> Result<()> {

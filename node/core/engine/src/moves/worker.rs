@@ -23,11 +23,11 @@ use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
 use super::coordinator::{Port, STANDBY_GRACE, Source, drive};
-use super::forgotten::undo_forgotten;
+use super::forgotten::{adopt_released, leaves_a_copy, undo_forgotten};
 use super::rows::RowCursor;
 use crate::actors::supervisor_mailbox::SupervisorMessage;
 use crate::engine::Engine;
-use crate::metadata::moves::REVERT_SINCE;
+use crate::metadata::moves::{ADOPT_SINCE, REVERT_SINCE};
 use crate::metadata::{METADATA_SHARD, MetadataCommand, MetadataReply, MoveChange, MovePhase, TenantMove};
 use crate::query;
 use crate::store::journal::Record;
@@ -106,10 +106,17 @@ fn leads(engine: &Engine, shard: u32) -> bool {
     leadership.is_some_and(|leadership| leadership.borrow().ready)
 }
 
+/// Returns the tenant's unfinished move and the tenant's epoch, as of the same moment.
+fn find_move(engine: &Engine, tenant: TenantId) -> Option<(TenantMove, Option<u64>)> {
+    let metadata = engine.metadata();
+    let tenant_epoch = metadata.tenants.get(&tenant).map(|record| record.epoch);
+    Some((metadata.running_move(tenant)?.clone(), tenant_epoch))
+}
+
 /// Drives a move for as long as this node leads its source.
 async fn coordinate(engine: Engine, tenant: TenantId, epoch: u64) {
     let mut delay = TICK;
-    while let Some(record) = engine.metadata().running_move(tenant).cloned()
+    while let Some((record, tenant_epoch)) = find_move(&engine, tenant)
         && record.epoch == epoch
         && leads(&engine, record.from)
         && let Some((state, journals)) = engine.replicas().journals(ShardId(record.from))
@@ -117,7 +124,11 @@ async fn coordinate(engine: Engine, tenant: TenantId, epoch: u64) {
         let (from, to) = (ShardId(record.from), ShardId(record.to));
         let port = NodePort {
             engine: engine.clone(),
-            source: Source { state, journals },
+            source: Source {
+                state,
+                journals,
+                tenant_epoch,
+            },
             tenant,
             from,
             to,
@@ -334,8 +345,26 @@ fn failpoint(name: &str) -> Option<String> {
     None
 }
 
+/// Assigns each tenant that a recovery has left on a shard that released it to the shard that has its data.
+async fn adopt_released_tenants(engine: &Engine) -> Result<()> {
+    let (states, now_ms) = (engine.replicas().states(), runtime::clock::now_ms());
+    let find = || adopt_released(&states, &engine.metadata(), now_ms);
+    if find().is_empty() || engine.shards().version(METADATA_SHARD) < ADOPT_SINCE {
+        return Ok(());
+    }
+    // Usually this node's metadata only lags.
+    engine.refresh_metadata().await?;
+    for (tenant, change) in find() {
+        tracing::warn!(%tenant, ?change, "a recovery lost a move's commit; assigning the tenant to the shard that has its data");
+        let command = codec::encode(&MetadataCommand::Move { tenant, change });
+        commit(engine, METADATA_SHARD, Lane::Decision, command).await?;
+    }
+    Ok(())
+}
+
 /// Undoes the moves that a forced promotion has left without a record, on the shards that this node leads.
 async fn end_forgotten_moves(engine: &Engine) -> Result<()> {
+    adopt_released_tenants(engine).await?;
     for (shard, state) in engine.replicas().states() {
         let metadata = engine.metadata();
         let commands = undo_forgotten(shard, &state.read(), &metadata);
@@ -345,7 +374,8 @@ async fn end_forgotten_moves(engine: &Engine) -> Result<()> {
         engine.refresh_metadata().await?;
         for command in commands {
             let (tenant, epoch) = (command.tenant, command.epoch);
-            let is_safe = leaves_a_copy(engine, shard, &command).await;
+            let metadata = engine.metadata();
+            let is_safe = leaves_a_copy(shard, &state, &metadata, tenant, is_served(engine, tenant)).await;
             if !engine.metadata().has_forgotten(tenant, epoch, shard.0) {
                 continue;
             }
@@ -360,15 +390,9 @@ async fn end_forgotten_moves(engine: &Engine) -> Result<()> {
     Ok(())
 }
 
-/// Returns whether the tenant still has a copy after `shard` has undone its part in a move.
-///
-/// A standby site never has a release without the record of its move, but the survivor of `kaiwa cluster recover` can.
-async fn leaves_a_copy(engine: &Engine, shard: ShardId, undo: &MoveCommand) -> bool {
-    if engine.metadata().shard_of(undo.tenant) == Some(shard) {
-        return matches!(undo.step, Step::RollBack);
-    }
-    // Any query fails unless the shard that the metadata names serves the tenant.
-    let answer = timeout(ATTEMPT_TIMEOUT, engine.query(undo.tenant, query::TimeZone)).await;
+/// Returns whether the shard that the metadata names serves the tenant. Any query fails otherwise.
+async fn is_served(engine: &Engine, tenant: TenantId) -> bool {
+    let answer = timeout(ATTEMPT_TIMEOUT, engine.query(tenant, query::TimeZone)).await;
     matches!(answer, Ok(Ok(_)))
 }
 

@@ -9,10 +9,11 @@ use bytes::Bytes;
 use cluster::codec;
 use cluster::state_machine::ShardId;
 use engine::metadata::{MetadataCommand, MetadataReply, MoveChange, MovePhase, TenantMove};
-use engine::moves::{Port, RowCursor, Source, drive, undo_forgotten};
+use engine::moves::{Port, RowCursor, Source, adopt_released, drive, leaves_a_copy, undo_forgotten};
 use engine::query::Replica;
 use engine::store::journal::Record;
 use engine::store::move_steps::MoveCommand;
+use engine::store::state_machine::SharedState;
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use rand::Rng;
@@ -218,11 +219,13 @@ impl Port for SimulatedPort {
 /// Runs one coordinator on a replica of the source, until it ends or crashes.
 async fn attempt(world: &Shared, record: TenantMove, replica: usize) -> Result<TenantMove> {
     let from = record.from as usize;
+    let tenant_epoch = world.lock().metadata(0).tenants.get(&TENANT).map(|place| place.epoch);
     let source = {
         let local = &world.lock().shards[from].replicas[replica];
         Source {
             state: local.state.clone(),
             journals: local.journals.clone(),
+            tenant_epoch,
         }
     };
     let port = SimulatedPort {
@@ -258,9 +261,14 @@ pub(crate) async fn coordinator(world: Shared, replica: usize) {
 }
 
 async fn start_move(world: &Shared) -> Result<TenantMove> {
-    let (metadata, at_ms) = (world.lock().metadata(0), 0);
+    let metadata = world.lock().metadata(0);
     let from = metadata.shard_of(TENANT).context("the tenant is unknown")?.0;
     let to = (from + draw(world, 0..2) as u32) % 3 + 1;
+    start_move_to(world, to).await
+}
+
+async fn start_move_to(world: &Shared, to: u32) -> Result<TenantMove> {
+    let (metadata, at_ms) = (world.lock().metadata(0), 0);
     change(
         world,
         MoveChange::Start {
@@ -472,15 +480,84 @@ pub(crate) async fn move_without_standby(world: &Shared) -> Result<()> {
     world.lock().verdict()
 }
 
+/// Completes a move to each shard of `route` in turn. Any of its steps may be missing from [`World::promotions`], as on
+/// the survivor of a recovery. With several moves, that is true only of the metadata.
+pub(crate) async fn move_along(world: &Shared, route: &[u32]) -> Result<()> {
+    world.lock().has_faults = false;
+    let before: Vec<usize> = world.lock().shards.iter().map(|shard| shard.on_standby).collect();
+    for &to in route {
+        let ended = attempt(world, start_move_to(world, to).await?, 0).await?;
+        ensure!(ended.phase == MovePhase::Completed, "{ended:?}");
+    }
+    let mut world = world.lock();
+    let lagging = if route.len() == 1 { SHARDS } else { 1 };
+    for (shard, length) in world.shards.iter_mut().zip(before).take(lagging) {
+        shard.on_standby = length;
+    }
+    world.verdict()
+}
+
+/// Checks a recovered cluster whose metadata names a shard that has released the tenant, while `holder` has a complete
+/// copy. Returns `false` for any other cluster.
+pub(crate) async fn recover_released(world: &Shared, holder: u32) -> Result<bool> {
+    let state_of = |shard: u32| world.lock().shards[shard as usize].replicas[0].state.clone();
+    let metadata = world.lock().metadata(0);
+    let (named, kept) = (&metadata.tenants[&TENANT], state_of(holder));
+    let has_copy = || {
+        let state = kept.read();
+        state.tenant(TENANT).is_some() || state.moves().get(&TENANT).is_some_and(|known| known.is_prepared())
+    };
+    let is_released = state_of(named.shard).read().has_retired(TENANT, named.epoch);
+    if !is_released || !has_copy() {
+        return Ok(false);
+    }
+    {
+        let mut world = world.lock();
+        (world.has_faults, world.can_revert) = (false, false);
+    }
+    // Until the tenant can be adopted, neither the worker nor a coordinator may discard its only copy.
+    end_forgotten_moves(world).await?;
+    if let Some(record) = metadata.running_move(TENANT) {
+        let _ = attempt(world, record.clone(), 0).await;
+    }
+    ensure!(has_copy(), "the only copy was discarded");
+
+    world.lock().can_revert = true;
+    end_forgotten_moves(world).await?;
+    let assigned = world.lock().metadata(0).shard_of(TENANT);
+    ensure!(
+        assigned == Some(ShardId(holder)),
+        "the tenant is assigned to {assigned:?}"
+    );
+    settle(world).await?;
+    Ok(true)
+}
+
 /// Does what the `moved_rows` worker does for moves that have no record.
 async fn end_forgotten_moves(world: &Shared) -> Result<()> {
+    let mut states: Vec<(ShardId, SharedState)> = Vec::new();
     for shard in 1..SHARDS {
-        let metadata = world.lock().metadata(0);
         let state = world.lock().shards[shard].replicas[0].state.clone();
-        let commands = undo_forgotten(ShardId(shard as u32), &state.read(), &metadata);
+        states.push((ShardId(shard as u32), state));
+    }
+    let can_adopt = world.lock().can_revert;
+    if can_adopt {
+        let metadata = world.lock().metadata(0);
+        for (_, adoption) in adopt_released(&states, &metadata, 0) {
+            change(world, adoption).await?;
+        }
+    }
+    // A target waits for the source, which may come later in the first round.
+    for (shard, state) in states.iter().chain(&states) {
+        let metadata = world.lock().metadata(0);
+        let commands = undo_forgotten(*shard, &state.read(), &metadata);
         for command in commands {
-            world.lock().count("forgotten move");
-            propose(world, shard, command.encode(), false).await?;
+            let (named, owners) = (metadata.shard_of(TENANT), world.lock().owners());
+            let is_served = named.is_some_and(|named| owners.contains(&(named.0 as usize)));
+            if leaves_a_copy(*shard, state, &metadata, TENANT, std::future::ready(is_served)).await {
+                world.lock().count("forgotten move");
+                propose(world, shard.0 as usize, command.encode(), false).await?;
+            }
         }
     }
     Ok(())

@@ -151,6 +151,33 @@ fn a_tenant_moves_while_the_standby_is_down_and_survives_every_promotion() {
 }
 
 #[test]
+fn a_recovery_that_keeps_the_release_assigns_the_tenant_to_its_copy() {
+    let _shared = FAILPOINTS.read();
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_time()
+        .start_paused(true)
+        .build()
+        .unwrap();
+    runtime.block_on(async {
+        // The tenant starts on shard 1.
+        for route in [vec![2], vec![2, 3], vec![2, 1]] {
+            let world = Arc::new(Mutex::new(World::new(0)));
+            actors::move_along(&world, &route).await.unwrap();
+            let (survivors, mut adopted) = (world.lock().promotions(), 0);
+            for (number, survivor) in survivors.into_iter().enumerate() {
+                let survivor = Arc::new(Mutex::new(survivor));
+                let result = actors::recover_released(&survivor, route[route.len() - 1]).await;
+                if result.unwrap_or_else(|error| panic!("route {route:?}, survivor {number}: {error:#}")) {
+                    adopted += 1;
+                }
+            }
+            // The metadata has no record, or a record in each phase before the commit.
+            assert!(adopted >= 4, "route {route:?} covered {adopted} recoveries");
+        }
+    });
+}
+
+#[test]
 fn a_seed_reproduces_its_run() {
     let _shared = FAILPOINTS.read();
     assert_eq!(simulate(seeds().start).unwrap(), simulate(seeds().start).unwrap());

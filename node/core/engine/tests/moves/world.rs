@@ -170,7 +170,7 @@ pub(crate) struct World {
     pub rng: SmallRng,
     pub shards: Vec<Shard>,
     pub has_faults: bool,
-    /// Whether moves may go on without the standby site, as they do from log version 2.
+    /// Whether log version 2 is enabled, so that moves may continue without the standby site and can be adopted.
     pub can_revert: bool,
     pub is_standby_down: bool,
     pub coverage: Coverage,

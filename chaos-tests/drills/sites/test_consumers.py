@@ -126,6 +126,41 @@ def test_cursors_and_search(deployment):
     assert new[0] in east.ask("GET", feed)["events"]
 
 
+@pytest.mark.deployment(witness=False, size=1)
+def test_conversation_numbers_are_not_reused(deployment):
+    """The promoted site does not repeat the numbers of lost conversations, and a rejoined node agrees with it."""
+    (east,), (west,) = deployment.east, deployment.west
+    conversations = f"/v1/admin/tenants/{deployment.tenant}/conversations"
+
+    def number_of(conversation, node):
+        return eventually("the conversation", lambda: node.get(f"{conversations}/{conversation}"))["number"]
+
+    def start_conversations(node):
+        """Starts three conversations, and returns their numbers by ID."""
+        numbers = {}
+        for _ in range(3):
+            customer.nodes, customer.token = [node], deployment.token("customer", secrets.token_hex(4))
+            conversation = customer.post("/v1/conversations", {"channel": "web_chat"})["receipt"]["conversation"]
+            numbers[conversation] = number_of(conversation, node)
+        return numbers
+
+    customer = Customer(deployment)
+    kept = start_conversations(east)
+    deployment.wait_replicated()
+    deployment.wan.cut("east")
+    lost = start_conversations(east)
+    deployment.kill("east")
+    deployment.promote("west", "--confirm-down")
+    new = start_conversations(west)
+
+    assert all(west.try_call("GET", f"{conversations}/{conversation}").status == 404 for conversation in lost)
+    issued = [*kept.values(), *lost.values(), *new.values()]
+    assert issued == sorted(set(issued)), (kept, lost, new)
+    deployment.rejoin("west")
+    for node in deployment.nodes:
+        assert {conversation: number_of(conversation, node) for conversation in kept | new} == kept | new
+
+
 @pytest.mark.deployment(size=1)
 def test_channels_follow(sandbox, deployment):
     """An isolated site stops calling webhooks and sending or accepting email. The new site takes over."""

@@ -272,28 +272,55 @@ impl<R: Read> ChunkReader<R> {
 ///
 /// Fails in the same cases as [`verify`], or if the state's log format version is outside the supported range `reads`.
 pub fn state_of(from: impl Read, format: u16, reads: Versions) -> io::Result<Vec<u8>> {
-    let state = snapshot_of(from, format)?;
+    let state = snapshot_of(from, format, |_, _| Ok(()))?;
     let mut rest = &state[..];
     read_head(&mut rest, reads)?;
     Ok(rest.to_vec())
 }
 
-/// Runs a replay on top of the state in a backup stream, or of an empty state, and discards the rows.
+/// Runs a replay on top of the state in a backup stream, or of an empty state, without storing any rows.
+///
+/// `visit` gets the table, key and value of the stream's rows before the state is loaded, and those of each entry after
+/// it is applied. A deleted row has no value.
 ///
 /// # Errors
 ///
 /// Fails in the same cases as [`state_of`], or if an entry is missing or cannot be applied.
-pub fn replay_in_memory(base: Option<impl Read>, mut replay: Replay, format: u16, reads: Versions) -> io::Result<()> {
-    let snapshot = base.map(|base| snapshot_of(base, format)).transpose()?;
-    replay.run(snapshot.as_deref(), reads, |_, _| Ok(())).map(drop)
+pub fn replay_in_memory(
+    base: Option<impl Read>,
+    mut replay: Replay,
+    format: u16,
+    reads: Versions,
+    mut visit: impl FnMut(u8, &[u8], Option<&[u8]>),
+) -> io::Result<()> {
+    let mut snapshot = None;
+    if let Some(base) = base {
+        snapshot = Some(snapshot_of(base, format, |shard, page| {
+            storage::visit_rows(shard, page, &mut visit)
+        })?);
+    }
+    let head = replay.run(snapshot.as_deref(), reads, None, |_, rows| {
+        for row in rows {
+            visit(row.table, &row.key, row.value.as_deref());
+        }
+        Ok(())
+    });
+    head.map(drop)
 }
 
-fn snapshot_of(from: impl Read, format: u16) -> io::Result<Vec<u8>> {
-    let (_, mut pieces) = ChunkReader::begin(from, format)?;
+/// Returns the snapshot in a backup stream, and passes each page of rows to `rows`.
+fn snapshot_of(
+    from: impl Read,
+    format: u16,
+    mut rows: impl FnMut(ShardId, &[u8]) -> io::Result<()>,
+) -> io::Result<Vec<u8>> {
+    let (about, mut pieces) = ChunkReader::begin(from, format)?;
     let mut state = Vec::new();
     while let Some((kind, body)) = pieces.read()? {
-        if kind == STATE {
-            state.extend_from_slice(&body);
+        match kind {
+            ROWS => rows(about.shard, &body)?,
+            STATE => state.extend_from_slice(&body),
+            _ => {}
         }
     }
     Ok(state)
@@ -536,7 +563,7 @@ fn replay_onto(
     reads: Versions,
 ) -> io::Result<SavedState> {
     let snapshot = base.as_mut().map(|(_, state)| state.read()).transpose()?;
-    let mut head = replay.run(snapshot, reads, |index, mut written| {
+    let mut head = replay.run(snapshot, reads, Some(rows), |index, mut written| {
         written.retain(|row| part.is_none_or(|part| part.has_row(shard, row.table, &row.key)));
         match written.is_empty() {
             true => Ok(()),

@@ -20,7 +20,7 @@ use crate::raft::machine::{Head, index_of, is_forced, position_of, read_head};
 use crate::shards::Shards;
 use crate::state_machine::{Batch, Row, ShardId, StateMachine};
 use crate::status::ClusterId;
-use crate::storage::{LogEngine, LogPosition};
+use crate::storage::{LogEngine, LogPosition, RowStore};
 use crate::version::{FIRST, LOG_CUTS, Versions};
 
 /// The number of entries that are read at a time. Appends wait meanwhile.
@@ -183,17 +183,22 @@ pub struct Replay {
 pub struct Epilogue {
     /// The timestamp of the entries, in Unix milliseconds.
     pub at_ms: u64,
-    /// Returns the commands of the next entry once all earlier ones are applied, or an empty list at the end.
-    pub next: Box<dyn FnMut() -> io::Result<Vec<Bytes>>>,
+    /// The source of the entries.
+    pub next: NextCommands,
 }
+
+/// Returns the commands of an [`Epilogue`]'s next entry, or an empty list at the end. The state machine and the given
+/// row store have all earlier entries.
+pub type NextCommands = Box<dyn FnMut(&dyn RowStore) -> io::Result<Vec<Bytes>>>;
 
 impl Replay {
     /// Loads `snapshot`, applies the entries that follow it, and passes each entry's index and rows to `write`. Returns
-    /// the snapshot header of the resulting state.
+    /// the snapshot header of the resulting state. The epilogue runs only if `write` fills a `store`.
     pub(crate) fn run(
         &mut self,
         snapshot: Option<impl Read>,
         reads: Versions,
+        store: Option<&dyn RowStore>,
         mut write: impl FnMut(u64, Vec<Row>) -> io::Result<()>,
     ) -> io::Result<Head> {
         let (mut version, mut meta, mut at_ms) = (FIRST, SnapshotMeta::default(), 0);
@@ -242,8 +247,8 @@ impl Replay {
             write(index, applied.rows)?;
             meta.last_log_id = Some(log_id(LogPosition { term, leader: 0, index }));
         }
-        while let Some(epilogue) = &mut self.epilogue {
-            let commands = (epilogue.next)()?;
+        while let (Some(epilogue), Some(store)) = (&mut self.epilogue, store) {
+            let commands = (epilogue.next)(store)?;
             if commands.is_empty() {
                 break;
             }

@@ -57,7 +57,7 @@ pub mod snapshot;
 
 pub use instruments::Part;
 pub use pin::RowPin;
-pub(crate) use rows_codec::{rows_newer_than, rows_that};
+pub(crate) use rows_codec::{rows_newer_than, rows_that, visit_rows};
 
 use std::io;
 use std::path::PathBuf;

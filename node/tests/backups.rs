@@ -324,38 +324,45 @@ async fn is_found(nodes: &Nodes, path: &str) -> bool {
     }
 }
 
+/// Starts a node that archives its log to `backup`.
+async fn archiving_node(backup: &str) -> Nodes {
+    let archiving = [
+        ("KAIWA_LOG_ARCHIVE__URL", backup),
+        ("KAIWA_LOG_ARCHIVE__BACKUP_KEY", SECRET),
+        ("KAIWA_LOG_ARCHIVE__INTERVAL_S", "1"),
+    ];
+    Nodes::with_tenant_in(1, PLAIN, &archiving).await
+}
+
+/// Waits until the current time can be restored, and returns that time.
+async fn wait_until_archived(nodes: &Nodes, backup: &str) -> String {
+    let (time, deadline) = (now(), std::time::Instant::now() + TIMEOUT);
+    loop {
+        let list = backup_command(nodes, "list", backup).await;
+        let window = list.lines().rfind(|line| line.starts_with("restorable from"));
+        if window.and_then(|line| line.split(' ').next_back()) > Some(time.as_str()) {
+            return time;
+        }
+        assert!(std::time::Instant::now() < deadline, "{list}");
+        tokio::time::sleep(std::time::Duration::from_millis(100)).await;
+    }
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn restore_repeats_the_erasures_in_the_archived_log() {
     let location = tempfile::tempdir().unwrap();
     let backup = location.path().display().to_string();
-    let archiving = [
-        ("KAIWA_LOG_ARCHIVE__URL", backup.as_str()),
-        ("KAIWA_LOG_ARCHIVE__BACKUP_KEY", SECRET),
-        ("KAIWA_LOG_ARCHIVE__INTERVAL_S", "1"),
-    ];
-    let mut nodes = Nodes::with_tenant_in(1, PLAIN, &archiving).await;
+    let mut nodes = archiving_node(&backup).await;
     let ((erased, _), (kept, _)) = (start(&nodes, "ann").await, start(&nodes, "bo").await);
     name_contact(&nodes, "contacts/ann").await;
     backup_command(&nodes, "create", &backup).await;
-    let wait_until_archived = async |nodes: &Nodes| {
-        let (time, deadline) = (now(), std::time::Instant::now() + TIMEOUT);
-        loop {
-            let list = backup_command(nodes, "list", &backup).await;
-            let window = list.lines().rfind(|line| line.starts_with("restorable from"));
-            if window.and_then(|line| line.split(' ').next_back()) > Some(time.as_str()) {
-                return time;
-            }
-            assert!(std::time::Instant::now() < deadline, "{list}");
-            tokio::time::sleep(std::time::Duration::from_millis(100)).await;
-        }
-    };
     // The conversation is still open at this time.
-    let before = wait_until_archived(&nodes).await;
+    let before = wait_until_archived(&nodes, &backup).await;
     let (ann, close) = (token("k", Role::Customer, "ann"), format!("{erased}/close"));
     let (status, closed) = nodes.call(Method::POST, &close, &ann, Some(&json!({}))).await;
     assert!(status < 300, "{closed}");
     nodes.admin(Method::DELETE, "contacts/ann", None).await;
-    wait_until_archived(&nodes).await;
+    wait_until_archived(&nodes, &backup).await;
 
     let cases: [(&[&str], bool); 3] = [
         (&["--time", before.as_str()], false),
@@ -369,6 +376,96 @@ async fn restore_repeats_the_erasures_in_the_archived_log() {
         assert!(is_found(&nodes, &kept).await);
         assert_eq!(start_events(&nodes).await.len(), 2, "the feed has no gap");
     }
+}
+
+/// Sends a request that must succeed, and returns the response.
+async fn request(nodes: &Nodes, method: Method, path: &str, token: &str, body: serde_json::Value) -> serde_json::Value {
+    let (status, response) = nodes.call(method, path, token, Some(&body)).await;
+    assert!(status < 300, "{path}: {response}");
+    response
+}
+
+/// Takes a backup, and then redacts a message, deletes a file and erases a contact. Checks that a restore of that backup
+/// repeats all three. It learns of them from the archived log if `has_log`, and otherwise from a second backup.
+async fn assert_removals_are_repeated(mut nodes: Nodes, backup: &str, has_log: bool) {
+    const CARD: &str = "4111 1111 1111 1111";
+    let (ann, boss) = (token("k", Role::Customer, "ann"), token("k", Role::Supervisor, "boss"));
+    let original = format!("My card is {CARD}, thanks");
+    let body = json!({ "message": { "text": original }, "attributes": { "card": CARD } });
+    let started = request(&nodes, Method::POST, "conversations", &ann, body).await;
+    let chat = format!("conversations/{}", started["receipt"]["conversation"].as_str().unwrap());
+    let mut files = Vec::new();
+    for name in ["deleted", "kept"] {
+        let path = format!("{chat}/files?name={name}.json");
+        let sent = request(&nodes, Method::POST, &path, &ann, json!({ "total": 5 })).await;
+        files.push(format!("files/{}", sent["file"].as_str().unwrap()));
+    }
+    let contact = json!({ "fields": { "name": "Nora Lind" } });
+    let contact = request(&nodes, Method::POST, "contacts", &boss, contact).await;
+    let nora = contact["customer"].as_str().unwrap();
+    let view = json!({ "name": "Refunds", "filter": { "customer": nora } });
+    request(&nodes, Method::POST, "views", &boss, view).await;
+    let block = json!({ "changes": [{ "kind": "blocklist", "name": "nora", "resource": { "contact": nora } }] });
+    nodes.admin(Method::POST, "resources", Some(block)).await;
+    backup_command(&nodes, "create", backup).await;
+
+    let lost = json!({ "body": { "text": "This message is lost" } });
+    request(&nodes, Method::POST, &format!("{chat}/messages"), &ann, lost).await;
+    let (_, page) = nodes.call(Method::GET, &format!("{chat}/entries"), &boss, None).await;
+    for (text, redaction) in [
+        (original.as_str(), json!({ "substrings": [CARD] })),
+        ("This message is lost", json!({})),
+    ] {
+        let mut entries = page["entries"].as_array().unwrap().iter();
+        let entry = entries.find(|entry| entry["content"]["body"]["text"] == text).unwrap();
+        let path = format!("{chat}/entries/{}/redact", entry["seq"]);
+        request(&nodes, Method::POST, &path, &boss, redaction).await;
+    }
+    let url = format!("{}/v1/{}", nodes.cluster.api_url(1).unwrap(), files[0]);
+    let deleted = nodes.http.delete(url).bearer_auth(&boss).send().await.unwrap();
+    assert_eq!(deleted.status().as_u16(), 204);
+    let contact = format!("contacts/{nora}");
+    nodes.admin(Method::DELETE, &contact, None).await;
+    if has_log {
+        wait_until_archived(&nodes, backup).await;
+    } else {
+        backup_command(&nodes, "create", backup).await;
+    }
+    let list = backup_command(&nodes, "list", backup).await;
+    let first = list.lines().find_map(|line| line.strip_prefix("backup at ")).unwrap();
+
+    for is_back in [false, true] {
+        let mut options = vec!["--backup", first];
+        options.extend(is_back.then_some("--undo-erasures"));
+        // A node is ready only when it has finished, so nothing here waits.
+        restore_and_start(&mut nodes, backup, &[1], &options).await;
+        let card = if is_back { CARD } else { "[redacted]" };
+        let messages = texts(&nodes, &chat, &boss).await;
+        assert_eq!(messages[0], format!("My card is {card}, thanks"));
+        assert_eq!(nodes.admin(Method::GET, &chat, None).await["attributes"]["card"], card);
+        for (file, exists) in files.iter().zip([is_back, true]) {
+            let (status, link) = nodes.call(Method::GET, &format!("{file}/link"), &boss, None).await;
+            assert_eq!(status, if exists { 200 } else { 404 }, "{link}");
+        }
+        assert_eq!(is_found(&nodes, &contact).await, is_back);
+        assert_eq!(is_found(&nodes, "resources/blocklist/nora").await, is_back);
+        let (_, views) = nodes.call(Method::GET, "views", &boss, None).await;
+        assert_eq!(views.to_string().contains("Refunds"), is_back, "{views}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn restore_repeats_the_removals_in_the_archived_log() {
+    let location = tempfile::tempdir().unwrap();
+    let backup = location.path().display().to_string();
+    assert_removals_are_repeated(archiving_node(&backup).await, &backup, true).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn restore_repeats_the_removals_in_a_later_backup() {
+    let nodes = Nodes::with_tenant(1, PLAIN).await;
+    let backup = nodes.dir().join("backup").display().to_string();
+    assert_removals_are_repeated(nodes, &backup, false).await;
 }
 
 /// Backs up a cluster of three nodes that has archive objects, and replaces it with one that is restored from the backup.

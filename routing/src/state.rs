@@ -47,7 +47,7 @@ pub use moves::{MoveRefusal, ShardMove};
 pub use numbers::CLOCK_ORIGIN_MS;
 pub use platform::import::{validate_contact_import, validate_import};
 pub use report::{ConversationSummary, RecentReport, WaitingClass};
-pub use restored::TIMELINES_SINCE;
+pub use restored::{DUE_REMOVALS, REMOVAL_COLLECTIONS, TIMELINES_SINCE};
 pub use rows::agent::{AgentView, StreamGap};
 pub use rows::change_log::{Change, ChangeCursor, ChangeLog};
 pub use rows::index::PhaseCounts;

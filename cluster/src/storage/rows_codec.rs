@@ -257,6 +257,18 @@ pub(crate) fn rows_that(shard: ShardId, exported: &[u8], is_wanted: impl Fn(u8, 
     Ok(page.finish())
 }
 
+/// Calls `visit` with the table, key and value of each row in an encoded [`ExportPage`]. A tombstone has no value.
+pub(crate) fn visit_rows(
+    shard: ShardId,
+    exported: &[u8],
+    mut visit: impl FnMut(u8, &[u8], Option<&[u8]>),
+) -> io::Result<()> {
+    for (key, stored) in read_export(shard, exported)? {
+        visit(key[4], &key[5..], read_row(&stored)?.1);
+    }
+    Ok(())
+}
+
 /// Returns a copy of an encoded [`ExportPage`] with only the rows that were written after the log index that `known`
 /// returns for their full key.
 pub(crate) fn rows_newer_than(shard: ShardId, exported: &[u8], known: impl Fn(&[u8]) -> u64) -> io::Result<Vec<u8>> {

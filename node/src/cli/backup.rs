@@ -39,7 +39,7 @@ use super::{CliError, block_on, counted, print_line, warn};
 use engine::metadata::read_state;
 use engine::metadata::{BackupRun, ClusterMetadata, METADATA_SHARD, TenantRecord};
 use engine::moves::Cut;
-use engine::store::repeated_erasures::RepeatedErasures;
+use engine::repeated_erasures::RepeatedErasures;
 use engine::store::tenant_filter::Restoration;
 use protocol::status::StatusBody;
 use runtime::config::{BACKUP_KEY_MIN_BYTES, NodeConfig};
@@ -201,8 +201,8 @@ pub(super) struct RestoreArgs {
     /// events get new IDs
     #[arg(long)]
     rollback: bool,
-    /// Bring back the contacts, conversations and tenants that were erased after the restored time, instead of erasing
-    /// them again. Use it on all nodes or on none
+    /// Bring back the contacts, conversations, files, redacted text and tenants that were removed after the restored
+    /// time, instead of removing them again. Use it on all nodes or on none
     #[arg(long)]
     undo_erasures: bool,
     /// Bring back this tenant although it was deleted after the restored time. Can be repeated. Use the same values on
@@ -807,9 +807,9 @@ async fn restore_node(args: &RestoreArgs) -> Result<(), CliError> {
     };
     let (mut later, mut repeated) = (None::<Later>, RepeatedErasures::default());
     if !args.undo_erasures {
-        let keys = std::mem::take(&mut later.insert(Later::read(&store, secret, &restored).await).keys);
-        if !keys.is_empty() {
-            repeated = RepeatedErasures::new(keys);
+        let tenants = std::mem::take(&mut later.insert(Later::read(&store, secret, &restored).await).tenants);
+        if !tenants.is_empty() {
+            repeated = RepeatedErasures::new(tenants, args.rollback);
             let replayer = point.as_ref().map(|point| &point.replayer);
             erasures::attach(&repeated, &restored, replayer, &mut replays);
         }
@@ -829,10 +829,11 @@ async fn restore_node(args: &RestoreArgs) -> Result<(), CliError> {
             String::new()
         }
     };
+    let hashed = repeated.clone();
     let part: Arc<dyn Part> = Arc::new(Restoration {
         tenant,
         ended,
-        erasures: repeated.clone(),
+        erasures: Box::new(move || hashed.digest()),
         deleted: deleted.clone(),
         label,
     });
@@ -841,7 +842,12 @@ async fn restore_node(args: &RestoreArgs) -> Result<(), CliError> {
             if let Some(point) = &point {
                 needed = point.replayer.finish()?;
                 point
-                    .restore_attachments((&store, secret), &config, tenant, args.damaged.skip_damaged)
+                    .restore_attachments(
+                        (&store, secret),
+                        &config,
+                        (tenant, &repeated),
+                        args.damaged.skip_damaged,
+                    )
                     .await?;
             }
             needed.retain(|(owner, _)| tenant.is_none_or(|tenant| *owner == tenant));
@@ -870,7 +876,7 @@ async fn restore_node(args: &RestoreArgs) -> Result<(), CliError> {
         other => anyhow::Error::from(other),
     })?;
     match &later {
-        Some(later) => erasures::report(&repeated, later, &deleted, &metadata),
+        Some(later) => erasures::report(&repeated, later, &deleted, &metadata, args.rollback),
         None => warn(&format!("data that was erased after {} is back", when(until_ms))),
     }
     search_index::restore(&store, secret, (&config, cluster), &restored, (&repeated, &deleted)).await;

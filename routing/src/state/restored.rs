@@ -1,18 +1,24 @@
 //! The changes that a restore makes to a shard's state before the new cluster starts. A failover also skips numbers.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use super::numbers::NUMBERS_LOST;
 use super::rows::conversation::Stage;
 use super::{State, Tenant};
 use crate::command::{Author, Command, Principal};
-use crate::ids::{ConversationId, CustomerId, Millis, TenantId};
+use crate::ids::{ConversationId, CustomerId, FileId, Millis, TenantId};
 use crate::limits::ERASE_BATCH_MAX;
 use crate::platform::keys::Erasures;
+use crate::platform::records::KeyRange;
 
 /// The log version that introduced the timelines of restores.
 pub const TIMELINES_SINCE: u16 = 2;
+
+/// The collections of records in which a restore lists the contacts to erase and the entries to redact.
+pub const REMOVAL_COLLECTIONS: [&str; 2] = ["restore.contacts", "restore.redactions"];
+/// The key prefix of the records in [`REMOVAL_COLLECTIONS`] that must be processed before the tenant is served.
+pub const DUE_REMOVALS: &str = "due/";
 
 impl State {
     /// Starts a new timeline in a restored copy of the state, and enables [`TIMELINES_SINCE`]. No later event is dated
@@ -51,17 +57,31 @@ impl State {
 }
 
 impl Tenant {
+    /// Returns whether a restore has brought back data that the leader is about to remove again.
+    pub fn has_due_removals(&self) -> bool {
+        let due = KeyRange::prefix(DUE_REMOVALS);
+        REMOVAL_COLLECTIONS
+            .iter()
+            .any(|collection| !self.records(collection, &due, 1).is_empty())
+    }
+
+    /// Returns the last [`crate::limits::DELETED_FILES_MAX`] files that were deleted, oldest first. They include those
+    /// of erased and expired conversations.
+    pub fn deleted_files(&self) -> &Arc<VecDeque<FileId>> {
+        &self.stored.deleted_files
+    }
+
     /// Returns the next commands that remove the conversations of `erasures` from memory, or none if that is done.
     ///
     /// Data that was erased later can still be open or under a legal hold here. The commands end that first, as someone
-    /// must have done before the erasure.
-    pub fn commands_to_repeat(&self, erasures: &Erasures) -> Vec<Command> {
+    /// must have done before the erasure. They also release the holds on `edited`, which lost a file or a text.
+    pub fn commands_to_repeat(&self, erasures: &Erasures, edited: &BTreeSet<ConversationId>) -> Vec<Command> {
         let (stored, by) = (&self.stored, || Principal::Admin("restore".to_owned()));
         let mut commands = Vec::new();
         for (target, hold) in stored.holds.iter() {
             let own = hold.customers.iter().flat_map(|id| self.conversations_of_customer(id));
             let mut protected = hold.conversations.iter().copied().chain(own);
-            if protected.any(|id| erasures.has_conversation(id))
+            if protected.any(|id| erasures.has_conversation(id) || edited.contains(&id))
                 || hold.customers.iter().any(|id| erasures.has_customer(&stored.keys, id))
             {
                 let target = target.clone();

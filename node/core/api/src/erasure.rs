@@ -4,13 +4,16 @@ mod references;
 
 use axum::extract::State;
 use axum::http::StatusCode;
+use engine::actors::sink::{Sink, Subscription};
 use engine::http::caller::Caller;
 use engine::http::input::PathParams;
 use engine::http::tenant_routes::PathId;
 use engine::query::customers::Profile;
+use engine::repeated_erasures::pending::{self, CONTACTS, PendingContact};
 use engine::service::privacy;
 use engine::service::request_key::RequestKey;
 use engine::{AppState, Reply, query, routes};
+use futures::future::BoxFuture;
 use protocol::access::{Action, Identity, Permission};
 use routing::command::Command;
 use routing::event::{ConversationView, Phase};
@@ -72,8 +75,52 @@ pub async fn erase_customer(
     identity.require(Permission::DataErase)?;
     let known = profile(&state, &identity, customer).await?;
     let customers = privacy::covered_ids(&state, identity.tenant, &known).await?;
-    let own = privacy::conversation_ids_of(&state, identity.tenant, &customers).await?;
-    erase_all(&state, &identity, own, &customers, Some(&known)).await
+    erase_contact(&state, &identity, &customers, Some(&known)).await
+}
+
+/// Erases a contact's `customers`, their conversations and everything else that refers to the contact.
+async fn erase_contact(
+    state: &AppState,
+    identity: &Identity,
+    customers: &[CustomerId],
+    contact: Option<&Profile>,
+) -> Reply<ErasureResponse> {
+    let own = privacy::conversation_ids_of(state, identity.tenant, customers).await?;
+    erase_all(state, identity, own, customers, contact).await
+}
+
+/// Erases the contacts that a restore has brought back.
+pub(crate) struct RepeatedErasure(pub AppState);
+
+impl RepeatedErasure {
+    async fn repeat(&self, subscription: &Subscription, contact: PendingContact) -> Result<(), Problem> {
+        let (state, identity) = (&self.0, pending::identity(subscription));
+        let customers = contact.customers(subscription).await?;
+        let Some(primary) = customers.first() else {
+            return Ok(());
+        };
+        let known = state.query(identity.tenant, query::Contact(primary.clone())).await?;
+        erase_contact(state, &identity, &customers, known.as_ref())
+            .await
+            .map(drop)
+    }
+}
+
+impl Sink for RepeatedErasure {
+    fn kind(&self) -> &'static str {
+        "repeated_erasure"
+    }
+
+    fn collection(&self) -> Option<&'static str> {
+        Some(CONTACTS.name())
+    }
+
+    fn run<'a>(&'a self, subscription: &'a mut Subscription) -> BoxFuture<'a, anyhow::Result<()>> {
+        let subscription: &'a Subscription = subscription;
+        pending::run(&self.0, subscription, CONTACTS, move |contact| {
+            Box::pin(self.repeat(subscription, contact))
+        })
+    }
 }
 
 /// Permanently erases a closed conversation's transcript and files.

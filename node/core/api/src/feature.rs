@@ -55,7 +55,10 @@ impl Feature for ApiFeature {
     }
 
     fn sinks(&self, state: &AppState) -> Vec<Arc<dyn Sink>> {
-        vec![Arc::new(ResponseExpiry(state.clone()))]
+        vec![
+            Arc::new(ResponseExpiry(state.clone())),
+            Arc::new(erasure::RepeatedErasure(state.clone())),
+        ]
     }
 
     fn public_routes(&self) -> OpenApiRouter<AppState> {

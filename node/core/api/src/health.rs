@@ -195,6 +195,9 @@ pub async fn probe(engine: &Engine) -> Readiness {
             .map(|why| format!("shard {shard}: {why}"))
     });
     reasons.extend(futures::future::join_all(asked).await.into_iter().flatten());
+    if engine.has_due_removals() {
+        reasons.push("the restored cluster is still repeating erasures and redactions".to_owned());
+    }
     let is_standby = shards.site_role() == Some(SiteRole::Standby);
     Readiness { reasons, is_standby }
 }

@@ -12,7 +12,7 @@ use futures::TryStreamExt;
 use object_store::path::Path;
 use object_store::{ObjectStore, ObjectStoreExt};
 use parking_lot::Mutex;
-use routing::ids::TenantId;
+use routing::ids::{FileId, TenantId};
 use runtime::metrics::log_archive as metrics;
 use runtime::object_store::{BeforeDelete, Deletion, DeletionKind, is_missing};
 use tokio::sync::Semaphore;
@@ -145,6 +145,11 @@ impl DeletedAttachment {
             })
         });
         Ok(copies.collect())
+    }
+
+    /// Returns the ID of the file, or `None` if the object is not named like one.
+    pub fn file(&self) -> Option<FileId> {
+        self.name.filename()?.parse().ok()
     }
 
     /// Puts the attachment back into `bucket`, unless it is there.

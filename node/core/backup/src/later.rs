@@ -1,8 +1,9 @@
 //! Reads what a location knows about the time after a restore's point, so that the restore can repeat erasures.
 //!
-//! For each shard, it replays the log after the newest backup in memory, and keeps the tenants' keys. Keys only ever
-//! shrink, so the last ones show every erasure, even across a gap in the log. A deleted tenant's keys are gone by then,
-//! so they are taken from just before its deletion.
+//! For each shard, it loads every later backup in memory, and replays the log that follows it. Keys only ever shrink, so
+//! the last ones show every erasure and redaction, even across a gap in the log. The earlier files are still needed,
+//! because a state forgets its deleted files, a replacement leaves the rows for the archive, and a deleted tenant
+//! loses its keys.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::BufReader;
@@ -13,7 +14,8 @@ use cluster::backup::{BackupInfo, replay_in_memory};
 use cluster::log_archive::Timeline;
 use cluster::state_machine::ShardId;
 use engine::metadata::{ClusterMetadata, METADATA_SHARD};
-use engine::store::repeated_erasures::LaterKeys;
+use engine::repeated_erasures::LaterTenant;
+use engine::store::tenant_rows::tenant_of;
 use parking_lot::Mutex;
 use routing::command::FORMAT;
 use routing::ids::TenantId;
@@ -44,8 +46,8 @@ pub struct RestorePoint<'a> {
 /// What happened to the restored tenants afterward, as far as the location knows.
 #[derive(Default)]
 pub struct Later {
-    /// The tenants' later keys.
-    pub keys: LaterKeys,
+    /// What the tenants have removed.
+    pub tenants: BTreeMap<TenantId, LaterTenant>,
     /// The tenants that were deleted.
     pub deleted: BTreeSet<TenantId>,
     /// The time up to which all erasures are known, in Unix milliseconds.
@@ -106,8 +108,7 @@ impl Reader<'_> {
         self.tenants.values().any(|home| *home == shard)
     }
 
-    /// Reads a shard's history backward until it has the keys of all its tenants. Returns the time up to which they
-    /// are known.
+    /// Reads a shard's history backward. Returns the time up to which it is known.
     async fn shard(&mut self, shard: ShardId, history: &ShardHistory) -> u64 {
         let point = self.point;
         let restored = point.backups.get(&shard).map_or(0, |info| info.index);
@@ -126,10 +127,8 @@ impl Reader<'_> {
                 Ok(()) => known_ms = known_ms.max(covered_ms).max(Some(at_ms)),
                 Err(error) => self.later.errors.push(error.context(format!("shard {shard}"))),
             }
-            let mut deleted = self.later.deleted.iter();
-            let lacks_keys =
-                deleted.any(|id| self.tenants.get(id) == Some(&shard) && !self.later.keys.contains_key(id));
-            if known_ms.is_some() && !lacks_keys {
+            // The metadata forgets no deletion.
+            if known_ms.is_some() && shard == METADATA_SHARD {
                 break;
             }
             limit_ms = at_ms;
@@ -159,15 +158,32 @@ impl Reader<'_> {
                 last_keys.lock().extend(present);
             }));
         }
-        let result = tokio::task::block_in_place(|| replay_in_memory(base, replay, FORMAT, supported_versions()));
-        let mut found = std::mem::take(&mut *last_keys.lock());
-        if let Some(state) = replayer.state(shard) {
-            let state = state.read();
-            found.extend(state.tenants().map(|(id, tenant)| (id, tenant.keys().clone())));
+        let (shared, until_ms) = (replayer.state(shard), self.point.until_ms);
+        let (restored, later) = (&self.tenants, &mut self.later.tenants);
+        let visit = |table: u8, key: &[u8], value: Option<&[u8]>| {
+            if let Some(state) = &shared
+                && LaterTenant::reads(table)
+                && let Some(id) = tenant_of(key).filter(|id| restored.contains_key(id))
+            {
+                let state = state.read();
+                let tenant = state.tenant(id).filter(|_| state.at_ms() > until_ms);
+                later.entry(id).or_default().add_row(tenant, table, key, value);
+            }
+        };
+        let result =
+            tokio::task::block_in_place(|| replay_in_memory(base, replay, FORMAT, supported_versions(), visit));
+        let mut found: Vec<_> = std::mem::take(&mut *last_keys.lock())
+            .into_iter()
+            .map(|(id, keys)| (id, keys, Arc::default()))
+            .collect();
+        if let Some(state) = &shared {
+            for (id, tenant) in state.read().tenants() {
+                found.push((id, tenant.keys().clone(), tenant.deleted_files().clone()));
+            }
         }
-        for (id, keys) in found {
-            if self.tenants.contains_key(&id) {
-                self.later.keys.entry(id).or_default().push(keys);
+        for (id, keys, deleted_files) in found {
+            if restored.contains_key(&id) {
+                later.entry(id).or_default().add_state(keys, deleted_files);
             }
         }
         let metadata = replayer.metadata();

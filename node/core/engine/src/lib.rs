@@ -74,6 +74,7 @@ pub mod moves;
 pub mod placement;
 pub mod query;
 pub mod redaction;
+pub mod repeated_erasures;
 pub mod replicas;
 pub mod reports;
 pub mod restore;

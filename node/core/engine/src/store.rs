@@ -29,7 +29,6 @@ pub mod log_codec;
 pub mod log_encryption;
 pub mod move_steps;
 pub mod provided_details;
-pub mod repeated_erasures;
 pub mod report_rows;
 pub mod state_machine;
 pub mod tables;

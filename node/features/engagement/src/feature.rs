@@ -41,6 +41,9 @@ impl Feature for EngagementFeature {
     }
 
     fn sinks(&self, state: &AppState) -> Vec<Arc<dyn Sink>> {
-        vec![Arc::new(DelayedSurveys { state: state.clone() })]
+        vec![
+            Arc::new(DelayedSurveys { state: state.clone() }),
+            Arc::new(redact::repeat::RepeatedRedaction(state.clone())),
+        ]
     }
 }

@@ -2,6 +2,7 @@
 
 mod emails;
 mod quotes;
+pub(crate) mod repeat;
 mod subject;
 
 use std::collections::BTreeMap;
@@ -143,16 +144,14 @@ pub async fn redact_entry(
     state.submit(&identity, RequestKey::own(), command).await
 }
 
-/// Builds the command that redacts `substrings` in an entry, or the whole entry if there are none. Also returns
-/// the removed texts that are long enough to look for elsewhere.
-fn redaction(
-    identity: &Identity,
-    view: &ConversationView,
-    (entry, expected): (&Entry, Option<Slot>),
-    substrings: Option<&[String]>,
-) -> Result<(Command, Vec<String>), Problem> {
-    let invalid = |detail: &str| Problem::invalid("invalid_value", "/substrings", detail);
-    let (mut kind, body) = match &entry.kind {
+fn invalid(detail: &str) -> Problem {
+    Problem::invalid("invalid_value", "/substrings", detail)
+}
+
+/// Returns the type of the entry that replaces `entry`, and the text of `entry`. A channel event is returned without
+/// `substrings`, or without any content if they are `None`.
+fn content(identity: &Identity, entry: &Entry, substrings: Option<&[String]>) -> Result<(RedactedKind, Text), Problem> {
+    Ok(match &entry.kind {
         EntryKind::Message { author, body } => (RedactedKind::Message(author.clone()), Text::from(body)),
         EntryKind::Note { by, body } => (RedactedKind::Note(by.clone()), Text::from(body)),
         EntryKind::Whisper { agent, body } => (RedactedKind::Whisper(*agent), Text::from(body)),
@@ -198,7 +197,18 @@ fn redaction(
             let detail = "only messages, notes, email subjects, channel events and attachments can be redacted";
             return Err(Problem::unprocessable("invalid_value", detail));
         }
-    };
+    })
+}
+
+/// Builds the command that redacts `substrings` in an entry, or the whole entry if there are none. Also returns
+/// the removed texts that are long enough to look for elsewhere.
+fn redaction(
+    identity: &Identity,
+    view: &ConversationView,
+    (entry, expected): (&Entry, Option<Slot>),
+    substrings: Option<&[String]>,
+) -> Result<(Command, Vec<String>), Problem> {
+    let (mut kind, body) = content(identity, entry, substrings)?;
     // A rich message becomes plain text, because its JSON may spell a substring differently.
     let original = full_text(&body);
     let text = match substrings {

@@ -8,8 +8,9 @@ use ::backup::window::format_time;
 use ::cluster::log_archive::Replay;
 use ::cluster::state_machine::ShardId;
 use engine::metadata::{ClusterMetadata, METADATA_SHARD};
-use engine::store::repeated_erasures::RepeatedErasures;
-use routing::ids::TenantId;
+use engine::repeated_erasures::{Removals, RepeatedErasures};
+use routing::ids::{ConversationId, Seq, TenantId};
+use routing::limits::DELETED_FILES_MAX;
 
 use crate::cli::{counted, print_line, warn};
 
@@ -32,7 +33,7 @@ pub(super) fn attach(
     }
     for (&shard, replay) in replays {
         let state = replayer.unwrap_or(&own).state(shard);
-        replay.epilogue = state.map(|state| erasures.epilogue(state, point.until_ms + 1));
+        replay.epilogue = state.map(|state| erasures.epilogue(shard, state, point.until_ms + 1));
     }
 }
 
@@ -42,6 +43,7 @@ pub(super) fn report(
     later: &Later,
     deleted: &BTreeSet<TenantId>,
     metadata: &ClusterMetadata,
+    is_rollback: bool,
 ) {
     let name = |id: &TenantId| {
         metadata
@@ -52,27 +54,8 @@ pub(super) fn report(
     for error in &later.errors {
         warn(&format!("could not search all files for later erasures: {error:#}"));
     }
-    for (id, erasures) in erasures.found().into_iter().filter(|(id, _)| !deleted.contains(id)) {
-        let (tenant, (conversations, contacts)) = (name(&id), erasures.counts());
-        if conversations + contacts > 0 {
-            let (conversations, contacts) = (counted(conversations, "conversation"), counted(contacts, "contact"));
-            print_line(&format!(
-                "tenant {tenant}: repeated the later erasure of {conversations} and {contacts}"
-            ));
-        }
-        if contacts > 0 {
-            warn(&format!(
-                "tenant {tenant}: the erased contacts are back in call campaigns, saved views and the block list; \
-                 remove them there"
-            ));
-        }
-        if !erasures.redacted.is_empty() {
-            let ids: Vec<String> = erasures.redacted.iter().map(ToString::to_string).collect();
-            warn(&format!(
-                "tenant {tenant}: later redactions are undone; repeat them in {}",
-                ids.join(", ")
-            ));
-        }
+    for (id, removals) in erasures.found().into_iter().filter(|(id, _)| !deleted.contains(id)) {
+        report_tenant(&name(&id), &removals, is_rollback);
     }
     for id in &later.deleted {
         let outcome = match deleted.contains(id) {
@@ -82,8 +65,58 @@ pub(super) fn report(
         warn(&format!("tenant {} was deleted later, and {outcome}", name(id)));
     }
     warn(&format!(
-        "this restore cannot know of erasures after {}: data that was erased since then is back, so erase it again. \
-         Files that were deleted after the restored time are back too",
+        "this restore cannot know of erasures, redactions and deletions of files after {}: data that was erased since \
+         then is back, so erase it again",
         format_time(later.known_until_ms)
     ));
+}
+
+fn report_tenant(tenant: &str, removals: &Removals, is_rollback: bool) {
+    let (conversations, contacts) = removals.erasures.counts();
+    if conversations + contacts > 0 {
+        let (conversations, contacts) = (counted(conversations, "conversation"), counted(contacts, "contact"));
+        print_line(&format!(
+            "tenant {tenant}: repeating the later erasure of {conversations} and {contacts}"
+        ));
+    }
+    if !removals.files.is_empty() {
+        let files = counted(removals.files.len(), "file");
+        print_line(&format!("tenant {tenant}: repeating the later deletion of {files}"));
+    }
+    if removals.may_lack_files {
+        warn(&format!(
+            "tenant {tenant}: a backup lists only the last {DELETED_FILES_MAX} deleted files, and the archived log \
+             lacks the earlier deletions, so some deleted files may be back"
+        ));
+    }
+    let redactions = removals.redactions.iter();
+    if is_rollback {
+        if contacts > 0 {
+            warn(&format!(
+                "tenant {tenant}: with --rollback, the erased contacts are back in call campaigns, saved views and \
+                 the block list; remove them there"
+            ));
+        }
+        if let Some(entries) = entry_list(redactions.map(|one| (one.conversation, one.seq))) {
+            warn(&format!(
+                "tenant {tenant}: with --rollback, later redactions are undone; repeat them in {entries}"
+            ));
+        }
+    } else if !removals.redactions.is_empty() {
+        let count = counted(removals.redactions.len(), "later redaction");
+        print_line(&format!("tenant {tenant}: repeating {count} when the cluster starts"));
+        let unknown = redactions.filter(|one| one.is_whole());
+        if let Some(entries) = entry_list(unknown.map(|one| (one.conversation, one.seq))) {
+            warn(&format!(
+                "tenant {tenant}: the location does not know which part was redacted, so all text is removed from \
+                 {entries}"
+            ));
+        }
+    }
+}
+
+/// Returns `None` if there are no entries.
+fn entry_list(entries: impl Iterator<Item = (ConversationId, Seq)>) -> Option<String> {
+    let names: Vec<String> = entries.map(|(id, seq)| format!("entry {seq} of {id}")).collect();
+    (!names.is_empty()).then(|| names.join(", "))
 }

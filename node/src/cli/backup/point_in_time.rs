@@ -1,6 +1,6 @@
 //! The parts of `kaiwa backup` and `kaiwa restore` that use the archived log.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use ::backup::deleted::DeletedAttachment;
@@ -13,6 +13,7 @@ use ::cluster::backup::replay_in_memory;
 use ::cluster::state_machine::ShardId;
 use anyhow::{Context, Result};
 use engine::metadata::{ClusterMetadata, METADATA_SHARD};
+use engine::repeated_erasures::RepeatedErasures;
 use futures::{StreamExt, TryStreamExt, stream};
 use routing::command::FORMAT;
 use routing::ids::TenantId;
@@ -145,22 +146,26 @@ impl PointInTime {
             None => None,
         };
         let replay = self.replayer.shard(METADATA_SHARD, plan.files.clone());
-        tokio::task::block_in_place(|| replay_in_memory(base, replay, FORMAT, supported_versions()))?;
+        tokio::task::block_in_place(|| replay_in_memory(base, replay, FORMAT, supported_versions(), |_, _, _| {}))?;
         Ok(self.replayer.metadata())
     }
 
-    /// Puts the attachments that were deleted after the target time back into the node's bucket.
+    /// Puts the attachments that were deleted after the target time back into the node's bucket, unless the restore
+    /// has repeated their deletion.
     pub(super) async fn restore_attachments(
         &self,
         (store, secret): (&Store, Option<&str>),
         config: &NodeConfig,
-        only: Option<TenantId>,
+        (only, repeated): (Option<TenantId>, &RepeatedErasures),
         skip_damaged: bool,
     ) -> Result<()> {
         let (root, metadata) = (&*store.root()?, self.replayer.metadata());
         let is_restored = |tenant| metadata.tenants.contains_key(&tenant) && only.is_none_or(|only| only == tenant);
         let mut attachments = DeletedAttachment::list(root).await?;
         attachments.retain(|attachment| attachment.until_ms >= self.target_ms && is_restored(attachment.tenant));
+        let deleted = repeated.found().into_values().flat_map(|removals| removals.files);
+        let deleted: BTreeSet<_> = deleted.map(|stored| stored.file).collect();
+        attachments.retain(|attachment| attachment.file().is_none_or(|file| !deleted.contains(&file)));
         if attachments.is_empty() {
             return Ok(());
         }

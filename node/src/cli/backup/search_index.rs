@@ -18,7 +18,7 @@ use ::cluster::status::ClusterId;
 use anyhow::{Context, anyhow, ensure};
 use engine::index::Offer;
 use engine::metadata::METADATA_SHARD;
-use engine::store::repeated_erasures::RepeatedErasures;
+use engine::repeated_erasures::RepeatedErasures;
 use routing::ids::TenantId;
 use routing::platform::keys::Erasures;
 use runtime::config::NodeConfig;
@@ -221,7 +221,10 @@ async fn restore_all(
     let erased = repeated.found();
     for (tenant, name) in newest {
         // A repeated erasure has no feed event, so the index would keep its text for good.
-        if erased.get(&tenant).is_some_and(|erased| *erased != Erasures::default()) {
+        if erased
+            .get(&tenant)
+            .is_some_and(|removals| removals.erasures != Erasures::default())
+        {
             warn(&format!(
                 "the node will rebuild the search index of {tenant}, which holds data that was erased later"
             ));

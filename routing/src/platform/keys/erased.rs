@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Serialize;
 
-use super::{KeyPath, Keys, MILLIS, MILLIS_BITS, RuleNumber, number};
-use crate::ids::{ConversationId, CustomerId, Millis};
+use super::{CustomerNumber, KeyPath, Keys, MILLIS, MILLIS_BITS, RuleNumber, Slot, number};
+use crate::ids::{ConversationId, CustomerId, Millis, Seq};
 
 /// The depth of the subtree that holds the conversations of one retention rule.
 const RULE_DEPTH: u32 = 1 + RuleNumber::BITS;
@@ -46,9 +46,8 @@ pub struct Erasures {
     customers: BTreeSet<KeyPath>,
     /// The increased values of [`Keys::erasure_count`].
     counts: BTreeMap<u128, u32>,
-    /// The conversations with new redactions. These cannot be repeated, because the keys lack the replacements.
-    #[serde(skip)]
-    pub redacted: BTreeSet<ConversationId>,
+    /// The entries with new redactions, each with the slot of its latest replacement.
+    pub redacted: BTreeMap<(ConversationId, Seq), Slot>,
 }
 
 impl Erasures {
@@ -87,9 +86,12 @@ impl Erasures {
                 *known = (*known).max(*count);
             }
         }
-        let redacted = later.redacted.iter();
-        let redacted = redacted.filter(|(entry, slot)| earlier.redacted.get(*entry) != Some(*slot));
-        self.redacted.extend(redacted.map(|((id, _), _)| *id));
+        for (entry, slot) in &later.redacted {
+            if earlier.redacted.get(entry) < Some(slot) {
+                let known = self.redacted.entry(*entry).or_default();
+                *known = (*known).max(*slot);
+            }
+        }
     }
 
     /// Returns the number of erased conversations, and that of erased customer IDs.
@@ -97,7 +99,25 @@ impl Erasures {
         (self.conversations.len(), self.counts.len())
     }
 
-    pub(crate) fn has_conversation(&self, id: ConversationId) -> bool {
+    /// Returns the first and the last customer number of each erased subtree of customers' keys.
+    pub fn customer_ranges(&self) -> impl Iterator<Item = (CustomerNumber, CustomerNumber)> {
+        let spans = self.customers.iter().map(|place| place.span().into_inner());
+        spans.map(|(low, high)| (CustomerNumber(low << 1), CustomerNumber(high << 1 | 1)))
+    }
+
+    /// Drops the erasures of a customer whom a command will erase instead. `keys` are the earlier keys.
+    pub fn leave_out(&mut self, keys: &Keys, id: &CustomerId) {
+        let first = number(&keys.hash_key, [id.0.as_bytes(), &[]]);
+        self.customers.remove(&KeyPath::customer(keys.customer(id)));
+        // The customer may have returned and been erased again. Their next data needs one of those keys.
+        for times in 1..self.counts.remove(&first).unwrap_or(0) {
+            let next = number(&keys.hash_key, [id.0.as_bytes(), &times.to_be_bytes()]);
+            self.customers.remove(&KeyPath::customer(CustomerNumber(next)));
+        }
+    }
+
+    /// Returns whether a conversation was erased.
+    pub fn has_conversation(&self, id: ConversationId) -> bool {
         self.conversations.contains(&KeyPath::subtree(id))
     }
 
@@ -209,7 +229,7 @@ mod tests {
         assert_eq!(erasures, Erasures::default());
         erasures.add(&earlier, &later);
         assert_eq!(erasures.counts(), (1, 1));
-        assert_eq!(erasures.redacted, BTreeSet::from([redacted]));
+        assert_eq!(erasures.redacted, BTreeMap::from([((redacted, 1), 1 << 14)]));
 
         let mut keys = earlier.clone();
         erasures.repeat(&mut keys);
@@ -218,6 +238,29 @@ mod tests {
         assert!(keys.key(KeyPath::message(redacted, 1)).is_some());
         assert!(keys.is_customer_erased(earlier.customer(&hana)));
         assert_eq!(keys.customer(&hana), later.customer(&hana));
+        assert!(!keys.is_customer_erased(keys.customer(&hana)));
+    }
+
+    #[test]
+    fn customer_who_is_left_out_keeps_all_keys() {
+        let [hana, mia] = ["hana", "mia"].map(|id| CustomerId(id.to_owned()));
+        let earlier = Keys::of([1; 16]);
+        let mut later = earlier.clone();
+        for id in [&hana, &hana, &mia] {
+            later.erase_customer(id);
+        }
+        let mut erasures = Erasures::default();
+        erasures.add(&earlier, &later);
+        let own = earlier.customer(&hana);
+        let ranges = erasures.customer_ranges();
+        assert_eq!(ranges.filter(|(low, high)| (*low..=*high).contains(&own)).count(), 1);
+
+        erasures.leave_out(&earlier, &hana);
+        let mut keys = earlier.clone();
+        erasures.repeat(&mut keys);
+        assert!(keys.is_customer_erased(earlier.customer(&mia)));
+        assert!(!keys.was_erased(&hana) && !keys.is_customer_erased(own));
+        keys.erase_customer(&hana);
         assert!(!keys.is_customer_erased(keys.customer(&hana)));
     }
 

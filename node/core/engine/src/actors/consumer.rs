@@ -16,6 +16,7 @@ use routing::event::{Event, TenantEvent};
 use routing::ids::{ConversationId, TenantId};
 use routing::platform::records::{KeyRange, RecordEvent};
 use routing::settings::resources::ResourceId;
+use routing::state::REMOVAL_COLLECTIONS;
 use runtime::keyed_mutex::KeyedMutex;
 use runtime::metrics;
 use runtime::workers::RestartPolicy;
@@ -314,7 +315,16 @@ impl Consumer {
         let Some(tenant) = state.tenant(tenant) else {
             return found;
         };
+        let has_due_removals = tenant.has_due_removals();
         for (sink_index, sink) in self.sinks.iter().enumerate() {
+            // Other sinks could send data that a restore has brought back, or call an erased contact.
+            if has_due_removals
+                && sink
+                    .collection()
+                    .is_none_or(|name| !REMOVAL_COLLECTIONS.contains(&name))
+            {
+                continue;
+            }
             if let Some(collection) = sink.collection() {
                 if !tenant.records(collection, &KeyRange::all(), 1).is_empty() {
                     let (kind, name) = (sink.kind().to_owned(), String::new());

@@ -162,11 +162,15 @@ impl RowRemoval<'_> {
     }
 
     /// Removes the rows of erased contacts, and the references to erased conversations. This reads all of the tenant's
-    /// contact rows. Returns `false` if a backup interrupted it.
+    /// contact rows. Returns `false` if a backup interrupted it, or if it must wait.
     fn references(&self) -> Result<bool, EngineError> {
         let (keys, window_ms) = self.replica.with_tenant(|of| (of.keys().clone(), of.fcr_window_ms()))?;
         if !keys.has_erasures() {
             return Ok(true);
+        }
+        // A reference to an erased conversation can be the last row that names a contact who is about to be erased.
+        if self.replica.with_tenant(|of| of.has_due_removals())? {
+            return Ok(false);
         }
         let is_erased = |key: &[u8], at| Ok(number_at(key, at).is_some_and(|id| keys.is_erased(ConversationId(id))));
         Ok(self.sweep(DERIVED, |key| is_erased(key, 32))?

@@ -57,6 +57,21 @@ impl Engine {
         found
     }
 
+    /// Returns whether one of this node's replicas has data that a restore has brought back, and that its leader is
+    /// about to remove again.
+    pub fn has_due_removals(&self) -> bool {
+        let metadata = self.metadata();
+        for (shard, state) in self.inner.replicas.states() {
+            let state = state.read();
+            // No request reaches a tenant that is deleted or has moved away, and none of its sinks can work.
+            let mut served = state.tenants().filter(|(id, _)| metadata.shard_of(*id) == Some(shard));
+            if served.any(|(_, tenant)| tenant.has_due_removals()) {
+                return true;
+            }
+        }
+        false
+    }
+
     /// Fails unless this node has led the tenant's shard ever since `tenant` was taken.
     ///
     /// Check this after building an object. A follower's rows can be incomplete while it installs a snapshot or is

@@ -337,6 +337,14 @@ impl CustomerRows<'_> {
             .map_or(Ok(None), |(key, row)| self.owner(number, key, row))
     }
 
+    /// Returns the first customer ID that has rows and a hash from `first` to `last`, unless it was erased.
+    pub(crate) fn first_between(&self, first: CustomerNumber, last: CustomerNumber) -> io::Result<Option<CustomerId>> {
+        let [from, until] = [first, last].map(|number| customer_key(self.tenant, number));
+        let rows = self.rows.scan(CUSTOMERS, &from, &prefix_end(until), 1)?;
+        let number = rows.first().and_then(|(key, _)| customer_number(key));
+        number.map_or(Ok(None), |number| self.whose(number))
+    }
+
     /// Returns the customer ID that a row of the customers table belongs to.
     fn owner(&self, number: CustomerNumber, key: &[u8], row: &[u8]) -> io::Result<Option<CustomerId>> {
         if key >= &detail_key(self.tenant, number, "", false)[..] {

@@ -11,7 +11,6 @@ use routing::ids::{Millis, TenantId};
 use routing::state::{State, TIMELINES_SINCE};
 use xxhash_rust::xxh3::xxh3_128;
 
-use super::repeated_erasures::RepeatedErasures;
 use crate::metadata;
 use crate::metadata::METADATA_SHARD;
 
@@ -22,8 +21,8 @@ pub struct Restoration {
     /// The [timeline](crate::sites) that the restore ends, and a time in Unix milliseconds that is later than all restored
     /// entries. With `None`, no new timeline begins, and release 1.0 can read a restored state that it has written.
     pub ended: Option<(Timeline, Millis)>,
-    /// The erasures that the shards' replays repeat.
-    pub erasures: RepeatedErasures,
+    /// Returns a hash of the erasures that the shards' replays have repeated.
+    pub erasures: Box<dyn Fn() -> u128 + Send + Sync>,
     /// The tenants whose later deletion is repeated. They are deleted in the metadata, and the new cluster's workers
     /// remove the rest, as after any deletion.
     pub deleted: BTreeSet<TenantId>,
@@ -34,12 +33,10 @@ pub struct Restoration {
 impl Part for Restoration {
     fn id(&self) -> u128 {
         // The location can grow between the restores of two nodes. If they then differ, they must not form a cluster.
-        let mut erasures = self.erasures.found();
-        erasures.retain(|_, erasures| erasures.counts() != (0, 0));
         xxh3_128(&codec::encode(&(
             self.tenant,
             self.ended,
-            erasures,
+            (self.erasures)(),
             &self.deleted,
             &self.label,
         )))

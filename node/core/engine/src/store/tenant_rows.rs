@@ -34,6 +34,11 @@ pub fn tenant_of(key: &[u8]) -> Option<TenantId> {
     key.first_chunk().map(|id| TenantId(u128::from_be_bytes(*id)))
 }
 
+/// Returns the table of a stored row, whether or not its tenant has moved.
+pub fn table_of(stored: u8) -> u8 {
+    stored & !MOVED
+}
+
 /// Returns where a key, a prefix or a bound is stored during the tenant's stay with `epoch`.
 pub fn locate(tenant: TenantId, epoch: u64, table: u8, key: &[u8]) -> (u8, Cow<'_, [u8]>) {
     if epoch == Residence::default().epoch {

@@ -468,6 +468,42 @@ async fn restore_repeats_the_removals_in_a_later_backup() {
     assert_removals_are_repeated(nodes, &backup, false).await;
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn replay_covers_the_traffic_before_and_after_a_restore() {
+    /// Starts and closes a conversation of `customer`, and returns its ID.
+    async fn abandon(nodes: &Nodes, customer: &str) -> String {
+        let (path, _) = start(nodes, customer).await;
+        let customer = token("k", Role::Customer, customer);
+        request(nodes, Method::POST, &format!("{path}/close"), &customer, json!({})).await;
+        path.trim_start_matches("conversations/").to_owned()
+    }
+
+    let mut nodes = Nodes::with_tenant(1, PLAIN).await;
+    let [backup, trace, waits] =
+        ["backup", "trace.json", "waits.csv"].map(|name| nodes.dir().join(name).display().to_string());
+    let before = abandon(&nodes, "ann").await;
+    backup_command(&nodes, "create", &backup).await;
+    let lost = abandon(&nodes, "bo").await;
+    restore_and_start(&mut nodes, &backup, &[1], &[]).await;
+    let after = abandon(&nodes, "cy").await;
+
+    let export = ["replay", "export", "--tenant", "plain", "--out", &trace];
+    let deadline = std::time::Instant::now() + TIMEOUT;
+    loop {
+        let output = nodes.cluster.kaiwa(1, &export).await.unwrap();
+        if output.contains(": 2 closed conversations") {
+            break;
+        }
+        assert!(std::time::Instant::now() < deadline, "{output}");
+        tokio::time::sleep(std::time::Duration::from_millis(100)).await;
+    }
+    let run = ["replay", "run", &trace, "--waits", &waits];
+    nodes.cluster.kaiwa(1, &run).await.unwrap();
+    let waits = std::fs::read_to_string(&waits).unwrap();
+    let simulated = [before, lost, after].map(|id| waits.contains(&id));
+    assert_eq!(simulated, [true, false, true], "{waits}");
+}
+
 /// Backs up a cluster of three nodes that has archive objects, and replaces it with one that is restored from the backup.
 pub(super) async fn back_up_and_restore_archive(nodes: &mut Nodes) {
     let backup = nodes.dir().join("backup").display().to_string();

@@ -344,6 +344,7 @@ impl Inner {
         if let Some(snapshot) = snapshots.newest()? {
             repair::align_log(&*engine, snapshot).await?;
         }
+        let loss = self.confirm_loss(shard, &*engine, loss)?;
         let leadership = self.leaderships.lock().entry(shard).or_default().clone();
         // A slow clock must not date an entry before the promotion that it follows.
         let promoted_at_ms = self.site_state(|state| state.plan.as_ref().map_or(0, |plan| plan.report.at_ms));

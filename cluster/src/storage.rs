@@ -35,6 +35,7 @@
 //! |---|---|
 //! | A shard's log and vote | The identity file lists the shard. Saving it first creates the logs of new shards (`identity.rs`). Opening a log never creates one, and a released replica keeps its log. |
 //! | The end of a log, and whose log it is | `shards/N.watermark` in the data directory (`storage/log/watermark.rs`) |
+//! | The end of a log whose watermark is lost or copied | The applied index of the rows |
 //! | Older segments | Offsets are consecutive, and the first entry follows the purge position. |
 //! | A snapshot | The log's purge position (`SnapshotFiles::check_covers`) |
 //! | Rows | The newest snapshot's index. A complete log rebuilds them. |

@@ -284,6 +284,51 @@ async fn two_lost_logs_stop_the_shard_until_an_operator_decides() {
     cluster.assert_equal(SHARD, &[3], &acked).await;
 }
 
+/// Rolls `shards/` of the stopped `nodes` back to before an acknowledged command, and keeps their rows.
+async fn roll_back_logs(cluster: &mut Cluster, nodes: &[u64]) {
+    let older = |cluster: &Cluster, node: u64| path(cluster, node, "").with_file_name(format!("older-{node}"));
+    for &node in nodes {
+        copy_tree(&path(cluster, node, "shards"), &older(cluster, node));
+        // Not every file system records the creation time, which reveals a copy.
+        fs::remove_file(older(cluster, node).join("1.watermark")).unwrap();
+        cluster.open(node).await;
+    }
+    let acked = propose_each(&cluster.shards(NODE), SHARD, 100..110).await;
+    cluster.assert_equal(SHARD, nodes, &acked).await;
+    for &node in nodes {
+        cluster.close(node).await;
+        lose(cluster, node, "shards");
+        fs::rename(older(cluster, node), path(cluster, node, "shards")).unwrap();
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn single_node_is_refused_if_its_log_is_older_than_its_rows() {
+    let (mut cluster, _) = single_node(Log::Complete).await;
+    cluster.open(NODE).await;
+    cluster.close(NODE).await;
+    roll_back_logs(&mut cluster, &[NODE]).await;
+    for _ in 0..2 {
+        let message = cluster.try_open(NODE).await.unwrap_err().to_string();
+        assert!(message.contains("the applied log entry"), "{message}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn two_logs_that_are_older_than_their_rows_stop_the_shard() {
+    let (mut cluster, _) = with_history(Log::Complete).await;
+    for node in 1..=3 {
+        cluster.close(node).await;
+    }
+    roll_back_logs(&mut cluster, &[1, NODE]).await;
+    for node in 1..=3 {
+        cluster.open(node).await;
+    }
+    // No log has the last commands.
+    assert!(cluster.shards(3).read_barrier(SHARD, ELECTIONS).await.is_err());
+    assert!(cluster.shards(NODE).repairing().contains(&SHARD));
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn one_of_two_voters_is_repaired_from_the_other() {
     let (mut cluster, acked) = single_node(Log::Purged).await;

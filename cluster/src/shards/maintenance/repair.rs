@@ -154,6 +154,34 @@ impl Inner {
         shards.chain(self.closed_for(Closed::Resync)).collect()
     }
 
+    /// Makes a suspected `loss` certain if the rows are from entries that `log` lacks, and then fails on a node without
+    /// peers. New entries would reuse those indexes, and the row store would ignore their rows.
+    ///
+    /// The result is not recorded, so that a recovery can still discard the rows.
+    pub(crate) fn confirm_loss(
+        &self,
+        shard: ShardId,
+        log: &dyn LogEngine,
+        loss: Option<LogLoss>,
+    ) -> io::Result<Option<LogLoss>> {
+        if loss != Some(LogLoss::Suspected) {
+            return Ok(loss);
+        }
+        let applied = self.rows.durable_index(shard)?;
+        if applied <= log.state()?.last.map_or(0, |last| last.index) {
+            return Ok(loss);
+        }
+        let missing = StorageError::Missing {
+            what: format!("the applied log entry {applied}"),
+            path: format!("shards/{shard}/log").into(),
+        };
+        if !self.identity.has_peers() {
+            return Err(missing.into());
+        }
+        instruments::repair(Part::Log, &missing);
+        Ok(Some(LogLoss::Certain))
+    }
+
     /// Creates the log of a shard that the identity does not list yet. While shard 0 abstains, the data directory may be
     /// a copy from before this node first opened the shard, so the new log is suspected too.
     pub(crate) fn prepare_new_shard(&self, shard: ShardId) -> io::Result<()> {

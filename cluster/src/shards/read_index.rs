@@ -34,7 +34,7 @@ use crate::state_machine::ShardId;
 use crate::transport::{NodeId, Purpose};
 
 /// Returns whether `nodes` include a majority of every voter set. There are two sets during a joint membership change.
-fn is_quorum(sets: &[BTreeSet<NodeId>], nodes: &BTreeSet<NodeId>) -> bool {
+pub(super) fn is_quorum(sets: &[BTreeSet<NodeId>], nodes: &BTreeSet<NodeId>) -> bool {
     sets.iter().all(|set| set.intersection(nodes).count() > set.len() / 2)
 }
 

@@ -245,6 +245,23 @@ async fn whole_cluster_can_be_copied_to_other_disks() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn empty_node_is_repaired_while_another_abstains() {
+    let (mut cluster, acked) = with_history(Log::Complete).await;
+    for node in 1..=3 {
+        cluster.close(node).await;
+    }
+    // Shard 0 can elect no leader until node 1 has its identity and has reported to the abstaining replica.
+    lose(&cluster, 1, "");
+    lose(&cluster, NODE, "shards/0.watermark");
+    for node in 1..=3 {
+        cluster.open(node).await;
+    }
+    for node in [1, NODE] {
+        assert_repaired(&cluster, node, &acked).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn one_intact_row_store_repairs_two_without_a_leader() {
     let (mut cluster, acked) = with_history(Log::Purged).await;
     for node in 1..=3 {

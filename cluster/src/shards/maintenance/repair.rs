@@ -5,7 +5,7 @@
 //! | A log | It is replaced with an empty one. The replica [abstains](crate::raft::abstention) while the leader fills it. |
 //! | Snapshots or rows | A complete log rebuilds them. Otherwise a [resync](super::resync) fetches them, and the log is kept. |
 //! | The identity file or the format file | Each has a copy. |
-//! | The whole data directory | The leader of shard 0 sends the node its identity, and every log counts as lost. |
+//! | The whole data directory | The leader of shard 0, or a replica that waits for the node, sends it its identity, and every log counts as lost. |
 //!
 //! A replica is repaired when it is opened, so damage that a running node finds takes the same path after a restart. Each
 //! repair is recorded on disk first, and continues after a crash. A node without peers replaces nothing, and refuses to start.
@@ -27,6 +27,7 @@ use crate::raft::log::log_id;
 use crate::raft::{Vote, address_of};
 use crate::shard::Replica;
 use crate::shards::Inner;
+use crate::shards::read_index::is_quorum;
 use crate::state_machine::ShardId;
 use crate::status::{Closed, ClusterId};
 use crate::storage::instruments::{self, Part};
@@ -279,12 +280,24 @@ impl Inner {
         Ok(true)
     }
 
+    /// Returns whether a quorum of the voters respond and have kept their logs, and the most recent one lists `node` too.
+    async fn is_voter_by_logs(&self, replica: &Replica, node: NodeId) -> bool {
+        let mut reports = self.log_reports(replica).await;
+        reports.retain(|_, report| report.loss != Some(LogLoss::Certain));
+        let kept: BTreeSet<NodeId> = reports.keys().copied().collect();
+        most_recent(&reports).is_some_and(|newest| {
+            newest.voters.iter().any(|voters| voters.contains(&node)) && is_quorum(&newest.voters, &kept)
+        })
+    }
+
     /// Sends its identity to each member that has lost its data directory.
     async fn reinstate_members(&self) -> Option<()> {
         let replica = self.replica(ShardId(0))?;
         // Two voters cannot elect a leader without each other.
         let is_pair = || replica.voter_sets().iter().all(|voters| voters.len() == 2) && !replica.abstains();
-        if !self.leads(&replica) && !is_pair() {
+        // A silent replica waits for every voter, and there may be no leader without it.
+        let is_silent = replica.inbound.abstention.is_silent();
+        if !self.leads(&replica) && !is_pair() && !is_silent {
             return None;
         }
         for node in replica.unresponsive_members() {
@@ -293,7 +306,9 @@ impl Inner {
                 .await;
             // A node that was left behind by a recovery must not claim one that is about to join the new cluster.
             if cluster == Some(None)
-                && (is_pair() || matches!(self.round(&replica, None).await, ReadResponse::Index(_)))
+                && (is_pair()
+                    || (is_silent && self.is_voter_by_logs(&replica, node).await)
+                    || matches!(self.round(&replica, None).await, ReadResponse::Index(_)))
             {
                 tracing::warn!(%node, "a member has lost its data directory; repairing it");
                 let frame = self.open_frame(self.identity.get()?, true);

@@ -24,7 +24,7 @@ use tokio::time::{Instant, sleep};
 
 use super::{Replica, TransferReason};
 use crate::limits::{CAUGHT_UP_ENTRIES, RECOVERY_BACKOFF_MIN, ROWS_IMPORT_SYNC_BYTES, SNAPSHOT_CHUNK_BYTES};
-use crate::raft::frames::{FlushesResponse, kind, pack, unpack};
+use crate::raft::frames::{CatchUpResponse, FlushesResponse, kind, pack, unpack};
 use crate::raft::missing_rows::RowGap;
 use crate::raft::network::transfer::highest_imported_index;
 use crate::storage::RowStore;
@@ -213,13 +213,33 @@ impl Replica {
     async fn avoid_leading(&self) {
         let mut leadership = self.leadership.subscribe();
         while leadership.wait_for(|now| now.leader == Some(self.node)).await.is_ok() {
-            if let Some(to) = self.fit_successor().await {
+            let successor = match self.fit_successor().await {
+                None => self.complete_successor().await,
+                fit => fit,
+            };
+            if let Some(to) = successor {
                 let deadline = Instant::now() + HANDOVER_TIMEOUT;
                 self.transfer_leadership(to, TransferReason::MissingRows, deadline)
                     .await;
             }
             sleep(POLL_INTERVAL).await;
         }
+    }
+
+    /// Returns a voter that has all data. Even with a nearly full disk, it serves reads, which this replica cannot.
+    async fn complete_successor(&self) -> Option<NodeId> {
+        let applied = self.mark.borrow().index;
+        for peer in self.successors() {
+            let (transport, request) = (&self.links.transport, pack(self.shard, &applied));
+            let call = transport.call(peer, Purpose::Raft, kind::CATCH_UP, request, PROBE_TIMEOUT);
+            if let Ok(body) = call.await
+                && let Some((_, report)) = unpack::<CatchUpResponse>(&body)
+                && report.missing_bytes == Some(0)
+            {
+                return Some(peer);
+            }
+        }
+        None
     }
 
     /// Returns the first voter to report that it can lead and has nearly all of the log.

@@ -86,6 +86,13 @@ async fn new_replica_votes_first_and_serves_nothing_until_it_has_the_rows() {
     open_new(&mut cluster, &may_import).await;
     assert_serves_nothing(&cluster).await;
 
+    // A draining node reports that it is unfit to lead, like one with a nearly full disk. It is still the better leader.
+    for node in 1..=3 {
+        cluster.shards(node).set_draining(true);
+    }
+    let _ = timeout(PATIENCE, first.transfer_leader(SHARD, NodeId(NEW))).await;
+    assert_ne!(cluster.leader(SHARD).await, NEW);
+
     propose_surely(&first, SHARD, "c0").await;
     assert!(!added.is_finished());
     may_import.store(true, Ordering::Relaxed);

@@ -45,8 +45,9 @@ impl Inner {
         self.identity.set(known.clone())?;
         self.update_gate();
         for &shard in &known.remote_shards {
-            self.finish_release(shard).await?;
+            self.settle_release(shard).await?;
         }
+        let known = self.identity.get().unwrap_or(known);
         for shard in known.held() {
             self.open_or_close(shard).await?;
         }

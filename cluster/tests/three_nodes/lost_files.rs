@@ -10,7 +10,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use cluster::environment::Environment;
 use cluster::recovery::{RecoveryError, force_new_cluster};
-use cluster::shards::Lane;
+use cluster::shards::{Lane, PlacementPolicy, Placer};
 use cluster::state_machine::ShardId;
 use cluster::storage::Part;
 use cluster::transport::NodeId;
@@ -404,6 +404,64 @@ async fn data_without_any_identity_is_refused() {
         let message = cluster.try_open(NODE).await.unwrap_err().to_string();
         assert!(message.contains("`identity`"), "{message}");
     }
+}
+
+/// Runs a placer until [`NODE`] has deleted its replica of [`SHARD`].
+async fn release(cluster: &Cluster) {
+    let mut placer = Placer::new(cluster.shards(1), DEADLINE);
+    let wanted = PlacementPolicy {
+        replicas: 3,
+        leaving: [NodeId(NODE)].into(),
+        ..PlacementPolicy::default()
+    };
+    let released = async {
+        while !path(cluster, NODE, "shards/1/refill").exists() {
+            let _ = placer.step(&wanted).await;
+            tokio::time::sleep(Duration::from_millis(20)).await;
+        }
+    };
+    tokio::time::timeout(DEADLINE, released).await.unwrap();
+}
+
+async fn stale_identity_copy_deletes_no_replica(with_snapshot: bool) {
+    let mut cluster = Cluster::start(1, if with_snapshot { 10 } else { 1_000 }).await;
+    cluster.add_config(4);
+    cluster.open(4).await;
+    let address = cluster.addresses()[&NodeId(4)].clone();
+    cluster.shards(1).add_node(NodeId(4), address).await.unwrap();
+    let acked = propose_each(&cluster.shards(1), SHARD, 0..12).await;
+    cluster.assert_equal(SHARD, &[1, 2, 3, 4], &acked).await;
+    let has_snapshot = || !with_snapshot || cluster.status(NODE, SHARD).snapshot_index > 0;
+    cluster.wait_until("a snapshot", has_snapshot).await;
+    cluster.close(NODE).await;
+    let data = path(&cluster, NODE, "");
+    let holding = data.with_file_name("holding");
+    copy_tree(&data, &holding);
+    cluster.open(NODE).await;
+    release(&cluster).await;
+    cluster.close(NODE).await;
+
+    // Version 1.0.0 leaves these files if it holds the shard again.
+    fs::copy(data.join("identity.copy"), holding.join("identity.copy")).unwrap();
+    lose(&cluster, NODE, "");
+    fs::rename(holding, &data).unwrap();
+    cluster.open(NODE).await;
+    let shards = cluster.shards(NODE);
+    let has_row = || shards.rows().get(SHARD, 1, acked[0].as_bytes()).unwrap().is_some();
+    cluster.wait_until("the replica's rows", has_row).await;
+    assert!(!data.join("shards/1/refill").exists());
+    release(&cluster).await;
+    assert!(!has_row());
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn stale_identity_copy_deletes_no_snapshot() {
+    stale_identity_copy_deletes_no_replica(true).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn stale_identity_copy_deletes_no_complete_log() {
+    stale_identity_copy_deletes_no_replica(false).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -2,6 +2,9 @@
 //!
 //! Version 1.0.0 must be able to read the original, so that cannot have a sequence number. The copy instead remembers the
 //! contents that it has replaced. An original with one of those was rolled back, and one with any other is newer.
+//!
+//! Version 1.0.0 ignores the copy. If it returns to an earlier content, the copy wins although it is stale. A start therefore
+//! deletes no usable replica because of the identity (`shards/maintenance/placement.rs`).
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};

@@ -325,7 +325,7 @@ impl Inner {
         if !self.resyncs.begin(shard) {
             return Err("the node's replica of the shard is still being built or deleted".to_owned());
         }
-        // Persist the decision first, so that the next start completes the removal after a crash.
+        // Persist the decision first, so that the next start finds a removal that a crash has interrupted.
         if let Err(error) = self.identity.change(|known| known.remote_shards.insert(shard)) {
             self.resyncs.end(shard);
             return Err(error.to_string());
@@ -347,7 +347,7 @@ impl Inner {
             let until = Instant::now() + CHANGE_TIMEOUT;
             while let Err(error) = inner.empty(shard).await {
                 if Instant::now() >= until {
-                    tracing::warn!(%shard, %error, "failed to delete the replica's data; will retry at the next start");
+                    tracing::warn!(%shard, %error, "failed to delete the replica's data; will retry after the next start");
                     break;
                 }
                 tokio::time::sleep(RETRY).await;
@@ -357,14 +357,38 @@ impl Inner {
         Ok(())
     }
 
-    /// Deletes any remaining data of a shard that this node no longer hosts. Runs before any replica is opened.
-    pub(crate) async fn finish_release(&self, shard: ShardId) -> Result<(), StartError> {
+    /// Deletes any remaining data of a shard that the identity lists as remote, or holds the shard again if that data is
+    /// still a usable replica. The caller opens it, and the placer releases it if the shard does not need it.
+    ///
+    /// The identity alone must not delete a replica, because its copy does not record what version 1.0.0 has changed.
+    pub(crate) async fn settle_release(&self, shard: ShardId) -> Result<(), StartError> {
         self.leaderships.lock().entry(shard).or_default();
-        let open = self.opening.snapshots.clone();
-        let noted = self.blocking.run(move || open(shard)?.is_resync_pending()).await??;
-        if noted.is_none() {
-            self.empty(shard).await?;
+        // A running node may be deleting or building the replica.
+        if !self.resyncs.begin(shard) {
+            return Ok(());
         }
+        let settled = self.hold_or_empty(shard).await;
+        self.resyncs.end(shard);
+        Ok(settled?)
+    }
+
+    async fn hold_or_empty(&self, shard: ShardId) -> io::Result<()> {
+        let (open_log, open_snapshots) = (self.opening.log.clone(), self.opening.snapshots.clone());
+        let snapshots = self.blocking.run(move || open_snapshots(shard)).await??;
+        if snapshots.is_resync_pending()?.is_some() {
+            return Ok(());
+        }
+        // A deletion begins with the snapshots. Without one, any rows may be gone, and only a complete log rebuilds them.
+        if snapshots.newest()?.is_none() {
+            let state = self.blocking.run(move || open_log(shard)?.state()).await??;
+            if state.last.is_none() || state.purged.is_some() {
+                return self.empty(shard).await;
+            }
+            let rows = self.rows.clone();
+            self.blocking.run(move || rows.clear(shard)).await??;
+        }
+        tracing::info!(%shard, "keeping a replica that is listed as released, but was not deleted");
+        self.identity.change(|known| known.remote_shards.remove(&shard))?;
         Ok(())
     }
 

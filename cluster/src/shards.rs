@@ -229,6 +229,8 @@ pub(crate) struct Inner {
     consistency_check_interval: Option<Duration>,
     /// The storage failure that requires this node to stop, if any.
     broken: watch::Sender<Option<String>>,
+    /// Whether the last scrub found damage that only a restart repairs.
+    is_damaged: AtomicBool,
     /// Whether the disk is nearly full.
     pub(crate) disk_low: AtomicBool,
     /// Whether this node is draining. A draining node transfers leadership of its shards to other nodes and does not
@@ -559,6 +561,7 @@ impl Shards {
                 versions: KnownVersions::new(config.reads, config.auto_upgrade_after),
                 consistency_check_interval: config.consistency_check_interval,
                 broken: watch::channel(None).0,
+                is_damaged: AtomicBool::new(false),
                 disk_low: AtomicBool::new(false),
                 leaves: AtomicBool::new(false),
                 slow_disk_step_downs: Mutex::default(),

@@ -7,6 +7,7 @@
 //! - A voter is not removed while another one that responds lags behind the log, or lacks more than it does.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use futures::future::join_all;
@@ -174,8 +175,9 @@ impl Inner {
             Some(hook) => Some(hook.missing_bytes(shard).await),
             None => Some(0),
         };
-        // The size of the missing rows or entries is unknown.
-        let missing_bytes = missing_bytes.map(|bytes| bytes + u64::from(!replica.is_whole()));
+        // The size of the missing or damaged rows or entries is unknown.
+        let is_incomplete = !replica.is_whole() || self.is_damaged.load(Ordering::SeqCst);
+        let missing_bytes = missing_bytes.map(|bytes| bytes + u64::from(is_incomplete));
         let applied = replica.mark.borrow().index;
         Some(CatchUpResponse { applied, missing_bytes })
     }

@@ -15,7 +15,7 @@ use cluster::state_machine::ShardId;
 use cluster::storage::Part;
 use cluster::transport::NodeId;
 
-use super::harness::{Cluster, DEADLINE, propose_each, propose_surely};
+use super::harness::{Cluster, DEADLINE, Spoil, propose_each, propose_surely};
 
 const SHARD: ShardId = ShardId(1);
 /// The node that loses data.
@@ -524,6 +524,39 @@ async fn scrub_stops_a_damaged_node_only_while_its_peers_are_up() {
         assert_repaired(&cluster, NODE, &acked).await;
         assert_eq!(cluster.shards(NODE).scrub(&data).await, []);
     }
+}
+
+/// Scrubs `node`, whose rows must be damaged, and asserts that it keeps running.
+async fn assert_scrub_does_not_stop(cluster: &Cluster, node: u64) {
+    let shards = cluster.shards(node);
+    assert_eq!(shards.scrub(&path(cluster, node, "")).await, [Part::Rows]);
+    assert!(futures::FutureExt::now_or_never(shards.broken()).is_none());
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn scrub_stops_no_node_while_another_is_damaged() {
+    let (mut cluster, acked) = with_history(Log::Complete).await;
+    cluster.close(3).await;
+    for node in [1, NODE] {
+        lose(&cluster, node, "rows/sled/db");
+        assert_scrub_does_not_stop(&cluster, node).await;
+    }
+    cluster.open(3).await;
+    assert_repaired(&cluster, 3, &acked).await;
+    for node in [1, NODE] {
+        assert_scrub_does_not_stop(&cluster, node).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn scrub_stops_no_node_with_a_closed_replica() {
+    let cluster = Cluster::start(1, 1_000).await;
+    *cluster.nodes[&NODE].spoil.lock() = Some(Spoil::Panics);
+    propose_each(&cluster.shards(1), SHARD, 0..2).await;
+    let is_closed = || cluster.shards(NODE).closed_shards().contains_key(&SHARD);
+    cluster.wait_until("the replica to be closed", is_closed).await;
+    lose(&cluster, NODE, "rows/sled/db");
+    assert_scrub_does_not_stop(&cluster, NODE).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -7,6 +7,7 @@
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 use std::{io, thread};
 
@@ -100,6 +101,8 @@ impl Inner {
         }
         let result = if found.is_empty() { "intact" } else { "damaged" };
         metrics::counter!("kaiwa_storage_scrubs_total", "result" => result).increment(1);
+        // This precedes asking the others, so that of two damaged nodes at most one finds the other intact.
+        self.is_damaged.store(needs_restart.is_some(), Ordering::SeqCst);
         match needs_restart {
             Some(why) if self.are_other_voters_intact().await => {
                 tracing::error!(
@@ -110,8 +113,8 @@ impl Inner {
             }
             Some(why) => tracing::error!(
                 why,
-                "the damage cannot be repaired until every shard has other voters that are up and intact; take a \
-                 backup, and do not restart this node"
+                "the damage cannot be repaired until every replica is open and has other voters that are up and \
+                 intact; take a backup, and do not restart this node"
             ),
             None => {}
         }
@@ -134,6 +137,11 @@ impl Inner {
 
     /// Returns whether every local replica could be repaired now, and its shard would stay available meanwhile.
     async fn are_other_voters_intact(&self) -> bool {
+        // The voters of a closed replica's shard are unknown.
+        let known = self.identity.get();
+        if known.is_none_or(|known| known.held().any(|shard| self.replica(shard).is_none())) {
+            return false;
+        }
         for replica in self.replicas().into_iter().filter(|replica| replica.is_member()) {
             let (shard, reports) = (replica.shard, self.log_reports(&replica).await);
             let mut others: BTreeSet<NodeId> = replica.voter_sets().into_iter().flatten().collect();

@@ -361,6 +361,23 @@ async fn one_of_two_voters_is_repaired_from_the_other() {
         cluster.open(NODE).await;
         assert_repaired(&cluster, NODE, &acked).await;
     }
+
+    // A voter that abstains may be an older copy, so only an operator makes it the source.
+    for node in [1, NODE] {
+        cluster.close(node).await;
+    }
+    lose(&cluster, 1, "");
+    lose(&cluster, NODE, "shards/0.watermark");
+    for node in [1, NODE] {
+        cluster.open(node).await;
+    }
+    assert!(cluster.shards(NODE).read_barrier(ShardId(0), ELECTIONS).await.is_err());
+    assert_eq!(cluster.shards(1).cluster_id(), None);
+    let address = cluster.addresses()[&NodeId(1)].clone();
+    cluster.shards(NODE).add_node(NodeId(1), address).await.unwrap();
+    for node in [1, NODE] {
+        assert_repaired(&cluster, node, &acked).await;
+    }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

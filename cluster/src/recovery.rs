@@ -245,9 +245,12 @@ pub fn set_aside_diverged(data_dir: &Path, also: &[&str]) -> io::Result<Option<P
         let aside = data_dir.join(format!("{DIVERGED_PREFIX}{epoch}"));
         fs::create_dir_all(&aside)?;
         sync_dir(data_dir)?;
-        for name in ["format", "identity"] {
-            fs::copy(data_dir.join(name), aside.join(name))?;
-            fs::File::open(aside.join(name))?.sync_all()?;
+        // Either file of a pair may be missing or damaged.
+        for name in ["format", "format.copy", "identity", "identity.copy"] {
+            if data_dir.join(name).try_exists()? {
+                fs::copy(data_dir.join(name), aside.join(name))?;
+                fs::File::open(aside.join(name))?.sync_all()?;
+            }
         }
         // With the rows already moved, `shards` can only hold the empty logs of an interrupted attempt.
         let (shards, is_moved) = (data_dir.join("shards"), aside.join("shards").try_exists()?);
@@ -350,6 +353,24 @@ mod tests {
                 phase: Phase::Fenced { by, rejoin: true },
                 ..SiteState::default()
             },
+        }
+    }
+
+    #[test]
+    fn rejoin_needs_only_the_copies_of_the_identity_and_the_format() {
+        let dir = tempfile::tempdir().unwrap();
+        let data = dir.path();
+        crate::format::prepare_data_dir(data, 2).unwrap();
+        let folder = data.to_owned();
+        let identity = Identity::load(Arc::new(IdentityOnDisk { folder })).unwrap();
+        identity.set(marked_for_rejoin()).unwrap();
+        for name in ["format", "identity"] {
+            fs::remove_file(data.join(name)).unwrap();
+        }
+        let aside = set_aside_diverged(data, &[]).unwrap().unwrap();
+        for dir in [data, aside.as_path()] {
+            crate::format::check_data_dir(dir, 2).unwrap();
+            assert_eq!(stored_identity(dir).unwrap().unwrap().node, NodeId(1));
         }
     }
 

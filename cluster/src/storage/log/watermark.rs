@@ -42,6 +42,7 @@ pub(super) struct Watermark {
 struct Content {
     node: NodeId,
     id: [u8; 8],
+    /// This is 0 until the first flush, which is part of opening the log. The log may not have `id` before that.
     end: u64,
     /// When the file was created, in Unix nanoseconds, or 0 if that is unknown.
     created: u64,
@@ -68,7 +69,7 @@ impl Watermark {
         if owner != node {
             return Err(foreign(format!("it belongs to node {owner}")));
         }
-        if read_or_empty(&folder.join(ID_FILE)).map_err(failed)? != id {
+        if end > 0 && read_or_empty(&folder.join(ID_FILE)).map_err(failed)? != id {
             return Err(foreign(format!("`{ID_FILE}` is absent or names another log")));
         }
         // Without such a segment, a purge has passed a watermark that lags.
@@ -111,12 +112,15 @@ impl Watermark {
                 }
                 let (id, end, created) = (rand::rng().random(), 0, 0);
                 let new = Content { node, id, end, created };
-                replace(folder, ID_FILE, &id)?;
                 let (dir, name) = path.parent().zip(path.file_name()).expect("the path names a file");
                 replace(dir, &name.to_string_lossy(), &encode(new))?;
                 new
             }
         };
+        // The ID is written second, so that an interruption does not look like a lost watermark.
+        if found.end == 0 {
+            replace(folder, ID_FILE, &found.id)?;
+        }
         let file = retry_on_fd_exhaustion(|| File::options().write(true).open(path))?;
         let since_epoch = file
             .metadata()?
@@ -166,6 +170,24 @@ fn decode(bytes: &[u8]) -> Option<Content> {
 mod tests {
     use super::super::WalLog;
     use super::*;
+
+    #[test]
+    fn interrupted_first_opening_is_no_loss() {
+        for blocked in ["log-id.partial", "watermark.partial"] {
+            let dir = tempfile::tempdir().unwrap();
+            let folder = dir.path();
+            let open = || WalLog::open_existing(folder, &folder.join("watermark"), NodeId(1)).map(drop);
+            drop(WalLog::open(folder).unwrap());
+            fs::create_dir(folder.join(blocked)).unwrap();
+            assert!(open().is_err_and(|error| !error.is_loss()), "{blocked}");
+            fs::remove_dir(folder.join(blocked)).unwrap();
+            open().unwrap();
+            open().unwrap();
+            assert_eq!(loss::read(folder).unwrap(), None, "{blocked}");
+            fs::remove_file(folder.join(ID_FILE)).unwrap();
+            assert!(open().is_err_and(|error| error.is_loss()), "{blocked}");
+        }
+    }
 
     #[test]
     fn flush_fails_if_its_watermark_cannot_be_written() {

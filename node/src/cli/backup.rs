@@ -780,9 +780,10 @@ async fn restore_node(args: &RestoreArgs) -> Result<(), CliError> {
         if !::backup::log::timelines(&*store.root()?).await?.is_empty() {
             warn("restoring a backup without the archived log; to include later writes, pass --time");
         }
-        let ends = states.headers.values();
+        // The file of an unchanged shard can be from a later run.
+        let (ends, latest_ms) = (states.headers.values(), args.backup.unwrap_or(u64::MAX));
         let end = ends
-            .map(|about| (about.timeline, about.at_ms.max(about.last_entry_ms)))
+            .map(|about| (about.timeline, about.at_ms.min(latest_ms).max(about.last_entry_ms)))
             .max();
         (
             streams,

@@ -89,9 +89,13 @@ impl Inventory {
             bail!(RecoveryError::NotRestorable { time, windows });
         }
         let next_ms = times.into_iter().find(|began_ms| *began_ms > at_ms).unwrap_or(u64::MAX);
+        let all = || self.shards.values().flat_map(|history| &history.backups);
+        let written = all().map(|(_, info)| info.at_ms);
+        let end_ms = written.filter(|written_ms| *written_ms < next_ms).max().unwrap_or(0);
         let mut files: BTreeMap<ShardId, Vec<BackupFile>> = BTreeMap::new();
-        for (file, info) in self.shards.values().flat_map(|history| &history.backups) {
-            if info.at_ms < next_ms {
+        for (file, info) in all() {
+            // A later full backup replaces the file of a shard that has not changed, and gives it a later time.
+            if info.at_ms < next_ms || (file.shard != METADATA_SHARD && info.last_entry_ms <= end_ms) {
                 files.entry(file.shard).or_default().push(*file);
             }
         }
@@ -154,5 +158,52 @@ impl Inventory {
             let (time, windows) = (format_time(target_ms), self.describe());
             RecoveryError::NotRestorable { time, windows }.into()
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use cluster::backup::BackupInfo;
+    use cluster::log_archive::Timeline;
+
+    use super::*;
+
+    #[test]
+    fn an_older_backup_includes_a_file_that_a_full_backup_has_replaced() {
+        // Runs began at 100, 200 and 300. The last was full, and shard 1 had not changed since the second.
+        let files = [
+            (0, 10, 100, 90),
+            (0, 20, 200, 110),
+            (0, 30, 300, 210),
+            (1, 11, 101, 90),
+            (1, 21, 301, 150),
+            (2, 12, 102, 90),
+            (2, 32, 302, 250),
+        ];
+        let (timeline, mut shards) = (Timeline::parse("1-0").unwrap(), BTreeMap::<_, ShardHistory>::new());
+        for (shard, index, at_ms, last_entry_ms) in files {
+            let shard = ShardId(shard);
+            let info = BackupInfo {
+                timeline,
+                shard,
+                after: 0,
+                index,
+                at_ms,
+                last_entry_ms,
+            };
+            let file = BackupFile { shard, index, bytes: 1 };
+            shards.entry(shard).or_default().backups.push((file, info));
+        }
+        let inventory = Inventory {
+            log: None,
+            shards,
+            unreadable: Vec::new(),
+        };
+        for (at_ms, expected) in [(100, [10, 11, 12]), (250, [20, 21, 12]), (300, [30, 21, 32])] {
+            let chosen = inventory.backup_at(at_ms).unwrap();
+            let newest: Vec<u64> = chosen.values().map(|files| files.last().unwrap().index).collect();
+            assert_eq!(newest, expected, "at {at_ms}");
+        }
+        assert!(inventory.backup_at(99).is_err());
     }
 }

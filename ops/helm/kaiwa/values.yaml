@@ -142,3 +142,5 @@ restore:
   location: ""
   # A time such as 2026-12-30T09:15:00Z, for a point-in-time restore.
   time: ""
+  # More options for `kaiwa restore`, such as ["--undelete=My shop"].
+  extraArgs: []

@@ -85,6 +85,14 @@ def test_invalid_values_are_refused(reason, values):
         render(values)
 
 
+def test_restore_receives_extra_arguments():
+    restore = EVERYTHING["restore"] | {"extraArgs": ["--undelete=My shop"]}
+    (nodes,) = (one for one in render(EVERYTHING | {"restore": restore}) if one["kind"] == "StatefulSet")
+    (container,) = (one for one in nodes["spec"]["template"]["spec"]["initContainers"] if one["name"] == "restore")
+    script, _name, *arguments = container["args"]
+    assert '"$@"' in script and arguments == restore["extraArgs"]
+
+
 def test_numeric_namespace_stays_a_string():
     values = EVERYTHING | {
         "keys": {},

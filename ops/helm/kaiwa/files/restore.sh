@@ -18,6 +18,6 @@ done
 
 rm -rf restoring
 KAIWA_NODE__DATA_DIR="$PWD/restoring" kaiwa restore "$RESTORE_LOCATION" ${RESTORE_TIME:+--time "$RESTORE_TIME"} \
-  --config /etc/kaiwa/node.toml --node "$(cat node-id)=$KAIWA_NODE__CLUSTER_ADVERTISE"
+  --config /etc/kaiwa/node.toml --node "$(cat node-id)=$KAIWA_NODE__CLUSTER_ADVERTISE" "$@"
 mv restoring data
 sync .

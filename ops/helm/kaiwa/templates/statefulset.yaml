@@ -74,6 +74,11 @@ spec:
           command: [sh, -c]
           args:
             - | {{- .Files.Get "files/restore.sh" | trim | nindent 14 }}
+            # The script's $0.
+            - restore
+            {{- range .Values.restore.extraArgs }}
+            - {{ quote . }}
+            {{- end }}
           env:
             {{- include "kaiwa.nodeEnv" . | nindent 12 }}
             {{- include "kaiwa.keyEnv" (list . "backup") | nindent 12 }}

@@ -12,6 +12,7 @@
 //! | A feed reader | An event belongs to the timeline of its timestamp, so survivors keep their IDs. The cursor of a lost event is refused (`node/core/api/src/admin/feed.rs`). |
 //! | A webhook or stream | New events carry the `timeline` attribute. |
 //! | OpenSearch, incremental sync, the analytics export and an import's checkpoint | They start over. |
+//! | A messaging service or a bot that drops repeated requests | The request's key includes a salt (`Backend::entry_salt`). |
 //! | A customer who knows a conversation's number | Numbers skip ahead (`routing/src/state/numbers.rs`). |
 //! | A sink or an IMAP mailbox | Its checkpoint is replicated, so it goes back with the data. |
 //! | The archive | Objects have random IDs. |
@@ -33,10 +34,35 @@ pub fn timeline(shards: &Shards, metadata: &ClusterMetadata) -> u64 {
     restores.number(restores.count() + shards.promotions().len())
 }
 
+/// Returns `at_ms` if a restore or one of the `promotions` came before it, and otherwise 0.
+pub(crate) fn entry_salt(metadata: &ClusterMetadata, promotions: &[u64], at_ms: u64) -> u64 {
+    let mut ends = metadata.restores.ends().chain(promotions.iter().copied());
+    if ends.any(|end_ms| end_ms <= at_ms) { at_ms } else { 0 }
+}
+
 /// Returns the reachable nodes that have `role`.
 pub fn nodes_with_role(status: &SiteStatus, role: SiteRole) -> impl Iterator<Item = NodeId> {
     let nodes = status.nodes.iter();
     nodes
         .filter(move |(_, node)| node.role == Some(role))
         .map(|(id, _)| *id)
+}
+
+#[cfg(test)]
+mod tests {
+    use cluster::log_archive::Timeline;
+
+    use super::*;
+
+    #[test]
+    fn only_entries_after_a_restore_or_a_promotion_have_a_salt() {
+        let mut metadata = ClusterMetadata::default();
+        assert_eq!(entry_salt(&metadata, &[], 2_000), 0);
+        assert_eq!(
+            [999, 1_000].map(|at_ms| entry_salt(&metadata, &[1_000], at_ms)),
+            [0, 1_000]
+        );
+        metadata.restores.push(Timeline::parse("1-0").unwrap(), 1_000);
+        assert_eq!([999, 2_000].map(|at_ms| entry_salt(&metadata, &[], at_ms)), [0, 2_000]);
+    }
 }

@@ -51,6 +51,8 @@ pub struct OutboundMessage {
     pub conversation: ConversationId,
     /// The sequence number of the message in the conversation.
     pub seq: Seq,
+    /// Distinguishes the message from one with the same `seq` that was lost in a restore or a site failover.
+    pub salt: u64,
     /// The sending channel account and the recipient's address.
     pub to: ChannelAddress,
     /// The whole message, before it is split into parts.
@@ -93,7 +95,7 @@ impl OutboundMessage {
     pub fn idempotency_key(&self, part: usize) -> String {
         let recipient = self.external.as_ref().map_or(0, |_| provider_id("", &self.to.address));
         let position = (u128::from(self.seq) << 16) ^ part as u128 ^ (u128::from(recipient) << 48);
-        uuid::Uuid::from_u128(self.conversation.0 ^ position).to_string()
+        uuid::Uuid::from_u128(self.conversation.0 ^ position ^ (u128::from(self.salt) << 80)).to_string()
     }
 }
 
@@ -104,6 +106,7 @@ impl OutboundMessage {
         Self {
             conversation: ConversationId(42),
             seq: 3,
+            salt: 0,
             to: ChannelAddress {
                 account: "account".into(),
                 address: to.into(),
@@ -121,5 +124,22 @@ impl OutboundMessage {
             last_inbound: None,
             email: None,
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_message_in_the_place_of_a_lost_one_has_another_key() {
+        let lost = OutboundMessage::example("hana", "Hello");
+        // A leader that runs release 1.0 derives the same key.
+        assert_eq!(lost.idempotency_key(0), "00000000-0000-0000-0000-00000003002a");
+        let later = OutboundMessage {
+            salt: 1_800_000_000_000,
+            ..lost.clone()
+        };
+        assert_ne!(later.idempotency_key(0), lost.idempotency_key(0));
     }
 }

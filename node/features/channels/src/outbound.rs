@@ -210,6 +210,7 @@ impl ChannelSender {
         if matches!(author, Party::ThirdParty { .. }) {
             return Vec::new();
         }
+        let salt = self.state.backend.entry_salt(event.at_ms);
         let state = self.leader.state.read();
         let Some(tenant) = state.tenant(self.tenant) else {
             return Vec::new();
@@ -252,6 +253,7 @@ impl ChannelSender {
             .map(|(external, to)| OutboundMessage {
                 conversation: entry.conversation,
                 seq: entry.seq,
+                salt,
                 to,
                 content: content.clone(),
                 file,

@@ -133,6 +133,12 @@ pub trait Backend: CommandExecutor {
     fn promotions(&self) -> Vec<u64> {
         Vec::new()
     }
+    /// Returns a number that tells a transcript entry of `at_ms`, in Unix milliseconds, apart from a lost entry with the
+    /// same sequence number. Include it in keys by which other systems drop repeated requests. It is 0 for an entry from
+    /// before the first restore or promotion.
+    fn entry_salt(&self, at_ms: u64) -> u64 {
+        crate::sites::entry_salt(&self.metadata(), &self.promotions(), at_ms)
+    }
     /// Returns the converter for a tenant's feed events and cursors.
     fn feed(&self, tenant: TenantId) -> crate::feed::Feed {
         let restores = self.metadata().restores.clone();

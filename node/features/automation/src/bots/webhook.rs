@@ -149,7 +149,10 @@ pub(super) async fn request_turn(
         articles,
         answers,
     });
-    let id = format!("{}-{}", view.conversation, view.last_seq);
+    let id = match entries.last().map_or(0, |last| state.backend.entry_salt(last.at_ms)) {
+        0 => format!("{}-{}", view.conversation, view.last_seq),
+        salt => format!("{}-{}-{salt}", view.conversation, view.last_seq),
+    };
     let reply = match call(&state.egress, bot, secret.as_ref(), &id, &body.to_string()).await {
         Ok(reply) => reply,
         Err(why) => return Ok(Err(why)),

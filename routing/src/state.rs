@@ -282,6 +282,7 @@ impl State {
         LogPosition {
             index: self.index,
             at_ms: self.at_ms,
+            version: self.version(),
         }
     }
 

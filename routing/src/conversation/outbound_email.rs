@@ -27,9 +27,11 @@ pub struct Composition {
 }
 
 /// Returns the `Message-ID` of the entry `seq` when it is sent from the address `mailbox`, with angle brackets. `side`
-/// is the first entry of its side conversation.
-pub fn message_id(conversation: ConversationId, seq: Seq, side: Option<Seq>, mailbox: &str) -> String {
+/// is the first entry of its side conversation. A `salt` other than 0 distinguishes the ID from that of an entry with
+/// the same `seq` that was lost in a restore or a site failover.
+pub fn message_id(conversation: ConversationId, seq: Seq, side: Option<Seq>, salt: u64, mailbox: &str) -> String {
     let domain = mailbox.rsplit('@').next().unwrap_or_default();
     let side = side.map(|side| format!("-s{side}")).unwrap_or_default();
-    format!("<{seq}.{:032x}{side}@{domain}>", { conversation.0 })
+    let salt = if salt == 0 { String::new() } else { format!(".{salt:x}") };
+    format!("<{seq}.{:032x}{side}{salt}@{domain}>", { conversation.0 })
 }

@@ -25,11 +25,12 @@ use crate::settings::resources::{Checkpoint, CheckpointSlot, ResourceId};
 use crate::settings::{PolicyVersion, RoutingSettings, Rules};
 use crate::util::known_bugs;
 
-/// The log index and the timestamp of a command.
+/// The log index and the timestamp of a command, and the log version that is enabled there.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct LogPosition {
     pub index: u64,
     pub at_ms: Millis,
+    pub version: u16,
 }
 
 /// A copy-on-write view of a tenant that collects one command's changes. Reads through the draft include these changes.
@@ -37,6 +38,8 @@ pub(crate) struct Draft<'a> {
     base: &'a Tenant,
     pub index: u64,
     pub at_ms: Millis,
+    /// The enabled log version.
+    pub version: u16,
     /// The principal from the command's idempotency key, if it has one.
     by: Option<&'a Principal>,
     /// The author and the note to record with a new routing policy version, if the command supplies them.
@@ -107,7 +110,7 @@ impl<'a> Draft<'a> {
     /// Creates an empty set of uncommitted changes to the tenant `base`. `room` is an empty buffer that is reused for
     /// the command's events.
     pub(super) fn new(base: &'a Tenant, moment: LogPosition, by: Option<&'a Principal>, room: Vec<Event>) -> Self {
-        let LogPosition { index, at_ms } = moment;
+        let LogPosition { index, at_ms, version } = moment;
         let changes = Changes {
             at_ms,
             arrivals: base.stored.arrivals,
@@ -119,6 +122,7 @@ impl<'a> Draft<'a> {
             base,
             index,
             at_ms,
+            version,
             by,
             policy_note: None,
             asynchronous: false,

@@ -32,6 +32,7 @@ impl State {
         let moment = LogPosition {
             index: self.index(),
             at_ms: at_ms.max(self.at_ms()),
+            version: self.version(),
         };
         let draft = Draft::new(self.tenant(tenant)?, moment, None, Vec::new());
         let (queue, text) = match admission::admit(&draft, queues) {

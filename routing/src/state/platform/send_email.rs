@@ -12,7 +12,7 @@ use crate::ids::{ConversationId, Seq};
 use crate::rejection::Rejection;
 use crate::state::conversation::message;
 use crate::state::draft::Draft;
-use crate::state::validate;
+use crate::state::{TIMELINES_SINCE, validate};
 
 pub(crate) fn send(d: &mut Draft<'_>, request: &SendEmail) -> Result<Receipt, Rejection> {
     let (id, author) = (request.conversation, &request.author);
@@ -98,7 +98,9 @@ fn validate_email(email: &Email) -> Result<ChannelAddress, Rejection> {
 }
 
 fn append(d: &mut Draft<'_>, id: ConversationId, of: Seq, mut email: Email) -> Result<Seq, Rejection> {
-    email.message_id = Some(message_id(id, of, email.side, &email.from.address));
+    // A restore or a failover reuses sequence numbers, but not the log's time.
+    let salt = if d.version >= TIMELINES_SINCE { d.at_ms } else { 0 };
+    email.message_id = Some(message_id(id, of, email.side, salt, &email.from.address));
     email.date_ms = Some(d.at_ms);
     let email = Box::new(email);
     d.entry(id, EntryKind::Email { of, email })

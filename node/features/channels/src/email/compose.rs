@@ -85,11 +85,15 @@ impl Composer {
             // Email clients show this as an unsubscribe button (RFC 2369).
             ("List-Unsubscribe", is_campaign.then_some(unsubscribe)),
         ];
+        // Later emails refer to the recorded ID. Acknowledgments and the copies for external participants have none.
+        let recorded = headers.message_id.clone().filter(|_| headers.composition.is_some());
+        let id =
+            recorded.unwrap_or_else(|| message_id(message.conversation, message.seq, headers.side, message.salt, own));
         let mut builder = Message::builder()
             .envelope(envelope)
             .from(lettre::message::Mailbox::new(None, address(own)?))
             .subject(one_line(&headers.subject, UNFOLDED_MAX_BYTES))
-            .message_id(Some(message_id(message.conversation, message.seq, headers.side, own)))
+            .message_id(Some(id))
             .header(header::MIME_VERSION_1_0);
         for (name, value) in optional {
             if let Some(value) = value {

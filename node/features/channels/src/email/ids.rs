@@ -2,11 +2,12 @@
 //!
 //! | Use | Form |
 //! |---|---|
-//! | `Message-ID` | `<SEQ.CONVERSATION@shop.example>` |
+//! | `Message-ID` | `<SEQ.CONVERSATION.SALT@shop.example>` |
 //! | `Reply-To` | `support+CONVERSATION@shop.example` |
 //! | Envelope sender | `support+CONVERSATION-SEQ@shop.example` |
 //!
-//! `CONVERSATION` has 32 hexadecimal digits. In a side conversation, each local part also ends with `-sSIDE`.
+//! `CONVERSATION` has 32 hexadecimal digits. In a side conversation, `-sSIDE` precedes `.SALT` or the `@`.
+//! `.SALT` is optional, and keeps an ID unique when a restore or a failover reuses `SEQ`.
 
 pub use routing::conversation::outbound_email::message_id;
 use routing::ids::{ConversationId, Seq};
@@ -62,6 +63,10 @@ fn split_number<'a>(text: &'a str, separator: &str) -> Option<(&'a str, Option<S
 pub fn parse_message_id(id: &str) -> Option<Tag> {
     let (local, _) = id.trim().trim_start_matches('<').split_once('@')?;
     let (seq, tag) = local.split_once('.')?;
+    let tag = match tag.split_once('.') {
+        Some((tag, salt)) => u64::from_str_radix(salt, 16).ok().map(|_| tag)?,
+        None => tag,
+    };
     let tag = Tag::parse(&tag.to_ascii_lowercase()).filter(|tag| tag.seq.is_none())?;
     Some(Tag {
         seq: Some(seq.parse().ok()?),
@@ -98,10 +103,10 @@ mod tests {
             assert_eq!(split_plus_address(&address), (mailbox.to_owned(), Some(tag)));
             assert_eq!(tag.address(&format!("{}@shop.example", "a".repeat(32))), None);
             if let Some(seq) = seq {
-                assert_eq!(
-                    parse_message_id(&message_id(conversation, seq, side, mailbox)),
-                    Some(tag)
-                );
+                for salt in [0, 1_800_000_000_000] {
+                    let id = message_id(conversation, seq, side, salt, mailbox);
+                    assert_eq!(parse_message_id(&id), Some(tag));
+                }
             }
         }
         assert_eq!(

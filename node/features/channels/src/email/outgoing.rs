@@ -235,14 +235,30 @@ impl Outgoing<'_> {
         let request = RecordEmail {
             conversation: entry.conversation,
             of,
-            email: email.clone(),
+            email,
             includes: bundle.entries,
         };
-        self.state
-            .backend
-            .command(self.tenant, None, Command::RecordEmail(Box::new(request)))
-            .await?;
-        Ok((of == entry.seq).then_some(email))
+        let command = Command::RecordEmail(Box::new(request));
+        let receipt = self.state.backend.command(self.tenant, None, command).await?;
+        if of != entry.seq {
+            return Ok(None);
+        }
+        // The state machine has chosen the `Message-ID`.
+        let recorded = query::Entries {
+            conversation: entry.conversation,
+            after: receipt.seq.ok_or_else(Problem::internal)? - 1,
+            limit: 1,
+        };
+        match self
+            .state
+            .query(self.tenant, recorded)
+            .await?
+            .pop()
+            .map(|entry| entry.kind)
+        {
+            Some(EntryKind::Email { email, .. }) => Ok(Some(*email)),
+            _ => Err(Problem::internal()),
+        }
     }
 
     /// Returns the separate copy for an external participant. It belongs to a side conversation that began when they
@@ -263,7 +279,7 @@ impl Outgoing<'_> {
         let side = added.map_or(entry.seq, |added| added.seq);
         let mut email = self.derive(history, entry);
         email.side = Some(side);
-        email.references = vec![message_id(entry.conversation, side, email.side, &email.from.address)];
+        email.references = vec![message_id(entry.conversation, side, email.side, 0, &email.from.address)];
         email.attachments.extend(attachment(entry));
         if let Some(past) = original.filter(|past| past.is_composed()) {
             email.attachments.clone_from(&past.email.attachments);

@@ -246,7 +246,7 @@ async fn a_side_reply_is_for_staff_even_if_the_customer_sends_it() {
     let desk = Desk::new().await;
     let (conversation, tag) = desk.answered().await;
     for (id, conversations) in [(tag.conversation, 1), (ConversationId(7), 2)] {
-        let parent = message_id(id, tag.seq.unwrap(), tag.seq, SUPPORT);
+        let parent = message_id(id, tag.seq.unwrap(), tag.seq, 0, SUPPORT);
         desk.deliver(
             SUPPORT,
             &format!("From: ann@example.org\nIn-Reply-To: {parent}\n\n4 EUR"),

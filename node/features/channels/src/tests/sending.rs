@@ -3,6 +3,7 @@
 mod fixture;
 
 use routing::conversation::email::Mailbox;
+use routing::state::TIMELINES_SINCE;
 use serde_json::{Value, json};
 use testing::uploads::PNG;
 use testing::{TestNode, agent, customer, supervisor};
@@ -206,6 +207,34 @@ async fn a_stranger_is_only_suggested() {
         thread.post("emails", email_to(HANA, "Only for you.")).await;
         assert_eq!(thread.draft("mode=reply_all").await["cc"], json!([]));
     }
+}
+
+#[tokio::test]
+async fn a_message_id_has_the_time_of_the_log_from_version_2() {
+    let thread = Thread::new(json!({})).await;
+    let conversation = &thread.id[5..];
+    let seq = thread.post("emails", email_to(HANA, "Soon.")).await;
+    let mut parent = parse(&thread.send(seq).await.unwrap()).message_id.unwrap();
+    assert_eq!(parent, format!("<{seq}.{conversation}@shop.example>"));
+
+    thread.rig.node.state.write().enter(TIMELINES_SINCE);
+    let ordinary = json!({"body": {"text": "Today."}});
+    for (route, body) in [("emails", email_to(HANA, "Tomorrow.")), ("messages", ordinary)] {
+        let seq = thread.post(route, body).await;
+        let sent = parse(&thread.send(seq).await.unwrap());
+        let (id, recorded) = (sent.message_id.unwrap(), thread.last_email().await);
+        let at_ms = recorded["date_ms"].as_u64().unwrap();
+        assert_eq!(id, format!("<{seq}.{conversation}.{at_ms:x}@shop.example>"));
+        assert_eq!(recorded["message_id"], id);
+        let retry = parse(&thread.send(seq).await.unwrap());
+        assert_eq!(retry.message_id.as_ref(), Some(&id));
+        parent = id;
+    }
+
+    // Only the ID can lead an unknown sender to this conversation.
+    let header = format!("In-Reply-To: {parent}\r\n");
+    thread.receive("eve@example.com", &header, "Add me.").await;
+    assert_eq!(thread.last_email().await["from"]["address"], "eve@example.com");
 }
 
 #[tokio::test]

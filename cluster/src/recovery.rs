@@ -139,7 +139,8 @@ pub fn force_new_cluster(config: &Config) -> Result<ClusterId, RecoveryError> {
 /// Like [`force_new_cluster`], but lets the application record the recovery in shard 0.
 ///
 /// `announce` receives the timeline that ends, and the log version that shard 0 has enabled. It returns the new
-/// cluster's first command, with its timestamp in Unix milliseconds. A repeated recovery appends that command again.
+/// cluster's first command, with its timestamp in Unix milliseconds. The node applies it before it opens any other shard.
+/// A repeated recovery appends that command again.
 ///
 /// # Errors
 ///
@@ -192,13 +193,21 @@ pub fn force_new_cluster_with(
             leader: 0,
             index: last.index + 1,
         };
-        flushed(|done| log.save_vote(vote_bytes(&Vote::new(term, config.node.0)), done))?;
+        let save_vote = || flushed(|done| log.save_vote(vote_bytes(&Vote::new(term, config.node.0)), done));
+        save_vote()?;
         let mut entries = vec![(at, entry_bytes(&alone))];
         if let Some(first) = first.take_if(|_| shard == ShardId(0)) {
             let index = at.index + 1;
             entries.push((LogPosition { index, ..at }, entry_bytes(&first)));
         }
+        let announced = entries.get(1).map(|(position, _)| *position);
         flushed(|done| log.append(entries, done))?;
+        if announced.is_some() {
+            // A replica applies its committed entries while it opens, so no other shard can act before the announcement.
+            log.save_committed(announced)?;
+            // This flushes the commit position.
+            save_vote()?;
+        }
     }
     // A new cluster ID keeps the lost nodes out if they ever return.
     let cluster = ClusterId(rand::rng().random());

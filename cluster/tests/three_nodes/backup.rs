@@ -3,8 +3,9 @@
 use std::collections::BTreeMap;
 use std::io::{Cursor, ErrorKind, Read};
 
+use bytes::Bytes;
 use cluster::backup::{RestoreError, Streams, restore, verify};
-use cluster::recovery::{force_new_cluster, inspect};
+use cluster::recovery::{force_new_cluster, force_new_cluster_with, inspect};
 use cluster::shards::Shards;
 use cluster::state_machine::ShardId;
 use cluster::transport::NodeId;
@@ -144,4 +145,23 @@ async fn sole_survivor_forms_a_new_cluster_and_adds_a_node() {
     propose_surely(&cluster.shards(4), SHARD, "together").await;
     acked.push("together".to_owned());
     cluster.assert_equal(SHARD, &[3, 4], &acked).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn recovered_node_has_applied_the_announcement_when_it_has_started() {
+    let mut cluster = Cluster::start(1, 1_000).await;
+    let acked = propose_each(&cluster.shards(1), ShardId(0), 0..3).await;
+    cluster.assert_equal(ShardId(0), &[1, 2, 3], &acked).await;
+    for node in 1..=3 {
+        cluster.close(node).await;
+    }
+    let config = cluster.nodes[&3].config.clone();
+    force_new_cluster_with(&config, |_, _| Some((0, Bytes::from_static(b"recovered")))).unwrap();
+    let log = inspect(&config).unwrap()[&ShardId(0)];
+    assert_eq!(log.committed_index, log.last_index);
+
+    cluster.open(3).await;
+    let row = cluster.shards(3).rows().get(ShardId(0), 1, b"recovered").unwrap();
+    assert!(row.is_some());
+    propose_surely(&cluster.shards(3), ShardId(0), "afterwards").await;
 }

@@ -365,6 +365,10 @@ pub trait Part: Send + Sync + 'static {
     fn log_version(&self) -> u16 {
         crate::version::FIRST
     }
+    /// Returns the reason to refuse a shard that has enabled the given log version, if there is one.
+    fn refusal(&self, _version: u16) -> Option<String> {
+        None
+    }
     /// Reads a shard's serialized state from `whole` and writes the selected subset to `part`, in the same format.
     ///
     /// # Errors
@@ -379,7 +383,7 @@ pub enum RestoreError {
     /// The data directory already belongs to a cluster.
     #[error("the data directory already belongs to a cluster: restore into an empty directory")]
     NotEmpty,
-    /// The node list omits this node, or the backup streams are incomplete or out of order.
+    /// The node list omits this node, the backup streams are incomplete or out of order, or the [`Part`] refuses them.
     #[error("{0}")]
     Invalid(String),
     /// A backup stream could not be read, or the data directory could not be written.
@@ -617,6 +621,9 @@ fn restore_shard(
             (timeline, until_ms, state)
         }
     };
+    if let Some(why) = part.as_ref().and_then(|part| part.refusal(version)) {
+        return Err(RestoreError::Invalid(why));
+    }
     let position = position_of(&meta);
     // Use a term above that of any restored entry, so that the first leader's entries are newer.
     let vote = vote_bytes(&Vote::new(position.term + 1, config.node.0));

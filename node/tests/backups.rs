@@ -224,6 +224,23 @@ async fn restoring_a_backup_twice_reuses_no_number_or_event_id() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn rollback_to_a_backup_of_log_version_2_is_refused() {
+    let mut nodes = Nodes::with_tenant(1, PLAIN).await;
+    let backup = nodes.dir().join("backup").display().to_string();
+    backup_command(&nodes, "create", &backup).await;
+    nodes.cluster.kill_all().unwrap();
+    std::fs::remove_dir_all(nodes.dir().join("node-1")).unwrap();
+    let config = nodes.cluster.config_file(1).display().to_string();
+    let node = format!("--node=1={}", nodes.cluster.cluster_address(1).unwrap());
+    let (done, output) = kaiwa(
+        &nodes,
+        SECRET,
+        &["restore", &backup, "--config", &config, &node, "--rollback"],
+    );
+    assert!(!done && output.contains("(rollback_not_possible)"), "{output}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn recovery_reuses_no_number_and_keeps_surviving_event_ids() {
     let mut nodes = Nodes::with_tenant(1, PLAIN).await;
     start(&nodes, "ann").await;

@@ -56,6 +56,15 @@ impl Part for Restoration {
         self.ended.map_or(cluster::version::FIRST, |_| TIMELINES_SINCE)
     }
 
+    fn refusal(&self, version: u16) -> Option<String> {
+        (self.ended.is_none() && version >= TIMELINES_SINCE).then(|| {
+            format!(
+                "cannot restore with --rollback, because release 1.0 cannot read log version {version}: empty the data \
+                 directory, and choose a --backup or --time from before the upgrade was finalized (rollback_not_possible)"
+            )
+        })
+    }
+
     fn state(&self, shard: ShardId, whole: &mut dyn Read, part: &mut dyn Write) -> io::Result<()> {
         if shard == METADATA_SHARD {
             return metadata::write_restored(self.tenant, &self.deleted, self.ended, whole, part);

@@ -208,6 +208,25 @@ fn stored(location: &str, part: &str) -> BTreeSet<PathBuf> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn backup_succeeds_if_the_manifest_of_an_index_cannot_be_written() {
+    let nodes = with_history(1).await;
+    let location = nodes.dir().join("backup").display().to_string();
+    backup(&nodes, &location, &["create"]).await;
+    let manifest = stored(&location, ".manifest").pop_first().unwrap();
+    fs::remove_file(&manifest).unwrap();
+    // The next manifest is named after this log index or a later one. A directory blocks each name.
+    let name = manifest.to_str().unwrap().strip_suffix(".manifest").unwrap();
+    let (prefix, index) = name.rsplit_once('.').unwrap();
+    let index: u64 = index.parse().unwrap();
+    for index in index..index + 500 {
+        fs::create_dir(format!("{prefix}.{index:020}.manifest")).unwrap();
+    }
+    let output = backup(&nodes, &location, &["create"]).await;
+    assert!(output.contains("search index"), "{output}");
+    assert!(stored(&location, ".manifest").iter().all(|path| path.is_dir()));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn backup_has_the_index_without_erased_text_and_a_restore_installs_it() {
     let mut nodes = with_history(1).await;
     let location = nodes.dir().join("backup").display().to_string();

@@ -717,7 +717,7 @@ async fn create(location: &str, full: bool, key: &SecretArg, admins: &[Admin]) -
     }
     states.check().map_err(anyhow::Error::from)?;
     commit_all(&store, pending).await?;
-    checkpoints.commit(&store, secret).await?;
+    checkpoints.commit(&store, secret).await;
     if lost_objects > 0 {
         return Err(CliError::Failed(anyhow!(
             "the backup was written, but lacks {}: see `kaiwa archive status`. Restoring it requires --skip-damaged",

@@ -138,7 +138,13 @@ async fn copy_index(
 
 impl Checkpoints {
     /// Adds the checkpoints to their shards' newest backup files, which must be from this run or be unchanged.
-    pub(super) async fn commit(self, store: &Store, secret: Option<&str>) -> anyhow::Result<()> {
+    pub(super) async fn commit(self, store: &Store, secret: Option<&str>) {
+        if let Err(error) = self.commit_all(store, secret).await {
+            warn(&format!("did not back up all search indexes: {error:#}"));
+        }
+    }
+
+    async fn commit_all(self, store: &Store, secret: Option<&str>) -> anyhow::Result<()> {
         let (files, backups) = (IndexFiles::new(store, secret), store.files().await?);
         for (tenant, shard, manifest) in self.0 {
             if let Some(&BackupFile { index, .. }) = backups.get(&shard).and_then(|all| all.last()) {

@@ -224,6 +224,28 @@ async fn restoring_a_backup_twice_reuses_no_number_or_event_id() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn vcon_gives_a_message_in_the_place_of_a_lost_one_another_id() {
+    let mut nodes = Nodes::with_tenant(1, PLAIN).await;
+    let backup = nodes.dir().join("backup").display().to_string();
+    let (path, ann) = (start(&nodes, "ann").await.0, token("k", Role::Customer, "ann"));
+    backup_command(&nodes, "create", &backup).await;
+    let ids_after_a_message = async |nodes: &Nodes| {
+        let (messages, body) = (format!("{path}/messages"), json!({ "body": { "text": "Hello?" } }));
+        let (status, answer) = nodes.call(Method::POST, &messages, &ann, Some(&body)).await;
+        assert!(status < 300, "{answer}");
+        let export = format!("{path}/export?format=vcon");
+        let (_, vcon) = nodes.call(Method::GET, &export, &ann, None).await;
+        let dialog = vcon["dialog"].as_array().unwrap();
+        [dialog.first(), dialog.last()].map(|message| message.unwrap()["message_id"].clone())
+    };
+    let before = ids_after_a_message(&nodes).await;
+    restored(&mut nodes, &backup, &[1], &[]).await;
+    let after = ids_after_a_message(&nodes).await;
+    assert_eq!(after[0], before[0]);
+    assert_ne!(after[1], before[1]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn rollback_to_a_backup_of_log_version_2_is_refused() {
     let mut nodes = Nodes::with_tenant(1, PLAIN).await;
     let backup = nodes.dir().join("backup").display().to_string();

@@ -293,6 +293,10 @@ impl Builder<'_> {
         let mut listed = BTreeSet::new();
         parties.retain(|party| listed.insert(*party));
         let message_id = email.and_then(|email| email.message_id.clone());
+        let message_id = message_id.unwrap_or_else(|| match self.state.backend.entry_salt(entry.at_ms) {
+            0 => format!("{}/{}", entry.conversation, entry.seq),
+            salt => format!("{}/{}-{salt}", entry.conversation, entry.seq),
+        });
         Dialog {
             r#type: "text",
             start: written(entry.at_ms),
@@ -302,7 +306,7 @@ impl Builder<'_> {
             encoding: "none",
             body: String::new(),
             application: self.export.conversation.channel.0.to_string(),
-            message_id: message_id.unwrap_or_else(|| format!("{}/{}", entry.conversation, entry.seq)),
+            message_id,
         }
     }
 

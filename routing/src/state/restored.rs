@@ -67,7 +67,7 @@ impl Tenant {
 
     /// Returns the last [`crate::limits::DELETED_FILES_MAX`] files that were deleted, oldest first. They include those
     /// of erased and expired conversations.
-    pub fn deleted_files(&self) -> &Arc<VecDeque<FileId>> {
+    pub fn recently_deleted_files(&self) -> &Arc<VecDeque<FileId>> {
         &self.stored.deleted_files
     }
 

@@ -178,7 +178,7 @@ impl Reader<'_> {
             .collect();
         if let Some(state) = &shared {
             for (id, tenant) in state.read().tenants() {
-                found.push((id, tenant.keys().clone(), tenant.deleted_files().clone()));
+                found.push((id, tenant.keys().clone(), tenant.recently_deleted_files().clone()));
             }
         }
         for (id, keys, deleted_files) in found {

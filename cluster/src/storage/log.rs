@@ -486,7 +486,12 @@ impl LogEngine for WalLog {
                 }
                 log.truncate(purged.map_or(0, |purged| purged.index + 1))?;
             }
-            log.purge(WalPosition(position)).map(drop)
+            let before = log.stat().closed_chunks;
+            log.purge(WalPosition(position))?;
+            let oldest = oldest_segment(log);
+            let purged = before.iter().map(|chunk| chunk.global_start);
+            segments::free_in_background(&self.shared.folder, purged.filter(|start| *start < oldest));
+            Ok(())
         })
     }
 
@@ -592,6 +597,12 @@ fn wal_config(wal_dir: &Path) -> raft_log::Config {
     // next flush.
     config.wal.flush_queue_max_bytes = Some(usize::MAX / 2);
     config
+}
+
+/// Returns the offset of the first segment that has not been purged.
+fn oldest_segment(log: &RaftLog) -> u64 {
+    let stat = log.stat();
+    stat.closed_chunks.first().unwrap_or(&stat.open_chunk).global_start
 }
 
 /// Returns the offset of the segment that receives the log's writes.

@@ -3,12 +3,16 @@
 use std::fs;
 use std::io::{self, BufReader, Read};
 use std::path::{Path, PathBuf};
+use std::thread;
+use std::time::{Duration, Instant};
 
 use raft_log::chunked_wal::Config;
 use raft_log::codeq::Decode;
 use raft_log::{ChunkId, RaftLogRecord};
 
 use super::log_codec::WalTypes;
+use crate::limits::SNAPSHOT_NICE;
+use crate::scheduling::yield_to_foreground;
 use crate::storage::durable_file::{forget_cached, open};
 use crate::storage::{StorageError, instruments};
 
@@ -16,6 +20,11 @@ use crate::storage::{StorageError, instruments};
 pub(super) const CREATED_MARK: &str = "log-created";
 /// The directory of the segments.
 pub(super) const WAL_DIR: &str = "wal";
+
+/// The pause before each purged segment is freed, which leaves the file system's journal to the log's flushes.
+const FREE_INTERVAL: Duration = Duration::from_millis(10);
+/// How long a purged segment stays open if it is not deleted, for example because the log has failed.
+const DELETION_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Returns the path of the segment that starts at `offset`. Paths sort in the order of their offsets.
 pub(super) fn path(folder: &Path, offset: u64) -> PathBuf {
@@ -84,6 +93,31 @@ pub(super) fn verify(segment: &Path, bytes: u64) -> io::Result<()> {
         Ok(())
     };
     read().map_err(|error: io::Error| io::Error::new(error.kind(), format!("{}: {error}", segment.display())))
+}
+
+/// Keeps the purged segments at `offsets` open until `raft-log` has deleted them, and closes them on another thread.
+///
+/// `raft-log` deletes them all between two flushes. Freeing a file's blocks and pages takes milliseconds, but the kernel
+/// leaves that to the last close. If a file or the thread is unavailable, only that benefit is lost.
+pub(super) fn free_in_background(folder: &Path, offsets: impl Iterator<Item = u64>) {
+    let paths = offsets.map(|offset| path(folder, offset));
+    let files: Vec<_> = paths
+        .filter_map(|path| Some((fs::File::open(&path).ok()?, path)))
+        .collect();
+    if files.is_empty() {
+        return;
+    }
+    let _ = thread::Builder::new().name("log-purge".to_owned()).spawn(move || {
+        yield_to_foreground(SNAPSHOT_NICE);
+        let deadline = Instant::now() + DELETION_TIMEOUT;
+        for (file, path) in files {
+            thread::sleep(FREE_INTERVAL);
+            while path.exists() && Instant::now() < deadline {
+                thread::sleep(FREE_INTERVAL);
+            }
+            drop(file);
+        }
+    });
 }
 
 /// Counts a corruption and returns its error.

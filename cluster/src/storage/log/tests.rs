@@ -183,6 +183,17 @@ fn purged_files_are_deleted() {
     assert!(log.bytes() < before / 2);
     drop(log);
     assert_eq!(wal_files(dir.path()).len(), 1);
+
+    // A deleted file keeps its space and its data for as long as it is open.
+    let has_open_files = || {
+        let mut descriptors = fs::read_dir("/proc/self/fd").into_iter().flatten().flatten();
+        descriptors.any(|entry| fs::read_link(entry.path()).is_ok_and(|target| target.starts_with(dir.path())))
+    };
+    let deadline = Instant::now() + Duration::from_secs(30);
+    while has_open_files() {
+        assert!(Instant::now() < deadline, "a purged file is still open");
+        std::thread::sleep(Duration::from_millis(10));
+    }
 }
 
 #[test]

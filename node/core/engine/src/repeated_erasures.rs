@@ -73,7 +73,12 @@ impl LaterTenant {
             (STORED_FILES, None, Some(tenant)) => {
                 if let Some((id, file)) = split_key(key) {
                     let file = FileId(u128::from_be_bytes(file));
-                    if tenant.recently_deleted_files().iter().rev().any(|deleted| *deleted == file) {
+                    if tenant
+                        .recently_deleted_files()
+                        .iter()
+                        .rev()
+                        .any(|deleted| *deleted == file)
+                    {
                         *self.logged_files.entry(file).or_default() |= !tenant.keys().is_erased(id);
                     }
                 }
@@ -100,7 +105,8 @@ impl LaterTenant {
 
     /// Returns whether a state has forgotten deleted files that neither `restored` nor the log knows.
     fn may_lack_files(&self, restored: &Tenant) -> bool {
-        let is_known = |file: &FileId| self.logged_files.contains_key(file) || restored.recently_deleted_files().contains(file);
+        let is_known =
+            |file: &FileId| self.logged_files.contains_key(file) || restored.recently_deleted_files().contains(file);
         let mut lists = self.states.iter().map(|(_, deleted)| deleted);
         lists.any(|deleted| deleted.len() >= DELETED_FILES_MAX && !deleted.front().is_some_and(is_known))
     }

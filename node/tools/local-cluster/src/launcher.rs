@@ -28,7 +28,8 @@ use crate::scrape::Scrape;
 const METRICS_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// At the level `info`, openraft logs every heartbeat, which pushes the cause of a failure out of the quoted log.
-const DEFAULT_LOG_FILTER: &str = "info,openraft=error,chunked_wal=warn,raft_log=warn,rmcp=off";
+const DEFAULT_LOG_FILTER: &str =
+    "info,openraft=error,chunked_wal=warn,raft_log=warn,rmcp=off,tantivy::indexer::segment_manager=error";
 
 /// Options for [`LocalCluster::start`].
 #[derive(Clone, Debug)]

@@ -1145,7 +1145,7 @@ pub const SETTINGS: &[Setting] = &[
         section: "log",
         key: "filter",
         kind: Kind::Filter(|d, v| d.config.log.filter = v),
-        default: "\"info,openraft=error,chunked_wal=warn,raft_log=warn,rmcp=off\"",
+        default: "\"info,openraft=error,chunked_wal=warn,raft_log=warn,rmcp=off,tantivy::indexer::segment_manager=error\"",
         needed: false,
         doc: "Default log level, followed by optional levels for crates or modules. For example, `info,gateway=debug` \
               enables debug logs for client connections. The levels are off, error, warn, info, debug and trace.",

@@ -4,11 +4,14 @@
     python3 benches/recovery.py --bench target/release/kaiwa-bench --dir /tmp/recovery old/kaiwa target/release/kaiwa
 
 Each build imports the same conversations into one node, at the given size and at a tenth of it. The builds then take
-turns at the steps `backup`, `restore` and `add-node` of `kaiwa-bench history`. The histories stay in `--dir`, so that
-a later run imports nothing. Cells show the median and the range. The script fails if a step does.
+turns at the steps `backup`, `restore` and `add-node` of `kaiwa-bench history`, each time on a new copy of the history.
+The histories stay in `--dir`, so that a later run imports nothing. Cells show the median and the range. The script fails
+if a step does.
 """
 
 import argparse
+import os
+import shutil
 import statistics
 import sys
 from collections import defaultdict
@@ -30,13 +33,26 @@ METRICS = {
 }
 
 
-def measure(args, name, binary, size):
-    """Fills a build's history if necessary, and returns the metrics of one run."""
-    options = f"--fill import --steps fill,add-node --agents {args.agents} --dir {args.dir / name / str(size)}"
+def history(args, binary, size, steps, directory):
+    """Runs steps of `kaiwa-bench history`, and returns its values."""
+    options = f"--fill import --steps {steps} --agents {args.agents} --dir {directory}"
     report = bench(args, binary, f"history {size} {options} --strict" + " --skip-reindex" * args.skip_index)
     if report["verdict"] == "fail":
         raise RuntimeError(f"the run failed: {report['reasons']}")
-    values = report["metrics"]["sizes"][str(size)]["values"]
+    return report["metrics"]["sizes"][str(size)]["values"]
+
+
+def measure(args, name, binary, size):
+    """Fills a build's history if necessary, and returns the metrics of one run."""
+    filled, directory = args.dir / f"{name}-{size}", args.dir / "run"
+    shutil.rmtree(directory, ignore_errors=True)
+    if not filled.exists():
+        history(args, binary, size, "fill", directory)
+        directory.rename(filled)
+    # A backup purges the log, so a second one of the same directory would have less to do.
+    shutil.copytree(filled, directory)
+    os.sync()
+    values = history(args, binary, size, "fill,add-node", directory)
     return {metric: values[metric] * factor for metric, (_, factor) in METRICS.items() if metric in values}
 
 

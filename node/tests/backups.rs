@@ -306,6 +306,48 @@ async fn older_backup_is_restored_with_the_erasures_of_a_later_one() {
     assert!(!is_found(&nodes, "contacts/ann").await && !is_found(&nodes, &lost).await);
 }
 
+/// Takes a backup before and after erasing the contact `ann`. Returns the location and the time of the first backup.
+async fn back_up_around_erasure(nodes: &Nodes) -> (String, String) {
+    let backup = nodes.dir().join("backup").display().to_string();
+    name_contact(nodes, "contacts/ann").await;
+    backup_command(nodes, "create", &backup).await;
+    nodes.admin(Method::DELETE, "contacts/ann", None).await;
+    backup_command(nodes, "create", &backup).await;
+    let list = backup_command(nodes, "list", &backup).await;
+    let first = list.lines().find_map(|line| line.strip_prefix("backup at ")).unwrap();
+    (backup, first.to_owned())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn restored_node_refuses_requests_until_it_has_repeated_the_erasures() {
+    let mut nodes = Nodes::with_tenant(1, PLAIN).await;
+    let (backup, first) = back_up_around_erasure(&nodes).await;
+    restore(&mut nodes, &backup, &[1], &["--backup", &first]);
+    let environment = &mut nodes.cluster.place_mut(1).unwrap().environment;
+    environment.insert("FAILPOINTS".to_owned(), "restore::repeating=return".into());
+    nodes.cluster.start_node(1).unwrap();
+    nodes.cluster.wait_live(TIMEOUT).await.unwrap();
+
+    let boss = token("k", Role::Supervisor, "boss");
+    for path in ["contacts/ann", "ws"] {
+        let (status, problem) = nodes.call(Method::GET, path, &boss, None).await;
+        assert!(status == 503 && problem["code"] == "not_ready", "{path}: {problem}");
+    }
+    let path = format!("/v1/admin/tenants/{TENANT}/contacts/ann");
+    let error = nodes.cluster.admin(1, Method::GET, &path, None).await.unwrap_err();
+    assert!(error.to_string().contains("not_ready"), "{error}");
+
+    let (failpoint, off) = ("/v1/admin/failpoints/restore::repeating", json!({ "actions": "off" }));
+    nodes
+        .cluster
+        .admin(1, Method::PUT, failpoint, Some(&off))
+        .await
+        .unwrap();
+    nodes.cluster.wait_ready(TIMEOUT).await.unwrap();
+    assert_eq!(nodes.call(Method::GET, "contacts/ann", &boss, None).await.0, 404);
+    assert!(!is_found(&nodes, "contacts/ann").await);
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn single_node_without_its_log_names_its_latest_backup() {
     let mut nodes = Nodes::with_tenant(1, POLICY).await;
@@ -605,6 +647,16 @@ pub(super) async fn restored(nodes: &mut Nodes, backup: &str, ids: &[u64], more:
 
 /// Kills all nodes, deletes their data, and restores the nodes `ids` from `backup` with the extra arguments `more`.
 async fn restore_and_start(nodes: &mut Nodes, backup: &str, ids: &[u64], more: &[&str]) {
+    restore(nodes, backup, ids, more);
+    for id in ids {
+        nodes.cluster.start_node(*id).unwrap();
+    }
+    nodes.cluster.wait_ready(TIMEOUT).await.unwrap();
+}
+
+/// Works like [`restore_and_start`], but starts no node. Returns what the commands printed.
+fn restore(nodes: &mut Nodes, backup: &str, ids: &[u64], more: &[&str]) -> String {
+    let mut printed = String::new();
     nodes.cluster.kill_all().unwrap();
     let at = |id: &u64| format!("--node={id}={}", nodes.cluster.cluster_address(*id).unwrap());
     let members: Vec<String> = ids.iter().map(at).collect();
@@ -618,11 +670,9 @@ async fn restore_and_start(nodes: &mut Nodes, backup: &str, ids: &[u64], more: &
         let (done, output) = kaiwa(nodes, SECRET, &arguments);
         assert!(done && output.contains("of cluster"), "{output}");
         assert!(output.contains("erased"), "{output}");
+        printed.push_str(&output);
     }
-    for id in ids {
-        nodes.cluster.start_node(*id).unwrap();
-    }
-    nodes.cluster.wait_ready(TIMEOUT).await.unwrap();
+    printed
 }
 
 /// Returns the message texts of the conversation at the API path `path`, in order.

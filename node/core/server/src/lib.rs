@@ -30,6 +30,7 @@ mod last_backup;
 #[cfg(feature = "full")]
 mod mcp_endpoint;
 pub mod reload;
+mod restore_gate;
 mod sites;
 mod tenant_balancer;
 #[cfg(test)]
@@ -167,6 +168,7 @@ pub fn run(config: NodeConfig, file: PathBuf, until: StopCondition) -> LocalBoxF
             extensions.insert(SiteControl { shards, data_dir });
         }
         let (state, public, admin) = routers(&config, &engine, &reloader, &features, extensions);
+        let [public, admin] = restore_gate::guard(&engine, public, admin);
         let sinks: Sinks = features.iter().flat_map(|feature| feature.sinks(&state)).collect();
         let shards = engine.shards().clone();
         engine.workers().spawn("replicas", move || {

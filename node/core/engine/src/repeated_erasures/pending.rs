@@ -4,8 +4,8 @@
 //! only as the ciphertext that the old cluster stored.
 //!
 //! A sink on the tenant's leader carries out each record and deletes it. While a record is
-//! [due](routing::state::Tenant::has_due_removals), the tenant's other sinks do not run, and nodes are not ready. A
-//! record that fails is no longer due, so that it cannot keep the cluster down, and is retried.
+//! [due](routing::state::Tenant::has_due_removals), the tenant's other sinks do not run, and nodes are not ready and
+//! refuse requests. A record that fails is no longer due, so that it cannot keep the cluster down, and is retried.
 
 use std::io;
 use std::time::{Duration, Instant};
@@ -172,7 +172,16 @@ where
     fn failed(problem: Problem) -> anyhow::Error {
         anyhow::anyhow!(problem.detail)
     }
+    fn is_paused() -> bool {
+        cluster::fail_point!("restore::repeating", |_| true);
+        false
+    }
     Box::pin(async move {
+        while is_paused() {
+            if !subscription.sleep(DUE_RETRY_DELAY).await {
+                return Ok(());
+            }
+        }
         let (tenant, started) = (subscription.tenant, Instant::now());
         let store = state.records(tenant);
         loop {

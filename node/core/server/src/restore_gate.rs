@@ -1,0 +1,67 @@
+//! Refuses requests while a restored node has data that the cluster is about to erase or redact again.
+//!
+//! The gate covers whole routers, because each protocol names its tenant differently. The sinks that remove the data call
+//! the engine directly. Only a restore leaves [such data](engine::repeated_erasures::pending), so a node that starts
+//! without any has no gate.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use axum::Router;
+use axum::extract::{Request, State};
+use axum::http::StatusCode;
+use axum::middleware::{Next, from_fn_with_state};
+use axum::response::{IntoResponse, Response};
+use engine::Engine;
+use runtime::problem::Problem;
+
+const RETRY_AFTER_MS: u64 = 1_000;
+
+#[derive(Clone)]
+struct Gate {
+    engine: Engine,
+    /// Returns whether the gate applies to a path.
+    covers: fn(&str) -> bool,
+    /// Set once nothing is due, so that later requests do not examine the tenants.
+    is_open: Arc<AtomicBool>,
+}
+
+/// Returns the public and the admin router, behind the gate if it is needed. `engine` must have opened its replicas.
+pub(crate) fn guard(engine: &Engine, public: Router, admin: Router) -> [Router; 2] {
+    if !engine.has_due_removals() {
+        return [public, admin];
+    }
+    let guarded = |router: Router, covers: fn(&str) -> bool| -> Router {
+        let gate = Gate {
+            engine: engine.clone(),
+            covers,
+            is_open: Arc::default(),
+        };
+        router.layer(from_fn_with_state(gate, refuse_while_due))
+    };
+    [guarded(public, is_not_probe), guarded(admin, is_of_tenant)]
+}
+
+fn is_not_probe(path: &str) -> bool {
+    !matches!(path, "/livez" | "/readyz" | "/readyz/active")
+}
+
+/// The operator can still manage the cluster, which may be needed before the sinks can run.
+fn is_of_tenant(path: &str) -> bool {
+    path.starts_with("/v1/admin/tenants/")
+}
+
+async fn refuse_while_due(State(gate): State<Gate>, request: Request, next: Next) -> Response {
+    if !gate.is_open.load(Ordering::Acquire) && (gate.covers)(request.uri().path()) {
+        if gate.engine.has_due_removals() {
+            let detail = "the restored cluster is still repeating erasures and redactions; try again";
+            let problem = Problem {
+                retry_after_ms: Some(RETRY_AFTER_MS),
+                ..Problem::new(StatusCode::SERVICE_UNAVAILABLE, "not_ready", detail)
+            };
+            return problem.into_response();
+        }
+        gate.is_open.store(true, Ordering::Release);
+    }
+    next.run(request).await
+}

@@ -347,8 +347,10 @@ def test_damage(drill):
     fails("checksum mismatch", drill.restore, nodes, late)
     fails("(log_file_unreadable)", drill.restore, nodes, late)
     file.write_bytes(content[:-1] + bytes([content[-1] ^ 1]))
-    fails(f"{file.name}: the file is damaged", drill.restore, nodes, late)
-    with drill.restored(early, nodes=nodes):
+    fails("(later_file_unreadable)", drill.restore, nodes, early)
+    fails(f"{file.name}: the file is damaged", drill.restore, nodes, early)
+    fails(f"{file.name}: the file is damaged", drill.restore, nodes, late, "--skip-damaged")
+    with drill.restored(early, "--skip-damaged", nodes=nodes):
         pass
 
 

@@ -349,6 +349,43 @@ async fn restored_node_refuses_requests_until_it_has_repeated_the_erasures() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn damaged_later_backup_stops_a_restore_unless_it_is_skipped() {
+    let mut nodes = Nodes::with_tenant(1, PLAIN).await;
+    let (backup, first) = back_up_around_erasure(&nodes).await;
+    let files = std::fs::read_dir(format!("{backup}/shard-1")).unwrap();
+    let newest = files.map(|entry| entry.unwrap().path()).max().unwrap();
+    let mut content = std::fs::read(&newest).unwrap();
+    *content.last_mut().unwrap() ^= 1;
+    std::fs::write(&newest, content).unwrap();
+    let name = format!("shard-1/{}", newest.file_name().unwrap().display());
+
+    nodes.cluster.kill_all().unwrap();
+    let data = nodes.dir().join("node-1");
+    std::fs::remove_dir_all(&data).unwrap();
+    let config = nodes.cluster.config_file(1).display().to_string();
+    let arguments = [
+        "restore",
+        &backup,
+        "--config",
+        &config,
+        "--node=1=127.0.0.1:1",
+        "--backup",
+        &first,
+    ];
+    let (done, output) = kaiwa(&nodes, SECRET, &arguments);
+    assert!(!done && !data.exists(), "{output}");
+    assert!(
+        output.contains("(later_file_unreadable)") && output.contains(&name),
+        "{output}"
+    );
+
+    let output = restore(&mut nodes, &backup, &[1], &["--backup", &first, "--skip-damaged"]);
+    let mut warnings = output.lines().filter(|line| line.contains("skipped a later file"));
+    assert!(warnings.any(|line| line.contains(&name)), "{output}");
+    restore(&mut nodes, &backup, &[1], &["--backup", &first, "--undo-erasures"]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn single_node_without_its_log_names_its_latest_backup() {
     let mut nodes = Nodes::with_tenant(1, POLICY).await;
     let data = nodes.dir().join("node-1");

@@ -118,7 +118,8 @@ pub(super) enum BackupCommand {
 
 #[derive(Clone, Copy, Debug, Args)]
 pub(super) struct DamagedArg {
-    /// Continue without the archive objects that are damaged or missing in the backup, and print their names
+    /// Continue without the archive objects that are damaged or missing in the backup, and print their names. A restore
+    /// also skips the later backups and log files that it cannot search for erasures
     #[arg(long)]
     skip_damaged: bool,
 }
@@ -808,7 +809,9 @@ async fn restore_node(args: &RestoreArgs) -> Result<(), CliError> {
     };
     let (mut later, mut repeated) = (None::<Later>, RepeatedErasures::default());
     if !args.undo_erasures {
-        let tenants = std::mem::take(&mut later.insert(Later::read(&store, secret, &restored).await).tenants);
+        let found = later.insert(Later::read(&store, secret, &restored).await);
+        erasures::check_readable(found, args.damaged.skip_damaged)?;
+        let tenants = std::mem::take(&mut found.tenants);
         if !tenants.is_empty() {
             repeated = RepeatedErasures::new(tenants, args.rollback);
             let replayer = point.as_ref().map(|point| &point.replayer);

@@ -43,6 +43,12 @@ pub enum RecoveryError {
     /// The copy of an archive object is damaged or missing.
     #[error("{0}. To continue without this object, add --skip-damaged (object_unreadable)")]
     ObjectUnreadable(String),
+    /// Files from after the restored time cannot be searched for erasures. Contains their errors, one per line.
+    #[error(
+        "cannot search these files for later erasures (later_file_unreadable):\n{0}\nTo restore without them, add \
+         --skip-damaged. Erased data can then come back"
+    )]
+    LaterFileUnreadable(String),
     /// The shards disagree about a tenant's move or deletion at the requested time.
     #[error("{0}: choose a time a few seconds earlier (time_inconsistent)")]
     Inconsistent(String),

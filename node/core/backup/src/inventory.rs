@@ -17,8 +17,8 @@ pub struct Inventory {
     pub log: Option<ArchivedLog>,
     /// The shards that have a backup or an archived log.
     pub shards: BTreeMap<ShardId, ShardHistory>,
-    /// The errors of the backup files that were left out, such as those with an earlier key.
-    pub unreadable: Vec<anyhow::Error>,
+    /// The backup files that were left out, such as those with an earlier key, each with its error.
+    pub unreadable: Vec<(BackupFile, anyhow::Error)>,
 }
 
 impl Inventory {
@@ -46,8 +46,8 @@ impl Inventory {
                     timelines.insert(info.timeline);
                     backups.push((file, info));
                 }
-                Ok(_) => unreadable.push(anyhow!("{file}: the backup before it is missing")),
-                Err(error) => unreadable.push(error),
+                Ok(_) => unreadable.push((file, anyhow!("{file}: the backup before it is missing"))),
+                Err(error) => unreadable.push((file, error)),
             }
         }
         if let Some(log) = &log {

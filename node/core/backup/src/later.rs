@@ -52,7 +52,7 @@ pub struct Later {
     pub deleted: BTreeSet<TenantId>,
     /// The time up to which all erasures are known, in Unix milliseconds.
     pub known_until_ms: u64,
-    /// The errors of the files that could not be read. They do not prevent the restore.
+    /// The errors of the files that could not be read, and whose erasures may therefore be missing.
     pub errors: Vec<anyhow::Error>,
 }
 
@@ -89,6 +89,11 @@ impl Later {
             tenants: records.map(|(id, record)| (*id, ShardId(record.shard))).collect(),
             later: Self::default(),
         };
+        for (file, error) in inventory.unreadable {
+            if file.index > point.backups.get(&file.shard).map_or(0, |info| info.index) {
+                reader.later.errors.push(error);
+            }
+        }
         let mut known = Vec::new();
         // Shard 0 comes first, and says which tenants were deleted.
         for (&shard, history) in &inventory.shards {
@@ -119,13 +124,18 @@ impl Reader<'_> {
         for base in bases {
             let (index, at_ms) = base.map_or((0, 0), |(_, info)| (info.index, info.at_ms));
             let (files, covered_ms) = history.follow(index, limit_ms);
+            let source = match base {
+                Some((file, _)) if files.is_empty() => file.to_string(),
+                Some((file, _)) => format!("{file} or the log after it"),
+                None => format!("the log of shard {shard}"),
+            };
             let result = match index == restored && files.is_empty() {
                 true => Ok(()),
                 false => self.replay(shard, base.map(|(file, _)| file), files).await,
             };
             match result {
                 Ok(()) => known_ms = known_ms.max(covered_ms).max(Some(at_ms)),
-                Err(error) => self.later.errors.push(error.context(format!("shard {shard}"))),
+                Err(error) => self.later.errors.push(error.context(source)),
             }
             // The metadata forgets no deletion.
             if known_ms.is_some() && shard == METADATA_SHARD {

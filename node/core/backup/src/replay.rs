@@ -150,7 +150,10 @@ async fn read(
     let entries = log.get(shard, file).await.map_err(|error| {
         let advice = match file.from_ms {
             0 => String::new(),
-            from_ms => format!(". Times up to {} do not need this file", format_time(from_ms)),
+            from_ms => format!(
+                ". With --skip-damaged, times up to {} do not need this file",
+                format_time(from_ms)
+            ),
         };
         io::Error::other(RecoveryError::LogFileUnreadable(format!("{error:#}{advice}")))
     })?;

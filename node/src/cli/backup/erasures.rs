@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use ::backup::error::RecoveryError;
 use ::backup::later::{Later, RestorePoint};
 use ::backup::replay::Replayer;
 use ::backup::window::format_time;
@@ -13,6 +14,19 @@ use routing::ids::{ConversationId, Seq, TenantId};
 use routing::limits::DELETED_FILES_MAX;
 
 use crate::cli::{counted, print_line, warn};
+
+/// Fails if a later file could not be read, because erased data would come back. With `skip_damaged`, warns instead.
+pub(super) fn check_readable(later: &Later, skip_damaged: bool) -> anyhow::Result<()> {
+    let errors: Vec<String> = later.errors.iter().map(|error| format!("{error:#}")).collect();
+    anyhow::ensure!(
+        skip_damaged || errors.is_empty(),
+        RecoveryError::LaterFileUnreadable(errors.join("\n"))
+    );
+    for error in errors {
+        warn(&format!("skipped a later file, so erased data may be back: {error}"));
+    }
+    Ok(())
+}
 
 /// Makes each tenant shard's replay end with the erasures. `replayer` is that of `replays`. Without one, the shards get
 /// replays that apply nothing else.
@@ -51,9 +65,6 @@ pub(super) fn report(
             .get(id)
             .map_or_else(|| id.to_string(), |record| record.name.clone())
     };
-    for error in &later.errors {
-        warn(&format!("could not search all files for later erasures: {error:#}"));
-    }
     for (id, removals) in erasures.found().into_iter().filter(|(id, _)| !deleted.contains(id)) {
         report_tenant(&name(&id), &removals, is_rollback);
     }

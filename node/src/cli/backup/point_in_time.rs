@@ -38,7 +38,7 @@ pub(super) fn parse_time(text: &str) -> Result<u64, String> {
 /// Lists a location, and warns about the backups that cannot be used.
 pub(super) async fn inventory(store: &Store, secret: Option<&str>) -> Result<Inventory> {
     let inventory = Inventory::read(store, secret).await?;
-    for error in &inventory.unreadable {
+    for (_, error) in &inventory.unreadable {
         warn(&format!("ignoring {error:#}"));
     }
     Ok(inventory)

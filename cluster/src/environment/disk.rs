@@ -176,7 +176,7 @@ fn open_rows(data: &Path, node: NodeId, has_peers: bool) -> Result<Arc<dyn RowSt
                 drop(rows);
                 fs::remove_dir_all(data.join("rows"))?;
             }
-            let what = format!("data that the log of shard {shard} cannot rebuild");
+            let what = format!("an intact copy of data that the log of shard {shard} cannot rebuild");
             let path = data.join("rows");
             return Err(io::Error::from(StorageError::Missing { what, path }).into());
         }

@@ -47,7 +47,7 @@ pub(crate) fn with_remedy(error: StartError, data_dir: &Path) -> anyhow::Error {
         Err(_) => "This node knows of no backup".to_owned(),
     };
     anyhow::anyhow!(
-        "{error}. This node has no peer to repair it from. If the data was moved or is not mounted, put it back. Otherwise, \
-         run `kaiwa restore` into an empty directory. {backup}"
+        "{error}. The data is damaged or missing, and this node has no peer to repair it from. If it was only moved or is \
+         not mounted, put it back. Otherwise, run `kaiwa restore` into an empty directory. {backup}"
     )
 }

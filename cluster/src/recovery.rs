@@ -6,6 +6,8 @@
 //! Entries that were stored only on the lost nodes cannot be recovered. Uncommitted entries on this node become
 //! committed, so commands that were never acknowledged may take effect.
 //!
+//! A node without peers that starts from a copy of its data [recovers in the same way](recover_if_copied).
+//!
 //! This module also sets aside the data of a [fenced](crate::sites) node, so that it can rejoin.
 
 use std::collections::BTreeMap;
@@ -17,7 +19,7 @@ use bytes::Bytes;
 use rand::Rng;
 
 use crate::config::Config;
-use crate::environment::disk::IdentityOnDisk;
+use crate::environment::disk::{IdentityOnDisk, is_log_suspected};
 use crate::environment::{Environment, IdentityFile};
 use crate::error::StartError;
 use crate::identity::{self, Identity};
@@ -31,7 +33,7 @@ use crate::sites::state::{Phase, SiteState};
 use crate::state_machine::ShardId;
 use crate::status::ClusterId;
 use crate::storage::durable_file::sync_dir;
-use crate::storage::{LogLoss, LogPosition, flushed};
+use crate::storage::{LogLoss, LogPosition, flushed, instruments};
 use crate::transport::{NodeId, PeerAddress};
 use crate::version::{FIRST, Versions};
 
@@ -169,12 +171,8 @@ pub fn force_new_cluster_with(
             )));
         }
     }
-    let ended = Timeline {
-        cluster: known.cluster,
-        epoch: known.sites.epoch().number,
-    };
     let version = stored_version(&environment, ShardId(0), config.reads)?;
-    let mut first = announce(ended, version)
+    let mut first = announce(timeline_of(&known), version)
         .map(|(at_ms, command)| Payload::Normal(CommandBatch::new(version, at_ms, std::iter::once(&command))));
     let nodes = BTreeMap::from([(config.node, config.advertise.clone())]);
     for &shard in &known.shards {
@@ -211,13 +209,101 @@ pub fn force_new_cluster_with(
     }
     // A new cluster ID keeps the lost nodes out if they ever return.
     let cluster = ClusterId(rand::rng().random());
+    let shards = known.shards.clone();
     identity.set(identity::Membership {
         cluster,
         nodes,
         sites: SiteState::default(),
         ..known
     })?;
+    // This comes last, so that the next start repeats an interrupted recovery of a copy.
+    for shard in shards {
+        environment.identity.set_log_loss(shard, None)?;
+    }
     Ok(cluster)
+}
+
+fn timeline_of(known: &identity::Membership) -> Timeline {
+    Timeline {
+        cluster: known.cluster,
+        epoch: known.sites.epoch().number,
+    }
+}
+
+/// Runs [`force_new_cluster_with`] if this node has no peers and one of its logs may be an older copy. Nobody can
+/// confirm that such a log is complete, so it counts as a restore. Call it before the node starts.
+///
+/// The copy is only reported if `announce` returns `None`, if the node belongs to a site, whose promises a recovery
+/// would drop, or if a recovery refuses the node.
+///
+/// # Errors
+///
+/// Returns an error if the data directory cannot be opened, read or written.
+pub fn recover_if_copied(
+    config: &Config,
+    announce: impl FnOnce(Timeline, u16) -> Option<(u64, Bytes)>,
+) -> Result<(), StartError> {
+    let folder = config.data_dir.clone();
+    // The start that follows reports an identity that is unreadable or belongs to another node.
+    let identity = Identity::load(Arc::new(IdentityOnDisk { folder })).ok();
+    let known = identity
+        .filter(|identity| !identity.has_peers())
+        .and_then(|identity| identity.get());
+    let Some(known) = known.filter(|known| known.node == config.node) else {
+        return Ok(());
+    };
+    let mut suspected = Vec::new();
+    for shard in known.held() {
+        if is_log_suspected(&config.data_dir, shard)? {
+            suspected.push(shard);
+        }
+    }
+    if suspected.is_empty() {
+        return Ok(());
+    }
+    match recover_copy(config, &known, &suspected, announce) {
+        Ok(()) => Ok(()),
+        Err(RecoveryError::Open(error)) => Err(error),
+        Err(RecoveryError::Io(error)) => Err(error.into()),
+        Err(refusal) => {
+            instruments::started_from_copy();
+            tracing::warn!(%refusal, "the copy cannot begin a timeline, so it may reuse numbers");
+            Ok(())
+        }
+    }
+}
+
+fn recover_copy(
+    config: &Config,
+    known: &identity::Membership,
+    suspected: &[ShardId],
+    announce: impl FnOnce(Timeline, u16) -> Option<(u64, Bytes)>,
+) -> Result<(), RecoveryError> {
+    let environment = Environment::open(config)?;
+    let logs = surviving_logs(&environment, known)?;
+    for &shard in suspected {
+        let snapshot = (environment.open_snapshots)(shard)?.newest()?.map_or(0, |at| at.index);
+        // Newer rows prove a loss, which only an operator may accept. The replica refuses to open.
+        if environment.rows.durable_index(shard)? > logs[&shard].last_index.max(snapshot) {
+            return Ok(());
+        }
+    }
+    let version = stored_version(&environment, ShardId(0), config.reads)?;
+    drop(environment);
+    let has_site = config.site.is_some() || known.sites.phase != SiteState::default().phase;
+    match announce(timeline_of(known), version).filter(|_| !has_site) {
+        Some(first) => {
+            let cluster = force_new_cluster_with(config, |_, _| Some(first))?;
+            tracing::warn!(%cluster, "the copy begins a timeline as a new cluster; send backups to an empty location");
+        }
+        None => tracing::warn!(
+            version,
+            has_site,
+            "the copy cannot begin a timeline, so it may reuse numbers"
+        ),
+    }
+    instruments::started_from_copy();
+    Ok(())
 }
 
 /// Returns the log version that a stopped replica will have enabled once it has applied its whole log.

@@ -288,6 +288,48 @@ async fn recovery_reuses_no_number_and_keeps_surviving_event_ids() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn single_node_begins_a_timeline_on_a_copy_of_its_data_but_not_after_a_rename() {
+    const WARNING: &str = "started from a copy";
+    let mut nodes = Nodes::with_tenant(1, PLAIN).await;
+    let [data, copy, moved] = ["node-1", "copy", "moved"].map(|name| nodes.dir().join(name));
+    let backup = nodes.dir().join("backup").display().to_string();
+    let start_and_diagnose = async |nodes: &mut Nodes| {
+        nodes.cluster.start_node(1).unwrap();
+        nodes.cluster.wait_ready(TIMEOUT).await.unwrap();
+        kaiwa(nodes, SECRET, &["doctor", "--remote"]).1
+    };
+    let (_, first) = start(&nodes, "ann").await;
+    backup_command(&nodes, "create", &backup).await;
+    nodes.cluster.kill_all().unwrap();
+    let copied = Command::new("cp").arg("-a").args([&data, &copy]).status();
+    assert!(copied.unwrap().success());
+
+    std::fs::rename(&data, &moved).unwrap();
+    std::os::unix::fs::symlink(&moved, &data).unwrap();
+    let report = start_and_diagnose(&mut nodes).await;
+    assert!(!report.contains(WARNING), "{report}");
+    assert_eq!(start(&nodes, "bo").await.1, first + 1);
+    let ids = start_events(&nodes).await;
+    nodes.cluster.kill_all().unwrap();
+
+    std::fs::remove_file(&data).unwrap();
+    std::fs::rename(&copy, &data).unwrap();
+    let report = start_and_diagnose(&mut nodes).await;
+    assert!(report.contains(WARNING) && report.contains(&backup), "{report}");
+    let (_, number) = start(&nodes, "cy").await;
+    assert!(number > first + 1, "{number}");
+    assert_eq!(start_events(&nodes).await[0], ids[0]);
+    let path = format!("/v1/admin/tenants/{TENANT}/feed?after={}", ids[1]);
+    let error = nodes.cluster.admin(1, Method::GET, &path, None).await.unwrap_err();
+    assert!(error.to_string().contains("cursor_expired"), "{error}");
+
+    nodes.cluster.kill_all().unwrap();
+    let report = start_and_diagnose(&mut nodes).await;
+    assert!(!report.contains(WARNING), "{report}");
+    assert_eq!(start(&nodes, "di").await.1, number + 1);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn older_backup_is_restored_with_the_erasures_of_a_later_one() {
     let mut nodes = Nodes::with_tenant(1, PLAIN).await;
     let backup = nodes.dir().join("backup").display().to_string();

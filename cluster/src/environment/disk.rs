@@ -105,6 +105,11 @@ fn open_log(data: &Path, shard: ShardId, node: NodeId) -> Result<WalLog, Storage
     WalLog::open_existing(&log_dir(data, shard), &watermark_file(data, shard), node)
 }
 
+/// Returns whether a shard's log may be older than what the node has acknowledged, without opening it.
+pub(crate) fn is_log_suspected(data: &Path, shard: ShardId) -> io::Result<bool> {
+    WalLog::is_suspected(&log_dir(data, shard), &watermark_file(data, shard))
+}
+
 /// Returns the shards that have the directory `name`.
 fn shards_with(data: &Path, name: &str) -> io::Result<Vec<ShardId>> {
     let dirs = match fs::read_dir(data.join("shards")) {

@@ -53,6 +53,12 @@ pub(crate) fn repair(part: Part, damage: &dyn std::fmt::Display) {
     metrics::counter!("kaiwa_storage_repairs_total", "part" => part).increment(1);
 }
 
+/// Counts and logs that a node without peers starts from a copy of its data.
+pub(crate) fn started_from_copy() {
+    tracing::warn!("this node starts from a copy of its data; any writes after the copy was made are missing");
+    metrics::counter!("kaiwa_storage_repairs_total", "part" => "copy").increment(1);
+}
+
 /// Sets the gauges that tell whether a compaction of the row store is due or running, and whether its last attempt
 /// failed.
 pub(super) fn compaction(is_pending: bool, is_failing: bool) {

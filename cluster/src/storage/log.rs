@@ -226,6 +226,11 @@ impl WalLog {
         Err(StorageError::Missing { what, path })
     }
 
+    /// Returns whether the log in `folder` has a suspected loss, or gets one when it is opened. Changes nothing.
+    pub(crate) fn is_suspected(folder: &Path, watermark: &Path) -> io::Result<bool> {
+        Watermark::is_suspected(folder, watermark)
+    }
+
     /// Works like [`Self::open`], but fails unless [`Self::check`] passes, and keeps the file `watermark` up to date. The
     /// file must be outside `folder`.
     pub(crate) fn open_existing(folder: &Path, watermark: &Path, node: NodeId) -> Result<Self, StorageError> {

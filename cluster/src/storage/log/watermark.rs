@@ -48,7 +48,25 @@ struct Content {
     created: u64,
 }
 
+impl Content {
+    /// Returns whether this was written to another file than one with the creation time `created`.
+    fn is_copied_to(&self, created: u64) -> bool {
+        created != self.created && created != 0 && self.created != 0
+    }
+}
+
 impl Watermark {
+    /// Returns whether the log in `folder` has a suspected loss, or [`Self::open`] would record one. Changes nothing.
+    pub(super) fn is_suspected(folder: &Path, path: &Path) -> io::Result<bool> {
+        if let Some(loss) = loss::read(folder)? {
+            return Ok(loss == LogLoss::Suspected);
+        }
+        match decode(&read_or_empty(path)?) {
+            Some(found) => Ok(found.is_copied_to(created_ns(&fs::metadata(path)?))),
+            None => folder.join(ID_FILE).try_exists(),
+        }
+    }
+
     /// Checks that the file at `path` belongs to `node`, and that the log in `folder` is the one that the file describes
     /// and reaches its watermark. Returns the watermark, or 0 if the file is missing or torn. Changes nothing.
     pub(super) fn check(folder: &Path, path: &Path, node: NodeId) -> Result<u64, StorageError> {
@@ -122,13 +140,8 @@ impl Watermark {
             replace(folder, ID_FILE, &found.id)?;
         }
         let file = retry_on_fd_exhaustion(|| File::options().write(true).open(path))?;
-        let since_epoch = file
-            .metadata()?
-            .created()
-            .ok()
-            .and_then(|at| at.duration_since(UNIX_EPOCH).ok());
-        let created = since_epoch.map_or(0, |since| since.as_nanos() as u64);
-        if created != found.created && created != 0 && found.created != 0 {
+        let created = created_ns(&file.metadata()?);
+        if found.is_copied_to(created) {
             suspect("the watermark is a copy")?;
         }
         let content = Content { created, ..found };
@@ -140,6 +153,12 @@ impl Watermark {
         self.file.write_all_at(&encode(Content { end, ..self.content }), 0)?;
         if sync { self.file.sync_data() } else { Ok(()) }
     }
+}
+
+/// Returns when a file was created, in Unix nanoseconds, or 0 if that is unknown.
+fn created_ns(file: &fs::Metadata) -> u64 {
+    let since_epoch = file.created().ok().and_then(|at| at.duration_since(UNIX_EPOCH).ok());
+    since_epoch.map_or(0, |since| since.as_nanos() as u64)
 }
 
 fn read_or_empty(path: &Path) -> io::Result<Vec<u8>> {
@@ -187,6 +206,26 @@ mod tests {
             fs::remove_file(folder.join(ID_FILE)).unwrap();
             assert!(open().is_err_and(|error| error.is_loss()), "{blocked}");
         }
+    }
+
+    #[test]
+    fn only_a_copied_or_lost_watermark_is_suspected() {
+        let dir = tempfile::tempdir().unwrap();
+        let [first, moved] = ["first", "moved"].map(|name| dir.path().join(name));
+        let is_suspected = |folder: &Path| Watermark::is_suspected(folder, &folder.join("watermark")).unwrap();
+        let open = |folder: &Path| drop(WalLog::open_existing(folder, &folder.join("watermark"), NodeId(1)).unwrap());
+        // Version 1.0.0 leaves such a log.
+        drop(WalLog::open(&first).unwrap());
+        assert!(!is_suspected(&first));
+        open(&first);
+        fs::rename(&first, &moved).unwrap();
+        assert!(!is_suspected(&moved));
+        fs::remove_file(moved.join("watermark")).unwrap();
+        assert!(is_suspected(&moved));
+        open(&moved);
+        assert!(is_suspected(&moved));
+        loss::write(&moved, None).unwrap();
+        assert!(!is_suspected(&moved));
     }
 
     #[test]

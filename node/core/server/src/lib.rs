@@ -54,13 +54,14 @@ use axum::{Extension, Router};
 use cluster::descriptors::Descriptors;
 use cluster::format::check_data_dir;
 use cluster::private;
+use cluster::recovery::recover_if_copied;
 use cluster::shards::Shards;
 use engine::Feature;
 use engine::actors::sink::Sinks;
 use engine::archive::Archive;
 use engine::engine::NodeService;
 use engine::feature::install_all;
-use engine::metadata::SharedMetadata;
+use engine::metadata::{SharedMetadata, recovery_command};
 use engine::replicas::{OpenedReplicas, Replicas};
 use engine::service::auth::{AdminKeys, Verifier};
 use engine::service::backend::NodeAuthenticator;
@@ -302,7 +303,14 @@ async fn start_engine(config: &NodeConfig) -> Result<(Engine, Replicas, OpenedRe
         subscriptions: subscriptions.clone(),
         engine: cell.clone(),
     };
-    let shards = Shards::start(config.to_cluster_config(), replicas.factory(), Arc::new(service))
+    let start = async {
+        let (cluster_config, now_ms) = (config.to_cluster_config(), runtime::clock::now_ms());
+        recover_if_copied(&cluster_config, |ended, version| {
+            recovery_command(ended, version, now_ms).map(|command| (now_ms, command))
+        })?;
+        Shards::start(cluster_config, replicas.factory(), Arc::new(service)).await
+    };
+    let shards = start
         .await
         .map_err(|error| last_backup::with_remedy(error, &config.node.data_dir))
         .context("the node cannot start")?;

@@ -21,6 +21,9 @@ pub(super) fn check(surveys: &[NodeSurvey], failures: &[CliError], max_backup_ag
         let node = survey.status.node;
         if let Some(scrape) = received(node, "metrics", &survey.metrics, findings.of(Check::Connection)) {
             thresholds::check(node, scrape, findings);
+            if thresholds::started_from_copy(scrape) {
+                copied_data(survey, findings.of(Check::Storage));
+            }
         }
         readiness(survey, findings.of(Check::Readiness));
         if survey.status.cluster.is_none() {
@@ -205,6 +208,27 @@ fn log_versions(status: &StatusBody, found: &mut CheckFindings) {
             "Run `kaiwa cluster upgrade` when you no longer need to roll back.",
         );
     }
+}
+
+fn copied_data(survey: &NodeSurvey, found: &mut CheckFindings) {
+    let mut backups = survey.backups.iter().flat_map(|history| &history.backups);
+    let latest = match backups.find(|backup| backup.run.error.is_none()) {
+        Some(latest) => format!(
+            "The latest backup that this node knows of is in {}, taken at {}.",
+            latest.run.location,
+            written(latest.finished_at_ms)
+        ),
+        None => "This node knows of no backup.".to_owned(),
+    };
+    let node = survey.status.node;
+    found
+        .warning(
+            format!("node {node} started from a copy of its data, so any writes after the copy was made are missing"),
+            "If the copy was out of date, look for a later backup with `kaiwa backup list`, and restore it. Send \
+             future backups and the log archive to an empty location.",
+        )
+        .detail(latest)
+        .runbook("KaiwaStorageRepaired");
 }
 
 fn backups(history: &BackupList, max_age: Duration, found: &mut CheckFindings) {

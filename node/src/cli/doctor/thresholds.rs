@@ -201,6 +201,16 @@ const THRESHOLDS: &[Threshold] = &[
     },
 ];
 
+fn is_copy(repair: &Sample) -> bool {
+    repair.label("part") == Some("copy")
+}
+
+/// Returns whether the node has no peers and started from a copy of its data.
+pub(super) fn started_from_copy(scrape: &Scrape) -> bool {
+    let mut repairs = scrape.series("kaiwa_storage_repairs_total");
+    repairs.any(|sample| is_copy(sample) && sample.value > 0.0)
+}
+
 pub(super) fn check(node: u64, scrape: &Scrape, findings: &mut Findings) {
     for rule in THRESHOLDS {
         let found = findings.of(rule.check);
@@ -213,7 +223,9 @@ pub(super) fn check(node: u64, scrape: &Scrape, findings: &mut Findings) {
                 .runbook(rule.alert);
         }
     }
-    let repairs = scrape.series("kaiwa_storage_repairs_total");
+    let repairs = scrape
+        .series("kaiwa_storage_repairs_total")
+        .filter(|sample| !is_copy(sample));
     let repairs: Vec<String> = repairs.filter(|sample| sample.value > 0.0).map(describe).collect();
     if !repairs.is_empty() {
         findings

@@ -966,7 +966,7 @@ pub const METRICS: &[Metric] = &[
     ),
     counter(
         "kaiwa_storage_repairs_total",
-        "Repairs of missing or damaged files that this node has begun, by part: log, snapshot, rows, identity, index.",
+        "Repairs of missing or damaged files that this node has begun, by part: log, snapshot, rows, identity, index. The part `copy` counts the start of a single node from a copy of its data.",
     ),
     counter(
         "kaiwa_storage_scrubs_total",

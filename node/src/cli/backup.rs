@@ -617,8 +617,13 @@ async fn create_and_record(location: &str, full: bool, key: &SecretArg, admins: 
         }
         result = create(location, full, key, admins).await;
     }
+    // The history is read later, from another working directory.
+    let absolute = match Store::at(location) {
+        Ok(Store::Directory(dir)) => std::path::absolute(dir).ok(),
+        _ => None,
+    };
     let run = serde_json::json!(BackupRun {
-        location: location.to_owned(),
+        location: absolute.map_or_else(|| location.to_owned(), |dir| dir.display().to_string()),
         encrypted,
         duration_ms: u64::try_from(started.elapsed().as_millis()).unwrap_or(u64::MAX),
         error: result.as_ref().err().map(|error| format!("{error:#}")),

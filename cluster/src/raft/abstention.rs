@@ -52,7 +52,10 @@ pub(crate) struct Floor {
 /// The reason why the reports do not bound what a replica can have promised.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum Unbounded {
-    #[error("waiting for nodes {0:?}, which may have the only copy of acknowledged writes")]
+    #[error(
+        "waiting for nodes {0:?}, which may have the only copy of acknowledged writes; nodes of release 1.0 cannot \
+         answer until they are upgraded"
+    )]
     Unreported(Vec<u64>),
     #[error(
         "nodes {0:?} have lost their logs, so acknowledged writes may have no copy left: accept that with `kaiwa \

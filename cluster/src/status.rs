@@ -289,7 +289,7 @@ pub enum NodeState {
     Down,
     /// A replica is closed, for a reason other than a repair.
     Closed,
-    /// A replica is being repaired from its peers.
+    /// A replica is being repaired from its peers, or is missing and waits for that.
     Repairing,
     /// A replica is catching up, has stalled or lags far behind another.
     Behind,
@@ -326,6 +326,7 @@ pub struct NodeHealth {
     pub state: NodeState,
     /// The shards whose replicas have that condition. Empty if it concerns the whole node.
     pub shards: Vec<ShardId>,
-    /// Why the first of those replicas is closed, if the state is [`NodeState::Closed`].
+    /// Why the first of those replicas is closed, if the state is [`NodeState::Closed`]. With
+    /// [`NodeState::Repairing`], it is set only if the node has no data of those shards.
     pub reason: Option<String>,
 }

@@ -36,3 +36,25 @@ async fn status_says_which_node_is_down() {
     nodes.cluster.kill(2).unwrap();
     wait_for(&nodes, 1, ["no leader", "down", "down"]).await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn status_says_which_nodes_have_lost_their_data() {
+    const EMPTY: &str = "repairing (shards 0 1: no data)";
+    let mut nodes = Nodes::start(3).await;
+    wait_for(&nodes, 3, ["healthy"; 3]).await;
+    nodes.cluster.kill(1).unwrap();
+    nodes.cluster.kill(2).unwrap();
+    wait_for(&nodes, 3, ["down", "down", "no leader"]).await;
+
+    for (wiped, first) in [(2, "down"), (1, EMPTY)] {
+        std::fs::remove_dir_all(nodes.dir().join(format!("node-{wiped}"))).unwrap();
+        nodes.cluster.start_node(wiped).unwrap();
+        wait_for(&nodes, 3, [first, EMPTY, "no leader"]).await;
+        let check = nodes.cluster.kaiwa(3, &["cluster", "status", "--check"]).await;
+        let problems = format!("{:#}", check.unwrap_err());
+        assert!(problems.contains(&format!("node {wiped}: {EMPTY}")), "{problems}");
+        for words in ["nodes [1, 2], a majority", "kaiwa cluster recover"] {
+            assert_eq!(problems.contains(words), first == EMPTY, "{problems}");
+        }
+    }
+}

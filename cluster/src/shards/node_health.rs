@@ -20,6 +20,8 @@ const RPC_TIMEOUT: Duration = Duration::from_secs(1);
 const SURVEY_INTERVAL: Duration = Duration::from_millis(500);
 /// The most log entries by which a healthy replica trails another. It allows for reports that are not simultaneous.
 const LAG_MAX: u64 = 1_000;
+/// The reason that a node is repairing, if it has lost its data directory or a whole log.
+const NO_DATA: &str = "no data";
 
 /// What a node knows about its own condition.
 #[derive(Default, Serialize, Deserialize)]
@@ -78,7 +80,13 @@ impl Shards {
                 .into_keys()
                 .map(|node| async move { (node, inner.ask_health(node).await) });
             let responses: BTreeMap<NodeId, Response> = join_all(asked).await.into_iter().collect();
-            responses.keys().map(|&node| (node, judge(node, &responses))).collect()
+            let statuses = inner.statuses();
+            let health = |&node: &NodeId| {
+                let voted = statuses.iter().filter(|status| status.voters.contains(&node));
+                let expected: Vec<ShardId> = voted.map(|status| status.shard).collect();
+                (node, judge(node, &expected, &responses))
+            };
+            responses.keys().map(health).collect()
         }))
     }
 }
@@ -87,8 +95,22 @@ impl Inner {
     pub(super) fn health_report(&self) -> HealthReport {
         let is_member =
             |status: &ShardStatus| status.voters.contains(&self.node) || status.learners.contains(&self.node);
-        let statuses = self.statuses().into_iter();
+        let statuses = self.statuses();
+        // A node answers while it starts, and a replica that it has not opened yet must not look lost.
+        let known = self.identity.get();
+        let unopened = known
+            .iter()
+            .flat_map(|known| known.held())
+            .filter(|shard| statuses.iter().all(|status| status.shard != *shard))
+            .map(|shard| {
+                let health = ReplicaHealth {
+                    is_stalled: true,
+                    ..ReplicaHealth::default()
+                };
+                (shard, health)
+            });
         let replicas = statuses
+            .iter()
             .filter(|status| status.closed.is_some() || is_member(status))
             .map(|status| {
                 let health = ReplicaHealth {
@@ -102,7 +124,7 @@ impl Inner {
                 (status.shard, health)
             });
         HealthReport {
-            replicas: replicas.collect(),
+            replicas: replicas.chain(unopened).collect(),
             repairing: self.repairing(),
             catching_up: self.known_catch_ups().iter().map(|it| (it.shard, it.node)).collect(),
             is_disk_low: self.disk_low.load(Ordering::Relaxed),
@@ -123,8 +145,9 @@ impl Inner {
     }
 }
 
-/// Returns the most serious condition of `node`, which must be among the `responses`.
-fn judge(node: NodeId, responses: &BTreeMap<NodeId, Response>) -> NodeHealth {
+/// Returns the most serious condition of `node`, which must be among the `responses`. It is a voter of the
+/// `expected` shards.
+fn judge(node: NodeId, expected: &[ShardId], responses: &BTreeMap<NodeId, Response>) -> NodeHealth {
     let whole_node = |state: NodeState| NodeHealth {
         state,
         shards: Vec::new(),
@@ -156,13 +179,29 @@ fn judge(node: NodeId, responses: &BTreeMap<NodeId, Response>) -> NodeHealth {
     }
     // A replica may be closed or behind because of its repair.
     problems.extend(own.repairing.iter().map(|&shard| (shard, NodeState::Repairing)));
+    let mut absent = expected.to_vec();
+    absent.retain(|shard| !own.replicas.contains_key(shard));
+    problems.extend(absent.iter().map(|&shard| (shard, NodeState::Repairing)));
+    // Every member has a replica of shard 0, unless it has lost its identity.
+    let is_empty = own.replicas.is_empty();
     let Some(state) = problems.values().copied().min() else {
-        return whole_node(if own.is_disk_low {
+        return whole_node(if is_empty {
+            NodeState::Repairing
+        } else if own.is_disk_low {
             NodeState::LowDisk
         } else {
             NodeState::Healthy
         });
     };
+    // Any other absent replica may belong to a shard that is being created or moved.
+    absent.retain(|shard| is_empty || own.repairing.contains(shard));
+    if state == NodeState::Repairing && !absent.is_empty() {
+        return NodeHealth {
+            state,
+            shards: absent,
+            reason: Some(NO_DATA.to_owned()),
+        };
+    }
     problems.retain(|_, other| *other == state);
     let shards: Vec<ShardId> = problems.into_keys().collect();
     let first = own.replicas.get(&shards[0]).filter(|_| state == NodeState::Closed);
@@ -198,7 +237,7 @@ mod tests {
             (NodeId(2), Ok(second)),
             (NodeId(3), Err(NodeState::Down)),
         ];
-        judge(NodeId(2), &BTreeMap::from(responses))
+        judge(NodeId(2), &[SHARD], &BTreeMap::from(responses))
     }
 
     #[tokio::test(start_paused = true)]
@@ -233,6 +272,21 @@ mod tests {
         let mut leader = report(0);
         leader.catching_up.insert((SHARD, NodeId(2)));
         assert_eq!(health(leader, report(0)).state, NodeState::Behind);
+    }
+
+    #[test]
+    fn a_node_that_lacks_a_replica_is_not_healthy() {
+        let empty = health(report(0), HealthReport::default());
+        assert_eq!((empty.state, empty.shards), (NodeState::Repairing, vec![SHARD]));
+        assert_eq!(empty.reason.as_deref(), Some(NO_DATA));
+
+        let mut other_shard = HealthReport::default();
+        other_shard.replicas.insert(ShardId(0), ReplicaHealth::default());
+        let partial = health(report(0), other_shard);
+        assert_eq!((partial.state, partial.reason), (NodeState::Repairing, None));
+
+        let learner = BTreeMap::from([(NodeId(2), Ok(HealthReport::default()))]);
+        assert_eq!(judge(NodeId(2), &[], &learner).state, NodeState::Repairing);
     }
 
     #[test]

@@ -11,6 +11,10 @@ use super::catch_up::describe;
 use super::{CliError, print_json, print_line};
 use protocol::status::{NodeHealthBody, ShardBody, StatusBody, UpgradeBody};
 
+/// What to do about the result of [`lost_majorities`].
+pub(super) const RECOVER: &str = "Keep the other nodes' data directories, and run `kaiwa cluster recover` on one of them, or \
+    restore a backup. See \"When an operator is needed\" in docs/operators/storage.md.";
+
 #[derive(Debug, Args)]
 pub(super) struct StatusArgs {
     /// URL of a node's admin API. List several URLs, separated by commas, to show the nodes side by side and check that
@@ -87,10 +91,9 @@ pub(super) async fn run(args: &StatusArgs) -> Result<(), CliError> {
 /// empty.
 pub(super) fn render(bodies: &[StatusBody]) -> String {
     let first = &bodies[0];
-    let cluster = first
-        .cluster
-        .as_deref()
-        .unwrap_or("not initialized: run `kaiwa cluster init`");
+    let cluster = first.cluster.as_deref().unwrap_or(
+        "not initialized: run `kaiwa cluster init`, unless this node is a former member, which its peers repair",
+    );
     let mut text = format!("cluster  {cluster}\n\n");
     text.push_str(&table(
         &["NODE", "CLUSTER ADDRESS", "PUBLIC ADDRESS", "SUPPORTS", "STATE"],
@@ -138,6 +141,9 @@ pub(super) fn render(bodies: &[StatusBody]) -> String {
         if let Some(why) = &shard.closed {
             let _ = write!(text, "\nshard {} on node {node} is closed: {why}\n", shard.shard);
         }
+    }
+    for loss in BTreeSet::from_iter(bodies.iter().flat_map(lost_majorities)) {
+        let _ = write!(text, "\n{loss}. {RECOVER}\n");
     }
     if let Some(replicas) = first.replicas {
         let held = placement(first, Some(replicas));
@@ -308,6 +314,37 @@ fn shard_row(node: u64, shard: &ShardBody) -> Vec<String> {
     ]
 }
 
+/// Returns the shards of which `node` is a voter but has no data.
+pub(super) fn lost_shards(body: &StatusBody, node: u64) -> &[u32] {
+    match body.health.get(&node.to_string()) {
+        Some(health) if health.state == "repairing" && health.reason.is_some() => health.shards.as_slice(),
+        _ => &[],
+    }
+}
+
+/// Returns the voters of `shard` that have no data, if they are a majority. Such a shard cannot repair itself.
+pub(super) fn lost_majority(body: &StatusBody, shard: &ShardBody) -> Option<Vec<u64>> {
+    let mut lost = shard.voters.clone();
+    lost.retain(|voter| lost_shards(body, *voter).contains(&shard.shard));
+    (shard.leader.is_none() && lost.len() > shard.voters.len() / 2).then_some(lost)
+}
+
+/// Describes each [`lost_majority`] with fixed text and numbers.
+pub(super) fn lost_majorities(body: &StatusBody) -> Vec<String> {
+    let mut by_nodes: BTreeMap<Vec<u64>, Vec<u32>> = BTreeMap::new();
+    for shard in &body.shards {
+        if let Some(nodes) = lost_majority(body, shard) {
+            by_nodes.entry(nodes).or_default().push(shard.shard);
+        }
+    }
+    let message = |(nodes, shards): (Vec<u64>, Vec<u32>)| {
+        format!(
+            "nodes {nodes:?}, a majority of the voters, have lost shards {shards:?}, so the data is only on the other nodes"
+        )
+    };
+    by_nodes.into_iter().map(message).collect()
+}
+
 /// Returns a message for each problem that the status responses show: uninitialized, unreachable or outdated
 /// nodes, nearly full disks, shards without a leader, and replicas that are closed, being repaired or diverged.
 pub(super) fn problems(bodies: &[StatusBody]) -> Vec<String> {
@@ -324,6 +361,7 @@ pub(super) fn problems(bodies: &[StatusBody]) -> Vec<String> {
                 (None, Some(_)) => {}
             }
         }
+        wrong.extend(lost_majorities(body).iter().map(|loss| format!("{loss}. {RECOVER}")));
         let answers = |node: &&String| body.versions.contains_key(*node) || **node == body.node.to_string();
         let silent = body.nodes.keys().filter(|node| !answers(node));
         wrong.extend(silent.map(|silent| format!("node {silent} is unreachable")));

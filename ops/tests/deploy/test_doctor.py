@@ -184,6 +184,25 @@ def test_disk_faults(nodes):
     node.finds("warning disk: the data volume has 66 of 700 MiB", "--offline", code=0)
 
 
+def test_lost_data_directories(nodes):
+    first, second, third = nodes
+    for node in nodes:
+        node.start()
+    third.is_healthy(ALL, "--skip=backup")
+    for node in (first, second):
+        node.kill()
+    for node in (first, second):
+        shutil.rmtree(node.data)
+    second.start()
+    third.finds("warning replicas: node 2 has no data of shards [0, 1]")
+    assert "cluster recover" not in third.output
+    first.start()
+    third.finds("error quorum: nodes [1, 2], a majority of the voters, have lost shards [0, 1]")
+    assert "kaiwa cluster recover" in third.output and "Start the unreachable nodes" not in third.output
+    first.finds("error readiness: node 1 does not belong to a cluster")
+    assert "do not initialize it again" in first.output
+
+
 def startup_faults(nodes):
     node = nodes[0]
     node.finds("error connection: a node's admin API is unreachable", code=3)

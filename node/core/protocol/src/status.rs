@@ -63,7 +63,8 @@ pub struct NodeHealthBody {
     pub state: String,
     /// The shards whose replicas have that condition. Empty if it concerns the whole node.
     pub shards: Vec<u32>,
-    /// Why the first of those replicas is closed, if the state is `closed`.
+    /// Why the first of those replicas is closed, if the state is `closed`. With `repairing`, it is set only if the
+    /// node has no data of those shards.
     pub reason: Option<String>,
 }
 

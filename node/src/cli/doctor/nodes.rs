@@ -89,7 +89,9 @@ fn readiness(survey: &NodeSurvey, found: &mut CheckFindings) {
     if survey.status.cluster.is_none() {
         found.error(
             format!("node {node} does not belong to a cluster"),
-            "Run `kaiwa cluster init` or `add-node`. With `serve --join`, the node's log says what it waits for.",
+            "If it is a former member that has lost its data, do not initialize it again: it repairs itself once its \
+             peers have a leader, so run `kaiwa doctor` on a peer. For a new node, run `kaiwa cluster init` or \
+             `add-node`. With `serve --join`, the node's log says what it waits for.",
         );
     } else if survey.status.draining.contains(&node) {
         found
@@ -132,8 +134,18 @@ fn peers(status: &StatusBody, found: &mut CheckFindings) {
 
 fn quorum(status: &StatusBody, found: &mut CheckFindings) {
     let (mut lost, mut at_risk) = (Vec::new(), Vec::new());
+    for loss in status::lost_majorities(status) {
+        found.error(loss, status::RECOVER).runbook("KaiwaShardWithoutLeader");
+    }
     for replica in status.shards.iter().filter(|replica| replica.closed.is_none()) {
-        let reachable = replica.voters.iter().filter(|voter| reaches(status, **voter)).count();
+        if status::lost_majority(status, replica).is_some() {
+            continue;
+        }
+        let has_data = |voter: u64| !status::lost_shards(status, voter).contains(&replica.shard);
+        let voters = replica.voters.iter();
+        let reachable = voters
+            .filter(|voter| reaches(status, **voter) && has_data(**voter))
+            .count();
         let majority = replica.voters.len() / 2 + 1;
         if replica.leader.is_none() || reachable < majority {
             lost.push(replica.shard);
@@ -158,6 +170,17 @@ fn quorum(status: &StatusBody, found: &mut CheckFindings) {
 }
 
 fn replicas(status: &StatusBody, found: &mut CheckFindings) {
+    for node in status.nodes.keys().filter_map(|node| node.parse::<u64>().ok()) {
+        let shards = status::lost_shards(status, node);
+        if !shards.is_empty() {
+            found
+                .warning(
+                    format!("node {node} has no data of shards {shards:?}"),
+                    "Keep the other nodes' data, and do not initialize this one again. It is repaired once they have a leader.",
+                )
+                .runbook("KaiwaReplicaRepairing");
+        }
+    }
     if !status.repairing.is_empty() {
         found
             .warning(

@@ -26,7 +26,7 @@ pub(super) struct NodeSurvey {
 impl NodeSurvey {
     /// Fails if the node does not return its status.
     pub(super) async fn take(admin: &Admin, timeout: Duration) -> Result<Self, CliError> {
-        let status = admin.get("/v1/admin/cluster/status").await?;
+        let status = admin.get("/v1/admin/cluster/status?probe=true").await?;
         let (readiness, metrics, backups, archive, sites) = tokio::join!(
             admin.get::<IgnoredAny>("/readyz"),
             scrape(admin, timeout),

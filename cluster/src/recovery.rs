@@ -19,7 +19,7 @@ use bytes::Bytes;
 use rand::Rng;
 
 use crate::config::Config;
-use crate::environment::disk::{IdentityOnDisk, is_log_suspected};
+use crate::environment::disk::{IdentityOnDisk, check_no_logs, check_snapshot_dir, is_log_suspected};
 use crate::environment::{Environment, IdentityFile};
 use crate::error::StartError;
 use crate::identity::{self, Identity};
@@ -33,6 +33,7 @@ use crate::sites::state::{Phase, SiteState};
 use crate::state_machine::ShardId;
 use crate::status::ClusterId;
 use crate::storage::durable_file::sync_dir;
+use crate::storage::rows::SledRows;
 use crate::storage::{LogLoss, LogPosition, flushed, instruments};
 use crate::transport::{NodeId, PeerAddress};
 use crate::version::{FIRST, Versions};
@@ -125,6 +126,34 @@ pub fn stored_identity(data_dir: &Path) -> io::Result<Option<StoredIdentity>> {
         node: known.node,
         nodes: known.nodes,
     }))
+}
+
+/// Looks for a missing identity, log, snapshot directory or key-value store in a data directory, without changing it.
+/// Returns an error for each, or `None` if a running node holds the directory. Of their contents, only the identity and
+/// the end of each log are verified.
+///
+/// # Errors
+///
+/// Returns an error if the directory or its identity file cannot be read.
+pub fn missing_files(data_dir: &Path) -> io::Result<Option<Vec<io::Error>>> {
+    let rows = data_dir.join("rows");
+    if SledRows::is_in_use(&rows)? {
+        return Ok(None);
+    }
+    let folder = data_dir.to_owned();
+    let identity = Identity::load(Arc::new(IdentityOnDisk { folder }))?;
+    let Some(known) = identity.get() else {
+        return Ok(Some(Vec::from_iter(check_no_logs(data_dir).err())));
+    };
+    let mut checks = vec![SledRows::check_present(&rows)];
+    checks.extend(
+        known
+            .shards
+            .iter()
+            .map(|shard| identity.file.check_log(*shard, known.node)),
+    );
+    checks.extend(known.held().map(|shard| check_snapshot_dir(data_dir, shard)));
+    Ok(Some(checks.into_iter().filter_map(Result::err).collect()))
 }
 
 /// Makes this stopped node the only member of a new cluster, and returns that cluster's ID. It is safe to repeat after

@@ -132,6 +132,24 @@ fn missing_identity(data: &Path) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, why)
 }
 
+/// Checks that a data directory without an identity has no logs either. Changes nothing.
+pub(crate) fn check_no_logs(data: &Path) -> io::Result<()> {
+    match shards_with(data, "log")?.is_empty() {
+        true => Ok(()),
+        false => Err(missing_identity(data)),
+    }
+}
+
+/// Checks that a replica that has been opened still has its snapshot directory. Changes nothing.
+pub(crate) fn check_snapshot_dir(data: &Path, shard: ShardId) -> io::Result<()> {
+    let path = shard_dir(data, shard);
+    if watermark_file(data, shard).try_exists()? && !path.join("snapshots").try_exists()? {
+        let what = "the directory `snapshots`".to_owned();
+        return Err(StorageError::Missing { what, path }.into());
+    }
+    Ok(())
+}
+
 /// Opens the node's on-disk key-value store (the row store).
 ///
 /// If the store is damaged or missing, it is moved aside together with the snapshots that depend on it. Its data is then

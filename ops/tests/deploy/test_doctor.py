@@ -184,6 +184,39 @@ def test_disk_faults(nodes):
     node.finds("warning disk: the data volume has 66 of 700 MiB", "--offline", code=0)
 
 
+def test_missing_files_of_a_stopped_node(nodes):
+    node, missing = nodes[0], "error storage: files of the data directory are missing"
+
+    def storage():
+        node.doctor("--offline")
+        return next(check for check in json.loads(node.output)["checks"] if check["check"] == "storage")
+
+    def files():
+        return {path: path.stat().st_mtime_ns for path in node.data.rglob("*")}
+
+    node.start(join="127.0.0.1")
+    node.is_healthy("--skip=backup,quorum")
+    assert storage()["status"] == "skipped", "the running node holds the directory"
+    node.kill()
+    for names, expected in [
+        (["identity", "identity.copy"], ["`identity` and its copy are missing"]),
+        (["rows", "shards/1/log"], ["the key-value store is missing", "the Raft log is missing"]),
+        (["shards/1/snapshots"], ["`snapshots` is missing"]),
+    ]:
+        intact = storage()
+        assert intact["status"] == "ok" and intact["scope"]
+        moves = [(node.data / name, node.disk / f"moved-{index}") for index, name in enumerate(names)]
+        for path, aside in moves:
+            path.rename(aside)
+        before = files()
+        node.finds(missing, code=3)
+        node.finds(missing, "--offline")
+        assert all(words in node.output for words in expected), node.output
+        assert files() == before, "the doctor changed the data directory"
+        for path, aside in moves:
+            aside.rename(path)
+
+
 def test_lost_data_directories(nodes):
     first, second, third = nodes
     for node in nodes:

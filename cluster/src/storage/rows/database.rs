@@ -106,14 +106,7 @@ impl Database {
     /// Opens an existing generation and checks its schema.
     pub(super) fn open(folder: &Path, generation: u64) -> io::Result<Self> {
         let path = directory(folder, generation);
-        match fs::metadata(path.join(SLED_FILE)).map(|metadata| metadata.len()) {
-            Ok(bytes) if bytes > 0 => {}
-            Ok(_) => return Err(rows_codec::damaged("the row store's data file is empty")),
-            Err(error) if error.kind() == io::ErrorKind::NotFound => {
-                return Err(rows_codec::damaged("the row store's data file is missing"));
-            }
-            Err(error) => return Err(error),
-        }
+        check_data_file(&path)?;
         forget_cached(&path.join(SLED_FILE))?;
         let database = Self::load(&path, generation)?;
         let schema = run_sled(|| database.sled.get(rows_codec::SCHEMA_KEY))?;
@@ -471,6 +464,18 @@ pub(super) fn directory(folder: &Path, generation: u64) -> PathBuf {
     match generation {
         0 => folder.join(SLED_DIR),
         _ => folder.join(format!("{SLED_DIR}-{generation}")),
+    }
+}
+
+/// Checks that the generation's directory `path` has sled's data file. sled would create an empty database otherwise.
+pub(super) fn check_data_file(path: &Path) -> io::Result<()> {
+    match fs::metadata(path.join(SLED_FILE)).map(|metadata| metadata.len()) {
+        Ok(bytes) if bytes > 0 => Ok(()),
+        Ok(_) => Err(rows_codec::damaged("the row store's data file is empty")),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => {
+            Err(rows_codec::damaged("the row store's data file is missing"))
+        }
+        Err(error) => Err(error),
     }
 }
 

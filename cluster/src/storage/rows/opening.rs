@@ -55,6 +55,38 @@ impl SledRows {
         })
     }
 
+    /// Returns whether a process has the store in `folder` open. Changes nothing.
+    pub(crate) fn is_in_use(folder: &Path) -> io::Result<bool> {
+        let file = match File::open(folder.join(LOCK_FILE)) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(false),
+            opened => opened?,
+        };
+        // The lock is released at once, because it would keep the node from starting.
+        match rustix::fs::flock(&file, rustix::fs::FlockOperation::NonBlockingLockShared) {
+            Ok(()) => Ok(false),
+            Err(rustix::io::Errno::WOULDBLOCK) => Ok(true),
+            Err(error) => Err(error.into()),
+        }
+    }
+
+    /// Checks that `folder` has a store, and that the store has its main files. Changes nothing.
+    pub(crate) fn check_present(folder: &Path) -> io::Result<()> {
+        let missing = || {
+            let (what, path) = ("the key-value store".to_owned(), folder.to_owned());
+            io::Error::from(StorageError::Missing { what, path })
+        };
+        if !folder.try_exists()? {
+            return Err(missing());
+        }
+        let generation = database::read_current(folder)?.ok_or_else(missing)?;
+        let path = database::directory(folder, generation);
+        database::check_data_file(&path)?;
+        if generation > 0 && !path.join(database::BASE_FILE).try_exists()? {
+            return Err(rows_codec::damaged("the row store's base file is missing"));
+        }
+        Ok(())
+    }
+
     /// Returns whether no shard has durable rows.
     pub(crate) fn is_empty(&self) -> bool {
         self.shared.durable.read().values().all(|index| *index == 0)

@@ -9,7 +9,7 @@ use std::{fs, io};
 use ::cluster::format::check_data_dir;
 use ::cluster::limits::disk_low_bytes;
 use ::cluster::private::is_world_readable;
-use ::cluster::recovery::stored_identity;
+use ::cluster::recovery::{missing_files, stored_identity};
 use ::cluster::transport::tls::{certificate_expiry_unix, verify_chain};
 use ::policy::toml_input::{self, InputErrors, RawValue, Table};
 use futures::future::join_all;
@@ -44,7 +44,7 @@ pub(super) fn check(file: &Path, findings: &mut Findings) -> Option<NodeConfig> 
     exposed_secrets(file, &table, &config, findings.of(Check::Permissions));
     data_permissions(&config.node.data_dir, findings.of(Check::Permissions));
     certificates(&config, findings.of(Check::Certificates));
-    storage(&config, findings.of(Check::Storage));
+    storage(&config, findings);
     disk(&config.node.data_dir, findings.of(Check::Disk));
     Some(config)
 }
@@ -218,10 +218,11 @@ fn certificates(config: &NodeConfig, found: &mut CheckFindings) {
     }
 }
 
-fn storage(config: &NodeConfig, found: &mut CheckFindings) {
+fn storage(config: &NodeConfig, findings: &mut Findings) {
     let dir = &config.node.data_dir;
     if let Err(error) = check_data_dir(dir, FORMAT) {
-        found
+        findings
+            .of(Check::Storage)
             .error(
                 format!("this build, with data format {FORMAT}, cannot use the data directory"),
                 "Check that this user can read the directory, and run the build that wrote it.",
@@ -231,7 +232,7 @@ fn storage(config: &NodeConfig, found: &mut CheckFindings) {
     }
     match stored_identity(dir) {
         Ok(Some(stored)) if stored.node != config.node.id => {
-            found.error(
+            findings.of(Check::Storage).error(
                 format!(
                     "the data directory belongs to node {}, not {}",
                     stored.node, config.node.id
@@ -239,9 +240,9 @@ fn storage(config: &NodeConfig, found: &mut CheckFindings) {
                 "Correct `node.id` or `node.data_dir`.",
             );
         }
-        Ok(_) => {}
+        Ok(_) => files(dir, findings),
         Err(error) => {
-            found
+            findings.of(Check::Storage)
                 .error(
                     "the data directory's identity file cannot be read",
                     "Check that this user can read it. If it and its copy are damaged, empty the data directory. A node \
@@ -252,13 +253,46 @@ fn storage(config: &NodeConfig, found: &mut CheckFindings) {
         }
     }
     if let Ok(reason) = fs::read_to_string(dir.join(server::STORAGE_FAILED)) {
-        found
+        findings
+            .of(Check::Storage)
             .error(
                 "a storage failure stopped the node",
                 "Check the disk, and then start the node. It repairs damaged files from its peers.",
             )
             .detail(reason)
             .runbook("KaiwaStorageErrors");
+    }
+}
+
+/// Reports the files that a stopped node lacks. The check stays skipped for a running node, unless that node responds.
+fn files(dir: &Path, findings: &mut Findings) {
+    let Some(result) = missing_files(dir).transpose() else {
+        return;
+    };
+    let found = findings.of(Check::Storage);
+    match result {
+        Ok(missing) if missing.is_empty() => {
+            found.scope =
+                Some("only the presence of the main files was checked; the node verifies the rest when it runs");
+        }
+        Ok(missing) => {
+            found
+                .error(
+                    "files of the data directory are missing or damaged",
+                    "If they were moved or are not mounted, put them back. Otherwise, start the node: it repairs what \
+                     its logs or peers still have, or says what to do. See \"Repair\" in docs/operators/storage.md.",
+                )
+                .detail(Vec::from_iter(missing.iter().map(ToString::to_string)).join("\n"))
+                .runbook("KaiwaDataCorruption");
+        }
+        Err(error) => {
+            found
+                .error(
+                    "the data directory cannot be read",
+                    "Run this command as the node's user.",
+                )
+                .detail(error);
+        }
     }
 }
 

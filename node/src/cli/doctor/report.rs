@@ -37,7 +37,8 @@ impl Check {
     fn requirement(self) -> &'static str {
         match self {
             Self::Configuration | Self::Permissions => "needs a valid configuration file (--config)",
-            Self::Certificates | Self::Storage | Self::Disk => "needs a valid configuration file or a running node",
+            Self::Certificates | Self::Disk => "needs a valid configuration file or a running node",
+            Self::Storage => "needs the valid configuration file of a stopped node, or a response from a running one",
             Self::Connection => "no node was queried",
             Self::Sites => "needs a running node with a standby site",
             _ => "needs a running member of the cluster",
@@ -86,19 +87,23 @@ pub(super) struct Findings(BTreeMap<Check, CheckFindings>);
 
 /// The findings of one check.
 #[derive(Debug, Default)]
-pub(super) struct CheckFindings(Vec<Finding>);
+pub(super) struct CheckFindings {
+    all: Vec<Finding>,
+    /// What the check covered, if it could run only in part.
+    pub(super) scope: Option<&'static str>,
+}
 
 impl CheckFindings {
     pub(super) fn add(&mut self, severity: Status, summary: impl Into<String>, remedy: &'static str) -> &mut Finding {
-        let index = self.0.len();
-        self.0.push(Finding {
+        let index = self.all.len();
+        self.all.push(Finding {
             severity,
             summary: summary.into(),
             detail: None,
             remedy,
             runbook: None,
         });
-        &mut self.0[index]
+        &mut self.all[index]
     }
 
     pub(super) fn error(&mut self, summary: impl Into<String>, remedy: &'static str) -> &mut Finding {
@@ -112,7 +117,7 @@ impl CheckFindings {
     /// Drops repetitions, which arise when several nodes report a problem of the cluster.
     fn into_distinct(self) -> Vec<Finding> {
         let mut distinct = Vec::new();
-        for finding in self.0 {
+        for finding in self.all {
             if !distinct.contains(&finding) {
                 distinct.push(finding);
             }
@@ -130,6 +135,7 @@ impl Findings {
     pub(super) fn into_report(mut self, skip: &[Check]) -> Report {
         let mut checks = Vec::new();
         for &check in Check::value_variants() {
+            let scope = self.0.get(&check).and_then(|found| found.scope);
             let (findings, skip_reason) = match self.0.remove(&check) {
                 _ if skip.contains(&check) => (Vec::new(), Some("excluded by --skip")),
                 None => (Vec::new(), Some(check.requirement())),
@@ -146,6 +152,7 @@ impl Findings {
                 check,
                 status,
                 skip_reason,
+                scope,
                 findings,
             });
         }
@@ -166,6 +173,7 @@ struct CheckResult {
     check: Check,
     status: Status,
     skip_reason: Option<&'static str>,
+    scope: Option<&'static str>,
     findings: Vec<Finding>,
 }
 
@@ -190,7 +198,10 @@ impl fmt::Display for Report {
             let name = format!("{:?}", result.check).to_lowercase();
             match result.skip_reason {
                 Some(reason) => writeln!(f, "skipped  {name}: {reason}")?,
-                None if result.findings.is_empty() => writeln!(f, "ok       {name}")?,
+                None if result.findings.is_empty() => match result.scope {
+                    Some(scope) => writeln!(f, "ok       {name}: {scope}")?,
+                    None => writeln!(f, "ok       {name}")?,
+                },
                 None => {}
             }
             for finding in &result.findings {

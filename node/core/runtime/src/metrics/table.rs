@@ -1206,6 +1206,11 @@ pub const INITIAL_COUNTERS: &[(&str, &[(&str, &str)])] = &[
     ("kaiwa_storage_repairs_total", &[("part", "rows")]),
     ("kaiwa_storage_repairs_total", &[("part", "identity")]),
     ("kaiwa_storage_repairs_total", &[("part", "index")]),
+    ("kaiwa_storage_repairs_total", &[("part", "copy")]),
+    ("kaiwa_storage_scrubs_total", &[("result", "intact")]),
+    ("kaiwa_storage_scrubs_total", &[("result", "damaged")]),
+    ("kaiwa_index_copies_total", &[]),
+    ("kaiwa_index_copied_bytes_total", &[]),
     (
         "kaiwa_storage_errors_total",
         &[("op", "log_flush"), ("kind", "other error")],

@@ -9,6 +9,9 @@
 
 use crate::ids::Millis;
 
+/// The log version that introduced the timelines of restores.
+pub const TIMELINES_SINCE: u16 = 2;
+
 /// The start of 2026 in Unix milliseconds. Numbers that come from the clock count from here, which keeps them short.
 pub const CLOCK_ORIGIN_MS: Millis = 1_767_225_600_000;
 /// The bit of a tenant's `last_number` that says that later numbers may have been issued and lost.

@@ -3,7 +3,7 @@
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 
-use super::numbers::NUMBERS_LOST;
+use super::numbers::{NUMBERS_LOST, TIMELINES_SINCE};
 use super::rows::conversation::Stage;
 use super::{State, Tenant};
 use crate::command::{Author, Command, Principal};
@@ -11,9 +11,6 @@ use crate::ids::{ConversationId, CustomerId, FileId, Millis, TenantId};
 use crate::limits::ERASE_BATCH_MAX;
 use crate::platform::keys::Erasures;
 use crate::platform::records::KeyRange;
-
-/// The log version that introduced the timelines of restores.
-pub const TIMELINES_SINCE: u16 = 2;
 
 /// The collections of records in which a restore lists the contacts to erase and the entries to redact.
 pub const REMOVAL_COLLECTIONS: [&str; 2] = ["restore.contacts", "restore.redactions"];

@@ -232,8 +232,6 @@ def test_lost_data_directories(nodes):
     first.start()
     third.finds("error quorum: nodes [1, 2], a majority of the voters, have lost shards [0, 1]")
     assert "kaiwa cluster recover" in third.output and "Start the unreachable nodes" not in third.output
-    first.finds("error readiness: node 1 does not belong to a cluster")
-    assert "do not initialize it again" in first.output
 
 
 def startup_faults(nodes):
@@ -241,6 +239,7 @@ def startup_faults(nodes):
     node.finds("error connection: a node's admin API is unreachable", code=3)
     node.start()
     node.finds("error readiness: node 1 does not belong to a cluster")
+    assert "do not initialize it again" in node.output
     node.finds("error connection: a node rejected the admin key", "--key=another-key-0123456789")
     node.finds("error connection: a node did not return its status", "--admin=http://127.0.0.1:8000")
     for other in nodes[1:]:

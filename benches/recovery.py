@@ -5,8 +5,8 @@
 
 Each build imports the same conversations into one node, at the given size and at a tenth of it. The builds then take
 turns at the steps `backup`, `restore` and `add-node` of `kaiwa-bench history`, each time on a new copy of the history.
-The histories stay in `--dir`, so that a later run imports nothing. Cells show the median and the range. The script fails
-if a step does.
+The histories stay in `--dir`, so that a later run imports nothing. Cells show the median and the range.
+The script fails if a step does.
 """
 
 import argparse

@@ -1,8 +1,11 @@
 //! Backs up a cluster with the CLI, deletes every node's data, and restores the cluster.
 
 use std::collections::BTreeMap;
+use std::io::{ErrorKind, Read};
+use std::net::TcpStream;
 use std::path::PathBuf;
 use std::process::Command;
+use std::time::Duration;
 
 use protocol::token::Role;
 use reqwest::Method;
@@ -365,10 +368,13 @@ async fn restored_node_refuses_requests_until_it_has_repeated_the_erasures() {
     let mut nodes = Nodes::with_tenant(1, PLAIN).await;
     let (backup, first) = back_up_around_erasure(&nodes).await;
     restore(&mut nodes, &backup, &[1], &["--backup", &first]);
+    let lmtp = format!("127.0.0.1:{}", cluster::ports::reserve().unwrap().port());
     let environment = &mut nodes.cluster.place_mut(1).unwrap().environment;
     environment.insert("FAILPOINTS".to_owned(), "restore::repeating=return".into());
+    environment.insert("KAIWA_NODE__LMTP_LISTEN".to_owned(), lmtp.clone().into());
     nodes.cluster.start_node(1).unwrap();
     nodes.cluster.wait_live(TIMEOUT).await.unwrap();
+    let mut mail = TcpStream::connect(lmtp).unwrap();
 
     let boss = token("k", Role::Supervisor, "boss");
     for path in ["contacts/ann", "ws"] {
@@ -379,6 +385,14 @@ async fn restored_node_refuses_requests_until_it_has_repeated_the_erasures() {
     let error = nodes.cluster.admin(1, Method::GET, &path, None).await.unwrap_err();
     assert!(error.to_string().contains("not_ready"), "{error}");
 
+    // An email from the contact would be acknowledged and then erased.
+    let mut greeting = [0; 3];
+    mail.set_read_timeout(Some(Duration::from_secs(1))).unwrap();
+    assert_eq!(
+        mail.read_exact(&mut greeting).unwrap_err().kind(),
+        ErrorKind::WouldBlock
+    );
+
     let (failpoint, off) = ("/v1/admin/failpoints/restore::repeating", json!({ "actions": "off" }));
     nodes
         .cluster
@@ -386,6 +400,9 @@ async fn restored_node_refuses_requests_until_it_has_repeated_the_erasures() {
         .await
         .unwrap();
     nodes.cluster.wait_ready(TIMEOUT).await.unwrap();
+    mail.set_read_timeout(Some(TIMEOUT)).unwrap();
+    mail.read_exact(&mut greeting).unwrap();
+    assert_eq!(&greeting, b"220");
     assert_eq!(nodes.call(Method::GET, "contacts/ann", &boss, None).await.0, 404);
     assert!(!is_found(&nodes, "contacts/ann").await);
 }
@@ -438,7 +455,7 @@ async fn single_node_without_its_log_names_its_latest_backup() {
     }
     let recorded = async {
         while !std::fs::read_to_string(data.join("last-backup")).is_ok_and(|note| note.contains(&latest)) {
-            tokio::time::sleep(std::time::Duration::from_millis(20)).await;
+            tokio::time::sleep(Duration::from_millis(20)).await;
         }
     };
     tokio::time::timeout(TIMEOUT, recorded).await.unwrap();
@@ -504,7 +521,7 @@ async fn wait_until_archived(nodes: &Nodes, backup: &str) -> String {
             return time;
         }
         assert!(std::time::Instant::now() < deadline, "{list}");
-        tokio::time::sleep(std::time::Duration::from_millis(100)).await;
+        tokio::time::sleep(Duration::from_millis(100)).await;
     }
 }
 
@@ -655,7 +672,7 @@ async fn replay_covers_the_traffic_before_and_after_a_restore() {
             break;
         }
         assert!(std::time::Instant::now() < deadline, "{output}");
-        tokio::time::sleep(std::time::Duration::from_millis(100)).await;
+        tokio::time::sleep(Duration::from_millis(100)).await;
     }
     let run = ["replay", "run", &trace, "--waits", &waits];
     nodes.cluster.kaiwa(1, &run).await.unwrap();

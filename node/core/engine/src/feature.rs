@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use axum::Router;
 use axum::http::Extensions;
+use runtime::workers::Workers;
 use utoipa_axum::router::OpenApiRouter;
 
 use crate::actors::sink::Sink;
@@ -68,8 +69,11 @@ pub trait Feature: Any + Send + Sync {
         Vec::new()
     }
 
-    /// Starts the feature's workers on [`Engine::workers`]. Called once.
-    fn start(&self, _engine: &Engine, _state: &AppState) {}
+    /// Starts the feature's workers on `workers`. Called once.
+    ///
+    /// Unlike those of [`Engine::workers`], they wait until a restored node has
+    /// [repeated the erasures](crate::repeated_erasures::pending), so no removal may depend on them.
+    fn start(&self, _engine: &Engine, _state: &AppState, _workers: &Workers) {}
 }
 
 /// The [`Feature::exported_collections`] of all features. [`install_all`] installs it.

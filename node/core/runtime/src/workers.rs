@@ -13,7 +13,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::FutureExt;
-use futures::future::BoxFuture;
+use futures::future::{BoxFuture, Shared};
 use parking_lot::Mutex;
 use ractor::{Actor, ActorProcessingErr, ActorRef};
 use tokio::sync::{Notify, oneshot};
@@ -66,6 +66,8 @@ impl RestartPolicy {
 #[derive(Clone, Default)]
 pub struct Workers {
     stop: CancellationToken,
+    /// What the workers wait for before they first run.
+    ready: Option<Shared<BoxFuture<'static, ()>>>,
     /// The number of failing workers by name, shared with child groups.
     failing: Arc<Mutex<BTreeMap<&'static str, usize>>>,
 }
@@ -102,7 +104,16 @@ impl Workers {
     pub fn child(&self) -> Self {
         Self {
             stop: self.stop.child_token(),
+            ready: self.ready.clone(),
             failing: Arc::clone(&self.failing),
+        }
+    }
+
+    /// Like [`Self::child`], but the child's workers do not run until `ready` has completed.
+    pub fn child_after(&self, ready: impl Future<Output = ()> + Send + 'static) -> Self {
+        Self {
+            ready: Some(ready.boxed().shared()),
+            ..self.child()
         }
     }
 
@@ -138,6 +149,9 @@ impl Worker {
         let mut failing = None;
         metrics::worker_restarts(name, 0);
         metrics::workers_failing(name, 0.0);
+        if let Some(ready) = self.group.ready.clone() {
+            self.group.stop.run_until_cancelled(ready).await;
+        }
         while !self.group.stop.is_cancelled() {
             metrics::workers_running(name, 1.0);
             let mut attempt = pin!(self.run_actor());
@@ -250,6 +264,18 @@ mod tests {
             }
         });
         starts
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn delayed_workers_wait_until_they_are_ready_or_stopped() {
+        let (workers, began) = (Workers::default(), Instant::now());
+        let delayed = workers.child_after(sleep(STABLE_AFTER));
+        let mut never_ready = spawn_flaky(&workers.child_after(pending()), 0);
+        for mut starts in [spawn_flaky(&delayed, 0), spawn_flaky(&delayed.child(), 0)] {
+            assert!(starts.recv().await.unwrap() >= began + STABLE_AFTER);
+        }
+        workers.stop();
+        assert_eq!(never_ready.recv().await, None);
     }
 
     #[test]

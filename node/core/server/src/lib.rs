@@ -195,8 +195,9 @@ pub fn run(config: NodeConfig, file: PathBuf, until: StopCondition) -> LocalBoxF
             )),
         ];
         workers::start(&engine, &config, https, reloader);
+        let feature_workers = restore_gate::workers(&engine);
         for feature in &features {
-            feature.start(&engine, &state);
+            feature.start(&engine, &state, &feature_workers);
         }
         tracing::info!(
             node = %config.node.id, api = %config.node.api_listen, admin = %config.node.admin_listen,

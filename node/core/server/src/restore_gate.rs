@@ -1,4 +1,7 @@
-//! Refuses requests while a restored node has data that the cluster is about to erase or redact again.
+//! Keeps a restored node from the outside while it has data that the cluster is about to erase or redact again.
+//!
+//! That data could otherwise be sent out, and new input could be acknowledged and then erased with its contact. The node
+//! therefore refuses requests and delays the workers of features. The engine delays their sinks.
 //!
 //! The gate covers whole routers, because each protocol names its tenant differently. The sinks that remove the data call
 //! the engine directly. Only a restore leaves [such data](engine::repeated_erasures::pending), so a node that starts
@@ -6,6 +9,7 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 
 use axum::Router;
 use axum::extract::{Request, State};
@@ -14,8 +18,11 @@ use axum::middleware::{Next, from_fn_with_state};
 use axum::response::{IntoResponse, Response};
 use engine::Engine;
 use runtime::problem::Problem;
+use runtime::workers::Workers;
 
 const RETRY_AFTER_MS: u64 = 1_000;
+/// How often delayed workers check whether anything is still due.
+const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
 #[derive(Clone)]
 struct Gate {
@@ -40,6 +47,17 @@ pub(crate) fn guard(engine: &Engine, public: Router, admin: Router) -> [Router; 
         router.layer(from_fn_with_state(gate, refuse_while_due))
     };
     [guarded(public, is_not_probe), guarded(admin, is_of_tenant)]
+}
+
+/// Returns the group for the workers of features, such as the LMTP server. They run once nothing is due. `engine` must
+/// have opened its replicas.
+pub(crate) fn workers(engine: &Engine) -> Workers {
+    let watched = engine.clone();
+    engine.workers().child_after(async move {
+        while watched.has_due_removals() {
+            tokio::time::sleep(CHECK_INTERVAL).await;
+        }
+    })
 }
 
 fn is_not_probe(path: &str) -> bool {

@@ -7,6 +7,7 @@ use engine::{AppState, Engine, Feature};
 use object_store::ObjectStore;
 use runtime::config::AnalyticsSettings;
 use runtime::object_store::{Timeouts, open};
+use runtime::workers::Workers;
 use utoipa_axum::router::OpenApiRouter;
 
 use crate::{routes, worker};
@@ -39,10 +40,10 @@ impl Feature for AnalyticsFeature {
         routes::routes()
     }
 
-    fn start(&self, engine: &Engine, state: &AppState) {
+    fn start(&self, engine: &Engine, state: &AppState, workers: &Workers) {
         if let Some((store, interval)) = &self.continuous {
             let arguments = (engine.clone(), state.clone(), Arc::clone(store), *interval);
-            engine.workers().spawn_with("analytics_export", arguments, worker::run);
+            workers.spawn_with("analytics_export", arguments, worker::run);
         }
     }
 }

@@ -8,6 +8,7 @@ use engine::feature::Dependency;
 use engine::service::addresses::ChannelDrivers;
 use engine::{AppState, Engine, Feature};
 use files::FileService;
+use runtime::workers::Workers;
 use tokio::net::TcpListener;
 use tokio::runtime::Handle;
 use utoipa_axum::router::OpenApiRouter;
@@ -83,16 +84,14 @@ impl Feature for ChannelsFeature {
         ]
     }
 
-    fn start(&self, engine: &Engine, state: &AppState) {
+    fn start(&self, _: &Engine, state: &AppState, workers: &Workers) {
         if let Some(Lmtp { listener, runtime }) = &self.lmtp {
             // A worker runs on the runtime that starts it.
             let _runtime = runtime.enter();
             let arguments = (Arc::clone(listener), state.clone(), Arc::new(MailboxCache::default()));
-            engine
-                .workers()
-                .spawn_with("lmtp", arguments, |(listener, state, mailboxes)| {
-                    lmtp::serve(listener, state, mailboxes)
-                });
+            workers.spawn_with("lmtp", arguments, |(listener, state, mailboxes)| {
+                lmtp::serve(listener, state, mailboxes)
+            });
         }
     }
 }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use axum::http::Extensions;
 use engine::{AppState, Engine, Feature};
 use runtime::config::FileSettings;
+use runtime::workers::Workers;
 use utoipa_axum::router::OpenApiRouter;
 
 use crate::{FileService, erased, orphans, routes};
@@ -39,25 +40,19 @@ impl Feature for FilesFeature {
         crate::import::routes()
     }
 
-    fn start(&self, engine: &Engine, _: &AppState) {
+    fn start(&self, engine: &Engine, _: &AppState, workers: &Workers) {
         if let Some((store, hook)) = self.files.store.as_ref().zip(engine.archive().before_delete().get()) {
             store.before_delete.get_or_init(|| hook.clone());
         }
         let arguments = (engine.clone(), Arc::clone(&self.files));
-        engine
-            .workers()
-            .spawn_with("tenant_files", arguments.clone(), |(engine, files)| {
-                crate::deleted_tenants::run(engine, files)
-            });
-        engine
-            .workers()
-            .spawn_with("erased_files", arguments.clone(), |(engine, files)| {
-                erased::run(engine, files)
-            });
-        engine
-            .workers()
-            .spawn_with("upload_cleanup", arguments, |(engine, files)| {
-                orphans::run(engine, files)
-            });
+        workers.spawn_with("tenant_files", arguments.clone(), |(engine, files)| {
+            crate::deleted_tenants::run(engine, files)
+        });
+        workers.spawn_with("erased_files", arguments.clone(), |(engine, files)| {
+            erased::run(engine, files)
+        });
+        workers.spawn_with("upload_cleanup", arguments, |(engine, files)| {
+            orphans::run(engine, files)
+        });
     }
 }

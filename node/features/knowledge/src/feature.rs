@@ -72,8 +72,8 @@ impl Feature for KnowledgeFeature {
         help_center::router(state)
     }
 
-    fn start(&self, engine: &Engine, state: &AppState) {
-        self.start_retrieval(engine.workers(), state);
+    fn start(&self, _: &Engine, state: &AppState, workers: &Workers) {
+        self.start_retrieval(workers, state);
     }
 
     fn exported_collections(&self) -> Vec<&'static str> {

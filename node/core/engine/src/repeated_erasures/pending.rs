@@ -4,8 +4,9 @@
 //! only as the ciphertext that the old cluster stored.
 //!
 //! A sink on the tenant's leader carries out each record and deletes it. While a record is
-//! [due](routing::state::Tenant::has_due_removals), the tenant's other sinks do not run, and nodes are not ready and
-//! refuse requests. A record that fails is no longer due, so that it cannot keep the cluster down, and is retried.
+//! [due](routing::state::Tenant::has_due_removals), the tenant's other sinks and the workers of features do not run,
+//! and nodes are not ready and refuse requests. A record that fails is no longer due, so that it cannot keep the cluster
+//! down, and is retried.
 
 use std::io;
 use std::time::{Duration, Instant};

@@ -385,6 +385,24 @@ async fn restored_node_refuses_requests_until_it_has_repeated_the_erasures() {
     let error = nodes.cluster.admin(1, Method::GET, &path, None).await.unwrap_err();
     assert!(error.to_string().contains("not_ready"), "{error}");
 
+    for path in ["conversations", "connections"] {
+        let url = format!("{}/v1/{path}", nodes.cluster.api_url(1).unwrap());
+        let from_page = |method: Method| {
+            nodes
+                .http
+                .request(method, &url)
+                .header("origin", "https://shop.example")
+        };
+        let preflight = from_page(Method::OPTIONS).header("access-control-request-method", "POST");
+        let preflight = preflight.send().await.unwrap();
+        assert_eq!(preflight.status(), 200, "{path}");
+        assert!(preflight.headers().contains_key("access-control-allow-origin"));
+        let refusal = from_page(Method::POST).send().await.unwrap();
+        assert_eq!(refusal.status(), 503, "{path}");
+        assert_eq!(refusal.headers()["access-control-allow-origin"], "*");
+        assert_eq!(refusal.headers()["access-control-expose-headers"], "retry-after");
+    }
+
     // An email from the contact would be acknowledged and then erased.
     let mut greeting = [0; 3];
     mail.set_read_timeout(Some(Duration::from_secs(1))).unwrap();

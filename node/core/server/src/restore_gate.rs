@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use axum::Router;
 use axum::extract::{Request, State};
-use axum::http::StatusCode;
+use axum::http::{Method, StatusCode, header};
 use axum::middleware::{Next, from_fn_with_state};
 use axum::response::{IntoResponse, Response};
 use engine::Engine;
@@ -70,14 +70,22 @@ fn is_of_tenant(path: &str) -> bool {
 }
 
 async fn refuse_while_due(State(gate): State<Gate>, request: Request, next: Next) -> Response {
-    if !gate.is_open.load(Ordering::Acquire) && (gate.covers)(request.uri().path()) {
+    // A browser sends no request if its preflight fails, and so would not see the refusal. No `OPTIONS` route has data.
+    let is_preflight = request.method() == Method::OPTIONS;
+    if !gate.is_open.load(Ordering::Acquire) && !is_preflight && (gate.covers)(request.uri().path()) {
         if gate.engine.has_due_removals() {
             let detail = "the restored cluster is still repeating erasures and redactions; try again";
             let problem = Problem {
                 retry_after_ms: Some(RETRY_AFTER_MS),
                 ..Problem::new(StatusCode::SERVICE_UNAVAILABLE, "not_ready", detail)
             };
-            return problem.into_response();
+            // The gate is outside the CORS layers, whose policies differ. The refusal is the same for everyone, so any
+            // page may read it.
+            let cors = [
+                (header::ACCESS_CONTROL_ALLOW_ORIGIN, "*"),
+                (header::ACCESS_CONTROL_EXPOSE_HEADERS, "retry-after"),
+            ];
+            return (cors, problem).into_response();
         }
         gate.is_open.store(true, Ordering::Release);
     }

@@ -11,7 +11,9 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 pub use self::change::ConversationChange;
-use crate::command::{Author, Body, Due, Explanation, ImportedEntry, Principal, Reader, Role, Schedule, Timer};
+use crate::command::{
+    Author, Body, Due, Explanation, ImportedEntry, Principal, Reader, RedactedKind, Redaction, Role, Schedule, Timer,
+};
 use crate::conversation::files::{Blob, FileHead, StoredFile};
 use crate::helpdesk::{ConversationStatus, FIELD_ATTRIBUTES, FieldChange, MergeDirection};
 use crate::ids::{
@@ -434,6 +436,24 @@ pub struct Entry {
     pub at_ms: Millis,
     /// The entry's type and content.
     pub kind: EntryKind,
+}
+
+// This is here because `command` must not depend on `event`.
+impl Redaction {
+    /// Creates the request that replaces `entry`, which was read from the slot `expected`. It changes no attributes.
+    pub fn new(entry: &Entry, expected: Option<Slot>, kind: RedactedKind, body: Body, by: Principal) -> Self {
+        Self {
+            conversation: entry.conversation,
+            seq: entry.seq,
+            expected,
+            prev_for_customer: entry.prev_for_customer,
+            at_ms: entry.at_ms,
+            kind,
+            body,
+            attributes: std::collections::BTreeMap::new(),
+            by,
+        }
+    }
 }
 
 /// The type and content of a transcript entry.

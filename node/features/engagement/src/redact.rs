@@ -238,15 +238,8 @@ fn redaction(
         replacement.media_type.clone_from(&body.media_type);
     }
     let command = Command::Redact(Box::new(Redaction {
-        conversation: entry.conversation,
-        seq: entry.seq,
-        expected,
-        prev_for_customer: entry.prev_for_customer,
-        at_ms: entry.at_ms,
-        kind,
-        body: replacement,
         attributes,
-        by: identity.principal(),
+        ..Redaction::new(entry, expected, kind, replacement, identity.principal())
     }));
     Ok((command, removed))
 }

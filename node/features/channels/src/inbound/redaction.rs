@@ -114,17 +114,9 @@ async fn replace(
     expected: Option<Slot>,
     kind: RedactedKind,
 ) -> Result<(), Problem> {
-    let command = Command::Redact(Box::new(Redaction {
-        conversation: entry.conversation,
-        seq: entry.seq,
-        expected,
-        prev_for_customer: entry.prev_for_customer,
-        at_ms: entry.at_ms,
-        kind,
-        body: Text::plain(PLACEHOLDER).into(),
-        attributes: Default::default(),
-        by: identity.principal(),
-    }));
+    let body = Text::plain(PLACEHOLDER).into();
+    let redaction = Redaction::new(entry, expected, kind, body, identity.principal());
+    let command = Command::Redact(Box::new(redaction));
     state.submit(identity, RequestKey::own(), command).await.map(drop)
 }
 

@@ -120,17 +120,9 @@ impl EmailRedaction<'_> {
         if text == before {
             return Ok(());
         }
-        let command = Command::Redact(Box::new(Redaction {
-            conversation,
-            seq,
-            expected,
-            prev_for_customer: entry.prev_for_customer,
-            at_ms: entry.at_ms,
-            kind,
-            body: Text::plain(text.as_str()).into(),
-            attributes: BTreeMap::new(),
-            by: identity.principal(),
-        }));
+        let body = Text::plain(text.as_str()).into();
+        let redaction = Redaction::new(&entry, expected, kind, body, identity.principal());
+        let command = Command::Redact(Box::new(redaction));
         state.submit(identity, RequestKey::own(), command).await.map(drop)
     }
 
@@ -157,7 +149,7 @@ impl EmailRedaction<'_> {
         else {
             return Ok(());
         };
-        let EntryKind::Email { of, email: before } = entry.kind else {
+        let EntryKind::Email { of, email: before } = entry.kind.clone() else {
             return Ok(());
         };
         let mut email = before.clone();
@@ -193,21 +185,12 @@ impl EmailRedaction<'_> {
                 delete_file(state, identity, file).await?;
             }
         }
-        let command = Command::Redact(Box::new(Redaction {
-            conversation,
-            seq,
-            expected,
-            prev_for_customer: entry.prev_for_customer,
-            at_ms: entry.at_ms,
-            kind: RedactedKind::Email { of, email },
-            body: Text::plain(PLACEHOLDER).into(),
-            attributes: if is_own {
-                self.attributes.clone()
-            } else {
-                BTreeMap::new()
-            },
-            by: identity.principal(),
-        }));
+        let (kind, body) = (RedactedKind::Email { of, email }, Text::plain(PLACEHOLDER).into());
+        let mut redaction = Redaction::new(&entry, expected, kind, body, identity.principal());
+        if is_own {
+            redaction.attributes.clone_from(self.attributes);
+        }
+        let command = Command::Redact(Box::new(redaction));
         state.submit(identity, RequestKey::own(), command).await.map(drop)
     }
 

@@ -87,16 +87,10 @@ fn replacing(
     let (kind, after) = content(identity, replacement, Some(nothing))?;
     let removed = removed_parts(&full_text(&before), &full_text(&after));
     let body = replacement.kind.replacement_body();
+    let body = body.unwrap_or_else(|| Text::plain(PLACEHOLDER).into());
     Ok(Command::Redact(Box::new(Redaction {
-        conversation: entry.conversation,
-        seq: entry.seq,
-        expected,
-        prev_for_customer: entry.prev_for_customer,
-        at_ms: entry.at_ms,
-        kind,
-        body: body.unwrap_or_else(|| Text::plain(PLACEHOLDER).into()),
         attributes: attributes_without(view, &removed),
-        by: identity.principal(),
+        ..Redaction::new(entry, expected, kind, body, identity.principal())
     })))
 }
 

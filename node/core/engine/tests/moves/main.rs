@@ -48,13 +48,19 @@ fn seeds() -> Range<u64> {
     start.parse().unwrap()..end.parse().unwrap()
 }
 
-/// Returns the run's coverage and the shards' digests, or the first violated invariant.
-fn simulate(seed: u64) -> anyhow::Result<(Coverage, Vec<u64>)> {
+/// Runs `future` on a new runtime with one thread and a paused clock, which makes the run reproducible.
+fn run_paused<T>(future: impl Future<Output = T>) -> T {
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_time()
         .start_paused(true)
-        .build()?;
-    runtime.block_on(async {
+        .build()
+        .unwrap();
+    runtime.block_on(future)
+}
+
+/// Returns the run's coverage and the shards' digests, or the first violated invariant.
+fn simulate(seed: u64) -> anyhow::Result<(Coverage, Vec<u64>)> {
+    run_paused(async {
         let world = Arc::new(Mutex::new(World::new(seed)));
         let mut tasks = JoinSet::new();
         tasks.spawn(actors::operator(world.clone()));
@@ -124,12 +130,7 @@ fn a_tenant_has_one_owner_and_loses_nothing() {
 #[test]
 fn a_tenant_moves_while_the_standby_is_down_and_survives_every_promotion() {
     let _shared = FAILPOINTS.read();
-    let runtime = tokio::runtime::Builder::new_current_thread()
-        .enable_time()
-        .start_paused(true)
-        .build()
-        .unwrap();
-    runtime.block_on(async {
+    run_paused(async {
         let world = Arc::new(Mutex::new(World::new(0)));
         actors::move_without_standby(&world).await.unwrap();
 
@@ -153,12 +154,7 @@ fn a_tenant_moves_while_the_standby_is_down_and_survives_every_promotion() {
 #[test]
 fn a_recovery_that_keeps_the_release_assigns_the_tenant_to_its_copy() {
     let _shared = FAILPOINTS.read();
-    let runtime = tokio::runtime::Builder::new_current_thread()
-        .enable_time()
-        .start_paused(true)
-        .build()
-        .unwrap();
-    runtime.block_on(async {
+    run_paused(async {
         // The tenant starts on shard 1.
         for route in [vec![2], vec![2, 3], vec![2, 1]] {
             let world = Arc::new(Mutex::new(World::new(0)));

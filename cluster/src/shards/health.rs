@@ -123,6 +123,7 @@ fn log_change(shards: &Shards, unavailable: &BTreeSet<ShardId>) {
     tracing::error!(
         shards = listed(unavailable),
         silent_nodes = silent,
-        "shards are unavailable because they have no quorum; committed data is safe, but requests fail until enough nodes return"
+        "shards are unavailable because they have no quorum; requests fail until enough nodes return with their data, \
+         and `kaiwa cluster status` names any that have lost it"
     );
 }

@@ -234,6 +234,16 @@ pub struct ShardStatus {
 }
 
 impl ShardStatus {
+    /// Returns the lag of each of [`Self::peers`]. A leader remembers what a peer has acknowledged even after the peer
+    /// has lost it, so a peer that has no data according to `health` lags by the whole log.
+    pub fn lags(&self, health: &BTreeMap<NodeId, NodeHealth>) -> BTreeMap<NodeId, u64> {
+        let lags = self.peers.iter().map(|(node, progress)| {
+            let is_empty = health.get(node).is_some_and(|peer| peer.has_no_data(self.shard));
+            (*node, if is_empty { self.last_index } else { progress.lag })
+        });
+        lags.collect()
+    }
+
     /// Returns the status of a closed replica.
     pub(crate) fn closed(shard: ShardId, why: Closed) -> Self {
         Self {
@@ -329,4 +339,40 @@ pub struct NodeHealth {
     /// Why the first of those replicas is closed, if the state is [`NodeState::Closed`]. With
     /// [`NodeState::Repairing`], it is set only if the node has no data of those shards.
     pub reason: Option<String>,
+}
+
+impl NodeHealth {
+    /// Returns whether the node has no data of `shard`, of which it is a member.
+    fn has_no_data(&self, shard: ShardId) -> bool {
+        // A repair concerns the whole node only if it has no replica at all.
+        self.state == NodeState::Repairing
+            && (self.shards.is_empty() || (self.reason.is_some() && self.shards.contains(&shard)))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_peer_without_data_lags_by_the_whole_log() {
+        let (shard, peer) = (ShardId(1), NodeId(2));
+        let leader = ShardStatus {
+            last_index: 12,
+            closed: None,
+            peers: BTreeMap::from([(peer, PeerProgress { matched: 12, lag: 0 })]),
+            ..ShardStatus::closed(shard, Closed::Fault)
+        };
+        for (state, shards, reason, lag) in [
+            (NodeState::Repairing, vec![shard], Some("no data"), 12),
+            (NodeState::Repairing, vec![], None, 12),
+            (NodeState::Repairing, vec![ShardId(0)], Some("no data"), 0),
+            (NodeState::Repairing, vec![shard], None, 0),
+            (NodeState::Healthy, vec![], None, 0),
+        ] {
+            let reason = reason.map(str::to_owned);
+            let health = BTreeMap::from([(peer, NodeHealth { state, shards, reason })]);
+            assert_eq!(leader.lags(&health)[&peer], lag, "{health:?}");
+        }
+    }
 }

@@ -136,7 +136,7 @@ fn numbers(nodes: &[NodeId]) -> Vec<u64> {
     nodes.iter().map(|node| node.0).collect()
 }
 
-fn replica(from: &ShardStatus) -> ShardBody {
+fn replica(from: &ShardStatus, health: &BTreeMap<NodeId, NodeHealth>) -> ShardBody {
     let role = match from.role {
         Role::Leader => "leader",
         Role::Follower => "follower",
@@ -162,9 +162,9 @@ fn replica(from: &ShardStatus) -> ShardBody {
         closed: from.closed.as_ref().map(ToString::to_string),
         pending: from.pending,
         lag: from
-            .peers
-            .iter()
-            .map(|(node, progress)| (node.to_string(), progress.lag))
+            .lags(health)
+            .into_iter()
+            .map(|(node, lag)| (node.to_string(), lag))
             .collect(),
     }
 }
@@ -268,7 +268,7 @@ pub async fn status(
                 source: zones.source(),
             })
         },
-        shards: shards.iter().map(replica).collect(),
+        shards: shards.iter().map(|shard| replica(shard, &health)).collect(),
         remote_shards: remote_shards.iter().map(|shard| shard.0).collect(),
         catching_up: catching_up.iter().map(catch_up).collect(),
         repairing: repairing.iter().map(|shard| shard.0).collect(),

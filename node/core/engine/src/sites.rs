@@ -14,6 +14,7 @@
 //! | OpenSearch, incremental sync, the analytics export and an import's checkpoint | They start over. |
 //! | A messaging service or a bot that drops repeated requests | The request's key includes a salt (`Backend::entry_salt`). |
 //! | A mailbox that drops duplicates | A `Message-ID` includes the log's time (`routing/src/state/platform/send_email.rs`). |
+//! | A mail server that returns a bounce | The bounce address includes the salt. A report with another salt is unmatched. |
 //! | A customer who knows a conversation's number | Numbers skip ahead (`routing/src/state/numbers.rs`). |
 //! | A sink or an IMAP mailbox | Its checkpoint is replicated, so it goes back with the data. |
 //! | The archive | Objects have random IDs. |

@@ -52,16 +52,18 @@ impl Composer {
     /// Encodes and signs an email. This is CPU-bound.
     pub(crate) fn compose(&self, message: &OutboundMessage, email: &OutboundEmail) -> anyhow::Result<Message> {
         let (headers, own) = (&email.headers, &self.mailbox.address);
-        let tagged = |seq| {
+        let tagged = |seq, salt| {
             Tag {
                 conversation: message.conversation,
                 seq,
                 side: headers.side,
+                salt,
             }
             .address(own)
         };
-        let reply_to = tagged(None).filter(|_| self.plus_addressing != PlusAddressing::Off);
-        let return_path = tagged(Some(message.seq)).filter(|_| self.plus_addressing == PlusAddressing::All);
+        let reply_to = tagged(None, 0).filter(|_| self.plus_addressing != PlusAddressing::Off);
+        let return_path =
+            tagged(Some(message.seq), message.salt).filter(|_| self.plus_addressing == PlusAddressing::All);
         // Deriving the envelope from the headers would lose quoted addresses, and would need a `Bcc` header.
         let recipients = headers.to.iter().chain(&headers.cc).chain(&headers.bcc);
         let recipients = recipients

@@ -4,7 +4,7 @@
 //! |---|---|
 //! | `Message-ID` | `<SEQ.CONVERSATION.SALT@shop.example>` |
 //! | `Reply-To` | `support+CONVERSATION@shop.example` |
-//! | Envelope sender | `support+CONVERSATION-SEQ@shop.example` |
+//! | Envelope sender | `support+CONVERSATION-SEQ.SALT@shop.example` |
 //!
 //! `CONVERSATION` has 32 hexadecimal digits. In a side conversation, `-sSIDE` precedes `.SALT` or the `@`.
 //! `.SALT` is optional, and keeps an ID unique when a restore or a failover reuses `SEQ`.
@@ -26,6 +26,8 @@ pub struct Tag {
     pub seq: Option<Seq>,
     /// The first entry of the side conversation. `None` in the customer's thread.
     pub side: Option<Seq>,
+    /// Distinguishes the outbound message from a lost one with the same `seq`. It is 0 if there is no `.SALT`.
+    pub salt: u64,
 }
 
 impl Tag {
@@ -35,10 +37,12 @@ impl Tag {
         let mut local = format!("{name}+{:032x}", { self.conversation.0 });
         local.extend(self.seq.map(|seq| format!("-{seq}")));
         local.extend(self.side.map(|side| format!("-s{side}")));
+        local.extend((self.salt != 0).then(|| format!(".{:x}", self.salt)));
         (local.len() <= LOCAL_PART_MAX_BYTES).then(|| format!("{local}@{domain}"))
     }
 
     fn parse(tag: &str) -> Option<Self> {
+        let (tag, salt) = tag.split_once('.').unwrap_or((tag, "0"));
         let (tag, side) = split_number(tag, "-s")?;
         let (id, seq) = split_number(tag, "-")?;
         let id = u128::from_str_radix(id, 16).ok().filter(|_| id.len() == 32)?;
@@ -46,6 +50,7 @@ impl Tag {
             conversation: ConversationId(id),
             seq,
             side,
+            salt: u64::from_str_radix(salt, 16).ok()?,
         })
     }
 }
@@ -63,10 +68,6 @@ fn split_number<'a>(text: &'a str, separator: &str) -> Option<(&'a str, Option<S
 pub fn parse_message_id(id: &str) -> Option<Tag> {
     let (local, _) = id.trim().trim_start_matches('<').split_once('@')?;
     let (seq, tag) = local.split_once('.')?;
-    let tag = match tag.split_once('.') {
-        Some((tag, salt)) => u64::from_str_radix(salt, 16).ok().map(|_| tag)?,
-        None => tag,
-    };
     let tag = Tag::parse(&tag.to_ascii_lowercase()).filter(|tag| tag.seq.is_none())?;
     Some(Tag {
         seq: Some(seq.parse().ok()?),
@@ -98,6 +99,7 @@ mod tests {
                 conversation,
                 seq,
                 side,
+                salt: 0,
             };
             let address = tag.address(mailbox).unwrap().to_uppercase();
             assert_eq!(split_plus_address(&address), (mailbox.to_owned(), Some(tag)));
@@ -105,7 +107,9 @@ mod tests {
             if let Some(seq) = seq {
                 for salt in [0, 1_800_000_000_000] {
                     let id = message_id(conversation, seq, side, salt, mailbox);
+                    let tag = Tag { salt, ..tag };
                     assert_eq!(parse_message_id(&id), Some(tag));
+                    assert_eq!(split_plus_address(&tag.address(mailbox).unwrap()).1, Some(tag));
                 }
             }
         }

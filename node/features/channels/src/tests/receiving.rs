@@ -99,6 +99,7 @@ impl Desk {
             conversation: conversation["conversation"].as_str().unwrap().parse().unwrap(),
             seq: self.entries(&conversation, "email").await.last().unwrap()["of"].as_u64(),
             side: None,
+            salt: 0,
         };
         (conversation, tag)
     }
@@ -123,6 +124,7 @@ async fn quarantined_email_is_counted_released_and_dismissed() {
         conversation: ConversationId(7),
         seq: Some(3),
         side: None,
+        salt: 0,
     };
     for header in [
         "X-Spam-Flag: YES",

@@ -2,6 +2,7 @@
 
 mod fixture;
 
+use engine::metadata::MetadataCommand;
 use routing::conversation::email::Mailbox;
 use routing::state::TIMELINES_SINCE;
 use serde_json::{Value, json};
@@ -235,6 +236,47 @@ async fn a_message_id_has_the_time_of_the_log_from_version_2() {
     let header = format!("In-Reply-To: {parent}\r\n");
     thread.receive("eve@example.com", &header, "Add me.").await;
     assert_eq!(thread.last_email().await["from"]["address"], "eve@example.com");
+}
+
+#[tokio::test]
+async fn a_bounce_of_a_lost_email_is_quarantined() {
+    for is_by_address in [true, false] {
+        let thread = Thread::new(json!({})).await;
+        let (node, backend) = (&thread.rig.node, &thread.rig.state.backend);
+        let (backup, mut sent) = (node.save_state(), Vec::new());
+        for is_restored in [false, true, true] {
+            if is_restored {
+                let from_ms = node.state.read().at_ms() + 1;
+                node.restore_state(&backup);
+                node.state.write().begin_timeline(from_ms);
+                let begin = MetadataCommand::BeginTimeline {
+                    cluster: 1,
+                    epoch: 0,
+                    from_ms,
+                };
+                backend.update_metadata(begin).await.unwrap();
+            }
+            let seq = thread.post("emails", email_to(HANA, "Soon.")).await;
+            let mut message = thread.message(seq).await;
+            message.salt = backend.entry_salt(thread.last_email().await["date_ms"].as_u64().unwrap());
+            let mail = thread.compose(&message, &thread.prepare(&message).await.unwrap());
+            let address = mail.envelope().from().unwrap().to_string();
+            let unsalted = format!("support+{}-{seq}@shop.example", &thread.id[5..]);
+            assert_eq!(address != unsalted, is_restored, "{address}");
+            sent.push((address, parse(&mail).message_id.unwrap()));
+        }
+        for ((address, id), expected) in sent.iter().zip([(1, 0), (2, 0), (2, 1)]) {
+            thread
+                .bounce(if is_by_address { address.as_str() } else { MAILBOX }, id)
+                .await;
+            let path = "/v1/conversations?status=resolved&quarantine=true";
+            let held = thread.rig.get(path, &supervisor()).await.ok();
+            let contents = thread.contents().await;
+            let failed = contents.iter().filter(|content| content["kind"] == "undelivered");
+            let counts = (held["conversations"].as_array().unwrap().len(), failed.count());
+            assert_eq!(counts, expected, "{address} {id}");
+        }
+    }
 }
 
 #[tokio::test]

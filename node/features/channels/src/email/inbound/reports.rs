@@ -11,7 +11,7 @@ use routing::ids::Seq;
 use runtime::problem::Problem;
 
 use super::read::Incoming;
-use crate::email::ids::Tag;
+use crate::email::ids::{Tag, parse_message_id};
 use crate::email::mailboxes::TenantMailbox;
 use crate::entries_after;
 
@@ -42,7 +42,7 @@ pub(super) async fn apply(
         seq,
         mut recipients,
         is_from_system,
-    }) = find_sent(&entries, tag)
+    }) = find_sent(state, &entries, tag)
     else {
         return Ok(false);
     };
@@ -80,7 +80,7 @@ pub(super) async fn apply(
 }
 
 /// Returns the email that `tag` names. A report to the reply address concerns the latest email of that thread.
-fn find_sent(entries: &[Entry], tag: Tag) -> Option<Sent> {
+fn find_sent(state: &AppState, entries: &[Entry], tag: Tag) -> Option<Sent> {
     let recorded = entries.iter().rev().find_map(|entry| match &entry.kind {
         EntryKind::Email { of, email }
             if email.composition.is_some() && email.side == tag.side && tag.seq.is_none_or(|seq| seq == *of) =>
@@ -90,7 +90,16 @@ fn find_sent(entries: &[Entry], tag: Tag) -> Option<Sent> {
         _ => None,
     });
     let seq = tag.seq.or(recorded.map(|(of, _)| of))?;
-    let is_from_system = match &entries.iter().find(|entry| entry.seq == seq)?.kind {
+    let entry = entries.iter().find(|entry| entry.seq == seq)?;
+    // A report with any other salt is about a lost email that had the same sequence number. The entry's time is listed
+    // separately, because a restore forgets the failovers that made it the entry's salt.
+    let recorded_id = recorded.and_then(|(_, email)| parse_message_id(email.message_id.as_deref()?));
+    let is_same_email = [state.backend.entry_salt(entry.at_ms), entry.at_ms].contains(&tag.salt)
+        || recorded_id.is_some_and(|id| id.salt == tag.salt);
+    if tag.seq.is_some() && !is_same_email {
+        return None;
+    }
+    let is_from_system = match &entry.kind {
         // The customer's own message is emailed only to an external participant.
         EntryKind::Message {
             author: Author::Customer,

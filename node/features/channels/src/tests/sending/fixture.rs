@@ -52,9 +52,25 @@ impl Thread {
     }
 
     pub(super) async fn receive(&self, from: &str, headers: &str, text: &str) {
-        let mailboxes = TenantMailbox::list(&self.rig.state, OWN_TENANT).await.unwrap();
         let raw = format!("{headers}From: {from}\r\nTo: {MAILBOX}\r\nSubject: Order 7\r\n\r\n{text}");
-        let result = ingest(&self.rig.state, &mailboxes[0], (MAILBOX, from), raw.as_bytes()).await;
+        self.deliver(MAILBOX, from, &raw).await;
+    }
+
+    /// Delivers a bounce of the email `id` to the address `to`.
+    pub(super) async fn bounce(&self, to: &str, id: &str) {
+        let raw = format!(
+            "From: MAILER-DAEMON@mx.example\nContent-Type: multipart/report; boundary=b\n\n\
+             --b\nContent-Type: text/plain\n\nFor {to} about {id}\n\
+             --b\nContent-Type: message/delivery-status\n\nReporting-MTA: dns; mx.example\n\n\
+             Final-Recipient: rfc822; {HANA}\nAction: failed\nDiagnostic-Code: smtp; no room\n\n\
+             --b\nContent-Type: text/rfc822-headers\n\nMessage-ID: {id}\n\n--b--\n"
+        );
+        self.deliver(to, "", &raw.replace('\n', "\r\n")).await;
+    }
+
+    async fn deliver(&self, to: &str, from: &str, raw: &str) {
+        let mailboxes = TenantMailbox::list(&self.rig.state, OWN_TENANT).await.unwrap();
+        let result = ingest(&self.rig.state, &mailboxes[0], (to, from), raw.as_bytes()).await;
         assert!(matches!(result, IngestResult::Accepted));
     }
 
@@ -89,7 +105,7 @@ impl Thread {
             .ok()
     }
 
-    async fn contents(&self) -> Vec<Value> {
+    pub(super) async fn contents(&self) -> Vec<Value> {
         let page = self.rig.get(&self.path("entries"), &supervisor()).await.ok();
         page["entries"]
             .as_array()

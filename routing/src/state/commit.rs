@@ -99,7 +99,7 @@ impl Tenant {
             }
         }
         if !changes.resources.is_empty() {
-            self.stored.resources_version += 1;
+            self.stored.resources_version = self.stored.version_after(self.stored.resources_version, changes.at_ms);
         }
         for (id, row) in changes.resources {
             for row in self.stored.resources.get(&id).into_iter().chain(&row) {

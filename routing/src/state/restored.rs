@@ -26,11 +26,12 @@ impl State {
         self.skip_lost_numbers();
     }
 
-    /// Makes each tenant's next conversation number exceed any that was issued after this state and then lost. It needs
-    /// [`TIMELINES_SINCE`], and all replicas must call it at the same point of the log.
+    /// Makes each tenant's next conversation number and versions exceed any that were issued after this state and then
+    /// lost. It needs [`TIMELINES_SINCE`], and all replicas must call it at the same point of the log.
     pub fn skip_lost_numbers(&mut self) {
         for tenant in self.tenants.values_mut().chain(self.parked.values_mut()) {
             tenant.stored.last_number |= NUMBERS_LOST;
+            tenant.stored.has_lost_versions = true;
         }
     }
 

@@ -16,6 +16,7 @@ use xxhash_rust::xxh3::Xxh3;
 
 use super::idempotency::{Unpacked, Window, WindowKey};
 use super::moves::ShardMove;
+use super::numbers::VERSIONS_LOST;
 use super::report::Report;
 use super::request_results::RequestResults;
 use super::rows::agent::Agent;
@@ -150,7 +151,7 @@ impl CapturedState {
                 imports: stored.imports,
                 last_number: stored.last_number,
                 expire_at_ms: stored.expire_at_ms,
-                resources_version: stored.resources_version,
+                resources_version: stored.resources_version | if stored.has_lost_versions { VERSIONS_LOST } else { 0 },
                 turns: stored.turns.clone(),
                 feed: stored.feed.clone(),
                 automation: stored.automation.clone(),
@@ -538,7 +539,8 @@ impl FrameReader<'_> {
             imports: header.imports,
             last_number: header.last_number,
             expire_at_ms: header.expire_at_ms,
-            resources_version: header.resources_version,
+            resources_version: header.resources_version & !VERSIONS_LOST,
+            has_lost_versions: header.resources_version & VERSIONS_LOST != 0,
             turns: header.turns,
             feed: header.feed,
             automation: header.automation,

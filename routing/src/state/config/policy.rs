@@ -219,7 +219,7 @@ pub(crate) fn note_version(d: &mut Draft<'_>) {
         return;
     }
     let versions = &d.stored().policies;
-    let version = versions.last().map_or(1, |last| last.version + 1);
+    let version = d.stored().version_after(d.base().policy_version(), d.at_ms);
     let oldest = (versions.len() + 1).saturating_sub(limits::RETAINED_POLICY_VERSIONS);
     let (by, note) = match d.policy_note.take() {
         Some((by, note)) => (Some(by), note),

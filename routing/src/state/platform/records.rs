@@ -40,7 +40,7 @@ pub(super) fn store(d: &mut Draft<'_>, write: &RecordWrite) -> Result<Receipt, R
         stage(d, &mut changes, part)?;
     }
     if !write.changes.is_empty() {
-        changes.totals.version += 1;
+        changes.totals.version = d.stored().version_after(changes.totals.version, d.at_ms);
         d.emit(Event::Records(RecordEvent::Committed));
     }
     for (id, value) in &write.changes {
@@ -78,7 +78,7 @@ pub(crate) fn release_conversation(d: &mut Draft<'_>, conversation: Conversation
         let id = RecordId::of_conversation(collection.clone(), conversation);
         if rows.heads.get(&id).is_some() {
             let mut changes = take_changes(d);
-            changes.totals.version += 1;
+            changes.totals.version = d.stored().version_after(changes.totals.version, d.at_ms);
             d.emit(Event::Records(RecordEvent::Committed));
             change(d, &mut changes, &id, None)?;
             d.changes.records = Some(Box::new(changes));

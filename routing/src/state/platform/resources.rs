@@ -43,7 +43,7 @@ pub(crate) fn change(
         changes.len(),
         limits::RESOURCE_CHANGES_MAX,
     )?;
-    let version = d.stored().resources_version + 1;
+    let version = d.stored().version_after(d.stored().resources_version, d.at_ms);
     for ResourceChange {
         resource,
         expected,

@@ -83,8 +83,10 @@ pub(crate) struct TenantRows {
     /// of clients' recent commands.
     pub expire_at_ms: Option<Millis>,
     pub resources: ChunkedMap<ResourceId, Resource>,
-    /// The number of changes to the tenant's configuration resources so far.
+    /// The version of the last change to the tenant's configuration resources.
     pub resources_version: u64,
+    /// Whether a restore or a failover may have lost versions that clients still hold (`state/numbers.rs`).
+    pub has_lost_versions: bool,
     pub records: super::records::RecordRows,
     pub archive: Arc<Catalog>,
     pub keys: Arc<Keys>,

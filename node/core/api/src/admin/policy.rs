@@ -339,6 +339,11 @@ pub async fn version(
         )
     };
     let records = records(&state, tenant).await?;
+    // Versions have gaps after a restore.
+    let previous = records
+        .iter()
+        .map(|record| record.version)
+        .rfind(|earlier| *earlier < version);
     let record = records.into_iter().find(|record| record.version == version);
     let header = record.ok_or_else(|| unknown(version))?.into();
     let (_, found) = policy(&state, tenant, Some(version)).await?;
@@ -351,7 +356,8 @@ pub async fn version(
                 .ok_or_else(|| unknown(since))?,
         ),
         None if version == 1 => Some(Policy::default()),
-        None => policy(&state, tenant, Some(version - 1)).await?.1,
+        None if previous.is_some() => policy(&state, tenant, previous).await?.1,
+        None => None,
     };
     Ok(axum::Json(PolicyVersionView {
         header,

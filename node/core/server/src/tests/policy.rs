@@ -5,6 +5,7 @@ use std::sync::atomic::Ordering;
 use axum::body::Body;
 use axum::http::Request;
 use routing::ids::QueueId;
+use routing::state::CLOCK_ORIGIN_MS;
 use serde_json::{Value, json};
 use testing::{API_KEY, OWN_TENANT, QUEUE, TestNode};
 
@@ -185,4 +186,25 @@ async fn invalid_policy_is_rejected_with_a_pointer_to_each_error() {
     policy["rules"].as_array_mut().unwrap().pop();
     let forced = rig.admin("PUT", &path("?force=true"), Some(policy)).await.ok();
     assert_eq!(forced["findings"][0]["severity"], "error");
+}
+
+#[tokio::test]
+async fn a_version_that_a_restore_lost_is_stale() {
+    let rig = crate::tests::rig().await;
+    let mut policy = rig.admin("GET", &path(""), None).await.ok()["policy"].clone();
+    let (backup, queue) = (rig.node.save_state(), QUEUE.to_string());
+    policy["queues"][&queue]["offer_timeout_ms"] = json!(25_000);
+    let lost = rig.admin("PUT", &path(""), Some(policy.clone())).await.ok();
+
+    rig.node.restore_state(&backup);
+    rig.node.state.write().begin_timeline(CLOCK_ORIGIN_MS + 60_000);
+    policy["queues"][&queue]["offer_timeout_ms"] = json!(26_000);
+    let saved = rig.admin("PUT", &path(""), Some(policy.clone())).await.ok();
+    let conditional = path(&format!("?expected_version={}", lost["version"]));
+    let stale = rig.admin("PUT", &conditional, Some(policy)).await;
+    assert_eq!(stale.problem(), (409, "stale_version"));
+
+    let newest = path(&format!("/versions/{}", saved["version"]));
+    let shown = rig.admin("GET", &newest, None).await.ok();
+    assert_eq!(shown["changes"][0]["after"], 26_000);
 }

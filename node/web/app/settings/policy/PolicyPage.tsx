@@ -28,8 +28,8 @@ import { prepareReview } from "./review";
 const keepsDraft = (pathname: string) =>
   [...Object.values(POLICY_PATHS), SIMULATION_PATH].some((path) => `${pathname}/`.startsWith(`${path}/`));
 
-function VersionChanges({ version }: { version: number }) {
-  const before = useQuery(versionQuery(version - 1));
+function VersionChanges({ version, since }: { version: number; since: number }) {
+  const before = useQuery(versionQuery(since));
   const after = useQuery(versionQuery(version));
   return (
     <Loaded query={before}>
@@ -73,7 +73,11 @@ export function PolicyPage({ actions, aside, children, ...page }: ComponentProps
         queryKey={VERSIONS_KEY}
         load={fetchPolicyVersions}
         renderChanges={({ version }, previous) =>
-          previous || version === 1 ? <VersionChanges version={version} /> : <Hint>{t("policy.oldest")}</Hint>
+          previous || version === 1 ? (
+            <VersionChanges version={version} since={previous?.version ?? 0} />
+          ) : (
+            <Hint>{t("policy.oldest")}</Hint>
+          )
         }
         onRevert={canEdit ? revert : undefined}
       />

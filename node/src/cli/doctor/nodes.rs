@@ -248,7 +248,9 @@ fn copied_data(survey: &NodeSurvey, found: &mut CheckFindings) {
         .warning(
             format!("node {node} started from a copy of its data, so any writes after the copy was made are missing"),
             "If the copy was out of date, look for a later backup with `kaiwa backup list`, and restore it. Send \
-             future backups and the log archive to an empty location.",
+             future backups and the log archive to an empty location. If the cluster's ID has changed, erasure no \
+             longer reaches the old ID's OpenSearch indexes and archive prefix. See \"Copies of a data directory\" in \
+             docs/operators/storage.md.",
         )
         .detail(latest)
         .runbook("KaiwaStorageRepaired");

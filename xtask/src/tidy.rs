@@ -208,7 +208,8 @@ fn sibling_modules_have_no_cycles() {
 
 fn cargo_tree(args: &[&str]) -> String {
     let output = Command::new(env!("CARGO"))
-        .args(["tree", "--offline"])
+        // Not `--offline`: the production build has packages that a build of the tests does not download.
+        .args(["tree", "--locked"])
         .args(args)
         .current_dir(root())
         .output()

@@ -10,7 +10,6 @@
 //! Clients hold the versions of resources, records and the routing policy, and send them back as conditions. Several
 //! counters issue these, so one mark serves them all and is never cleared: each later version comes from the clock.
 
-use super::rows::tenant::TenantRows;
 use crate::ids::Millis;
 
 /// The log version that introduced the timelines of restores.
@@ -20,18 +19,8 @@ pub const TIMELINES_SINCE: u16 = 2;
 pub const CLOCK_ORIGIN_MS: Millis = 1_767_225_600_000;
 /// The bit of a tenant's `last_number` that says that later numbers may have been issued and lost.
 pub(super) const NUMBERS_LOST: u64 = 1 << 63;
-/// The bit of a snapshot's `resources_version` that stores [`TenantRows::has_lost_versions`].
+/// The bit of a snapshot's `resources_version` that stores a tenant's `has_lost_versions`.
 pub(super) const VERSIONS_LOST: u64 = 1 << 63;
-
-impl TenantRows {
-    /// Returns the version that follows `last` for a change at `at_ms`.
-    pub(crate) fn version_after(&self, last: u64, at_ms: Millis) -> u64 {
-        match self.has_lost_versions {
-            false => last + 1,
-            true => (last + 1).max(at_ms.saturating_sub(CLOCK_ORIGIN_MS)),
-        }
-    }
-}
 
 /// Returns the number of a conversation that starts at `at_ms`, given the tenant's `last_number`.
 pub(super) fn number_after(last_number: u64, at_ms: Millis) -> u64 {

@@ -25,6 +25,7 @@ use crate::settings::resources::{BOT_KIND, Checkpoint, CheckpointSlot, ResourceI
 use crate::settings::saved_views::SavedView;
 use crate::settings::{Calendar, Classification, PolicyVersion, RoutingSettings, Rule, Rules};
 use crate::state::idempotency::{Window, WindowKey};
+use crate::state::numbers::CLOCK_ORIGIN_MS;
 use crate::state::platform::resources::Resource;
 use crate::state::report::Report;
 use crate::util::chunked_map::ChunkedMap;
@@ -127,6 +128,14 @@ pub(crate) struct OfferTurn {
 }
 
 impl TenantRows {
+    /// Returns the version that follows `last` for a change at `at_ms`.
+    pub(crate) fn version_after(&self, last: u64, at_ms: Millis) -> u64 {
+        match self.has_lost_versions {
+            false => last + 1,
+            true => (last + 1).max(at_ms.saturating_sub(CLOCK_ORIGIN_MS)),
+        }
+    }
+
     /// Advances round-robin assignment and weighted queue selection after an offer, so that the next agent or queue
     /// gets its turn.
     pub(crate) fn record_turn(&mut self, turn: OfferTurn) {

@@ -61,6 +61,8 @@ def check_balancing(cluster, writers):
     arrange(skewed)
     cluster.node(2).kill()
     until("the metadata shard fails over", lambda: leaders().get(0) in (1, 3))
+    # Either survivor may win the elections. If node 3 wins both, the cluster is already balanced.
+    arrange(skewed | {0: 1, 3: 1})
     until("planning continues without node 2", lambda: any(one["to"] == 3 for one in plan()["transfers"]))
     assert all(one["to"] != 2 for one in plan()["transfers"]), plan()
     cluster.node(2).start()

@@ -47,7 +47,8 @@ pub const ALL: &[Bug] = &[
     Bug {
         name: "moves::two_owners",
         scenario: "move-partitions",
-        only: "partition-move-committed",
+        // After the commit, only a request with outdated routing reaches the source, which is rare.
+        only: "partition-move-frozen",
         seeds: 3,
         invariants: "ABE",
     },

@@ -259,6 +259,10 @@ pub struct DiskFailureResponses {
     pub looked: u64,
     /// Descriptions of the cases in which a node kept using a failed disk or a corrupt file.
     pub violations: Vec<String>,
+    /// Whether a fault corrupted a file, after which a replica may discard its log.
+    pub was_corrupted: bool,
+    /// The lines in which a leader logged that a follower lacks entries that it had acknowledged.
+    pub reversions: Vec<String>,
 }
 
 impl Evidence {

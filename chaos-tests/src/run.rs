@@ -401,9 +401,22 @@ impl RunState {
         }
         evidence.watched = Some(testbed.watch.watched());
         evidence.distrust = testbed.distrust.clone();
+        evidence.distrust.reversions = log_reversions(testbed)?;
         evidence.folder = Some(testbed.options.folder.clone());
         Ok(evidence)
     }
+}
+
+/// Returns openraft's warnings about followers that have lost acknowledged entries, from the logs of all members.
+fn log_reversions(testbed: &Testbed) -> Result<Vec<String>> {
+    let mut found = Vec::new();
+    for node in testbed.members() {
+        let log = std::fs::read(testbed.world.cluster.log_file(node))?;
+        let log = String::from_utf8_lossy(&log);
+        let lines = log.lines().filter(|line| line.contains("follower log is reverted"));
+        found.extend(lines.map(|line| format!("node {node} logged: {line}")));
+    }
+    Ok(found)
 }
 
 /// Checks that killing and restarting all nodes lost no data. Every node must still have each transcript entry recorded

@@ -86,6 +86,7 @@ impl Fault for Corruption {
         }
         testbed.kill(node)?;
         self.node = Some(node);
+        testbed.distrust.was_corrupted = true;
         match damage::flip_bit(&testbed.data(node), self.target, dice.random()) {
             Ok(done) => Ok(Some(format!(
                 "node {node}: {}, byte {}: {:02x?} became {:02x?}",

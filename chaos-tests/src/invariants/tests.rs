@@ -295,6 +295,17 @@ fn reuse_of_failed_disk_is_detected() {
 }
 
 #[test]
+fn lost_log_entries_are_detected_unless_a_file_was_corrupted() {
+    for (was_corrupted, expected) in [(false, "K"), (true, "")] {
+        let reverted = |evidence: &mut Evidence| {
+            evidence.distrust.reversions.push("reverted".to_owned());
+            evidence.distrust.was_corrupted = was_corrupted;
+        };
+        assert_eq!(violated(reverted), expected);
+    }
+}
+
+#[test]
 fn excessive_memory_use_is_detected() {
     let grown = |evidence: &mut Evidence| {
         let watched = evidence.watched.as_mut().unwrap();

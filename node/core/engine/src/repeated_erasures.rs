@@ -53,7 +53,7 @@ impl LaterTenant {
         matches!(table_of(table), REPLACEMENTS | STORED_FILES)
     }
 
-    /// Adds a later state of the tenant, given its keys and [deleted files](Tenant::deleted_files).
+    /// Adds a later state of the tenant, given its keys and [deleted files](Tenant::recently_deleted_files).
     pub fn add_state(&mut self, keys: Arc<Keys>, deleted_files: Arc<VecDeque<FileId>>) {
         self.states.push((keys, deleted_files));
     }

@@ -1,7 +1,7 @@
 //! Sends queue positions and estimated waits to the sockets that follow a waiting conversation.
 //!
 //! One task per node and tenant asks the leader for all positions that are due, in batches and without a read barrier.
-//! A new follower is served at once, and the others once per [`TICK`]. The leader keeps no state for this, so a failover
+//! A new follower is served at once, and the others once per `TICK`. The leader keeps no state for this, so a failover
 //! or a tenant's move only fails a batch, which is repeated at the next tick.
 
 use std::collections::BTreeSet;

@@ -70,11 +70,19 @@ impl Shards {
 
     /// Transfers the leadership of `shard` from this node to the voter `to`, if that is harmless right now.
     ///
+    /// `objection` returns the caller's reason to keep the leadership, if it has one. It is called last, while
+    /// [`Self::hold_leadership`] already refuses new holds.
+    ///
     /// # Errors
     ///
     /// Returns the reason if this node does not lead the shard, `to` is lagging or unfit to lead, a side effect is in
-    /// progress, or the transfer times out.
-    pub fn rebalance_leader(&self, shard: ShardId, to: NodeId) -> BoxFuture<'_, Result<(), &'static str>> {
+    /// progress, the caller objects, or the transfer times out.
+    pub fn rebalance_leader<'a>(
+        &'a self,
+        shard: ShardId,
+        to: NodeId,
+        objection: &'a (dyn Fn() -> Option<&'static str> + Sync),
+    ) -> BoxFuture<'a, Result<(), &'static str>> {
         Box::pin(async move {
             let inner = &self.inner;
             let replica = inner.replica(shard).ok_or("this node has no replica")?;
@@ -88,6 +96,7 @@ impl Shards {
             if !answer.is_some_and(is_fit_to_lead) || !inner.leads(&replica) {
                 return Err("the leader or the target changed its state");
             }
+            objection().map_or(Ok(()), Err)?;
             let deadline = Instant::now() + LEADERSHIP_TRANSFER_TIMEOUT;
             if !replica
                 .transfer_leadership(to, TransferReason::Rebalance, deadline)

@@ -197,11 +197,7 @@ fn blocker(survey: &LoadSurvey) -> Option<String> {
 fn describe(shard: ShardId, survey: &LoadSurvey, metadata: &ClusterMetadata) -> Option<BalanceShard> {
     let (leader, led) = survey.leader(shard)?;
     let (mut eligible, mut excluded) = (Vec::new(), Vec::new());
-    // A new leader would roll the move back.
-    let is_source = metadata
-        .moves
-        .values()
-        .any(|last| last.from == shard.0 && !last.phase.is_finished());
+    let is_source = metadata.is_move_source(shard.0);
     for voter in &led.voters {
         let report = survey.nodes.get(voter).and_then(|reports| reports.get(&shard));
         match exclusion(voter.0, report, led, metadata).or(is_source.then_some("tenant_move")) {

@@ -49,7 +49,14 @@ pub(crate) async fn run(engine: Engine) {
             && engine.metadata().balancer == metadata.balancer
         {
             let (shard, to) = (ShardId(next.shard), NodeId(next.to));
-            match engine.shards().rebalance_leader(shard, to).await {
+            // The same load can make the tenant balancer start a move at the same time, after this plan was made.
+            let objection = || {
+                engine
+                    .metadata()
+                    .is_move_source(shard.0)
+                    .then_some("a tenant move has begun")
+            };
+            match engine.shards().rebalance_leader(shard, to, &objection).await {
                 Ok(()) => tracing::info!(%shard, %to, why = %next.explanation, "the balancer transferred leadership"),
                 Err(why) => tracing::info!(%shard, %to, why, "the balancer postponed a transfer"),
             }

@@ -185,6 +185,12 @@ impl ClusterMetadata {
         self.moves.get(&tenant).filter(|last| !last.phase.is_finished())
     }
 
+    /// Returns whether a tenant is moving away from `shard`. A new leader of the shard would roll that move back.
+    pub fn is_move_source(&self, shard: u32) -> bool {
+        let mut moves = self.moves.values();
+        moves.any(|last| last.from == shard && !last.phase.is_finished())
+    }
+
     /// Returns whether the tenant is known to have another epoch, so that a copy with `epoch` must not be worked on.
     pub(crate) fn is_elsewhere(&self, tenant: TenantId, epoch: u64) -> bool {
         self.tenants.get(&tenant).is_some_and(|record| record.epoch != epoch)

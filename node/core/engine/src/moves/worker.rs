@@ -76,6 +76,11 @@ pub fn run(engine: Engine) -> BoxFuture<'static, ()> {
                 if running.values().any(|other| *other == tenant) {
                     continue;
                 }
+                // A transfer of leadership would roll a claimed move back, so the next leader gets to claim it.
+                if record.phase == MovePhase::Pending && engine.shards().hold_leadership(ShardId(record.from)).is_none()
+                {
+                    continue;
+                }
                 if leads(&engine, record.from) {
                     running.insert(
                         tasks.spawn(coordinate(engine.clone(), tenant, record.epoch)).id(),

@@ -46,3 +46,12 @@ def test_lost_data_needs_a_restore(cluster, name, seed):
 def test_derived_data_is_rebuilt(cluster, name, seed):
     node = start_damaged(cluster, name, seed)
     cluster.require(cluster.ledger.reads(), [node])
+
+
+def test_a_copy_keeps_its_search_index(cluster):
+    node = cluster.victim
+    replace(node.data, cluster.copies(node)[0])
+    node.process.log.write_text("")
+    cluster.require(cluster.ledger.reads(), [node.start(wait=False)])
+    assert "starts from a copy" in node.log()
+    assert "rebuilding the search index" not in node.log()

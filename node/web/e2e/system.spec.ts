@@ -1,5 +1,5 @@
 import { randomBytes } from "node:crypto";
-import { writeFileSync } from "node:fs";
+import { rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { checkScreen, DESKTOP, expect, type Page, test } from "./support";
 import { press } from "./support/auth";
@@ -44,6 +44,11 @@ test("an operator initializes a cluster, and sees nodes fail", async ({ page }) 
     await expect(state(1)).toHaveText("No leader Metadata, Shard 1", { timeout: 30_000 });
     await expect(state(2)).toHaveText("Down");
     await checkScreen(page, "system-cluster-no-quorum");
+
+    rmSync(join(cluster.directory, "node-2"), { recursive: true });
+    await cluster.node(2).start("/livez");
+    await expect(state(2)).toContainText(/^Repairing.*no data$/, { timeout: 30_000 });
+    await checkScreen(page, "system-cluster-wiped", { sizes: [DESKTOP] });
 
     await press(page, "Sign out");
     expect(await page.evaluate(() => JSON.stringify([sessionStorage, localStorage]))).not.toContain(cluster.adminKey);

@@ -180,7 +180,7 @@ pub struct Policy {
 /// to reconstruct the complete policy.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PolicyVersion {
-    /// The version number. It starts at 1 and increases by one with each change.
+    /// The version number. It increases by one with each change, but skips ahead after a restore or a failover.
     pub version: u64,
     /// The index of the Raft log entry that created this policy version.
     pub index: u64,

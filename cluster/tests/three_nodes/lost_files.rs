@@ -508,8 +508,18 @@ async fn scrub_writes_an_identity_and_a_snapshot_again() {
     let (shards, data) = (cluster.shards(NODE), path(&cluster, NODE, ""));
     assert_eq!(shards.scrub(&data).await, []);
     flip_a_bit(&data.join("identity"));
-    flip_a_bit(&last_file(&data.join("shards/1/snapshots"), ".snapshot"));
-    assert_eq!(shards.scrub(&data).await, [Part::Identity, Part::Snapshot]);
+    assert_eq!(shards.scrub(&data).await, [Part::Identity]);
+    let snapshots = data.join("shards/1/snapshots");
+    loop {
+        let damaged = last_file(&snapshots, ".snapshot");
+        flip_a_bit(&damaged);
+        let found = shards.scrub(&data).await;
+        // The last snapshot of the history may still have been in progress. It then replaces the damaged one.
+        if !found.is_empty() || last_file(&snapshots, ".snapshot") == damaged {
+            assert_eq!(found, [Part::Snapshot]);
+            break;
+        }
+    }
     let is_intact = async { while !shards.scrub(&data).await.is_empty() {} };
     tokio::time::timeout(DEADLINE, is_intact).await.unwrap();
 }

@@ -530,6 +530,8 @@ impl Suites<'_> {
         let browser = [NODE, FULL_CHROMIUM, WebPackages, Debian("turnserver", "coturn")];
         let speech = [
             PyPi("piper-tts==1.8.0 faster-whisper==1.2.1 ctranslate2==4.9.5 safetensors==0.8.0 huggingface_hub==2.8.0"),
+            // faster-whisper passes an argument that PyAV 19 has removed.
+            PyPi("av==18.1.1"),
             Debian("sox", "sox"),
         ];
         // The scenarios judge audio in real time, so each runs alone.

@@ -51,6 +51,7 @@ pub use restored::{DUE_REMOVALS, REMOVAL_COLLECTIONS};
 pub use rows::agent::{AgentView, StreamGap};
 pub use rows::change_log::{Change, ChangeCursor, ChangeLog};
 pub use rows::index::PhaseCounts;
+pub use rows::settings_version::SettingsVersion;
 pub use rows::tenant::Tenant;
 pub use snapshot::CapturedState;
 
@@ -291,6 +292,11 @@ impl State {
     /// When a release changes how commands are applied, the new behavior must be conditional on this version. This
     /// makes all replicas switch to it at the same log index.
     pub fn enter(&mut self, version: u16) {
+        if self.version < rows::settings_version::STORED_SINCE && version >= rows::settings_version::STORED_SINCE {
+            for tenant in self.tenants.values_mut().chain(self.parked.values_mut()) {
+                tenant.stored.settings_version = SettingsVersion::at(self.at_ms);
+            }
+        }
         self.version = self.version.max(version);
     }
 
@@ -965,9 +971,6 @@ impl Tenant {
         }
         for (id, row) in &stored.queues {
             index.queue(*id, None, Some(row));
-        }
-        for (id, row) in stored.resources.iter() {
-            index.toggle_resource(id, row.version);
         }
         Self {
             stored,

@@ -18,6 +18,7 @@ use crate::command::{Due, Timer};
 use crate::event::{ConversationChange, ConversationView, Event};
 use crate::ids::{AgentId, ConversationId, Millis, QueueId};
 use crate::platform::contacts::ContactUpdate;
+use crate::settings::resources::BLOCKLIST_KIND;
 use crate::view::QueueRates;
 
 impl Tenant {
@@ -25,6 +26,7 @@ impl Tenant {
     /// first, in their original order, followed by those derived from the changed rows.
     pub(crate) fn commit(&mut self, mut changes: Changes) -> Vec<Event> {
         let mut events = std::mem::take(&mut changes.events);
+        self.commit_settings_version(&changes);
         if let Some(quotas) = changes.quotas {
             self.stored.quotas = quotas;
         }
@@ -102,9 +104,6 @@ impl Tenant {
             self.stored.resources_version = self.stored.version_after(self.stored.resources_version, changes.at_ms);
         }
         for (id, row) in changes.resources {
-            for row in self.stored.resources.get(&id).into_iter().chain(&row) {
-                self.index.toggle_resource(&id, row.version);
-            }
             match row {
                 Some(row) => _ = self.stored.resources.put(id, row),
                 None => _ = self.stored.resources.remove(&id),
@@ -171,6 +170,34 @@ impl Tenant {
             self.commit_automation(change, &events, changes.at_ms);
         }
         events
+    }
+
+    fn commit_settings_version(&mut self, changes: &Changes) {
+        let stored = &mut self.stored;
+        let is_shared_view = changes.saved_view.as_ref().is_some_and(|(_, id, saved)| {
+            saved.as_ref().is_some_and(|saved| saved.shared) || stored.saved_views.get(&(None, *id)).is_some()
+        });
+        // Agents change the block list whenever they report spam, and clients keep no copy of it.
+        if changes.resources.iter().any(|(id, _)| id.kind != BLOCKLIST_KIND)
+            || changes.name.as_ref().is_some_and(|name| *name != stored.name)
+            || changes.policies.is_some()
+            || is_shared_view
+        {
+            stored.settings_version.change_configuration(changes.at_ms);
+        }
+        let is_same = |a: &Agent, b: &Agent| {
+            a.disabled == b.disabled && (Arc::ptr_eq(&a.settings, &b.settings) || a.settings == b.settings)
+        };
+        let mut agents = changes.agents.iter();
+        if agents.any(|(id, after)| {
+            !stored
+                .agents
+                .get(id)
+                .zip(after.as_ref())
+                .is_some_and(|(a, b)| is_same(a, b))
+        }) {
+            stored.settings_version.change_members(changes.at_ms);
+        }
     }
 
     fn record_contact_changes(&mut self, events: &[Event]) {

@@ -10,6 +10,7 @@ pub(super) mod interned;
 pub(super) mod invariants;
 pub(super) mod queue;
 pub(super) mod records;
+pub(super) mod settings_version;
 pub(super) mod sla;
 pub(super) mod sparse_box;
 pub(super) mod tenant;

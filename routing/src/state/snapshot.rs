@@ -22,6 +22,7 @@ use super::request_results::RequestResults;
 use super::rows::agent::Agent;
 use super::rows::queue::Queue;
 use super::rows::records::{RecordRows, RecordTotals};
+use super::rows::settings_version::{self, SettingsVersion};
 use super::rows::tenant::TenantRows;
 use super::rows::tombstones::Tombstones;
 use crate::command::VERSION;
@@ -221,6 +222,9 @@ impl CapturedState {
             out.rows(&stored.event_ids)?;
             out.rows(&stored.report.rows)?;
             out.rows(&stored.report.meters)?;
+            if self.version >= settings_version::STORED_SINCE {
+                out.frame(&stored.settings_version)?;
+            }
         }
         let hash = out.hash.digest();
         out.to.write_all(&hash.to_le_bytes())
@@ -248,11 +252,13 @@ pub(crate) fn read(from: &mut dyn Read) -> io::Result<CapturedState> {
         known.parts = (0..parts).map(|_| source.frame()).collect::<io::Result<_>>()?;
         moves.insert(id, known);
     }
-    let parked = (0..header.parked).map(|_| source.tenant()).collect::<io::Result<_>>()?;
+    let parked = (0..header.parked)
+        .map(|_| source.tenant(version, header.at_ms))
+        .collect::<io::Result<_>>()?;
     let mut tenants = Vec::new();
     let mut last = None;
     for _ in 0..header.tenants {
-        let (id, stored) = source.tenant()?;
+        let (id, stored) = source.tenant(version, header.at_ms)?;
         if last.is_some_and(|last| last >= id) {
             return Err(corrupt("the snapshot's tenants are not in ascending order"));
         }
@@ -512,7 +518,7 @@ impl FrameReader<'_> {
         (0..count).map(|_| self.frame::<(K, V)>()).collect()
     }
 
-    fn tenant(&mut self) -> io::Result<(TenantId, TenantRows)> {
+    fn tenant(&mut self, version: u16, at_ms: Millis) -> io::Result<(TenantId, TenantRows)> {
         let header: TenantHeader = self.frame()?;
         let resources = self.rows(header.resources)?;
         let keys = Arc::new(self.keys(header.seeds, header.redacted)?);
@@ -580,6 +586,10 @@ impl FrameReader<'_> {
                 rows: self.rows(header.report.rows)?,
                 meters: self.rows(header.report.meters)?,
                 repeats: header.report.repeats,
+            },
+            settings_version: match version >= settings_version::STORED_SINCE {
+                true => self.frame()?,
+                false => SettingsVersion::at(at_ms),
             },
         };
         Ok((header.id, stored))

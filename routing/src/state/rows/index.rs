@@ -3,8 +3,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use xxhash_rust::xxh3::xxh3_64;
-
 use super::agent::Agent;
 use super::conversation::{Conversation, RoutingRequirements};
 use super::interned::Interned;
@@ -13,7 +11,6 @@ use crate::command::Value;
 use crate::conversation::channels::ChannelAddress;
 use crate::event::Phase;
 use crate::ids::{AgentId, Channel, ConversationId, CustomerId, Millis, QueueId};
-use crate::settings::resources::{BLOCKLIST_KIND, ResourceId};
 
 /// The number of conversations in each lifecycle phase.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -140,10 +137,6 @@ pub(crate) struct Index {
     pub agent_names: BTreeMap<String, AgentId>,
     pub queue_members: BTreeSet<(QueueId, AgentId)>,
     pub team_members: BTreeSet<(String, AgentId)>,
-    /// The exclusive or of a hash of each agent's ID and settings.
-    pub agents_hash: u64,
-    /// The exclusive or of a hash of each resource's ID and version, except for those of [`BLOCKLIST_KIND`].
-    pub resources_hash: u64,
     /// The number of open conversations of anonymous visitors.
     pub open_for_visitors: usize,
     pub queue_names: BTreeMap<String, QueueId>,
@@ -358,17 +351,6 @@ impl Index {
                 .extend(settings.queues.keys().map(|queue| (*queue, id)));
             self.team_members
                 .extend(settings.teams.iter().map(|team| (team.clone(), id)));
-        }
-        for agent in before.into_iter().chain(after) {
-            // Settings have no binary encoding.
-            self.agents_hash ^= xxh3_64(&serde_json::to_vec(&(id, &agent.settings)).unwrap_or_default());
-        }
-    }
-
-    /// Adds a version of a resource to [`Self::resources_hash`], or removes one that was added.
-    pub(crate) fn toggle_resource(&mut self, id: &ResourceId, version: u64) {
-        if id.kind != BLOCKLIST_KIND {
-            self.resources_hash ^= xxh3_64(format!("{version} {id}").as_bytes());
         }
     }
 

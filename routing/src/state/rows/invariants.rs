@@ -370,9 +370,6 @@ impl Tenant {
         for (id, row) in &self.stored.queues {
             index.queue(*id, None, Some(row));
         }
-        for (id, row) in self.stored.resources.iter() {
-            index.toggle_resource(id, row.version);
-        }
         self.check_report()?;
         self.check_waiting()?;
         holds('H', index == self.index, || "an index differs from its rows".to_owned())

@@ -28,6 +28,7 @@ use crate::state::idempotency::{Window, WindowKey};
 use crate::state::numbers::CLOCK_ORIGIN_MS;
 use crate::state::platform::resources::Resource;
 use crate::state::report::Report;
+use crate::state::rows::settings_version::SettingsVersion;
 use crate::util::chunked_map::ChunkedMap;
 use crate::util::known_bugs;
 use crate::view::{Mention, Presence, QueueRates, QueueView, RotationState, Views, stride};
@@ -88,6 +89,7 @@ pub(crate) struct TenantRows {
     pub resources_version: u64,
     /// Whether a restore or a failover may have lost versions that clients still hold (`state/numbers.rs`).
     pub has_lost_versions: bool,
+    pub settings_version: SettingsVersion,
     pub records: super::records::RecordRows,
     pub archive: Arc<Catalog>,
     pub keys: Arc<Keys>,
@@ -368,11 +370,6 @@ impl Tenant {
         self.index.team_members.range(range).map(|(_, agent)| *agent)
     }
 
-    /// Returns a hash of all agents' settings, which is equal on all replicas of one build.
-    pub fn agents_hash(&self) -> u64 {
-        self.index.agents_hash
-    }
-
     /// Returns the ID of each available agent, in ascending order, and whether they have any work. This is cheaper than
     /// [`Self::agents`].
     pub fn agents_available(&self) -> impl Iterator<Item = (AgentId, bool)> {
@@ -451,9 +448,10 @@ impl Tenant {
         self.stored.resources_version
     }
 
-    /// Returns a hash of the resources' versions, without the block list. It is equal on all replicas.
-    pub fn resources_hash(&self) -> u64 {
-        self.index.resources_hash
+    /// Returns the versions of the settings that clients keep a copy of. From log version 2, they are equal on all
+    /// replicas.
+    pub fn settings_version(&self) -> SettingsVersion {
+        self.stored.settings_version
     }
 
     /// Returns the IDs and versions of the resources of one kind, in order of name, starting after the name `after`.

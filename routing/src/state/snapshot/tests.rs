@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use crate::command::{Body, COMMAND_SCHEMA, Command, Envelope, IdempotencyKey, Principal, VERSION};
 use crate::ids::{AgentId, Channel, ConversationId, CustomerId, QueueId, TenantId};
+use crate::settings::resources::{BLOCKLIST_KIND, ResourceChange, ResourceContent, ResourceId};
 use crate::settings::{AgentSettings, Classification, QueueSettings};
 use crate::state::State;
 
@@ -199,4 +200,68 @@ fn holds_may_exceed_the_size_of_one_frame() {
     let restored = super::read(&mut &bytes[..]).unwrap();
     let is_same = restored.tenants[0].1.holds == captured.tenants[0].1.holds;
     assert!(is_same);
+}
+
+/// Applies `command` to the second tenant, always at the same time.
+fn change(state: &mut State, command: Command) {
+    let envelope = Envelope {
+        schema: COMMAND_SCHEMA,
+        tenant: TenantId(2),
+        key: None,
+        command,
+    };
+    let applied = state.apply(state.index() + 1, 5_000, &envelope, &mut Vec::new());
+    applied.expect("applied");
+}
+
+fn resource(kind: &str, exists: bool) -> Command {
+    let change = ResourceChange {
+        resource: ResourceId {
+            kind: kind.to_owned(),
+            name: "vip".to_owned(),
+        },
+        expected: None,
+        content: exists.then(|| ResourceContent {
+            body: "{}".into(),
+            needs: Vec::new(),
+        }),
+    };
+    let (changes, by, note) = (vec![change], Principal::Admin("root".to_owned()), String::new());
+    Command::ChangeResources { changes, by, note }
+}
+
+#[test]
+fn settings_version_never_repeats_and_is_equal_on_replicas() {
+    let version = |state: &State| state.tenant(TenantId(2)).expect("tenant").settings_version();
+    let copy = |state: &State| State::read(&mut bytes(state).as_slice()).expect("read");
+    let agent = |name: &str| Command::PutAgent {
+        agent: AgentId(1),
+        settings: AgentSettings {
+            name: name.to_owned(),
+            ..AgentSettings::default()
+        },
+    };
+    let tenant = |name: &str| Command::PutTenant { name: name.to_owned() };
+    let mut state = state();
+    // Snapshots of version 1 do not store it.
+    let mut restarted = copy(&state);
+    state.enter(VERSION);
+    restarted.enter(VERSION);
+    let mut seen = vec![version(&state)];
+    let undone = [
+        [resource("tag", true), resource("tag", false)],
+        [agent("kim"), agent("mia")],
+        [tenant("apex"), tenant("acme")],
+    ];
+    for command in undone.into_iter().flatten() {
+        assert_eq!(version(&restarted), version(&state));
+        change(&mut state, command.clone());
+        assert!(!seen.contains(&version(&state)), "{command:?}");
+        seen.push(version(&state));
+        restarted = copy(&state);
+    }
+    for command in [resource(BLOCKLIST_KIND, true), agent("mia"), tenant("acme")] {
+        change(&mut state, command.clone());
+        assert_eq!(version(&state), version(&restarted), "{command:?}");
+    }
 }

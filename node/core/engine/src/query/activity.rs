@@ -1,11 +1,10 @@
 //! Queries that tell a node which of its watches are outdated. See [`crate::watch`].
 
-use cluster::codec;
 use routing::event::ConversationView;
 use routing::ids::{AgentId, QueueId};
+use routing::state::SettingsVersion;
 use runtime::error::EngineError;
 use serde::{Deserialize, Serialize};
-use xxhash_rust::xxh3::xxh3_64;
 
 use super::replica::Replica;
 use super::search::{SearchScope, is_visible_to_queue};
@@ -23,29 +22,12 @@ pub struct TenantVersions {
     pub activity: (u64, u64),
 }
 
-/// Hashes of a tenant's settings, which are equal on all replicas.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub struct SettingsVersion {
-    /// A hash of the tenant's name, its shared views and the versions of its resources and routing policy. It leaves
-    /// out the block list.
-    pub configuration: u64,
-    /// A hash of all agents' settings.
-    pub members: u64,
-}
-
 impl Versions {
     pub(super) fn execute(self, replica: &Replica<'_>) -> Result<TenantVersions, EngineError> {
-        replica.with_tenant(|tenant| {
-            let shared_views: Vec<_> = tenant.saved_views(None).collect();
-            let versions = (tenant.resources_hash(), tenant.policy_version());
-            TenantVersions {
-                settings: SettingsVersion {
-                    configuration: xxh3_64(&codec::encode(&(tenant.name(), shared_views, versions))),
-                    members: tenant.agents_hash(),
-                },
-                // The count starts again on a replica that is restored, while the feed continues.
-                activity: (tenant.changes().count(), tenant.feed().1),
-            }
+        replica.with_tenant(|tenant| TenantVersions {
+            settings: tenant.settings_version(),
+            // The count starts again on a replica that is restored, while the feed continues.
+            activity: (tenant.changes().count(), tenant.feed().1),
         })
     }
 }

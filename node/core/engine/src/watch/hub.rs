@@ -8,6 +8,7 @@ use foldhash::HashMap;
 use parking_lot::Mutex;
 use protocol::access::Identity;
 use routing::ids::{AgentId, TenantId};
+use routing::state::SettingsVersion;
 use runtime::error::EngineError;
 use runtime::metrics;
 use runtime::problem::Problem;
@@ -17,7 +18,7 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::topic::Interest;
 use crate::freshness;
-use crate::query::{Activity, ActivityPosition, ActivityReport, SettingsVersion, Versions};
+use crate::query::{Activity, ActivityPosition, ActivityReport, Versions};
 use crate::service::backend::Backend;
 
 /// The time between two looks at a tenant in which something is happening. Short ticks keep bursts of loads small.
@@ -228,7 +229,7 @@ impl Seen {
     }
 }
 
-/// Returns the version of a tenant's settings. It is equal on all nodes, and also changes when a member is deactivated.
+/// Returns the version of a tenant's settings. From log version 2, it is equal on all nodes.
 ///
 /// # Errors
 /// Returns an error if the query fails.

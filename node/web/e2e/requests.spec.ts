@@ -70,6 +70,28 @@ test("an idle agent sends nothing when a stranger writes or a colleague signs in
   expect(traffic.actions).toEqual([]);
 });
 
+test("names that were fetched during a change are fetched again when it is undone", async ({
+  workspace,
+  mia,
+  open,
+  newPage,
+}) => {
+  const page = await newPage();
+  const traffic = await recordTraffic(page);
+  await page.route("**/v1/directory/names", async (route) => {
+    const response = await route.fetch();
+    await route.fulfill({ response, headers: { ...response.headers(), etag: 'W/"undone"' } });
+  });
+  await open(mia, "/inbox/mine", { page, account: true });
+  await expect.poll(() => traffic.actions.filter((action) => action.startsWith("frame watch"))).toHaveLength(3);
+  await traffic.take();
+
+  // This leaves `names` as it was.
+  const refetched = page.waitForRequest("**/v1/directory/names");
+  await workspace.admin.put("/resources/tag/undone", {});
+  await refetched;
+});
+
 test("an agent sends what the benchmark replays", async ({ workspace, mia, open, newPage }) => {
   const page = await newPage();
   const { phase, take, passMinutes, finish } = await recordPhases(page, "agent");

@@ -17,6 +17,8 @@ const COVERED = {
 };
 
 let isWatched = false;
+/** The `ETag` of the names that were fetched last. */
+let namesTag: string | null | undefined;
 
 /** The options of a query whose data changes only with a version of the `settings` topic. */
 export const VERSIONED = { staleTime: () => (isWatched ? Infinity : STALE_MS) };
@@ -36,15 +38,19 @@ export function watchSettings(onAccess: (isFirst: boolean) => void): void {
     const before = known;
     known = items;
     const hasChanged = (name: string) => JSON.stringify(before?.get(name)) !== JSON.stringify(items.get(name));
+    // `names` is a hash, so it does not show that the page fetched a change which was then undone.
+    const hasOtherNames = namesTag?.includes(`${items.get("names")}`) === false;
     for (const [name, filters] of Object.entries(COVERED))
-      if (hasChanged(name)) whenVisible(name, () => refresh(filters));
+      if (hasChanged(name) || (name === "names" && hasOtherNames)) whenVisible(name, () => refresh(filters));
     if (hasChanged("access")) onAccess(!before);
   });
 }
 
 async function fetchDirectory(): Promise<Schemas["DirectoryNames"]> {
   try {
-    return await unwrap(api.GET("/v1/directory/names"));
+    const result = await api.GET("/v1/directory/names");
+    namesTag = result.response.headers.get("etag");
+    return await unwrap(result);
   } catch (error) {
     // During a rolling upgrade, the request can reach a 1.0 node.
     if (error instanceof ApiError && error.status === 404) return unwrap(api.GET("/v1/directory"));

@@ -38,8 +38,9 @@ export function watchSettings(onAccess: (isFirst: boolean) => void): void {
     const before = known;
     known = items;
     const hasChanged = (name: string) => JSON.stringify(before?.get(name)) !== JSON.stringify(items.get(name));
-    // `names` is a hash, so it does not show that the page fetched a change which was then undone.
-    const hasOtherNames = namesTag?.includes(`${items.get("names")}`) === false;
+    // `names` is a hash, so it does not show that the page has fetched or is fetching a change which was then undone.
+    const hasOtherNames =
+      namesTag?.includes(`${items.get("names")}`) === false || queryClient.isFetching(COVERED.names) > 0;
     for (const [name, filters] of Object.entries(COVERED))
       if (hasChanged(name) || (name === "names" && hasOtherNames)) whenVisible(name, () => refresh(filters));
     if (hasChanged("access")) onAccess(!before);

@@ -3,8 +3,9 @@
 use std::collections::BTreeMap;
 
 use crate::command::{Body, COMMAND_SCHEMA, Command, Envelope, IdempotencyKey, Principal, VERSION};
-use crate::ids::{AgentId, Channel, ConversationId, CustomerId, QueueId, TenantId};
+use crate::ids::{AgentId, Channel, ConversationId, CustomerId, QueueId, TenantId, ViewId};
 use crate::settings::resources::{BLOCKLIST_KIND, ResourceChange, ResourceContent, ResourceId};
+use crate::settings::saved_views::SavedView;
 use crate::settings::{AgentSettings, Classification, QueueSettings};
 use crate::state::State;
 
@@ -242,6 +243,15 @@ fn settings_version_never_repeats_and_is_equal_on_replicas() {
         },
     };
     let tenant = |name: &str| Command::PutTenant { name: name.to_owned() };
+    let view = |shared: Option<bool>| Command::PutView {
+        agent: AgentId(1),
+        view: ViewId(1),
+        saved: shared.map(|shared| SavedView {
+            name: "urgent".to_owned(),
+            filter: BTreeMap::new(),
+            shared,
+        }),
+    };
     let mut state = state();
     // Snapshots of version 1 do not store it.
     let mut restarted = copy(&state);
@@ -252,6 +262,7 @@ fn settings_version_never_repeats_and_is_equal_on_replicas() {
         [resource("tag", true), resource("tag", false)],
         [agent("kim"), agent("mia")],
         [tenant("apex"), tenant("acme")],
+        [view(Some(true)), view(None)],
     ];
     for command in undone.into_iter().flatten() {
         assert_eq!(version(&restarted), version(&state));
@@ -260,7 +271,12 @@ fn settings_version_never_repeats_and_is_equal_on_replicas() {
         seen.push(version(&state));
         restarted = copy(&state);
     }
-    for command in [resource(BLOCKLIST_KIND, true), agent("mia"), tenant("acme")] {
+    for command in [
+        resource(BLOCKLIST_KIND, true),
+        agent("mia"),
+        tenant("acme"),
+        view(Some(false)),
+    ] {
         change(&mut state, command.clone());
         assert_eq!(version(&state), version(&restarted), "{command:?}");
     }

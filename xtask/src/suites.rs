@@ -749,7 +749,7 @@ impl Suites<'_> {
         };
         let operations = "chaos-tests/drills/busy/test_operations.py";
         let with_storage = Step::new(&format!(
-            "python3 -m history.opensearch pytest --verbose {operations} --set with=bucket,opensearch"
+            "python3 -m history.opensearch pytest --verbose {operations} --set with=call,bucket,opensearch"
         ));
         let runbook_tools = [Root, FAKETIME, OPENSSL, Debian("ip", "iproute2")];
         vec![
@@ -766,6 +766,7 @@ impl Suites<'_> {
                 .env("PYTHONPATH", "node/acceptance")
                 .needs(PYTEST)
                 .needs(&[SEAWEEDFS, BOTO3, OPENSEARCH])
+                .needs(&PHONE_SYSTEM)
                 .load(Load::Exclusive),
             self.pytest("busy-calls", &format!("{operations} --set with=call"))
                 .needs(&PHONE_SYSTEM)

@@ -170,6 +170,13 @@ class Erasure(Steps):
     def hold(self):
         self.stop_steps()
 
+    def erase_more(self):
+        """Erases three more contacts. Call it after `hold`."""
+        expected = len(self.erased) + 3
+        for _ in range(3):
+            self.step()
+        require(len(self.erased) == expected, "contacts are left to erase")
+
     def finish(self, is_lossy):
         self.stop_steps()
         self.step()

@@ -69,7 +69,7 @@ class Shop:
     """
 
     def __init__(self, sandbox, sites, extras=()):
-        self.sandbox, self.stack = sandbox, None
+        self.sandbox, self.stack, self.erasure = sandbox, None, None
         self.smtp, self.imap = MailServer(sandbox), ImapServer(sandbox)
         sandbox.tolerate_overload()
         sandbox.lift_rate_limits()
@@ -122,6 +122,13 @@ class Shop:
         environment |= {"KAIWA_ADMIN_URL": f"http://127.0.0.1:{self.admin.port}"}
         options = {"env": self.cluster.nodes[0].environment | environment, "cwd": self.sandbox.folder}
         return self.sandbox.spawn(words[0], self.sandbox.kaiwa, *words, **options)
+
+    def wait_for_log_version(self, version):
+        node = self.cluster.up[0]
+        eventually(
+            f"the new cluster has enabled log version {version}",
+            lambda: all(shard["version"] >= version for shard in node.ask("GET", "/v1/admin/cluster/status")["shards"]),
+        )
 
     def move(self):
         """Moves the tenant to another shard."""

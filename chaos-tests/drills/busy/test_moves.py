@@ -10,13 +10,10 @@ from harness.smtp import SmtpHandler
 def test_standby_is_down(sandbox):
     """The tenant moves. The source keeps its copy until the standby has caught up, which can then be promoted."""
     shop = Shop(sandbox, ["east", "west"])
-    east, west = shop.cluster.nodes
+    west = shop.cluster.nodes[1]
     chat = shop.ask("POST", "/conversations", {"customer": "ann"})["id"]
     shop.ask("POST", f"/conversations/{chat}/messages", {"body": {"text": "before"}})
-    eventually(
-        "the new cluster has enabled log version 2",
-        lambda: all(shard["version"] >= 2 for shard in east.ask("GET", "/v1/admin/cluster/status")["shards"]),
-    )
+    shop.wait_for_log_version(2)
     west.kill()
     shop.move()
     shop.ask("POST", f"/conversations/{chat}/messages", {"body": {"text": "after"}})

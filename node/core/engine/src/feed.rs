@@ -99,14 +99,7 @@ impl Feed {
     }
 
     fn prefix(&self, timeline: usize) -> String {
-        if let Some(prefix) = self.restores.ended_prefix(timeline) {
-            return prefix.to_owned();
-        }
-        let prefix = self.restores.prefix(&self.cluster);
-        match timeline - self.restores.count() {
-            0 => prefix,
-            promotions => format!("{prefix}t{promotions}"),
-        }
+        self.restores.prefix(&self.cluster, timeline)
     }
 
     /// Returns an event's ID. An event that survives a promotion or a restore keeps it, so that receivers recognize a
@@ -421,7 +414,34 @@ mod tests {
         assert_eq!(first.position(&before.cursor(8)), Ok(Some((0, 8))));
         assert_eq!(first.number(&before.cursor(8)), Ok(None));
         assert_eq!(second.position(&first.cursor(8)), Ok(None));
-        // A promotion may have lost another event 7.
+        // A promotion that was not recorded may have lost another event 7.
         assert_ne!(restored(1, 2_000).event_id(7, 999), before.event_id(7, 999));
+    }
+
+    #[test]
+    fn a_restore_keeps_the_event_ids_and_timelines_of_earlier_promotions() {
+        let at = |seconds: u64| routing::state::CLOCK_ORIGIN_MS + seconds * 1_000;
+        let describe = |feed: &Feed, at_ms| (feed.event_id(7, at_ms), feed.restores.number(feed.timeline_at(at_ms)));
+        let (mut restores, mut seen) = (Restores::default(), Vec::new());
+        // Each cluster is promoted twice and then restored as the next one.
+        for (start, cluster) in [(0, 1 << 127), (100, 1 << 126), (200, 1 << 125)] {
+            let (cluster, promotions) = (
+                cluster::status::ClusterId(cluster),
+                vec![at(start + 20), at(start + 40)],
+            );
+            let feed = Feed::of(TenantId(1), Some(cluster), promotions.clone()).with_restores(restores.clone());
+            for (at_ms, before) in &seen {
+                assert_eq!(describe(&feed, *at_ms), *before);
+            }
+            seen.extend([10, 30, 50].map(|offset| (at(start + offset), describe(&feed, at(start + offset)))));
+            // Failed attempts use up epochs, and a node can propose an outdated record.
+            restores.record_promotions(3, promotions.clone());
+            restores.record_promotions(1, promotions[..1].to_vec());
+            restores.push(cluster::log_archive::Timeline { cluster, epoch: 3 }, at(start + 60));
+            restores.begin(at(start + 100));
+        }
+        let (ids, numbers): (std::collections::BTreeSet<_>, Vec<_>) = seen.into_iter().map(|(_, it)| it).unzip();
+        assert_eq!(ids.len(), 9, "{ids:?}");
+        assert!(numbers.is_sorted_by(|a, b| a < b), "{numbers:?}");
     }
 }

@@ -100,7 +100,7 @@ pub struct ClusterMetadata {
     pub moves: BTreeMap<TenantId, TenantMove>,
     /// The shards that were added after initialization.
     pub growth: Growth,
-    /// The restores and recoveries that led to this cluster. From log version 2, a snapshot appends them if there are any.
+    /// The restores, recoveries and promotions in this cluster's history. From log version 2, a snapshot appends them if there are any.
     #[serde(skip)]
     pub restores: Restores,
 }
@@ -277,6 +277,13 @@ pub enum MetadataCommand {
         /// The time from which events belong to the new timeline, in Unix milliseconds.
         from_ms: u64,
     },
+    /// Copies the cluster's promotions into the metadata, so that a restore or a recovery keeps their timelines.
+    RecordPromotions {
+        /// The site epoch that the last promotion began.
+        epoch: u64,
+        /// The time of each promotion, in ascending Unix milliseconds.
+        times_ms: Vec<u64>,
+    },
 }
 
 /// Returns the encoded command that ends the timeline `ended` in a recovery at `at_ms`, in Unix milliseconds. Returns
@@ -307,7 +314,7 @@ impl MetadataCommand {
                 change: MoveChange::Adopt { .. },
                 ..
             } => moves::ADOPT_SINCE,
-            Self::BeginTimeline { .. } => routing::state::TIMELINES_SINCE,
+            Self::BeginTimeline { .. } | Self::RecordPromotions { .. } => routing::state::TIMELINES_SINCE,
             _ => 1,
         }
     }
@@ -461,6 +468,10 @@ impl ClusterMetadata {
             } => {
                 let cluster = ClusterId(cluster);
                 self.begin_timeline(Timeline { cluster, epoch }, from_ms);
+                MetadataReply::Done
+            }
+            MetadataCommand::RecordPromotions { epoch, times_ms } => {
+                self.restores.record_promotions(epoch, times_ms);
                 MetadataReply::Done
             }
             MetadataCommand::SetZone { node, zone } => {
@@ -706,9 +717,9 @@ impl StateMachine for MetadataStateMachine {
 
     fn snapshot(&mut self) -> SnapshotWriter {
         let (state, digest) = (self.own.clone(), self.digest);
-        Box::new(move |to| match state.restores.count() {
-            0 => to.write_all(&codec::encode(&(digest, &*state))),
-            _ => to.write_all(&codec::encode(&(digest, &*state, &state.restores))),
+        Box::new(move |to| match state.restores == Restores::default() {
+            true => to.write_all(&codec::encode(&(digest, &*state))),
+            false => to.write_all(&codec::encode(&(digest, &*state, &state.restores))),
         })
     }
 

@@ -5,6 +5,7 @@
 //! A restore, a recovery or the promotion of a site loses the end of each log and then reuses sequence numbers. IDs are
 //! random and are not reused. Each such loss begins a **timeline**, and whatever keeps a position outside the replicas
 //! carries it. Restores and recoveries are recorded in the metadata (`metadata/restores.rs`), and promotions in each node's identity.
+//! The metadata also gets a copy of the promotions, because a restored cluster has new identities.
 //!
 //! | Holder | On another timeline |
 //! |---|---|

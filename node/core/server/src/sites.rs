@@ -1,4 +1,5 @@
-//! A node's part in running a standby site: it directs clients to the active site, and starts over after a rejoin.
+//! A node's part in running a standby site: it directs clients to the active site, records promotions, and starts
+//! over after a rejoin.
 
 use std::path::Path;
 use std::time::Duration;
@@ -33,6 +34,15 @@ pub(crate) fn prepare_rejoin(data_dir: &Path) -> Result<()> {
         );
     }
     Ok(())
+}
+
+/// Keeps the metadata's copy of the promotions current, because a recovery can come at any time. Runs until the future
+/// is dropped.
+pub(crate) async fn record_promotions(engine: Engine) {
+    loop {
+        runtime::ticks::sleep_to_tick(CHECK_INTERVAL).await;
+        engine.record_promotions().await;
+    }
 }
 
 /// Returns the nodes that this node's clients should move to, or none if they should stay.

@@ -39,6 +39,7 @@ pub(crate) fn start(engine: &Engine, config: &NodeConfig, https: Option<TlsCerti
     workers.spawn_with("shard_growth", engine.clone(), engine::engine::growth::run);
     if config.site.name.is_some() {
         workers.spawn_with("site_redirect", engine.clone(), crate::sites::redirect_clients);
+        workers.spawn_with("promotions", engine.clone(), crate::sites::record_promotions);
     }
     workers.spawn_with("tenant_moves", engine.clone(), engine::moves::run);
     workers.spawn_with("moved_rows", engine.clone(), engine::moves::remove_rows);

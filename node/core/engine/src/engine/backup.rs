@@ -15,6 +15,7 @@ use runtime::error::EngineError;
 use tokio::sync::mpsc;
 
 use super::Engine;
+use crate::metadata::{METADATA_SHARD, MetadataCommand};
 
 /// How long the archive stays on hold after a request, in expectation of the next.
 const HOLD_LINGER: Duration = Duration::from_secs(30);
@@ -22,6 +23,24 @@ const HOLD_LINGER: Duration = Duration::from_secs(30);
 const IDLE_TIMEOUT: Duration = Duration::from_secs(300);
 
 impl Engine {
+    /// Copies this cluster's promotions into the metadata if it lacks one. Without that, a restore or a recovery gives
+    /// the surviving events new IDs. A failure is only logged, because it must not prevent a backup.
+    pub async fn record_promotions(&self) {
+        let shards = self.shards();
+        let (timeline, times_ms) = (shards.timeline(), shards.promotions());
+        let epoch = timeline.map_or(0, |timeline| timeline.epoch);
+        let command = MetadataCommand::RecordPromotions { epoch, times_ms };
+        if self.metadata().restores.lacks_promotions(epoch)
+            && shards.version(METADATA_SHARD) >= command.since()
+            && shards.timeline() == timeline
+        {
+            match self.propose_metadata(command).await {
+                Ok(()) => tracing::info!(epoch, "recorded the promotion in the cluster metadata"),
+                Err(error) => tracing::debug!(%error, "failed to record the promotion; will retry"),
+            }
+        }
+    }
+
     /// Starts a backup of a shard's state and of the rows that were written after log index `after`.
     ///
     /// A row that is missing from the stream was removed before the snapshot was taken, so an object in the snapshot's
@@ -34,6 +53,9 @@ impl Engine {
         shard: ShardId,
         after: u64,
     ) -> Result<mpsc::Receiver<io::Result<Bytes>>, BackupError> {
+        if shard == METADATA_SHARD {
+            self.record_promotions().await;
+        }
         let hold = self.archive().hold();
         let (_, mut chunks) = self.shards().back_up(shard, after).await?;
         let has_objects = self.inner.replicas.state(shard).is_some_and(|state| {

@@ -92,7 +92,7 @@ fn find_sent(state: &AppState, entries: &[Entry], tag: Tag) -> Option<Sent> {
     let seq = tag.seq.or(recorded.map(|(of, _)| of))?;
     let entry = entries.iter().find(|entry| entry.seq == seq)?;
     // A report with any other salt is about a lost email that had the same sequence number. The entry's time is listed
-    // separately, because a restore forgets the failovers that made it the entry's salt.
+    // separately, because a backup of log version 1 lacks the failovers that made it the entry's salt.
     let recorded_id = recorded.and_then(|(_, email)| parse_message_id(email.message_id.as_deref()?));
     let is_same_email = [state.backend.entry_salt(entry.at_ms), entry.at_ms].contains(&tag.salt)
         || recorded_id.is_some_and(|id| id.salt == tag.salt);

@@ -890,7 +890,10 @@ async fn restore_node(args: &RestoreArgs) -> Result<(), CliError> {
     }
     search_index::restore(&store, secret, (&config, cluster), &restored, (&repeated, &deleted)).await;
     print_line(&format!("{dir}: restored node {} of cluster {cluster}", config.node.id));
-    print_line("restore the other nodes with the same --node options, then start all nodes");
+    print_line(match args.nodes.len() {
+        1 => "start the node",
+        _ => "restore the other nodes with the same options, then start all nodes",
+    });
     Ok(())
 }
 

@@ -179,7 +179,8 @@ pub async fn probe(engine: &Engine) -> Readiness {
     // Other nodes answer for a replica that is still copying its rows.
     local.retain(|shard| !shards.lacks_rows(*shard));
     if local.is_empty() && closed.is_empty() && shards.repairing().is_empty() {
-        reasons.push("the node has no shards; check that the cluster is initialized".to_owned());
+        let causes = "the cluster is not initialized, or this node is empty and waits for the others";
+        reasons.push(format!("the node has no shards: {causes}; run `kaiwa doctor`"));
     }
     if shards.is_non_voting(shards.node()) {
         // It would forward these shards' reads to the leader, which it is meant to relieve.

@@ -120,8 +120,7 @@ fn peers(status: &StatusBody, found: &mut CheckFindings) {
         if let Ok(peer) = peer.parse::<u64>()
             && !reaches(status, peer)
         {
-            let remedy =
-                "Run `kaiwa doctor` on that node. If it is up, check DNS and the firewall for its cluster port.";
+            let remedy = "Run `kaiwa doctor` on that node. If it is up, read its log, and check DNS and the firewall for its cluster port.";
             let node = status.node;
             let finding = match status.non_voting.contains(&peer) {
                 true => found.warning(format!("node {node} cannot reach the non-voting node {peer}"), remedy),

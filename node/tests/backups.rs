@@ -351,6 +351,59 @@ async fn older_backup_is_restored_with_the_erasures_of_a_later_one() {
     assert!(!is_found(&nodes, "contacts/ann").await && !is_found(&nodes, &lost).await);
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn restore_separates_merged_contacts_of_which_only_one_was_erased() {
+    let mut nodes = Nodes::with_tenant(1, PLAIN).await;
+    let backup = nodes.dir().join("backup").display().to_string();
+    let boss = token("k", Role::Supervisor, "boss");
+    let merge = async |nodes: &Nodes, verb: &str, (customer, other): (&str, &str)| {
+        let (path, body) = (format!("contacts/{customer}/{verb}"), json!({ "merged_id": other }));
+        request(nodes, Method::POST, &path, &boss, body).await;
+    };
+    for name in ["ann", "bo", "cy", "di", "ed", "flo", "gus", "hal"] {
+        name_contact(&nodes, &format!("contacts/{name}")).await;
+    }
+    let undone = [("ann", "bo"), ("cy", "di"), ("ed", "flo")];
+    for pair in [("flo", "gus"), ("ed", "hal")].into_iter().chain(undone) {
+        merge(&nodes, "merge", pair).await;
+    }
+    let holds = ["contacts/ann/hold", "contacts/cy/hold"];
+    for hold in holds {
+        request(&nodes, Method::PUT, hold, &boss, json!({ "reason": "case 7" })).await;
+    }
+    backup_command(&nodes, "create", &backup).await;
+    for hold in holds {
+        request(&nodes, Method::DELETE, hold, &boss, json!({})).await;
+    }
+    for pair in undone {
+        merge(&nodes, "unmerge", pair).await;
+    }
+    // A primary ID, a merged ID, and one from the middle of a chain, which takes `gus` with it.
+    for name in ["ann", "di", "flo"] {
+        nodes.admin(Method::DELETE, &format!("contacts/{name}"), None).await;
+    }
+    backup_command(&nodes, "create", &backup).await;
+    let list = backup_command(&nodes, "list", &backup).await;
+    let first = list.lines().find_map(|line| line.strip_prefix("backup at ")).unwrap();
+
+    let output = restore(&mut nodes, &backup, &[1], &["--backup", first]);
+    assert!(
+        output.contains("the legal hold on contact `cy` is released"),
+        "{output}"
+    );
+    assert!(!output.contains("`ann`"), "{output}");
+    nodes.cluster.start_node(1).unwrap();
+    nodes.cluster.wait_ready(TIMEOUT).await.unwrap();
+    for name in ["ann", "di", "flo", "gus"] {
+        assert!(!is_found(&nodes, &format!("contacts/{name}")).await, "{name}");
+    }
+    for (name, merged_ids) in [("bo", json!([])), ("cy", json!([])), ("ed", json!(["hal"]))] {
+        let (status, contact) = nodes.call(Method::GET, &format!("contacts/{name}"), &boss, None).await;
+        assert_eq!((status, &contact["customer"]), (200, &json!(name)), "{contact}");
+        assert_eq!(contact["merged_ids"], merged_ids, "{contact}");
+    }
+}
+
 /// Takes a backup before and after erasing the contact `ann`. Returns the location and the time of the first backup.
 async fn back_up_around_erasure(nodes: &Nodes) -> (String, String) {
     let backup = nodes.dir().join("backup").display().to_string();
@@ -558,6 +611,12 @@ async fn restore_repeats_the_erasures_in_the_archived_log() {
     assert!(status < 300, "{closed}");
     nodes.admin(Method::DELETE, "contacts/ann", None).await;
     wait_until_archived(&nodes, &backup).await;
+    let paths = |folder: PathBuf| std::fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path());
+    let timeline = paths(location.path().join("log")).find(|path| path.is_dir()).unwrap();
+    let is_log = |path: &PathBuf| path.extension().is_some_and(|extension| extension == "log");
+    let until_erasure = Vec::from_iter(paths(timeline.join("shard-1")).filter(is_log));
+    name_contact(&nodes, "contacts/cy").await;
+    wait_until_archived(&nodes, &backup).await;
 
     let cases: [(&[&str], bool); 3] = [
         (&["--time", before.as_str()], false),
@@ -571,6 +630,15 @@ async fn restore_repeats_the_erasures_in_the_archived_log() {
         assert!(is_found(&nodes, &kept).await);
         assert_eq!(start_events(&nodes).await.len(), 2, "the feed has no gap");
     }
+
+    const GAP: &str = "the archived log of shard 1 lacks entries";
+    let output = restore(&mut nodes, &backup, &[1], &[]);
+    assert!(!output.contains(GAP), "{output}");
+    for file in until_erasure {
+        std::fs::remove_file(file).unwrap();
+    }
+    let output = restore(&mut nodes, &backup, &[1], &[]);
+    assert!(output.contains(GAP), "{output}");
 }
 
 /// Sends a request that must succeed, and returns the response.

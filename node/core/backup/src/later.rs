@@ -7,6 +7,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::BufReader;
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 use anyhow::Result;
@@ -54,6 +55,9 @@ pub struct Later {
     pub known_until_ms: u64,
     /// The errors of the files that could not be read, and whose erasures may therefore be missing.
     pub errors: Vec<anyhow::Error>,
+    /// For each shard whose archived log breaks off after its last backup, the first range of missing entries. No entry
+    /// after it can be replayed, so their erasures are unknown.
+    pub gaps: BTreeMap<ShardId, RangeInclusive<u64>>,
 }
 
 struct Reader<'a> {
@@ -120,6 +124,12 @@ impl Reader<'_> {
         let backups = history.backups.iter().rev();
         let backups = backups.filter(|(_, info)| info.timeline == point.timeline && info.index >= restored);
         let bases: Vec<_> = backups.map(Some).chain((restored == 0).then_some(None)).collect();
+        let newest = bases.iter().flatten().next().map_or(0, |(_, info)| info.index);
+        if let Some(gap) = history.gaps().into_iter().find(|gap| *gap.end() > newest) {
+            self.later
+                .gaps
+                .insert(shard, (newest + 1).max(*gap.start())..=*gap.end());
+        }
         let (mut known_ms, mut limit_ms) = (None, u64::MAX);
         for base in bases {
             let (index, at_ms) = base.map_or((0, 0), |(_, info)| (info.index, info.at_ms));

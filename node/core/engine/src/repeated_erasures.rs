@@ -4,12 +4,15 @@
 //! restore itself removes what the state machine can remove alone. It closes and erases the conversations in memory and
 //! deletes files with ordinary commands, and destroys the keys of the other conversations.
 //!
+//! An erasure covers all IDs of a contact. If it spared one that is merged here, the merge was undone before. The restore
+//! undoes it too, so that neither person's data is erased or exported with the other's.
+//!
 //! Erasing a contact involves features, and a redaction can need the archive. The restore leaves both [`pending`] for
 //! the new cluster, which runs the code of the API for them.
 
 pub mod pending;
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque, btree_map};
 use std::io;
 use std::sync::Arc;
 
@@ -21,8 +24,10 @@ use cluster::storage::RowStore;
 use parking_lot::Mutex;
 use routing::command::{Command, Principal};
 use routing::conversation::files::StoredFile;
-use routing::ids::{ConversationId, FileId, Millis, TenantId};
+use routing::ids::{ConversationId, CustomerId, FileId, Millis, TenantId};
 use routing::limits::DELETED_FILES_MAX;
+use routing::platform::contacts::ContactUpdate;
+use routing::platform::holds::HoldTarget;
 use routing::platform::keys::{CustomerNumber, Erasures, Keys, Slot};
 use routing::state::Tenant;
 use runtime::error::EngineError;
@@ -87,6 +92,15 @@ impl LaterTenant {
         }
     }
 
+    /// Returns what was erased after the restored `keys`.
+    fn erasures(&self, keys: &Keys) -> Erasures {
+        let mut erasures = Erasures::default();
+        for (later_keys, _) in &self.states {
+            erasures.add(keys, later_keys);
+        }
+        erasures
+    }
+
     /// Returns the restored files that were deleted later, other than with their conversations.
     fn files(&self, replica: &Replica<'_>) -> Result<Vec<StoredFile>, EngineError> {
         let logged = self.logged_files.iter().filter(|(_, on_request)| **on_request);
@@ -125,6 +139,30 @@ fn stored_file(replica: &Replica<'_>, file: FileId) -> Result<Option<StoredFile>
     })
 }
 
+/// Returns the restored customer IDs that `erasures` covers, without companies.
+fn erased_customers(replica: &Replica<'_>, erasures: &Erasures) -> Result<Vec<CustomerId>, EngineError> {
+    let (rows, mut all) = (replica.contacts(), Vec::new());
+    for (first, last) in erasures.customer_ranges() {
+        let found = rows.first_between(first, last).map_err(internal)?;
+        all.extend(found.filter(|id| !id.is_company()));
+    }
+    Ok(all)
+}
+
+/// Returns the commands that undo each merge of an erased customer ID with one that was not erased.
+fn unmerge_commands(replica: &Replica<'_>, erasures: &Erasures) -> Result<Vec<Command>, EngineError> {
+    let (mut merges, is_erased) = (BTreeSet::new(), |id: &_| erasures.has_customer(replica.keys(), id));
+    for id in erased_customers(replica, erasures)? {
+        merges.extend(replica.contacts().merges(&id).map_err(internal)?);
+    }
+    merges.retain(|(customer, other)| is_erased(customer) != is_erased(other));
+    let unmerge = |(customer, other)| Command::UpdateContacts {
+        updates: vec![(customer, ContactUpdate::Merge { other, merged: false })],
+        by: Principal::Admin(ACTOR.to_owned()),
+    };
+    Ok(merges.into_iter().map(unmerge).collect())
+}
+
 /// What a restore removes from one tenant.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct Removals {
@@ -137,6 +175,9 @@ pub struct Removals {
     pub may_lack_files: bool,
     /// The entries to redact.
     pub redactions: Vec<PendingRedaction>,
+    /// The contacts and conversations that remain, but whose legal holds had to be released.
+    #[serde(skip)]
+    pub released_holds: Vec<HoldTarget>,
     /// The contacts that the new cluster erases, by the hash of their primary ID.
     contacts: BTreeMap<CustomerNumber, PendingContact>,
     /// The erasures without those of `contacts`.
@@ -144,12 +185,15 @@ pub struct Removals {
 }
 
 impl Removals {
-    /// Compares the restored tenant with `later`. All restored entries precede `at_ms`.
-    fn find(replica: &Replica<'_>, later: &LaterTenant, at_ms: Millis, is_rollback: bool) -> Result<Self, EngineError> {
-        let (keys, mut erasures) = (replica.keys(), Erasures::default());
-        for (later_keys, _) in &later.states {
-            erasures.add(keys, later_keys);
-        }
+    /// Compares the restored tenant with `later`, whose `erasures` are given. All restored entries precede `at_ms`.
+    fn find(
+        replica: &Replica<'_>,
+        later: &LaterTenant,
+        erasures: Erasures,
+        at_ms: Millis,
+        is_rollback: bool,
+    ) -> Result<Self, EngineError> {
+        let keys = replica.keys();
         let mut files = later.files(replica)?;
         files.retain(|file| !erasures.has_conversation(file.conversation));
         let mut redactions = Vec::new();
@@ -167,11 +211,8 @@ impl Removals {
         }
         let (rows, mut remaining) = (replica.contacts(), erasures.clone());
         let mut contacts = BTreeMap::<CustomerNumber, PendingContact>::new();
-        for (first, last) in erasures.customer_ranges().filter(|_| !is_rollback) {
-            let found = rows.first_between(first, last).map_err(internal)?;
-            let Some(id) = found.filter(|id| !id.is_company()) else {
-                continue;
-            };
+        let erased = erased_customers(replica, &erasures)?;
+        for id in erased.into_iter().filter(|_| !is_rollback) {
             let (own, profile) = (keys.customer(&id), rows.profile(&id).map_err(internal)?);
             let primary = profile.map_or(own, |profile| keys.customer(&profile.customer));
             contacts.entry(primary).or_default().add(own, own == primary);
@@ -182,17 +223,33 @@ impl Removals {
             files,
             may_lack_files: replica.with_tenant(|tenant| later.may_lack_files(tenant))?,
             redactions,
+            released_holds: Vec::new(),
             contacts,
             keys: remaining,
         })
     }
 
     /// Returns the next commands, or none if only keys are left to destroy.
-    fn commands(&self, replica: &Replica<'_>, at_ms: Millis, is_rollback: bool) -> Result<Vec<Command>, EngineError> {
+    fn commands(
+        &mut self,
+        replica: &Replica<'_>,
+        at_ms: Millis,
+        is_rollback: bool,
+    ) -> Result<Vec<Command>, EngineError> {
         let redactions: &[PendingRedaction] = if is_rollback { &[] } else { &self.redactions };
         let mut edited: BTreeSet<ConversationId> = self.files.iter().map(|file| file.conversation).collect();
         edited.extend(redactions.iter().map(|redaction| redaction.conversation));
         let mut commands = replica.with_tenant(|tenant| tenant.commands_to_repeat(&self.erasures, &edited))?;
+        for command in &commands {
+            if let Command::ReleaseHold { target, .. } = command
+                && !match target {
+                    HoldTarget::Contact(id) => self.erasures.has_customer(replica.keys(), id),
+                    HoldTarget::Conversation(id) => self.erasures.has_conversation(*id),
+                }
+            {
+                self.released_holds.push(target.clone());
+            }
+        }
         if !commands.is_empty() {
             return Ok(commands);
         }
@@ -282,15 +339,22 @@ impl RepeatedErasures {
         for id in tenants {
             let Some(later) = self.later.get(&id) else { continue };
             let replica = Replica::new(state, rows, shard, id)?;
-            let removals = match found.remove(&id) {
-                Some(removals) => removals,
-                None => Removals::find(&replica, later, at_ms, self.is_rollback)?,
-            };
-            for command in removals.commands(&replica, at_ms, self.is_rollback)? {
+            let mut next = Vec::new();
+            if let btree_map::Entry::Vacant(slot) = found.entry(id) {
+                // The removals group IDs by contact, so the merges must be right first.
+                let erasures = later.erasures(replica.keys());
+                next = unmerge_commands(&replica, &erasures)?;
+                if next.is_empty() {
+                    slot.insert(Removals::find(&replica, later, erasures, at_ms, self.is_rollback)?);
+                }
+            }
+            if let Some(removals) = found.get_mut(&id) {
+                next = removals.commands(&replica, at_ms, self.is_rollback)?;
+            }
+            for command in next {
                 let encoded = log_codec::encode(id, None, command);
                 commands.push(encoded.map_err(|_| EngineError::Internal("a command is too large".to_owned()))?);
             }
-            found.insert(id, removals);
         }
         if commands.is_empty() {
             let mut state = state.write();

@@ -12,6 +12,7 @@ use engine::metadata::{ClusterMetadata, METADATA_SHARD};
 use engine::repeated_erasures::{Removals, RepeatedErasures};
 use routing::ids::{ConversationId, Seq, TenantId};
 use routing::limits::DELETED_FILES_MAX;
+use routing::platform::holds::HoldTarget;
 
 use crate::cli::{counted, print_line, warn};
 
@@ -23,7 +24,9 @@ pub(super) fn check_readable(later: &Later, skip_damaged: bool) -> anyhow::Resul
         RecoveryError::LaterFileUnreadable(errors.join("\n"))
     );
     for error in errors {
-        warn(&format!("skipped a later file, so erased data may be back: {error}"));
+        warn(&format!(
+            "skipped a later file and the log from there to the next backup, so erased data may be back: {error}"
+        ));
     }
     Ok(())
 }
@@ -75,6 +78,13 @@ pub(super) fn report(
         };
         warn(&format!("tenant {} was deleted later, and {outcome}", name(id)));
     }
+    for (shard, gap) in &later.gaps {
+        let (first, last) = (gap.start(), gap.end());
+        warn(&format!(
+            "the archived log of shard {shard} lacks entries {first} to {last}, and no backup follows them, so the rest \
+             of that log was not searched for erasures"
+        ));
+    }
     warn(&format!(
         "this restore cannot know of erasures, redactions and deletions of files after {}: data that was erased since \
          then is back, so erase it again",
@@ -98,6 +108,22 @@ fn report_tenant(tenant: &str, removals: &Removals, is_rollback: bool) {
         warn(&format!(
             "tenant {tenant}: a backup lists only the last {DELETED_FILES_MAX} deleted files, and the archived log \
              lacks the earlier deletions, so some deleted files may be back"
+        ));
+    }
+    for target in &removals.released_holds {
+        let target = match target {
+            HoldTarget::Contact(id) => format!("contact `{}`", id.0),
+            HoldTarget::Conversation(id) => id.to_string(),
+        };
+        warn(&format!(
+            "tenant {tenant}: the legal hold on {target} is released, because it covered data that was removed later; \
+             place it again if it still applies"
+        ));
+    }
+    if contacts > 0 && !is_rollback {
+        warn(&format!(
+            "tenant {tenant}: the location cannot know the addresses that erased contacts got later, so these can be \
+             back in call campaigns, saved views and the block list"
         ));
     }
     let redactions = removals.redactions.iter();

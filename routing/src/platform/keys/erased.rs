@@ -121,7 +121,8 @@ impl Erasures {
         self.conversations.contains(&KeyPath::subtree(id))
     }
 
-    pub(crate) fn has_customer(&self, keys: &Keys, id: &CustomerId) -> bool {
+    /// Returns whether a customer ID was erased. `keys` are the earlier keys.
+    pub fn has_customer(&self, keys: &Keys, id: &CustomerId) -> bool {
         let first = number(&keys.hash_key, [id.0.as_bytes(), &[]]);
         self.counts.contains_key(&first)
     }

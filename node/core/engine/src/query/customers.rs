@@ -554,6 +554,19 @@ impl CustomerRows<'_> {
         Ok(all.into_iter().collect())
     }
 
+    /// Returns the merges that `customer` is directly part of, each as the ID that was merged into and the merged ID.
+    pub(crate) fn merges(&self, customer: &CustomerId) -> io::Result<BTreeSet<(CustomerId, CustomerId)>> {
+        let number = self.number(customer);
+        let key = |index| fact_key(self.tenant, number, index, 0);
+        let mut all = BTreeSet::new();
+        self.each(CUSTOMERS, (key(0), key(u64::MAX)), |fact| match fact.update {
+            ContactUpdate::Merge { other, merged: true } => _ = all.insert((fact.customer, other)),
+            ContactUpdate::Merge { other, merged: false } => _ = all.remove(&(fact.customer, other)),
+            _ => {}
+        })?;
+        Ok(all)
+    }
+
     /// Returns the newest conversation started by the customer with this ID.
     fn started_by(&self, customer: &CustomerId) -> io::Result<Option<ConversationId>> {
         Ok(self.visits(customer, None, 1)?.into_iter().next())

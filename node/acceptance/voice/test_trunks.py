@@ -251,6 +251,9 @@ class TestKeysOfRealPhones:
                 if speaks:
                     stack.answering().hears(0, "ken")
                 else:
+                    # linphonec spends a second on each key, and reads no SIP response while commands are waiting.
+                    log = stack.processes["linphone"].output
+                    until("linphone is connected", lambda: log().count("Media streams established") > number)
                     until(
                         f"the key has requested a callback with {settings}",
                         lambda: send("1") or stack.view(call).get("callback"),

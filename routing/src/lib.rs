@@ -21,7 +21,7 @@
 //! | [`command`], [`event`], [`rejection`] | What goes into the state machine, and what comes out |
 //! | [`state`] | The rows, and the handler of each command |
 //! | [`queue_manager`], [`view`] | Routing decisions, and the views of the state that they are made from |
-//! | [`conversation`], [`helpdesk`], [`sla`] | What a conversation carries |
+//! | [`conversation`], [`helpdesk`], [`response`], [`sla`] | What a conversation carries |
 //! | [`platform`], [`report`] | The rest of a tenant's data, and the counters of its reports |
 //! | [`settings`], [`conditions`] | A tenant's configuration |
 //! | [`invariants`], [`simulation`] | Checks of the state, and a contact center on a virtual clock |
@@ -85,6 +85,7 @@ pub mod platform;
 pub mod queue_manager;
 pub mod rejection;
 pub mod report;
+pub mod response;
 pub mod settings;
 pub mod simulation;
 pub mod sla;

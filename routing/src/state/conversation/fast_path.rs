@@ -116,7 +116,7 @@ impl Tenant {
         // A bot's reply is not a response. Its chats qualify only if there are no clocks to keep paused.
         let needs_assignee = *author != Author::Customer || row.sla().is_some();
         let is_bot = needs_assignee && self.stored.agents.get(&row.stage.agent()?)?.settings.is_bot();
-        let owed = row.tracking.owed;
+        let owed = row.tracking.extended.owed;
         let needs_sla_update = self.stored.slas.review.is_some()
             || (row.sla().is_some() && (is_bot || owed == OwedResponse::First))
             || row.alarm(Alarm::Sla).is_some_and(|due_ms| due_ms <= at_ms);
@@ -157,7 +157,7 @@ impl Tenant {
         } else if !is_bot {
             row.record_response();
         }
-        if let Some(current) = row.sla().filter(|_| row.tracking.owed != owed) {
+        if let Some(current) = row.sla().filter(|_| row.tracking.extended.owed != owed) {
             let calendar = current.calendar.and_then(|id| self.stored.calendars.get(&id));
             let context = sla::clock_context(&self.stored.slas, current, calendar, at_ms);
             sla::follow_message(row, context, events);

@@ -46,8 +46,8 @@ pub(crate) fn follow(d: &mut Draft<'_>) -> Result<(), Rejection> {
         let needs_policy = d.slas().review.is_some() || before.is_none_or(|before| may_match_differently(before, row));
         update(d, id, needs_policy)?;
         let row = d.conversation(id)?;
-        if !row.open() && row.tracking.owed == OwedResponse::Next {
-            d.conversation_mut(id)?.tracking.owed = OwedResponse::Nothing;
+        if !row.open() && row.tracking.extended.owed == OwedResponse::Next {
+            d.conversation_mut(id)?.tracking.extended.owed = OwedResponse::Nothing;
         }
     }
     Ok(())
@@ -159,8 +159,8 @@ fn store(
 fn action_for(d: &Draft<'_>, row: &Conversation, metric: SlaMetric) -> ClockAction {
     let is_with_bot = (row.assignee()).is_some_and(|agent| d.agent(agent).is_ok_and(|agent| agent.settings.is_bot()));
     let is_achieved = match metric {
-        SlaMetric::FirstResponse => row.tracking.owed != OwedResponse::First,
-        SlaMetric::NextResponse => row.tracking.owed != OwedResponse::Next,
+        SlaMetric::FirstResponse => row.tracking.extended.owed != OwedResponse::First,
+        SlaMetric::NextResponse => row.tracking.extended.owed != OwedResponse::Next,
         SlaMetric::Resolution => {
             let is_handled = matches!(
                 row.service.outcome,
@@ -263,7 +263,7 @@ fn result(conversation: ConversationId, sla: &ConversationSla, metric: SlaMetric
 /// No SLA timer or review may be due.
 pub(crate) fn follow_message(row: &mut Conversation, context: ClockContext<'_>, events: &mut Vec<Event>) {
     let metric = SlaMetric::NextResponse;
-    let action = match row.tracking.owed {
+    let action = match row.tracking.extended.owed {
         OwedResponse::Next => ClockAction::Run,
         OwedResponse::First | OwedResponse::Nothing => ClockAction::Achieve,
     };

@@ -2,6 +2,7 @@
 //! is kept here.
 
 mod activity;
+mod extension;
 mod parts;
 pub(crate) mod record;
 mod sla;

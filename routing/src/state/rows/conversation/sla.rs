@@ -12,14 +12,14 @@ impl Conversation {
 
     /// Records that the customer is waiting for a reply.
     pub(crate) fn owe_response(&mut self) {
-        if self.tracking.owed == OwedResponse::Nothing {
-            self.tracking.owed = OwedResponse::Next;
+        if self.tracking.extended.owed == OwedResponse::Nothing {
+            self.tracking.extended.owed = OwedResponse::Next;
         }
     }
 
     /// Records that a person has replied to the customer.
     pub(crate) fn record_response(&mut self) {
-        self.tracking.owed = OwedResponse::Nothing;
+        self.tracking.extended.owed = OwedResponse::Nothing;
     }
 
     /// Makes sure that the SLA timer fires no later than `due_ms`.
@@ -36,7 +36,7 @@ impl Conversation {
     /// when a message merely starts or stops the next response clock, which would double the traffic of a chat.
     pub(super) fn shows_sla_change(&self, before: &Self) -> bool {
         match (before.sla(), self.sla()) {
-            (Some(old), Some(new)) if self.tracking.owed != before.tracking.owed => {
+            (Some(old), Some(new)) if self.tracking.extended.owed != before.tracking.extended.owed => {
                 let differs = |metric| old.clock(metric) != new.clock(metric);
                 old.policy != new.policy || differs(SlaMetric::FirstResponse) || differs(SlaMetric::Resolution)
             }

@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use super::Conversation;
 use super::activity::Activity;
+use super::extension::Extended;
 use crate::command::Author;
 use crate::conversation::channels::{ChannelAddress, DeliveryStatus, ProviderId};
 use crate::conversation::chat::{ChatSummary, LastMessage, PendingDownload};
@@ -26,7 +27,7 @@ pub(crate) struct Tracking {
     /// The time of the last transcript entry or change of a field.
     pub updated_at_ms: Millis,
     pub activity: Activity,
-    pub owed: OwedResponse,
+    pub extended: Extended,
     pub sla: Option<Arc<ConversationSla>>,
     queueing: SparseBox<Queueing>,
     waits: PackedWaits,
@@ -120,7 +121,7 @@ impl Tracking {
             number,
             updated_at_ms: at_ms,
             activity: Activity::default(),
-            owed: OwedResponse::First,
+            extended: OwedResponse::First.into(),
             sla: None,
             queueing: SparseBox::DEFAULT,
             waits: PackedWaits::None,

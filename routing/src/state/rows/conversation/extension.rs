@@ -1,0 +1,78 @@
+//! The fields that log version 2 adds to a conversation's row.
+//!
+//! The row's encoding is frozen, and only an enum can grow. These fields are therefore stored in a further variant of
+//! [`OwedResponse`]. While they all have their defaults, the row is encoded as in version 1, so a command may change them
+//! only once version 2 is enabled.
+
+use std::borrow::Cow;
+
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
+
+use super::Conversation;
+use crate::state::rows::sla::OwedResponse;
+use crate::state::rows::sparse_box::{SharedDefault, SparseBox, impl_shared_default};
+
+/// The fields of log version 2. The struct is frozen when that version is released.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Extension {}
+
+impl_shared_default!(Extension);
+
+/// A field of version 1, and the extension that shares its place in the encoding.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Extended {
+    pub owed: OwedResponse,
+    fields: SparseBox<Extension>,
+}
+
+#[derive(Serialize, Deserialize)]
+enum Stored<'a> {
+    First,
+    Next,
+    Nothing,
+    Extended(OwedResponse, Cow<'a, Extension>),
+}
+
+impl From<OwedResponse> for Extended {
+    fn from(owed: OwedResponse) -> Self {
+        let fields = SparseBox::DEFAULT;
+        Self { owed, fields }
+    }
+}
+
+impl Serialize for Extended {
+    fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
+        let stored = match self.owed {
+            owed if *self.fields != *Extension::shared_default() => Stored::Extended(owed, Cow::Borrowed(&self.fields)),
+            OwedResponse::First => Stored::First,
+            OwedResponse::Next => Stored::Next,
+            OwedResponse::Nothing => Stored::Nothing,
+        };
+        stored.serialize(to)
+    }
+}
+
+impl<'de> Deserialize<'de> for Extended {
+    fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
+        Ok(match Stored::deserialize(from)? {
+            Stored::First => OwedResponse::First.into(),
+            Stored::Next => OwedResponse::Next.into(),
+            Stored::Nothing => OwedResponse::Nothing.into(),
+            Stored::Extended(owed, fields) => {
+                let mut extended = Self::from(owed);
+                *extended.fields = fields.into_owned();
+                extended
+            }
+        })
+    }
+}
+
+impl Conversation {
+    pub(crate) fn extension(&self) -> &Extension {
+        &self.tracking.extended.fields
+    }
+
+    pub(crate) fn extension_mut(&mut self) -> &mut Extension {
+        &mut self.tracking.extended.fields
+    }
+}

@@ -204,7 +204,8 @@ impl History {
                         ..
                     }
                 );
-                if snoozed || shifted || entry.kind == EntryKind::Reopened {
+                let merged = matches!(entry.kind, EntryKind::Merged { .. });
+                if snoozed || shifted || merged || entry.kind == EntryKind::Reopened {
                     self.ages.remove(&entry.conversation);
                 }
             }

@@ -112,6 +112,8 @@ pub const SCHEDULE_MAX_MS: u64 = 366 * 24 * 3_600_000;
 pub const RETURNED_AGENT_WAIT_MS: u64 = 60_000;
 /// The highest customer satisfaction (CSAT) rating. Ratings of 4 and 5 count as satisfied.
 pub const RATING_MAX: u8 = 5;
+/// The maximum number of [results](crate::report::Results) that a conversation keeps. Each reopening adds about five.
+pub const RESULTS_MAX: usize = 500;
 /// The number of past 15-minute metric intervals that the state retains in addition to the current one.
 pub const RETAINED_REPORT_INTERVALS: u64 = 4;
 /// The maximum number of metric rows kept in memory per tenant. Above this limit, the oldest rows are emitted as events

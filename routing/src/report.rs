@@ -8,7 +8,7 @@
 //!
 //! # Terms
 //!
-//! - A *visit* is a wait for an agent's first reply, either in one queue ([`Subject::Visits`]) or across all queues
+//! - A *visit* is a wait for a person's response, either in one queue ([`Subject::Visits`]) or across all queues
 //!   ([`Subject::Customers`]). It counts in the interval in which the wait began, so that the offered, answered and
 //!   abandoned counts describe the same customers ([`Visits`]).
 //! - A *leg* is one agent's handling of a conversation, from assignment until wrap-up ends or the conversation leaves
@@ -23,11 +23,13 @@ mod formulas;
 mod histogram;
 mod load;
 mod metrics;
+mod results;
 
 pub use formulas::{ATTENTION_ONE, Ratio, jain_index};
 pub use histogram::Histogram;
 pub use load::{FinishedWait, LONGEST_WAITS, Load};
 pub use metrics::{AgentTime, Metrics, Visits, Work};
+pub use results::{Credit, ResultKind, Results, WaitResult, WaitScope};
 
 use std::sync::Arc;
 

@@ -101,6 +101,8 @@ impl Effect {
 
     /// Returns the effect of a transcript entry.
     pub fn of_entry(entry: &EntryKind, is_bot: impl FnOnce(AgentId) -> bool) -> Self {
-        Action::of(entry).map_or(Self::None, |(author, action)| Self::of(Party::of(author, is_bot), action))
+        Action::of(entry).map_or(Self::None, |(author, action)| {
+            Self::of(Party::of(author, is_bot), action)
+        })
     }
 }

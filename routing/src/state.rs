@@ -184,7 +184,7 @@ impl State {
         self.step(index, at_ms, events, |state, events| {
             let tenant = message.tenant;
             let rows = state.tenants.get_mut(&tenant).ok_or(Rejection::UnknownTenant)?;
-            let Some(receipt) = rows.take_message(message, state.at_ms, &mut state.scratch) else {
+            let Some(receipt) = rows.take_message(message, (state.at_ms, state.version), &mut state.scratch) else {
                 return state.apply_stamped(&message.take_envelope(), events);
             };
             rows.grow_feed(&state.scratch, receipt.at_ms);
@@ -252,7 +252,7 @@ impl State {
             _ => None,
         };
         let mut emitted = std::mem::take(&mut self.scratch);
-        let receipt = match tenant.apply_fast_path(&envelope.command, moment.at_ms, &mut emitted) {
+        let receipt = match tenant.apply_fast_path(&envelope.command, (moment.at_ms, moment.version), &mut emitted) {
             Some(receipt) => receipt,
             None => {
                 let decided = decide(tenant, moment, envelope, emitted);

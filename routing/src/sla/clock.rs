@@ -79,6 +79,34 @@ impl SlaClock {
         (self.counted_ms, self.alert, self.due_ms) = (0, None, None);
     }
 
+    /// Takes on the deadline of a clock in a merged conversation, if that is earlier. `source` must be up to date.
+    /// Its breach is not recorded again.
+    pub(crate) fn inherit(&mut self, source: &Self, context: ClockContext<'_>) {
+        let Some(target_ms) = self.target_ms else { return };
+        if [self.state, source.state].contains(&ClockState::Stopped) || self.alert == Some(SlaAlert::Breach) {
+            return;
+        }
+        let until = |due_ms| (context.time.total_ms(due_ms)).saturating_sub(context.time.total_ms(context.at_ms));
+        let due_ms = source.running_due_ms();
+        let Some(remaining_ms) = source
+            .remaining_ms()
+            .or(due_ms.map(|due_ms| until(due_ms.max(context.at_ms))))
+        else {
+            return;
+        };
+        // The source's deadline can precede the next opening of this clock's calendar.
+        let remaining_ms = remaining_ms.max(1);
+        let missing_ms = (target_ms.saturating_sub(remaining_ms)).saturating_sub(self.elapsed_ms(context));
+        self.counted_ms = self.counted_ms.saturating_add(missing_ms);
+        if source.alert == Some(SlaAlert::Breach) {
+            self.decide(source.due_ms.unwrap_or(context.at_ms));
+            self.breached = self.breached.saturating_add(1);
+            (self.alert, self.due_ms) = (source.alert, source.due_ms);
+        } else if self.is_running() {
+            self.run(context);
+        }
+    }
+
     /// Withdraws a result of met, because the measurement continues.
     pub(crate) fn reopen(&mut self) {
         if self.met > 0 {

@@ -6,6 +6,7 @@
 use std::sync::Arc;
 
 use super::conversation::eviction::Residency;
+use super::conversation::response;
 use super::draft::Changes;
 use super::platform::mentions;
 use super::report;
@@ -65,7 +66,10 @@ impl Tenant {
             view_events.changed.push(Event::Routing(routing.clone()));
             self.stored.routing = routing;
         }
-        for (id, after) in changes.conversations {
+        for (id, mut after) in changes.conversations {
+            if let Some(row) = &mut after {
+                response::compact(row, changes.at_ms);
+            }
             self.commit_conversation(id, after, &mut events, &mut view_events);
         }
         if let Some(residency) = changes.residency {
@@ -83,6 +87,10 @@ impl Tenant {
         self.stored.arrivals = changes.arrivals;
         self.stored.last_number = changes.last_number;
         replace(&mut self.stored.imports, changes.imports);
+        replace(
+            &mut self.stored.responses_since_ms,
+            changes.responses_since_ms.map(Some),
+        );
         replace(&mut self.stored.report.repeats, changes.repeats);
         replace(&mut self.stored.name, changes.name);
         replace(&mut self.stored.skills, changes.skills);

@@ -4,7 +4,9 @@
 use std::sync::Arc;
 
 use super::config::{business_hours, policy};
-use super::conversation::{asynchronous, escalate, eviction, ownership, resume, sla, start, transfer_exclusion};
+use super::conversation::{
+    asynchronous, escalate, eviction, ownership, response, resume, sla, start, transfer_exclusion,
+};
 use super::draft::{Changes, Draft};
 use super::platform::{downloads, outbox, records};
 use super::presence;
@@ -37,6 +39,7 @@ pub(crate) fn follow(mut draft: Draft<'_>) -> Result<Changes, Rejection> {
     transfer_exclusion::review(d)?;
     outbox::update(d)?;
     downloads::fail_for_deleted_accounts(d)?;
+    response::follow(d)?;
     sla::follow(d)?;
     release_records(d)?;
     mark_updated(d);

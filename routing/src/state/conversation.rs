@@ -20,6 +20,7 @@ pub(super) mod participants;
 pub(super) mod relax;
 pub(super) mod reopening;
 pub(super) mod reroute;
+pub(super) mod response;
 pub(super) mod resume;
 pub(super) mod sla;
 pub(super) mod snooze;

@@ -6,10 +6,11 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use super::conversation::response;
 use super::platform::erasure::KeyChange;
 use super::platform::resources::Resource;
 use super::rows::agent::{self, Agent};
-use super::rows::conversation::{Alarm, Conversation, Stage};
+use super::rows::conversation::{Alarm, Answer, Conversation, Stage};
 use super::rows::email_tables::{KnownEmail, ReplyCount};
 use super::rows::queue::Queue;
 use super::rows::sla::TenantSlas;
@@ -21,6 +22,7 @@ use crate::ids::{AgentId, CalendarId, ConversationId, Epoch, FileId, Millis, Que
 use crate::platform::archive::{ArchiveObject, ObjectId};
 use crate::platform::holds::{Hold, HoldTarget};
 use crate::rejection::Rejection;
+use crate::response::RESPONSES_SINCE;
 use crate::settings::resources::{Checkpoint, CheckpointSlot, ResourceId};
 use crate::settings::{PolicyVersion, RoutingSettings, Rules};
 use crate::util::known_bugs;
@@ -57,6 +59,10 @@ pub(crate) struct Changes {
     pub conversations: BTreeMap<ConversationId, Option<Arc<Conversation>>>,
     pub agents: BTreeMap<AgentId, Option<Arc<Agent>>>,
     pub queues: BTreeMap<QueueId, Option<Arc<Queue>>>,
+    /// The responses that people gave.
+    pub answers: Vec<(ConversationId, Answer)>,
+    /// The target of a merge, and its source as it was before.
+    pub merge: Option<(ConversationId, Box<Conversation>)>,
     /// Whether the command ended a 15-minute reporting interval.
     pub interval_ended: bool,
     /// Whether the command fired a queue's `Timer::AdmitDeferred`, which admits conversations that the queue could not
@@ -99,6 +105,7 @@ pub(crate) struct Changes {
     pub(super) arrivals: u64,
     pub(super) last_number: u64,
     pub(super) imports: Option<u64>,
+    pub(super) responses_since_ms: Option<Millis>,
     pub(super) repeats: Option<crate::platform::repeats::RepeatProgress>,
     pub(super) turn: Option<OfferTurn>,
     pub(super) outbound: Option<super::platform::outbound::Pace>,
@@ -191,16 +198,24 @@ impl<'a> Draft<'a> {
     }
 
     pub(super) fn conversation_mut(&mut self, id: ConversationId) -> Result<&mut Conversation, Rejection> {
-        let stored = &self.base.stored.conversations;
-        let row = self.changes.conversations.entry(id);
-        let row = row.or_insert_with(|| stored.get(&id).cloned());
+        let (stored, at_ms, version) = (&self.base.stored, self.at_ms, self.version);
+        let row = self.changes.conversations.entry(id).or_insert_with(|| {
+            let mut row = stored.conversations.get(&id)?.clone();
+            if version >= RESPONSES_SINCE {
+                response::open(stored, Arc::make_mut(&mut row), at_ms);
+            }
+            Some(row)
+        });
         // `make_mut` copies the row on the first write, while the tenant still shares it.
         row.as_mut()
             .map(Arc::make_mut)
             .ok_or(Rejection::UnknownConversation(id))
     }
 
-    pub(super) fn put_conversation(&mut self, row: Conversation) {
+    pub(super) fn put_conversation(&mut self, mut row: Conversation) {
+        if self.version >= RESPONSES_SINCE {
+            response::open(self.stored(), &mut row, self.at_ms);
+        }
         self.changes.conversations.insert(row.id, Some(Arc::new(row)));
     }
 

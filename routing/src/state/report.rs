@@ -122,7 +122,14 @@ pub(crate) fn fold(stored: &mut TenantRows, changes: &mut Changes, events: &mut 
     let moved: Vec<ConversationId> = changes
         .conversations
         .iter()
-        .filter(|(id, after)| moves(conversations.get(id).map(|row| &**row), after.as_deref()))
+        .filter(|(id, after)| {
+            let is_reported = (changes.answers.iter())
+                .any(|(answered, answer)| answered == *id && answer.first_response_ms.is_some())
+                || events.iter().filter_map(closed).any(|(closed, _)| closed == **id);
+            let before = conversations.get(id).map(|row| &**row);
+            moves(before, after.as_deref())
+                || (is_reported && after.as_ref().is_some_and(|row| row.responses().is_some()))
+        })
         .map(|(id, _)| *id)
         .collect();
     let has_counted_events = events.iter().any(counters::counts);
@@ -161,6 +168,9 @@ pub(crate) fn fold(stored: &mut TenantRows, changes: &mut Changes, events: &mut 
             (Some(before), Some(row)) => fold.track_closure(before, row, handled),
             _ => false,
         };
+        if let Some(row) = &mut row {
+            fold.record_closures(row);
+        }
         fold.visit(before, row.as_deref_mut(), is_undo);
         fold.tally(before, row);
         fold.hold(before, after.get(&id).and_then(Option::as_deref));

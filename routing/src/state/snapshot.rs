@@ -32,6 +32,7 @@ use crate::event::feed::FeedCount;
 use crate::ids::{AgentId, Channel, FileId, Millis, QueueId, TenantId};
 use crate::platform::archive::{ArchiveObject, Catalog};
 use crate::platform::keys::Keys;
+use crate::response::RESPONSES_SINCE;
 use crate::settings::{AgentSettings, PolicyVersion, QueueSettings};
 use crate::util::binary_encoding;
 use crate::util::chunked_map::ChunkedMap;
@@ -224,6 +225,9 @@ impl CapturedState {
             out.rows(&stored.report.meters)?;
             if self.version >= settings_version::STORED_SINCE {
                 out.frame(&stored.settings_version)?;
+            }
+            if self.version >= RESPONSES_SINCE {
+                out.frame(&stored.responses_since_ms)?;
             }
         }
         let hash = out.hash.digest();
@@ -590,6 +594,10 @@ impl FrameReader<'_> {
             settings_version: match version >= settings_version::STORED_SINCE {
                 true => self.frame()?,
                 false => SettingsVersion::at(at_ms),
+            },
+            responses_since_ms: match version >= RESPONSES_SINCE {
+                true => self.frame()?,
+                false => None,
             },
         };
         Ok((header.id, stored))

@@ -137,12 +137,19 @@ pub struct AnyOutput(WireOutput);
 impl AnyQuery {
     /// Returns the log version that introduced the query. Until that is enabled, another node may be unable to decode it.
     pub fn since(&self) -> u16 {
-        match self.0 {
+        match &self.0 {
             WireQuery::QueuePositions(_)
             | WireQuery::RecordsOf(_)
             | WireQuery::LogVersion(_)
             | WireQuery::Versions(_)
             | WireQuery::Activity(_) => routing::command::TRANSACTIONS_VERSION,
+            WireQuery::ResponsesSince(_) => routing::response::RESPONSES_SINCE,
+            WireQuery::MeasureConversations(request) => {
+                let versions = request.measures.iter().map(|measure| measure.metric.since());
+                versions.max().unwrap_or(1)
+            }
+            WireQuery::ListMeasured(ListMeasured { measure, .. })
+            | WireQuery::SampleConversations(SampleConversations { measure, .. }) => measure.metric.since(),
             _ => 1,
         }
     }
@@ -434,6 +441,7 @@ queries! {
         LogVersion: Plain -> u16,
         Versions: Plain -> TenantVersions,
         Activity: Index -> ActivityReport,
+        ResponsesSince: Plain -> Option<Millis>,
     }
     leader {
         Explain -> RoutingExplanation,

@@ -48,6 +48,11 @@ pub(crate) fn metrics(report: ReportKind) -> [&'static [ReportMetric]; 2] {
                 FirstContactResolution,
                 Transferred,
                 SlaAttainment,
+                NextResponseTime,
+                Messages,
+                TalkTime,
+                HoldTime,
+                WrapUpTime,
             ],
         ],
         ReportKind::Queues | ReportKind::Channels | ReportKind::Tags => [
@@ -68,6 +73,12 @@ pub(crate) fn metrics(report: ReportKind) -> [&'static [ReportMetric]; 2] {
                 FirstContactResolution,
                 Csat,
                 QualityScore,
+                NextResponseTime,
+                Messages,
+                TalkTime,
+                HoldTime,
+                WrapUpTime,
+                BotTime,
             ],
         ],
         ReportKind::Sla => [
@@ -91,7 +102,7 @@ pub(crate) fn metrics(report: ReportKind) -> [&'static [ReportMetric]; 2] {
         ],
         ReportKind::Bots => [
             &[BotConversations, BotResolutionRate, BotHandoffRate, BotCsat],
-            &[BotResolved, BotHandoffs, BotUnresolved, BotUnanswered],
+            &[BotResolved, BotHandoffs, BotUnresolved, BotUnanswered, BotTime],
         ],
         ReportKind::Business => [
             &[
@@ -131,7 +142,12 @@ pub(crate) fn column(report: ReportKind, measure: &Measure, language: ReportLang
         | FirstResponseTime
         | MedianFirstResponseTime
         | ResolutionTime
-        | HandleTime => ReportUnit::Duration,
+        | HandleTime
+        | NextResponseTime
+        | TalkTime
+        | HoldTime
+        | WrapUpTime
+        | BotTime => ReportUnit::Duration,
         ServiceLevel
         | ResolutionRate
         | FirstContactResolution
@@ -149,7 +165,7 @@ pub(crate) fn column(report: ReportKind, measure: &Measure, language: ReportLang
         | QualityPassRate => ReportUnit::Percent,
         Revenue | Cost | CostPerContact => ReportUnit::Money,
         Nps => ReportUnit::Score,
-        Orders | LostCartValue => ReportUnit::Number,
+        Orders | LostCartValue | Messages => ReportUnit::Number,
     };
     let higher_is_better = match metric {
         ServiceLevel
@@ -197,8 +213,12 @@ pub(crate) fn column(report: ReportKind, measure: &Measure, language: ReportLang
         | Cost
         | CostPerContact
         | CriticalFailures
-        | DisputedReviews => Some(false),
-        Created | Answered | Ratings | NpsAnswers | Comments | BotConversations | Reviewed => None,
+        | DisputedReviews
+        | NextResponseTime
+        | HoldTime
+        | WrapUpTime => Some(false),
+        Created | Answered | Ratings | NpsAnswers | Comments | BotConversations | Reviewed | Messages | TalkTime
+        | BotTime => None,
     };
     let name = api_name(metric);
     let title = label(language, &format!("metric.{name}"));

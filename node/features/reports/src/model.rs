@@ -33,6 +33,9 @@ pub(crate) struct ReportSummary {
     pub previous: Option<ReportPeriod>,
     /// Whether conversations may be missing, because the search index is being rebuilt or cannot read some of them.
     pub incomplete: bool,
+    /// The time of the upgrade from release 1.0, in Unix milliseconds, if either period begins before it. Earlier figures
+    /// keep the definitions of that release, in which a bot's reply counts as an answer.
+    pub definitions_changed_at_ms: Option<u64>,
 }
 
 /// A metric of a report.
@@ -73,6 +76,7 @@ pub(crate) struct ReportValue {
     /// The value, rounded to four decimal places, or `null` if there is no data.
     pub value: Option<f64>,
     /// The number of conversations that it was computed from, and that its list has. It is 0 in the workload report.
+    /// A count can be higher, because a conversation that is reopened is answered and resolved again.
     pub conversations: u64,
 }
 

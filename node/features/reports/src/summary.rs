@@ -8,6 +8,7 @@ use engine::service::scope::search_scope;
 use engine::{AppState, query};
 use policy::resources::{Costs, ReportDimension, ReportKind, ReportLanguage};
 use protocol::access::Identity;
+use runtime::clock::now_ms;
 use runtime::problem::Problem;
 
 use crate::calendar::CalendarInterval;
@@ -34,6 +35,8 @@ pub(crate) struct Report<'a> {
     by: ReportDimension,
     filters: Vec<(ReportDimension, String)>,
     costs: Option<Costs>,
+    /// See [`query::ResponsesSince`]. It is `None` under log version 1.
+    responses_since_ms: Option<u64>,
 }
 
 fn invalid(detail: &str) -> Problem {
@@ -55,7 +58,13 @@ impl<'a> Report<'a> {
             ReportKind::Business => state.resource(identity.tenant, Costs::NAME).await?,
             _ => None,
         };
+        let responses_since_ms = match state.query(identity.tenant, query::ResponsesSince).await {
+            Err(problem) if problem.code == "feature_not_enabled" => None,
+            // A tenant that has had no command since the upgrade has only earlier figures.
+            since_ms => Some(since_ms?.unwrap_or_else(now_ms)),
+        };
         Ok(Self {
+            responses_since_ms,
             state,
             identity,
             kind: request.report,
@@ -132,6 +141,7 @@ impl<'a> Report<'a> {
         for metric in layout::metrics(self.kind).concat() {
             let in_currency = |currency: String| Measure { metric, currency };
             match metric {
+                _ if metric.since() > 1 && self.responses_since_ms.is_none() => {}
                 ReportMetric::Revenue => measures.extend(currencies.iter().cloned().map(in_currency)),
                 ReportMetric::Cost | ReportMetric::CostPerContact | ReportMetric::ReturnOnInvestment => {
                     measures.extend(self.costs.as_ref().map(|costs| in_currency(costs.currency.clone())));
@@ -221,6 +231,9 @@ impl<'a> Report<'a> {
             current,
             incomplete: measured.incomplete || previous.as_ref().is_some_and(|(_, earlier)| earlier.incomplete),
             previous: previous.map(|(period, _)| period),
+            definitions_changed_at_ms: self.responses_since_ms.filter(|since_ms| {
+                self.kind != ReportKind::Workload && self.previous.as_ref().unwrap_or(&self.period).from_ms < *since_ms
+            }),
         })
     }
 

@@ -3,13 +3,17 @@
 use std::sync::Arc;
 
 use super::admission::Admission;
-use super::{admission, deferred_admission, message, offer, ownership, participants, reopening, reroute, start};
+use super::{
+    admission, deferred_admission, message, offer, ownership, participants, reopening, reroute, response, start,
+};
 use crate::command::Author;
 use crate::command::factor::Factor;
 use crate::event::{AgentItemKind, CloseOutcome, EntryKind, Event, OfferOutcome, Receipt, UnassignReason};
 use crate::ids::{AgentId, ConversationId, Epoch};
 use crate::limits;
 use crate::rejection::Rejection;
+use crate::report::{Credit, ResultKind};
+use crate::response::RESPONSES_SINCE;
 use crate::settings::{AbsentAssignee, WrapUp};
 use crate::state::config::calendar;
 use crate::state::draft::Draft;
@@ -62,15 +66,16 @@ pub(crate) fn close(
 /// If no agent has replied, the conversation cannot count as answered, and an agent cannot mark it as resolved. It
 /// counts as abandoned if the customer leaves while waiting for the first reply.
 fn classify_outcome(
-    d: &Draft<'_>,
+    d: &mut Draft<'_>,
     id: ConversationId,
     by: &Author,
     stated: Option<bool>,
 ) -> Result<(CloseOutcome, bool), Rejection> {
+    let unanswered = outcome_without_answer(d, id)?;
     let row = d.conversation(id)?;
     let gave_up = *by == Author::Customer || row.held();
     let outcome = match row.has_agent_reply() {
-        _ if gave_up && row.awaits_first_reply() => outcome_without_answer(d, id)?,
+        _ if gave_up && row.awaits_first_reply() => unanswered,
         true => CloseOutcome::Answered,
         false => CloseOutcome::Canceled,
     };
@@ -78,7 +83,9 @@ fn classify_outcome(
     let resolved = match stated {
         Some(stated) => stated && (row.has_agent_reply() || !by_agent),
         // A customer who leaves after being requeued is not considered helped by the earlier reply.
-        None => outcome == CloseOutcome::Answered && !(gave_up && row.in_queue()),
+        None if outcome == CloseOutcome::Answered => !(gave_up && row.in_queue()),
+        // Staff and rules also resolve conversations that need no reply.
+        None => outcome == CloseOutcome::Canceled && matches!(by, Author::Supervisor(_)) && row.responses().is_some(),
     };
     Ok((outcome, resolved))
 }
@@ -93,7 +100,9 @@ pub(crate) fn note_disposition(d: &mut Draft<'_>, id: ConversationId, text: Opti
 /// Returns the outcome of a conversation whose customer stopped waiting. If the customer was still waiting for a first
 /// reply, the outcome is `Abandoned`, or `ShortAbandoned` for a wait below the queue's `short_abandon_ms`. Otherwise it
 /// is `Answered`.
-pub(crate) fn outcome_without_answer(d: &Draft<'_>, id: ConversationId) -> Result<CloseOutcome, Rejection> {
+pub(crate) fn outcome_without_answer(d: &mut Draft<'_>, id: ConversationId) -> Result<CloseOutcome, Rejection> {
+    // This advances the stopwatch.
+    d.conversation_mut(id)?;
     let row = d.conversation(id)?;
     let waited_ms = unserved_wait_ms(d, row)?;
     if !row.awaits_first_reply() {
@@ -268,6 +277,10 @@ pub(crate) fn end_wrap_up(d: &mut Draft<'_>, id: ConversationId) -> Result<(), R
             epoch,
         },
     )?;
+    if d.version >= RESPONSES_SINCE {
+        // Reports find a conversation's results by this time, and its handle time is known only now.
+        d.conversation_mut(id)?.tracking.updated_at_ms = d.at_ms;
+    }
     rest(d, id, until_ms)
 }
 
@@ -409,9 +422,13 @@ pub(crate) fn reopen(d: &mut Draft<'_>, id: ConversationId, by: &Author) -> Resu
         None => admission::again(d, queue)?,
     };
     reset(d, id)?;
+    let at_ms = d.at_ms;
     let row = d.conversation_mut(id)?;
     match by {
-        Author::Customer => row.left_at_ms = None,
+        Author::Customer => {
+            row.left_at_ms = None;
+            response::customer_returned(row, at_ms);
+        }
         // The customer is not waiting for this conversation, so their absence must not abandon it.
         Author::Agent { .. } | Author::Supervisor(_) => row.extras_mut().promised = true,
         _ => {}
@@ -466,6 +483,13 @@ pub(crate) fn reset(d: &mut Draft<'_>, id: ConversationId) -> Result<(), Rejecti
     // The end of a connection is not recorded while the conversation is closed. The leader records a live one again.
     row.left_at_ms = row.absent_since_ms();
     row.answered = false;
+    if row.responses().is_some() {
+        row.replied = false;
+        row.awaiting_reply = row.service.ended_unanswered;
+        if row.awaiting_reply {
+            row.owe_response(at_ms);
+        }
+    }
     row.customer_spoke = false;
     row.service.answered_at_ms = None;
     row.service.ended_at_ms = None;
@@ -526,7 +550,10 @@ pub(crate) fn rate(
             what: "a rating of this conversation".to_owned(),
         });
     }
-    d.conversation_mut(id)?.extras_mut().rating = Some(rating);
+    let at_ms = d.at_ms;
+    let row = d.conversation_mut(id)?;
+    row.extras_mut().rating = Some(rating);
+    row.record_result(at_ms, Credit { agent, queue }, ResultKind::Rating(rating));
     let comment = comment.map(str::to_owned);
     let seq = d.entry(id, EntryKind::Rated { rating, comment })?;
     d.emit(Event::Rated {

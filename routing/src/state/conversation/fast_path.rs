@@ -5,14 +5,15 @@
 //! through [`super::message`], which defines the behavior. The tests check that both paths produce the same results,
 //! events and serialized state.
 
-use super::sla;
+use super::{response, sla};
 use crate::command::{Author, Body, COMMAND_SCHEMA, Command, Envelope, IdempotencyKey};
 use crate::event::{EntryKind, Event, Receipt};
 use crate::ids::{ConversationId, Millis, TenantId};
+use crate::response::RESPONSES_SINCE;
 use crate::state::commit::emit_timer_changes;
 use crate::state::idempotency::CommandFingerprint;
 use crate::state::rows::change_log::Change;
-use crate::state::rows::conversation::{Alarm, Conversation, Stage};
+use crate::state::rows::conversation::{Alarm, Conversation, Stage, Turn};
 use crate::state::rows::sla::OwedResponse;
 use crate::state::rows::tenant::Tenant;
 use crate::state::validate;
@@ -62,7 +63,7 @@ impl Tenant {
     pub(crate) fn apply_fast_path(
         &mut self,
         command: &Command,
-        at_ms: Millis,
+        (at_ms, version): (Millis, u16),
         events: &mut Vec<Event>,
     ) -> Option<Receipt> {
         let Command::PostMessage {
@@ -74,7 +75,7 @@ impl Tenant {
             return None;
         };
         validate::message(author, body).ok()?;
-        self.append_in_place(*conversation, author, || body.clone(), None, at_ms, events)
+        self.append_in_place(*conversation, author, || body.clone(), None, (at_ms, version), events)
     }
 
     /// Works like [`Self::apply_fast_path`], but moves the body into its event, and also checks and records the
@@ -82,7 +83,7 @@ impl Tenant {
     pub(crate) fn take_message(
         &mut self,
         message: &mut MessageEnvelope,
-        at_ms: Millis,
+        (at_ms, version): (Millis, u16),
         events: &mut Vec<Event>,
     ) -> Option<Receipt> {
         let (conversation, author, body) = (message.conversation, &message.author, &mut message.body);
@@ -92,7 +93,7 @@ impl Tenant {
             Some(key) => Some((key, CommandFingerprint::of_message(conversation, body))),
             None => None,
         };
-        self.append_in_place(conversation, author, || take_body(body), key, at_ms, events)
+        self.append_in_place(conversation, author, || take_body(body), key, (at_ms, version), events)
     }
 
     /// Appends a valid message, and stores its receipt under `key`. Calls `body` only if it returns the receipt.
@@ -102,9 +103,18 @@ impl Tenant {
         author: &Author,
         body: impl FnOnce() -> Body,
         key: Option<(&IdempotencyKey, CommandFingerprint)>,
-        at_ms: Millis,
+        (at_ms, version): (Millis, u16),
         events: &mut Vec<Event>,
     ) -> Option<Receipt> {
+        let mut business_ms = at_ms;
+        if version >= RESPONSES_SINCE {
+            let row = self.stored.conversations.get(&conversation)?;
+            let stopwatch = row.responses()?.stopwatch;
+            if stopwatch.turn != Turn::People || row.tracking.extended.owed == OwedResponse::First {
+                return None;
+            }
+            business_ms = response::business_ms(&self.stored, stopwatch.calendar, at_ms);
+        }
         let row = self.stored.conversations.get_mut(&conversation)?;
         if !is_eligible(row, author) {
             return None;
@@ -152,10 +162,13 @@ impl Tenant {
         }
         let (author, body) = (author.clone(), body());
         events.push(Event::Entry(row.append(EntryKind::Message { author, body }, at_ms)));
+        if let Some(state) = row.responses_mut() {
+            state.stopwatch.advance(business_ms);
+        }
         if row.awaiting_reply {
-            row.owe_response();
+            row.owe_response(at_ms);
         } else if !is_bot {
-            row.record_response();
+            row.record_response(row.owner(), false, at_ms);
         }
         if let Some(current) = row.sla().filter(|_| row.tracking.extended.owed != owed) {
             let calendar = current.calendar.and_then(|id| self.stored.calendars.get(&id));

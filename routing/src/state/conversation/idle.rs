@@ -62,8 +62,8 @@ pub(crate) fn answered(d: &mut Draft<'_>, id: ConversationId) -> Result<(), Reje
     Ok(())
 }
 
-/// Pauses a conversation when its idle timer fires. If a call is in progress, or the customer is waiting for a reply
-/// from a disconnected assignee, restarts the timer instead.
+/// Pauses a conversation when its idle timer fires. If a call is in progress, or the customer is waiting for a person's
+/// response, restarts the timer instead. Pausing would show the conversation as pending, and stop its SLA clocks.
 pub(crate) fn idle(d: &mut Draft<'_>, id: ConversationId, epoch: Epoch) -> Result<Receipt, Rejection> {
     d.must_be_alarm_due(id, Some(epoch), Alarm::IdlePause)?;
     let speak = d.conversation(id)?.attributes.get(IN_CALL) == Some(&Value::Number(epoch.0.cast_signed()));
@@ -71,7 +71,7 @@ pub(crate) fn idle(d: &mut Draft<'_>, id: ConversationId, epoch: Epoch) -> Resul
     let row = d.conversation(id)?;
     let is_gone = |owner| d.agent(owner).is_ok_and(|owner| !owner.is_connected());
     let unseen = row.awaiting_reply && row.owner().is_some_and(is_gone);
-    match unseen || speak {
+    match unseen || speak || row.owed_since_ms().is_some() {
         true => broken(d, id)?,
         false => transfer::rests(d, id)?,
     }

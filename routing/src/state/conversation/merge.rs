@@ -1,14 +1,16 @@
 //! Merging duplicate conversations.
 //!
 //! A merge links two conversations and copies no messages. Each transcript therefore keeps its own customer, encryption
-//! keys and retention. Neither conversation may already be merged into another, so the links cannot form a cycle.
+//! keys, retention and results. The target takes on the higher priority and the earlier deadlines of an open source.
+//! Neither conversation may already be merged into another, so the links cannot form a cycle.
 
-use super::{snooze, status, update};
+use super::{response, snooze, status, update};
 use crate::event::{EntryKind, Receipt};
-use crate::helpdesk::{Editor, MergeDirection};
+use crate::helpdesk::{Editor, FieldChange, MergeDirection};
 use crate::ids::ConversationId;
 use crate::limits;
 use crate::rejection::Rejection;
+use crate::response::{Action, Effect, RESPONSES_SINCE};
 use crate::state::draft::Draft;
 use crate::state::platform::features;
 use crate::state::rows::conversation::{Conversation, Stage};
@@ -58,6 +60,9 @@ pub(crate) fn merge(
     let (in_source, in_target) = (link(into, MergeDirection::Into), link(from, MergeDirection::From));
 
     d.entry(source, in_source)?;
+    let from = d.conversation(source)?;
+    let from = (from.open() && d.version >= RESPONSES_SINCE).then(|| Box::new(from.clone()));
+    let needs_work = needs_work || from.as_ref().is_some_and(|from| from.owed_since_ms().is_some());
     status::discard(d, source)?;
     let until_ms = d.at_ms.saturating_add(limits::MERGE_FORWARD_MS);
     d.enter(source, Stage::Closed { until_ms })?
@@ -69,6 +74,17 @@ pub(crate) fn merge(
     features::update(d, target, |state| state.tags.extend(tags))?;
     if needs_work {
         demand_attention(d, target)?;
+    }
+    if let Some(from) = from {
+        let row = d.conversation_mut(target)?;
+        response::merge(row, &from);
+        row.since_ms = row.since_ms.min(from.since_ms);
+        if row.priority < from.priority {
+            row.priority = from.priority;
+            row.update_queueing(|queueing| queueing.requested_priority = None);
+            status::record(d, target, Some(&editor.by), FieldChange::Priority(from.priority))?;
+        }
+        d.changes.merge = Some((target, from));
     }
     Ok(Receipt {
         seq,
@@ -84,8 +100,5 @@ pub(crate) fn demand_attention(d: &mut Draft<'_>, id: ConversationId) -> Result<
         true => snooze::wake(d, id, None)?,
         false => status::reopen(d, id, assignee)?,
     }
-    let row = d.conversation_mut(id)?;
-    row.awaiting_reply = true;
-    row.owe_response();
-    Ok(())
+    response::apply(d, id, (Effect::Asks, Action::Text), None)
 }

@@ -4,13 +4,14 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use super::{close, idle, ownership, participants, reopening, resume, snooze, start};
+use super::{close, idle, ownership, participants, reopening, response, resume, snooze, start};
 use crate::command::{Author, Body, Principal, Reader, Value};
 use crate::conversation::channels::CALL_ANSWERED;
 use crate::event::{EntryKind, Event, Receipt};
 use crate::ids::{Channel, ConversationId, Seq};
 use crate::limits;
 use crate::rejection::Rejection;
+use crate::response::{Action, Effect, Party, RESPONSES_SINCE, agent_of};
 use crate::settings::AbsentAssignee;
 use crate::state::draft::Draft;
 use crate::state::rows::conversation::{Alarm, Stage};
@@ -113,23 +114,18 @@ pub(crate) fn post(d: &mut Draft<'_>, id: ConversationId, content: EntryKind) ->
         // A customer's message reopens a closed conversation.
         close::reopen(d, id, &author)?;
     }
-    let answers = match &author {
-        Author::Agent { .. } => true,
-        Author::Participant { agent } => participants::may_speak(d, id, *agent)?,
-        Author::Customer
-        | Author::Supervisor(_)
-        | Author::System
-        | Author::External { .. }
-        | Author::ThirdParty { .. } => false,
-    };
+    let action = Action::of(&content).map_or(Action::Note, |(_, action)| action);
     let seq = match &author {
         Author::Customer => post_from_customer(d, id, content)?,
-        _ => d.entry(id, content)?,
+        _ => {
+            let seq = d.entry(id, content)?;
+            if d.version < RESPONSES_SINCE {
+                reply_in_version_1(d, id, &author)?;
+            }
+            act(d, id, &author, action)?;
+            seq
+        }
     };
-    if answers {
-        agent_has_replied(d, id)?;
-    }
-    record_response(d, id, &author)?;
     if author != Author::System {
         idle::broken(d, id)?;
     }
@@ -180,10 +176,8 @@ pub(crate) fn record_customer_message(
     start::is_present(d, id)?;
     let seq = d.entry(id, content)?;
     idle::answered(d, id)?;
-    let at_ms = d.at_ms;
-    let row = d.conversation_mut(id)?;
-    row.awaiting_reply = true;
-    row.owe_response();
+    act(d, id, &Author::Customer, Action::Text)?;
+    let (at_ms, row) = (d.at_ms, d.conversation(id)?);
     let (stage, queue, running) = (row.stage, row.queue, row.alarm(Alarm::NoReply).is_some());
     if let (Stage::Assigned { .. }, Some(queue), false) = (stage, queue, running)
         && let Some(no_reply) = &d.queue(queue)?.settings.no_reply
@@ -194,18 +188,25 @@ pub(crate) fn record_customer_message(
     Ok(seq)
 }
 
-/// Counts a message to the customer as a response for SLAs if a member of staff wrote it.
-pub(crate) fn record_response(d: &mut Draft<'_>, id: ConversationId, author: &Author) -> Result<(), Rejection> {
-    if let Author::Agent { agent, .. } | Author::Participant { agent } | Author::Supervisor(Principal::Agent(agent)) =
-        author
-        && !d.agent(*agent)?.settings.is_bot()
-    {
-        d.conversation_mut(id)?.record_response();
+/// Applies what an author's action means for the customer's wait.
+pub(crate) fn act(d: &mut Draft<'_>, id: ConversationId, author: &Author, action: Action) -> Result<(), Rejection> {
+    let agent = agent_of(author);
+    agent.map(|agent| d.agent(agent)).transpose()?;
+    let effect = Effect::of(Party::of(author, |agent| response::is_bot(d, agent)), action);
+    if effect == Effect::Responds && action != Action::Call && d.version >= RESPONSES_SINCE {
+        let at_ms = d.at_ms;
+        d.conversation_mut(id)?.tracking.activity.record_reply(at_ms);
     }
-    Ok(())
+    response::apply(d, id, (effect, action), agent)
 }
 
-fn agent_has_replied(d: &mut Draft<'_>, id: ConversationId) -> Result<(), Rejection> {
+/// Ends the wait as log version 1 does, which counts a bot's reply but not a supervisor's.
+fn reply_in_version_1(d: &mut Draft<'_>, id: ConversationId, author: &Author) -> Result<(), Rejection> {
+    match author {
+        Author::Agent { .. } => {}
+        Author::Participant { agent } if participants::may_speak(d, id, *agent)? => {}
+        _ => return Ok(()),
+    }
     let at_ms = d.at_ms;
     let row = d.conversation_mut(id)?;
     row.awaiting_reply = false;

@@ -10,13 +10,14 @@
 use std::sync::Arc;
 
 use super::start;
-use super::{idle, ownership, participants};
-use crate::command::Explanation;
+use super::{idle, message, ownership, participants, response};
 use crate::command::factor::Factor;
+use crate::command::{Author, Explanation};
 use crate::event::{AgentItemKind, Event, OfferOutcome, Receipt};
 use crate::ids::{AgentId, Channel, ConversationId, Epoch, Millis, QueueId};
 use crate::limits;
 use crate::rejection::Rejection;
+use crate::response::Action;
 use crate::settings::{AssignmentMethod, CrossQueue};
 use crate::state::draft::{Draft, must_be_connected};
 use crate::state::rows::agent::{Agent, presence_name};
@@ -344,11 +345,11 @@ pub(crate) fn assign(d: &mut Draft<'_>, id: ConversationId, agent: AgentId) -> R
     });
     if first {
         // A reopened conversation gets a new first reply and a new rating.
-        row.replied = false;
+        row.replied &= row.responses().is_some();
         row.extras_mut().rating = None;
         row.compact();
     }
-    row.replied |= row.is_voice_call();
+    row.replied |= row.is_voice_call() && row.responses().is_none();
     row.answered = true;
     row.service.snoozed_ms = 0;
     row.service.answered_at_ms = row.service.answered_at_ms.or(Some(at_ms));
@@ -360,8 +361,9 @@ pub(crate) fn assign(d: &mut Draft<'_>, id: ConversationId, agent: AgentId) -> R
         let due_ms = at_ms.saturating_add(no_reply.after_ms);
         d.conversation_mut(id)?.set_alarm(Alarm::NoReply, due_ms);
     }
-    if d.conversation(id)?.is_voice_call() && !d.agent(agent)?.settings.is_bot() {
-        d.conversation_mut(id)?.record_response();
+    response::assigned(d, id, agent)?;
+    if d.conversation(id)?.is_voice_call() {
+        message::act(d, id, &Author::Agent { agent, epoch }, Action::Call)?;
     }
     if awaiting && d.agent(agent)?.settings.is_bot() {
         // The bot's reply clears `awaiting_reply`. If it then hands off, a person must still see the message.

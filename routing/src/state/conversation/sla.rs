@@ -14,10 +14,11 @@ use crate::event::{CloseOutcome, EntryKind, Event, Receipt};
 use crate::helpdesk::ConversationStatus;
 use crate::ids::{ConversationId, Millis};
 use crate::rejection::Rejection;
+use crate::report::{Credit, ResultKind};
 use crate::settings::SlaPolicy;
 use crate::sla::business_time::BusinessTime;
 use crate::sla::clock::ClockContext;
-use crate::sla::{ConversationSla, SlaAlert, SlaMetric};
+use crate::sla::{ConversationSla, SlaAlert, SlaClock, SlaMetric};
 use crate::state::draft::Draft;
 use crate::state::rows::conversation::{Alarm, Conversation};
 use crate::state::rows::sla::{OwedResponse, TenantSlas};
@@ -34,6 +35,8 @@ enum ClockAction {
     Achieve,
     /// Stop without a result.
     Cancel,
+    /// Stop without a result, and keep the time in case staff reopen the conversation.
+    Suspend,
 }
 
 /// Updates the SLAs of the conversations that the command changed, and starts a review if it changed their terms.
@@ -46,7 +49,7 @@ pub(crate) fn follow(d: &mut Draft<'_>) -> Result<(), Rejection> {
         let needs_policy = d.slas().review.is_some() || before.is_none_or(|before| may_match_differently(before, row));
         update(d, id, needs_policy)?;
         let row = d.conversation(id)?;
-        if !row.open() && row.tracking.extended.owed == OwedResponse::Next {
+        if !row.open() && row.tracking.extended.owed == OwedResponse::Next && row.responses().is_none() {
             d.conversation_mut(id)?.tracking.extended.owed = OwedResponse::Nothing;
         }
     }
@@ -108,15 +111,21 @@ fn update(d: &mut Draft<'_>, id: ConversationId, needs_policy: bool) -> Result<(
     }
     let mut sla = row.sla().cloned().unwrap_or_default();
     let actions = SlaMetric::ALL.map(|metric| action_for(d, row, metric));
+    let (credit, before) = (row.credit(), d.stored().conversations.get(&id));
 
     // A deadline that passed before this command is a breach even if its timer has not fired yet.
-    record_breaches(d, id, &mut sla)?;
+    let was_open = before.filter(|before| before.open());
+    record_breaches(d, id, &mut sla, was_open.map_or(credit, |before| before.credit()))?;
     let calendar = calendar_of(d, &sla);
     let context = clock_context(&slas, &sla, calendar.as_ref(), d.at_ms);
     for (metric, action) in SlaMetric::ALL.into_iter().zip(actions) {
         // A response is judged by the old policy, even if the same command brings a new one.
-        if matches!(action, ClockAction::Achieve | ClockAction::Cancel) && act(&mut sla, metric, action, context) {
-            d.emit(result(id, &sla, metric, true));
+        if !matches!(action, ClockAction::Run | ClockAction::Pause) && act(&mut sla, metric, action, context) {
+            let answer = d.changes.answers.iter().find(|(answered, _)| *answered == id);
+            let answer = answer.filter(|_| metric != SlaMetric::Resolution);
+            let (credit, at_ms) = (answer.map_or(credit, |(_, answer)| answer.credit), d.at_ms);
+            let event = record(d.conversation_mut(id)?, &sla.policy, (metric, true), credit, at_ms);
+            d.emit(event);
         }
     }
     if needs_policy {
@@ -128,7 +137,18 @@ fn update(d: &mut Draft<'_>, id: ConversationId, needs_policy: bool) -> Result<(
     for (metric, action) in SlaMetric::ALL.into_iter().zip(actions) {
         act(&mut sla, metric, action, context);
     }
-    record_breaches(d, id, &mut sla)?;
+    if let Some((_, source)) = d.changes.merge.as_ref().filter(|(target, _)| *target == id) {
+        let own = response_metric(d.conversation(id)?);
+        for (ours, theirs) in [
+            (own, response_metric(source)),
+            (SlaMetric::Resolution, SlaMetric::Resolution),
+        ] {
+            if let Some(clock) = current_clock(d, source, theirs) {
+                sla.clocks[ours as usize].inherit(&clock, context);
+            }
+        }
+    }
+    record_breaches(d, id, &mut sla, credit)?;
     for metric in SlaMetric::ALL {
         if let Some(due_ms) = sla.clocks[metric as usize].take_warning(context) {
             append_alert(d, id, alert(&sla, SlaAlert::Warning, metric, due_ms))?;
@@ -136,6 +156,22 @@ fn update(d: &mut Draft<'_>, id: ConversationId, needs_policy: bool) -> Result<(
     }
     let next_ms = sla.clocks.iter().filter_map(|clock| clock.next_alert_ms(context)).min();
     store(d, id, sla, next_ms)
+}
+
+/// Returns the target that a person's next message would meet.
+fn response_metric(row: &Conversation) -> SlaMetric {
+    match row.tracking.extended.owed {
+        OwedResponse::First => SlaMetric::FirstResponse,
+        OwedResponse::Next | OwedResponse::Nothing => SlaMetric::NextResponse,
+    }
+}
+
+/// Returns a conversation's clock, including a breach whose timer has not fired yet.
+fn current_clock(d: &Draft<'_>, row: &Conversation, metric: SlaMetric) -> Option<SlaClock> {
+    let sla = row.sla()?;
+    let (calendar, mut clock) = (calendar_of(d, sla), *sla.clock(metric));
+    clock.take_breach(clock_context(d.slas(), sla, calendar.as_ref(), d.at_ms));
+    Some(clock)
 }
 
 /// Writes to the row only if something differs, so that a review does not copy unaffected conversations.
@@ -172,6 +208,11 @@ fn action_for(d: &Draft<'_>, row: &Conversation, metric: SlaMetric) -> ClockActi
     };
     match row.status() {
         _ if is_achieved => ClockAction::Achieve,
+        // The customer of an outbound conversation has not written yet.
+        _ if metric != SlaMetric::Resolution && row.responses().is_some_and(|state| state.owed.is_none()) => {
+            ClockAction::Cancel
+        }
+        ConversationStatus::Resolved if row.responses().is_some() => ClockAction::Suspend,
         ConversationStatus::Resolved => ClockAction::Cancel,
         ConversationStatus::Open if !is_with_bot => ClockAction::Run,
         _ => ClockAction::Pause,
@@ -190,6 +231,7 @@ fn act(sla: &mut ConversationSla, metric: SlaMetric, action: ClockAction, contex
             }
             return is_met;
         }
+        ClockAction::Suspend => return clock.stop(context, false),
         ClockAction::Run if has_policy => clock.run(context),
         ClockAction::Run | ClockAction::Pause => clock.pause(context),
     }
@@ -217,14 +259,20 @@ fn adopt(sla: &mut ConversationSla, policy: Option<&SlaPolicy>, context: ClockCo
     }
 }
 
-fn record_breaches(d: &mut Draft<'_>, id: ConversationId, sla: &mut ConversationSla) -> Result<(), Rejection> {
+fn record_breaches(
+    d: &mut Draft<'_>,
+    id: ConversationId,
+    sla: &mut ConversationSla,
+    credit: Credit,
+) -> Result<(), Rejection> {
     let calendar = calendar_of(d, sla);
     let context = clock_context(d.slas(), sla, calendar.as_ref(), d.at_ms);
     for metric in SlaMetric::ALL {
         if let Some(due_ms) = sla.clocks[metric as usize].take_breach(context) {
             sla.breached_policy.get_or_insert_with(|| sla.policy.clone());
             append_alert(d, id, alert(sla, SlaAlert::Breach, metric, due_ms))?;
-            d.emit(result(id, sla, metric, false));
+            let event = record(d.conversation_mut(id)?, &sla.policy, (metric, false), credit, due_ms);
+            d.emit(event);
         }
     }
     Ok(())
@@ -250,10 +298,23 @@ fn alert(sla: &ConversationSla, alert: SlaAlert, metric: SlaMetric, due_ms: Mill
     }
 }
 
-fn result(conversation: ConversationId, sla: &ConversationSla, metric: SlaMetric, is_met: bool) -> Event {
+/// Adds a result to the conversation, and returns its event.
+fn record(
+    row: &mut Conversation,
+    policy: &str,
+    (metric, is_met): (SlaMetric, bool),
+    credit: Credit,
+    at_ms: Millis,
+) -> Event {
+    let result = ResultKind::Sla {
+        metric,
+        is_met,
+        policy: policy.to_owned(),
+    };
+    row.record_result(at_ms, credit, result);
     Event::SlaResult {
-        conversation,
-        policy: sla.policy.clone(),
+        conversation: row.id,
+        policy: policy.to_owned(),
         metric,
         is_met,
     }
@@ -270,10 +331,12 @@ pub(crate) fn follow_message(row: &mut Conversation, context: ClockContext<'_>, 
     let Some(sla) = row.tracking.sla.as_mut().map(Arc::make_mut) else {
         return;
     };
-    if act(sla, metric, action, context) {
-        events.push(result(row.id, sla, metric, true));
+    let met_policy = act(sla, metric, action, context).then(|| sla.policy.clone());
+    let next_ms = sla.clock(metric).next_alert_ms(context);
+    if let Some(policy) = met_policy {
+        events.push(record(row, &policy, (metric, true), row.credit(), context.at_ms));
     }
-    if let Some(next_ms) = sla.clock(metric).next_alert_ms(context) {
+    if let Some(next_ms) = next_ms {
         row.arm_sla_timer(next_ms);
     }
 }

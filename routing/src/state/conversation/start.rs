@@ -6,13 +6,14 @@ use std::sync::Arc;
 use thin_vec::ThinVec;
 
 use super::admission::{self, Admission};
-use super::{close, deferred_admission, escalate, message, offer, participants, relax, resume, snooze};
+use super::{close, deferred_admission, escalate, message, offer, participants, relax, response, resume, snooze};
 use crate::command::{Author, Body, Principal, Schedule, ScheduleUntil, Value};
 use crate::conversation::channels::{ChannelAddress, IVR_OUTCOME};
 use crate::event::{AgentItemKind, CloseOutcome, EntryKind, Event, OfferOutcome, Phase, Receipt, UnassignReason};
 use crate::ids::{AgentId, Channel, ConversationId, CustomerId, Epoch, QueueId};
 use crate::limits;
 use crate::rejection::Rejection;
+use crate::response::{Action, Effect};
 use crate::settings::Classification;
 use crate::state::config::business_hours;
 use crate::state::draft::Draft;
@@ -147,7 +148,12 @@ pub(crate) fn begin(d: &mut Draft<'_>, who: NewConversation<'_>, message: Option
     if let Some(to) = who.recipient {
         row.update_delivery(|delivery| (delivery.reach, delivery.last_message_ms) = (Some(to.clone()), d.at_ms));
     }
+    let is_outbound =
+        who.recipient.is_some() || (row.is_outbound_call() && matches!(d.by(), Some(Principal::Agent(_))));
     d.put_conversation(row);
+    if is_outbound {
+        response::apply(d, id, (Effect::None, Action::OutboundStart), None)?;
+    }
     if !who.tags.is_empty() {
         features::update(d, id, |state| state.tags.clone_from(who.tags))?;
     }
@@ -378,7 +384,10 @@ fn take_message(d: &mut Draft<'_>, id: ConversationId, message: Option<&Body>) -
         }
         Some(by @ Principal::Admin(_)) => Author::Supervisor(by.clone()),
     };
-    message::record_response(d, id, &author)?;
+    // Staff who write first answer nobody. An API key without a recipient files a request on the customer's behalf.
+    if crate::response::agent_of(&author).is_some() {
+        message::act(d, id, &author, Action::OutboundStart)?;
+    }
     let body = body.clone();
     d.entry(id, EntryKind::Message { author, body }).map(Some)
 }
@@ -635,6 +644,7 @@ pub(crate) fn lose_owner(d: &mut Draft<'_>, id: ConversationId, reason: Unassign
             reason,
         },
     )?;
+    response::unassigned(d, id, agent)?;
     // Invalidate the previous assignee's commands that are still in flight.
     d.next_epoch(id)?;
     d.enter(id, Stage::Waiting)?;

@@ -153,11 +153,13 @@ pub(crate) fn reopen(d: &mut Draft<'_>, id: ConversationId, assignee: Option<Age
         .filter(|_| !answered)
         .and_then(|extras| extras.callback.clone());
     close::reset(d, id)?;
+    let at_ms = d.at_ms;
     let row = d.enter(id, Stage::Waiting)?;
+    row.replied |= answered;
     (row.answered, row.customer_spoke) = (answered, customer_spoke);
     row.awaiting_reply = row.service.ended_unanswered;
     if row.awaiting_reply {
-        row.owe_response();
+        row.owe_response(at_ms);
     }
     row.entered = row.entered.or(Some(queue));
     row.extras_mut().promised = true;

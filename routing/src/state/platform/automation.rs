@@ -188,13 +188,18 @@ impl Tenant {
 
     /// Returns the start of a conversation's period in Unix milliseconds, or `None` if that period is not running.
     pub fn period_start_ms(&self, id: ConversationId, since: ElapsedSince) -> Option<Millis> {
-        self.stored.conversations.get(&id)?.period_start_ms(since)
+        self.stored.conversations.get(&id)?.period_start_ms(since, &self.stored)
     }
 
     /// Returns the conversations in memory from the ID `from` on, each with the starts of [`ElapsedSince::ALL`].
     pub fn period_starts(&self, from: ConversationId) -> impl Iterator<Item = (ConversationId, [Option<Millis>; 4])> {
         let rows = self.stored.conversations.iter_from(from);
-        rows.map(|(id, row)| (*id, ElapsedSince::ALL.map(|since| row.period_start_ms(since))))
+        rows.map(|(id, row)| {
+            (
+                *id,
+                ElapsedSince::ALL.map(|since| row.period_start_ms(since, &self.stored)),
+            )
+        })
     }
 }
 

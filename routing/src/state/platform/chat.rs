@@ -14,6 +14,8 @@ use crate::ids::{ConversationId, FileId, Millis, Seq};
 use crate::limits;
 use crate::platform::contacts::NAME;
 use crate::rejection::Rejection;
+use crate::response::{Action, Effect};
+use crate::state::conversation::response;
 use crate::state::conversation::start::{self, NewConversation};
 use crate::state::conversation::{eviction, message, reopening};
 use crate::state::draft::Draft;
@@ -226,8 +228,8 @@ fn begin(d: &mut Draft<'_>, request: &RecordChatEvent, start: &ResolvedStart) ->
     Ok(start.conversation)
 }
 
-/// Counts an echo as the answer to the customer, unless they have written since it was sent. Reports attribute first
-/// replies to agents, so it is not one.
+/// Counts an echo as the answer to the customer, unless they have written since it was sent. Its author is unknown, so
+/// reports credit no agent.
 fn record_answer(d: &mut Draft<'_>, id: ConversationId, input: &ChatInput) -> Result<(), Rejection> {
     let (sent_ms, at_ms) = (occurred_at_ms(d, input), d.at_ms);
     let row = d.conversation_mut(id)?;
@@ -237,8 +239,8 @@ fn record_answer(d: &mut Draft<'_>, id: ConversationId, input: &ChatInput) -> Re
     if row.open() {
         row.awaiting_reply = false;
         row.clear_alarm(Alarm::NoReply);
-        row.record_response();
-        row.tracking.activity.record_external_reply(at_ms);
+        row.tracking.activity.record_reply(at_ms);
+        response::apply(d, id, (Effect::Responds, Action::Text), None)?;
     }
     Ok(())
 }

@@ -16,6 +16,7 @@ use crate::platform::contacts::{ContactUpdate, ContactUpdateRecord, Feedback, Fe
 use crate::rejection::Rejection;
 use crate::settings::{Classification, Selector};
 use crate::state::conversation::ownership;
+use crate::state::conversation::response;
 use crate::state::conversation::start::{self, NewConversation, new_conversation_row};
 use crate::state::draft::Draft;
 use crate::state::rows::conversation::{Conversation, Stage};
@@ -114,7 +115,12 @@ fn admit(d: &mut Draft<'_>, row: Conversation, summary: &ImportSummary, open: &O
     let awaits_opening = !d.queue(queue)?.open;
     let count = d.base().counts().open() as usize + d.changes.conversations.len() + 1;
     validate::at_most("number of open conversations", count, limits::CONVERSATIONS_MAX)?;
+    let replied = row.replied;
     d.put_conversation(row);
+    if let Some(owed) = (d.conversation_mut(conversation)?.responses_mut()).and_then(|state| state.owed.as_mut()) {
+        // Rules count from the import, like all timers.
+        owed.at_ms = assigned_at_ms;
+    }
     d.emit(Event::ImportedOpen {
         conversation,
         customer: summary.customer.clone(),
@@ -133,8 +139,9 @@ fn admit(d: &mut Draft<'_>, row: Conversation, summary: &ImportSummary, open: &O
         ownership::waive_capacity(d, agent, &summary.channel)?;
         Stage::Assigned { agent, assigned_at_ms }
     };
+    response::assigned(d, conversation, agent)?;
     let row = d.enter(conversation, stage)?;
-    row.answered = true;
+    (row.answered, row.replied) = (true, replied);
     row.service.answered_at_ms.get_or_insert(assigned_at_ms);
     let (channel, customer) = (summary.channel.clone(), summary.customer.clone());
     d.agent_item(
@@ -252,7 +259,7 @@ fn past_row(d: &mut Draft<'_>, transcript: &Transcript<'_>, summary: &ImportSumm
         ..new_conversation_row(d, &new)
     };
     if row.replied {
-        row.record_response();
+        row.record_response(None, false, closed_at_ms);
     }
     row.offers.last_agent = summary.agent;
     row.tracking.updated_at_ms = closed_at_ms;
@@ -297,7 +304,7 @@ fn open_row(
     row.escalated = u8::MAX;
     (row.awaiting_reply, row.customer_spoke) = (open.awaiting_reply, true);
     if open.awaiting_reply {
-        row.owe_response();
+        row.owe_response(d.at_ms);
     }
     row.tracking.activity.status_change_ms = d.at_ms;
     row.extras_mut().promised = true;

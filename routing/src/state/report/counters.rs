@@ -5,7 +5,7 @@ use crate::event::{AgentItem, AgentItemKind, CloseOutcome, Event, OfferOutcome};
 use crate::ids::{AgentId, ConversationId, Millis};
 use crate::limits::RATING_MAX;
 use crate::platform::repeats::{Mark, Resolution};
-use crate::report::{Metrics, Subject, quarter_hour_of};
+use crate::report::{Credit, Metrics, ResultKind, Subject, quarter_hour_of};
 use crate::state::rows::conversation::Conversation;
 
 /// Returns whether an event contributes to any metric.
@@ -25,7 +25,8 @@ pub(super) fn counts(event: &Event) -> bool {
 
 /// Returns the agent in whose report a closed conversation counts.
 pub(super) fn credited_agent(row: &Conversation) -> Option<AgentId> {
-    row.offers.last_agent.filter(|_| row.has_agent_reply())
+    let assignee = row.assignee().filter(|_| row.responses().is_some());
+    assignee.or(row.offers.last_agent.filter(|_| row.has_agent_reply()))
 }
 
 /// Counts a conversation that closed at `at_ms`, and its resolution if it has one.
@@ -41,6 +42,20 @@ pub(super) fn add_closure(metrics: &mut Metrics, row: &Conversation, at_ms: Mill
 }
 
 impl ReportFold<'_> {
+    /// Records the result of each closure that [`Self::closed`] counts.
+    pub(super) fn record_closures(&self, row: &mut Conversation) {
+        let (id, counts) = (row.id, !row.is_discarded());
+        let closed = self.events.iter().filter_map(super::closed);
+        for _ in closed.filter(|(closed, _)| *closed == id && counts) {
+            let closure = ResultKind::Closure {
+                resolution_ms: row.resolved.then(|| row.active_ms(self.at_ms)),
+                has_reply: row.has_agent_reply(),
+            };
+            let (agent, queue) = (credited_agent(row), row.queue);
+            row.record_result(self.at_ms, Credit { agent, queue }, closure);
+        }
+    }
+
     pub(super) fn count_event<'b>(&mut self, event: &Event, row: impl Fn(&ConversationId) -> Option<&'b Conversation>) {
         match event {
             // An outbound conversation, which starts closed, is not a repeat contact.

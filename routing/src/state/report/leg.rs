@@ -7,6 +7,7 @@ use super::undo::HandledLeg;
 use crate::command::Principal;
 use crate::event::{EntryKind, Event, UnassignReason};
 use crate::ids::{AgentId, ConversationId, Millis};
+use crate::report::{Credit, Metrics, ResultKind, Subject, quarter_hour_of};
 use crate::state::rows::conversation::{Conversation, Stage};
 
 /// The measurements of the current agent's assignment (a leg), stored with the conversation.
@@ -95,7 +96,7 @@ impl ReportFold<'_> {
         after: Option<&mut Conversation>,
     ) -> Option<HandledLeg> {
         let (was, is) = (owner(before), owner(after.as_deref()));
-        let (mut leg, mut handled, mut excluded_ms) = (None, None, 0);
+        let (mut leg, mut handled, mut excluded_ms, mut result) = (None, None, 0, None);
         if let (Some(row), Some((agent, _))) = (before, was) {
             let mut so_far = row.leg.as_deref().cloned().unwrap_or_default();
             so_far.settle(row, self.at_ms, self.clocks(agent));
@@ -103,7 +104,14 @@ impl ReportFold<'_> {
                 leg = Some(so_far);
             } else {
                 let end = self.end_of(row, is.map(|(agent, _)| agent));
-                self.end_leg(row, agent, &so_far, end);
+                let is_bot = after.as_deref().is_some_and(|after| self.is_bot(after, agent));
+                result = Some((
+                    Credit {
+                        agent: Some(agent),
+                        ..row.credit()
+                    },
+                    self.end_leg(row, (agent, is_bot), &so_far, end),
+                ));
                 excluded_ms = so_far.excluded_ms;
                 handled = (end == LegEnd::Handled).then_some(HandledLeg {
                     agent,
@@ -114,6 +122,9 @@ impl ReportFold<'_> {
             }
         }
         let after = after?;
+        if let Some((credit, handling)) = result {
+            after.record_result(self.at_ms, credit, handling);
+        }
         if excluded_ms > 0 {
             after.service.served_ms = after.service.served_ms.saturating_sub(excluded_ms);
         }
@@ -168,31 +179,52 @@ impl ReportFold<'_> {
         LegEnd::Handled
     }
 
-    fn end_leg(&mut self, row: &Conversation, agent: AgentId, leg: &Leg, end: LegEnd) {
+    /// Returns whether an agent's handle time stays out of the queue's, because they are a bot. Version 1 includes it.
+    pub(super) fn is_bot(&self, row: &Conversation, agent: AgentId) -> bool {
+        let agent = self.agent(agent).or(self.agents.get(&agent).map(|row| &**row));
+        row.responses().is_some() && agent.is_some_and(|agent| agent.settings.is_bot())
+    }
+
+    /// Counts a finished leg, and returns its result.
+    fn end_leg(&mut self, row: &Conversation, (agent, is_bot): (AgentId, bool), leg: &Leg, end: LegEnd) -> ResultKind {
         let done = matches!(end, LegEnd::Handled | LegEnd::TransferredCold | LegEnd::TransferredWarm);
-        self.book_work(row, Some(agent), |metrics| {
+        let handling = |metrics: &mut Metrics| {
             let work = &mut metrics.work;
             work.talk_ms += leg.talk_ms;
             work.hold_ms += leg.hold_ms;
             work.wrap_ms += leg.wrap_ms;
             work.attention += leg.attention;
             work.handled += u64::from(done);
+            if done {
+                metrics.handle_times.record(leg.all_ms());
+            }
+        };
+        let channel = row.channel.clone();
+        match is_bot {
+            true => self.book(quarter_hour_of(self.at_ms), Subject::Agent { agent, channel }, handling),
+            false => self.book_work(row, Some(agent), handling),
+        }
+        self.book_work(row, Some(agent), |metrics| {
+            let work = &mut metrics.work;
             work.transferred_cold += u64::from(end == LegEnd::TransferredCold);
             work.transferred_warm += u64::from(end == LegEnd::TransferredWarm);
             work.requeued += u64::from(end == LegEnd::Requeued);
             work.reassigned += u64::from(end == LegEnd::Reassigned);
-            if done {
-                metrics.handle_times.record(leg.all_ms());
-            }
         });
         // An email can stay open for days, which would distort the wait estimates for chats in the same queue.
-        if row.can_wait() {
-            return;
+        if !row.can_wait() {
+            // The leg used the agent's capacity for this long, however it ended.
+            self.learn_slot(row, leg);
+            if done {
+                self.learn_from(agent, leg);
+            }
         }
-        // The leg used the agent's capacity for this long, however it ended.
-        self.learn_slot(row, leg);
-        if done {
-            self.learn_from(agent, leg);
+        ResultKind::Handling {
+            talk_ms: leg.talk_ms,
+            hold_ms: leg.hold_ms,
+            wrap_ms: leg.wrap_ms,
+            is_handled: done,
+            is_bot,
         }
     }
 }

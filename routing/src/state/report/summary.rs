@@ -3,7 +3,7 @@
 use super::tally;
 use crate::event::{ClosedConversation, ConversationView};
 use crate::ids::{AgentId, ConversationId};
-use crate::report::Metrics;
+use crate::report::{Metrics, Results};
 use crate::state::rows::conversation::Conversation;
 use crate::state::rows::conversation::record::Record;
 use crate::state::rows::tenant::Tenant;
@@ -19,6 +19,8 @@ pub struct ConversationSummary {
     pub metrics: Metrics,
     /// The milliseconds from its start to its end, without the time that waits exclude, or `None` until it ends.
     pub duration_ms: Option<u64>,
+    /// The results that count in reports.
+    pub results: Results,
 }
 
 fn summarize(row: &Conversation, view: ConversationView) -> ConversationSummary {
@@ -27,6 +29,7 @@ fn summarize(row: &Conversation, view: ConversationView) -> ConversationSummary 
         last_agent: row.offers.last_agent,
         metrics: tally::metrics(row).unwrap_or_default(),
         duration_ms: row.service.ended_at_ms.map(|at_ms| row.active_ms(at_ms)),
+        results: row.results(),
     }
 }
 

@@ -9,7 +9,7 @@ use super::waits::Waits;
 use super::{ReportFold, counters};
 use crate::event::CloseOutcome;
 use crate::ids::{AgentId, Millis, QueueId};
-use crate::report::{Metrics, RowKey, Subject, quarter_hour_of};
+use crate::report::{Metrics, ResultKind, Results, RowKey, Subject, quarter_hour_of};
 use crate::state::rows::conversation::Conversation;
 
 /// What the reports counted when staff closed a conversation.
@@ -68,18 +68,30 @@ impl ReportFold<'_> {
     }
 
     fn undo(&mut self, closure: &Closure, before: &Conversation, after: &mut Conversation) {
-        if let Some(at_ms) = before.service.ended_at_ms.filter(|_| !closure.is_discarded) {
+        let ended_at_ms = before.service.ended_at_ms.filter(|_| !closure.is_discarded);
+        if let Some(at_ms) = ended_at_ms {
             let mut counted = Metrics::default();
             counters::add_closure(&mut counted, before, at_ms);
-            self.retract(before, at_ms, closure.queue, counters::credited_agent(before), &counted);
+            // Staff can change the assignee of a closed conversation.
+            let results = before.responses().and_then(|state| state.results.as_deref());
+            let mut recorded = results.into_iter().flat_map(Results::iter);
+            let recorded = recorded.rfind(|(.., kind)| matches!(kind, ResultKind::Closure { .. }));
+            let agent = recorded.map_or(counters::credited_agent(before), |(_, credit, _)| credit.agent);
+            self.retract(before, at_ms, Some(closure.queue), agent, &counted);
         }
         if let Some(leg) = closure.handled {
             // The time was spent, so it stays, as it does for an assignment that was requeued.
             let mut counted = Metrics::default();
             counted.work.handled = 1;
             counted.handle_times.record(leg.handle_ms);
-            self.retract(before, leg.ended_at_ms, leg.queue, Some(leg.agent), &counted);
+            let queue = (!self.is_bot(after, leg.agent)).then_some(leg.queue);
+            self.retract(before, leg.ended_at_ms, queue, Some(leg.agent), &counted);
         }
+        let undo = ResultKind::Undo {
+            closure: ended_at_ms.is_some(),
+            handling: closure.handled.is_some(),
+        };
+        after.record_result(self.at_ms, after.credit(), undo);
         if closure.queue == after.queue {
             self.restore_waits(after, &closure.canceled_waits);
         }
@@ -93,7 +105,7 @@ impl ReportFold<'_> {
         &mut self,
         row: &Conversation,
         at_ms: Millis,
-        queue: Option<QueueId>,
+        queue: Option<Option<QueueId>>,
         agent: Option<AgentId>,
         counted: &Metrics,
     ) {
@@ -102,7 +114,8 @@ impl ReportFold<'_> {
             agent,
             channel: channel.clone(),
         });
-        for subject in [Subject::Queue { queue, channel }].into_iter().chain(of_agent) {
+        let of_queue = queue.map(|queue| Subject::Queue { queue, channel });
+        for subject in of_queue.into_iter().chain(of_agent) {
             self.report.rows.change(RowKey { quarter_ms, subject }, |metrics| {
                 metrics.work.subtract(&counted.work);
                 metrics.handle_times.subtract(&counted.handle_times);

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use super::ReportFold;
 use crate::event::CloseOutcome;
 use crate::platform::repeats::Mark;
-use crate::report::{Subject, quarter_hour_of};
+use crate::report::{ResultKind, Subject, quarter_hour_of};
 use crate::state::rows::conversation::{Conversation, Stage};
 
 impl ReportFold<'_> {
@@ -19,6 +19,7 @@ impl ReportFold<'_> {
         }
         if !is_undo && after.open() && !after.has_agent_reply() && before.is_some_and(|before| !before.open()) {
             self.mark(after, Mark::Contacted);
+            after.record_result(self.at_ms, after.credit(), ResultKind::Return);
         }
         self.batch(before, after);
         self.waits(before, after);

@@ -1,21 +1,23 @@
-//! Measures how long customers wait for an agent's first reply.
+//! Measures how long customers wait for a person.
 //!
-//! A wait counts as answered when the assignee or a conferencing agent first writes to the customer. The recorded wait
-//! time ends earlier, at the start of that assignment, so it differs from first response time. For example, a customer
-//! who is assigned immediately and gets a reply a minute later has a wait of zero and a first response time of one
-//! minute. If the assignee never writes, the wait continues until another agent does or the customer abandons.
+//! A wait counts as answered when a person responds ([`crate::response`]). The recorded wait time ends earlier, at the
+//! start of the current assignment, so it differs from first response time. For example, a customer who is assigned
+//! immediately and gets a reply a minute later has a wait of zero and a first response time of one minute. If the
+//! assignee never writes, the wait continues until another person does or the customer abandons.
 //!
 //! Two waits are measured for each conversation. The queue wait restarts in each queue that the conversation enters,
 //! even after a reply. The customer wait starts when the customer arrives or returns, and ends with the first reply
-//! from any agent. Both exclude time that the conversation spent snoozed, closed or outside business hours.
+//! from any agent. Both count only the people's time on the conversation's stopwatch.
+//!
+//! In log version 1, a bot's reply answers a wait and a supervisor's does not, and there is no stopwatch.
 
 use serde::{Deserialize, Serialize};
 
 use super::ReportFold;
 use crate::event::{CloseOutcome, Event};
-use crate::ids::{Millis, QueueId};
-use crate::report::{Metrics, RowKey, Subject, quarter_hour_of};
-use crate::state::rows::conversation::{Conversation, FirstWait, Stage, WaitEnd};
+use crate::ids::{AgentId, Millis, QueueId};
+use crate::report::{Credit, Metrics, ResultKind, RowKey, Subject, WaitResult, WaitScope, quarter_hour_of};
+use crate::state::rows::conversation::{Answer, Conversation, FirstWait, Responses, Stage, WaitEnd};
 
 /// A starting point for measuring a customer's wait. Time spent snoozed or outside business hours does not count as
 /// waiting, so the mark also stores how much such time had already accumulated.
@@ -107,10 +109,23 @@ impl Wait {
 }
 
 impl WaitMark {
-    /// Returns the wait time from this starting point to `until_ms`, in milliseconds. Time spent snoozed, closed or
-    /// outside business hours is excluded.
-    fn until(self, row: &Conversation, until_ms: Millis) -> u64 {
-        let rested_ms = row.queueing().excluded_ms.saturating_sub(self.rested_ms);
+    fn now(row: &Conversation, at_ms: Millis) -> Self {
+        let rested_ms = match row.responses() {
+            Some(state) => at_ms.saturating_sub(state.stopwatch.people_ms),
+            None => row.queueing().excluded_ms,
+        };
+        Self { at_ms, rested_ms }
+    }
+
+    /// Returns the wait until the stopwatch showed `people_ms`.
+    fn until_reading(self, people_ms: u64) -> u64 {
+        people_ms.saturating_add(self.rested_ms).saturating_sub(self.at_ms)
+    }
+
+    /// Returns the wait time from this starting point to `until_ms`, in log version 1. `excluded_ms` is the
+    /// conversation's total time spent snoozed, closed or outside business hours.
+    fn until(self, excluded_ms: u64, until_ms: Millis) -> u64 {
+        let rested_ms = excluded_ms.saturating_sub(self.rested_ms);
         until_ms.saturating_sub(self.at_ms).saturating_sub(rested_ms)
     }
 }
@@ -119,7 +134,7 @@ impl Conversation {
     /// Returns whether an agent has written to the customer since the conversation started or was reopened. For voice
     /// calls, an assignment counts as a reply.
     pub(crate) fn has_agent_reply(&self) -> bool {
-        self.answered && self.replied
+        self.replied && (self.answered || self.responses().is_some())
     }
 
     /// Returns whether the conversation is a voice call or a callback, in which the agent speaks instead of writing.
@@ -128,9 +143,29 @@ impl Conversation {
     }
 
     /// Returns whether the customer is waiting for a first reply, either in a queue or from an assignee who has not
-    /// written yet.
+    /// written yet. A customer who is talking to a bot is not.
     pub(crate) fn awaits_first_reply(&self) -> bool {
-        self.began_to_wait().is_some()
+        self.began_to_wait().is_some() && !(self.is_with_bot() && self.replied)
+    }
+
+    /// Returns whether a response would end a wait, including one that a bot or a snooze has interrupted.
+    pub(crate) fn has_open_wait(&self) -> bool {
+        self.waits().get().queue.is_some()
+    }
+
+    /// Lengthens the current waits to that of a merged conversation, if its customer has waited longer.
+    pub(crate) fn inherit_wait(&mut self, source: &Self) {
+        let reading = |row: &Self| row.responses().map(|state| state.stopwatch.people_ms);
+        let (Some(began), Some(theirs), Some(ours)) = (source.began_to_wait(), reading(source), reading(self)) else {
+            return;
+        };
+        let mut waits = self.waits().get();
+        for wait in [&mut waits.customer, &mut waits.queue].into_iter().flatten() {
+            if let Some(mark) = &mut wait.began {
+                mark.rested_ms += began.until_reading(theirs).saturating_sub(mark.until_reading(ours));
+            }
+        }
+        self.update_waits(|stored| *stored = waits.into());
     }
 
     fn began_to_wait(&self) -> Option<WaitMark> {
@@ -143,15 +178,30 @@ impl Conversation {
     /// `closed_since_ms` is the time at which the queue closed, or `None` if it is open.
     pub(crate) fn unserved_wait_ms(&self, at_ms: Millis, closed_since_ms: Option<Millis>) -> u64 {
         let began = self.began_to_wait();
-        began.map_or(0, |began| self.wait_until_abandoned_ms(began, at_ms, closed_since_ms))
+        began.map_or(0, |began| {
+            self.wait_until_abandoned_ms(self, began, at_ms, closed_since_ms)
+        })
     }
 
     /// Returns how long the customer waited before abandoning, in milliseconds. The wait normally ends at `at_ms`. It
     /// ends earlier if the queue closed, or if the customer disconnected and the conversation was put on hold.
-    fn wait_until_abandoned_ms(&self, began: WaitMark, at_ms: Millis, closed_since_ms: Option<Millis>) -> u64 {
+    /// `current` is the same conversation, with its stopwatch at `at_ms`.
+    fn wait_until_abandoned_ms(
+        &self,
+        current: &Self,
+        began: WaitMark,
+        at_ms: Millis,
+        closed_since_ms: Option<Millis>,
+    ) -> u64 {
         let gave_up_ms = self.absent_since_ms().filter(|_| self.held()).unwrap_or(at_ms);
         let closed_ms = closed_since_ms.filter(|_| self.in_queue()).unwrap_or(at_ms);
-        began.until(self, gave_up_ms.min(closed_ms))
+        match current.responses() {
+            Some(state) => {
+                let absent_ms = closed_ms.saturating_sub(gave_up_ms);
+                began.until_reading(state.stopwatch.people_ms).saturating_sub(absent_ms)
+            }
+            None => began.until(self.queueing().excluded_ms, gave_up_ms.min(closed_ms)),
+        }
     }
 
     /// Returns how long the customer has waited for the first reply, in milliseconds.
@@ -161,11 +211,14 @@ impl Conversation {
             at_ms: self.started_at_ms,
             rested_ms: 0,
         });
-        came.until(self, at_ms)
+        came.until(self.queueing().excluded_ms, at_ms)
     }
 
     /// Returns the conversation's age in milliseconds, excluding time spent snoozed, closed or outside business hours.
     pub(crate) fn active_ms(&self, at_ms: Millis) -> u64 {
+        if let Some(Responses { stopwatch, .. }) = self.responses() {
+            return (stopwatch.people_ms + stopwatch.bot_ms + stopwatch.customer_ms).saturating_sub(self.started_at_ms);
+        }
         let since_ms = at_ms.saturating_sub(self.started_at_ms);
         since_ms.saturating_sub(self.queueing().excluded_ms)
     }
@@ -198,12 +251,34 @@ impl ReportFold<'_> {
     pub(super) fn waits(&mut self, before: Option<&Conversation>, row: &mut Conversation) {
         let mut waits = row.waits().get();
         let spoken = std::mem::take(&mut waits.spoken);
-        self.begin(before, row, &mut waits);
+        let answers = self.changes.answers.iter().filter(|(id, _)| *id == row.id);
+        let answers: Vec<Answer> = answers.map(|(_, answer)| *answer).collect();
         let mut finished = None;
-        if spoken || (row.is_voice_call() && row.owner().is_some()) {
-            finished = self.end_answered(before, row, &waits, spoken);
+        // A macro can reply and then move the conversation, which begins another wait.
+        let has_moved_on = answers.first().is_some_and(|answer| answer.credit.queue != row.queue);
+        if !has_moved_on {
+            self.begin(before, row, &mut waits);
+        }
+        if let Some(answer) = answers.first() {
+            finished = self.end_answered(row, &waits, answer.credit, |began| {
+                began.until_reading(answer.picked_up_ms)
+            });
+            if let Some(reply_ms) = answer.first_response_ms {
+                self.count_first_response(row, answer.credit, reply_ms);
+                let end = WaitEnd::Answered {
+                    reply_ms: Some(reply_ms),
+                };
+                finished = finished.map(|wait| FirstWait { end, ..wait });
+            }
+            waits = Waits::default();
+            if has_moved_on {
+                self.begin(before, row, &mut waits);
+            }
+        } else if row.responses().is_none() && (spoken || (row.is_voice_call() && row.owner().is_some())) {
+            finished = self.end_answered_in_version_1(before, row, &waits, spoken);
             (waits.customer, waits.queue) = (None, None);
-        } else if row.stage == Stage::Scheduled {
+        }
+        if row.stage == Stage::Scheduled {
             for (of, wait) in [
                 (RowScope::Queue(row.queue), &mut waits.queue),
                 (RowScope::Customers, &mut waits.customer),
@@ -213,10 +288,12 @@ impl ReportFold<'_> {
                 }
             }
         } else if !row.is_active_in_queue() {
-            finished = self.end_unanswered(before.unwrap_or(row), row, &waits);
+            finished = finished.or(self.end_unanswered(before, row, &waits));
             (waits.customer, waits.queue) = (None, None);
         }
-        if finished.is_some() && row.service.first_wait.is_none() {
+        // A conversation that a bot closed can still have a first wait for a person.
+        let is_replaced = |wait: FirstWait| wait.end == WaitEnd::Canceled && row.responses().is_some();
+        if finished.is_some() && row.service.first_wait.is_none_or(is_replaced) {
             row.service.first_wait = finished;
         }
         if waits != row.waits().get() {
@@ -259,11 +336,14 @@ impl ReportFold<'_> {
         if row.has_agent_reply() && waits.queue.is_none() && before.is_some_and(is_continued) {
             return;
         }
-        let now = WaitMark {
-            at_ms: self.at_ms,
-            rested_ms: row.queueing().excluded_ms,
-        };
-        let was = before.filter(|before| before.is_active_in_queue());
+        let (now, was) = (
+            WaitMark::now(row, self.at_ms),
+            before.filter(|before| before.is_active_in_queue()),
+        );
+        // The customer of an outbound conversation is not waiting.
+        if row.responses().is_some_and(|state| state.owed.is_none()) && !row.replied {
+            return;
+        }
         let moved_on = was.filter(|was| was.queue != row.queue);
         if let (Some(was), Some(began)) = (moved_on, waits.queue.and_then(|wait| wait.began)) {
             self.book_wait(RowScope::Queue(was.queue), row, began.at_ms, |row| {
@@ -289,61 +369,29 @@ impl ReportFold<'_> {
         }
     }
 
-    /// Records in the metrics that the customer's wait ended with an answer. `spoken` is true if the agent wrote a
-    /// message, and false if they answered a call. Returns the customer's wait across all queues, if there was one.
+    /// Counts the waits as answered. `waited` returns the duration of the wait that began at a mark. Returns the
+    /// customer's wait across all queues, if there was one.
     fn end_answered(
         &mut self,
-        before: Option<&Conversation>,
-        row: &Conversation,
+        row: &mut Conversation,
         waits: &Waits,
-        spoken: bool,
+        credit: Credit,
+        waited: impl Fn(WaitMark) -> u64,
     ) -> Option<FirstWait> {
-        // A macro can reply and then resolve or reassign the conversation in the same command.
-        let macro_user = self.macro_user(row.id);
-        let assigned = before
-            .filter(|before| macro_user.is_some() && before.owner() == macro_user)
-            .unwrap_or(row);
-        let mut finished = None;
-        let (met_ms, target_ms) = (
-            // A snooze after the assignment must not shorten the wait before it.
-            (assigned.stage.assigned_at_ms())
-                .map_or(self.at_ms, |at_ms| at_ms.saturating_add(assigned.service.snoozed_ms)),
-            self.target_ms(row.queue),
-        );
-        for (of, wait) in [
-            (RowScope::Queue(row.queue), waits.queue),
-            (RowScope::Customers, waits.customer),
-        ] {
-            let Some((came, began)) = wait.and_then(|wait| Some((wait.came, wait.began?))) else {
-                continue;
-            };
-            let (waited_ms, reply_ms) = (began.until(row, met_ms), came.until(row, self.at_ms));
-            let answered = |metrics: &mut Metrics| {
+        let [in_queue, overall] = self.results(waits, credit.queue, true, waited);
+        let add = |wait: WaitResult| {
+            move |metrics: &mut Metrics| {
                 metrics.visits.answered += 1;
-                metrics.visits.answered_within += u64::from(waited_ms <= target_ms);
-                metrics.visits.answered_wait_ms += waited_ms;
-                metrics.wait_max_ms = metrics.wait_max_ms.max(waited_ms);
-                metrics.waits.record(waited_ms);
-            };
-            let replied = |metrics: &mut Metrics| {
-                metrics.work.replied += 1;
-                metrics.work.first_reply_ms += reply_ms;
-                metrics.first_replies.record(reply_ms);
-            };
-            self.book_wait(of, row, began.at_ms, answered);
-            if spoken {
-                self.book_wait(of, row, self.at_ms, replied);
+                metrics.visits.answered_within += u64::from(wait.within_target);
+                metrics.visits.answered_wait_ms += wait.waited_ms;
+                metrics.wait_max_ms = metrics.wait_max_ms.max(wait.waited_ms);
+                metrics.waits.record(wait.waited_ms);
             }
-            let RowScope::Queue(queue) = of else {
-                let reply_ms = spoken.then_some(reply_ms);
-                finished = Some(FirstWait {
-                    waited_ms,
-                    within_target: waited_ms <= target_ms,
-                    end: WaitEnd::Answered { reply_ms },
-                });
-                continue;
-            };
-            if let Some(agent) = macro_user.or(row.owner()) {
+        };
+        if let Some(wait) = in_queue {
+            let (queue, waited_ms) = (credit.queue, wait.waited_ms);
+            self.book_wait(RowScope::Queue(queue), row, wait.began_ms, add(wait));
+            if let Some(agent) = credit.agent {
                 if let Some(queue) = queue {
                     self.emitted.push(Event::Answered {
                         conversation: row.id,
@@ -356,18 +404,13 @@ impl ReportFold<'_> {
                 self.book(
                     quarter_hour_of(self.at_ms),
                     Subject::Agent { agent, channel },
-                    |metrics| {
-                        answered(metrics);
-                        if spoken {
-                            replied(metrics);
-                        }
-                    },
+                    add(wait),
                 );
             }
             if let Some(estimate) = row.notes.explanation.as_ref().and_then(|why| why.estimate) {
                 let channel = row.channel.clone();
                 self.book(
-                    quarter_hour_of(began.at_ms),
+                    quarter_hour_of(wait.began_ms),
                     Subject::Queue { queue, channel },
                     |metrics| {
                         metrics.visits.estimated += 1;
@@ -378,52 +421,145 @@ impl ReportFold<'_> {
             }
             self.learn_wait(queue, waited_ms, false);
         }
-        finished
+        self.record_waits(row, credit, [in_queue, overall]);
+        let wait = overall?;
+        self.book_wait(RowScope::Customers, row, wait.began_ms, add(wait));
+        Some(FirstWait {
+            waited_ms: wait.waited_ms,
+            within_target: wait.within_target,
+            end: WaitEnd::Answered { reply_ms: None },
+        })
     }
 
-    fn end_unanswered(&mut self, before: &Conversation, row: &Conversation, waits: &Waits) -> Option<FirstWait> {
-        let mut finished = None;
+    /// Returns the results of the wait in the queue and of the customer's wait, if they are running.
+    fn results(
+        &self,
+        waits: &Waits,
+        queue: Option<QueueId>,
+        is_answered: bool,
+        waited: impl Fn(WaitMark) -> u64,
+    ) -> [Option<WaitResult>; 2] {
+        [(waits.queue, WaitScope::Queue), (waits.customer, WaitScope::Customer)].map(|(wait, scope)| {
+            let began = wait?.began?;
+            let waited_ms = waited(began);
+            Some(WaitResult {
+                began_ms: began.at_ms,
+                waited_ms,
+                is_answered,
+                within_target: waited_ms <= self.target_ms(queue),
+                scope,
+            })
+        })
+    }
+
+    fn record_waits(&self, row: &mut Conversation, credit: Credit, mut waits: [Option<WaitResult>; 2]) {
+        let scope = WaitScope::Both;
+        if let [Some(in_queue), Some(overall)] = waits.map(|wait| wait.map(|wait| WaitResult { scope, ..wait }))
+            && in_queue == overall
+        {
+            waits = [Some(overall), None];
+        }
+        for wait in waits.into_iter().flatten() {
+            row.record_result(self.at_ms, credit, ResultKind::Wait(wait));
+        }
+    }
+
+    fn count_first_response(&mut self, row: &Conversation, credit: Credit, reply_ms: u64) {
+        self.count_reply(row, RowScope::Queue(credit.queue), credit.agent, reply_ms);
+        self.count_reply(row, RowScope::Customers, None, reply_ms);
+    }
+
+    fn count_reply(&mut self, row: &Conversation, of: RowScope, agent: Option<AgentId>, reply_ms: u64) {
+        let add = |metrics: &mut Metrics| {
+            metrics.work.replied += 1;
+            metrics.work.first_reply_ms += reply_ms;
+            metrics.first_replies.record(reply_ms);
+        };
+        self.book_wait(of, row, self.at_ms, add);
+        if let Some(agent) = agent {
+            let channel = row.channel.clone();
+            self.book(quarter_hour_of(self.at_ms), Subject::Agent { agent, channel }, add);
+        }
+    }
+
+    /// Counts an answer as log version 1 does, where each wait has its own first reply. `spoken` is true if the agent
+    /// wrote a message, and false if they answered a call.
+    fn end_answered_in_version_1(
+        &mut self,
+        before: Option<&Conversation>,
+        row: &mut Conversation,
+        waits: &Waits,
+        spoken: bool,
+    ) -> Option<FirstWait> {
+        // A macro can reply and then resolve or reassign the conversation in the same command.
+        let macro_user = self.macro_user(row.id);
+        let assigned = before
+            .filter(|before| macro_user.is_some() && before.owner() == macro_user)
+            .unwrap_or(row);
+        // A snooze after the assignment must not shorten the wait before it.
+        let met_ms = (assigned.stage.assigned_at_ms())
+            .map_or(self.at_ms, |at_ms| at_ms.saturating_add(assigned.service.snoozed_ms));
+        let (agent, queue, excluded_ms) = (macro_user.or(row.owner()), row.queue, row.queueing().excluded_ms);
+        let finished = self.end_answered(row, waits, Credit { agent, queue }, |began| {
+            began.until(excluded_ms, met_ms)
+        });
+        let mut reply_ms = None;
+        for (of, wait, agent) in [
+            (RowScope::Queue(queue), waits.queue, agent),
+            (RowScope::Customers, waits.customer, None),
+        ] {
+            let wait = wait.filter(|wait| spoken && wait.began.is_some());
+            reply_ms = wait.map(|wait| wait.came.until(excluded_ms, self.at_ms));
+            if let Some(reply_ms) = reply_ms {
+                self.count_reply(row, of, agent, reply_ms);
+            }
+        }
+        let end = WaitEnd::Answered { reply_ms };
+        finished.map(|wait| FirstWait { end, ..wait })
+    }
+
+    fn end_unanswered(
+        &mut self,
+        before: Option<&Conversation>,
+        row: &mut Conversation,
+        waits: &Waits,
+    ) -> Option<FirstWait> {
         let outcome = self.outcome(row);
         let short = outcome == Some(CloseOutcome::ShortAbandoned);
         let gave_up = short || outcome == Some(CloseOutcome::Abandoned);
-        let (target_ms, closed_since_ms) = (self.target_ms(row.queue), self.closed_since_ms(row.queue));
-        for (of, wait) in [
-            (RowScope::Queue(row.queue), waits.queue),
-            (RowScope::Customers, waits.customer),
-        ] {
-            let Some(began) = wait.and_then(|wait| wait.began) else {
-                continue;
-            };
-            if !gave_up {
-                self.book_wait(of, row, began.at_ms, |row| row.visits.canceled += 1);
-                if matches!(of, RowScope::Customers) {
-                    finished = Some(FirstWait {
-                        waited_ms: 0,
-                        within_target: false,
-                        end: WaitEnd::Canceled,
-                    });
+        let (at_ms, queue, closed_since_ms) = (self.at_ms, row.queue, self.closed_since_ms(row.queue));
+        let waited = |began| (before.unwrap_or(row)).wait_until_abandoned_ms(row, began, at_ms, closed_since_ms);
+        let [in_queue, overall] = self.results(waits, queue, false, waited);
+        for (of, wait) in [(RowScope::Queue(queue), in_queue), (RowScope::Customers, overall)] {
+            let Some(wait) = wait else { continue };
+            self.book_wait(of, row, wait.began_ms, |metrics| {
+                if !gave_up {
+                    metrics.visits.canceled += 1;
+                    return;
                 }
-                continue;
-            }
-            let waited_ms = before.wait_until_abandoned_ms(began, self.at_ms, closed_since_ms);
-            self.book_wait(of, row, began.at_ms, |metrics| {
                 metrics.visits.abandoned += 1;
-                metrics.visits.abandoned_within += u64::from(waited_ms <= target_ms);
+                metrics.visits.abandoned_within += u64::from(wait.within_target);
                 metrics.visits.short_abandoned += u64::from(short);
-                metrics.visits.abandoned_wait_ms += waited_ms;
-                metrics.wait_max_ms = metrics.wait_max_ms.max(waited_ms);
+                metrics.visits.abandoned_wait_ms += wait.waited_ms;
+                metrics.wait_max_ms = metrics.wait_max_ms.max(wait.waited_ms);
             });
-            if let RowScope::Queue(queue) = of {
-                self.learn_wait(queue, waited_ms, true);
-            } else {
-                finished = Some(FirstWait {
-                    waited_ms,
-                    within_target: waited_ms <= target_ms,
-                    end: WaitEnd::Abandoned { short },
-                });
-            }
         }
-        finished
+        if !gave_up {
+            return overall.map(|_| FirstWait {
+                waited_ms: 0,
+                within_target: false,
+                end: WaitEnd::Canceled,
+            });
+        }
+        if let Some(wait) = in_queue {
+            self.learn_wait(queue, wait.waited_ms, true);
+        }
+        self.record_waits(row, Credit { agent: None, queue }, [in_queue, overall]);
+        overall.map(|wait| FirstWait {
+            waited_ms: wait.waited_ms,
+            within_target: wait.within_target,
+            end: WaitEnd::Abandoned { short },
+        })
     }
 
     /// Continues waits that were counted as canceled. If that count has left memory, the conversation arrives again.

@@ -5,6 +5,7 @@ mod activity;
 mod extension;
 mod parts;
 pub(crate) mod record;
+mod responses;
 mod sla;
 mod tracking;
 mod triage;
@@ -17,6 +18,7 @@ use thin_vec::ThinVec;
 
 use self::parts::{Annotations, Offers, Service};
 pub(crate) use self::parts::{FirstWait, OfferTerms, RoutingRequirements, WaitEnd};
+pub(crate) use self::responses::{Answer, OwedSince, Responses, Turn};
 pub(crate) use self::tracking::{NO_ENTRY, Tracking};
 pub(crate) use self::triage::Snooze;
 use self::triage::Triage;
@@ -213,7 +215,7 @@ pub(crate) struct Conversation {
     /// The time at which the customer's last connection closed. While they are present, it is [`STILL_CONNECTED`] or
     /// `None`. Read it through [`Self::absent_since_ms`].
     pub left_at_ms: Option<Millis>,
-    /// Whether the customer's latest message is still unanswered.
+    /// Whether the customer has written, and neither a person nor the bot that has the conversation has replied.
     pub awaiting_reply: bool,
     /// Whether an agent has been assigned since the conversation started or was reopened.
     pub answered: bool,
@@ -594,6 +596,7 @@ impl Conversation {
         self.offers.compact();
         self.notes.compact();
         self.service.compact();
+        self.tracking.extended.compact();
     }
 
     /// Returns whether a field that clients display differs from `before`. Transcript entries and read positions have

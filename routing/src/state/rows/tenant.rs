@@ -90,6 +90,8 @@ pub(crate) struct TenantRows {
     /// Whether a restore or a failover may have lost versions that clients still hold (`state/numbers.rs`).
     pub has_lost_versions: bool,
     pub settings_version: SettingsVersion,
+    /// See [`Tenant::responses_since_ms`].
+    pub responses_since_ms: Option<Millis>,
     pub records: super::records::RecordRows,
     pub archive: Arc<Catalog>,
     pub keys: Arc<Keys>,

@@ -1,17 +1,18 @@
-//! Derives a conversation's facts for reports. Waits and durations are those that the state measured for the KPIs.
+//! Derives a conversation's facts for reports. Its results are those that the state recorded and counted in the KPIs.
 
 use protocol::attribute::origin::for_rules;
 use protocol::attribute::reserved::{HANDOFF_REASON, HUMAN_REQUESTED, UNANSWERED, UNHELPFUL_ARTICLE};
 use routing::command::{Author, Value};
-use routing::event::{CloseOutcome, ConversationView, Entry, EntryKind, Phase, UnassignReason};
+use routing::event::{ConversationView, Entry, EntryKind, Phase, UnassignReason};
 use routing::ids::{AgentId, Millis};
 use routing::limits::UNDO_CLOSE_MS;
-use routing::sla::SlaMetric;
+use routing::report::{Credit, ResultKind, Results};
+use routing::response::{Effect, agent_of};
 use runtime::error::EngineError;
 use runtime::limits::ORDER_TOTAL_MAX;
 
-use crate::measures::{BotFacts, Facts, HandoffReason, Wait, is_angry, mentions_cancellation};
-use crate::query::{Replica, conversation_summary};
+use crate::measures::{BotFacts, Facts, HandoffReason, is_angry, mentions_cancellation};
+use crate::query::{CombinedFeedback, Replica, conversation_summary};
 
 /// The attribute in which the widget reports the value of the visitor's cart.
 const CART_TOTAL: &str = "cart_total";
@@ -30,10 +31,10 @@ struct Assignment {
 #[derive(Default)]
 pub(super) struct FactsBuilder {
     assignments: Vec<Assignment>,
+    /// The first person or bot who replied.
     responder: Option<AgentId>,
     has_customer_message: bool,
-    /// Whether a supervisor or an API key wrote to the customer.
-    has_supervisor_reply: bool,
+    messages: u32,
     /// The time of the latest closure that followed a reply.
     closed_at_ms: Option<Millis>,
     reopened_at_ms: Option<Millis>,
@@ -50,20 +51,19 @@ impl FactsBuilder {
         {
             self.mentions_cancellation |= mentions_cancellation(&body.text);
         }
+        // People and bots count alike here.
+        let effect = Effect::of_entry(&entry.kind, |_| false);
+        self.messages = self.messages.saturating_add(u32::from(effect != Effect::None));
         match &entry.kind {
-            EntryKind::Message { author, .. }
-            | EntryKind::File {
-                author, private: false, ..
-            } => match author {
-                Author::Customer => {
+            EntryKind::Message { author, .. } | EntryKind::File { author, .. } => match effect {
+                Effect::Asks => {
                     self.is_reopened |= self
                         .reopened_at_ms
                         .is_some_and(|at_ms| entry.at_ms <= at_ms + REOPENING_MESSAGE_MS);
                     self.has_customer_message = true;
                 }
-                Author::Agent { agent, .. } | Author::Participant { agent } => _ = self.responder.get_or_insert(*agent),
-                Author::Supervisor(_) => self.has_supervisor_reply = true,
-                _ => {}
+                Effect::Responds | Effect::BotReplies => self.responder = self.responder.or(agent_of(author)),
+                Effect::None => {}
             },
             EntryKind::Joined { agent } | EntryKind::TookOver { agent } => {
                 self.end_assignment(entry.at_ms, UnassignReason::Reassigned);
@@ -76,8 +76,7 @@ impl FactsBuilder {
             EntryKind::Left { reason, .. } => self.end_assignment(entry.at_ms, reason.clone()),
             EntryKind::Closed { .. } => {
                 self.end_assignment(entry.at_ms, UnassignReason::Closed);
-                let has_reply = self.responder.is_some() || self.has_supervisor_reply;
-                self.closed_at_ms = (self.has_customer_message && has_reply).then_some(entry.at_ms);
+                self.closed_at_ms = (self.has_customer_message && self.responder.is_some()).then_some(entry.at_ms);
             }
             EntryKind::Reopened => {
                 // An early reopening is an undo by staff, unless it comes with a message from the customer.
@@ -133,6 +132,55 @@ impl FactsBuilder {
         (bot.or(earlier_bot), transferred_by)
     }
 
+    /// Completes the recorded results with what only the transcript and the surveys have. `agent` is the last assignee.
+    fn results(
+        &self,
+        recorded: &Results,
+        view: &ConversationView,
+        agent: Option<AgentId>,
+        feedback: &CombinedFeedback,
+    ) -> Results {
+        let (mut results, mut ratings) = (Results::default(), Vec::<(Credit, u8)>::new());
+        let mut rate = |credit: Credit, rating| {
+            ratings.retain(|(earlier, _)| earlier.agent != credit.agent);
+            ratings.push((credit, rating));
+        };
+        let mut rated_agent = None;
+        for (at_ms, mut credit, kind) in recorded.iter() {
+            match kind {
+                ResultKind::Rating(rating) => {
+                    rated_agent = Some(credit.agent);
+                    rate(credit, *rating);
+                    continue;
+                }
+                ResultKind::Sla { .. } if view.spam => continue,
+                ResultKind::Wait(wait) if !wait.is_answered => {}
+                // Release 1.0 did not record who answered.
+                ResultKind::Wait(_) | ResultKind::FirstResponse(_) if at_ms == view.started_at_ms => {
+                    credit.agent = credit.agent.or(self.responder).or(agent);
+                }
+                _ => {}
+            }
+            results.record(at_ms, credit, kind.clone());
+        }
+        let unrecorded = feedback.rating.filter(|_| rated_agent.is_none());
+        if let Some((rated, rating)) = feedback
+            .survey_rating
+            .or(unrecorded.map(|rating| (feedback.agent, rating)))
+        {
+            let agent = rated.or(rated_agent.flatten()).or(agent);
+            let mut credits = recorded.iter().map(|(_, credit, _)| credit);
+            let queue = credits
+                .rfind(|credit| credit.agent == agent)
+                .map_or(view.queue, |credit| credit.queue);
+            rate(Credit { agent, queue }, rating);
+        }
+        for (credit, rating) in ratings {
+            results.record(view.started_at_ms, credit, ResultKind::Rating(rating));
+        }
+        results
+    }
+
     /// Returns `None` for a conversation that reports leave out.
     pub(super) fn finish(
         self,
@@ -140,12 +188,16 @@ impl FactsBuilder {
         view: &ConversationView,
         closed_at_ms: Option<Millis>,
     ) -> Result<Option<Facts>, EngineError> {
-        if view.spam || view.quarantine.is_some() || view.merged_into.is_some() {
+        if view.quarantine.is_some() {
             return Ok(None);
         }
         let Some(summary) = conversation_summary(replica, view.conversation)? else {
             return Ok(None);
         };
+        let is_discarded = view.spam || view.merged_into.is_some();
+        if is_discarded && summary.results.iter().next().is_none() {
+            return Ok(None);
+        }
         let (metrics, agent) = (&summary.metrics, view.assignee.or(summary.last_agent));
         let (visits, work) = (&metrics.visits, &metrics.work);
         let has_waited = matches!(view.phase, Phase::Waiting | Phase::Offered)
@@ -159,9 +211,8 @@ impl FactsBuilder {
         let (bot, transferred_by) = replica.with_tenant(|tenant| {
             self.handling(|id| last_bot == Some(id) || tenant.agent(id).is_some_and(|agent| agent.settings.is_bot()))
         })?;
-        // Staff and rules also resolve conversations that need no reply, which the state records as canceled.
-        let is_resolved = metrics.resolved() > 0 || view.outcome == Some(CloseOutcome::Canceled);
         let feedback = replica.combined_feedback(view.conversation)?;
+        let results = self.results(&summary.results, view, agent, &feedback);
         let (attributes, _) = for_rules(&view.attributes);
         let tags: Vec<String> = view.features.tags.iter().cloned().collect();
         let topic: Option<String> = match attributes.get(TOPIC) {
@@ -174,11 +225,11 @@ impl FactsBuilder {
             team: view.team.clone(),
             sla_policy: view.sla.as_ref().map(|sla| sla.reported_policy().to_owned()),
             agent,
-            responder: self.responder,
+            rated_agent: feedback.agent,
             disposition: view.disposition.clone(),
             topic: topic.filter(|topic| !topic.is_empty() && !tags.contains(topic)),
             tags,
-            sla: SlaMetric::ALL.map(|metric| view.sla.as_ref()?.clock(metric).is_met()),
+            is_discarded,
             is_resolved_by_agent: work.resolved_by_agent > 0,
             is_reopened: self.is_reopened,
             transferred_by,
@@ -196,13 +247,8 @@ impl FactsBuilder {
             review: feedback.review,
             cart: attributes.get(CART_TOTAL).copied().and_then(amount),
             orders: feedback.orders,
-            wait: (visits.answered + visits.abandoned > 0).then_some(Wait {
-                is_answered: visits.answered > 0,
-                within_target: visits.answered_within + visits.abandoned_within > 0,
-                duration_ms: metrics.wait_max_ms,
-            }),
-            first_response_ms: (work.replied > 0).then_some(work.first_reply_ms),
-            resolution_ms: summary.duration_ms.filter(|_| is_resolved),
+            messages: self.messages,
+            results,
             handle_ms: (work.handled > 0).then_some(work.talk_ms),
             started_at_ms: view.started_at_ms,
             closed_at_ms,

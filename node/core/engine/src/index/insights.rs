@@ -89,7 +89,7 @@ impl Indexer {
             .prepare_scan(source, tenant, selection, std::slice::from_ref(&measure))
             .await?;
         let add = move |(total, lowest): &mut (u64, BinaryHeap<(u64, ConversationId)>), facts: &Facts| {
-            if measure.sample(facts, &context).is_some() {
+            if measure.of_conversation(facts, &context).is_some() {
                 *total += 1;
                 lowest.push((xxh3_64(&facts.id.0.to_be_bytes()), facts.id));
                 if lowest.len() > limit {

@@ -8,6 +8,7 @@ use cluster::codec;
 use parking_lot::Mutex;
 use policy::resources::ReportDimension;
 use routing::ids::{ConversationId, Millis, TenantId};
+use routing::report::ResultKind;
 use routing::state::Tenant;
 use runtime::error::EngineError;
 use runtime::limits::REPORT_LINES_MAX;
@@ -63,19 +64,24 @@ impl Scanner<'_> {
     }
 }
 
-fn between(field: TimeField, from_ms: Millis, until_ms: Millis) -> Filter {
-    Filter::Time {
+/// Returns the filter for the conversations in which anything can have happened in a period.
+fn active_between(from_ms: Millis, until_ms: Millis) -> Filter {
+    let bounds = [
+        (TimeField::Started, None, Some(until_ms)),
+        (TimeField::Updated, Some(from_ms), None),
+    ];
+    let times = bounds.map(|(field, from_ms, until_ms)| Filter::Time {
         field,
-        from_ms: Some(from_ms),
-        until_ms: Some(until_ms),
-    }
+        from_ms,
+        until_ms,
+    });
+    Filter::And(times.into())
 }
 
 /// Returns the filter for the conversations that can count in a report.
 pub(super) fn candidates(selection: &Selection) -> Filter {
-    let times =
-        [TimeField::Started, TimeField::Closed].map(|field| between(field, selection.from_ms, selection.until_ms));
-    Filter::And(vec![Filter::Or(times.into()), filter::in_queues(&selection.queues)])
+    let active = active_between(selection.from_ms, selection.until_ms);
+    Filter::And(vec![active, filter::in_queues(&selection.queues)])
 }
 
 /// A conversation in a list.
@@ -131,12 +137,16 @@ impl Indexer {
         // A repeat contact counts in whichever queue it arrives.
         let until_ms = context.selection.until_ms.saturating_add(context.repeat_window_ms);
         let has_repeats = measures.iter().any(|measure| measure.metric.depends_on_repeats());
-        let later = has_repeats.then(|| between(TimeField::Started, context.selection.from_ms, until_ms));
+        let later = has_repeats.then(|| active_between(context.selection.from_ms, until_ms));
         let scanned = Filter::Or(later.iter().cloned().chain([candidates(&context.selection)]).collect());
         let scanner = self.scanner(source, tenant, Some((scanned, feed))).await?;
         if let Some(later) = later {
-            let add =
-                |starts: &mut Vec<(u64, Millis)>, facts: &Facts| starts.push((facts.contact, facts.started_at_ms));
+            let add = |starts: &mut Vec<(u64, Millis)>, facts: &Facts| {
+                let returns = facts.results.iter().filter(|(.., kind)| **kind == ResultKind::Return);
+                let start_ms = Some(facts.started_at_ms).filter(|_| !facts.is_discarded);
+                let times = returns.map(|(at_ms, ..)| at_ms).chain(start_ms);
+                starts.extend(times.map(|at_ms| (facts.contact, at_ms)));
+            };
             let mut starts = scanner.fold(&later, Vec::new(), add).await?;
             let sorted = runtime::task::spawn_blocking(move || {
                 starts.sort_unstable();
@@ -206,10 +216,10 @@ impl Indexer {
         let mut conditions = vec![candidates(&request.selection)];
         conditions.extend(request.scope.as_ref().map(filter::readable));
         let add = move |matches: &mut Vec<Match>, facts: &Facts| {
-            matches.extend(measure.sample(facts, &context).map(|sample| Match {
+            matches.extend(measure.of_conversation(facts, &context).map(|value| Match {
                 id: facts.id,
                 started_at_ms: facts.started_at_ms,
-                value: sample.value,
+                value,
             }));
         };
         let matches = scanner.fold(&Filter::And(conditions), Vec::new(), add).await?;

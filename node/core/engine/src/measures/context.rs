@@ -6,9 +6,11 @@ use foldhash::HashMap;
 use policy::resources::ReportDimension;
 use protocol::access::QueueScope;
 use routing::ids::{AgentId, IdBuffer, Millis};
+use routing::report::Credit;
 use serde::{Deserialize, Serialize};
 
 use super::facts::Facts;
+use super::metric::Sample;
 
 /// The conversations that a report covers.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -40,29 +42,37 @@ pub struct CostRates {
     pub per_conversation: BTreeMap<String, f64>,
 }
 
+/// Whose waits and work a number describes. A conversation that passes through two queues has one wait for its customer,
+/// and one in each queue.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Perspective {
+    Customer,
+    Queue,
+    Agent,
+}
+
 pub(crate) struct Context {
     pub selection: Selection,
     /// The current teams of each agent.
     pub teams: HashMap<AgentId, Vec<String>>,
-    /// The contact and the start of each conversation that may be a repeat contact, sorted.
+    /// The contact and the time of each start or return that may be a repeat contact, sorted.
     pub starts: Vec<(u64, Millis)>,
     pub repeat_window_ms: u64,
 }
 
 impl Context {
-    /// Calls `visit` with each of a conversation's keys in a dimension, or with the empty key if it has none. `agent` is
-    /// the agent who is credited with it.
+    /// Calls `visit` with each of a sample's keys in a dimension, or with the empty key if it has none.
     pub(super) fn for_each_key(
         &self,
         facts: &Facts,
         dimension: ReportDimension,
-        agent: Option<AgentId>,
+        sample: &Sample<'_>,
         mut visit: impl FnMut(&str),
     ) {
-        let mut buffer = IdBuffer::default();
+        let (mut buffer, Credit { agent, queue }) = (IdBuffer::default(), sample.credit);
         let names: &[String] = match dimension {
             ReportDimension::Agent => return visit(agent.map_or("", |id| id.written(&mut buffer))),
-            ReportDimension::Queue => return visit(facts.queue.map_or("", |id| id.written(&mut buffer))),
+            ReportDimension::Queue => return visit(queue.map_or("", |id| id.written(&mut buffer))),
             ReportDimension::Channel => return visit(&facts.channel),
             ReportDimension::HandoffReason => {
                 return visit(
@@ -78,7 +88,7 @@ impl Context {
             },
             ReportDimension::Tag | ReportDimension::Topic => &facts.tags,
             ReportDimension::Disposition => facts.disposition.as_slice(),
-            ReportDimension::Sla => facts.sla_policy.as_slice(),
+            ReportDimension::Sla => return visit(sample.policy.or(facts.sla_policy.as_deref()).unwrap_or("")),
         };
         let topic = facts.topic.as_ref().filter(|_| dimension == ReportDimension::Topic);
         if names.is_empty() && topic.is_none() {
@@ -89,17 +99,34 @@ impl Context {
         }
     }
 
-    pub(super) fn passes_filters(&self, facts: &Facts, agent: Option<AgentId>) -> bool {
-        self.selection.filters.iter().all(|(dimension, wanted)| {
-            let mut has_key = false;
-            self.for_each_key(facts, *dimension, agent, |key| has_key |= key == wanted);
-            has_key
-        })
+    pub(super) fn passes_filters(&self, facts: &Facts, sample: &Sample<'_>) -> bool {
+        let is_visible = (sample.credit.queue).is_none_or(|queue| self.selection.queues.contains(queue));
+        is_visible
+            && self.selection.filters.iter().all(|(dimension, wanted)| {
+                let mut has_key = false;
+                self.for_each_key(facts, *dimension, sample, |key| has_key |= key == wanted);
+                has_key
+            })
     }
 
-    /// Returns whether the contact started another conversation soon after this one was closed.
-    pub(super) fn has_repeat(&self, facts: &Facts) -> bool {
-        facts.closed_at_ms.is_some_and(|closed_at_ms| {
+    /// Returns the subject of the interval KPIs that corresponds to the filters and to rows by `by`.
+    pub(super) fn perspective(&self, by: Option<ReportDimension>) -> Perspective {
+        let dimensions = self.selection.filters.iter().map(|(dimension, _)| *dimension).chain(by);
+        let of = |dimension| match dimension {
+            ReportDimension::Agent | ReportDimension::Team => Perspective::Agent,
+            ReportDimension::Queue => Perspective::Queue,
+            _ => Perspective::Customer,
+        };
+        let least = match self.selection.queues.is_all() {
+            true => Perspective::Customer,
+            false => Perspective::Queue,
+        };
+        dimensions.map(of).fold(least, Perspective::max)
+    }
+
+    /// Returns whether the contact started or came back to a conversation soon after a closure of this one.
+    pub(super) fn has_repeat(&self, facts: &Facts, closed_at_ms: Option<Millis>) -> bool {
+        closed_at_ms.is_some_and(|closed_at_ms| {
             let earliest = (facts.contact, closed_at_ms.max(facts.started_at_ms + 1));
             let latest = (facts.contact, closed_at_ms.saturating_add(self.repeat_window_ms));
             let next = self.starts.get(self.starts.partition_point(|start| *start < earliest));

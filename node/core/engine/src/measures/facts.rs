@@ -2,6 +2,7 @@
 
 use routing::ids::{AgentId, ConversationId, Millis, QueueId};
 use routing::platform::contacts::ReviewResult;
+use routing::report::{Credit, ResultKind, Results};
 use serde::{Deserialize, Serialize};
 
 use super::handoff::HandoffReason;
@@ -18,14 +19,14 @@ pub(crate) struct Facts {
     pub sla_policy: Option<String>,
     /// The current or last assignee.
     pub agent: Option<AgentId>,
-    /// The first agent who replied.
-    pub responder: Option<AgentId>,
+    /// The agent whom the latest rating or survey concerns.
+    pub rated_agent: Option<AgentId>,
     pub disposition: Option<String>,
     pub tags: Vec<String>,
     /// The `topic` attribute, unless it is also a tag.
     pub topic: Option<String>,
-    /// Whether each [`routing::sla::SlaMetric`] was met.
-    pub sla: [Option<bool>; 3],
+    /// Whether it is spam or was merged into another. Only its results count.
+    pub is_discarded: bool,
     pub is_resolved_by_agent: bool,
     /// Whether it was reopened, other than by an undo.
     pub is_reopened: bool,
@@ -44,23 +45,16 @@ pub(crate) struct Facts {
     pub cart: Option<f64>,
     /// The currency and the total, in thousandths, of each order.
     pub orders: Vec<(String, u64)>,
-    pub wait: Option<Wait>,
-    pub first_response_ms: Option<u64>,
-    pub resolution_ms: Option<u64>,
+    /// The number of messages and files that the customer, people and bots sent each other.
+    pub messages: u32,
+    /// The results that count. Each agent has only their latest rating.
+    pub results: Results,
     pub handle_ms: Option<u64>,
     pub started_at_ms: Millis,
     pub closed_at_ms: Option<Millis>,
     /// A keyed hash of the contact's primary ID.
     pub contact: u64,
     pub id: ConversationId,
-}
-
-/// The customer's first wait, once it was answered or abandoned.
-#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
-pub(crate) struct Wait {
-    pub is_answered: bool,
-    pub within_target: bool,
-    pub duration_ms: u64,
 }
 
 /// The part that bots played in a conversation.
@@ -75,6 +69,16 @@ pub(crate) struct BotFacts {
 }
 
 impl Facts {
+    /// Returns the credit of the metrics that describe the conversation as it is now.
+    pub(super) fn credit(&self, agent: Option<AgentId>) -> Credit {
+        let queue = self.queue;
+        Credit { agent, queue }
+    }
+
+    pub(super) fn has_result(&self, test: impl Fn(&ResultKind) -> bool) -> bool {
+        self.results.iter().any(|(.., kind)| test(kind))
+    }
+
     /// Returns the total of the orders in a currency, or `None` if there are none.
     pub(super) fn revenue(&self, currency: &str) -> Option<f64> {
         let orders = self.orders.iter().filter(|(code, _)| code == currency);

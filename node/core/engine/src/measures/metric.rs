@@ -1,11 +1,14 @@
 //! The definitions of the metrics.
 
+use policy::resources::ReportDimension;
 use routing::ids::{AgentId, Millis};
+use routing::report::{Credit, ResultKind, WaitScope};
+use routing::response::RESPONSES_SINCE;
 use routing::sla::SlaMetric;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::context::Context;
+use super::context::{Context, Perspective};
 use super::facts::{BotFacts, Facts};
 
 /// A metric of conversations. Each report includes the definitions of its metrics.
@@ -69,9 +72,15 @@ pub enum ReportMetric {
     QualityPassRate,
     CriticalFailures,
     DisputedReviews,
+    NextResponseTime,
+    Messages,
+    TalkTime,
+    HoldTime,
+    WrapUpTime,
+    BotTime,
 }
 
-/// How the values of conversations become one number.
+/// How the samples of conversations become one number.
 #[derive(Clone, Copy)]
 pub(super) enum Aggregate {
     /// The sum, which is a count if every value is 1.
@@ -135,7 +144,13 @@ impl ReportMetric {
             | Self::ConversionRate
             | Self::QualityScore
             | Self::QualityPassRate
-            | Self::CostPerContact => Aggregate::Mean,
+            | Self::CostPerContact
+            | Self::NextResponseTime
+            | Self::Messages
+            | Self::TalkTime
+            | Self::HoldTime
+            | Self::WrapUpTime
+            | Self::BotTime => Aggregate::Mean,
             Self::MedianFirstResponseTime => Aggregate::Percentile(50),
             Self::WaitP90 => Aggregate::Percentile(90),
             Self::LongestWait => Aggregate::Percentile(100),
@@ -151,28 +166,29 @@ impl ReportMetric {
         )
     }
 
-    /// Returns the time at which a conversation counts.
-    fn time(self, facts: &Facts) -> Option<Millis> {
+    /// Returns the log version from which every node knows the metric.
+    pub fn since(self) -> u16 {
         match self {
-            Self::Resolved
-            | Self::ResolutionTime
-            | Self::HandleTime
-            | Self::ResolutionRate
-            | Self::FirstContactResolution => facts.closed_at_ms,
-            _ => Some(facts.started_at_ms),
+            Self::NextResponseTime
+            | Self::Messages
+            | Self::TalkTime
+            | Self::HoldTime
+            | Self::WrapUpTime
+            | Self::BotTime => RESPONSES_SINCE,
+            _ => 1,
         }
     }
 
-    /// Returns the agent for whom a conversation counts.
+    /// Returns the agent for whom a metric of the whole conversation counts.
     fn agent(self, facts: &Facts) -> Option<AgentId> {
         match self {
-            Self::Answered
-            | Self::ServiceLevel
-            | Self::AverageWait
-            | Self::WaitP90
-            | Self::LongestWait
-            | Self::FirstResponseTime
-            | Self::MedianFirstResponseTime => facts.responder.or(facts.agent),
+            Self::Nps
+            | Self::NpsAnswers
+            | Self::Promoters
+            | Self::Detractors
+            | Self::Comments
+            | Self::PositiveComments
+            | Self::NegativeComments => facts.rated_agent.or(facts.agent),
             Self::Transferred => facts.transferred_by,
             Self::BotConversations
             | Self::BotResolved
@@ -210,66 +226,245 @@ impl From<ReportMetric> for Measure {
     }
 }
 
-/// What one conversation contributes to a measure.
-pub(crate) struct Sample {
+/// One contribution of a conversation to a measure.
+#[derive(Clone, Copy)]
+pub(super) struct Sample<'a> {
     pub at_ms: Millis,
-    pub agent: Option<AgentId>,
+    pub credit: Credit,
+    /// The SLA policy of an SLA result.
+    pub policy: Option<&'a str>,
+    /// The addend of a sum, or of a mean's numerator.
     pub value: f64,
+    /// The addend of a mean's denominator.
+    pub weight: f64,
 }
 
 impl Measure {
-    /// Returns a conversation's contribution, or `None` if it does not count. Numbers and lists both use only this.
-    pub(crate) fn sample(&self, facts: &Facts, context: &Context) -> Option<Sample> {
+    /// Calls `emit` with each of a conversation's samples for rows by `by`, or for a total if that is `None`. Numbers and
+    /// lists both use only this.
+    pub(super) fn sample<'a>(
+        &self,
+        facts: &'a Facts,
+        context: &Context,
+        by: Option<ReportDimension>,
+        mut emit: impl FnMut(Sample<'a>),
+    ) {
+        use ReportMetric as Metric;
         let period = context.selection.from_ms..context.selection.until_ms;
-        let at_ms = self.metric.time(facts).filter(|at_ms| period.contains(at_ms))?;
-        let (value, agent) = (self.value(facts, context)?, self.metric.agent(facts));
-        context
-            .passes_filters(facts, agent)
-            .then_some(Sample { at_ms, agent, value })
+        let counts = |sample: &Sample<'_>| period.contains(&sample.at_ms) && context.passes_filters(facts, sample);
+        if !facts.is_discarded
+            && period.contains(&facts.started_at_ms)
+            && let Some(value) = self.value(facts, context)
+        {
+            let sample = Sample {
+                at_ms: facts.started_at_ms,
+                credit: facts.credit(self.metric.agent(facts)),
+                policy: None,
+                value,
+                weight: 1.0,
+            };
+            return Some(sample).filter(counts).into_iter().for_each(emit);
+        }
+        let perspective = context.perspective(by);
+        let samples = || {
+            let results = facts.results.iter();
+            (results.filter_map(|result| self.of_result(result, facts, context, perspective))).filter(counts)
+        };
+        // A conversation counts once in each row of the SLA metrics, with its worst result there.
+        let is_same_row = |a: &Sample<'_>, b: &Sample<'_>| match by {
+            Some(ReportDimension::Agent) => a.credit.agent == b.credit.agent,
+            Some(ReportDimension::Team) => {
+                let teams = |sample: &Sample<'_>| context.teams.get(&sample.credit.agent?);
+                facts.team.is_some() || teams(a) == teams(b)
+            }
+            Some(ReportDimension::Queue) => a.credit.queue == b.credit.queue,
+            Some(ReportDimension::Sla) => a.policy == b.policy,
+            _ => true,
+        };
+        for (index, sample) in samples().enumerate() {
+            if sample.policy.is_none() {
+                emit(sample);
+            } else if !samples().take(index).any(|other| is_same_row(&sample, &other)) {
+                let is_met = samples().all(|other| other.value > 0.0 || !is_same_row(&sample, &other));
+                match self.metric {
+                    Metric::SlaMet if !is_met => {}
+                    Metric::SlaBreached if is_met => {}
+                    Metric::SlaBreached => emit(Sample { value: 1.0, ..sample }),
+                    _ => emit(Sample {
+                        value: f64::from(is_met),
+                        ..sample
+                    }),
+                }
+            }
+        }
     }
 
+    /// Returns the measure of one conversation alone, or `None` if it does not count.
+    pub(crate) fn of_conversation(&self, facts: &Facts, context: &Context) -> Option<f64> {
+        let (mut total, mut weight, mut max) = (0.0, 0.0, None::<f64>);
+        self.sample(facts, context, None, |sample| {
+            (total, weight) = (total + sample.value, weight + sample.weight);
+            max = Some(max.map_or(sample.value, |max| max.max(sample.value)));
+        });
+        max.map(|max| match self.metric.aggregate() {
+            Aggregate::Sum | Aggregate::PerCost => total,
+            Aggregate::Mean => total / f64::max(weight, 1.0),
+            Aggregate::Percentile(_) => max,
+        })
+    }
+
+    /// Returns the sample of a recorded result, at the time at which the interval KPIs count it. SLA results and ratings
+    /// count when their conversation started.
+    fn of_result<'a>(
+        &self,
+        (mut at_ms, credit, kind): (Millis, Credit, &'a ResultKind),
+        facts: &Facts,
+        context: &Context,
+        perspective: Perspective,
+    ) -> Option<Sample<'a>> {
+        use ReportMetric as Metric;
+        let (mut weight, mut policy) = (1.0, None);
+        let value = match (kind, self.metric) {
+            (ResultKind::Wait(wait), metric) => {
+                let other = match perspective {
+                    Perspective::Customer => WaitScope::Queue,
+                    Perspective::Queue | Perspective::Agent => WaitScope::Customer,
+                };
+                if perspective != Perspective::Agent || !wait.is_answered {
+                    at_ms = wait.began_ms;
+                }
+                match metric {
+                    _ if wait.scope == other => return None,
+                    Metric::Answered if wait.is_answered => 1,
+                    Metric::Abandoned if !wait.is_answered => 1,
+                    Metric::ServiceLevel if wait.is_answered || !wait.within_target => u64::from(wait.within_target),
+                    Metric::AverageWait | Metric::WaitP90 if wait.is_answered => wait.waited_ms,
+                    Metric::LongestWait => wait.waited_ms,
+                    _ => return None,
+                }
+            }
+            (ResultKind::FirstResponse(ms), Metric::FirstResponseTime | Metric::MedianFirstResponseTime)
+            | (ResultKind::BotTime(ms), Metric::BotTime) => *ms,
+            (ResultKind::NextResponses { count, total_ms }, Metric::NextResponseTime) => {
+                weight = f64::from(*count);
+                *total_ms
+            }
+            (
+                &ResultKind::Handling {
+                    talk_ms,
+                    hold_ms,
+                    wrap_ms,
+                    is_handled,
+                    is_bot,
+                },
+                metric,
+            ) if !is_bot || perspective == Perspective::Agent => {
+                weight = f64::from(is_handled);
+                match metric {
+                    Metric::HandleTime => talk_ms + hold_ms + wrap_ms,
+                    Metric::TalkTime => talk_ms,
+                    Metric::HoldTime => hold_ms,
+                    Metric::WrapUpTime => wrap_ms,
+                    _ => return None,
+                }
+            }
+            (
+                &ResultKind::Closure {
+                    resolution_ms,
+                    has_reply,
+                },
+                metric,
+            ) => match metric {
+                Metric::Resolved => resolution_ms.map(|_| 1)?,
+                Metric::ResolutionTime => resolution_ms?,
+                Metric::ResolutionRate => u64::from(resolution_ms.is_some() && has_reply),
+                Metric::FirstContactResolution => {
+                    resolution_ms?;
+                    // Release 1.0 kept only the last closure of a reopened conversation.
+                    let mut results = facts.results.iter();
+                    let is_only = !results
+                        .any(|(other_ms, _, kind)| other_ms != at_ms && matches!(kind, ResultKind::Closure { .. }));
+                    let was_reopened = facts.is_reopened && is_only && facts.closed_at_ms.is_some();
+                    u64::from(!was_reopened && !context.has_repeat(facts, Some(at_ms)))
+                }
+                _ => return None,
+            },
+            (
+                ResultKind::Sla {
+                    metric,
+                    is_met,
+                    policy: name,
+                },
+                wanted,
+            ) => {
+                match (wanted, metric) {
+                    (Metric::SlaAttainment | Metric::SlaMet | Metric::SlaBreached, _)
+                    | (Metric::SlaFirstResponse, SlaMetric::FirstResponse)
+                    | (Metric::SlaNextResponse, SlaMetric::NextResponse)
+                    | (Metric::SlaResolution, SlaMetric::Resolution) => {}
+                    _ => return None,
+                }
+                (at_ms, policy) = (facts.started_at_ms, Some(name.as_str()));
+                u64::from(*is_met)
+            }
+            (ResultKind::Rating(rating), Metric::Csat | Metric::Ratings) => {
+                at_ms = facts.started_at_ms;
+                u64::from(*rating >= 4 || self.metric == Metric::Ratings)
+            }
+            _ => return None,
+        };
+        Some(Sample {
+            at_ms,
+            credit,
+            policy,
+            value: value as f64,
+            weight,
+        })
+    }
+
+    /// Returns the value of a metric that describes the whole conversation, or `None` if it has none.
     fn value(&self, facts: &Facts, context: &Context) -> Option<f64> {
         use ReportMetric as Metric;
         let count_if = |counts: bool| counts.then_some(1.0_f64);
         let share = |is_hit: bool| Some(f64::from(is_hit));
-        let sla = |metric: SlaMetric| facts.sla[metric as usize].map(f64::from);
-        let sla_met = facts.sla.into_iter().flatten().min();
         let (has_order, has_ended) = (!facts.orders.is_empty(), facts.closed_at_ms.is_some());
-        let answered_wait = facts
-            .wait
-            .filter(|wait| wait.is_answered)
-            .map(|wait| wait.duration_ms as f64);
+        let is_answered = || {
+            facts.bot.is_some() || facts.has_result(|kind| matches!(kind, ResultKind::Wait(wait) if wait.is_answered))
+        };
         let finished_bot = facts.bot.filter(|bot| bot.handoff.is_some() || has_ended);
         let bot_resolved = || finished_bot.map(|bot| is_resolved_by(bot, facts, context));
         let lost_cart = facts.cart.filter(|_| has_ended && !has_order);
         match self.metric {
+            Metric::Answered
+            | Metric::Abandoned
+            | Metric::ServiceLevel
+            | Metric::AverageWait
+            | Metric::WaitP90
+            | Metric::LongestWait
+            | Metric::FirstResponseTime
+            | Metric::MedianFirstResponseTime
+            | Metric::NextResponseTime
+            | Metric::BotTime
+            | Metric::Resolved
+            | Metric::ResolutionTime
+            | Metric::ResolutionRate
+            | Metric::FirstContactResolution
+            | Metric::HandleTime
+            | Metric::TalkTime
+            | Metric::HoldTime
+            | Metric::WrapUpTime
+            | Metric::SlaAttainment
+            | Metric::SlaMet
+            | Metric::SlaBreached
+            | Metric::SlaFirstResponse
+            | Metric::SlaNextResponse
+            | Metric::SlaResolution
+            | Metric::Csat
+            | Metric::Ratings => None,
             Metric::Created => count_if(true),
-            Metric::Answered => count_if(facts.wait?.is_answered),
             Metric::Unresolved => count_if(facts.closed_at_ms.is_none()),
-            Metric::Abandoned => count_if(!facts.wait?.is_answered),
-            Metric::ServiceLevel => facts
-                .wait
-                .filter(|wait| wait.is_answered || !wait.within_target)
-                .map(|wait| f64::from(wait.within_target)),
-            Metric::AverageWait | Metric::WaitP90 => answered_wait,
-            Metric::LongestWait => Some(facts.wait?.duration_ms as f64),
-            Metric::FirstResponseTime | Metric::MedianFirstResponseTime => Some(facts.first_response_ms? as f64),
-            Metric::Resolved => count_if(facts.resolution_ms.is_some()),
-            Metric::ResolutionTime => Some(facts.resolution_ms? as f64),
-            Metric::HandleTime => Some(facts.handle_ms? as f64),
-            Metric::ResolutionRate => share(facts.is_resolved_by_agent),
-            Metric::FirstContactResolution => facts
-                .resolution_ms
-                .and_then(|_| share(!facts.is_reopened && !context.has_repeat(facts))),
+            Metric::Messages => Some(f64::from(facts.messages)),
             Metric::Transferred => count_if(facts.transferred_by.is_some()),
-            Metric::SlaAttainment => share(sla_met?),
-            Metric::SlaMet => count_if(sla_met?),
-            Metric::SlaBreached => count_if(!sla_met?),
-            Metric::SlaFirstResponse => sla(SlaMetric::FirstResponse),
-            Metric::SlaNextResponse => sla(SlaMetric::NextResponse),
-            Metric::SlaResolution => sla(SlaMetric::Resolution),
-            Metric::Csat => share(facts.rating? >= 4),
-            Metric::Ratings => count_if(facts.rating.is_some()),
             Metric::Nps => facts
                 .nps
                 .map(|score| 100.0 * (f64::from(score >= 9) - f64::from(score <= 6))),
@@ -294,7 +489,7 @@ impl Measure {
                 .bot
                 .filter(|bot| bot.handoff.is_none())
                 .and(share(facts.rating? >= 4)),
-            Metric::ConversionRate => (has_order || answered_wait.is_some()).then_some(f64::from(has_order)),
+            Metric::ConversionRate => (has_order || is_answered()).then_some(f64::from(has_order)),
             Metric::Orders => has_order.then_some(facts.orders.len() as f64),
             Metric::Revenue => facts.revenue(&self.currency),
             Metric::RecoveredCarts => facts.cart.and(count_if(has_order)),
@@ -318,5 +513,5 @@ fn is_resolved_by(bot: BotFacts, facts: &Facts, context: &Context) -> bool {
         Some(..=2) => false,
         _ => facts.is_resolved_by_agent && !bot.is_waiting && !facts.has_unanswered,
     };
-    was_helped && bot.handoff.is_none() && !context.has_repeat(facts)
+    was_helped && bot.handoff.is_none() && !context.has_repeat(facts, facts.closed_at_ms)
 }

@@ -10,6 +10,7 @@ use std::collections::BTreeMap;
 use routing::command::Value;
 use routing::conversation::turn::SENTIMENT;
 use routing::ids::{ConversationId, Millis};
+use routing::report::ResultKind;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -125,9 +126,14 @@ impl RiskEvidence {
             (RiskSignal::Angry, facts.is_angry),
             (
                 RiskSignal::Abandoned,
-                facts.wait.is_some_and(|wait| !wait.is_answered && !wait.within_target),
+                facts.has_result(
+                    |kind| matches!(kind, ResultKind::Wait(wait) if !wait.is_answered && !wait.within_target),
+                ),
             ),
-            (RiskSignal::SlaBreached, facts.sla.contains(&Some(false))),
+            (
+                RiskSignal::SlaBreached,
+                facts.has_result(|kind| matches!(kind, ResultKind::Sla { is_met: false, .. })),
+            ),
             (RiskSignal::Reopened, facts.is_reopened),
             (
                 RiskSignal::Unresolved,
@@ -136,7 +142,8 @@ impl RiskEvidence {
             (RiskSignal::Satisfied, is_positive && !low_rating && !detractor),
         ];
         let evidence = Self::new(facts.id, age_ms, &tests);
-        (!evidence.signals.is_empty() || age_ms <= FREQUENT_WINDOW_MS).then_some(evidence)
+        let counts = !evidence.signals.is_empty() || age_ms <= FREQUENT_WINDOW_MS;
+        (counts && !facts.is_discarded).then_some(evidence)
     }
 
     pub(crate) fn new(conversation: ConversationId, age_ms: u64, tests: &[(RiskSignal, bool)]) -> Self {

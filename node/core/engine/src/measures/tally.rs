@@ -4,13 +4,13 @@ use std::collections::BTreeMap;
 
 use foldhash::HashMap;
 use policy::resources::ReportDimension;
-use routing::ids::Millis;
+use routing::ids::{ConversationId, Millis};
 use runtime::limits::REPORT_LINES_MAX;
 use serde::{Deserialize, Serialize};
 
 use super::context::{Context, Selection};
 use super::facts::Facts;
-use super::metric::{Aggregate, Measure, ReportMetric};
+use super::metric::{Aggregate, Measure, ReportMetric, Sample};
 
 /// Returns the values of measures in total, by group and by interval.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -53,8 +53,11 @@ pub struct Measurements {
 
 #[derive(Clone, Default)]
 struct Accumulator {
+    /// The number of conversations, each of which can add several samples.
     count: u64,
+    latest: Option<ConversationId>,
     sum: f64,
+    weight: f64,
     cost: f64,
     /// Kept only for percentiles.
     values: Vec<f64>,
@@ -64,8 +67,8 @@ impl Accumulator {
     fn finish(mut self, aggregate: Aggregate) -> Measurement {
         let value = match aggregate {
             Aggregate::Sum => Some(self.sum),
-            Aggregate::Mean | Aggregate::Percentile(_) if self.count == 0 => None,
-            Aggregate::Mean => Some(self.sum / self.count as f64),
+            Aggregate::Mean | Aggregate::Percentile(_) if self.weight == 0.0 => None,
+            Aggregate::Mean => Some(self.sum / self.weight),
             Aggregate::PerCost => (self.cost > 0.0).then(|| self.sum / self.cost),
             Aggregate::Percentile(percent) => {
                 let rank = (self.values.len() * percent).div_ceil(100);
@@ -104,36 +107,38 @@ impl Tally {
     pub(crate) fn add(&mut self, facts: &Facts) {
         let (request, context, mut is_measured) = (&self.request, &self.context, false);
         for (column, measure) in request.measures.iter().enumerate() {
-            let Some(sample) = measure.sample(facts, context) else {
-                continue;
-            };
-            is_measured = true;
-            let add_to = |row: &mut [Accumulator]| {
+            let add_to = |row: &mut [Accumulator], sample: &Sample<'_>| {
                 let cell = &mut row[column];
-                cell.count += 1;
+                cell.count += u64::from(cell.latest.replace(facts.id) != Some(facts.id));
                 cell.sum += sample.value;
+                cell.weight += sample.weight;
                 match measure.metric.aggregate() {
                     Aggregate::Percentile(_) => cell.values.push(sample.value),
                     Aggregate::PerCost => cell.cost += context.cost(facts),
                     Aggregate::Sum | Aggregate::Mean => {}
                 }
             };
-            add_to(&mut self.total);
-            let started = request.starts_ms.partition_point(|start_ms| *start_ms <= sample.at_ms);
-            if let Some(point) = self.series[..started].last_mut() {
-                add_to(point);
-            }
+            measure.sample(facts, context, None, |sample| {
+                is_measured = true;
+                add_to(&mut self.total, &sample);
+                let started = request.starts_ms.partition_point(|start_ms| *start_ms <= sample.at_ms);
+                if let Some(point) = self.series[..started].last_mut() {
+                    add_to(point, &sample);
+                }
+            });
             let Some(dimension) = request.by else { continue };
             let rows = &mut self.rows;
-            context.for_each_key(facts, dimension, sample.agent, |key| {
-                if let Some(row) = rows.get_mut(key) {
-                    add_to(row);
-                } else if rows.len() <= REPORT_LINES_MAX {
-                    // One row beyond the limit is enough to fail the report.
-                    let mut row = vec![Accumulator::default(); request.measures.len()];
-                    add_to(&mut row);
-                    rows.insert(key.to_owned(), row);
-                }
+            measure.sample(facts, context, request.by, |sample| {
+                context.for_each_key(facts, dimension, &sample, |key| {
+                    if let Some(row) = rows.get_mut(key) {
+                        add_to(row, &sample);
+                    } else if rows.len() <= REPORT_LINES_MAX {
+                        // One row beyond the limit is enough to fail the report.
+                        let mut row = vec![Accumulator::default(); request.measures.len()];
+                        add_to(&mut row, &sample);
+                        rows.insert(key.to_owned(), row);
+                    }
+                });
             });
         }
         if is_measured {

@@ -17,6 +17,16 @@ use super::summary::ListReader;
 use crate::measures::{Measure, Selection};
 pub use crate::measures::{MeasureConversations, Measurements};
 
+/// Returns [`Tenant::responses_since_ms`](routing::state::Tenant::responses_since_ms).
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct ResponsesSince;
+
+impl ResponsesSince {
+    pub(super) fn execute(self, replica: &Replica<'_>) -> Result<Option<u64>, EngineError> {
+        replica.with_tenant(|tenant| tenant.responses_since_ms())
+    }
+}
+
 /// The order of the conversations behind a number.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
@@ -66,7 +76,8 @@ pub struct ReportConversation {
     /// The conversation's number.
     pub number: u64,
     /// What it contributes: a duration in milliseconds, an amount, 1 for a count, 1 or 0 for a rate, and 100, 0 or -100
-    /// for NPS. For the return on investment, it is revenue minus cost. A quality score is from 0 to 1.
+    /// for NPS. For the return on investment, it is revenue minus cost. A quality score is from 0 to 1. If a conversation
+    /// contributes more than once, as after a reopening, this is its own total, average or maximum.
     pub value: f64,
     /// The subject, or else the start of the latest message.
     pub title: Option<String>,
@@ -99,7 +110,12 @@ impl Paged for ReportConversation {
 /// All feedback on one conversation.
 #[derive(Default)]
 pub(crate) struct CombinedFeedback {
+    /// The latest rating. A survey's answer counts as later than a rating in the chat.
     pub rating: Option<u8>,
+    /// The rating in a survey, and the agent who had the conversation last when it was given.
+    pub survey_rating: Option<(Option<AgentId>, u8)>,
+    /// The agent whom the latest rating or answer concerns.
+    pub agent: Option<AgentId>,
     pub nps: Option<u8>,
     pub comments: BTreeMap<String, String>,
     /// The currency and the total, in thousandths, of each order.
@@ -146,12 +162,11 @@ impl Replica<'_> {
                     nps,
                     comments,
                 } => {
-                    // A survey follows the chat, so its rating is the later one.
-                    all.rating = if survey.is_some() {
-                        rating.or(all.rating)
-                    } else {
-                        all.rating.or(rating)
-                    };
+                    if let (Some(_), Some(rating)) = (survey, rating) {
+                        all.survey_rating = Some((feedback.agent, rating));
+                    }
+                    all.rating = rating.or(all.rating);
+                    all.agent = feedback.agent.or(all.agent);
                     all.nps = nps.or(all.nps);
                     for (question, text) in comments {
                         let earlier = all.comments.remove(&question).map(|earlier| earlier + "\n");

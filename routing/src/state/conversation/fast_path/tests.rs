@@ -9,6 +9,7 @@ use proptest::test_runner::{Config, TestRunner};
 
 use crate::command::{
     Author, Body, COMMAND_SCHEMA, Command, Envelope, IdempotencyKey, PresenceChange, Principal, Timer, TransferTarget,
+    VERSION,
 };
 use crate::conversation::channels::ChannelAddress;
 use crate::event::{Entry, EntryKind, Event, Receipt, TenantEvent};
@@ -61,7 +62,7 @@ fn queue(bits: u8) -> Command {
     Command::PutQueue { queue, settings }
 }
 
-fn begun() -> State {
+fn begun(version: u16) -> State {
     let mut log = vec![Command::PutTenant { name: "t".into() }, queue(14), queue(1)];
     for agent in [AgentId(0), AgentId(1)] {
         let mut settings = AgentSettings {
@@ -94,6 +95,7 @@ fn begun() -> State {
         callback: None,
     });
     let mut state = State::new();
+    state.enter(version);
     for command in log {
         state
             .apply(1, 1, &envelope(command), &mut Vec::new())
@@ -216,25 +218,26 @@ fn long_way(state: &mut State, command: &Command, at_ms: Millis) -> Result<(Rece
 fn fast_path_matches_the_general_path() {
     let steps = prop::collection::vec((0..45u8, any::<u8>(), 0..4u64), 100);
     let taken = Cell::new(0);
-    let tried = TestRunner::new(Config::with_cases(300)).run(&steps, |steps| {
-        let (mut short, mut long, mut at_ms) = (begun(), begun(), 1);
+    let tried = TestRunner::new(Config::with_cases(300)).run(&(steps, 1..=VERSION), |(steps, version)| {
+        let (mut short, mut long, mut at_ms) = (begun(version), begun(version), 1);
         for (kind, bits, seconds) in steps {
             at_ms += seconds * 1_000;
             let Some(command) = command(&long, kind, bits) else {
                 continue;
             };
             let mut events = Vec::new();
-            let outcome = match short
-                .tenant_mut(TENANT)
-                .unwrap()
-                .apply_fast_path(&command, at_ms, &mut events)
-            {
-                Some(receipt) => {
-                    taken.update(|taken| taken + 1);
-                    Ok((receipt, events))
-                }
-                None => long_way(&mut short, &command, at_ms),
-            };
+            let outcome =
+                match short
+                    .tenant_mut(TENANT)
+                    .unwrap()
+                    .apply_fast_path(&command, (at_ms, version), &mut events)
+                {
+                    Some(receipt) => {
+                        taken.update(|taken| taken + 1);
+                        Ok((receipt, events))
+                    }
+                    None => long_way(&mut short, &command, at_ms),
+                };
             prop_assert_eq!(outcome, long_way(&mut long, &command, at_ms), "{:?}", command);
             let [a, b] = [&short, &long].map(|state| state.tenant(TENANT).unwrap());
             prop_assert_eq!(a.stored.conversations.get(&CHAT), b.stored.conversations.get(&CHAT));
@@ -286,7 +289,7 @@ fn apply_message_matches_apply() {
     let steps = prop::collection::vec((0..45u8, any::<u8>(), 0..4u64, 0..16u8), 100);
     let (moved, repeated) = (Cell::new(0), Cell::new(0));
     let tried = TestRunner::new(Config::with_cases(100)).run(&steps, |steps| {
-        let (mut short, mut long, mut at_ms) = (begun(), begun(), 1);
+        let (mut short, mut long, mut at_ms) = (begun(VERSION), begun(VERSION), 1);
         for (index, (kind, bits, seconds, key_kind)) in (2_u64..).zip(steps) {
             at_ms += seconds * 1_000;
             let Some(command) = command(&long, kind, bits) else {

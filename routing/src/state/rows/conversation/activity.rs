@@ -7,11 +7,12 @@ use crate::command::Author;
 use crate::event::EntryKind;
 use crate::ids::Millis;
 use crate::platform::automation::ElapsedSince;
+use crate::state::rows::tenant::TenantRows;
 
 /// Times in Unix milliseconds. Zero means never.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Activity {
-    customer_message_ms: Millis,
+    pub customer_message_ms: Millis,
     agent_reply_ms: Millis,
     pub status_change_ms: Millis,
     /// The number of runs of rules that set the status since the last message.
@@ -34,8 +35,8 @@ impl Activity {
         }
     }
 
-    /// Records a reply that staff sent from outside kaiwa.
-    pub(crate) fn record_external_reply(&mut self, at_ms: Millis) {
+    /// Records a reply that [`Self::record`] does not see as one.
+    pub(crate) fn record_reply(&mut self, at_ms: Millis) {
         (self.agent_reply_ms, self.status_runs) = (at_ms, 0);
     }
 
@@ -46,12 +47,12 @@ impl Activity {
 
 impl Conversation {
     /// Returns the start of a period, or `None` if that period is not running.
-    pub(crate) fn period_start_ms(&self, since: ElapsedSince) -> Option<Millis> {
-        let activity = &self.tracking.activity;
+    pub(crate) fn period_start_ms(&self, since: ElapsedSince, tenant: &TenantRows) -> Option<Millis> {
+        let (activity, waiting_ms) = (&self.tracking.activity, self.waiting_for_reply_since_ms(tenant));
         let (start_ms, is_running) = match since {
             ElapsedSince::Created => (self.started_at_ms, true),
-            ElapsedSince::CustomerMessage => (activity.customer_message_ms, self.awaiting_reply),
-            ElapsedSince::AgentReply => (activity.agent_reply_ms, !self.awaiting_reply),
+            ElapsedSince::CustomerMessage => (waiting_ms?, true),
+            ElapsedSince::AgentReply => (activity.agent_reply_ms, waiting_ms.is_none()),
             ElapsedSince::StatusChange => (activity.status_change_ms.max(self.started_at_ms), true),
         };
         (is_running && start_ms > 0 && self.open()).then_some(start_ms)

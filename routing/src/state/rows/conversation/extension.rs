@@ -8,13 +8,15 @@ use std::borrow::Cow;
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use super::Conversation;
+use super::{Conversation, Responses};
 use crate::state::rows::sla::OwedResponse;
 use crate::state::rows::sparse_box::{SharedDefault, SparseBox, impl_shared_default};
 
 /// The fields of log version 2. The struct is frozen when that version is released.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Extension {}
+pub(crate) struct Extension {
+    pub responses: Option<Responses>,
+}
 
 impl_shared_default!(Extension);
 
@@ -37,6 +39,12 @@ impl From<OwedResponse> for Extended {
     fn from(owed: OwedResponse) -> Self {
         let fields = SparseBox::DEFAULT;
         Self { owed, fields }
+    }
+}
+
+impl Extended {
+    pub(super) fn compact(&mut self) {
+        self.fields.compact();
     }
 }
 

@@ -3,23 +3,10 @@
 use super::{Alarm, Conversation};
 use crate::ids::Millis;
 use crate::sla::{ConversationSla, SlaMetric};
-use crate::state::rows::sla::OwedResponse;
 
 impl Conversation {
     pub(crate) fn sla(&self) -> Option<&ConversationSla> {
         self.tracking.sla.as_deref()
-    }
-
-    /// Records that the customer is waiting for a reply.
-    pub(crate) fn owe_response(&mut self) {
-        if self.tracking.extended.owed == OwedResponse::Nothing {
-            self.tracking.extended.owed = OwedResponse::Next;
-        }
-    }
-
-    /// Records that a person has replied to the customer.
-    pub(crate) fn record_response(&mut self) {
-        self.tracking.extended.owed = OwedResponse::Nothing;
     }
 
     /// Makes sure that the SLA timer fires no later than `due_ms`.

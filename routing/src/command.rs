@@ -13,6 +13,7 @@ use crate::helpdesk::{Editor, Update};
 use crate::ids::{
     AgentId, CalendarId, Channel, ConversationId, CustomerId, Epoch, FileId, Millis, QueueId, Seq, SkillName, TenantId,
 };
+use crate::platform::automation::{STATE_RULES_SINCE, has_new_rule_field};
 use crate::platform::contacts::ContactUpdate;
 use crate::platform::holds::HoldTarget;
 use crate::platform::keys::{RuleNumber, Seed};
@@ -1156,6 +1157,11 @@ impl Command {
                 TRANSACTIONS_VERSION
             }
             Self::CustomerConnected { .. } => 2,
+            Self::Automation(command) => command.since(),
+            Self::Fire {
+                timer: Timer::RuleHold { .. },
+            } => STATE_RULES_SINCE,
+            Self::ChangeResources { changes, .. } if changes.iter().any(has_new_rule_field) => STATE_RULES_SINCE,
             _ => 1,
         }
     }

@@ -58,6 +58,8 @@ pub struct Demand {
     pub awaits_opening: bool,
     /// Whether the conversation is never assigned automatically, because it is asynchronous and its queue is pick-only.
     pub awaits_pick: bool,
+    /// Whether the conversation is new, and is withheld from agents until the automation rules have been evaluated on it.
+    pub awaits_rules: bool,
     /// The conversation's preferred agent, if they were passed over because they could not take it in time.
     pub skipped_agent: Option<AgentId>,
     /// The conversation's nearest SLA deadline in Unix milliseconds, if a clock is running.

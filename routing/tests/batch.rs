@@ -120,6 +120,7 @@ fn demand(n: usize, wish: &Wish, one_channel: bool) -> Demand {
         offers: 0,
         awaits_opening: false,
         awaits_pick: false,
+        awaits_rules: false,
         skipped_agent: None,
         sla_due_ms: None,
     }

@@ -353,6 +353,7 @@ impl World {
                     offers: self.arrivals % 3,
                     awaits_opening: false,
                     awaits_pick: false,
+                    awaits_rules: false,
                     skipped_agent: None,
                     sla_due_ms: (self.arrivals % 4 > 1).then_some(1 + self.arrivals * 7 % 5),
                 };

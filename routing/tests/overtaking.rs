@@ -92,6 +92,7 @@ fn demand(n: u64, priority: u8, since_ms: u64) -> Demand {
         offers: 0,
         awaits_opening: false,
         awaits_pick: false,
+        awaits_rules: false,
         skipped_agent: None,
         sla_due_ms: None,
     }

@@ -359,6 +359,7 @@ impl ContactCenter {
             selectors: Arc::clone(if somewhere { &self.not_here } else { &self.anybody }),
             awaits_opening: false,
             awaits_pick: false,
+            awaits_rules: false,
             skipped_agent: None,
             sla_due_ms: None,
             offers: 0,

@@ -126,7 +126,7 @@ RULES = [
 # and fields that depend on each other.
 RESOURCE_PATHS = (
     "/(resources|mailboxes|messaging-accounts|automation/dry-run|speech/try|flows/try|ivr-recordings|ai-agents/try"
-    "|bots|bot-drafts|knowledge|intents/try|workforce/(settings|agents))"
+    "|automation/backlog/preview|bots|bot-drafts|knowledge|intents/try|workforce/(settings|agents))"
 )
 RESOURCE_CODES = ["invalid", "invalid_value", "missing_field", "unknown_field"]
 

@@ -189,3 +189,22 @@ test("a view with conditions finds email by its routing and its company", async 
   await expect(page.getByRole("link", { name: "Money 2" })).toHaveAttribute("aria-current", "page");
   await expect(rows).toHaveText([/Nora/, /Priya/]);
 });
+
+test("a time rule asks before it runs on existing conversations", async ({ workspace, ada, open }) => {
+  await workspace.load(`
+    [[automation_rule]]
+    name = "stale"
+    title = "Note stale mail"
+    enabled = false
+    trigger = { type = "elapsed", since = "created", after = "1s" }
+    actions = [{ type = "add_note", text = "This is stale" }]
+  `);
+  const email = await workspace.email({ subject: "Hello", text: "Where is my parcel?" });
+  const page = await open(ada, "/automation/rules", { account: true });
+  await page.getByRole("switch", { name: "Note stale mail" }).press("Space");
+  await expect(page.getByRole("alertdialog")).toContainText("1 conversation already matches this rule.");
+  await button(page, "Run now").click();
+  await expect(page.getByRole("switch", { name: "Note stale mail" })).toBeChecked();
+  await page.goto(email.path);
+  await expect(agentInbox(page).log).toContainText("This is stale");
+});

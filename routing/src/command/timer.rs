@@ -139,6 +139,12 @@ pub enum Timer {
         /// The lowest conversation ID that has not been reviewed.
         from: ConversationId,
     },
+    /// Lets a new conversation be assigned although the automation rules have not been evaluated on it in time. It exists
+    /// from log version 2.
+    RuleHold {
+        /// The conversation that is withheld from agents.
+        conversation: ConversationId,
+    },
 }
 
 /// A timer and its deadline.

@@ -306,6 +306,7 @@ fn j_detects_changed_age() {
         selectors: Arc::from([]),
         awaits_opening: false,
         awaits_pick: false,
+        awaits_rules: false,
         skipped_agent: None,
         sla_due_ms: None,
         offers: 0,

@@ -3,6 +3,10 @@
 //! The shard's leader evaluates the rules and proposes a [`RuleRun`] for each match. The state remembers each run until
 //! the leader moves the tenant's [`Cursor`] past its cause, and refuses causes behind the cursor. A new leader starts at
 //! the cursor, so each run is applied exactly once.
+//!
+//! From [`STATE_RULES_SINCE`], a rule on elapsed time can run at any moment after its deadline, so no cursor can cover it.
+//! The conversation instead remembers the last period in which each such rule ran, and the cursor's time stands still.
+//! A new conversation is also *held*: it is not assigned automatically until the leader has evaluated the rules on it.
 
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
@@ -11,9 +15,23 @@ use crate::conversation::channels::ChannelAddress;
 use crate::helpdesk::{Editor, Update};
 use crate::ids::{Channel, ConversationId, CustomerId, Millis, QueueId};
 use crate::payload::{Body, Principal};
+use crate::settings::resources::ResourceChange;
 
-/// The kind of the resources that define automation rules. The state reads only the `enabled` field of their bodies.
+/// The kind of the resources that define automation rules. The state reads only `enabled` and the [`RuleTraits`] in their bodies.
 pub const RULE_KIND: &str = "automation_rule";
+/// The log version from which rules hold on a state, and no longer only at a moment.
+pub const STATE_RULES_SINCE: u16 = 2;
+/// The longest time for which a new conversation waits for the rules before it is assigned, in milliseconds.
+pub const HOLD_MAX_MS: u64 = 5_000;
+/// The types of the actions that affect who gets a waiting conversation, or when.
+const ROUTING_ACTIONS: [&str; 6] = [
+    "assign_agent",
+    "assign_team",
+    "move_to_queue",
+    "set_priority",
+    "set_status",
+    "snooze",
+];
 /// The name of the [`Principal::Admin`] that rules act as.
 pub const ACTOR: &str = "Automation";
 /// The maximum number of rules per tenant.
@@ -43,6 +61,67 @@ pub enum AutomationCommand {
         /// The event.
         event: ExternalEvent,
     },
+    /// Supplies the traits of a rule that was saved under log version 1. It has no effect on a rule that has them.
+    AdoptRule {
+        /// The name of the resource.
+        name: String,
+        /// The version that the traits describe. The command is rejected if the rule has changed since.
+        version: u64,
+        /// The traits.
+        traits: RuleTraits,
+    },
+    /// Lets new conversations be assigned, because the rules have been evaluated on them.
+    Release {
+        /// The conversations. Those that are not held are ignored.
+        conversations: Vec<ConversationId>,
+    },
+}
+
+impl AutomationCommand {
+    /// Returns the log version that introduced the command.
+    pub(crate) fn since(&self) -> u16 {
+        match self {
+            Self::RunRule(_) | Self::RunMacro(_) | Self::Advance(_) | Self::ReceiveEvent { .. } => 1,
+            Self::AdoptRule { .. } | Self::Release { .. } => STATE_RULES_SINCE,
+        }
+    }
+}
+
+/// What the state knows about a rule from [`STATE_RULES_SINCE`]. It is stored as the checkpoint of the rule's resource.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RuleTraits {
+    /// The rule's time in milliseconds, if it counts from the start of the conversation.
+    pub age_ms: Option<u64>,
+    /// Whether new conversations are held for the rule: it runs on their creation, or can route them by their first message.
+    pub precedes_routing: bool,
+    /// The rule does not run in periods that began before this time, because log version 1 has handled them.
+    pub handled_before_ms: Millis,
+}
+
+impl RuleTraits {
+    /// Reads the traits from the JSON of a rule.
+    pub fn of(body: &str, handled_before_ms: Millis) -> Self {
+        let rule = serde_json::from_str::<serde_json::Value>(body).unwrap_or_default();
+        let trigger = &rule["trigger"];
+        let is_routing = |action: &serde_json::Value| ROUTING_ACTIONS.iter().any(|name| action["type"] == *name);
+        let routes = rule["actions"]
+            .as_array()
+            .is_some_and(|actions| actions.iter().any(is_routing));
+        Self {
+            precedes_routing: trigger["type"] == "conversation_created"
+                || (trigger["type"] == "message_received" && routes),
+            age_ms: trigger["after_ms"].as_u64().filter(|_| trigger["since"] == "created"),
+            handled_before_ms,
+        }
+    }
+}
+
+/// Returns whether `change` saves a rule with a field that release 1.0 cannot read.
+pub(crate) fn has_new_rule_field(change: &ResourceChange) -> bool {
+    let has_field = |body: &str| {
+        serde_json::from_str::<serde_json::Value>(body).is_ok_and(|rule| rule.get("ignore_before_ms").is_some())
+    };
+    change.resource.kind == RULE_KIND && change.content.as_ref().is_some_and(|content| has_field(&content.body))
 }
 
 /// A position in both sources of triggers: the feed and the clock.
@@ -69,7 +148,7 @@ impl Cursor {
 pub enum Cause {
     /// The feed item with this number.
     Event(u64),
-    /// The end of a period. The run is rejected if the period was interrupted.
+    /// A period has lasted long enough. The run is rejected if the period was interrupted.
     Elapsed {
         /// The end of the period, in Unix milliseconds.
         due_ms: Millis,
@@ -88,9 +167,9 @@ pub enum Cause {
 pub enum ElapsedSince {
     /// The start of the conversation.
     Created,
-    /// The customer's last message, while it is unanswered.
+    /// The start of the customer's wait for a response: their oldest unanswered message, or a bot's handoff.
     CustomerMessage,
-    /// An agent's last reply, while the customer has not responded.
+    /// The last reply of a person or a bot, while the customer is not waiting for a response.
     AgentReply,
     /// The last change of status.
     StatusChange,

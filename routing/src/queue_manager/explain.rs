@@ -110,6 +110,7 @@ impl Index {
         let withheld = [
             (waiting.held, "held"),
             (waiting.awaits_pick, "pick_only"),
+            (waiting.awaits_rules, "rules"),
             (waiting.proposed, "proposed"),
             (waiting.in_backoff, "refused"),
             (waiting.awaits_opening, "closed"),

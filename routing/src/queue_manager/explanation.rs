@@ -133,6 +133,7 @@ pub fn explain_waiting(why: &WaitDiagnosis, now_ms: Millis, names: &impl Names) 
             match *reason {
                 "pick_only" => "The queue does not assign email and messaging automatically. An agent must pick it.",
                 "held" => "The customer has disconnected but keeps their position in the queue.",
+                "rules" => "The conversation is new, and the automation rules run before it is assigned.",
                 "proposed" => "An offer is being sent to an agent.",
                 "refused" => "A recent attempt to offer the conversation failed and will be retried shortly.",
                 "closed" => "The conversation arrived while the queue was closed and is waiting for it to open.",

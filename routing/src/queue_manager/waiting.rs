@@ -39,6 +39,8 @@ pub(super) struct Waiting {
     pub(super) awaits_opening: bool,
     /// Whether the conversation is left for an agent to pick.
     pub(super) awaits_pick: bool,
+    /// Whether the automation rules must be evaluated on the conversation first.
+    pub(super) awaits_rules: bool,
     /// The handle of a preferred agent who was skipped because they could not be available in time, or [`NONE`].
     pub(super) skipped_agent: u32,
     /// Whether an offer of the conversation has been proposed and is still pending.
@@ -139,7 +141,7 @@ impl Waiting {
 
     /// Returns whether this conversation is counted when computing the queue positions of the conversations behind it.
     fn has_place(&self) -> bool {
-        !self.held && !self.awaits_pick && !self.proposed && !self.in_backoff
+        !self.held && !self.awaits_pick && !self.awaits_rules && !self.proposed && !self.in_backoff
     }
 }
 
@@ -222,6 +224,7 @@ impl Index {
                     held: false,
                     awaits_opening: false,
                     awaits_pick: false,
+                    awaits_rules: false,
                     skipped_agent: NONE,
                     proposed: false,
                     in_backoff: false,
@@ -242,6 +245,7 @@ impl Index {
         waiting.expedited = demand.expedited;
         waiting.held = demand.held;
         waiting.awaits_pick = demand.awaits_pick;
+        waiting.awaits_rules = demand.awaits_rules;
         waiting.awaits_opening = demand.awaits_opening;
         waiting.skipped_agent = skipped_agent;
         waiting.proposed = proposed;

@@ -8,7 +8,7 @@ use super::conversation::{
     asynchronous, escalate, eviction, ownership, response, resume, sla, start, transfer_exclusion,
 };
 use super::draft::{Changes, Draft};
-use super::platform::{downloads, outbox, records};
+use super::platform::{automation, downloads, outbox, records};
 use super::presence;
 use super::rows::agent::Agent;
 use crate::ids::{AgentId, QueueId};
@@ -36,6 +36,7 @@ pub(crate) fn follow(mut draft: Draft<'_>) -> Result<Changes, Rejection> {
         check_capacity(d, id)?;
     }
     asynchronous::apply_queue_rules(d)?;
+    automation::hold::follow(d)?;
     transfer_exclusion::review(d)?;
     outbox::update(d)?;
     downloads::fail_for_deleted_accounts(d)?;

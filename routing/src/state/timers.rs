@@ -7,7 +7,7 @@ use super::conversation::{
 };
 use super::draft::Draft;
 use super::idempotency::WindowKey;
-use super::platform::outbox;
+use super::platform::{automation, outbox};
 use super::{presence, report};
 use crate::command::Timer;
 use crate::event::Receipt;
@@ -38,6 +38,7 @@ pub(crate) fn fire(d: &mut Draft<'_>, timer: Timer) -> Result<Receipt, Rejection
         Timer::CalendarEdge { calendar } => calendar::edge(d, calendar),
         Timer::AdmitDeferred { queue } => deferred_admission::admit_deferred(d, queue),
         Timer::DeliveryDeadline { conversation } => outbox::expire(d, conversation),
+        Timer::RuleHold { conversation } => automation::hold::expire(d, conversation),
     }
 }
 

@@ -48,6 +48,7 @@ impl Naive {
     fn offerable(&self, demand: &Demand) -> bool {
         !demand.held
             && !demand.awaits_pick
+            && !demand.awaits_rules
             && !demand.awaits_opening
             && self
                 .reserved

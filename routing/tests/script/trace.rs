@@ -82,6 +82,7 @@ impl Names {
             }
             Timer::CalendarEdge { calendar } => format!("calendar_edge {}", self.k(*calendar)),
             Timer::Sla { conversation } => format!("sla {}", self.c(*conversation)),
+            Timer::RuleHold { conversation } => format!("rule_hold {}", self.c(*conversation)),
             Timer::SlaReview { .. } => "sla_review".to_owned(),
             Timer::QuarterHour => "quarter_hour".to_owned(),
             Timer::AdmitDeferred { queue } => format!("let_in {}", self.q(*queue)),

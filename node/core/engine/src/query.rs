@@ -140,6 +140,7 @@ impl AnyQuery {
         match &self.0 {
             WireQuery::QueuePositions(_)
             | WireQuery::RecordsOf(_)
+            | WireQuery::RuleBacklog(_)
             | WireQuery::LogVersion(_)
             | WireQuery::Versions(_)
             | WireQuery::Activity(_) => routing::command::TRANSACTIONS_VERSION,
@@ -442,6 +443,7 @@ queries! {
         Versions: Plain -> TenantVersions,
         Activity: Index -> ActivityReport,
         ResponsesSince: Plain -> Option<Millis>,
+        RuleBacklog: Plain -> RuleBacklogPage,
     }
     leader {
         Explain -> RoutingExplanation,

@@ -411,7 +411,9 @@ fn automation_text(command: &mut AutomationCommand) -> Vec<UserText<'_>> {
         AutomationCommand::ReceiveEvent { event, .. } => {
             return vec![UserText::Json(&mut event.json, &EVENT_STRUCTURE)];
         }
-        AutomationCommand::Advance(_) => return Vec::new(),
+        AutomationCommand::Advance(_) | AutomationCommand::AdoptRule { .. } | AutomationCommand::Release { .. } => {
+            return Vec::new();
+        }
     };
     let mut found = Vec::new();
     for step in &mut plan.steps {

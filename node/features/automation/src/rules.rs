@@ -3,6 +3,7 @@
 //! One [`Runner`] per tenant, on the shard's leader, turns feed items and expired periods into occurrences, tests the rules
 //! on them, and proposes one command per match. [`routing::platform::automation`] explains why each is applied once.
 
+mod backlog;
 mod cloud_events;
 mod deadlines;
 mod dry_run;
@@ -11,6 +12,7 @@ mod firing;
 mod history;
 mod macros;
 mod occurrence;
+mod periods;
 mod planner;
 mod rule;
 mod runner;
@@ -43,6 +45,7 @@ pub(crate) fn admin_routes() -> OpenApiRouter<AppState> {
     OpenApiRouter::new()
         .routes(routes!(stats::get_automation_stats))
         .routes(routes!(dry_run::dry_run_rule))
+        .routes(routes!(backlog::preview_rule_backlog))
 }
 
 pub(crate) struct RuleSink {

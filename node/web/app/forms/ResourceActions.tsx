@@ -22,6 +22,8 @@ export interface ResourceOptions<K extends Kind> {
   deleteEffect?: (item: Item<K>) => ReactNode;
   /** Returns a question to ask before a save, revert or restore, or before a deletion, where `next` is `null`. */
   confirm?: (next: Resource<K> | null, saved: Item<K> | undefined, name: string) => Promise<Confirmation | undefined>;
+  /** Runs before a save, revert or restore. Resolves to the value to store, or to `undefined` if the user canceled. */
+  review?: (next: Resource<K>, name: string) => Promise<Resource<K> | undefined>;
   describe?: Describe<Resource<K>>;
 }
 
@@ -30,11 +32,13 @@ const isRestorable = (kind: Kind) => kind !== "secret";
 const versionsKey = (kind: Kind, name: string) => [...keys.settings, "resource-versions", kind, name];
 const showError = (error: unknown) => toast.error(errorMessage(error));
 
-function useRestore<K extends Kind>({ kind, confirm }: ResourceOptions<K>, name: string, saved?: Item<K>) {
+function useRestore<K extends Kind>({ kind, confirm, review }: ResourceOptions<K>, name: string, saved?: Item<K>) {
   const [dialog, ask] = useConfirm();
-  async function restore(resource: Resource<K>): Promise<boolean> {
-    const question = await confirm?.(resource, saved, name);
+  async function restore(earlier: Resource<K>): Promise<boolean> {
+    const question = await confirm?.(earlier, saved, name);
     if (question && !(await ask(question))) return false;
+    const resource = review ? await review(earlier, name) : earlier;
+    if (!resource) return false;
     await changeResources([{ kind, name, resource, expected_version: saved?.version ?? 0 }], t("settings.restored"));
     toast.success(t("settings.restored"));
     return true;

@@ -95,9 +95,11 @@ function Editor<K extends Kind>(props: ResourceEditorProps<K> & { items: Item<K>
         saved?.name ?? (typedName.trim() || uniqueName(props.generateName?.() ?? titleOf?.(resource) ?? kind, taken));
       const question = await props.confirm?.(resource, saved, name);
       if (question && !(await ask(question))) return false;
+      const reviewed = props.review ? await props.review(resource, name) : resource;
+      if (!reviewed) return false;
       // If `afterSave` failed for a new resource, the next attempt finds that it exists.
       const current = saved ?? items.find((item) => item.name === name && name === createdName.current);
-      await saveResource({ kind, name, resource, expected_version: current?.version ?? 0 }, secrets);
+      await saveResource({ kind, name, resource: reviewed, expected_version: current?.version ?? 0 }, secrets);
       createdName.current = name;
       await props.afterSave?.(name, resource);
       return true;

@@ -211,6 +211,9 @@ fn may_be_assigned(
     if row.queueing().awaits_pick {
         return no("the queue does not assign asynchronous conversations automatically");
     }
+    if row.awaits_rules() {
+        return no("the automation rules have not been evaluated on the conversation yet");
+    }
     if row.excludes(agent) {
         return no("the agent is temporarily excluded from this conversation");
     }

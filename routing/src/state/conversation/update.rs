@@ -170,9 +170,20 @@ fn move_to(d: &mut Draft<'_>, id: ConversationId, queue: QueueId) -> Result<(), 
         let why = "moved to another queue".to_owned();
         offer::end(d, id, OfferOutcome::Withdrawn { why })?;
     }
+    let tenant = d.base();
     let row = d.conversation_mut(id)?;
     if row.in_queue() {
-        return start::move_to(d, id, queue);
+        // A rule chooses the queue to which a new conversation is handed off. It does not bypass the bot that answers first.
+        let reserved = row.offers.only.zip(row.alarm(Alarm::PreferenceEnd));
+        let bot = reserved.filter(|(agent, _)| row.awaits_rules() && tenant.is_hosted_bot(*agent));
+        start::move_to(d, id, queue)?;
+        let row = d.conversation_mut(id)?;
+        if let (Some((bot, until_ms)), Stage::Waiting) = (bot, row.stage) {
+            row.offers.only = Some(bot);
+            row.set_alarm(Alarm::PreferenceEnd, until_ms);
+            row.update_queueing(|queueing| queueing.awaits_opening = false);
+        }
+        return Ok(());
     }
     row.queue = Some(queue);
     row.update_queueing(|queueing| queueing.pending_queue = queueing.pending_queue.and(Some(queue)));

@@ -1,6 +1,9 @@
 //! Admits each run of an automation rule once, and keeps the rules' statistics. See [`crate::platform::automation`].
 
+pub(crate) mod hold;
+pub(super) mod marks;
 mod steps;
+pub(super) mod traits;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -11,7 +14,7 @@ use crate::ids::{ConversationId, Millis};
 use crate::limits;
 use crate::platform::automation::{
     AutomationCommand, Cause, Cursor, EVENT_IDS_MAX, EVENT_MAX_BYTES, ElapsedSince, ExternalEvent, RULE_KIND,
-    RuleFailure, RuleRun, RuleState,
+    RuleFailure, RuleRun, RuleState, STATE_RULES_SINCE,
 };
 use crate::rejection::Rejection;
 use crate::settings::resources::ResourceId;
@@ -23,7 +26,8 @@ use crate::state::{Tenant, validate};
 pub(crate) enum Change {
     Ran {
         rule: String,
-        cause: Cause,
+        /// `None` if the conversation remembers the run.
+        cause: Option<Cause>,
         failure: Option<RuleFailure>,
     },
     Advanced(Cursor),
@@ -36,10 +40,16 @@ pub(crate) fn apply(d: &mut Draft<'_>, command: &AutomationCommand) -> Result<Re
         AutomationCommand::RunRule(run) => run_rule(d, run),
         AutomationCommand::RunMacro(run) => steps::run_macro(d, run),
         AutomationCommand::ReceiveEvent { key, event } => receive(d, key, event),
+        AutomationCommand::AdoptRule { name, version, traits } => traits::adopt(d, name, *version, traits),
+        AutomationCommand::Release { conversations } => hold::release(d, conversations),
         AutomationCommand::Advance(to) => {
             let to = Cursor {
                 event: to.event.min(d.stored().feed.last),
-                at_ms: to.at_ms.min(d.at_ms),
+                // From then on, this is the time up to which log version 1 has handled the deadlines.
+                at_ms: match d.version >= STATE_RULES_SINCE {
+                    true => 0,
+                    false => to.at_ms.min(d.at_ms),
+                },
             };
             d.changes.automation = Some(Change::Advanced(to));
             Ok(d.receipt())
@@ -54,22 +64,36 @@ fn duplicate(d: &Draft<'_>) -> Receipt {
     }
 }
 
+fn resource_of(rule: &str) -> ResourceId {
+    ResourceId {
+        kind: RULE_KIND.to_owned(),
+        name: rule.to_owned(),
+    }
+}
+
+fn must_be_current(d: &Draft<'_>, rule: &str, expected: u64) -> Result<(), Rejection> {
+    match d.resource(&resource_of(rule)).map_or(0, |row| row.version) {
+        current if current == expected => Ok(()),
+        current => Err(Rejection::StaleVersion { expected, current }),
+    }
+}
+
 fn run_rule(d: &mut Draft<'_>, run: &RuleRun) -> Result<Receipt, Rejection> {
     let (progress, name) = (&d.stored().automation, &run.plan.name);
-    if progress.cursor.covers(run.cause) || progress.runs.contains(&(run.cause, name.clone())) {
+    let period = match run.cause {
+        Cause::Elapsed {
+            conversation, since_ms, ..
+        } if d.version >= STATE_RULES_SINCE => Some((conversation, since_ms)),
+        _ => None,
+    };
+    let has_run = match period {
+        Some((id, since_ms)) => d.base().handled_periods(name)(id, since_ms),
+        None => progress.cursor.covers(run.cause) || progress.runs.contains(&(run.cause, name.clone())),
+    };
+    if has_run {
         return Ok(duplicate(d));
     }
-    let resource = ResourceId {
-        kind: RULE_KIND.to_owned(),
-        name: name.clone(),
-    };
-    let current = d.resource(&resource).map_or(0, |row| row.version);
-    if current != run.version {
-        return Err(Rejection::StaleVersion {
-            expected: run.version,
-            current,
-        });
-    }
+    must_be_current(d, name, run.version)?;
     let is_trigger = match run.cause {
         Cause::Event(number) => number <= d.stored().feed.last && !progress.is_own_event(number),
         Cause::Elapsed {
@@ -83,7 +107,11 @@ fn run_rule(d: &mut Draft<'_>, run: &RuleRun) -> Result<Receipt, Rejection> {
         }
     };
     let enabled_at = progress.rules.get(name).and_then(|rule| rule.enabled_at);
-    if !is_trigger || enabled_at.is_none_or(|enabled_at| enabled_at.covers(run.cause)) {
+    let applies = enabled_at.is_some_and(|enabled_at| match period {
+        Some(_) => d.base().rule_traits(name).is_some(),
+        None => !enabled_at.covers(run.cause),
+    });
+    if !is_trigger || !applies {
         return Err(Rejection::NothingOutstanding);
     }
     if let Some(id) = run.conversation {
@@ -92,10 +120,14 @@ fn run_rule(d: &mut Draft<'_>, run: &RuleRun) -> Result<Receipt, Rejection> {
             return Err(Rejection::NothingOutstanding);
         }
     }
+    if let Some((id, since_ms)) = period {
+        let tenant = d.base();
+        marks::mark(tenant, d.conversation_mut(id)?, name, since_ms);
+    }
     let failure = steps::run_rule(d, run)?;
     d.changes.automation = Some(Change::Ran {
         rule: name.clone(),
-        cause: run.cause,
+        cause: period.is_none().then_some(run.cause),
         failure,
     });
     Ok(Receipt {
@@ -153,7 +185,7 @@ impl Tenant {
                         state.last_failure = failure;
                     }
                 }
-                progress.runs.insert((cause, rule));
+                progress.runs.extend(cause.map(|cause| (cause, rule)));
             }
             Change::RulesSaved => {
                 for event in events {

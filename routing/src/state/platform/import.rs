@@ -312,6 +312,7 @@ fn open_row(
         true => row.update_triage(|triage| triage.is_follow_up = true),
         false => row.left_at_ms = None,
     }
+    super::automation::marks::mark_import(d, &mut row);
     row
 }
 

@@ -65,7 +65,7 @@ pub(crate) fn change(
         }
         let row = d.resource(resource);
         let current = row.map_or(0, |row| row.version);
-        let checkpoints = match row {
+        let mut checkpoints = match row {
             Some(row) => row.checkpoints.clone(),
             None => std::array::from_fn(|_| Checkpoint {
                 begins_after: d.stored().feed.last,
@@ -83,6 +83,9 @@ pub(crate) fn change(
             Some(content) => within_limits(resource, content)?,
             None if current == 0 => return Err(Rejection::UnknownResource(resource.to_string())),
             None => {}
+        }
+        if let Some(content) = content.as_ref().filter(|_| resource.kind == RULE_KIND) {
+            super::automation::traits::follow_save(d, &resource.name, &content.body, &mut checkpoints);
         }
         d.put_resource(
             resource,

@@ -83,6 +83,8 @@ pub(crate) enum Alarm {
     DeliveryDeadline,
     AssigneeAbsent,
     Sla,
+    /// Only log version 2 sets it.
+    RuleHold,
 }
 
 /// Rarely used fields of a conversation, which are boxed to keep its row small.
@@ -166,7 +168,7 @@ impl Stage {
             _ if alarm == Sla => !matches!(self, Self::WrapUp { .. } | Self::Closed { .. }),
             Self::Waiting => matches!(
                 alarm,
-                Escalation(_) | AbandonHold | PreferenceEnd | ExclusionEnd | Relaxation(_) | RingOpens(_)
+                Escalation(_) | AbandonHold | PreferenceEnd | ExclusionEnd | Relaxation(_) | RingOpens(_) | RuleHold
             ),
             Self::Offered { .. } => matches!(alarm, OfferDeadline | PreferenceEnd | ExclusionEnd),
             Self::Assigned { .. } => matches!(
@@ -322,6 +324,7 @@ impl Conversation {
             Alarm::ExclusionEnd => Timer::ExclusionEnd { conversation },
             Alarm::AssigneeAbsent => Timer::AssigneeAbsent { conversation },
             Alarm::Sla => Timer::Sla { conversation },
+            Alarm::RuleHold => Timer::RuleHold { conversation },
             Alarm::Archive => Timer::Archive { conversation },
             Alarm::DeliveryDeadline => Timer::DeliveryDeadline { conversation },
             Alarm::Relaxation(step) => Timer::Relaxation { conversation, step },
@@ -417,6 +420,11 @@ impl Conversation {
         !matches!(self.stage, Stage::Closed { .. } | Stage::WrapUp { .. })
     }
 
+    /// Returns whether the conversation is new, and is withheld from agents until the automation rules have seen it.
+    pub(crate) fn awaits_rules(&self) -> bool {
+        self.alarm(Alarm::RuleHold).is_some()
+    }
+
     /// Returns the data needed to match the conversation to an agent, or `None` if it is not waiting in a queue.
     pub(crate) fn demand(&self) -> Option<Demand> {
         let (Stage::Waiting, Some(queue)) = (self.stage, self.queue) else {
@@ -440,6 +448,7 @@ impl Conversation {
             offers: self.epoch.0,
             awaits_opening: self.awaits_opening(),
             awaits_pick: self.queueing().awaits_pick,
+            awaits_rules: self.awaits_rules(),
             skipped_agent: self.queueing().skipped_agent,
             sla_due_ms: self.sla().and_then(|sla| sla.due_ms()),
         })

@@ -40,6 +40,7 @@ const IGNORED: &[&str] = &[
     "*/translations",
     "/v1/sms/segments",
     "~/agents/{agent}/token",
+    "~/automation/backlog/preview",
     "~/automation/dry-run",
     "~/flows/*",
     "~/holiday-import",

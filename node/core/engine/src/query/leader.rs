@@ -23,8 +23,8 @@ pub struct Explain {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct WaitDetails {
     /// The reasons why it cannot be offered to any agent: `pick_only` (agents pick this work), `held` (the customer has
-    /// disconnected), `proposed` (an offer is being made), `refused` (an offer will be retried) or `closed` (it waits
-    /// for the queue to open).
+    /// disconnected), `rules` (automation rules run first), `proposed` (an offer is being made), `refused` (an offer will
+    /// be retried) or `closed` (it waits for the queue to open).
     pub withheld: Vec<String>,
     /// Whether the queue is outside its business hours.
     pub queue_closed: bool,

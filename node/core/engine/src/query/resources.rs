@@ -4,12 +4,14 @@ use std::collections::BTreeMap;
 
 use policy::resources::{Resource as _, RetentionRule};
 use protocol::limits::PAGE_MAX;
-use routing::platform::automation::RuleState;
+use routing::event::ConversationView;
+use routing::ids::{ConversationId, Millis};
+use routing::platform::automation::{ElapsedSince, RuleState};
 use routing::settings::resources::{CheckpointSlot, ResourceId, ResourceVersion};
 use runtime::error::EngineError;
 use serde::{Deserialize, Serialize};
 
-use super::page::page_read;
+use super::page::{page_of, page_read};
 use super::replica::{Replica, internal};
 use crate::store::tables::{RESOURCES, read_plain, resource_key};
 
@@ -20,6 +22,57 @@ pub struct RuleStates;
 impl RuleStates {
     pub(super) fn execute(self, replica: &Replica<'_>) -> Result<BTreeMap<String, RuleState>, EngineError> {
         replica.with_tenant(|tenant| tenant.automation_rules().clone())
+    }
+}
+
+/// The number of conversations that one [`RuleBacklog`] query examines.
+const BACKLOG_SCAN_MAX: usize = 2_000;
+
+/// Returns a page of the conversations in which an elapsed-time rule is due and has not run. It tests no conditions.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct RuleBacklog {
+    /// The rule's name. No rule needs to have it.
+    pub rule: String,
+    /// The kind of period.
+    pub since: ElapsedSince,
+    /// The earliest start of a period, in Unix milliseconds.
+    pub from_ms: Millis,
+    /// The time before which a period must have begun, in Unix milliseconds.
+    pub before_ms: Millis,
+    /// The lowest ID to examine.
+    pub first: ConversationId,
+}
+
+/// The output of [`RuleBacklog`].
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct RuleBacklogPage {
+    /// The conversations, each with whether its queue is open.
+    pub found: Vec<(ConversationView, Option<bool>)>,
+    /// The ID at which to continue, or `None` on the last page.
+    pub next: Option<ConversationId>,
+}
+
+impl RuleBacklog {
+    pub(super) fn execute(self, replica: &Replica<'_>) -> Result<RuleBacklogPage, EngineError> {
+        replica.with_tenant(|tenant| {
+            let (starts_ms, is_handled) = (self.from_ms..self.before_ms, tenant.handled_periods(&self.rule));
+            let mut rows = tenant.period_starts(self.first);
+            let due = rows.by_ref().take(BACKLOG_SCAN_MAX).filter_map(|(id, starts)| {
+                let since_ms = starts[self.since as usize]?;
+                (starts_ms.contains(&since_ms) && !is_handled(id, since_ms)).then_some(id)
+            });
+            let due: Vec<ConversationId> = due.collect();
+            let views = page_of(due.iter().filter_map(|id| tenant.conversation(*id)), PAGE_MAX);
+            let next = due.get(views.len()).copied().or(rows.next().map(|(id, _)| id));
+            let found = views.into_iter().map(|view| {
+                let is_open = view.queue.and_then(|queue| tenant.queue(queue)).map(|queue| queue.open);
+                (view, is_open)
+            });
+            RuleBacklogPage {
+                found: found.collect(),
+                next,
+            }
+        })
     }
 }
 

@@ -60,6 +60,17 @@ impl BusinessClock {
         let (open, end_ms) = self.intervals.get(index)?;
         Some(open.to_ms - (end_ms - target_ms))
     }
+
+    /// Returns the time before which a period must have begun to last the nonzero `duration_ms` of business time by `at_ms`.
+    /// Returns 0 if the clock has not run for that long.
+    pub fn started_before_ms(&self, at_ms: Millis, duration_ms: u64) -> Millis {
+        let latest_ms = self
+            .reading_ms(at_ms)
+            .and_then(|now_ms| now_ms.checked_sub(duration_ms));
+        latest_ms
+            .and_then(|reading_ms| self.deadline_ms(self.from_ms, reading_ms + 1))
+            .unwrap_or(0)
+    }
 }
 
 #[cfg(test)]
@@ -103,6 +114,8 @@ mod tests {
                 Some(at(expected)),
                 "{start}"
             );
+            let is_due = |at_ms| at(start) < clock.started_before_ms(at_ms, hours * HOUR_MS);
+            assert!(is_due(at(expected)) && !is_due(at(expected) - 1), "{start}");
         }
         assert_eq!(clock.deadline_ms(at("2023-12-31T00:00Z"), HOUR_MS), None);
     }

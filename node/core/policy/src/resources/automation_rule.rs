@@ -1,7 +1,7 @@
 use protocol::access::Permission;
 use routing::conditions::{Conditions, Field, Usage};
 use routing::helpdesk::ConversationStatus;
-use routing::ids::CalendarId;
+use routing::ids::{CalendarId, Millis};
 use routing::platform::automation::{ElapsedSince, RULE_KIND};
 use routing::settings::resources::Needed;
 use serde::{Deserialize, Serialize};
@@ -19,7 +19,7 @@ pub struct AutomationRule {
     /// The title that staff see in conversations.
     #[schema(min_length = 1, max_length = 120, example = "Escalate refunds")]
     pub title: String,
-    /// Whether the rule runs. It ignores whatever happened before it was enabled.
+    /// Whether the rule runs. It ignores earlier events, but the trigger `elapsed` also counts the time before it was enabled.
     #[serde(default = "enabled_by_default")]
     pub enabled: bool,
     /// The order among the rules with the same trigger, lowest first. Each rule sees the changes of earlier ones.
@@ -27,6 +27,10 @@ pub struct AutomationRule {
     pub position: u32,
     /// When the rule is evaluated.
     pub trigger: AutomationTrigger,
+    /// With the trigger `elapsed`, the rule does not run where its time began to count before this moment, in Unix
+    /// milliseconds. Omit it to include all existing conversations.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ignore_before_ms: Option<Millis>,
     /// The conditions that the conversation must satisfy.
     #[serde(default, skip_serializing_if = "Conditions::is_empty")]
     pub conditions: Conditions,
@@ -47,11 +51,12 @@ fn enabled_by_default() -> bool {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(tag = "type", rename_all = "snake_case", deny_unknown_fields)]
 pub enum AutomationTrigger {
-    /// A conversation starts or is released from quarantine. Campaign messages do not count.
+    /// A conversation starts or is released from quarantine. Campaign messages do not count. The rule runs before the
+    /// conversation is assigned automatically. An outbound conversation gets no `reply`.
     ConversationCreated,
-    /// The customer sends a message, including the first one. Out-of-office replies do not count.
+    /// The customer sends a message or a file, including the first one. Attachments and out-of-office replies do not count.
     MessageReceived,
-    /// An agent or a bot sends a message.
+    /// An agent, a supervisor or a bot sends a message or a file. Attachments do not count.
     AgentReplied,
     /// An internal note is added.
     NoteAdded,
@@ -85,7 +90,7 @@ pub enum AutomationTrigger {
     SlaWarning,
     /// An SLA target is missed.
     SlaBreached,
-    /// Time has passed in an unresolved conversation. The conditions are tested once, at that moment.
+    /// Time has passed in an unresolved conversation. The rule runs once, as soon as its conditions hold too.
     Elapsed {
         /// The moment to count from.
         since: ElapsedSince,

@@ -2,9 +2,12 @@
 
 mod business_hours;
 mod events;
+mod holds;
 mod macros;
 mod opt_outs;
+mod periods;
 mod rules;
+mod triggers;
 
 use std::sync::atomic::Ordering;
 

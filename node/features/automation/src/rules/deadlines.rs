@@ -1,4 +1,4 @@
-//! Finds the moments at which elapsed-time rules are due.
+//! Finds the moments at which elapsed-time rules are due under log version 1. [`super::periods`] takes over from there.
 //!
 //! A timer per rule and conversation would have to be reset by every message. Instead, a periodic scan collects the
 //! deadlines up to a horizon. The horizon is less than the shortest period ahead of the log's time, so no period that starts
@@ -17,14 +17,35 @@ use super::occurrence::{Occurrence, Signal, Subject};
 use super::rule::Rule;
 
 const LOOKAHEAD_MAX_MS: u64 = 30_000;
-/// How far back business hours are counted. A period that began earlier never ends.
+/// How far back business hours are counted.
 const LOOKBACK_MS: u64 = 365 * 24 * 3_600_000;
 /// The number of conversations that are read under one lock of the state.
-const SCAN_PAGE: usize = 1_000;
+pub(super) const SCAN_PAGE: usize = 1_000;
 
 /// Returns the clock for the periods that end by `until_ms`.
 pub(super) fn business_clock(settings: &CalendarSettings, until_ms: Millis) -> Result<BusinessClock, CalendarError> {
     BusinessClock::new(settings, until_ms.saturating_sub(LOOKBACK_MS), until_ms)
+}
+
+/// Returns the clock of a rule with this calendar, for the periods that end by `until_ms`.
+pub(super) fn rule_clock(
+    replica: &SharedState,
+    tenant: TenantId,
+    calendar: Option<CalendarId>,
+    until_ms: Millis,
+) -> Option<BusinessClock> {
+    let Some(id) = calendar else {
+        return Some(BusinessClock::always_open());
+    };
+    let settings = replica.read().tenant(tenant).and_then(|tenant| {
+        let (_, calendar, ..) = tenant.calendars().find(|(other, ..)| *other == id)?;
+        Some(calendar.settings.clone())
+    });
+    let clock = settings.and_then(|settings| business_clock(&settings, until_ms).ok());
+    if clock.is_none() {
+        tracing::warn!(%tenant, calendar = %id, "automation rules cannot run because their calendar is missing or invalid");
+    }
+    clock
 }
 
 pub(super) struct Deadlines {
@@ -105,19 +126,8 @@ impl Deadlines {
 
     /// Returns the time from the horizon to `until_ms` on each clock, with the calendars' current settings.
     fn windows(&self, replica: &SharedState, tenant: TenantId, until_ms: Millis) -> Vec<Window> {
-        let clock_of = |id: CalendarId| {
-            let settings = replica.read().tenant(tenant).and_then(|tenant| {
-                let (_, calendar, ..) = tenant.calendars().find(|(other, ..)| *other == id)?;
-                Some(calendar.settings.clone())
-            });
-            let clock = settings.and_then(|settings| business_clock(&settings, until_ms).ok());
-            if clock.is_none() {
-                tracing::warn!(%tenant, calendar = %id, "automation rules cannot run because their calendar is missing or invalid");
-            }
-            clock
-        };
         let windows = self.periods_ms.keys().filter_map(|&calendar| {
-            let clock = calendar.map_or_else(|| Some(BusinessClock::always_open()), clock_of)?;
+            let clock = rule_clock(replica, tenant, calendar, until_ms)?;
             Some(Window {
                 calendar,
                 readings_ms: [self.horizon_ms, until_ms].map(|at_ms| clock.reading_ms(at_ms).unwrap_or(0)),

@@ -7,19 +7,21 @@ use engine::service::scope::require_all_queues;
 use engine::{AppState, Reply, query};
 use policy::calendars::BusinessClock;
 use policy::resources::{AutomationRule, AutomationTrigger, Resource};
-use protocol::access::Permission;
+use protocol::access::{Identity, Permission};
 use routing::conditions::Field;
 use routing::helpdesk::StatusChange;
-use routing::ids::{ConversationId, Millis, TenantId};
-use routing::platform::automation::{ActionError, Cursor, Operation};
+use routing::ids::{AgentId, CalendarId, ConversationId, Millis, TenantId};
+use routing::platform::automation::{ActionError, Cursor, Operation, STATE_RULES_SINCE};
+use routing::settings::Policy;
+use runtime::error::EngineError;
 use runtime::problem::Problem;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use super::deadlines::business_clock;
 use super::firing::failed_steps;
-use super::history::{replay, was_open};
-use super::occurrence::{Occurrence, Signal, Subject, first_message};
+use super::history::{Replay, was_open};
+use super::occurrence::{Occurrence, Opening, Signal, Subject};
 use super::planner::{Planner, rule_identity};
 use super::rule::{Context, Rule};
 
@@ -101,14 +103,8 @@ pub(super) async fn dry_run_rule(
     JsonBody(request): JsonBody<DryRunRequest>,
 ) -> Reply<DryRunResult> {
     let identity = admin.within(tenant);
-    require_all_queues(&identity)?;
-    identity.require(Permission::ConversationsRead)?;
-    identity.require(Permission::ContactsRead)?;
-    if let Some((path, detail)) = request.rule.nested_error() {
-        return Err(Problem::invalid("invalid_value", format!("/rule/{path}"), detail));
-    }
+    let rule = unsaved_rule(&identity, request.rule)?;
     let limit = request.limit.unwrap_or(DEFAULT_LIMIT).into();
-    let rule = Rule::new(String::new(), 0, request.rule, Cursor::default());
     let mut run = DryRun {
         state,
         tenant,
@@ -122,6 +118,37 @@ pub(super) async fn dry_run_rule(
         run.on_conversations(limit).await?;
     }
     Ok(axum::Json(run.result))
+}
+
+/// Checks a rule from a request, and that the caller may learn which conversations it matches.
+pub(super) fn unsaved_rule(identity: &Identity, definition: AutomationRule) -> Result<Rule, Problem> {
+    require_all_queues(identity)?;
+    identity.require(Permission::ConversationsRead)?;
+    identity.require(Permission::ContactsRead)?;
+    if let Some((path, detail)) = definition.nested_error() {
+        return Err(Problem::invalid("invalid_value", format!("/rule/{path}"), detail));
+    }
+    Ok(Rule::new(String::new(), 0, definition, Cursor::default()))
+}
+
+/// Returns the clock of an unsaved rule with this calendar, for the periods that have ended by now.
+pub(super) fn clock_of(policy: Option<&Policy>, calendar: Option<CalendarId>) -> Result<BusinessClock, Problem> {
+    let Some(id) = calendar else {
+        return Ok(BusinessClock::always_open());
+    };
+    let calendar = policy.and_then(|policy| policy.calendars.get(&id));
+    let clock = calendar.and_then(|calendar| business_clock(&calendar.settings, runtime::clock::now_ms()).ok());
+    let detail = format!("calendar {id} was not found");
+    clock.ok_or_else(|| Problem::invalid("invalid_value", "/rule/trigger/calendar", detail))
+}
+
+/// Returns whether the tenant's log version lets elapsed-time rules run after their deadline.
+pub(super) async fn holds_on_states(state: &AppState, tenant: TenantId) -> Result<bool, Problem> {
+    match state.backend.require_version(tenant, STATE_RULES_SINCE).await {
+        Ok(()) => Ok(true),
+        Err(EngineError::NotSwitchedOn { .. }) => Ok(false),
+        Err(error) => Err(error.into()),
+    }
 }
 
 struct DryRun {
@@ -143,16 +170,8 @@ impl DryRun {
             }
             false => None,
         };
-        let clock = match calendar {
-            Some(id) => {
-                let calendar = policy.as_ref().and_then(|policy| policy.calendars.get(&id));
-                let clock =
-                    calendar.and_then(|calendar| business_clock(&calendar.settings, runtime::clock::now_ms()).ok());
-                let detail = format!("calendar {id} was not found");
-                clock.ok_or_else(|| Problem::invalid("invalid_value", "/rule/trigger/calendar", detail))?
-            }
-            None => BusinessClock::always_open(),
-        };
+        let clock = clock_of(policy.as_ref(), calendar)?;
+        let holds_on_states = holds_on_states(&self.state, self.tenant).await?;
         for hit in self
             .state
             .query(
@@ -179,10 +198,19 @@ impl DryRun {
                 .await?;
             let cut_off = entries.last().filter(|last| last.seq < hit.view.last_seq);
             let until_ms = cut_off.map_or_else(runtime::clock::now_ms, |last| last.at_ms);
-            let first_message = Some(first_message(&entries));
-            let signals = replay(&self.rule.definition.trigger, &clock, &hit.view, entries, until_ms);
+            let opening = Some(Opening::of(&hit.view, &entries));
+            let is_bot = |agent: AgentId| {
+                let settings = self.state.backend.agent_settings(self.tenant, agent);
+                settings.is_some_and(|settings| settings.is_bot())
+            };
+            let replay = Replay {
+                trigger: &self.rule.definition.trigger,
+                clock: &clock,
+                holds_on_states,
+            };
+            let signals = replay.signals(&hit.view, entries, until_ms, is_bot);
             let mut context = Context {
-                first_message,
+                opening,
                 ..Context::of(hit.view, None)
             };
             self.result.examined += 1;
@@ -238,10 +266,13 @@ impl DryRun {
             Ok(false) => return Ok(false),
             Err(error) => failed_steps(&self.rule, &error),
             Ok(true) => {
-                let (identity, actions) = (rule_identity(self.tenant), &self.rule.definition.actions);
-                let mut planner = Planner::new(&self.state, &identity, context, signal.event(), actions).await?;
+                let (identity, actions) = (rule_identity(self.tenant), self.rule.actions(context));
+                if actions.is_empty() {
+                    return Ok(false);
+                }
+                let mut planner = Planner::new(&self.state, &identity, context, signal.event(), &actions).await?;
                 planner.is_dry_run = true;
-                planner.steps(actions).await?
+                planner.steps(&actions).await?
             }
         };
         let mut assignee = context.view.as_ref().and_then(|view| view.assignee);
@@ -268,9 +299,7 @@ impl DryRun {
             }
         });
         let view = context.view.as_ref();
-        let subject = view
-            .and_then(|view| view.subject())
-            .or(context.first_message.as_deref());
+        let subject = view.and_then(|view| view.subject()).or(context.first_message());
         self.result.matches.push(DryRunMatch {
             conversation: view.map(|view| view.conversation),
             number: view.map(|view| view.number),

@@ -9,14 +9,14 @@ use routing::command::Command;
 use routing::conditions::fold_case;
 use routing::event::ConversationView;
 use routing::helpdesk::ConversationStatus;
-use routing::ids::TenantId;
+use routing::ids::{ConversationId, FileId, Seq, TenantId};
 use routing::platform::automation::{ActionError, AutomationCommand, Cause, Operation, Plan, RuleRun, Step};
 use routing::rejection::Rejection;
 use routing::state::Tenant;
 use runtime::error::EngineError;
 use runtime::problem::Problem;
 
-use super::occurrence::{Occurrence, Signal, Subject, first_message};
+use super::occurrence::{Occurrence, Opening, Signal, Subject, is_attached_to};
 use super::planner::{Planner, action_error, rule_identity};
 use super::rule::{Context, Rule};
 
@@ -24,6 +24,8 @@ use super::rule::{Context, Rule};
 const CONCURRENCY: usize = 64;
 /// The number of entries among which a new conversation's first message is looked for.
 const OPENING_ENTRIES: usize = 10;
+/// The number of entries before a file among which its email or message is looked for.
+const ATTACHMENT_ENTRIES: u64 = 200;
 
 pub(super) struct Evaluator {
     pub state: AppState,
@@ -61,6 +63,17 @@ impl Evaluator {
         Ok(has_run)
     }
 
+    /// Lets the router assign those of these new conversations that are held for the rules.
+    pub(super) async fn release(&self, mut conversations: Vec<ConversationId>) -> Result<(), Problem> {
+        if !conversations.is_empty() {
+            self.read(|tenant| conversations.retain(|id| tenant.awaits_rules(*id)))?;
+        }
+        match conversations.is_empty() {
+            true => Ok(()),
+            false => self.submit(AutomationCommand::Release { conversations }).await,
+        }
+    }
+
     /// Drops the occurrences that no rule matches, as far as memory tells. Most messages cost no more than this.
     fn candidates(&self, occurrences: Vec<Occurrence>) -> Result<BTreeMap<Subject, Vec<Occurrence>>, Problem> {
         let mut triggered = Vec::new();
@@ -90,7 +103,7 @@ impl Evaluator {
             let may_match = |context: Context| {
                 rules
                     .iter()
-                    .any(|rule| rule.needs_first_message() || rule.matches(&occurrence.signal, &context) != Ok(false))
+                    .any(|rule| rule.needs_opening() || rule.matches(&occurrence.signal, &context) != Ok(false))
             };
             // An earlier run may change what matches in the same conversation.
             if groups.contains_key(&occurrence.subject) || context.is_none_or(may_match) {
@@ -103,6 +116,11 @@ impl Evaluator {
     async fn run_in_order(&self, occurrences: Vec<Occurrence>) -> Result<bool, Problem> {
         let mut has_run = false;
         for occurrence in &occurrences {
+            if let (Subject::Conversation(id), Some(file)) = (&occurrence.subject, occurrence.signal.file())
+                && self.is_attachment(*id, file).await?
+            {
+                continue;
+            }
             let mut cached = None;
             for rule in &self.rules {
                 if !rule.is_triggered_by(occurrence) {
@@ -112,16 +130,17 @@ impl Evaluator {
                     cached = self.context(&occurrence.subject).await?;
                 }
                 let Some(context) = &mut cached else { break };
-                if let Subject::Conversation(conversation) = occurrence.subject
-                    && context.first_message.is_none()
-                    && rule.needs_first_message()
+                if let Some(view) = &context.view
+                    && context.opening.is_none()
+                    && rule.needs_opening()
                 {
-                    let opening = query::Entries {
-                        conversation,
+                    let first = query::Entries {
+                        conversation: view.conversation,
                         after: 0,
                         limit: OPENING_ENTRIES,
                     };
-                    context.first_message = Some(first_message(&self.state.query(self.tenant, opening).await?));
+                    let entries = self.state.query(self.tenant, first).await?;
+                    context.opening = Some(Opening::of(view, &entries));
                 }
                 let matches = rule.matches(&occurrence.signal, context);
                 if matches != Ok(false) {
@@ -131,6 +150,24 @@ impl Evaluator {
             }
         }
         Ok(has_run)
+    }
+
+    /// Returns whether the file in the entry `seq` came with an email or with a message from a messaging service.
+    async fn is_attachment(&self, conversation: ConversationId, (seq, file): (Seq, FileId)) -> Result<bool, Problem> {
+        let mut after = seq.saturating_sub(ATTACHMENT_ENTRIES + 1);
+        while after + 1 < seq {
+            let earlier = query::Entries {
+                conversation,
+                after,
+                limit: (seq - after - 1) as usize,
+            };
+            let page = self.state.query(self.tenant, earlier).await?;
+            if page.iter().any(|entry| is_attached_to(entry, file)) {
+                return Ok(true);
+            }
+            after = page.last().map_or(seq, |last| last.seq);
+        }
+        Ok(false)
     }
 
     /// Returns the current state of `subject`, or `None` if it was erased.
@@ -177,9 +214,13 @@ impl Evaluator {
         let steps = match expression_error {
             Some(error) => failed_steps(rule, &error),
             None => {
-                let (identity, actions) = (rule_identity(self.tenant), &rule.definition.actions);
-                let planner = Planner::new(&self.state, &identity, context, occurrence.signal.event(), actions).await?;
-                planner.steps(actions).await?
+                let (identity, actions) = (rule_identity(self.tenant), rule.actions(context));
+                if actions.is_empty() {
+                    return Ok(());
+                }
+                let planner =
+                    Planner::new(&self.state, &identity, context, occurrence.signal.event(), &actions).await?;
+                planner.steps(&actions).await?
             }
         };
         let mut run = RuleRun {
@@ -226,7 +267,7 @@ pub(super) fn failed_steps(rule: &Rule, error: &ActionError) -> Vec<Step> {
 
 fn is_trigger(tenant: &Tenant, occurrence: &Occurrence) -> bool {
     match (occurrence.cause, &occurrence.subject, &occurrence.signal) {
-        (_, Subject::Conversation(id), Signal::Message { seq, .. }) => !tenant.is_automatic_reply(*id, *seq),
+        (_, Subject::Conversation(id), Signal::Message(sent)) => !tenant.is_automatic_reply(*id, sent.seq),
         (Cause::Event(number), ..) => !tenant.is_rule_event(number),
         (
             Cause::Elapsed {

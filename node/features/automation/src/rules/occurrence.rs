@@ -4,12 +4,14 @@ use engine::message_text::text_and_choices;
 use engine::query::FeedRecord;
 use policy::resources::AutomationTrigger as Trigger;
 use routing::command::{Author, Body};
+use routing::conversation::channels::DIAL_STATUS;
 use routing::event::feed::FeedItem;
-use routing::event::{ConversationChange as Change, Entry, EntryKind};
+use routing::event::{ConversationChange as Change, ConversationView, Entry, EntryKind};
 use routing::helpdesk::{ConversationStatus, FIELD_ATTRIBUTES};
-use routing::ids::{ConversationId, CustomerId, Millis, Seq};
+use routing::ids::{ConversationId, CustomerId, FileId, Millis, Seq};
 use routing::platform::automation::Cause;
 use routing::platform::contacts::{ContactUpdate, FeedbackKind};
+use routing::response::{Action, Effect, Party};
 use routing::sla::SlaAlert;
 use serde_json::Value;
 
@@ -29,11 +31,10 @@ pub(super) enum Subject {
 
 /// What happened.
 pub(super) enum Signal {
-    Message {
-        seq: Seq,
-        text: String,
-    },
-    Reply(String),
+    /// The customer has written or sent a file.
+    Message(Sent),
+    /// A person or a bot has written or sent a file.
+    Reply(Sent),
     Note(String),
     Rated {
         rating: u8,
@@ -43,7 +44,25 @@ pub(super) enum Signal {
     Sla(SlaAlert),
     /// The period of this [`Trigger::Elapsed`] has ended.
     Elapsed(Trigger),
+    /// The time of the rule with this name has passed, possibly long ago.
+    Overdue(String),
     External(Value),
+}
+
+/// A message or a file.
+pub(super) struct Sent {
+    pub seq: Seq,
+    pub file: Option<FileId>,
+    /// It is empty for a file.
+    text: String,
+}
+
+/// How a conversation began.
+pub(super) struct Opening {
+    /// The customer's first message, or else an empty string.
+    pub first_message: String,
+    /// Whether staff, a rule or an API key began it by writing to the customer.
+    pub is_outbound: bool,
 }
 
 impl Occurrence {
@@ -81,6 +100,14 @@ impl Occurrence {
             signal,
         })
     }
+
+    /// Returns the conversation, if this is its creation. In the feed, that follows its first message.
+    pub(super) fn new_conversation(&self) -> Option<ConversationId> {
+        match self.subject {
+            Subject::Conversation(id) if self.signal.triggers(&Trigger::ConversationCreated) => Some(id),
+            _ => None,
+        }
+    }
 }
 
 fn plain_text(body: Body) -> String {
@@ -90,32 +117,58 @@ fn plain_text(body: Body) -> String {
     }
 }
 
-/// Returns the customer's first message among `entries`, or else an empty string.
-pub(super) fn first_message(entries: &[Entry]) -> String {
-    let text = entries.iter().find_map(|entry| match &entry.kind {
-        EntryKind::Message {
-            author: Author::Customer,
-            body,
-        } => Some(plain_text(body.clone())),
-        _ => None,
-    });
-    text.unwrap_or_default()
+/// Returns the effect of an entry, with bots counted as people. Both trigger the same rules.
+fn effect_of(entry: &EntryKind) -> Effect {
+    Effect::of_entry(entry, |_| false)
+}
+
+/// Returns whether `file` belongs to the email or the message from a messaging service that `entry` describes. Such a file
+/// triggers no rule, because its message already has.
+pub(super) fn is_attached_to(entry: &Entry, file: FileId) -> bool {
+    match &entry.kind {
+        EntryKind::Email { email, .. } => {
+            email.original == Some(file) || email.attachments.iter().any(|attachment| attachment.file == file)
+        }
+        EntryKind::ChannelEvent(event) => event.files.contains(&file),
+        _ => false,
+    }
+}
+
+impl Opening {
+    /// Reads the opening from a conversation's first entries.
+    pub(super) fn of(view: &ConversationView, entries: &[Entry]) -> Self {
+        let first_message = entries.iter().find_map(|entry| match &entry.kind {
+            EntryKind::Message { body, .. } if effect_of(&entry.kind) == Effect::Asks => Some(plain_text(body.clone())),
+            _ => None,
+        });
+        // A queue's greeting tells nothing about who began.
+        let at_start = entries.iter().take_while(|entry| entry.at_ms <= view.started_at_ms);
+        let mut authors = at_start.filter_map(|entry| Some(Action::of(&entry.kind)?.0));
+        let first = authors.find(|author| **author != Author::System);
+        let is_outbound = match first.map(|author| Party::of(author, |_| false)) {
+            Some(Party::Customer | Party::ThirdParty) => false,
+            Some(Party::Person | Party::Bot) => true,
+            // A customer can open a chat without a word, and an API key can do so for them. An email cannot begin that way.
+            Some(Party::Automation) | None => !view.live || view.attributes.contains_key(DIAL_STATUS),
+        };
+        Self {
+            first_message: first_message.unwrap_or_default(),
+            is_outbound,
+        }
+    }
 }
 
 impl Signal {
     pub(super) fn of(entry: Entry) -> Option<Self> {
+        let (seq, effect) = (entry.seq, effect_of(&entry.kind));
+        let sent = |file, text| match effect {
+            Effect::Asks => Some(Self::Message(Sent { seq, file, text })),
+            Effect::Responds | Effect::BotReplies => Some(Self::Reply(Sent { seq, file, text })),
+            Effect::None => None,
+        };
         Some(match entry.kind {
-            EntryKind::Message {
-                author: Author::Customer,
-                body,
-            } => Self::Message {
-                seq: entry.seq,
-                text: plain_text(body),
-            },
-            EntryKind::Message {
-                author: Author::Agent { .. } | Author::Participant { .. },
-                body,
-            } => Self::Reply(plain_text(body)),
+            EntryKind::Message { body, .. } => sent(None, plain_text(body))?,
+            EntryKind::File { file, .. } => sent(Some(file), String::new())?,
             EntryKind::Note { body, .. } => Self::Note(plain_text(body)),
             EntryKind::Rated { rating, comment } => Self::Rated {
                 rating,
@@ -128,9 +181,16 @@ impl Signal {
 
     pub(super) fn text(&self) -> Option<&str> {
         match self {
-            Self::Message { text, .. } | Self::Reply(text) | Self::Note(text) | Self::Rated { comment: text, .. } => {
-                Some(text)
-            }
+            Self::Message(sent) | Self::Reply(sent) => Some(&sent.text),
+            Self::Note(text) | Self::Rated { comment: text, .. } => Some(text),
+            _ => None,
+        }
+    }
+
+    /// Returns the entry and the ID of the file that was sent, if any.
+    pub(super) fn file(&self) -> Option<(Seq, FileId)> {
+        match self {
+            Self::Message(sent) | Self::Reply(sent) => Some((sent.seq, sent.file?)),
             _ => None,
         }
     }
@@ -149,7 +209,7 @@ impl Signal {
 
     pub(super) fn triggers(&self, trigger: &Trigger) -> bool {
         match (self, trigger) {
-            (Self::Message { .. }, Trigger::MessageReceived)
+            (Self::Message(_), Trigger::MessageReceived)
             | (Self::Reply(_), Trigger::AgentReplied)
             | (Self::Note(_), Trigger::NoteAdded)
             | (Self::Rated { .. }, Trigger::Rated)

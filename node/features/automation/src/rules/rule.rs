@@ -1,7 +1,7 @@
 //! A rule that is ready to be evaluated.
 
 use policy::mapping::Mapping;
-use policy::resources::{AutomationRule, AutomationTrigger as Trigger};
+use policy::resources::{AutomationAction as Action, AutomationRule, AutomationTrigger as Trigger};
 use protocol::access::Viewer;
 use protocol::conversation::Conversation;
 use routing::conditions::{Facts, Field, Operator, fold_case};
@@ -10,7 +10,7 @@ use routing::ids::CustomerId;
 use routing::platform::automation::{ActionError, Cursor};
 use serde_json::{Value, json};
 
-use super::occurrence::{Occurrence, Signal};
+use super::occurrence::{Occurrence, Opening, Signal};
 
 /// How often a rule may run on changes of one conversation in 24 hours without a new message.
 const CHANGE_RUNS_MAX: u16 = 20;
@@ -32,8 +32,8 @@ pub(super) struct Context {
     pub customer: CustomerId,
     pub view: Option<ConversationView>,
     pub within_business_hours: Option<bool>,
-    /// The customer's first message, if a rule needs it.
-    pub first_message: Option<String>,
+    /// It is loaded only if a rule needs it.
+    pub opening: Option<Opening>,
 }
 
 impl Context {
@@ -42,7 +42,7 @@ impl Context {
             customer,
             view: None,
             within_business_hours: None,
-            first_message: None,
+            opening: None,
         }
     }
 
@@ -51,8 +51,12 @@ impl Context {
             customer: view.customer.clone(),
             view: Some(view),
             within_business_hours,
-            first_message: None,
+            opening: None,
         }
+    }
+
+    pub(super) fn first_message(&self) -> Option<&str> {
+        self.opening.as_ref().map(|opening| opening.first_message.as_str())
     }
 }
 
@@ -78,7 +82,10 @@ impl Rule {
     }
 
     pub(super) fn is_triggered_by(&self, occurrence: &Occurrence) -> bool {
-        occurrence.signal.triggers(&self.definition.trigger) && !self.enabled_at.covers(occurrence.cause)
+        match &occurrence.signal {
+            Signal::Overdue(name) => *name == self.name,
+            signal => signal.triggers(&self.definition.trigger) && !self.enabled_at.covers(occurrence.cause),
+        }
     }
 
     /// Returns `false` if the conditions cannot hold for a message with this case-folded text.
@@ -86,10 +93,25 @@ impl Rule {
         self.keywords.is_empty() || self.keywords.iter().any(|word| folded.contains(word.as_str()))
     }
 
-    pub(super) fn needs_first_message(&self) -> bool {
+    pub(super) fn needs_opening(&self) -> bool {
         self.definition.trigger == Trigger::ConversationCreated
             && (self.definition.conditions.tests(&Field::Message)
+                || self.definition.actions.iter().any(is_reply)
                 || matches!(&self.expression, Ok(Some(expression)) if expression.uses("message")))
+    }
+
+    /// Returns the actions that apply. A reply to a new conversation acknowledges the customer's request, and an outbound
+    /// conversation has none.
+    pub(super) fn actions(&self, context: &Context) -> Vec<Action> {
+        let mut skips_reply = self.definition.trigger == Trigger::ConversationCreated
+            && context.opening.as_ref().is_some_and(|opening| opening.is_outbound);
+        let mut actions = self.definition.actions.clone();
+        actions.retain(|action| {
+            // The remaining actions apply to another conversation.
+            skips_reply &= !matches!(action, Action::StartConversation { .. });
+            !(skips_reply && is_reply(action))
+        });
+        actions
     }
 
     /// See [`routing::platform::automation::RuleRun::runs_max`].
@@ -106,7 +128,7 @@ impl Rule {
         let view = context.view.as_ref();
         // Any other reply reopens a campaign's conversation. A rule must not answer the customer who has just opted out.
         let is_opt_out = |view: &ConversationView| {
-            matches!(signal, Signal::Message { .. }) && view.phase == Phase::Closed && view.outcome.is_none()
+            matches!(signal, Signal::Message(_)) && view.phase == Phase::Closed && view.outcome.is_none()
         };
         let is_exempt = |view: &ConversationView| {
             view.spam
@@ -117,7 +139,7 @@ impl Rule {
         };
         let mut facts = Facts {
             customer: Some(&context.customer),
-            message: signal.text().or(context.first_message.as_deref()),
+            message: signal.text().or(context.first_message()),
             event: signal.event(),
             within_business_hours: context.within_business_hours,
             ..view.map(ConversationView::facts).unwrap_or_default()
@@ -147,4 +169,8 @@ impl Rule {
         });
         result.map_err(|detail| ActionError::new("expression_failed", detail))
     }
+}
+
+fn is_reply(action: &Action) -> bool {
+    matches!(action, Action::Reply { .. })
 }

@@ -4,16 +4,17 @@ use engine::AppState;
 use engine::executor::list_resources;
 use engine::query::{self, FeedRecord};
 use engine::store::state_machine::SharedState;
-use policy::resources::AutomationRule;
+use policy::resources::{AutomationRule, AutomationTrigger};
 use routing::ids::{Millis, TenantId};
-use routing::platform::automation::{AutomationCommand, Cursor, RULE_KIND};
+use routing::platform::automation::{AutomationCommand, Cursor, RULE_KIND, RuleTraits, STATE_RULES_SINCE};
 use routing::state::Tenant;
 use runtime::metrics::automation as metrics;
 use runtime::problem::Problem;
 
-use super::deadlines::Deadlines;
+use super::deadlines::{Deadlines, rule_clock};
 use super::firing::Evaluator;
 use super::occurrence::Occurrence;
+use super::periods::Periods;
 use super::rule::Rule;
 
 /// The number of occurrences that are evaluated together. It bounds the runs that the state must remember.
@@ -28,7 +29,7 @@ pub struct Runner {
     evaluator: Evaluator,
     /// The name and version of every rule, including the disabled ones.
     versions: Vec<(String, u64)>,
-    deadlines: Deadlines,
+    schedule: Schedule,
     cursor: Cursor,
     /// Whether anything was evaluated since the cursor was saved.
     is_dirty: bool,
@@ -37,6 +38,42 @@ pub struct Runner {
     feed_end: u64,
     /// The runs and failures that the metrics have counted.
     counted: (u64, u64),
+}
+
+/// The source of the triggers of elapsed-time rules, which depends on the log version.
+enum Schedule {
+    Moments(Deadlines),
+    States(Periods),
+}
+
+impl Schedule {
+    fn clear_until_ms(&self) -> Millis {
+        match self {
+            Self::Moments(deadlines) => deadlines.clear_until_ms(),
+            Self::States(periods) => periods.clear_until_ms(),
+        }
+    }
+}
+
+fn has_state_rules(replica: &SharedState) -> bool {
+    replica.read().version() >= STATE_RULES_SINCE
+}
+
+/// Gives a rule of log version 1 its traits. That version has handled the deadlines up to `handled_ms`.
+async fn adopt(evaluator: &Evaluator, rule: &Rule, body: &str, handled_ms: Millis) -> Result<(), Problem> {
+    let handled_before_ms = match rule.definition.trigger {
+        AutomationTrigger::Elapsed { after_ms, calendar, .. } => {
+            let clock = rule_clock(&evaluator.replica, evaluator.tenant, calendar, handled_ms);
+            clock.map_or(handled_ms, |clock| clock.started_before_ms(handled_ms, after_ms))
+        }
+        _ => 0,
+    };
+    let command = AutomationCommand::AdoptRule {
+        name: rule.name.clone(),
+        version: rule.version,
+        traits: RuleTraits::of(body, handled_before_ms),
+    };
+    evaluator.submit(command).await
 }
 
 fn totals(tenant: &Tenant) -> (u64, u64) {
@@ -52,6 +89,8 @@ impl Runner {
     /// # Errors
     /// Fails if the tenant is unknown or its rules cannot be read.
     pub async fn load(state: AppState, replica: SharedState, tenant: TenantId) -> Result<Self, Problem> {
+        // This is read first, because the cursor's time is final only from then on.
+        let holds_on_states = has_state_rules(&replica);
         let resources = list_resources(&*state.backend, tenant, RULE_KIND).await?;
         let mut evaluator = Evaluator {
             state,
@@ -74,17 +113,22 @@ impl Runner {
             versions.push((name.clone(), saved.version));
             if let (Some(enabled_at), Some(body)) = (states.get(&name).and_then(|state| state.enabled_at), saved.body) {
                 let definition: AutomationRule = serde_json::from_str(&body).map_err(|_| Problem::internal())?;
-                evaluator
-                    .rules
-                    .push(Rule::new(name, saved.version, definition, enabled_at));
+                let rule = Rule::new(name, saved.version, definition, enabled_at);
+                if holds_on_states && evaluator.read(|tenant| tenant.rule_traits(&rule.name).is_none())? {
+                    adopt(&evaluator, &rule, &body, cursor.at_ms.max(enabled_at.at_ms)).await?;
+                }
+                evaluator.rules.push(rule);
             }
         }
         evaluator.rules.sort_by_key(|rule| rule.definition.position);
-        let deadlines = Deadlines::new(&evaluator.rules, cursor.at_ms);
+        let schedule = match holds_on_states {
+            true => Schedule::States(Periods::new(&evaluator.rules)),
+            false => Schedule::Moments(Deadlines::new(&evaluator.rules, cursor.at_ms)),
+        };
         Ok(Self {
             evaluator,
             versions,
-            deadlines,
+            schedule,
             cursor,
             is_dirty: false,
             saved_at_ms: 0,
@@ -106,7 +150,7 @@ impl Runner {
     pub async fn step(&mut self, recent: Vec<FeedRecord>, now_ms: Millis) -> Result<bool, Problem> {
         let known_end = recent.last().map_or(self.feed_end, |last| last.number);
         let records = self.next_records(recent).await?;
-        if (self.log_time_ms()..now_ms).contains(&self.deadlines.clear_until_ms()) {
+        if (self.log_time_ms()..now_ms).contains(&self.schedule.clear_until_ms()) {
             // Only a command advances the time of an idle shard.
             self.is_dirty = true;
             self.save().await?;
@@ -120,7 +164,8 @@ impl Runner {
                 tenant.feed().1,
             )
         })?;
-        if !is_current {
+        let is_upgraded = matches!(self.schedule, Schedule::Moments(_)) && has_state_rules(&self.evaluator.replica);
+        if !is_current || is_upgraded {
             self.save().await?;
             let Evaluator {
                 state, replica, tenant, ..
@@ -138,11 +183,16 @@ impl Runner {
             let occurrences = page.into_iter().filter_map(Occurrence::of).collect();
             self.evaluate(occurrences, now_ms).await?;
         }
-        self.deadlines
-            .refill(&self.evaluator.replica, self.evaluator.tenant, at_ms)
-            .await;
-        let due = self.deadlines.take(at_ms, PAGE);
-        self.cursor.at_ms = at_ms.min(self.deadlines.clear_until_ms());
+        let due = match &mut self.schedule {
+            Schedule::Moments(deadlines) => {
+                deadlines
+                    .refill(&self.evaluator.replica, self.evaluator.tenant, at_ms)
+                    .await;
+                deadlines.take(at_ms, PAGE)
+            }
+            Schedule::States(periods) => periods.take(&self.evaluator, at_ms, PAGE).await?,
+        };
+        self.cursor.at_ms = at_ms.min(self.schedule.clear_until_ms());
         if !due.is_empty() {
             self.evaluate(due, now_ms).await?;
         }
@@ -187,7 +237,10 @@ impl Runner {
         metrics::evaluated("late", late as u64);
         metrics::evaluated("on_time", (occurrences.len() - late) as u64);
         self.is_dirty = true;
-        if !self.evaluator.run(occurrences).await? {
+        let new = occurrences.iter().filter_map(Occurrence::new_conversation).collect();
+        let has_run = self.evaluator.run(occurrences).await?;
+        self.evaluator.release(new).await?;
+        if !has_run {
             tokio::task::yield_now().await;
             return Ok(());
         }

@@ -131,6 +131,8 @@ function LastFailure({ name }: { name: string }) {
 export function RuleForm({ form, saved }: EditorProps<"automation_rule">) {
   const trigger = form.at("trigger");
   const conditions = form.at("conditions");
+  const ignoreBefore = form.at("ignore_before_ms");
+  const skippedBefore = trigger.value.type === "elapsed" && (ignoreBefore.value ?? saved?.resource.ignore_before_ms);
   return (
     <>
       {saved && <LastFailure name={saved.name} />}
@@ -156,6 +158,15 @@ export function RuleForm({ form, saved }: EditorProps<"automation_rule">) {
           onChange={(type) => type === trigger.value.type || trigger.set(TRIGGERS[type])}
         />
         <TriggerFields scope={trigger} />
+        {typeof skippedBefore === "number" && (
+          <Checkbox
+            isDisabled={!form.canEdit}
+            isSelected={ignoreBefore.value === skippedBefore}
+            onChange={(isSkipped) => ignoreBefore.set(isSkipped ? skippedBefore : undefined)}
+          >
+            {t("automation.backlog.skipBefore", { time: formatDateTime(skippedBefore) })}
+          </Checkbox>
+        )}
       </Card>
       <Card title={t("automation.if")}>
         <ConditionBuilder

@@ -24,6 +24,7 @@ import { OrderMenu } from "../actions/ActionEditor";
 import { actionLabel, move } from "../actions/model";
 import { type Rule, triggerText, useRuleStats } from "./model";
 import { ruleTemplates } from "./templates";
+import { useBacklogReview } from "./useBacklogReview";
 
 type SavedRule = Item<"automation_rule">;
 
@@ -75,6 +76,15 @@ export function RuleList() {
       return refreshSettings();
     },
   });
+  const [dialog, review] = useBacklogReview();
+  async function setEnabled(rule: SavedRule, enabled: boolean) {
+    try {
+      const reviewed = await review({ ...rule.resource, enabled }, rule.name);
+      if (reviewed) save.mutate([changeOf(rule, reviewed)]);
+    } catch (error) {
+      toast.error(errorMessage(error));
+    }
+  }
   function reorder(from: number, to: number) {
     save.mutate(
       move(rules, from, to).flatMap((rule, position) =>
@@ -122,7 +132,7 @@ export function RuleList() {
         const isEnabled = rule.resource.enabled ?? true;
         if (!canWrite) return t(isEnabled ? "common.yes" : "common.no");
         return (
-          <Switch isSelected={isEnabled} onChange={(enabled) => save.mutate([changeOf(rule, { enabled })])}>
+          <Switch isSelected={isEnabled} onChange={(enabled) => void setEnabled(rule, enabled)}>
             <span className="sr-only">{rule.resource.title}</span>
           </Switch>
         );
@@ -168,6 +178,7 @@ export function RuleList() {
       </Loaded>
       {rules.length > 1 && <Hint>{t("automation.orderHint")}</Hint>}
       {canWrite && query.data && <Templates />}
+      {dialog}
     </SettingsPage>
   );
 }

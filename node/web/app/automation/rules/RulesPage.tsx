@@ -2,25 +2,29 @@ import { useConditionDescriber } from "@/conditions";
 import { useCanInAllQueues } from "@/data";
 import { ResourcePage, useResourceList } from "@/forms";
 import { t } from "@/i18n";
+import { formatDateTime } from "@/ui";
 import { numberActions, useActionText } from "../actions/model";
 import { DryRun } from "./DryRun";
 import { ruleErrors, TRIGGERS, triggerText } from "./model";
 import { RuleForm } from "./RuleForm";
 import { RuleList } from "./RuleList";
 import { ruleTemplates } from "./templates";
+import { useBacklogReview } from "./useBacklogReview";
 
 export function RulesPage() {
   const rules = (useResourceList("automation_rule").data ?? []).map(({ resource }) => resource);
   const canTest = useCanInAllQueues("conversations:read");
   const actionText = useActionText();
   const conditionText = useConditionDescriber(rules.map(({ conditions }) => conditions));
-  return (
+  const [dialog, review] = useBacklogReview();
+  const page = (
     <ResourcePage
       kind="automation_rule"
       newLabel={t("automation.rule.new")}
       list={<RuleList />}
       titleOf={({ title }) => title}
       validate={ruleErrors}
+      review={review}
       initial={(search) => ({
         trigger: TRIGGERS.conversation_created,
         actions: [],
@@ -33,6 +37,7 @@ export function RulesPage() {
         [t("automation.enabled"), t(rule.enabled === false ? "common.no" : "common.yes")],
         [t("automation.order"), String((rule.position ?? 0) + 1)],
         [t("automation.when"), triggerText(rule.trigger)],
+        [t("automation.backlog.skipped"), rule.ignore_before_ms ? formatDateTime(rule.ignore_before_ms) : ""],
         [t("automation.if"), conditionText(rule.conditions)],
         [t("automation.expression"), rule.expression ?? ""],
         ...numberActions(rule.actions.map(actionText)),
@@ -41,5 +46,11 @@ export function RulesPage() {
     >
       {(props) => <RuleForm {...props} />}
     </ResourcePage>
+  );
+  return (
+    <>
+      {page}
+      {dialog}
+    </>
   );
 }

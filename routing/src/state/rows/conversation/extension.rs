@@ -9,6 +9,7 @@ use std::borrow::Cow;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::{Conversation, Responses};
+use crate::ids::Millis;
 use crate::state::rows::sla::OwedResponse;
 use crate::state::rows::sparse_box::{SharedDefault, SparseBox, impl_shared_default};
 
@@ -16,6 +17,8 @@ use crate::state::rows::sparse_box::{SharedDefault, SparseBox, impl_shared_defau
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Extension {
     pub responses: Option<Responses>,
+    /// For each elapsed-time rule that has run here, its key and the start of the period in which it last ran.
+    pub rule_marks: Vec<(u64, Millis)>,
 }
 
 impl_shared_default!(Extension);

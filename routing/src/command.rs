@@ -17,6 +17,7 @@ use crate::platform::automation::{STATE_RULES_SINCE, has_new_rule_field};
 use crate::platform::contacts::ContactUpdate;
 use crate::platform::holds::HoldTarget;
 use crate::platform::keys::{RuleNumber, Seed};
+use crate::settings::references::TYPED_REFERENCES_SINCE;
 use crate::settings::resources::{ResourceChange, ResourceId};
 use crate::settings::{
     AgentSettings, Calendar, Classification, OpenHours, Policy, QueueSettings, Requirement, RoutingSettings, Rule,
@@ -1162,6 +1163,14 @@ impl Command {
                 timer: Timer::RuleHold { .. },
             } => STATE_RULES_SINCE,
             Self::ChangeResources { changes, .. } if changes.iter().any(has_new_rule_field) => STATE_RULES_SINCE,
+            Self::ChangeResources { changes, .. } => {
+                let contents = changes.iter().filter_map(|change| change.content.as_ref());
+                let mut needs = contents.flat_map(|content| &content.needs);
+                match needs.all(|needed| needed.is_in_version_1()) {
+                    true => 1,
+                    false => TYPED_REFERENCES_SINCE,
+                }
+            }
             _ => 1,
         }
     }

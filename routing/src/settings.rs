@@ -5,6 +5,7 @@ mod agent;
 mod classification;
 mod policy;
 mod queue;
+pub mod references;
 pub mod resources;
 pub mod roles;
 pub mod saved_views;

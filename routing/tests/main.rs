@@ -13,6 +13,7 @@ mod properties;
 mod random_commands;
 mod reading;
 mod recorded_day;
+mod references;
 mod scripts;
 mod simulation;
 mod transactions;

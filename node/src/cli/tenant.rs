@@ -8,7 +8,9 @@ use backon::{ConstantBuilder, Retryable};
 use clap::{Args, Subcommand};
 use futures::future::BoxFuture;
 use reqwest::Method;
+use routing::helpdesk::CONVERSATION_FIELD_KIND;
 use routing::ids::{AgentId, TenantId};
+use routing::settings::references::{of_rule, of_sla};
 use routing::settings::resources::{Needed, ResourceId};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
@@ -18,7 +20,7 @@ use super::admin::{Admin, AdminArgs, KeyArg, read};
 use super::{CliError, block_on, counted, print_json, print_line, read_file, sharding, tenant_lifecycle};
 use policy::diff::Change;
 use policy::lint::{FindingBody, Severity, lint, lint_channels};
-use policy::resources::{KINDS, Kind};
+use policy::resources::{KINDS, references};
 use policy::settings::{AgentBody, PolicyBody};
 use policy::tenant_file::{Existing, Named, Plan, TenantFile};
 use protocol::token::KeyAlgorithm;
@@ -390,7 +392,7 @@ async fn apply(
         let plan = file.plan(before).map_err(|error| CliError::Failed(error.into()))?;
         check_routable(admin, tenant, file, (before, &plan), (dry_run, force), &report).await?;
     }
-    references_resolved(admin, known.map(|row| row.id), file, before.as_ref()).await?;
+    references_resolved(admin, known.map(|row| row.id), file, before.as_ref(), &report).await?;
     if known.is_none_or(|row| row.name != file.name) {
         if !dry_run {
             let path = format!("/v1/admin/tenants/{tenant}");
@@ -469,33 +471,53 @@ async fn load_resources(
 }
 
 /// Checks for dangling references between configuration resources, such as a mailbox that names a missing secret. Each
-/// referenced resource must be in the tenant file or already exist in the tenant.
+/// referenced resource must be in the tenant file or already exist in the tenant. A condition on a missing team or
+/// field gets only a warning, because release 1.0 loads such a file.
 async fn references_resolved(
     admin: &Admin,
     tenant: Option<TenantId>,
     file: &TenantFile,
     existing: Option<&Existing>,
+    report: &impl Fn(&str),
 ) -> Result<(), CliError> {
     let plan = match existing {
         Some(existing) => file.plan(existing),
         None => file.plan(&Existing::default()),
     };
     let plan = plan.map_err(|error| CliError::Failed(error.into()))?;
+    // Each use is its user, its target, and whether the target must exist.
+    let mut uses: Vec<(String, Needed, bool)> = Vec::new();
     for (resource, content) in &plan.resources {
-        let needs = Kind::named(&resource.kind).map(|kind| (kind.needs)(content));
-        for needed in needs.into_iter().flatten() {
-            let Needed::Resource(needed) = needed else { continue };
-            let is_there = plan.resources.iter().any(|(other, _)| *other == needed)
-                || match tenant {
-                    Some(tenant) => resources(admin, tenant, &needed.kind).await?.contains_key(&needed.name),
-                    None => false,
-                };
-            if !is_there {
-                let what = format!(
-                    "{resource} refers to {needed}, which is neither in the file nor in the cluster; nothing was changed"
-                );
-                return Err(CliError::Failed(anyhow::anyhow!(what)));
+        for reference in references::of(&resource.kind, content) {
+            uses.push((resource.to_string(), reference.target, reference.is_required));
+        }
+    }
+    for rule in &plan.policy.rules {
+        for target in of_rule(rule) {
+            uses.push((format!("rule `{}`", rule.name), target, false));
+        }
+    }
+    for sla in &plan.policy.slas {
+        for target in of_sla(sla) {
+            uses.push((format!("sla `{}`", sla.name), target, false));
+        }
+    }
+    for (user, needed, is_required) in uses {
+        let Needed::Resource(needed) = needed else { continue };
+        if !is_required && ![TEAM_KIND, CONVERSATION_FIELD_KIND].contains(&needed.kind.as_str()) {
+            continue;
+        }
+        let is_there = plan.resources.iter().any(|(other, _)| *other == needed)
+            || match tenant {
+                Some(tenant) => resources(admin, tenant, &needed.kind).await?.contains_key(&needed.name),
+                None => false,
+            };
+        if !is_there {
+            let what = format!("{user} refers to {needed}, which is neither in the file nor in the cluster");
+            if is_required {
+                return Err(CliError::Failed(anyhow::anyhow!("{what}; nothing was changed")));
             }
+            report(&format!("warning: {what}"));
         }
     }
     Ok(())

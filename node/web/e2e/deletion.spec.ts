@@ -89,6 +89,7 @@ test("a deletion says what it affects, and how much", async ({ workspace, ada, k
       "Used by 1 macroEscalate to finance",
     ]);
     await expect(confirm).toBeDisabled();
+    await expect(dialog.getByRole("link")).toHaveAttribute("href", /\/automation\/macros\/edit\?name=escalate$/);
     await expect(workspace.admin.delete("/resources/tag/vip")).rejects.toThrow("in_use");
     await goTo("Roles", "Auditor");
     await ask(["1 person has this roleNoa Levi"]);

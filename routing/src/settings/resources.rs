@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use crate::ids::{Millis, QueueId};
+use crate::ids::{AgentId, CalendarId, Millis, QueueId, SkillName};
 use crate::payload::Principal;
 
 /// The resource kind that defines a hosted bot. The cluster runs the bot as the agent with the same name.
@@ -15,6 +15,9 @@ pub const BOT_KIND: &str = "bot";
 
 /// The resource kind that defines a tag.
 pub const TAG_KIND: &str = "tag";
+
+/// The resource kind that defines a disposition.
+pub const DISPOSITION_KIND: &str = "disposition";
 
 /// The resource kind of an entry of the block list. Agents add entries as they work, so they do not count as settings.
 pub const BLOCKLIST_KIND: &str = "blocklist";
@@ -38,8 +41,7 @@ impl fmt::Display for ResourceId {
     }
 }
 
-/// A queue or resource that a configuration resource depends on. The dependency cannot be deleted while a resource
-/// refers to it.
+/// Something that a setting refers to. It cannot be deleted while the reference exists.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Needed {
@@ -47,6 +49,47 @@ pub enum Needed {
     Resource(ResourceId),
     /// A dependency on a queue.
     Queue(QueueId),
+    /// A dependency on an agent. This and the following variants need log version 2.
+    Agent(AgentId),
+    /// A dependency on a business hours calendar.
+    Calendar(CalendarId),
+    /// A dependency on a skill.
+    Skill(SkillName),
+    /// A dependency on the SLA policy with this name.
+    Sla(String),
+}
+
+impl Needed {
+    /// Returns a dependency on the resource with this kind and name.
+    pub fn resource(kind: &str, name: &str) -> Self {
+        Self::Resource(ResourceId {
+            kind: kind.to_owned(),
+            name: name.to_owned(),
+        })
+    }
+
+    /// Returns whether the target is known by an ID. Unlike a name, an ID means nothing without its object.
+    pub fn is_id(&self) -> bool {
+        matches!(self, Self::Queue(_) | Self::Agent(_) | Self::Calendar(_))
+    }
+
+    /// Returns whether log version 1 can store the dependency.
+    pub fn is_in_version_1(&self) -> bool {
+        matches!(self, Self::Resource(_) | Self::Queue(_))
+    }
+}
+
+impl fmt::Display for Needed {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Resource(id) => write!(f, "{id}"),
+            Self::Queue(id) => write!(f, "queue {id}"),
+            Self::Agent(id) => write!(f, "agent {id}"),
+            Self::Calendar(id) => write!(f, "calendar {id}"),
+            Self::Skill(name) => write!(f, "skill `{}`", name.0),
+            Self::Sla(name) => write!(f, "SLA policy `{name}`"),
+        }
+    }
 }
 
 /// The body and dependencies of a configuration resource.
@@ -54,7 +97,7 @@ pub enum Needed {
 pub struct ResourceContent {
     /// The resource's definition as JSON. At most [`crate::limits::RESOURCE_BODY_MAX_BYTES`] bytes.
     pub body: Arc<str>,
-    /// The queues and other resources that the body refers to. They must exist.
+    /// What the body refers to. Each must exist. Release 1.0 left out conditions, agents and calendars.
     pub needs: Vec<Needed>,
 }
 

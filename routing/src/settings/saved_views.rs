@@ -19,7 +19,7 @@ pub const VIEW_FILTER_MAX_BYTES: usize = 2_048;
 pub struct SavedView {
     /// The display name.
     pub name: String,
-    /// The query parameters of the list. The state machine does not interpret them.
+    /// The query parameters of the list. The state machine reads only what they refer to.
     pub filter: BTreeMap<String, String>,
     /// Whether all staff see the view. If not, only the agent who saved it does.
     pub shared: bool,

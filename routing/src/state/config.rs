@@ -5,3 +5,4 @@ pub(super) mod calendar;
 pub(super) mod policy;
 pub(super) mod put;
 pub(super) mod queue_settings;
+pub(super) mod references;

@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use super::config::{business_hours, policy};
+use super::config::{business_hours, policy, references};
 use super::conversation::{
     asynchronous, escalate, eviction, ownership, response, resume, sla, start, transfer_exclusion,
 };
@@ -19,6 +19,7 @@ use crate::view::Presence;
 /// policy version. Returns the complete set of changes to commit.
 pub(crate) fn follow(mut draft: Draft<'_>) -> Result<Changes, Rejection> {
     let d = &mut draft;
+    references::check_deletions(d)?;
     queues(d)?;
     asynchronous::release_stranded(d)?;
     let changed: Vec<AgentId> = d.changes.agents.keys().copied().collect();

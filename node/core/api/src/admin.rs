@@ -20,6 +20,7 @@ pub mod keys;
 pub mod policy;
 pub mod policy_edit;
 pub mod queues;
+pub mod references;
 pub mod resources;
 pub mod retention;
 pub mod roles;
@@ -74,6 +75,7 @@ pub fn routes() -> OpenApiRouter<AppState> {
         .merge(holiday_import::routes())
         .merge(policy::routes())
         .merge(unroutable::routes())
+        .merge(references::routes())
         .merge(resources::routes())
         .merge(retention::routes())
         .merge(feed::routes())

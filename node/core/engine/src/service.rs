@@ -38,6 +38,7 @@ pub mod reads;
 pub mod receipt;
 pub mod records;
 pub mod redact_errors;
+pub mod references;
 pub mod request_key;
 pub mod resource_checks;
 pub mod scope;
@@ -512,7 +513,7 @@ impl AppState {
 
     /// Commits a command under the caller's idempotency key and returns its receipt. It checks access only for
     /// changes to agents, roles and teams (see [`members`]). The
-    /// write-only fields of resources are sealed first.
+    /// write-only fields of resources are sealed first, and [`references`] are checked.
     ///
     /// # Errors
     /// Returns an error if the command is rejected, the cluster is unavailable, or the outcome is unknown.
@@ -532,6 +533,7 @@ impl AppState {
                     .try_for_each(|change| seal_change(&data_key, change))?;
             }
             Box::pin(members::check_command(self, identity, &command)).await?;
+            references::check_command(self, identity, &mut command).await?;
             let key = Some(identity.key(key.instance, key.number));
             let receipt = commands::submit(&*self.backend, identity, key, command).await?;
             Ok(axum::Json(receipt.into()))

@@ -42,6 +42,7 @@ mod mcp_server;
 mod oauth_client;
 mod push;
 mod redaction_rule;
+pub mod references;
 mod report_schedule;
 mod retention_rule;
 mod role;
@@ -175,10 +176,12 @@ pub trait Resource: ToSchema + Serialize + DeserializeOwned + 'static {
     /// The names of write-only fields, which the API never returns.
     const HIDDEN: &'static [&'static str] = &[];
 
-    /// Returns the queues and resources that this resource refers to. They must exist, and cannot be deleted while it
-    /// refers to them.
+    /// Returns the queues and resources without which this resource cannot be stored. Declare them in [`references`]
+    /// instead of overriding this method.
     fn needs(&self) -> Vec<Needed> {
-        Vec::new()
+        // `to_value` would compile a second serializer for every kind.
+        let body = serde_json::to_string(self).unwrap_or_default();
+        references::required(Self::KIND, &serde_json::from_str::<Value>(&body).unwrap_or_default())
     }
 
     /// Checks constraints that the schema cannot express. Returns the invalid field's path, such as `email/smtp`, and
@@ -221,9 +224,6 @@ pub struct Kind {
     pub write_permission: Permission,
     /// The names of write-only fields, which the API never returns.
     pub hidden: &'static [&'static str],
-    /// Returns the queues and resources that a JSON body refers to. The list is empty if the body cannot be
-    /// deserialized.
-    pub needs: fn(&Value) -> Vec<Needed>,
     read: fn(&Item, &dyn Names, &mut Vec<ValidationError>) -> Option<ResourceContent>,
 }
 
@@ -239,11 +239,6 @@ impl Kind {
             for_staff: T::STAFF_READABLE,
             write_permission: T::WRITE_PERMISSION,
             hidden: T::HIDDEN,
-            needs: |content| {
-                schema_reader::deserialize::<T>(content.clone())
-                    .map(|content| content.needs())
-                    .unwrap_or_default()
-            },
             read: |item, names, faults| {
                 let content: T = schema_reader::read(item, names, faults)?;
                 let error = content

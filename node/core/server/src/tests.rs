@@ -34,6 +34,7 @@ mod permissions;
 mod policy;
 mod policy_edit;
 mod privacy;
+mod references;
 mod reserved_attributes;
 mod resources;
 mod retention;

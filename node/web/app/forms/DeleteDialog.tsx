@@ -1,6 +1,7 @@
 import { skipToken, useQuery } from "@tanstack/react-query";
 import { CircleAlert, Info } from "lucide-react";
-import type { ReactNode } from "react";
+import { Fragment, type ReactNode } from "react";
+import { Link } from "react-aria-components";
 import { t } from "@/i18n";
 import { ConfirmDialog, Skeleton } from "@/ui";
 import styles from "./DeleteDialog.module.css";
@@ -23,15 +24,25 @@ interface DeleteDialogProps {
   children?: ReactNode;
 }
 
-function Line({ impact: { text, names = [], blocks } }: { impact: Impact }) {
-  const shown = names.slice(0, NAMES_MAX).join(", ");
+function Line({ impact: { text, names = [], paths = [], blocks } }: { impact: Impact }) {
+  const shown = names.slice(0, NAMES_MAX).map((name, index) => ({ name, path: paths[index], key: index }));
   const count = names.length - NAMES_MAX;
   return (
     <li data-blocks={blocks || undefined}>
       {blocks ? <CircleAlert role="img" aria-label={t("settings.delete.blocks")} /> : <Info />}
       <div>
         {text}
-        {shown && <Hint>{count > 0 ? t("settings.delete.more", { names: shown, count }) : shown}</Hint>}
+        {shown.length > 0 && (
+          <Hint>
+            {shown.map(({ name, path, key }) => (
+              <Fragment key={key}>
+                {key > 0 && ", "}
+                {path ? <Link href={path}>{name}</Link> : name}
+              </Fragment>
+            ))}
+            {count > 0 && ` ${t("settings.delete.more", { count })}`}
+          </Hint>
+        )}
       </div>
     </li>
   );

@@ -3,7 +3,7 @@ import type { Permission, paths, Schemas } from "@kaiwa/sdk";
 import { api, apiFetch, getSession, unwrap } from "@/data";
 import { type MessageKey, t } from "@/i18n";
 import { channelLabel } from "@/ui";
-import { dependentsOf, type Target } from "./dependents";
+import { fetchDependents, pathOf, type Target } from "./dependents";
 import { fetchAgents, fetchResourceList } from "./resources";
 
 /** One line of a deletion dialog. */
@@ -11,6 +11,8 @@ export interface Impact {
   /** A sentence with the number, such as "3 people have this role". */
   text: string;
   names?: string[];
+  /** The page of each name, where it has one. */
+  paths?: (string | undefined)[];
   /** Whether this prevents the deletion. */
   blocks?: boolean;
   /** Whether the real number may be higher. */
@@ -19,6 +21,7 @@ export interface Impact {
 
 type Suffix<Key, Prefix extends string> = Key extends `${Prefix}${infer Rest}` ? Rest : never;
 type Counted = Suffix<MessageKey, "settings.count.">;
+type UserKind = Suffix<MessageKey, "settings.usedBy.">;
 type Filter = NonNullable<paths["/v1/conversations"]["get"]["parameters"]["query"]>;
 
 const OPEN = "open,pending,snoozed";
@@ -32,7 +35,7 @@ const where = (field: string, operator: string, ...values: string[]) => ({
 });
 
 /** Returns a line such as "Used by 2 queues", or none if `names` is empty. */
-export function usedBy(kind: Suffix<MessageKey, "settings.usedBy.">, names: string[], blocks = true): Impact[] {
+export function usedBy(kind: UserKind, names: string[], blocks = true): Impact[] {
   return names.length ? [{ text: t(`settings.usedBy.${kind}`, { count: names.length }), names, blocks }] : [];
 }
 
@@ -130,12 +133,19 @@ const COUNTS: Partial<Record<Target["kind"], (name: string) => Promise<Impact[]>
   webhook: (name) => [undelivered("webhooks", name)],
 };
 
+/** Returns one line for each kind of setting that refers to `target`. */
+async function dependents(target: Target): Promise<Impact[]> {
+  const all = await fetchDependents(target);
+  return [...new Set(all.map(({ kind }) => kind))].flatMap((kind) => {
+    const users = all.filter((user) => user.kind === kind);
+    const names = users.map(({ title, name }) => title || name);
+    return usedBy(kind as UserKind, names).map((line) => ({ ...line, paths: users.map(pathOf) }));
+  });
+}
+
 /** Returns what deleting `target` affects. `isComplete` is false if a count failed, for example for lack of access. */
 export async function fetchImpact(target: Target): Promise<{ impacts: Impact[]; isComplete: boolean }> {
-  const results = await Promise.allSettled([
-    ...(COUNTS[target.kind]?.(target.name) ?? []),
-    ...dependentsOf(target).map(async ({ kind, names }) => usedBy(kind, await names)),
-  ]);
+  const results = await Promise.allSettled([...(COUNTS[target.kind]?.(target.name) ?? []), dependents(target)]);
   const impacts = results.flatMap((result) => (result.status === "fulfilled" ? result.value : []));
   const hasFailed = results.some(({ status }) => status === "rejected");
   return { impacts, isComplete: !hasFailed && !impacts.some(({ isPartial }) => isPartial) };

@@ -10,6 +10,7 @@ use crate::event::Receipt;
 use crate::ids::{AgentId, QueueId, SkillName};
 use crate::limits;
 use crate::rejection::Rejection;
+use crate::settings::references::of_queue;
 use crate::settings::resources::Needed;
 use crate::settings::{AgentSettings, Classification, QueueSettings, Requirement, Rule, Rules};
 use crate::state::conversation::{participants, relax};
@@ -70,7 +71,7 @@ pub(crate) fn remove_queue(d: &mut Draft<'_>, id: QueueId) -> Result<Receipt, Re
     d.queue(id)?;
     let in_use = |by: &str| Err(queue_in_use(id, by));
     queue_is_empty(d, id)?;
-    let moves_here = |queue: &Queue| queue_settings::leads_to(&queue.settings).any(|to| to == id);
+    let moves_here = |queue: &Queue| of_queue(&queue.settings).contains(&Needed::Queue(id));
     if d.stored()
         .queues
         .iter()
@@ -148,7 +149,8 @@ pub(crate) fn remove_skill(d: &mut Draft<'_>, skill: &SkillName) -> Result<Recei
         return Err(skill_in_use(skill, "routing rules"));
     }
     let mut queues = d.stored().queues.values();
-    if queues.any(|queue| queue_settings::skills(&queue.settings).any(|named| named == skill)) {
+    let needed = Needed::Skill(skill.clone());
+    if queues.any(|queue| of_queue(&queue.settings).contains(&needed)) {
         return Err(skill_in_use(skill, "queues"));
     }
     d.put_skills(skills);

@@ -1,6 +1,6 @@
 //! Validation of queue settings.
 
-use crate::ids::{QueueId, SkillName};
+use crate::ids::QueueId;
 use crate::limits;
 use crate::rejection::Rejection;
 use crate::settings::{
@@ -62,33 +62,6 @@ impl QueueSettings {
     pub fn check(&self, id: QueueId) -> Result<(), Rejection> {
         check(&AnyIds, id, self)
     }
-}
-
-/// Returns the queues to which these settings can move conversations.
-pub(crate) fn leads_to(s: &QueueSettings) -> impl Iterator<Item = QueueId> {
-    let escalations = s.escalations.iter().filter_map(|step| match step.action {
-        EscalateAction::MoveQueue(to) => Some(to),
-        _ => None,
-    });
-    let closed = match s.when_closed {
-        WhenClosed::MoveQueue(to) => Some(to),
-        _ => None,
-    };
-    let closing = match s.at_closing.then {
-        ClosingAction::MoveQueue(to) => Some(to),
-        _ => None,
-    };
-    escalations.chain(closed).chain(closing).chain(s.handoff_queue)
-}
-
-/// Returns the skills named in the queue's `relaxations` and `escalations` settings.
-pub(crate) fn skills(s: &QueueSettings) -> impl Iterator<Item = &SkillName> {
-    let relaxed = s.relaxations.iter().filter_map(|step| step.skill.as_ref());
-    let asked = s.escalations.iter().filter_map(|step| match &step.action {
-        EscalateAction::Reclassify { required, preferred } => Some(required.iter().chain(preferred)),
-        _ => None,
-    });
-    relaxed.chain(asked.flatten().map(|one| &one.skill))
 }
 
 fn durations(s: &QueueSettings) -> Result<(), Rejection> {

@@ -16,6 +16,7 @@ use crate::settings::resources::{
     SECRET_KIND, TAG_KIND,
 };
 use crate::settings::roles;
+use crate::state::config::references;
 use crate::state::conversation::participants;
 use crate::state::draft::Draft;
 use crate::state::{presence, validate};
@@ -223,20 +224,18 @@ fn within_limits(resource: &ResourceId, content: &ResourceContent) -> Result<(),
     )
 }
 
-/// Checks that `changes` leaves no configuration resource referring to a missing queue or resource.
+/// Checks that `changes` leaves no configuration resource referring to something that is missing.
 fn check_dependencies(d: &Draft<'_>, changes: &[ResourceChange]) -> Result<(), Rejection> {
     for ResourceChange { resource, content, .. } in changes {
         for needed in content.iter().flat_map(|content| &content.needs) {
             match needed {
-                Needed::Queue(queue) => _ = d.queue(*queue)?,
-                Needed::Resource(other) if d.resource(other).is_some() => {}
                 // The name is not repeated, because people enter the credential itself in its place.
-                Needed::Resource(other) if other.kind == SECRET_KIND => {
+                Needed::Resource(other) if other.kind == SECRET_KIND && d.resource(other).is_none() => {
                     return Err(Rejection::UnknownResource(format!(
                         "a `secret` resource that {resource} refers to by name"
                     )));
                 }
-                Needed::Resource(other) => return Err(Rejection::UnknownResource(other.to_string())),
+                _ => references::must_exist(d, needed)?,
             }
         }
     }

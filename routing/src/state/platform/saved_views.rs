@@ -5,7 +5,9 @@ use std::sync::Arc;
 use crate::event::Receipt;
 use crate::ids::{AgentId, ViewId};
 use crate::rejection::Rejection;
+use crate::settings::references::{TYPED_REFERENCES_SINCE, required_by_view};
 use crate::settings::saved_views::{SAVED_VIEWS_MAX, SavedView, VIEW_FILTER_MAX_BYTES, VIEW_NAME_MAX_BYTES};
+use crate::state::config::references;
 use crate::state::draft::Draft;
 use crate::state::rows::tenant::Tenant;
 use crate::state::validate;
@@ -24,6 +26,12 @@ pub(crate) fn put(
         let existing = d.base().saved_views((!saved.shared).then_some(agent));
         let others = existing.filter(|(other, _)| *other != id).count();
         validate::at_most("number of saved views", others + 1, SAVED_VIEWS_MAX)?;
+        if saved.shared && d.version >= TYPED_REFERENCES_SINCE {
+            let before = d.base().saved_views(None).find(|(other, _)| *other == id);
+            for (_, needed) in required_by_view(before.map(|(_, view)| view), saved) {
+                references::must_exist(d, &needed)?;
+            }
+        }
     }
     d.changes.saved_view = Some((agent, id, saved.cloned().map(Arc::new)));
     Ok(d.receipt())

@@ -7,6 +7,7 @@ use engine::query::{self, is_full};
 use engine::service::members;
 use engine::service::reads::routing_config;
 use engine::service::receipt::ReceiptBody;
+use engine::service::references;
 use engine::service::request_key::RequestKey;
 use engine::{AppState, Reply, routes};
 use policy::lint::reduces_eligibility;
@@ -15,6 +16,7 @@ use protocol::limits::PAGE_MAX;
 use routing::command::Command;
 use routing::ids::{AgentId, TenantId};
 use routing::settings::AgentSettings;
+use routing::settings::resources::Needed;
 use runtime::problem::Problem;
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
@@ -166,8 +168,8 @@ pub async fn put(
 ///
 /// # Errors
 /// Returns `unknown_agent` if the agent does not exist, `wrong_presence` if they are not offline, and `in_use` if they
-/// still have conversations. Returns `would_be_unroutable` if the deletion would leave a waiting conversation without
-/// an eligible agent and `force` is not set.
+/// still have conversations or a setting refers to them. Returns `would_be_unroutable` if the deletion would leave a
+/// waiting conversation without an eligible agent and `force` is not set.
 #[utoipa::path(
     delete, path = "/v1/admin/tenants/{tenant}/agents/{agent}", tag = "settings",
     params(
@@ -186,7 +188,9 @@ pub async fn remove(
     if !saving.force {
         check_routable(&state, tenant, agent, None).await?;
     }
-    state.remove_agent(&admin.within(tenant), key, agent).await
+    let identity = admin.within(tenant);
+    references::check_unused(&state, &identity, Needed::Agent(agent)).await?;
+    state.remove_agent(&identity, key, agent).await
 }
 
 /// The access status of an agent's account.

@@ -6,7 +6,6 @@ use engine::http::input::{JsonBody, PathParams, QueryParams};
 use engine::service::reads::routing_config;
 use engine::service::receipt::ReceiptBody;
 use engine::service::request_key::RequestKey;
-use engine::service::resource_checks::check_calendar_deletion;
 use engine::{AppState, Reply, routes};
 use policy::settings::{CalendarBody, RoutingBody};
 use routing::command::Command;
@@ -143,7 +142,6 @@ pub async fn remove(
     PathParams((tenant, calendar)): PathParams<(TenantId, CalendarId)>,
     key: RequestKey,
 ) -> Reply<ReceiptBody> {
-    check_calendar_deletion(&state, tenant, |id| id == calendar).await?;
     state
         .submit(&admin.within(tenant), key, Command::RemoveCalendar { calendar })
         .await

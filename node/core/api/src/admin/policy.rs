@@ -10,8 +10,8 @@ use engine::http::input::{JsonBody, PathParams, QueryParams, if_match};
 use engine::http::tenant_routes::for_tenant;
 use engine::service::cpu_slots::lint;
 use engine::service::reads::{channel_findings, routing_config};
+use engine::service::references;
 use engine::service::request_key::RequestKey;
-use engine::service::resource_checks::check_calendar_deletion;
 use engine::{AppState, Reply, routes};
 use policy::calendars::prepare;
 use policy::diff::{Change, changes, with_names};
@@ -55,8 +55,8 @@ pub struct SavePolicyParams {
     /// The version that you expect to be active. If a different version is active, the request fails with
     /// `stale_version`. You can use the `If-Match` header instead.
     pub expected_version: Option<u64>,
-    /// If `true`, saves the policy even if it has lint errors or would leave waiting conversations without an eligible
-    /// agent.
+    /// If `true`, saves the policy even if it has lint errors, would leave waiting conversations without an eligible
+    /// agent, or omits an SLA policy that a report schedule names.
     pub force: bool,
     /// The reason for the change, at most 512 bytes. It is shown in the version history.
     pub note: String,
@@ -183,9 +183,9 @@ fn lint_problem(findings: &[Finding]) -> Option<Problem> {
 ///
 /// # Errors
 /// Unless `force` is set, returns `policy_rejected` if the linter finds an error, and `would_be_unroutable` if a
-/// waiting conversation would be left without an eligible agent. Returns `in_use` if the policy omits a queue, skill or
-/// calendar that is still in use, `stale_version` if the expected version is not the active one, and `too_large` if the
-/// policy exceeds the size limit.
+/// waiting conversation would be left without an eligible agent. Returns `in_use` if the policy omits a queue, skill,
+/// calendar or SLA policy that is still in use, `stale_version` if the expected version is not the active one, and
+/// `too_large` if the policy exceeds the size limit.
 #[utoipa::path(
     put, path = "/v1/admin/tenants/{tenant}/policy", tag = "policy", request_body = PolicyBody,
     params(
@@ -221,13 +221,13 @@ pub async fn put(
     if !saving.force && !saving.dry_run {
         unroutable::reject_if_unroutable(&state, tenant, (&before, &agents), (&policy, &agents)).await?;
     }
-    let is_deleted = |id| before.calendars.contains_key(&id) && !policy.calendars.contains_key(&id);
-    if before.calendars.keys().copied().any(is_deleted) {
-        check_calendar_deletion(&state, tenant, is_deleted).await?;
+    let identity = admin.within(tenant);
+    // A stale policy lacks whatever was added since, and its author needs to hear that it is stale.
+    if !saving.dry_run && expected.is_none_or(|expected| expected == current) {
+        references::check_policy(&state, &identity, (&before, &policy), saving.force).await?;
     }
     let changes = diff(&before, &policy);
     let made = prepare(&mut policy, Some(&before), now_ms());
-    let identity = admin.within(tenant);
     let command = Command::ActivatePolicy {
         policy: Box::new(policy),
         expected,

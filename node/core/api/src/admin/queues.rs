@@ -139,7 +139,7 @@ pub async fn put(
 ///
 /// # Errors
 /// Returns `unknown_queue` if the queue does not exist. Returns `in_use` if it has open conversations or agents, or if
-/// a routing rule, a resource or another queue refers to it.
+/// another setting refers to it.
 #[utoipa::path(
     delete, path = "/v1/admin/tenants/{tenant}/queues/{queue}", tag = "settings",
     params(("tenant" = String, Path, description = "The ID of the tenant."), ("queue" = String, Path, description = "The ID of the queue.")),

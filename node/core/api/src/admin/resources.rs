@@ -398,7 +398,7 @@ pub async fn put(
 /// Its earlier versions remain in the version history.
 ///
 /// # Errors
-/// Returns `unknown_resource` if the resource does not exist, `in_use` if another resource refers to it, and
+/// Returns `unknown_resource` if the resource does not exist, `in_use` if another setting refers to it, and
 /// `stale_version` if `If-Match` does not match its version.
 #[utoipa::path(
     delete, path = "/v1/admin/tenants/{tenant}/resources/{kind}/{name}", tag = "resources",

@@ -6,9 +6,9 @@ use axum::extract::State;
 use engine::http::caller::Staff;
 use engine::http::input::{JsonBody, PathParams};
 use engine::service::receipt::ReceiptBody;
+use engine::service::references;
 use engine::service::request_key::RequestKey;
 use engine::{AppState, Reply, query};
-use policy::resources::Team;
 use protocol::access::{Identity, Permission};
 use routing::command::Command;
 use routing::ids::{AgentId, ViewId};
@@ -51,16 +51,7 @@ async fn validate(state: &AppState, identity: &Identity, request: SaveViewReques
             "a view's name must be one line of text",
         ));
     }
-    let (_, criteria) = parse_filter(state, identity, &filter).await?;
-    if let Some(team) = criteria.team
-        && state.resource::<Team>(identity.tenant, &team).await?.is_none()
-    {
-        return Err(Problem::invalid(
-            "invalid_value",
-            "/filter/team",
-            format!("team `{team}` was not found"),
-        ));
-    }
+    parse_filter(state, identity, &filter).await?;
     Ok(SavedView { name, filter, shared })
 }
 
@@ -79,6 +70,9 @@ async fn commit(
         .find_map(|(id, current)| (id == view).then_some(current));
     if must_exist && current.is_none() {
         return Err(Problem::not_found("unknown_view", "the view was not found"));
+    }
+    if let Some(saved) = &saved {
+        references::check_view(state, identity.tenant, current.as_ref(), saved).await?;
     }
     if current.iter().chain(&saved).any(|version| version.shared) {
         identity.require(Permission::ContentWrite)?;

@@ -14,7 +14,7 @@ use policy::resources::{
 };
 use protocol::access::{Identity, IdentityKind, Permission};
 use protocol::weak_secret::{WeakSecret, check_inbound_secret};
-use routing::ids::{CalendarId, TenantId};
+use routing::ids::TenantId;
 use routing::settings::resources::ResourceChange;
 use runtime::problem::Problem;
 use serde_json::Value;
@@ -61,9 +61,7 @@ pub fn check<'a>(
     Box::pin(async move {
         check_access(by, changes)?;
         check_automation(by, changes)?;
-        check_assignees(state, by.tenant, changes).await?;
         check_bots(state, by.tenant, changes).await?;
-        check_calendars(state, by.tenant, changes).await?;
         check_destinations(state, changes)?;
         event_types::check(state.extension(), changes)?;
         secret_hosts::check(state, by.tenant, changes).await?;
@@ -125,32 +123,6 @@ fn check_automation(by: &Identity, changes: &[ResourceChange]) -> Result<(), Pro
         .flat_map(|saved| saved.actions);
     if actions.any(|action| matches!(action, AutomationAction::CallWebhook { .. })) {
         by.require(SettingsWrite)?;
-    }
-    Ok(())
-}
-
-/// Checks that macros and enabled rules assign only to existing agents. A rule whose agent was deleted can be disabled.
-async fn check_assignees(state: &AppState, tenant: TenantId, changes: &[ResourceChange]) -> Result<(), Problem> {
-    for (index, change) in changes.iter().enumerate() {
-        let one = std::slice::from_ref(change);
-        let mut actions = Vec::new();
-        if let Some((_, Some(rule))) = changed::<AutomationRule>(one).pop_first()
-            && rule.enabled
-        {
-            actions = rule.actions;
-        }
-        if let Some((_, Some(saved))) = changed::<Macro>(one).pop_first() {
-            actions = saved.actions;
-        }
-        for (position, action) in actions.into_iter().enumerate() {
-            if let AutomationAction::AssignAgent { agent } = action
-                && state.query(tenant, crate::query::Agent(agent)).await?.is_none()
-            {
-                let pointer = format!("/changes/{index}/resource/actions/{position}/agent");
-                let detail = format!("the agent that {} assigns to was not found", change.resource);
-                return Err(Problem::invalid("invalid_value", pointer, detail));
-            }
-        }
     }
     Ok(())
 }
@@ -227,54 +199,6 @@ async fn check_templates(state: &AppState, tenant: TenantId, changes: &[Resource
         if let Some(account) = accounts.get(&account) {
             let checked = state.channel_drivers().check_unsolicited(account, is_template);
             checked.map_err(|problem| locate(problem, changes, kind, &name, &format!("{at}/template")))?;
-        }
-    }
-    Ok(())
-}
-
-/// Checks that rules count the business hours of existing calendars.
-async fn check_calendars(state: &AppState, tenant: TenantId, changes: &[ResourceChange]) -> Result<(), Problem> {
-    let rules = changed::<AutomationRule>(changes).into_iter();
-    let used: Vec<(String, CalendarId)> = rules
-        .filter_map(|(name, rule)| Some((name, rule?.trigger.calendar()?)))
-        .collect();
-    if used.is_empty() {
-        return Ok(());
-    }
-    let policy = state
-        .query(tenant, crate::query::Policy { version: None })
-        .await?
-        .policy;
-    for (name, id) in used {
-        if policy.as_ref().is_none_or(|policy| !policy.calendars.contains_key(&id)) {
-            let problem = Problem::unprocessable("invalid_value", format!("calendar {id} was not found"));
-            return Err(locate(
-                problem,
-                changes,
-                AutomationRule::KIND,
-                &name,
-                "/trigger/calendar",
-            ));
-        }
-    }
-    Ok(())
-}
-
-/// Checks that no automation rule uses a calendar for which `is_deleted` returns `true`. The state machine tracks only a
-/// resource's references to queues and to other resources.
-///
-/// # Errors
-/// Returns `in_use` (409) with the name of the first such rule.
-pub async fn check_calendar_deletion(
-    state: &AppState,
-    tenant: TenantId,
-    is_deleted: impl Fn(CalendarId) -> bool,
-) -> Result<(), Problem> {
-    for (name, rule) in resulting::<AutomationRule>(state, tenant, &[]).await? {
-        if let Some(id) = rule.trigger.calendar().filter(|id| is_deleted(*id)) {
-            let detail =
-                format!("calendar {id} is used by the automation rule `{name}`; change or delete the rule first");
-            return Err(Problem::new(StatusCode::CONFLICT, "in_use", detail));
         }
     }
     Ok(())

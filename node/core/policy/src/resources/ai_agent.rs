@@ -1,10 +1,9 @@
 use std::collections::BTreeMap;
 
-use routing::settings::resources::Needed;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::{AiTool, LlmProvider, Resource, id_of};
+use super::Resource;
 
 /// An AI agent: a language model that answers customers from public articles and calls tools. A `bot` puts it to work.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
@@ -102,12 +101,6 @@ pub enum AiOutcome {
 
 impl Resource for AiAgent {
     const KIND: &'static str = "ai_agent";
-
-    fn needs(&self) -> Vec<Needed> {
-        let tools = self.tools.iter().map(|name| id_of::<AiTool>(name));
-        let all = tools.chain([id_of::<LlmProvider>(&self.llm_provider)]);
-        all.map(Needed::Resource).collect()
-    }
 
     fn validation_error(&self) -> Option<(&'static str, String)> {
         let is_invalid = |text: &String| text.trim().is_empty() || text.chars().count() > 1000;

@@ -1,11 +1,10 @@
 use std::collections::BTreeMap;
 
-use routing::settings::resources::Needed;
 use serde::{Deserialize, Serialize};
 use text::template::Template;
 use utoipa::ToSchema;
 
-use super::{Integration, McpServer, OAuthClient, RequestEncoding, Resource, Secret, id_of};
+use super::{OAuthClient, RequestEncoding, Resource};
 use crate::mapping::Mapping;
 
 /// A lookup or an action that AI agents can use. Set exactly one of `integration`, `http` and `mcp`.
@@ -193,17 +192,6 @@ impl AiTool {
 
 impl Resource for AiTool {
     const KIND: &'static str = "ai_tool";
-
-    fn needs(&self) -> Vec<Needed> {
-        let secrets = self.http.iter().flat_map(|http| http.secrets.values());
-        secrets
-            .map(|name| id_of::<Secret>(name))
-            .chain(self.integration.as_deref().map(id_of::<Integration>))
-            .chain(self.mcp.as_ref().map(|mcp| id_of::<McpServer>(&mcp.server)))
-            .map(Needed::Resource)
-            .chain(self.oauth().map(OAuthClient::needed))
-            .collect()
-    }
 
     fn validation_error(&self) -> Option<(&'static str, String)> {
         let error = |field: &'static str, message: &str| Some((field, message.to_owned()));

@@ -1,11 +1,10 @@
 use std::collections::BTreeMap;
 
 use protocol::access::Permission;
-use routing::settings::resources::Needed;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::{Resource, id_of};
+use super::Resource;
 
 const TITLE_MAX_CHARS: usize = 1_000;
 const LANGUAGES_MAX: usize = 64;
@@ -49,11 +48,6 @@ impl Resource for Article {
     const KIND: &'static str = "article";
     const WRITE_PERMISSION: Permission = Permission::ContentWrite;
     const STAFF_READABLE: bool = true;
-
-    fn needs(&self) -> Vec<Needed> {
-        let category = self.category.as_deref().map(id_of::<ArticleCategory>);
-        category.map(Needed::Resource).into_iter().collect()
-    }
 
     fn validation_error(&self) -> Option<(&'static str, String)> {
         if !self.title.keys().eq(self.text.keys()) {

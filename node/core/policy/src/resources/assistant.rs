@@ -1,11 +1,10 @@
 use std::collections::BTreeMap;
 
 use routing::limits::NAME_MAX_BYTES;
-use routing::settings::resources::Needed;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::{LlmProvider, RedactionRule, Resource, Tag, id_of};
+use super::{RedactionRule, Resource};
 
 const INTENTS_MAX: usize = 32;
 const MEANING_MAX_BYTES: usize = 300;
@@ -112,12 +111,6 @@ impl Assistant {
 impl Resource for Assistant {
     const KIND: &'static str = "assistant";
     const STAFF_READABLE: bool = true;
-
-    fn needs(&self) -> Vec<Needed> {
-        let model = self.llm_provider.as_deref().map(id_of::<LlmProvider>);
-        let tags = self.tags.iter().map(|name| id_of::<Tag>(name));
-        tags.chain(model).map(Needed::Resource).collect()
-    }
 
     fn validation_error(&self) -> Option<(&'static str, String)> {
         let labels =

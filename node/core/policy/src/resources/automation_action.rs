@@ -2,12 +2,9 @@ use protocol::attribute::Attribute;
 use protocol::messaging::FilledTemplate;
 use routing::helpdesk::ConversationStatus;
 use routing::ids::{AgentId, QueueId};
-use routing::settings::resources::Needed;
 use serde::{Deserialize, Serialize};
 use text::template::Template;
 use utoipa::ToSchema;
-
-use super::{ChannelAccount, ConversationField, CustomerField, Resource, Tag, Team, Webhook, id_of};
 
 /// An action of an automation rule or a macro, tagged by `type`.
 ///
@@ -120,10 +117,6 @@ pub enum AutomationAction {
     },
 }
 
-pub(super) fn need<T: Resource>(name: &str) -> Needed {
-    Needed::Resource(id_of::<T>(name))
-}
-
 impl AutomationAction {
     /// Returns the action's `type`.
     pub fn name(&self) -> String {
@@ -151,27 +144,6 @@ impl AutomationAction {
                 let values = template.iter().flat_map(|template| template.values.values());
                 sources.extend(values.map(|value| ("template", value.as_str())));
                 sources
-            }
-            _ => Vec::new(),
-        }
-    }
-
-    pub(super) fn needs(&self) -> Vec<Needed> {
-        match self {
-            Self::AssignTeam { team } => vec![need::<Team>(team)],
-            Self::MoveToQueue { queue } => vec![Needed::Queue(*queue)],
-            Self::AddTags { tags } => tags.iter().map(|tag| need::<Tag>(tag)).collect(),
-            Self::SetField { field, .. } => vec![need::<ConversationField>(field)],
-            Self::CallWebhook { webhook } => vec![need::<Webhook>(webhook)],
-            Self::StartConversation {
-                account,
-                queue,
-                consent_field,
-                ..
-            } => {
-                let mut needs = vec![need::<ChannelAccount>(account), Needed::Queue(*queue)];
-                needs.extend(consent_field.as_deref().map(need::<CustomerField>));
-                needs
             }
             _ => Vec::new(),
         }

@@ -3,12 +3,11 @@ use routing::conditions::{Conditions, Field, Usage};
 use routing::helpdesk::ConversationStatus;
 use routing::ids::{CalendarId, Millis};
 use routing::platform::automation::{ElapsedSince, RULE_KIND};
-use routing::settings::resources::Needed;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::automation_action::{AutomationAction, actions_error, need};
-use super::{ConversationField, Resource, Tag};
+use super::Resource;
+use super::automation_action::{AutomationAction, actions_error};
 use crate::mapping::Mapping;
 use crate::rules::RuleError;
 
@@ -161,19 +160,6 @@ impl AutomationRule {
 impl Resource for AutomationRule {
     const KIND: &'static str = RULE_KIND;
 
-    fn needs(&self) -> Vec<Needed> {
-        let trigger = match &self.trigger {
-            AutomationTrigger::TagAdded { tag } => Some(need::<Tag>(tag)),
-            AutomationTrigger::FieldChanged { field } => Some(need::<ConversationField>(field)),
-            _ => None,
-        };
-        self.actions
-            .iter()
-            .flat_map(AutomationAction::needs)
-            .chain(trigger)
-            .collect()
-    }
-
     fn nested_error(&self) -> Option<(String, String)> {
         if let Err(error) = self.conditions.validate(Usage::Automation) {
             return Some((format!("conditions{}", error.pointer()), error.message));
@@ -201,10 +187,6 @@ impl Resource for Macro {
     const KIND: &'static str = "macro";
     const WRITE_PERMISSION: Permission = Permission::ContentWrite;
     const STAFF_READABLE: bool = true;
-
-    fn needs(&self) -> Vec<Needed> {
-        self.actions.iter().flat_map(AutomationAction::needs).collect()
-    }
 
     fn nested_error(&self) -> Option<(String, String)> {
         actions_error(&self.actions, true)

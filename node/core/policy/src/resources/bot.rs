@@ -1,9 +1,9 @@
 use routing::ids::{Channel, QueueId};
-use routing::settings::resources::{BOT_KIND, Needed};
+use routing::settings::resources::BOT_KIND;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::{AiAgent, Flow, Resource, Secret, id_of};
+use super::Resource;
 
 /// A chatbot that follows a flow, runs an AI agent or calls your webhook. It acts as the agent of the same name, which the
 /// server creates if the bot has `queues`.
@@ -86,17 +86,6 @@ fn close_after_ms() -> u64 {
 
 impl Resource for Bot {
     const KIND: &'static str = BOT_KIND;
-
-    fn needs(&self) -> Vec<Needed> {
-        let named = [
-            self.flow.as_deref().map(id_of::<Flow>),
-            self.ai_agent.as_deref().map(id_of::<AiAgent>),
-            self.secret.as_deref().map(id_of::<Secret>),
-        ];
-        let named = named.into_iter().flatten().map(Needed::Resource);
-        let queues = self.queues.iter().copied().chain(self.handoff_queue);
-        named.chain(queues.map(Needed::Queue)).collect()
-    }
 
     fn validation_error(&self) -> Option<(&'static str, String)> {
         if self.channels.iter().any(|name| Channel(name.clone()).is_spoken()) {

@@ -1,9 +1,8 @@
 use routing::ids::QueueId;
-use routing::settings::resources::Needed;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::{Resource, VoiceLine, id_of};
+use super::Resource;
 
 /// A preview dialing campaign: agents see one contact of a list at a time, and decide when to call. Add contacts with
 /// `POST /v1/call-campaigns/NAME/contacts`.
@@ -61,9 +60,4 @@ fn retention_days() -> u32 {
 
 impl Resource for CallCampaign {
     const KIND: &'static str = "call_campaign";
-
-    fn needs(&self) -> Vec<Needed> {
-        let line = Needed::Resource(id_of::<VoiceLine>(&self.line));
-        vec![line, Needed::Queue(self.queue)]
-    }
 }

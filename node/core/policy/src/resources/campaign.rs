@@ -2,12 +2,11 @@ use std::collections::BTreeMap;
 
 use protocol::messaging::FilledTemplate;
 use routing::ids::QueueId;
-use routing::settings::resources::Needed;
 use serde::{Deserialize, Serialize};
 use text::template::{self, Template, TemplateError};
 use utoipa::ToSchema;
 
-use super::{ChannelAccount, CustomerField, Resource, id_of};
+use super::Resource;
 use crate::time_zones::wait_for_window_ms;
 
 /// An outbound campaign, such as reminders, offers or follow-up questions. Recipients are submitted separately, with
@@ -87,13 +86,6 @@ fn day() -> u16 {
 
 impl Resource for Campaign {
     const KIND: &'static str = "campaign";
-
-    fn needs(&self) -> Vec<Needed> {
-        let consent = self.consent_field.as_deref().map(id_of::<CustomerField>);
-        let account = id_of::<ChannelAccount>(&self.account);
-        let resources = consent.into_iter().chain([account]).map(Needed::Resource);
-        resources.chain([Needed::Queue(self.queue)]).collect()
-    }
 
     fn validation_error(&self) -> Option<(&'static str, String)> {
         if self.text.is_empty() == self.template.is_none() {

@@ -4,7 +4,6 @@ use std::sync::LazyLock;
 use protocol::access::Permission;
 use regex::Regex;
 use routing::ids::QueueId;
-use routing::settings::resources::Needed;
 use serde::{Deserialize, Serialize};
 use text::template::Template;
 use utoipa::ToSchema;
@@ -50,10 +49,6 @@ impl Resource for CannedResponse {
     const KIND: &'static str = "canned_response";
     const WRITE_PERMISSION: Permission = Permission::ContentWrite;
     const STAFF_READABLE: bool = true;
-
-    fn needs(&self) -> Vec<Needed> {
-        self.queues.iter().copied().map(Needed::Queue).collect()
-    }
 
     fn validation_error(&self) -> Option<(&'static str, String)> {
         if let Err(error) = Template::parse(&self.text) {

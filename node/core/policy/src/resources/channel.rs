@@ -1,12 +1,11 @@
 use std::collections::BTreeMap;
 
-use routing::settings::resources::Needed;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 use text::phone::Country;
 use utoipa::ToSchema;
 
-use super::{MailboxOAuth, PlusAddressing, PushService, Resource, Secret, id_of, render_signature};
+use super::{MailboxOAuth, PlusAddressing, PushService, Resource, render_signature};
 use crate::mapping::Mapping;
 
 /// An account with a messaging service, SMS gateway, email server or push service. Providers deliver inbound messages
@@ -512,11 +511,6 @@ impl ChannelAccount {
 
 impl Resource for ChannelAccount {
     const KIND: &'static str = routing::conversation::channels::ACCOUNT_KIND;
-
-    fn needs(&self) -> Vec<Needed> {
-        let needed = |name| Needed::Resource(id_of::<Secret>(name));
-        self.secrets().map(needed).collect()
-    }
 
     fn validation_error(&self) -> Option<(&'static str, String)> {
         match (&self.http, &self.email, &self.push, &self.driver) {

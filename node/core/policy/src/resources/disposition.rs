@@ -1,6 +1,5 @@
 use protocol::access::Permission;
 use routing::ids::QueueId;
-use routing::settings::resources::Needed;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -21,11 +20,7 @@ pub struct Disposition {
 }
 
 impl Resource for Disposition {
-    const KIND: &'static str = "disposition";
+    const KIND: &'static str = routing::settings::resources::DISPOSITION_KIND;
     const WRITE_PERMISSION: Permission = Permission::ContentWrite;
     const STAFF_READABLE: bool = true;
-
-    fn needs(&self) -> Vec<Needed> {
-        self.queues.iter().copied().map(Needed::Queue).collect()
-    }
 }

@@ -1,18 +1,17 @@
 mod validation;
 mod voice;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use regex::Regex;
 use routing::ids::{AgentId, QueueId};
-use routing::settings::resources::Needed;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 pub use self::validation::FlowProblem;
 pub use self::voice::{FlowCallback, FlowCheckQueue, FlowInput, FlowSendMessage, FlowVoicemail, Ivr};
 use super::redaction_rule::compiled;
-use super::{ChannelAccount, OAuthClient, RequestEncoding, Resource, Secret, id_of};
+use super::{OAuthClient, RequestEncoding, Resource};
 
 /// The scripted dialog of a bot or an IVR, as a sequence of steps.
 ///
@@ -317,19 +316,6 @@ impl FlowStep {
 
 impl Resource for Flow {
     const KIND: &'static str = "flow";
-
-    fn needs(&self) -> Vec<Needed> {
-        let queues = self.steps.iter().filter_map(|step| Some(step.queue()?.1));
-        let messages = self.steps.iter().filter_map(|step| step.send_message.as_ref());
-        let accounts = messages.map(|message| Needed::Resource(id_of::<ChannelAccount>(&message.account)));
-        let secrets = self
-            .secrets
-            .values()
-            .map(|name| Needed::Resource(id_of::<Secret>(name)))
-            .chain(self.steps.iter().filter_map(FlowStep::oauth).map(OAuthClient::needed));
-        let all: BTreeSet<Needed> = queues.map(Needed::Queue).chain(secrets).chain(accounts).collect();
-        all.into_iter().collect()
-    }
 
     fn nested_error(&self) -> Option<(String, String)> {
         for (index, step) in self.steps.iter().enumerate() {

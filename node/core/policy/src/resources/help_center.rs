@@ -1,11 +1,10 @@
 use std::collections::BTreeMap;
 
-use routing::settings::resources::Needed;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
+use super::Resource;
 use super::article::title_error;
-use super::{Resource, Widget, id_of};
 use crate::image::InlineImage;
 
 /// The public website that shows a tenant's articles, at `/help/{tenant}`. If a tenant has several of these resources,
@@ -53,11 +52,6 @@ pub struct HelpCenter {
 impl Resource for HelpCenter {
     const KIND: &'static str = "help_center";
     const STAFF_READABLE: bool = true;
-
-    fn needs(&self) -> Vec<Needed> {
-        let widget = self.widget.as_deref().map(id_of::<Widget>);
-        widget.map(Needed::Resource).into_iter().collect()
-    }
 
     fn validation_error(&self) -> Option<(&'static str, String)> {
         if let Some(Err(error)) = self.logo.as_deref().map(InlineImage::parse) {

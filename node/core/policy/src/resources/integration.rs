@@ -1,10 +1,9 @@
 use std::collections::BTreeMap;
 
-use routing::settings::resources::Needed;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::{OAuthClient, RequestEncoding, Resource, Secret, id_of};
+use super::{OAuthClient, RequestEncoding, Resource};
 use crate::mapping::Mapping;
 
 /// An integration with an external system, such as a shop or a CRM. Agents see that system's records about the customer
@@ -95,14 +94,6 @@ pub mod over {
 impl Resource for Integration {
     const KIND: &'static str = "integration";
     const STAFF_READABLE: bool = true;
-
-    fn needs(&self) -> Vec<Needed> {
-        let secrets = self.secrets.values();
-        secrets
-            .map(|secret| Needed::Resource(id_of::<Secret>(secret)))
-            .chain(self.oauth.as_ref().map(OAuthClient::needed))
-            .collect()
-    }
 
     fn nested_error(&self) -> Option<(String, String)> {
         self.oauth.as_ref()?.error_at("oauth")

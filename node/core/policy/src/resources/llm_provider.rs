@@ -1,8 +1,7 @@
-use routing::settings::resources::Needed;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::{Resource, Secret, id_of};
+use super::Resource;
 
 /// A large language model (LLM) served by an OpenAI-compatible API. No requests are sent until a feature, such as the
 /// assistant, is configured to use it.
@@ -42,11 +41,6 @@ impl LlmProvider {
 
 impl Resource for LlmProvider {
     const KIND: &'static str = "llm_provider";
-
-    fn needs(&self) -> Vec<Needed> {
-        let key = self.key.as_deref().map(id_of::<Secret>);
-        key.map(Needed::Resource).into_iter().collect()
-    }
 
     fn validation_error(&self) -> Option<(&'static str, String)> {
         super::url::url_error(&self.url).map(|right| ("url", right))

@@ -1,8 +1,7 @@
-use routing::settings::resources::Needed;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::{OAuthClient, Resource, Secret, id_of};
+use super::{OAuthClient, Resource};
 
 /// A Model Context Protocol server with the Streamable HTTP transport. AI agents can use only those of its tools that
 /// an `ai_tool` names.
@@ -23,14 +22,6 @@ pub struct McpServer {
 
 impl Resource for McpServer {
     const KIND: &'static str = "mcp_server";
-
-    fn needs(&self) -> Vec<Needed> {
-        let key = self.key.as_deref().map(id_of::<Secret>);
-        key.map(Needed::Resource)
-            .into_iter()
-            .chain(self.oauth.as_ref().map(OAuthClient::needed))
-            .collect()
-    }
 
     fn nested_error(&self) -> Option<(String, String)> {
         self.oauth.as_ref()?.error_at("oauth")

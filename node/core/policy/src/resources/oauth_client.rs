@@ -1,11 +1,9 @@
 use std::collections::BTreeMap;
 
-use routing::settings::resources::Needed;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use super::url::url_error;
-use super::{Secret, id_of};
 
 /// The parameters of a token request that other settings determine.
 const RESERVED_PARAMETERS: [&str; 4] = ["grant_type", "scope", "client_id", "client_secret"];
@@ -53,11 +51,6 @@ pub enum OAuthClientAuthMethod {
 }
 
 impl OAuthClient {
-    /// Returns the reference to the client secret.
-    pub(super) fn needed(&self) -> Needed {
-        Needed::Resource(id_of::<Secret>(&self.client_secret))
-    }
-
     /// Returns the path of an invalid field and a message. `path` is the location of these settings in their resource.
     pub(super) fn error_at(&self, path: &str) -> Option<(String, String)> {
         if let Some(message) = url_error(&self.token_url) {

@@ -1,10 +1,9 @@
 use jiff::civil::Time;
 use routing::ids::{AgentId, QueueId};
-use routing::settings::resources::Needed;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::{ChannelAccount, Resource, Team, id_of};
+use super::Resource;
 use crate::time_zones;
 
 /// A report, which is a selection of metrics.
@@ -190,15 +189,6 @@ fn is_address(text: &str) -> bool {
 
 impl Resource for ReportSchedule {
     const KIND: &'static str = "report_schedule";
-
-    fn needs(&self) -> Vec<Needed> {
-        let team = self.team.as_deref().map(id_of::<Team>);
-        let resources = team.into_iter().chain([id_of::<ChannelAccount>(&self.mailbox)]);
-        resources
-            .map(Needed::Resource)
-            .chain(self.queue.map(Needed::Queue))
-            .collect()
-    }
 
     fn validation_error(&self) -> Option<(&'static str, String)> {
         if let Some(invalid) = self.recipients.iter().find(|address| !is_address(address)) {

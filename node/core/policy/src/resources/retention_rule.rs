@@ -1,7 +1,6 @@
 use protocol::access::Permission;
 use routing::ids::{Channel, Millis, QueueId};
 use routing::platform::keys::RuleNumber;
-use routing::settings::resources::Needed;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -63,8 +62,4 @@ impl RetentionRule {
 impl Resource for RetentionRule {
     const KIND: &'static str = "retention_rule";
     const WRITE_PERMISSION: Permission = Permission::DataErase;
-
-    fn needs(&self) -> Vec<Needed> {
-        self.queues.iter().copied().map(Needed::Queue).collect()
-    }
 }

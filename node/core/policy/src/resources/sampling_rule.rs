@@ -1,10 +1,9 @@
 use protocol::access::Permission;
 use routing::conditions::{Conditions, Usage};
-use routing::settings::resources::Needed;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::{Resource, Scorecard, id_of};
+use super::Resource;
 
 /// A rule that adds a share of the resolved conversations to the queue of quality reviews.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
@@ -38,10 +37,6 @@ fn enabled_by_default() -> bool {
 impl Resource for SamplingRule {
     const KIND: &'static str = "sampling_rule";
     const WRITE_PERMISSION: Permission = Permission::QualityManage;
-
-    fn needs(&self) -> Vec<Needed> {
-        vec![Needed::Resource(id_of::<Scorecard>(&self.scorecard))]
-    }
 
     fn nested_error(&self) -> Option<(String, String)> {
         let error = self.conditions.validate(Usage::View).err()?;

@@ -1,8 +1,7 @@
-use routing::settings::resources::Needed;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::{Resource, Secret, id_of};
+use super::Resource;
 
 /// A NATS JetStream subject or a Kafka topic that receives the tenant's events.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
@@ -117,11 +116,6 @@ fn address(server: &str) -> Option<(&str, u16)> {
 
 impl Resource for Stream {
     const KIND: &'static str = "stream";
-
-    fn needs(&self) -> Vec<Needed> {
-        let secrets = self.secret.iter().chain(&self.client_key);
-        secrets.map(|name| Needed::Resource(id_of::<Secret>(name))).collect()
-    }
 
     fn validation_error(&self) -> Option<(&'static str, String)> {
         let (field, message) = if self.addresses().len() < self.servers.len() {

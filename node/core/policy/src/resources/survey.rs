@@ -1,11 +1,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use routing::ids::QueueId;
-use routing::settings::resources::Needed;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::{Campaign, Resource, id_of};
+use super::Resource;
 
 /// A customer feedback survey for conversations that were answered. It appears in the chat when the conversation ends,
 /// or is sent later as a link.
@@ -76,12 +75,6 @@ pub struct SurveyDelay {
 
 impl Resource for Survey {
     const KIND: &'static str = "survey";
-
-    fn needs(&self) -> Vec<Needed> {
-        let campaign = self.delayed.iter().map(|delay| id_of::<Campaign>(&delay.campaign));
-        let queues = self.queues.iter().copied().map(Needed::Queue);
-        campaign.map(Needed::Resource).chain(queues).collect()
-    }
 
     fn nested_error(&self) -> Option<(String, String)> {
         let mut names = BTreeSet::new();

@@ -1,6 +1,5 @@
 use protocol::access::Permission;
 use routing::ids::QueueId;
-use routing::settings::resources::Needed;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -32,8 +31,4 @@ pub struct Team {
 impl Resource for Team {
     const KIND: &'static str = routing::settings::roles::TEAM_KIND;
     const WRITE_PERMISSION: Permission = Permission::MembersWrite;
-
-    fn needs(&self) -> Vec<Needed> {
-        self.queues.iter().flatten().copied().map(Needed::Queue).collect()
-    }
 }

@@ -1,11 +1,10 @@
 //! The settings for speech, voicemail and call recording.
 
 use routing::ids::{Channel, QueueId};
-use routing::settings::resources::Needed;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::{LlmProvider, Resource, id_of};
+use super::Resource;
 
 /// How a caller consents to call recording.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
@@ -91,10 +90,6 @@ fn daily_limit() -> u32 {
 
 impl Resource for TranscriptionRule {
     const KIND: &'static str = "transcription_rule";
-
-    fn needs(&self) -> Vec<Needed> {
-        vec![Needed::Resource(id_of::<LlmProvider>(&self.provider))]
-    }
 
     fn validation_error(&self) -> Option<(&'static str, String)> {
         language_error(self.language.as_deref())

@@ -1,4 +1,3 @@
-use routing::settings::resources::Needed;
 use serde::{Deserialize, Serialize};
 use text::phone::{Country, written_forms};
 use utoipa::ToSchema;
@@ -6,7 +5,7 @@ use utoipa::ToSchema;
 use super::voice_audio::{RecordingConsent, VoicemailSettings, language_error};
 use super::voice_outbound::{OutboundCalling, is_e164, is_prefix};
 use super::voice_trunk::SipTrunk;
-use super::{Flow, Ivr, LlmProvider, Resource, Secret, id_of};
+use super::{Ivr, Resource};
 
 /// A phone line served by one or more `kaiwa bridge` processes. Its calls become conversations on the `voice` channel.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
@@ -132,19 +131,6 @@ fn announce_every_ms() -> u64 {
 
 impl Resource for VoiceLine {
     const KIND: &'static str = "voice_line";
-
-    fn needs(&self) -> Vec<Needed> {
-        let providers = self.transcribe_with.iter().chain(&self.speak_with);
-        let providers = providers.map(|name| id_of::<LlmProvider>(name));
-        let voicemail_queue = self.voicemail.as_ref().and_then(|voicemail| voicemail.queue);
-        let all = providers.chain([id_of::<Secret>(&self.secret)]);
-        let all = all.chain(self.ivr.iter().flat_map(Ivr::flows).map(|name| id_of::<Flow>(name)));
-        let caller_ids = self.outbound.iter().flat_map(|outbound| &outbound.queues);
-        all.map(Needed::Resource)
-            .chain(caller_ids.map(|entry| Needed::Queue(entry.queue)))
-            .chain(voicemail_queue.map(Needed::Queue))
-            .collect()
-    }
 
     fn validation_error(&self) -> Option<(&'static str, String)> {
         if let Err(error) = self.country.parse::<Country>() {

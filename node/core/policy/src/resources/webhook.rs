@@ -1,9 +1,8 @@
-use routing::settings::resources::Needed;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use super::url::url_error;
-use super::{OAuthClient, Resource, Secret, id_of};
+use super::{OAuthClient, Resource};
 
 /// The headers that control the connection, which a webhook cannot set.
 const RESERVED_HEADERS: [&str; 8] = [
@@ -116,15 +115,6 @@ impl Webhook {
 
 impl Resource for Webhook {
     const KIND: &'static str = "webhook";
-
-    fn needs(&self) -> Vec<Needed> {
-        let of_headers = self.headers.iter().filter_map(|header| header.secret.as_ref());
-        let secrets = self.secrets.iter().chain(of_headers);
-        secrets
-            .map(|name| Needed::Resource(id_of::<Secret>(name)))
-            .chain(self.oauth.as_ref().map(OAuthClient::needed))
-            .collect()
-    }
 
     fn validation_error(&self) -> Option<(&'static str, String)> {
         url_error(&self.url).map(|right| ("url", right))

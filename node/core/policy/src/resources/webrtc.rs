@@ -1,8 +1,7 @@
-use routing::settings::resources::Needed;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::{Resource, Secret, id_of};
+use super::Resource;
 
 /// WebRTC settings. If a tenant has this resource, agents can start voice calls, video calls and screen sharing from a
 /// chat.
@@ -26,11 +25,6 @@ pub struct WebRtc {
 impl Resource for WebRtc {
     const KIND: &'static str = "webrtc";
     const STAFF_READABLE: bool = true;
-
-    fn needs(&self) -> Vec<Needed> {
-        let secret = self.secret.as_deref().map(id_of::<Secret>);
-        secret.map(Needed::Resource).into_iter().collect()
-    }
 
     fn validation_error(&self) -> Option<(&'static str, String)> {
         let is_known = |url: &str| matches!(url.split_once(':'), Some(("stun" | "turn" | "turns", host)) if !host.is_empty() && !host.contains('/'));

@@ -1,10 +1,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
-use routing::settings::resources::Needed;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::{ChannelAccount, ContactSegment, Resource, id_of};
+use super::Resource;
 use crate::image::InlineImage;
 
 /// A chat widget that you embed in your website with one script tag. Its texts are keyed by language code:
@@ -219,12 +218,6 @@ pub struct ProactiveMessage {
 impl Resource for Widget {
     const KIND: &'static str = "widget";
     const STAFF_READABLE: bool = true;
-
-    fn needs(&self) -> Vec<Needed> {
-        let account = self.push_channel.as_deref().map(id_of::<ChannelAccount>);
-        let segments = self.segments().into_iter().map(id_of::<ContactSegment>);
-        segments.chain(account).map(Needed::Resource).collect()
-    }
 
     fn validation_error(&self) -> Option<(&'static str, String)> {
         if let Some(Err(error)) = self.logo.as_deref().map(InlineImage::parse) {

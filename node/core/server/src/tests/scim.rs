@@ -113,6 +113,28 @@ async fn a_renamed_group_keeps_its_id_and_queues() {
 }
 
 #[tokio::test]
+async fn a_user_whom_a_rule_names_is_deleted_and_the_rule_is_audited() {
+    let rig = set_up().await;
+    let user = scim(&rig, "POST", "Users", json!({"userName": "Ann"})).await.ok();
+    let id = user["id"].as_str().unwrap();
+    let actions = json!([{"type": "assign_agent", "agent": id}]);
+    let rule = |title: &str| json!({"title": title, "trigger": {"type": "note_added"}, "actions": actions});
+    rig.resource("automation_rule", "ann", rule("To Ann")).await.ok();
+
+    let deleted = scim(&rig, "DELETE", &format!("Users/{id}"), json!({})).await;
+    assert_eq!(deleted.status, 204, "{}", deleted.text);
+    let path = format!("/v1/admin/tenants/{OWN_TENANT}/audit");
+    let audit = rig.admin("GET", &path, None).await.text;
+    assert!(audit.contains("automation_rule `ann` refers to"), "{audit}");
+
+    // The reference that now dangles blocks no change to its rule, but cannot be copied.
+    rig.resource("automation_rule", "ann", rule("Renamed")).await.ok();
+    let copied = rig.resource("automation_rule", "copy", rule("Copy")).await;
+    assert_eq!(copied.problem(), (422, "invalid_value"));
+    assert_eq!(copied.json["errors"][0]["pointer"], "/actions/0/agent");
+}
+
+#[tokio::test]
 async fn owners_cannot_be_changed() {
     let rig = set_up().await;
     // A second owner shows that the refusals do not depend on being the last one.

@@ -112,7 +112,7 @@ async fn personal_views_are_private_survive_a_snapshot_and_go_with_their_owner()
 }
 
 #[tokio::test]
-async fn shared_views_need_content_write_and_outlive_their_team() {
+async fn shared_views_need_content_write_and_personal_ones_outlive_their_team() {
     let (rig, sue, aiko) = (crate::tests::rig().await, supervisor(), agent("aiko"));
     rig.resource("team", "billing", json!({})).await.ok();
     let body = |shared| json!({"name": "Bills", "filter": {"team": "billing"}, "shared": shared});

@@ -5,6 +5,7 @@ use axum::extract::{Path, Query};
 use axum::http::StatusCode;
 use axum::response::IntoResponse;
 use engine::service::members::{check_agent_change, check_can_disable, check_can_manage};
+use engine::service::references;
 use engine::service::request_key::RequestKey;
 use policy::settings::AgentBody;
 use protocol::access::Permission;
@@ -12,6 +13,7 @@ use routing::command::Command;
 use routing::ids::AgentId;
 use routing::limits::NAME_MAX_BYTES;
 use routing::settings::AgentSettings;
+use routing::settings::resources::Needed;
 use serde_json::Value;
 
 use super::directory::{Context, Directory};
@@ -235,6 +237,8 @@ pub(super) async fn patch(
 
 /// Disables and then deletes an agent. An agent who still has conversations is only disabled, and the response is 409
 /// so that the identity provider retries later.
+///
+/// Settings that name the agent do not prevent this, because a retry would never succeed. The audit log lists them.
 pub(super) async fn remove(
     Extension(context): Extension<Context>,
     Path((_, id)): Path<(String, String)>,
@@ -245,8 +249,15 @@ pub(super) async fn remove(
     check_can_disable(state, who, agent).await?;
     state.audit_agent_access(who, agent, true).await?;
     state.update_member((who.tenant, agent), Some(true), None).await?;
+    let users = references::users(state, who, Needed::Agent(agent)).await?;
     match state.remove_agent(who, RequestKey::own(), agent).await {
-        Ok(_) => Ok(StatusCode::NO_CONTENT.into_response()),
+        Ok(_) => {
+            for user in users {
+                let broken = format!("{user} refers to the deleted agent {agent}");
+                state.audit_change(who, "break_reference", broken).await?;
+            }
+            Ok(StatusCode::NO_CONTENT.into_response())
+        }
         Err(problem) if problem.status >= 500 || problem.status == 429 => Err(problem.into()),
         Err(problem) => {
             let detail = format!("the user is disabled but cannot be deleted yet: {}", problem.detail);

@@ -53,6 +53,7 @@ export function HoursPage() {
             <DeleteMenu
               name={nameOf(policy.calendars[id])}
               effect={t("policy.hours.delete")}
+              target={id in saved.calendars ? { kind: "calendar", name: id } : undefined}
               usedBy={users}
               onDelete={() => update((policy) => deleteSchedule(policy, id))}
             />

@@ -93,11 +93,12 @@ pub(crate) async fn publish_bot(
         .await
         .map_err(|problem| relocate(problem, &changes))?;
     let command = Command::ChangeResources {
-        changes,
+        changes: changes.clone(),
         by: identity.principal(),
         note: request.note,
     };
-    let Json(receipt) = state.submit(&identity, key, command).await?;
+    let saved = state.submit(&identity, key, command).await;
+    let Json(receipt) = saved.map_err(|problem| relocate(problem, &changes))?;
     if let Some(version) = request.draft_version {
         drafts::delete_published(&state, tenant, &name, version).await?;
     }

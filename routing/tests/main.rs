@@ -4,6 +4,7 @@
 mod batch;
 mod customer_connections;
 mod digests;
+mod disabled_agents;
 mod estimates;
 mod feature_state;
 mod import;

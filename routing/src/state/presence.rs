@@ -71,6 +71,7 @@ fn requested_presence(change: &PresenceChange) -> Result<Presence, Rejection> {
 
 pub(crate) fn sign_in(d: &mut Draft<'_>, agent: AgentId, change: &PresenceChange) -> Result<Receipt, Rejection> {
     let presence = requested_presence(change)?;
+    ownership::must_be_enabled(d, agent)?;
     let at_ms = d.at_ms;
     let row = d.agent_mut(agent)?;
     if row.presence == Presence::Offline {

@@ -9,7 +9,7 @@ use crate::limits;
 use crate::rejection::Rejection;
 use crate::state::draft::{Draft, must_be_connected};
 use crate::state::rows::conversation::{Alarm, Stage};
-use crate::state::validate;
+use crate::state::{presence, validate};
 
 /// Assigns a conversation at a supervisor's request, replacing any pending offer or current assignee.
 pub(crate) fn assign_manually(
@@ -45,6 +45,7 @@ pub(crate) fn assign_manually(
 pub(crate) fn by_hand(d: &mut Draft<'_>, id: ConversationId, agent: AgentId, by: &Principal) -> Result<(), Rejection> {
     let row = d.conversation(id)?;
     let (stage, channel) = (row.stage, row.channel.clone());
+    ownership::must_be_enabled(d, agent)?;
     let can_wait = row.can_wait() && ownership::is_person(d, agent);
     if !can_wait {
         must_be_connected(d.agent(agent)?)?;
@@ -108,6 +109,10 @@ pub(crate) fn release_all(d: &mut Draft<'_>, agent: AgentId) -> Result<(), Rejec
 pub(crate) fn set_disabled(d: &mut Draft<'_>, agent: AgentId, disabled: bool) -> Result<Receipt, Rejection> {
     if disabled {
         release_all(d, agent)?;
+        // Their connections close a moment later, and nothing may be routed to them in between.
+        if d.version >= ownership::DISABLED_IS_OFFLINE_SINCE {
+            presence::sign_out(d, agent)?;
+        }
     }
     d.agent_mut(agent)?.disabled = disabled;
     Ok(d.receipt())

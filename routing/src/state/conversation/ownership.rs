@@ -8,6 +8,19 @@ use crate::state::draft::Draft;
 use crate::state::rows::conversation::Conversation;
 use crate::view::Presence;
 
+/// The log version from which a disabled agent is always offline. Only work that can wait for an assignee reaches an
+/// offline agent, and that requires [`is_person`].
+pub(crate) const DISABLED_IS_OFFLINE_SINCE: u16 = 2;
+
+/// Checks that the agent exists and is not disabled.
+pub(crate) fn must_be_enabled(d: &Draft<'_>, agent: AgentId) -> Result<(), Rejection> {
+    if d.agent(agent)?.disabled && d.version >= DISABLED_IS_OFFLINE_SINCE {
+        let why = "the agent is disabled".to_owned();
+        return Err(Rejection::NotEligible { why });
+    }
+    Ok(())
+}
+
 /// Returns whether the agent exists, is not disabled and is not a bot.
 pub(crate) fn is_person(d: &Draft<'_>, agent: AgentId) -> bool {
     d.agent(agent)

@@ -94,7 +94,7 @@ pub(crate) fn transfer(
             offer::force_assign(d, id, agent, how)?;
         }
         TransferTarget::Agent { agent, wait_ms } => {
-            d.agent(agent)?;
+            ownership::must_be_enabled(d, agent)?;
             validate::duration("wait_ms", wait_ms)?;
             if agent == from {
                 return Err(Rejection::NotEligible {

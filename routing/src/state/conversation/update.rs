@@ -1,7 +1,7 @@
 //! Applies an [`Update`]: first the descriptive fields, then the queue, the assignee and the status.
 
 use super::message::{self, AttributeSource};
-use super::{assignment, close, eviction, offer, snooze, start, status};
+use super::{assignment, close, eviction, offer, ownership, snooze, start, status};
 use crate::command::{Author, Principal};
 use crate::conversation::channels::SUBJECT;
 use crate::event::{EntryKind, OfferOutcome, Receipt};
@@ -48,7 +48,7 @@ pub(crate) fn update(
     let wanted = wanted_status(d, &before, update)?;
     let mut assignee = update.assignee.unwrap_or(before.assignee());
     if let Some(Some(agent)) = update.assignee {
-        d.agent(agent)?;
+        ownership::must_be_enabled(d, agent)?;
     }
     if update.assignee.is_none() && wanted == Some(StatusChange::Pending) {
         assignee = assignee.or(editor.agent());

@@ -200,3 +200,15 @@ async fn secrets_are_kept_only_while_that_grants_nothing_new() {
     let revived = rig.admin("PUT", &keep, Some(login("https://login.example"))).await;
     assert_eq!(revived.problem(), (422, "invalid"));
 }
+
+#[tokio::test]
+async fn a_user_who_is_created_inactive_cannot_be_assigned() {
+    let rig = set_up().await;
+    rig.node.state.write().enter(routing::command::VERSION);
+    let user = json!({"userName": "ann", "active": false});
+    let user = scim(&rig, "POST", "Users", user).await.ok();
+    let path = format!("/v1/conversations/{}", rig.waiting_conversation().await);
+    let update = json!({"assignee": user["id"]});
+    let refused = rig.call("PATCH", &path, &testing::supervisor(), update).await;
+    assert_eq!(refused.problem().1, "not_eligible");
+}

@@ -139,6 +139,10 @@ async fn save(
     if is_renamed {
         let put = Command::PutAgent { agent, settings };
         let _receipt = state.submit(who, RequestKey::own(), put).await?;
+        // A new agent did not exist yet when the flag was stored, so the tenant's state does not have it.
+        if after.disabled {
+            state.update_member((who.tenant, agent), Some(true), None).await?;
+        }
     }
     if before.email != after.email {
         state.audit_change(who, "change_email", agent).await?;

@@ -2,6 +2,7 @@
 //! binary.
 
 mod batch;
+mod closing_time;
 mod customer_connections;
 mod digests;
 mod disabled_agents;

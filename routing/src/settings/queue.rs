@@ -305,14 +305,15 @@ pub enum WhenClosed {
     Wait,
 }
 
-/// The handling of conversations that are still waiting when a queue's business hours end. Offered and assigned
-/// conversations are not affected.
+/// The handling of conversations that are still waiting when a queue's business hours end. Offers and assigned
+/// conversations continue.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(default)]
 pub struct AtClosing {
     /// The action to take on each waiting conversation.
     pub then: ClosingAction,
-    /// A message to send to each waiting customer. Empty means no message.
+    /// A message to send to each waiting customer. If it is empty, only customers in a live chat get one: the offline
+    /// message of `when_closed`, or else a built-in text that says what happens next.
     #[schema(max_length = 32768)]
     pub text: String,
 }

@@ -6,18 +6,22 @@
 //! suspended while the queue is closed ([`must_be_open`]).
 //!
 //! At closing time, [`crate::settings::AtClosing`] decides whether waiting conversations are still served, snoozed or
-//! moved, and whether their customers are notified. A conversation that arrives at a closed queue is not served before
-//! it opens, even if agents are available for another queue. Customers need not stay connected while the queue is
-//! closed.
+//! moved, and what their customers are told. A conversation that arrives at a closed queue is not served before it
+//! opens, even if agents are available for another queue. Customers need not stay connected while the queue is closed.
 
 use super::calendar;
+use crate::command::Value;
+use crate::conversation::turn::LANGUAGE;
 use crate::ids::{ConversationId, Millis, QueueId};
 use crate::rejection::Rejection;
-use crate::settings::ClosingAction;
+use crate::settings::{ClosingAction, WhenClosed};
 use crate::state::conversation::{deferred_admission, escalate, message, relax};
 use crate::state::draft::Draft;
 use crate::state::rows::conversation::{Alarm, Conversation, Stage};
 use crate::state::rows::queue::Queue;
+
+/// The log version from which a chat gets a message at closing time even if its queue has no text for that.
+const DEFAULT_NOTICE_SINCE: u16 = 2;
 
 /// Applies the effects of a queue opening or closing to the conversations in it. `before` is the queue before the
 /// current command. Does nothing if the queue has neither opened nor closed.
@@ -75,14 +79,20 @@ fn begins_to_count(
 }
 
 fn closes(d: &mut Draft<'_>, id: ConversationId, queue: QueueId) -> Result<(), Rejection> {
-    if d.conversation(id)?.stage != Stage::Waiting {
-        return Ok(());
+    let (row, settings) = (d.conversation(id)?, d.queue(queue)?.settings.clone());
+    // An offer continues. It may yet expire, so its customer is told what applies to a conversation that stays.
+    let (then, text) = match row.stage {
+        Stage::Waiting => (settings.at_closing.then, settings.at_closing.text.as_str()),
+        _ => (ClosingAction::Serve, ""),
+    };
+    let text = match text.is_empty() && d.version >= DEFAULT_NOTICE_SINCE && is_waiting_in_chat(row) {
+        true => default_notice(row, then, &settings.when_closed),
+        false => text,
+    };
+    if !text.is_empty() {
+        message::post_system_text(d, id, text.to_owned())?;
     }
-    let at_closing = d.queue(queue)?.settings.at_closing.clone();
-    if !at_closing.text.is_empty() {
-        message::post_system_text(d, id, at_closing.text)?;
-    }
-    match at_closing.then {
+    match then {
         ClosingAction::Serve => Ok(()),
         ClosingAction::Snooze => deferred_admission::defer(d, id, queue),
         // Use deferred admission, because moves within one command would not count against the target queue's length
@@ -92,6 +102,34 @@ fn closes(d: &mut Draft<'_>, id: ConversationId, queue: QueueId) -> Result<(), R
                 .update_queueing(|queueing| queueing.pending_queue = Some(to));
             Ok(())
         }
+    }
+}
+
+/// Returns whether the customer expects an answer any minute. Nobody else needs a notice every evening.
+fn is_waiting_in_chat(row: &Conversation) -> bool {
+    !row.can_wait() && !row.is_call() && !row.is_voice_call() && (row.customer_present() || row.held())
+}
+
+/// Returns the queue's after-hours message, or else a built-in text in Japanese or English that says what happens next.
+fn default_notice<'a>(row: &Conversation, then: ClosingAction, when_closed: &'a WhenClosed) -> &'a str {
+    let (english, japanese) = match (then, when_closed) {
+        (ClosingAction::MoveQueue(_), _) => (
+            "This team has closed for now. We will pass your conversation to another team.",
+            "この窓口の営業時間は終了しました。別の窓口へおつなぎします。",
+        ),
+        (_, WhenClosed::Offline { text }) if !text.is_empty() => return text,
+        (ClosingAction::Serve, _) => (
+            "We are now closed. You keep your place in the queue. If no agent is still available, we will reply when we open again.",
+            "営業時間は終了しました。お待ちの順番はそのままです。対応できる担当者がいない場合は、次の営業時間にご返信します。",
+        ),
+        (ClosingAction::Snooze, _) => (
+            "We are now closed. We will reply when we open again, so you do not need to wait here.",
+            "営業時間は終了しました。次の営業時間にご返信しますので、この画面でお待ちいただく必要はありません。",
+        ),
+    };
+    match row.attributes.get(LANGUAGE).or_else(|| row.attributes.get("language")) {
+        Some(Value::Text(tag)) if tag.split('-').next() == Some("ja") => japanese,
+        _ => english,
     }
 }
 

@@ -66,6 +66,21 @@ async fn read(state: &AppState, by: &Identity, contact: &Profile) -> Result<(Con
     Ok((status, own))
 }
 
+/// Returns the change that adds `entry` to the block list under a random name.
+pub(crate) fn add_entry(entry: &BlocklistEntry) -> Result<ResourceChange, Problem> {
+    let content = ResourceContent {
+        body: serde_json::to_string(entry).map_err(|_| Problem::internal())?.into(),
+        needs: Vec::new(),
+    };
+    // The name goes into the audit log, which must not identify customers.
+    let name = CustomerId::contact(rand::random()).0;
+    Ok(ResourceChange {
+        resource: id_of::<BlocklistEntry>(&name),
+        expected: None,
+        content: Some(content),
+    })
+}
+
 /// Blocks a contact, or unblocks it if `block` is `None`.
 async fn set_blocked(
     state: &AppState,
@@ -79,25 +94,19 @@ async fn set_blocked(
     if status.blocked == blocked {
         return Ok(Json(status));
     }
-    let change = |resource, content| ResourceChange {
+    let delete = |resource| ResourceChange {
         resource,
         expected: None,
-        content,
+        content: None,
     };
-    let mut changes: Vec<_> = own.into_iter().map(|resource| change(resource, None)).collect();
+    let mut changes: Vec<_> = own.into_iter().map(delete).collect();
     if let Some(block) = block {
         let entry = BlocklistEntry {
             contact: Some(contact.customer.0),
             reason: block.reason.unwrap_or_default(),
             ..BlocklistEntry::default()
         };
-        let content = ResourceContent {
-            body: serde_json::to_string(&entry).map_err(|_| Problem::internal())?.into(),
-            needs: Vec::new(),
-        };
-        // The name goes into the audit log, which must not identify customers.
-        let name = CustomerId::contact(rand::random()).0;
-        changes.push(change(id_of::<BlocklistEntry>(&name), Some(content)));
+        changes.push(add_entry(&entry)?);
     }
     let (by, note) = (identity.principal(), String::new());
     let command = Command::ChangeResources { changes, by, note };

@@ -46,8 +46,8 @@ pub struct ErasureResponse {
     /// The number of saved views that were deleted because they filter by the contact. Absent if there were none.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub deleted_views: Option<usize>,
-    /// The names of the `blocklist` resources that still block one of the contact's IDs or addresses, and were
-    /// therefore kept. Absent if there are none.
+    /// The names of the `blocklist` resources that still block one of the contact's IDs or addresses. They include
+    /// those that the erasure added for a blocked contact's other IDs and addresses. Absent if there are none.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub kept_blocklist_entries: Vec<String>,
 }
@@ -206,7 +206,7 @@ async fn erase_all(
         privacy::erase_contact_records(state, identity.tenant, contact).await?;
         erase_contact_responses(state, identity.tenant).await?;
         views = references::delete_views(state, identity, contact, customers).await?;
-        kept_blocklist_entries = references::prune_blocklist(state, identity, contact, customers).await?;
+        kept_blocklist_entries = references::update_blocklist(state, identity, contact, customers).await?;
     }
     // Erase in reverse order of discovery, so that a retry of an interrupted request finds what is left.
     for some in ids.rchunks(ERASE_BATCH_MAX) {

@@ -1,17 +1,22 @@
 //! Cleans up the saved views and block list entries that refer to a contact who is being erased.
 
+use std::collections::BTreeSet;
+
 use engine::executor::list_resources;
 use engine::query::customers::Profile;
-use engine::service::addresses::is_email;
+use engine::service::addresses::{generated_customer_id, is_email};
 use engine::service::request_key::RequestKey;
 use engine::{AppState, query};
 use policy::resources::{BlocklistEntry, Resource};
 use protocol::access::Identity;
 use routing::command::Command;
 use routing::ids::CustomerId;
+use routing::limits::RESOURCE_CHANGES_MAX;
 use routing::settings::resources::ResourceChange;
 use runtime::clock::now_ms;
 use runtime::problem::Problem;
+
+use crate::contact_blocking::add_entry;
 
 /// Returns the contact's addresses, including an email address that the customer provided.
 fn addresses(contact: &Profile) -> Vec<String> {
@@ -49,27 +54,70 @@ pub(super) async fn delete_views(
     Ok(views.len())
 }
 
-/// Deletes the contact's block list entries that can no longer block anyone, and returns the names of the others. Those
-/// stay, because an abusive customer could otherwise lift a block by requesting erasure.
-pub(super) async fn prune_blocklist(
+/// Returns entries that block the same senders as `block`, an entry for the contact, without the contact's record. There
+/// is one for each verified address and for each ID that a token or an unverified address leads to.
+fn standalone_entries(contact: &Profile, block: &BlocklistEntry) -> Vec<BlocklistEntry> {
+    let blank = || BlocklistEntry {
+        contact: None,
+        ..block.clone()
+    };
+    let is_phone = |address: &str| {
+        let digits = address.strip_prefix('+').unwrap_or_default();
+        (1..=15).contains(&digits.len()) && digits.bytes().all(|byte| byte.is_ascii_digit())
+    };
+    let mut ids: BTreeSet<&CustomerId> = contact.ids().filter(|id| !id.is_staff_created()).collect();
+    let mut entries = Vec::new();
+    // Anyone can claim an unverified address, so it may belong to someone else.
+    for ((channel, address), source) in &contact.addresses {
+        if !source.is_verified() {
+            continue;
+        }
+        let (mut entry, generated) = (blank(), generated_customer_id(&channel.0, address));
+        ids.remove(&generated);
+        if is_email(address) {
+            entry.email = Some(address.clone());
+        } else if is_phone(address) {
+            entry.phone = Some(address.clone());
+        } else {
+            entry.contact = Some(generated.0);
+        }
+        entries.push(entry);
+    }
+    entries.extend(ids.into_iter().map(|id| BlocklistEntry {
+        contact: Some(id.0.clone()),
+        ..blank()
+    }));
+    entries
+}
+
+/// Updates the block list for a contact's erasure, and returns the names of the contact's entries that remain.
+///
+/// An abusive customer must not lift a block by requesting erasure. The erasure removes the links from a blocked ID to
+/// the contact's other IDs and addresses, so those get entries of their own. Entries that can no longer block anyone
+/// are deleted.
+pub(super) async fn update_blocklist(
     state: &AppState,
     by: &Identity,
     contact: &Profile,
     ids: &[CustomerId],
 ) -> Result<Vec<String>, Problem> {
-    let (known, mut kept, mut changes) = (addresses(contact), Vec::new(), Vec::new());
+    let (known, mut kept, mut deletions) = (addresses(contact), Vec::new(), Vec::new());
+    let generated: Vec<CustomerId> = (contact.addresses.keys())
+        .map(|(channel, address)| generated_customer_id(&channel.0, address))
+        .collect();
+    let mut active = Vec::new();
     for stored in list_resources(&*state.backend, by.tenant, BlocklistEntry::KIND).await? {
         let Some(body) = stored.body else { continue };
         let entry: BlocklistEntry = serde_json::from_str(&body).map_err(|_| Problem::internal())?;
-        let id = ids.iter().find(|id| entry.contact.as_ref() == Some(&id.0));
-        let address = entry.email.or(entry.phone).unwrap_or_default();
-        if id.is_none() && !known.iter().any(|own| own.eq_ignore_ascii_case(&address)) {
+        let id = (ids.iter().chain(&generated)).find(|id| entry.contact.as_ref() == Some(&id.0));
+        let address = entry.email.as_deref().or(entry.phone.as_deref()).unwrap_or_default();
+        if id.is_none() && !known.iter().any(|own| own.eq_ignore_ascii_case(address)) {
             continue;
         }
         let has_expired = entry.expires_at_ms.is_some_and(|at_ms| at_ms <= now_ms());
         // After the erasure, no token or address leads to an ID that was generated for staff.
         if has_expired || id.is_some_and(CustomerId::is_staff_created) {
-            changes.push(ResourceChange {
+            deletions.push(ResourceChange {
                 resource: stored.resource,
                 expected: None,
                 content: None,
@@ -77,10 +125,34 @@ pub(super) async fn prune_blocklist(
         } else {
             kept.push(stored.resource.name);
         }
+        if !has_expired {
+            active.push(entry);
+        }
     }
-    if !changes.is_empty() {
+    let until_ms = |entry: &BlocklistEntry| entry.expires_at_ms.unwrap_or(u64::MAX);
+    let needed = active
+        .iter()
+        .filter(|entry| contact.ids().any(|id| entry.contact.as_ref() == Some(&id.0)))
+        .max_by_key(|entry| until_ms(entry))
+        .map_or_else(Vec::new, |block| standalone_entries(contact, block));
+    let mut changes = Vec::new();
+    for entry in needed {
+        let is_covered = active.iter().any(|other| {
+            (&other.contact, &other.email, &other.phone) == (&entry.contact, &entry.email, &entry.phone)
+                && until_ms(other) >= until_ms(&entry)
+        });
+        if !is_covered {
+            let change = add_entry(&entry)?;
+            kept.push(change.resource.name.clone());
+            changes.push(change);
+            active.push(entry);
+        }
+    }
+    // Deletions come last, so that a retry of an interrupted request still finds the block.
+    changes.append(&mut deletions);
+    for some in changes.chunks(RESOURCE_CHANGES_MAX) {
         let command = Command::ChangeResources {
-            changes,
+            changes: some.to_vec(),
             by: by.principal(),
             note: String::new(),
         };

@@ -200,3 +200,42 @@ async fn erasure_deletes_a_contacts_views_and_reports_the_blocks_that_stay() {
         assert_eq!(rig.admin("GET", &entry, None).await.status.as_u16(), status, "{name}");
     }
 }
+
+#[tokio::test]
+async fn a_block_outlasts_erasure_on_every_merged_id_and_address() {
+    let (rig, sue) = (crate::tests::rig().await, supervisor());
+    let expires_at_ms = 4_000_000_000_000_u64;
+    for (id, channel, address) in [
+        ("eve", "sms", "+819012345678"),
+        ("eve", "line", "U1"),
+        ("eve2", "email", "eve@example.org"),
+    ] {
+        let details = json!({"add_addresses": [{"channel": channel, "address": address}]});
+        let path = format!("/v1/contacts/{id}");
+        rig.call("PATCH", &path, &sue, details).await.ok();
+    }
+    let merge = json!({"merged_id": "eve2"});
+    rig.post("/v1/contacts/eve/merge", &sue, merge).await.ok();
+    let block = json!({"contact": "eve", "expires_at_ms": expires_at_ms});
+    rig.resource("blocklist", "eve", block).await.ok();
+
+    let erased = rig.call("DELETE", "/v1/contacts/eve", &sue, json!({})).await.ok();
+    let mut kept = Vec::new();
+    for name in erased["kept_blocklist_entries"].as_array().unwrap() {
+        let name = name.as_str().unwrap();
+        let path = format!("/v1/admin/tenants/{OWN_TENANT}/resources/blocklist/{name}");
+        kept.push(rig.admin("GET", &path, None).await.ok()["resource"].clone());
+    }
+    let expected = [
+        ("contact", "eve"),
+        ("contact", "eve2"),
+        ("contact", "channel:line:U1"),
+        ("email", "eve@example.org"),
+        ("phone", "+819012345678"),
+    ];
+    assert_eq!(kept.len(), expected.len(), "{kept:?}");
+    for (field, value) in expected {
+        let is_it = |entry: &Value| entry[field] == value && entry["expires_at_ms"] == expires_at_ms;
+        assert!(kept.iter().any(is_it), "{value} is not in {kept:?}");
+    }
+}

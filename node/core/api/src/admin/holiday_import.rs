@@ -4,6 +4,7 @@
 
 mod events;
 mod proposal;
+mod zones;
 
 use std::time::{Duration, Instant};
 

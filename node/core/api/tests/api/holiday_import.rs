@@ -115,6 +115,52 @@ fn timed_events_follow_their_own_zone() {
     assert_eq!(days("Europe/Berlin", &[outlook]), ["2026-05-03"]);
 }
 
+/// Returns the hours in UTC at which 14:00 falls on January 15 and July 15 in a zone that the file defines.
+fn two_pm_in_utc(name: &str, observances: &[(&str, &str, &str)]) -> Vec<String> {
+    let event = |date: &str| format!("DTSTART;TZID=\"{name}\":{date}T140000|DURATION:PT30M");
+    let mut request = request("UTC", &[&event("20260115"), &event("20260715")]);
+    let mut zone = format!("BEGIN:VTIMEZONE|TZID:{}|", name.replace(',', "\\,"));
+    for (kind, offset, rule) in observances {
+        zone.push_str(&format!("BEGIN:{kind}|DTSTART:16010101T020000|TZOFFSETTO:{offset}|"));
+        if !rule.is_empty() {
+            zone.push_str(&format!("RRULE:FREQ=YEARLY;{rule}|"));
+        }
+        zone.push_str(&format!("END:{kind}|"));
+    }
+    zone.push_str("END:VTIMEZONE|BEGIN:VEVENT");
+    request.icalendar = request
+        .icalendar
+        .replacen("BEGIN:VEVENT", &zone.replace('|', "\r\n"), 1);
+    let days = propose(&request, later()).unwrap().exceptions;
+    days.iter().map(|day| clock(day.hours[0].to_minute)).collect()
+}
+
+#[test]
+fn outlook_zones_follow_their_definition() {
+    let london = [
+        ("STANDARD", "+0000", "BYDAY=-1SU;BYMONTH=10"),
+        ("DAYLIGHT", "+0100", "BYDAY=-1SU;BYMONTH=3"),
+    ];
+    for name in ["(UTC+00:00) Dublin, Edinburgh, Lisbon, London", "Customized Time Zone"] {
+        assert_eq!(two_pm_in_utc(name, &london), ["14:00", "13:00"], "{name}");
+    }
+    let st_johns = [
+        ("DAYLIGHT", "-0130", "BYDAY=1SU;BYMONTH=4;UNTIL=20060402T000000Z"),
+        ("STANDARD", "-0330", "BYDAY=SU;BYSETPOS=1;BYMONTH=11"),
+        ("DAYLIGHT", "-0230", "BYDAY=SU;BYSETPOS=2;BYMONTH=3"),
+    ];
+    assert_eq!(two_pm_in_utc("(UTC-03:30) Neufundland", &st_johns), ["17:30", "16:30"]);
+    let sydney = [
+        ("STANDARD", "+1000", "INTERVAL=1;BYDAY=1SU;BYMONTH=4"),
+        ("DAYLIGHT", "+1100", "INTERVAL=1;BYDAY=1SU;BYMONTH=10"),
+    ];
+    assert_eq!(two_pm_in_utc("(UTC+10:00) シドニー", &sydney), ["03:00", "04:00"]);
+    let india = [("STANDARD", "+0530", ""), ("DAYLIGHT", "+0530", "")];
+    assert_eq!(two_pm_in_utc("(UTC+05:30) Neu-Delhi", &india), ["08:30", "08:30"]);
+    // The time zone database is more recent than a file.
+    assert_eq!(two_pm_in_utc("Asia/Tokyo", &india), ["05:00", "05:00"]);
+}
+
 #[test]
 fn an_override_changes_only_its_own_series() {
     let events = [
@@ -149,6 +195,10 @@ fn skipped_events_are_reported() {
         ("DTSTART:20260230", InvalidDates),
         ("DTSTART:20260503|DTEND:20260501", InvalidDates),
         ("DTSTART;TZID=Atlantis:20260503T090000|DURATION:PT1H", UnknownTimeZone),
+        (
+            "DTSTART;TZID=\"(UTC+01:00) Atlantis\":20260503T090000|DURATION:PT1H",
+            UnknownTimeZone,
+        ),
         ("DTSTART:20260503|RRULE:FREQ=HOURLY;COUNT=2", UnsupportedRecurrence),
         ("DTSTART:20260503|RRULE:FREQ=SOMETIMES", UnsupportedRecurrence),
         (

@@ -1,13 +1,12 @@
 //! Expands the events of an iCalendar object into periods of local time.
 //!
-//! calcard parses the file, recognizes zone names and expands one rule at a time in floating time. Zones, exclusions
+//! calcard parses the file and expands one rule at a time in floating time. Zones, exclusions
 //! and overrides are applied here, for the reasons in `findings/calcard_expands_recurrences_incorrectly.sh`.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use calcard::common::timezone::Tz;
 use calcard::common::{CalendarScale, PartialDateTime};
-use calcard::icalendar::timezone::TzResolver;
 use calcard::icalendar::{
     ICalendar, ICalendarComponent as Component, ICalendarComponentType, ICalendarEntry as Entry, ICalendarFrequency,
     ICalendarParameterName, ICalendarProperty as Property, ICalendarRecurrenceRule, ICalendarStatus,
@@ -18,6 +17,8 @@ use jiff::tz::{Offset, TimeZone};
 use jiff::{SignedDuration, Timestamp};
 use serde::Serialize;
 use utoipa::ToSchema;
+
+use super::zones::Zones;
 
 /// The most occurrences of one rule, including past ones. A daily event reaches it after 54 years.
 const OCCURRENCES_MAX: usize = 20_000;
@@ -33,7 +34,7 @@ pub enum EventSkipReason {
     Canceled,
     /// A date is missing or invalid, or the event does not end after it starts.
     InvalidDates,
-    /// The event's time zone is neither an IANA nor a Windows zone.
+    /// The event's time zone is neither an IANA nor a Windows zone, and the file has no usable definition of it.
     UnknownTimeZone,
     /// The recurrence is invalid or not supported, such as an hourly or lunar one.
     UnsupportedRecurrence,
@@ -80,7 +81,7 @@ fn floating(local: DateTime) -> Result<PartialDateTime> {
 
 /// A reader for the events of one iCalendar object.
 pub(super) struct EventReader<'a> {
-    zones: TzResolver<&'a str>,
+    zones: Zones<'a>,
     /// The `RECURRENCE-ID` of each moved or canceled occurrence, by `UID`.
     overrides: BTreeMap<&'a str, Vec<&'a Entry>>,
     /// The highest `SEQUENCE` of each recurring event, by `UID`.
@@ -95,7 +96,7 @@ impl<'a> EventReader<'a> {
                 overrides.entry(uid).or_default().push(entry);
             }
         }
-        let zones = calendar.build_tz_resolver();
+        let zones = Zones::new(calendar);
         let mut revisions: BTreeMap<&str, i64> = BTreeMap::new();
         for (uid, sequence) in calendar.components.iter().filter_map(revision) {
             let latest = revisions.entry(uid).or_default();
@@ -229,16 +230,9 @@ impl<'a> EventReader<'a> {
         let is_date = !value.has_time();
         let zone = match (parsed.offset, zone_name) {
             _ if is_date => None,
-            (Some(offset), _) => Some(Tz::Fixed(offset)),
-            (None, Some(name)) => Some(self.zones.resolve(name).ok_or(EventSkipReason::UnknownTimeZone)?),
+            (Some(offset), _) => Some(TimeZone::fixed(Offset::from_seconds(offset.local_minus_utc())?)),
+            (None, Some(name)) => Some(self.zones.get(name).ok_or(EventSkipReason::UnknownTimeZone)?),
             (None, None) => None,
-        };
-        let zone = match zone {
-            Some(Tz::Fixed(offset)) => Some(TimeZone::fixed(Offset::from_seconds(offset.local_minus_utc())?)),
-            Some(Tz::Tz(zone)) => {
-                Some(policy::calendars::zone(zone.name()).map_err(|_| EventSkipReason::UnknownTimeZone)?)
-            }
-            Some(Tz::Floating) | None => None,
         };
         // "Forever" is commonly written as 9999-12-31, which is just outside the range of timestamps.
         let latest = Timestamp::MAX.as_second() - 2 * DAY.as_secs();

@@ -131,6 +131,53 @@ test("task 31: a team lead reports by agent, opens the conversations and exports
   });
 });
 
+test("later replies and the parts of handle time have tiles, and any metric can be charted", async ({
+  workspace,
+  sue,
+  mia,
+  open,
+}) => {
+  const chat = await workspace.chat("Ann Lee", "Do you ship to Norway?");
+  await mia.accept(chat.id);
+  await mia.send(chat.id, "We do.");
+  await chat.send("How long does it take?");
+  await mia.send(chat.id, "Three days.");
+  await mia.close(chat.id);
+  const page = await open(sue, "/reports/agents?period=today");
+  const reports = reportsPage(page);
+  for (const name of ["Next response time", "Talk time", "Hold time", "Wrap-up time"])
+    await expect(reports.tile(name).locator("strong")).toHaveText(/\d/);
+  expect(await reports.values("Mia Berg")).toMatchObject({ "Messages per conversation": "4" });
+  await page.getByRole("button", { name: "Metric", exact: true }).click();
+  await page.getByRole("menuitemradio", { name: "Messages per conversation" }).click();
+  await expect(page.getByRole("figure", { name: "Messages per conversation" })).toBeVisible();
+  await expect(page.getByText("Definitions changed")).toHaveCount(0);
+  await checkScreen(page, "reports-handle-time");
+});
+
+test("a chart marks the day on which the definitions changed", async ({ workspace, sue, open, page }) => {
+  await workspace.import(history());
+  // Only a cluster that was upgraded from release 1.0 has such a day.
+  let changedAt = yesterday(-36);
+  await page.route("**/v1/reports/summary?*", async (route) => {
+    const response = await route.fetch();
+    await route.fulfill({ response, json: { ...(await response.json()), definitions_changed_at_ms: changedAt } });
+  });
+  await open(sue, "/reports/queues?period=7d&chart=first_response_time", { page });
+  const legend = page.getByRole("figure").getByRole("listitem");
+  const note = page.getByText(/^Definitions changed on .* a bot’s reply counts as an answer/);
+  await expect(legend.last()).toHaveText("Definitions changed");
+  await expect(note).toBeVisible();
+  await checkScreen(page, "reports-definitions-changed");
+
+  await test.step("only the note remains if the day is in the comparison period", async () => {
+    changedAt = yesterday(-24 * 9);
+    await page.reload();
+    await expect(note).toBeVisible();
+    await expect(legend).toHaveCount(2);
+  });
+});
+
 test("the numbers of Agent time open their intervals", async ({ workspace, sue, mia, open }) => {
   const chat = await workspace.chat("Ann Lee", "Do you ship to Norway?");
   await mia.accept(chat.id);

@@ -36,10 +36,19 @@ pub(crate) fn metrics(report: ReportKind) -> [&'static [ReportMetric]; 2] {
                 SlaAttainment,
                 Csat,
             ],
-            &[],
+            &[NextResponseTime, Messages],
         ],
         ReportKind::Agents | ReportKind::Teams => [
-            &[Resolved, FirstResponseTime, HandleTime, Csat],
+            &[
+                Resolved,
+                FirstResponseTime,
+                HandleTime,
+                Csat,
+                NextResponseTime,
+                TalkTime,
+                HoldTime,
+                WrapUpTime,
+            ],
             &[
                 QualityScore,
                 Answered,
@@ -48,11 +57,7 @@ pub(crate) fn metrics(report: ReportKind) -> [&'static [ReportMetric]; 2] {
                 FirstContactResolution,
                 Transferred,
                 SlaAttainment,
-                NextResponseTime,
                 Messages,
-                TalkTime,
-                HoldTime,
-                WrapUpTime,
             ],
         ],
         ReportKind::Queues | ReportKind::Channels | ReportKind::Tags => [

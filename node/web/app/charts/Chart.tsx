@@ -30,6 +30,12 @@ export function Chart(props: ChartProps) {
               {band.label}
             </li>
           ))}
+          {props.divider && (
+            <li>
+              <span className={styles.dividerSwatch} />
+              {props.divider.label}
+            </li>
+          )}
         </ul>
         <ToggleIconButton
           icon={Table2}
@@ -61,7 +67,7 @@ function formatBand(props: ChartProps, { low, high }: Band, index: number): stri
 }
 
 function Plot(props: ChartProps) {
-  const { label, labels, series, bands = [], marker, onSelect } = props;
+  const { label, labels, series, bands = [], marker, divider, onSelect } = props;
   const { host, plot } = usePlot(props);
   const [cursor, setCursor] = useState<number>();
   /** Whether the current tap only reveals the tooltip. Touch has no hover, so the second tap selects. */
@@ -102,6 +108,7 @@ function Plot(props: ChartProps) {
       onPointerLeave={(event) => event.pointerType !== "touch" && setCursor(undefined)}
       onClick={select}
     >
+      {divider && <span className={styles.divider} style={{ left: left(divider.index - 0.5) }} />}
       {marker !== undefined && <span className={styles.marker} style={{ left: left(marker) }} />}
       {cursor !== undefined && (
         <>

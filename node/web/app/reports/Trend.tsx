@@ -1,15 +1,16 @@
+import { ChartLine } from "lucide-react";
 import { Link } from "react-aria-components";
 import { Chart, type Series, Stat, Stats } from "@/charts";
 import { t } from "@/i18n";
-import { Panel, Select } from "@/ui";
-import { changeOf, formatPeriod, formatValue, pointLabels } from "./format";
+import { Button, Menu, MenuItem, MenuTrigger, Panel, Select } from "@/ui";
+import { changeOf, definitionChange, formatPeriod, formatValue, pointLabels } from "./format";
 import { hasList, INTERVALS, type Summary } from "./model";
 import styles from "./Reports.module.css";
 import { useReportUrl } from "./useReportUrl";
 
 const HOURLY_MAX_MS = 31 * 86_400_000;
 
-/** The tiles of the main metrics, and the chart of the selected one. */
+/** The tiles of the main metrics, and the chart of any metric. */
 export function Trend({ summary }: { summary: Summary }) {
   const { report, search, href, go } = useReportUrl();
   const { metrics, current, previous } = summary;
@@ -37,6 +38,7 @@ export function Trend({ summary }: { summary: Summary }) {
     go({ list: charted.key, point, previous: index ? "true" : undefined });
   // Conversion is usually a few percent, and a return can exceed 100%.
   const isRate = charted.unit === "percent" && report !== "business";
+  const changed = definitionChange(summary);
   return (
     <>
       <Stats className={headlines.length % 4 ? styles.threeColumns : undefined}>
@@ -70,13 +72,29 @@ export function Trend({ summary }: { summary: Summary }) {
       <Panel
         title={charted.label}
         action={
-          <Select
-            size="sm"
-            aria-label={t("reports.interval")}
-            items={intervals.map((id) => ({ id, label: t(`reports.interval.${id}`) }))}
-            value={summary.interval}
-            onChange={(interval) => go({ interval })}
-          />
+          <>
+            {headlines.length < metrics.length && (
+              <MenuTrigger>
+                <Button size="sm" icon={ChartLine}>
+                  {t("reports.metric")}
+                </Button>
+                <Menu placement="bottom end" selectionMode="single" selectedKeys={[charted.key]}>
+                  {metrics.map(({ key, label }) => (
+                    <MenuItem key={key} id={key} onAction={() => go({ chart: key })}>
+                      {label}
+                    </MenuItem>
+                  ))}
+                </Menu>
+              </MenuTrigger>
+            )}
+            <Select
+              size="sm"
+              aria-label={t("reports.interval")}
+              items={intervals.map((id) => ({ id, label: t(`reports.interval.${id}`) }))}
+              value={summary.interval}
+              onChange={(interval) => go({ interval })}
+            />
+          </>
         }
       >
         <div className={styles.chart}>
@@ -89,8 +107,10 @@ export function Trend({ summary }: { summary: Summary }) {
             unit={charted.unit === "count" || charted.unit === "duration" ? charted.unit : undefined}
             range={charted.unit === "score" ? [-100, 100] : isRate ? [0, 1] : undefined}
             format={(value) => formatValue(charted, value)}
+            divider={changed?.divider}
             onSelect={openPoint}
           />
+          {changed && <p className={styles.details}>{changed.note}</p>}
         </div>
       </Panel>
     </>

@@ -32,6 +32,22 @@ export function formatPeriod({ from, to }: { from: string; to: string }): string
   );
 }
 
+/**
+ * Describes the upgrade that changed the definitions, if the report has earlier figures. The divider precedes the
+ * interval in which it happened, and is absent if that was outside the current period.
+ */
+export function definitionChange({ definitions_changed_at_ms: at, time_zone: timeZone, current }: Summary) {
+  if (at == null) return undefined;
+  const date = new Intl.DateTimeFormat(locale, { dateStyle: "medium", timeZone }).format(at);
+  // Swedish dates have the form YYYY-MM-DD.
+  const isAfterPeriod = new Date(at).toLocaleDateString("sv", { timeZone }) > current.to;
+  const index = isAfterPeriod ? -1 : current.series.findLastIndex(({ start_ms }) => start_ms <= at);
+  return {
+    note: t("reports.changed.note", { date }),
+    divider: index < 0 ? undefined : { index, label: t("reports.changed") },
+  };
+}
+
 /** Names the intervals of a period. `isBrief` omits the date from the hours of a single day. */
 export function pointLabels(
   { interval, time_zone }: Pick<Summary, "interval" | "time_zone">,

@@ -204,8 +204,8 @@ async fn csv_has_labels_local_dates_and_no_formulas() {
         lines[0].starts_with("\u{feff}Topic,New conversations,Resolved,Unresolved,First response time,"),
         "{rows}"
     );
-    assert_eq!(lines[1], "'=1+1,1,1,0,0:00:30,0:05:00,100%,,");
-    assert_eq!(lines[5..], ["Total,3,4,0,0:01:30,0:10:00,75%,,50%"]);
+    assert_eq!(lines[1], "'=1+1,1,1,0,0:00:30,0:05:00,100%,,,,2");
+    assert_eq!(lines[5..], ["Total,3,4,0,0:01:30,0:10:00,75%,,50%,,2"]);
 
     let series = fixture
         .get_as(&sue, "summary?format=series_csv&language=ja&time_zone=Asia/Tokyo")

@@ -67,6 +67,7 @@ const ADDED: &[(&str, &str)] = &[
     ("engine::WireQuery.ResponsesSince", "`AnyQuery::since`"),
     ("engine::WireQuery.RuleBacklog", "`AnyQuery::since`"),
     ("engine::WireQuery.Versions", "`AnyQuery::since`"),
+    ("field service_level_goal_percent", "`QueueSettings::since`"),
     ("frame kind 13", "`QUERY_STALE_SINCE`"),
     ("frame kind 14", "`LISTEN_V2_SINCE`"),
     (

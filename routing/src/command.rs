@@ -1171,6 +1171,8 @@ impl Command {
                     false => TYPED_REFERENCES_SINCE,
                 }
             }
+            Self::PutQueue { settings, .. } => settings.since(),
+            Self::ActivatePolicy { policy, .. } => policy.since(),
             _ => 1,
         }
     }

@@ -1,6 +1,8 @@
 import { checkScreen, expect, test } from "./support";
 import { agentInbox } from "./support/inbox";
+import { dashboard } from "./support/live";
 import { publish } from "./support/policy";
+import { reportsPage } from "./support/reports";
 
 test("task 43: an administrator creates SLA policies, which also reach open conversations", async ({
   workspace,
@@ -117,4 +119,31 @@ test("the countdown stops when a reply removes the conversation from the list", 
   await ui.send("Almost done.");
   await expect(ui.rows).toHaveCount(0);
   await expect(header).toContainText("Resolution");
+});
+
+test("a queue's service level goal is drawn in reports and on the wallboard", async ({ workspace, ada, mia, open }) => {
+  const chat = await workspace.chat("Ann Lee", "Do you ship to Norway?");
+  await mia.accept(chat.id);
+  await mia.send(chat.id, "We do.");
+  const page = await open(ada, "/live", { account: true });
+  const visit = (path: string) => page.goto(new URL(path, page.url()).href);
+  const reports = reportsPage(page);
+  await expect(reports.tile("Service level")).toContainText("Goal: 80%");
+
+  await visit(`/settings/queues/${await workspace.queueId("Support")}`);
+  await reports.choose("Service-level goal", "90%");
+  await checkScreen(page, "queue-goal");
+  await publish(page);
+
+  const met = { name: /^Goal: 90% in .* \(met\)$/ };
+  await visit("/live");
+  await expect(dashboard(page).row("Queues", "Support").getByRole("img", met)).toBeVisible();
+  await checkScreen(page, "live-goal");
+
+  await visit("/reports/queues?period=today&chart=service_level");
+  await expect(reports.row("Support").getByRole("img", met)).toBeVisible();
+  await expect(page.getByText("Your queues have different goals.")).toBeVisible();
+  await reports.row("Support").getByRole("link", { name: "Support" }).click();
+  await expect(page.getByRole("figure").getByRole("listitem").last()).toHaveText(/^Goal: 90% in /);
+  await checkScreen(page, "reports-goal");
 });

@@ -174,6 +174,13 @@ pub struct Policy {
     pub routing: RoutingSettings,
 }
 
+impl Policy {
+    /// Returns the log version from which every node can decode the policy.
+    pub(crate) fn since(&self) -> u16 {
+        self.queues.values().map(QueueSettings::since).max().unwrap_or(1)
+    }
+}
+
 /// One version in the history of a tenant's routing policy. Every change to the policy creates a version.
 ///
 /// A version stores only the previous values of the settings that it changed. Use [`crate::state::Tenant::policy_of`]

@@ -491,6 +491,17 @@ pub struct QueueSettings {
     /// The handling of email and messaging conversations whose assignee is offline.
     #[serde(default, skip_serializing_if = "json_encoding::is_default")]
     pub absent_assignee: AbsentAssignee,
+    /// The service level goal: the percentage of conversations that should be answered within `sla_threshold_ms`. Reports
+    /// and the wallboard compare against it. Omitted if it is 80, the default. Other values need log version 2.
+    #[serde(skip_serializing_if = "is_default_goal")]
+    #[schema(minimum = 1, maximum = 100)]
+    pub service_level_goal_percent: u8,
+}
+
+const DEFAULT_GOAL_PERCENT: u8 = 80;
+
+fn is_default_goal(percent: &u8) -> bool {
+    *percent == DEFAULT_GOAL_PERCENT
 }
 
 impl Default for QueueSettings {
@@ -536,6 +547,15 @@ impl QueueSettings {
             handoff_queue: None,
             pick_only: false,
             absent_assignee: AbsentAssignee::Keep,
+            service_level_goal_percent: DEFAULT_GOAL_PERCENT,
+        }
+    }
+
+    /// Returns the log version from which every node can decode these settings.
+    pub(crate) fn since(&self) -> u16 {
+        match is_default_goal(&self.service_level_goal_percent) {
+            true => 1,
+            false => 2,
         }
     }
 

@@ -31,6 +31,7 @@ mod email;
 mod export;
 #[cfg(feature = "full")]
 mod feature;
+mod goal;
 #[cfg(feature = "full")]
 mod insights;
 pub mod kpis;

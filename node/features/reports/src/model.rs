@@ -9,6 +9,7 @@ use serde::Serialize;
 use utoipa::ToSchema;
 
 use crate::calendar::CalendarInterval;
+use crate::goal::ServiceLevelGoal;
 
 /// A report with its totals, rows and time series. Every list of values has the order of `metrics`.
 #[derive(Debug, Serialize, ToSchema)]
@@ -36,6 +37,9 @@ pub(crate) struct ReportSummary {
     /// The time of the upgrade from release 1.0, in Unix milliseconds, if either period begins before it. Earlier figures
     /// keep the definitions of that release, in which a bot's reply counts as an answer.
     pub definitions_changed_at_ms: Option<u64>,
+    /// The current goal of the queues that the report covers. It is `null` if their percentages differ, or if the report
+    /// has no service level.
+    pub service_level_goal: Option<ServiceLevelGoal>,
 }
 
 /// A metric of a report.
@@ -98,6 +102,8 @@ pub(crate) struct ReportGroup {
     pub label: String,
     /// The group's values.
     pub values: Vec<ReportValue>,
+    /// The current goal if the row is a queue, and otherwise the report's `service_level_goal`.
+    pub service_level_goal: Option<ServiceLevelGoal>,
 }
 
 /// The totals and the time series of a period.

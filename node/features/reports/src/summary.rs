@@ -1,6 +1,7 @@
 //! Builds a report, and the list behind each of its numbers.
 
 use std::cmp::Reverse;
+use std::collections::BTreeMap;
 
 use engine::http::input::page_limit;
 use engine::measures::{CostRates, Measure, MeasureConversations, Measurement, Measurements, ReportMetric, Selection};
@@ -12,6 +13,7 @@ use runtime::clock::now_ms;
 use runtime::problem::Problem;
 
 use crate::calendar::CalendarInterval;
+use crate::goal::ServiceLevelGoal;
 use crate::labels::{api_name, label};
 use crate::model::{
     AgentIntervalPage, ReportConversationPage, ReportGroup, ReportPeriod, ReportPoint, ReportSummary, ReportValue,
@@ -184,7 +186,30 @@ impl<'a> Report<'a> {
         Ok((result, measured))
     }
 
-    fn rows(&self, measured: &Measurements, language: ReportLanguage) -> Vec<ReportGroup> {
+    /// Returns the goals of the queues that the report covers by row key, or none if it has no service level.
+    async fn goals(&self) -> Result<BTreeMap<String, ServiceLevelGoal>, Problem> {
+        if !layout::metrics(self.kind)
+            .concat()
+            .contains(&ReportMetric::ServiceLevel)
+        {
+            return Ok(BTreeMap::new());
+        }
+        let goals = ServiceLevelGoal::by_queue(self.state, self.identity).await?;
+        let goals = goals.into_iter().map(|(queue, goal)| (queue.to_string(), goal));
+        let mut goals: BTreeMap<String, ServiceLevelGoal> = goals.collect();
+        for (dimension, wanted) in &self.filters {
+            goals.retain(|key, _| *dimension != ReportDimension::Queue || key == wanted);
+        }
+        Ok(goals)
+    }
+
+    fn rows(
+        &self,
+        measured: &Measurements,
+        goals: &BTreeMap<String, ServiceLevelGoal>,
+        language: ReportLanguage,
+    ) -> Vec<ReportGroup> {
+        let common_goal = ServiceLevelGoal::common(goals.values().copied());
         let by = api_name(self.by);
         let rows = measured.rows.iter().map(|(key, row)| ReportGroup {
             label: match (measured.names.get(key), self.by) {
@@ -198,6 +223,10 @@ impl<'a> Report<'a> {
             },
             key: key.clone(),
             values: values(row),
+            service_level_goal: match self.by {
+                ReportDimension::Queue => goals.get(key).copied(),
+                _ => common_goal,
+            },
         });
         let mut rows: Vec<ReportGroup> = rows.collect();
         rows.sort_by_cached_key(|row| (row.key.is_empty(), row.label.to_lowercase()));
@@ -211,6 +240,7 @@ impl<'a> Report<'a> {
             Some(period) => Some(self.measure(period, &measures, None).await?),
             None => None,
         };
+        let goals = self.goals().await?;
         Ok(ReportSummary {
             title: label(language, &format!("report.{}", api_name(self.kind))),
             time_zone: self.period.zone.iana_name().unwrap_or("UTC").to_owned(),
@@ -227,7 +257,8 @@ impl<'a> Report<'a> {
                     .map(|measure| layout::column(kind, measure, language))
                     .collect(),
             },
-            rows: self.rows(&measured, language),
+            rows: self.rows(&measured, &goals, language),
+            service_level_goal: ServiceLevelGoal::common(goals.values().copied()),
             current,
             incomplete: measured.incomplete || previous.as_ref().is_some_and(|(_, earlier)| earlier.incomplete),
             previous: previous.map(|(period, _)| period),

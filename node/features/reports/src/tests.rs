@@ -5,4 +5,5 @@ mod insights;
 mod lists;
 mod numbers;
 mod schedules;
+mod targets;
 mod workload;

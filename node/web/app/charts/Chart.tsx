@@ -30,6 +30,12 @@ export function Chart(props: ChartProps) {
               {band.label}
             </li>
           ))}
+          {props.goal && (
+            <li>
+              <span className={styles.goalSwatch} />
+              {props.goal.label}
+            </li>
+          )}
           {props.divider && (
             <li>
               <span className={styles.dividerSwatch} />
@@ -67,7 +73,7 @@ function formatBand(props: ChartProps, { low, high }: Band, index: number): stri
 }
 
 function Plot(props: ChartProps) {
-  const { label, labels, series, bands = [], marker, divider, onSelect } = props;
+  const { label, labels, series, bands = [], range, marker, goal, divider, onSelect } = props;
   const { host, plot } = usePlot(props);
   const [cursor, setCursor] = useState<number>();
   /** Whether the current tap only reveals the tooltip. Touch has no hover, so the second tap selects. */
@@ -108,6 +114,9 @@ function Plot(props: ChartProps) {
       onPointerLeave={(event) => event.pointerType !== "touch" && setCursor(undefined)}
       onClick={select}
     >
+      {goal && range && (
+        <span className={styles.goal} style={{ top: `${(100 * (range[1] - goal.value)) / (range[1] - range[0])}%` }} />
+      )}
       {divider && <span className={styles.divider} style={{ left: left(divider.index - 0.5) }} />}
       {marker !== undefined && <span className={styles.marker} style={{ left: left(marker) }} />}
       {cursor !== undefined && (

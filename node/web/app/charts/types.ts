@@ -39,6 +39,8 @@ export interface ChartProps {
   height?: number;
   /** The index of a point to mark with a vertical line. */
   marker?: number;
+  /** A dashed horizontal line that the values should reach. The legend names it. It needs a `range`. */
+  goal?: { value: number; label: string };
   /** A dashed vertical line before the point at `index`, such as a change of definition. The legend names it. */
   divider?: { index: number; label: string };
   /** Called when a point is chosen by pointer or keyboard. */

@@ -1,5 +1,6 @@
 import type { Schemas } from "@kaiwa/sdk";
 import { Link } from "@tanstack/react-router";
+import { GoalMeter } from "@/charts";
 import { t } from "@/i18n";
 import { Badge, EmptyState, formatNumber, Panel, Table, usePager } from "@/ui";
 import styles from "./Live.module.css";
@@ -68,7 +69,10 @@ export function Queues({ queues, isTv, onOpen }: QueuesProps) {
                 <td data-numeric>
                   {isUnstaffed(queue) ? <Badge tone="danger">{t("common.none")}</Badge> : formatNumber(now.available)}
                 </td>
-                <td data-numeric>{percent(recent.service_level)}</td>
+                <td data-numeric>
+                  <GoalMeter share={recent.service_level} goal={queue.service_level_goal} />
+                  {percent(recent.service_level)}
+                </td>
                 <td data-numeric>{formatNumber(recent.abandoned)}</td>
               </tr>
             );

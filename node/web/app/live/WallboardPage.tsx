@@ -2,7 +2,7 @@ import { useNavigate, useSearch } from "@tanstack/react-router";
 import { Maximize2, Minimize2 } from "lucide-react";
 import { useCallback, useEffect, useState } from "react";
 import * as Aria from "react-aria-components";
-import { Stat, Stats } from "@/charts";
+import { GoalMeter, goalLabel, isBelowGoal, Stat, Stats } from "@/charts";
 import { useCan, useNames, useWallboard } from "@/data";
 import { t } from "@/i18n";
 import { Banner, Button, ErrorState, formatNumber, formatTime, PageHeader, Skeleton } from "@/ui";
@@ -118,15 +118,25 @@ function Board({ isTv }: { isTv: boolean }) {
   );
 }
 
-function Totals({ board: { now, recent, queues, from_ms } }: { board: Wallboard }) {
+function Totals({ board: { now, recent, queues, from_ms, service_level_goal: goal } }: { board: Wallboard }) {
   const since = t("live.since", { time: formatTime(from_ms) });
   const late = queues.filter(isOverTarget).length;
+  const againstGoal = goal && (
+    <>
+      <GoalMeter share={recent.service_level} goal={goal} />
+      {goalLabel(goal)} · {since}
+    </>
+  );
+  const alarms: Record<string, boolean> = {
+    longestWait: late > 0,
+    serviceLevel: isBelowGoal(recent.service_level, goal),
+  };
   const tiles = [
     { id: "waiting", value: formatNumber(now.waiting), detail: t("live.offers", { count: now.offers }) },
     { id: "longestWait", value: duration(now.longest_wait_ms), detail: t("live.lateQueues", { count: late }) },
     { id: "serving", value: formatNumber(now.serving), detail: t("live.now") },
     { id: "available", value: formatNumber(now.available), detail: t("live.now") },
-    { id: "serviceLevel", value: percent(recent.service_level), detail: since },
+    { id: "serviceLevel", value: percent(recent.service_level), detail: againstGoal ?? since },
     { id: "answerSpeed", value: duration(recent.average_speed_of_answer_ms), detail: since },
     { id: "abandoned", value: formatNumber(recent.abandoned), detail: since },
     { id: "occupancy", value: percent(recent.occupancy), detail: since },
@@ -139,7 +149,7 @@ function Totals({ board: { now, recent, queues, from_ms } }: { board: Wallboard 
           {...tile}
           label={t(`live.metric.${id}`)}
           definition={t(`live.definition.${id}`)}
-          tone={id === "longestWait" && late > 0 ? "danger" : undefined}
+          tone={alarms[id] ? "danger" : undefined}
         />
       ))}
     </Stats>

@@ -1,9 +1,10 @@
 import { ArrowDown, ArrowUp, ChartColumn } from "lucide-react";
 import { Button, Link } from "react-aria-components";
+import { GoalMeter } from "@/charts";
 import { locale, t } from "@/i18n";
 import { Avatar, ChannelIcon, EmptyState, Panel, Select, Table, Tooltip, usePager } from "@/ui";
 import { formatValue } from "./format";
-import { dimensionsOf, hasList, type Summary } from "./model";
+import { dimensionsOf, hasList, SERVICE_LEVEL, type Summary } from "./model";
 import styles from "./Reports.module.css";
 import { useReportUrl } from "./useReportUrl";
 
@@ -50,12 +51,13 @@ export function Breakdown({ summary }: { summary: Summary }) {
     );
   }
 
-  function cells(values: Summary["current"]["totals"], row?: string) {
+  function cells(values: Summary["current"]["totals"], goal: Summary["service_level_goal"], row?: string) {
     return metrics.map((metric, index) => {
       const { value, conversations } = values[index] ?? {};
       const text = value == null ? "–" : formatValue(metric, value);
       return (
         <td key={metric.key} data-numeric className={value || conversations ? undefined : styles.muted}>
+          {metric.key === SERVICE_LEVEL && <GoalMeter share={value} goal={goal} />}
           {hasList(report, metric, values[index]) ? (
             <Link className={styles.number} href={href({ list: metric.key, row })}>
               {text}
@@ -94,7 +96,7 @@ export function Breakdown({ summary }: { summary: Summary }) {
             </tr>
           </thead>
           <tbody>
-            {rows.map(({ key, label, values }) => (
+            {rows.map(({ key, label, values, service_level_goal }) => (
               <tr key={key}>
                 <th scope="row">
                   <Link className={styles.name} href={href({ [by]: key })}>
@@ -107,14 +109,14 @@ export function Breakdown({ summary }: { summary: Summary }) {
                     <span className="truncate">{label}</span>
                   </Link>
                 </th>
-                {cells(values, key)}
+                {cells(values, service_level_goal, key)}
               </tr>
             ))}
           </tbody>
           <tfoot>
             <tr>
               <th scope="row">{t("reports.total")}</th>
-              {cells(summary.current.totals)}
+              {cells(summary.current.totals, summary.service_level_goal)}
             </tr>
           </tfoot>
         </Table>

@@ -1,10 +1,10 @@
 import { ChartLine } from "lucide-react";
 import { Link } from "react-aria-components";
-import { Chart, type Series, Stat, Stats } from "@/charts";
+import { Chart, goalLabel, isBelowGoal, type Series, Stat, Stats } from "@/charts";
 import { t } from "@/i18n";
 import { Button, Menu, MenuItem, MenuTrigger, Panel, Select } from "@/ui";
 import { changeOf, definitionChange, formatPeriod, formatValue, pointLabels } from "./format";
-import { hasList, INTERVALS, type Summary } from "./model";
+import { hasList, INTERVALS, SERVICE_LEVEL, type Summary } from "./model";
 import styles from "./Reports.module.css";
 import { useReportUrl } from "./useReportUrl";
 
@@ -13,7 +13,7 @@ const HOURLY_MAX_MS = 31 * 86_400_000;
 /** The tiles of the main metrics, and the chart of any metric. */
 export function Trend({ summary }: { summary: Summary }) {
   const { report, search, href, go } = useReportUrl();
-  const { metrics, current, previous } = summary;
+  const { metrics, current, previous, service_level_goal: goal } = summary;
   const charted = metrics.find(({ key }) => key === search.get("chart")) ?? metrics[0];
   if (!charted) return null;
   const column = metrics.indexOf(charted);
@@ -38,6 +38,7 @@ export function Trend({ summary }: { summary: Summary }) {
     go({ list: charted.key, point, previous: index ? "true" : undefined });
   // Conversion is usually a few percent, and a return can exceed 100%.
   const isRate = charted.unit === "percent" && report !== "business";
+  const isServiceLevel = charted.key === SERVICE_LEVEL;
   const changed = definitionChange(summary);
   return (
     <>
@@ -52,6 +53,7 @@ export function Trend({ summary }: { summary: Summary }) {
               label={metric.label}
               definition={metric.definition}
               value={now?.value == null ? null : formatValue(metric, now.value)}
+              tone={metric.key === SERVICE_LEVEL && isBelowGoal(now?.value, goal) ? "danger" : undefined}
               href={hasList(report, metric, now) ? href({ list: metric.key }) : undefined}
               change={changeOf(metric, now?.value, before?.value)}
               detail={
@@ -107,9 +109,13 @@ export function Trend({ summary }: { summary: Summary }) {
             unit={charted.unit === "count" || charted.unit === "duration" ? charted.unit : undefined}
             range={charted.unit === "score" ? [-100, 100] : isRate ? [0, 1] : undefined}
             format={(value) => formatValue(charted, value)}
+            goal={isServiceLevel && goal ? { value: goal.percent / 100, label: goalLabel(goal) } : undefined}
             divider={changed?.divider}
             onSelect={openPoint}
           />
+          {isServiceLevel && !goal && !search.has("queue") && (
+            <p className={styles.details}>{t("reports.goalsDiffer")}</p>
+          )}
           {changed && <p className={styles.details}>{changed.note}</p>}
         </div>
       </Panel>

@@ -34,6 +34,7 @@ export const DIMENSIONS = [
 ] as const satisfies Dimension[];
 export const COMPARISONS = ["previous", "year", "none"] as const;
 export const INTERVALS = ["hour", "day", "week", "month"] as const;
+export const SERVICE_LEVEL = "service_level";
 export const CHANNELS = ["web_chat", "email", "voice", "sms", "whatsapp", "line"];
 
 /** Returns what a report can be grouped and filtered by. */

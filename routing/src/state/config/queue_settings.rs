@@ -20,6 +20,9 @@ pub(crate) fn check(d: &impl KnownIds, id: QueueId, s: &QueueSettings) -> Result
             "must be greater than 0 unless `auto_accept` is enabled",
         ));
     }
+    if !(1..=100).contains(&s.service_level_goal_percent) {
+        return Err(validate::invalid("service_level_goal_percent", "must be from 1 to 100"));
+    }
     let at_once = usize::from(s.parallel_offers);
     if at_once == 0 {
         return Err(validate::invalid("parallel_offers", "must be at least 1"));

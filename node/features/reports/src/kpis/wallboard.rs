@@ -1,6 +1,7 @@
 //! The wallboard, a live overview of a tenant's queues and agents. Each node caches a tenant's wallboard for about a
 //! second, and all viewers with the same access share the cached copy.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use axum::body::Bytes;
@@ -21,6 +22,7 @@ use utoipa::ToSchema;
 
 use super::may_see_customers;
 use super::model::{PresenceCounts, share};
+use crate::goal::ServiceLevelGoal;
 
 /// A live overview of a tenant's queues and agents.
 #[derive(Debug, Serialize, ToSchema)]
@@ -34,6 +36,8 @@ pub(super) struct Wallboard {
     pub now: BoardCounts,
     /// The metrics of all queues combined since `from_ms`.
     pub recent: WallboardMetrics,
+    /// The service level goal of all queues, or `null` if their percentages differ.
+    pub service_level_goal: Option<ServiceLevelGoal>,
     /// The status of each queue, ordered by queue ID.
     pub queues: Vec<WallboardQueue>,
     /// The number of agents in each presence state.
@@ -74,6 +78,8 @@ pub(super) struct WallboardQueue {
     pub open: bool,
     /// The queue's SLA threshold, which is the target time to answer, in milliseconds.
     pub sla_threshold_ms: u64,
+    /// The queue's service level goal, or `null` if the queue has just been deleted.
+    pub service_level_goal: Option<ServiceLevelGoal>,
     /// The ID of the conversation that has waited longest. `null` if none is waiting.
     pub first: Option<ConversationId>,
     /// The queue's current numbers of conversations and available agents.
@@ -117,7 +123,12 @@ impl From<&Metrics> for WallboardMetrics {
 }
 
 impl Wallboard {
-    fn of(board: WallboardSnapshot, nodes: Vec<String>, shows_customers: bool) -> Self {
+    fn of(
+        board: WallboardSnapshot,
+        goals: &BTreeMap<QueueId, ServiceLevelGoal>,
+        nodes: Vec<String>,
+        shows_customers: bool,
+    ) -> Self {
         let longest = board.longest.into_iter().map(|waiting| WallboardWaiting {
             conversation: waiting.conversation,
             customer: shows_customers.then_some(waiting.customer),
@@ -131,6 +142,7 @@ impl Wallboard {
             name: recent.name,
             open: queue.open,
             sla_threshold_ms: queue.sla_threshold_ms,
+            service_level_goal: goals.get(&recent.queue).copied(),
             first: queue.first,
             now: queue.counts,
             recent: (&recent.metrics).into(),
@@ -140,6 +152,7 @@ impl Wallboard {
             from_ms: board.live.from_ms,
             now: board.counts,
             recent: (&board.live.all).into(),
+            service_level_goal: ServiceLevelGoal::common(goals.values().copied()),
             queues: queues.collect(),
             presences: board.live.agents.into(),
             agents: board.agents,
@@ -221,6 +234,7 @@ async fn load(state: &AppState, identity: &Identity) -> Result<Wallboard, Proble
             waiting.contact_name = state.query(identity.tenant, summary).await?.contact_name;
         }
     }
+    let goals = ServiceLevelGoal::by_queue(state, identity).await?;
     let nodes = state.backend.metadata().nodes.values().cloned().collect();
-    Ok(Wallboard::of(*board, nodes, may_see_customers(identity)))
+    Ok(Wallboard::of(*board, &goals, nodes, may_see_customers(identity)))
 }

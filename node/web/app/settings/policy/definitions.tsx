@@ -10,6 +10,7 @@ import {
   decimal,
   duration,
   flag,
+  percent,
   priority,
   queues,
   reference,
@@ -33,6 +34,8 @@ const otherQueue = payload(reference("queue", "queues"), "");
 const time = (initial: number) => payload(duration("time"), initial);
 const length = payload(count("length"), 10);
 
+export const DEFAULT_GOAL_PERCENT = 80;
+
 /** The server's defaults. A new queue starts with them, because nested controls edit stored values. */
 export const QUEUE_DEFAULTS: Queue = {
   name: "",
@@ -53,6 +56,7 @@ export const QUEUE = {
   name: text("name", { isRequired: true }),
   greeting: text("greeting", { multiline: true }),
   sla_threshold_ms: duration("sla_threshold_ms"),
+  service_level_goal_percent: percent("service_level_goal_percent", DEFAULT_GOAL_PERCENT),
   calendar: reference("calendar", "calendars", "policy.alwaysOpen"),
   when_closed: choice("when_closed", { wait: null, offline: message, move_queue: otherQueue, reject: null }),
   at_closing: record("at_closing", {

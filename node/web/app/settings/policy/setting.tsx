@@ -118,6 +118,23 @@ export const count = (
     (number = min) => (zero && !number ? t(`policy.zero.${zero}`) : String(number)),
   );
 
+const PERCENTS = [50, 60, 70, 75, 80, 85, 90, 95, 99, 100];
+
+/** A percentage. The API omits it if it is `usual`, and so does the draft. */
+export const percent = (name: FieldName, usual: number) =>
+  setting<number>(
+    name,
+    ({ value = usual, onChange, ...props }) => (
+      <Select
+        {...props}
+        items={[...new Set([...PERCENTS, value])].sort((a, b) => a - b).map((id) => ({ id, label: `${id}%` }))}
+        value={value}
+        onChange={(id) => onChange(id === usual ? undefined : id)}
+      />
+    ),
+    (value = usual) => `${value}%`,
+  );
+
 export const decimal = (name: FieldName) =>
   setting<number>(name, (props) => <NumberField {...props} step="any" isRequired />, String);
 

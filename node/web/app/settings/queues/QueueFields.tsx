@@ -44,7 +44,10 @@ export function QueueFields({ form, id, children }: QueueProps & { children?: Re
       <Card>
         {control("name")}
         {control("greeting")}
-        {control("sla_threshold_ms")}
+        <FieldRow>
+          {control("sla_threshold_ms")}
+          {control("service_level_goal_percent")}
+        </FieldRow>
       </Card>
       {children}
       <Card title={t("policy.queue.assignment")}>

@@ -4,7 +4,7 @@ import { ItemTable, newId, usePageLocation } from "@/forms";
 import { t } from "@/i18n";
 import { Badge, Button, EmptyState, formatDuration } from "@/ui";
 import { BackToList, choicesOf, DeleteMenu, nameOf, PolicyPage, usePolicyDraft, usersOf } from "../policy";
-import { QUEUE_DEFAULTS } from "../policy/definitions";
+import { DEFAULT_GOAL_PERCENT, QUEUE_DEFAULTS } from "../policy/definitions";
 import { PublishedFindings } from "../policy/Findings";
 import { isMember, useAgents } from "../policy/queries";
 import { Members } from "./Members";
@@ -85,8 +85,9 @@ export function QueuesPage() {
             isSecondary: true,
           },
           {
-            label: t("policy.field.sla_threshold_ms"),
-            cell: (row) => formatDuration(row.sla_threshold_ms ?? 0),
+            label: t("policy.field.service_level_goal_percent"),
+            cell: ({ service_level_goal_percent: percent = DEFAULT_GOAL_PERCENT, sla_threshold_ms = 0 }) =>
+              t("policy.goal", { percent, time: formatDuration(sla_threshold_ms) }),
             isSecondary: true,
           },
         ]}

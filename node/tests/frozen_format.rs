@@ -44,6 +44,8 @@ const ADDED: &[(&str, &str)] = &[
     ("engine::ReportMetric.hold_time", "`ReportMetric::since`"),
     ("engine::ReportMetric.messages", "`ReportMetric::since`"),
     ("engine::ReportMetric.next_response_time", "`ReportMetric::since`"),
+    ("engine::ReportMetric.sla_periodic_update", "`ReportMetric::since`"),
+    ("engine::ReportMetric.sla_team_time", "`ReportMetric::since`"),
     ("engine::ReportMetric.talk_time", "`ReportMetric::since`"),
     ("engine::ReportMetric.wrap_up_time", "`ReportMetric::since`"),
     ("engine::WireOutput.Activity", "answers a query that `since` gates"),
@@ -67,7 +69,9 @@ const ADDED: &[(&str, &str)] = &[
     ("engine::WireQuery.ResponsesSince", "`AnyQuery::since`"),
     ("engine::WireQuery.RuleBacklog", "`AnyQuery::since`"),
     ("engine::WireQuery.Versions", "`AnyQuery::since`"),
+    ("field periodic_update_ms", "`SlaPolicy::since`"),
     ("field service_level_goal_percent", "`QueueSettings::since`"),
+    ("field team_time_ms", "`SlaPolicy::since`"),
     ("frame kind 13", "`QUERY_STALE_SINCE`"),
     ("frame kind 14", "`LISTEN_V2_SINCE`"),
     (
@@ -76,8 +80,14 @@ const ADDED: &[(&str, &str)] = &[
     ),
     ("root engine::IndexCall", "only `rpc::INDEX` carries it"),
     ("root engine::ListenCallV2", "`LISTEN_V2_SINCE`"),
+    (
+        "routing::ClockState.Extended",
+        "needs a target that `SlaPolicy::since` gates",
+    ),
     ("routing::EntryKind.feature", "only a transaction writes it"),
     ("routing::FeedItem.Feature", "only a transaction writes it"),
+    ("routing::SlaMetric.periodic_update", "`SlaPolicy::since`"),
+    ("routing::SlaMetric.team_time", "`SlaPolicy::since`"),
 ];
 
 const _: () = assert!(FORMAT == 15, "all 1.x releases have the same data format");

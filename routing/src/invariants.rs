@@ -103,7 +103,7 @@ struct Entries {
     last: Seq,
     last_for_customer: Seq,
     /// The deadline of the latest SLA breach of each metric.
-    breaches: [Option<Millis>; 3],
+    breaches: [Option<Millis>; SlaMetric::ALL.len()],
 }
 
 impl History {
@@ -175,7 +175,7 @@ impl History {
                 } = entry.kind
                 {
                     let breach = &mut so_far.breaches[metric as usize];
-                    let is_new = breach.is_none() || (metric == SlaMetric::NextResponse && *breach < Some(due_ms));
+                    let is_new = breach.is_none() || (metric.repeats() && *breach < Some(due_ms));
                     let is_overdue = due_ms <= entry.at_ms;
                     holds('I', is_new && is_overdue == (alert == SlaAlert::Breach), || {
                         format!("{entry:?} is repeated or mistimed")

@@ -4,8 +4,8 @@
 //! Clocks count *business time*: the milliseconds during which the policy's calendar is open, or all time if the policy
 //! has no calendar. `docs/administrators/sla.md` defines when each clock runs.
 //!
-//! SLA policies are part of the routing policy. Each conversation's row holds three clocks and a copy of its policy's
-//! terms, and `state/conversation/sla.rs` updates them after each command. New business hours never change the past
+//! SLA policies are part of the routing policy. Each conversation's row holds one clock per metric and a copy of its
+//! policy's terms, and `state/conversation/sla.rs` updates them after each command. New business hours never change the past
 //! (`sla/business_time.rs`). A changed policy or calendar reaches open conversations in batches
 //! (`state/conversation/sla/review.rs`).
 //!
@@ -14,6 +14,7 @@
 
 pub(crate) mod business_time;
 pub(crate) mod clock;
+mod encoding;
 
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
@@ -68,9 +69,9 @@ pub struct SlaClock {
     pub target_ms: Option<u64>,
     /// The deadline in Unix milliseconds. It is set while the clock runs toward a target, and stays after a breach.
     pub due_ms: Option<Millis>,
-    /// How often the target was met. Only the next response can count more than once.
+    /// How often the target was met. The first response and the resolution count at most once.
     pub met: u32,
-    /// How often the target was breached. Only the next response can count more than once.
+    /// How often the target was breached. The first response and the resolution count at most once.
     pub breached: u32,
     /// The time of the first breach, or else the time at which the target was last met, in Unix milliseconds.
     pub decided_at_ms: Option<Millis>,
@@ -129,7 +130,8 @@ pub struct ConversationSla {
     /// Whether a policy still applies. Without one, the clocks are paused and have no targets.
     pub(crate) has_policy: bool,
     pub(crate) warning_percent: u8,
-    pub(crate) clocks: [SlaClock; 3],
+    #[serde(with = "encoding")]
+    pub(crate) clocks: [SlaClock; SlaMetric::ALL.len()],
 }
 
 impl ConversationSla {

@@ -147,3 +147,44 @@ test("a queue's service level goal is drawn in reports and on the wallboard", as
   await expect(page.getByRole("figure").getByRole("listitem").last()).toHaveText(/^Goal: 90% in /);
   await checkScreen(page, "reports-goal");
 });
+
+test("periodic updates and team time count down, restart and reach the report", async ({
+  workspace,
+  ada,
+  mia,
+  open,
+}) => {
+  await workspace.load('team = [{ name = "Front line" }, { name = "Engineering" }]');
+  const page = await open(ada, "/settings/slas", { account: true });
+  const target = (name: string) => page.getByRole("spinbutton", { name });
+  await page.getByRole("button", { name: "New SLA policy", exact: true }).click();
+  for (const name of ["First response", "Next response", "Resolution"]) await target(name).clear();
+  await target("Periodic update").fill("30");
+  await target("Team time").fill("45");
+  await checkScreen(page, "sla-editor-updates");
+  await publish(page);
+  await page.getByRole("link", { name: "Back", exact: true }).click();
+  await expect(page.getByRole("columnheader", { name: "Team time" })).toBeVisible();
+  await checkScreen(page, "sla-list-updates");
+
+  const chat = await workspace.chat("Ann Lee", "The export fails");
+  await mia.accept(chat.id);
+  const ui = agentInbox(await open(mia, "/inbox"));
+  await ui.select("Ann Lee");
+  const header = ui.pane.locator("header").first();
+  await mia.update(chat.id, { team: "Front line" });
+  await expect(header).toContainText("Team time");
+  await ui.send("Let me check.");
+  await expect(header).toContainText("Periodic update");
+  await expect(ui.panel.getByRole("region", { name: "SLA" })).toContainText(/Periodic update.*left.*Team time.*left/);
+  await checkScreen(ui.page, "sla-updates");
+
+  await mia.send(chat.id, "Engineering is on it.");
+  await mia.update(chat.id, { team: "Engineering" });
+  await page.goto(new URL("/reports/sla?period=today&by=team", page.url()).href);
+  const reports = reportsPage(page);
+  await expect(reports.tile("Periodic update SLA").locator("strong")).toHaveText("100%");
+  expect(await reports.values("Front line")).toMatchObject({ "Team time SLA": "100%" });
+  expect(await reports.values("Engineering")).toMatchObject({ "Team time SLA": "–" });
+  await checkScreen(page, "reports-sla");
+});

@@ -69,6 +69,8 @@ pub enum ResultKind {
         is_met: bool,
         /// The name of the policy that set the target.
         policy: String,
+        /// The team whose time was measured. Only [`SlaMetric::TeamTime`] has one.
+        team: Option<String>,
     },
     /// An assignment ended.
     Handling {

@@ -177,7 +177,8 @@ pub struct Policy {
 impl Policy {
     /// Returns the log version from which every node can decode the policy.
     pub(crate) fn since(&self) -> u16 {
-        self.queues.values().map(QueueSettings::since).max().unwrap_or(1)
+        let queues = self.queues.values().map(QueueSettings::since);
+        queues.chain(self.slas.iter().map(SlaPolicy::since)).max().unwrap_or(1)
     }
 }
 

@@ -18,11 +18,34 @@ pub enum SlaMetric {
     NextResponse,
     /// The time until the conversation is resolved.
     Resolution,
+    /// The time from each reply of a person until the next, whether or not the customer has written.
+    PeriodicUpdate,
+    /// The time for which the conversation stays with one team, until it leaves that team or is resolved.
+    TeamTime,
 }
 
 impl SlaMetric {
     /// All metrics, in the order of their discriminants.
-    pub const ALL: [Self; 3] = [Self::FirstResponse, Self::NextResponse, Self::Resolution];
+    pub const ALL: [Self; 5] = [
+        Self::FirstResponse,
+        Self::NextResponse,
+        Self::Resolution,
+        Self::PeriodicUpdate,
+        Self::TeamTime,
+    ];
+
+    /// Returns the log version that introduced the metric.
+    pub(crate) fn since(self) -> u16 {
+        match self {
+            Self::FirstResponse | Self::NextResponse | Self::Resolution => 1,
+            Self::PeriodicUpdate | Self::TeamTime => 2,
+        }
+    }
+
+    /// Returns whether a conversation can meet or breach the target more than once.
+    pub(crate) fn repeats(self) -> bool {
+        !matches!(self, Self::FirstResponse | Self::Resolution)
+    }
 
     /// Returns the metric's name in the API and in Prometheus labels.
     pub fn as_str(self) -> &'static str {
@@ -30,6 +53,8 @@ impl SlaMetric {
             Self::FirstResponse => "first_response",
             Self::NextResponse => "next_response",
             Self::Resolution => "resolution",
+            Self::PeriodicUpdate => "periodic_update",
+            Self::TeamTime => "team_time",
         }
     }
 }
@@ -64,6 +89,16 @@ pub struct SlaPolicy {
     #[serde(default = "default_warning_percent")]
     #[schema(minimum = 1, maximum = 99)]
     pub warning_percent: u8,
+    /// The time after each reply within which a person must write to the customer again, in milliseconds. It needs log
+    /// version 2.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<PositiveDuration>)]
+    pub periodic_update_ms: Option<u64>,
+    /// The time within which the conversation's team must resolve it or pass it on, in milliseconds. It needs log
+    /// version 2.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<PositiveDuration>)]
+    pub team_time_ms: Option<u64>,
 }
 
 fn default_warning_percent() -> u8 {
@@ -81,7 +116,17 @@ impl SlaPolicy {
             resolution_ms: None,
             calendar: None,
             warning_percent: default_warning_percent(),
+            periodic_update_ms: None,
+            team_time_ms: None,
         }
+    }
+
+    /// Returns the log version from which every node can decode the policy.
+    pub(crate) fn since(&self) -> u16 {
+        let used = SlaMetric::ALL
+            .into_iter()
+            .filter(|metric| self.target_ms(*metric).is_some());
+        used.map(SlaMetric::since).max().unwrap_or(1)
     }
 
     /// Returns the target of `metric` in milliseconds of business time, if there is one.
@@ -90,6 +135,8 @@ impl SlaPolicy {
             SlaMetric::FirstResponse => self.first_response_ms,
             SlaMetric::NextResponse => self.next_response_ms,
             SlaMetric::Resolution => self.resolution_ms,
+            SlaMetric::PeriodicUpdate => self.periodic_update_ms,
+            SlaMetric::TeamTime => self.team_time_ms,
         }
     }
 
@@ -113,7 +160,7 @@ impl SlaPolicy {
         if SlaMetric::ALL.iter().all(|metric| self.target_ms(*metric).is_none()) {
             return Some((
                 "",
-                "set a first response, next response or resolution target".to_owned(),
+                "set at least one target, such as a first response target".to_owned(),
             ));
         }
         for metric in SlaMetric::ALL {

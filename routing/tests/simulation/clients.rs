@@ -278,6 +278,7 @@ fn slas(calendar: Option<CalendarId>, rng: &mut ChaCha8Rng) -> Vec<SlaPolicy> {
     for sla in &mut slas {
         sla.first_response_ms = Some(rng.random_range(100..3_000));
         sla.next_response_ms = rng.random_bool(0.7).then(|| rng.random_range(100..2_000));
+        sla.periodic_update_ms = sla.next_response_ms.map(|ms| 2 * ms);
         sla.resolution_ms = Some(rng.random_range(1_000..10_000));
         sla.calendar = calendar.filter(|_| rng.random_bool(0.5));
     }

@@ -180,6 +180,8 @@ impl FindingLocation {
             "first_response" => "first_response_ms",
             "next_response" => "next_response_ms",
             "resolution" => "resolution_ms",
+            "periodic_update" => "periodic_update_ms",
+            "team_time" => "team_time_ms",
             "return_wait" => "return_when_full",
             "channels" => "capacity/channels",
             key => key,

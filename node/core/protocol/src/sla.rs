@@ -38,7 +38,7 @@ pub struct SlaTarget {
     /// The time that is left in milliseconds, while the clock is paused.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub remaining_ms: Option<u64>,
-    /// How often the target was met. Only the next response can count more than once.
+    /// How often the target was met. The first response and the resolution count at most once.
     pub met: u32,
     /// How often the target was breached.
     pub breached: u32,

@@ -94,6 +94,8 @@ pub(crate) fn metrics(report: ReportKind) -> [&'static [ReportMetric]; 2] {
                 SlaFirstResponse,
                 SlaNextResponse,
                 SlaResolution,
+                SlaPeriodicUpdate,
+                SlaTeamTime,
             ],
             &[],
         ],
@@ -160,6 +162,8 @@ pub(crate) fn column(report: ReportKind, measure: &Measure, language: ReportLang
         | SlaFirstResponse
         | SlaNextResponse
         | SlaResolution
+        | SlaPeriodicUpdate
+        | SlaTeamTime
         | Csat
         | BotResolutionRate
         | BotHandoffRate
@@ -182,6 +186,8 @@ pub(crate) fn column(report: ReportKind, measure: &Measure, language: ReportLang
         | SlaFirstResponse
         | SlaNextResponse
         | SlaResolution
+        | SlaPeriodicUpdate
+        | SlaTeamTime
         | Csat
         | Nps
         | Promoters

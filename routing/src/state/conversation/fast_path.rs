@@ -10,6 +10,7 @@ use crate::command::{Author, Body, COMMAND_SCHEMA, Command, Envelope, Idempotenc
 use crate::event::{EntryKind, Event, Receipt};
 use crate::ids::{ConversationId, Millis, TenantId};
 use crate::response::RESPONSES_SINCE;
+use crate::sla::SlaMetric;
 use crate::state::commit::emit_timer_changes;
 use crate::state::idempotency::CommandFingerprint;
 use crate::state::rows::change_log::Change;
@@ -127,7 +128,10 @@ impl Tenant {
         let needs_assignee = *author != Author::Customer || row.sla().is_some();
         let is_bot = needs_assignee && self.stored.agents.get(&row.stage.agent()?)?.settings.is_bot();
         let owed = row.tracking.extended.owed;
+        let is_periodic_update = *author != Author::Customer
+            && (row.sla()).is_some_and(|sla| sla.clock(SlaMetric::PeriodicUpdate).target_ms.is_some());
         let needs_sla_update = self.stored.slas.review.is_some()
+            || is_periodic_update
             || (row.sla().is_some() && (is_bot || owed == OwedResponse::First))
             || row.alarm(Alarm::Sla).is_some_and(|due_ms| due_ms <= at_ms);
         if needs_sla_update {

@@ -12,8 +12,8 @@ use crate::ids::{AgentId, CalendarId, ConversationId, Millis};
 use crate::rejection::Rejection;
 use crate::report::{Credit, ResultKind};
 use crate::response::{Action, Effect, RESPONSES_SINCE};
+use crate::sla::SlaMetric;
 use crate::sla::business_time::BusinessTime;
-use crate::sla::{SlaClock, SlaMetric};
 use crate::state::draft::Draft;
 use crate::state::rows::conversation::{Alarm, Conversation, OwedSince, Responses, Stage, Turn};
 use crate::state::rows::sla::OwedResponse;
@@ -185,9 +185,11 @@ pub(crate) fn customer_returned(row: &mut Conversation, at_ms: Millis) {
     state.owed = state.owed.filter(|_| is_first).map(|owed| OwedSince { at_ms, ..owed });
     if !is_first {
         (state.has_message, row.awaiting_reply) = (false, false);
-        let clock =
-            (row.tracking.sla.as_mut()).map(|sla| &mut Arc::make_mut(sla).clocks[SlaMetric::NextResponse as usize]);
-        clock.map(SlaClock::reset);
+        if let Some(sla) = row.tracking.sla.as_mut().map(Arc::make_mut) {
+            for metric in [SlaMetric::NextResponse, SlaMetric::PeriodicUpdate] {
+                sla.clocks[metric as usize].reset();
+            }
+        }
     }
     row.owe_response(at_ms);
 }

@@ -33,10 +33,26 @@ enum ClockAction {
     Pause,
     /// Stop, because the awaited response or resolution has occurred.
     Achieve,
+    /// Like `Achieve`, but the next measurement begins from zero.
+    Restart,
     /// Stop without a result.
     Cancel,
     /// Stop without a result, and keep the time in case staff reopen the conversation.
     Suspend,
+}
+
+/// Those for whom a result counts.
+#[derive(Clone)]
+struct Responsible {
+    credit: Credit,
+    team: Option<String>,
+}
+
+impl Responsible {
+    fn of(row: &Conversation) -> Self {
+        let (credit, team) = (row.credit(), row.triage().team.clone());
+        Self { credit, team }
+    }
 }
 
 /// Updates the SLAs of the conversations that the command changed, and starts a review if it changed their terms.
@@ -111,20 +127,31 @@ fn update(d: &mut Draft<'_>, id: ConversationId, needs_policy: bool) -> Result<(
     }
     let mut sla = row.sla().cloned().unwrap_or_default();
     let actions = SlaMetric::ALL.map(|metric| action_for(d, row, metric));
-    let (credit, before) = (row.credit(), d.stored().conversations.get(&id));
+    let (current, before) = (Responsible::of(row), d.stored().conversations.get(&id));
+    let has_left_team = before.is_some_and(|before| before.triage().team != current.team);
+    let answer = d.changes.answers.iter().find(|(answered, _)| *answered == id);
+    let responder = answer.map(|(_, answer)| Responsible {
+        credit: answer.credit,
+        team: None,
+    });
 
     // A deadline that passed before this command is a breach even if its timer has not fired yet.
     let was_open = before.filter(|before| before.open());
-    record_breaches(d, id, &mut sla, was_open.map_or(credit, |before| before.credit()))?;
+    let earlier = was_open.map_or_else(|| current.clone(), |before| Responsible::of(before));
+    record_breaches(d, id, &mut sla, &earlier)?;
     let calendar = calendar_of(d, &sla);
     let context = clock_context(&slas, &sla, calendar.as_ref(), d.at_ms);
     for (metric, action) in SlaMetric::ALL.into_iter().zip(actions) {
+        let (action, responsible) = match (metric, &responder) {
+            (SlaMetric::TeamTime, _) if has_left_team => (ClockAction::Restart, &earlier),
+            (SlaMetric::PeriodicUpdate, Some(responder)) => (ClockAction::Restart, responder),
+            (SlaMetric::FirstResponse | SlaMetric::NextResponse, Some(responder)) => (action, responder),
+            _ => (action, &current),
+        };
         // A response is judged by the old policy, even if the same command brings a new one.
         if !matches!(action, ClockAction::Run | ClockAction::Pause) && act(&mut sla, metric, action, context) {
-            let answer = d.changes.answers.iter().find(|(answered, _)| *answered == id);
-            let answer = answer.filter(|_| metric != SlaMetric::Resolution);
-            let (credit, at_ms) = (answer.map_or(credit, |(_, answer)| answer.credit), d.at_ms);
-            let event = record(d.conversation_mut(id)?, &sla.policy, (metric, true), credit, at_ms);
+            let at_ms = d.at_ms;
+            let event = record(d.conversation_mut(id)?, &sla.policy, (metric, true), responsible, at_ms);
             d.emit(event);
         }
     }
@@ -142,13 +169,16 @@ fn update(d: &mut Draft<'_>, id: ConversationId, needs_policy: bool) -> Result<(
         for (ours, theirs) in [
             (own, response_metric(source)),
             (SlaMetric::Resolution, SlaMetric::Resolution),
+            (SlaMetric::PeriodicUpdate, SlaMetric::PeriodicUpdate),
+            (SlaMetric::TeamTime, SlaMetric::TeamTime),
         ] {
-            if let Some(clock) = current_clock(d, source, theirs) {
+            let is_other_team = ours == SlaMetric::TeamTime && source.triage().team != current.team;
+            if let Some(clock) = current_clock(d, source, theirs).filter(|_| !is_other_team) {
                 sla.clocks[ours as usize].inherit(&clock, context);
             }
         }
     }
-    record_breaches(d, id, &mut sla, credit)?;
+    record_breaches(d, id, &mut sla, &current)?;
     for metric in SlaMetric::ALL {
         if let Some(due_ms) = sla.clocks[metric as usize].take_warning(context) {
             append_alert(d, id, alert(&sla, SlaAlert::Warning, metric, due_ms))?;
@@ -197,7 +227,13 @@ fn action_for(d: &Draft<'_>, row: &Conversation, metric: SlaMetric) -> ClockActi
     let is_achieved = match metric {
         SlaMetric::FirstResponse => row.tracking.extended.owed != OwedResponse::First,
         SlaMetric::NextResponse => row.tracking.extended.owed != OwedResponse::Next,
-        SlaMetric::Resolution => {
+        // Updates begin with the first response. On a call, the agent speaks instead.
+        SlaMetric::PeriodicUpdate if row.tracking.extended.owed == OwedResponse::First || row.is_voice_call() => {
+            return ClockAction::Cancel;
+        }
+        SlaMetric::PeriodicUpdate => false,
+        SlaMetric::TeamTime if row.triage().team.is_none() => return ClockAction::Cancel,
+        SlaMetric::Resolution | SlaMetric::TeamTime => {
             let is_handled = matches!(
                 row.service.outcome,
                 Some(CloseOutcome::Answered | CloseOutcome::Canceled)
@@ -206,12 +242,11 @@ fn action_for(d: &Draft<'_>, row: &Conversation, metric: SlaMetric) -> ClockActi
             !row.open() && is_handled && !is_discarded && !is_with_bot
         }
     };
+    let is_response = matches!(metric, SlaMetric::FirstResponse | SlaMetric::NextResponse);
     match row.status() {
         _ if is_achieved => ClockAction::Achieve,
         // The customer of an outbound conversation has not written yet.
-        _ if metric != SlaMetric::Resolution && row.responses().is_some_and(|state| state.owed.is_none()) => {
-            ClockAction::Cancel
-        }
+        _ if is_response && row.responses().is_some_and(|state| state.owed.is_none()) => ClockAction::Cancel,
         ConversationStatus::Resolved if row.responses().is_some() => ClockAction::Suspend,
         ConversationStatus::Resolved => ClockAction::Cancel,
         ConversationStatus::Open if !is_with_bot => ClockAction::Run,
@@ -223,10 +258,15 @@ fn action_for(d: &Draft<'_>, row: &Conversation, metric: SlaMetric) -> ClockActi
 fn act(sla: &mut ConversationSla, metric: SlaMetric, action: ClockAction, context: ClockContext<'_>) -> bool {
     let has_policy = sla.has_policy;
     let clock = &mut sla.clocks[metric as usize];
+    // The clocks of log version 2 count only toward a target, so that version 1 can encode them otherwise.
+    let is_unused = metric.since() > 1 && clock.target_ms.is_none();
+    let action = if is_unused { ClockAction::Cancel } else { action };
     match action {
-        ClockAction::Achieve | ClockAction::Cancel => {
-            let is_met = clock.stop(context, action == ClockAction::Achieve);
-            if metric == SlaMetric::NextResponse {
+        ClockAction::Achieve | ClockAction::Restart | ClockAction::Cancel => {
+            let is_met = clock.stop(context, action != ClockAction::Cancel);
+            // A team's time continues if the conversation is reopened.
+            let may_continue = metric == SlaMetric::TeamTime && action == ClockAction::Achieve;
+            if metric.repeats() && !may_continue {
                 clock.reset();
             }
             return is_met;
@@ -263,7 +303,7 @@ fn record_breaches(
     d: &mut Draft<'_>,
     id: ConversationId,
     sla: &mut ConversationSla,
-    credit: Credit,
+    responsible: &Responsible,
 ) -> Result<(), Rejection> {
     let calendar = calendar_of(d, sla);
     let context = clock_context(d.slas(), sla, calendar.as_ref(), d.at_ms);
@@ -271,7 +311,13 @@ fn record_breaches(
         if let Some(due_ms) = sla.clocks[metric as usize].take_breach(context) {
             sla.breached_policy.get_or_insert_with(|| sla.policy.clone());
             append_alert(d, id, alert(sla, SlaAlert::Breach, metric, due_ms))?;
-            let event = record(d.conversation_mut(id)?, &sla.policy, (metric, false), credit, due_ms);
+            let event = record(
+                d.conversation_mut(id)?,
+                &sla.policy,
+                (metric, false),
+                responsible,
+                due_ms,
+            );
             d.emit(event);
         }
     }
@@ -303,15 +349,16 @@ fn record(
     row: &mut Conversation,
     policy: &str,
     (metric, is_met): (SlaMetric, bool),
-    credit: Credit,
+    responsible: &Responsible,
     at_ms: Millis,
 ) -> Event {
     let result = ResultKind::Sla {
         metric,
         is_met,
         policy: policy.to_owned(),
+        team: responsible.team.clone().filter(|_| metric == SlaMetric::TeamTime),
     };
-    row.record_result(at_ms, credit, result);
+    row.record_result(at_ms, responsible.credit, result);
     Event::SlaResult {
         conversation: row.id,
         policy: policy.to_owned(),
@@ -321,7 +368,7 @@ fn record(
 }
 
 /// The fast path's equivalent of [`follow`], for a message that changed the response owed in an open chat with a person.
-/// No SLA timer or review may be due.
+/// No SLA timer or review may be due, and the message may not be a periodic update.
 pub(crate) fn follow_message(row: &mut Conversation, context: ClockContext<'_>, events: &mut Vec<Event>) {
     let metric = SlaMetric::NextResponse;
     let action = match row.tracking.extended.owed {
@@ -334,7 +381,9 @@ pub(crate) fn follow_message(row: &mut Conversation, context: ClockContext<'_>, 
     let met_policy = act(sla, metric, action, context).then(|| sla.policy.clone());
     let next_ms = sla.clock(metric).next_alert_ms(context);
     if let Some(policy) = met_policy {
-        events.push(record(row, &policy, (metric, true), row.credit(), context.at_ms));
+        let (credit, team) = (row.credit(), None);
+        let responsible = Responsible { credit, team };
+        events.push(record(row, &policy, (metric, true), &responsible, context.at_ms));
     }
     if let Some(next_ms) = next_ms {
         row.arm_sla_timer(next_ms);

@@ -159,7 +159,7 @@ impl Tenant {
         for metric in SlaMetric::ALL {
             let clock = sla.clock(metric);
             let may_run = row.status() == ConversationStatus::Open;
-            let has_one_result = metric == SlaMetric::NextResponse || clock.met + clock.breached <= 1;
+            let has_one_result = metric.repeats() || clock.met + clock.breached <= 1;
             holds('H', has_one_result && (may_run || !clock.is_running()), || {
                 format!("{id} is {:?} and has the {metric:?} clock {clock:?}", row.status())
             })?;

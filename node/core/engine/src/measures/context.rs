@@ -69,6 +69,9 @@ impl Context {
         sample: &Sample<'_>,
         mut visit: impl FnMut(&str),
     ) {
+        if let (ReportDimension::Team, Some(team)) = (dimension, sample.team) {
+            return visit(team);
+        }
         let (mut buffer, Credit { agent, queue }) = (IdBuffer::default(), sample.credit);
         let names: &[String] = match dimension {
             ReportDimension::Agent => return visit(agent.map_or("", |id| id.written(&mut buffer))),

@@ -78,6 +78,8 @@ pub enum ReportMetric {
     HoldTime,
     WrapUpTime,
     BotTime,
+    SlaPeriodicUpdate,
+    SlaTeamTime,
 }
 
 /// How the samples of conversations become one number.
@@ -136,6 +138,8 @@ impl ReportMetric {
             | Self::SlaFirstResponse
             | Self::SlaNextResponse
             | Self::SlaResolution
+            | Self::SlaPeriodicUpdate
+            | Self::SlaTeamTime
             | Self::Csat
             | Self::Nps
             | Self::BotResolutionRate
@@ -174,7 +178,9 @@ impl ReportMetric {
             | Self::TalkTime
             | Self::HoldTime
             | Self::WrapUpTime
-            | Self::BotTime => RESPONSES_SINCE,
+            | Self::BotTime
+            | Self::SlaPeriodicUpdate
+            | Self::SlaTeamTime => RESPONSES_SINCE,
             _ => 1,
         }
     }
@@ -233,6 +239,8 @@ pub(super) struct Sample<'a> {
     pub credit: Credit,
     /// The SLA policy of an SLA result.
     pub policy: Option<&'a str>,
+    /// The team of a result that names one.
+    pub team: Option<&'a str>,
     /// The addend of a sum, or of a mean's numerator.
     pub value: f64,
     /// The addend of a mean's denominator.
@@ -260,6 +268,7 @@ impl Measure {
                 at_ms: facts.started_at_ms,
                 credit: facts.credit(self.metric.agent(facts)),
                 policy: None,
+                team: None,
                 value,
                 weight: 1.0,
             };
@@ -275,7 +284,10 @@ impl Measure {
             Some(ReportDimension::Agent) => a.credit.agent == b.credit.agent,
             Some(ReportDimension::Team) => {
                 let teams = |sample: &Sample<'_>| context.teams.get(&sample.credit.agent?);
-                facts.team.is_some() || teams(a) == teams(b)
+                match (a.team.or(facts.team.as_deref()), b.team.or(facts.team.as_deref())) {
+                    (None, None) => teams(a) == teams(b),
+                    (one, other) => one == other,
+                }
             }
             Some(ReportDimension::Queue) => a.credit.queue == b.credit.queue,
             Some(ReportDimension::Sla) => a.policy == b.policy,
@@ -323,7 +335,7 @@ impl Measure {
         perspective: Perspective,
     ) -> Option<Sample<'a>> {
         use ReportMetric as Metric;
-        let (mut weight, mut policy) = (1.0, None);
+        let (mut weight, mut policy, mut team) = (1.0, None, None);
         let value = match (kind, self.metric) {
             (ResultKind::Wait(wait), metric) => {
                 let other = match perspective {
@@ -394,6 +406,7 @@ impl Measure {
                     metric,
                     is_met,
                     policy: name,
+                    team: owner,
                 },
                 wanted,
             ) => {
@@ -401,10 +414,12 @@ impl Measure {
                     (Metric::SlaAttainment | Metric::SlaMet | Metric::SlaBreached, _)
                     | (Metric::SlaFirstResponse, SlaMetric::FirstResponse)
                     | (Metric::SlaNextResponse, SlaMetric::NextResponse)
-                    | (Metric::SlaResolution, SlaMetric::Resolution) => {}
+                    | (Metric::SlaResolution, SlaMetric::Resolution)
+                    | (Metric::SlaPeriodicUpdate, SlaMetric::PeriodicUpdate)
+                    | (Metric::SlaTeamTime, SlaMetric::TeamTime) => {}
                     _ => return None,
                 }
-                (at_ms, policy) = (facts.started_at_ms, Some(name.as_str()));
+                (at_ms, policy, team) = (facts.started_at_ms, Some(name.as_str()), owner.as_deref());
                 u64::from(*is_met)
             }
             (ResultKind::Rating(rating), Metric::Csat | Metric::Ratings) => {
@@ -417,6 +432,7 @@ impl Measure {
             at_ms,
             credit,
             policy,
+            team,
             value: value as f64,
             weight,
         })
@@ -459,6 +475,8 @@ impl Measure {
             | Metric::SlaFirstResponse
             | Metric::SlaNextResponse
             | Metric::SlaResolution
+            | Metric::SlaPeriodicUpdate
+            | Metric::SlaTeamTime
             | Metric::Csat
             | Metric::Ratings => None,
             Metric::Created => count_if(true),

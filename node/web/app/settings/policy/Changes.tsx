@@ -6,7 +6,7 @@ import { t } from "@/i18n";
 import { Badge, formatDuration } from "@/ui";
 import { describeCalendar } from "../hours/schedule";
 import { CLASSIFICATION, CLASSIFICATION_DEFAULTS, QUEUE, QUEUE_DEFAULTS, ROUTING } from "./definitions";
-import { type Calendar, type Policy, type Queue, type Rule, type Subject, subjectsOf } from "./model";
+import { type Calendar, type Policy, type Queue, type Rule, SLA_TARGETS, type Subject, subjectsOf } from "./model";
 import styles from "./Policy.module.css";
 import { describeSettings, type Names, type Row } from "./setting";
 
@@ -30,9 +30,8 @@ function formatTarget(ms: number): string {
 }
 
 function describeSla(sla: Schemas["SlaPolicy"], { policy }: Names): Row[] {
-  const targets = ["first_response_ms", "next_response_ms", "resolution_ms"] as const;
   return [
-    ...targets.map((key): Row => [t(`policy.sla.${key}`), sla[key] ? formatTarget(sla[key]) : ""]),
+    ...SLA_TARGETS.map((key): Row => [t(`policy.sla.${key}`), sla[key] ? formatTarget(sla[key]) : ""]),
     [t("policy.field.calendar"), policy.calendars[sla.calendar ?? ""]?.name ?? t("policy.alwaysOpen")],
     [t("policy.sla.warning_percent"), sla.warning_percent ? `${sla.warning_percent}%` : ""],
   ];

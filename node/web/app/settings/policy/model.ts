@@ -90,3 +90,11 @@ export function usersOf(policy: Policy, target: { id: string } | { skill: string
     ...usedBy("sla", policy.slas.filter(refers).map(nameOf)),
   ];
 }
+
+export const SLA_TARGETS = [
+  "first_response_ms",
+  "next_response_ms",
+  "resolution_ms",
+  "periodic_update_ms",
+  "team_time_ms",
+] as const satisfies (keyof Schemas["SlaPolicy"])[];

@@ -6,7 +6,7 @@ import { t } from "@/i18n";
 import { calendarErrors } from "../hours/schedule";
 import { getDraft, setDraft } from "./draft";
 import { merge } from "./merge";
-import type { Policy } from "./model";
+import { type Policy, SLA_TARGETS } from "./model";
 import { findingsQuery, policyQuery, putPolicy } from "./queries";
 
 const NAME_MAX_BYTES = 64;
@@ -38,8 +38,7 @@ export function requireComplete(policy: Policy): void {
     }
   }
   for (const [index, sla] of policy.slas.entries()) {
-    if (!(sla.first_response_ms || sla.next_response_ms || sla.resolution_ms))
-      errors[`/slas/${index}/first_response_ms`] = t("policy.sla.needsTarget");
+    if (!SLA_TARGETS.some((key) => sla[key])) errors[`/slas/${index}/first_response_ms`] = t("policy.sla.needsTarget");
   }
   for (const [id, calendar] of Object.entries(policy.calendars))
     Object.assign(errors, calendarErrors(calendar, `/calendars/${id}`));

@@ -3,7 +3,7 @@ import { Actions, DurationField, FieldRow } from "@/forms";
 import { t } from "@/i18n";
 import { Card, LinkButton, Select, TextField } from "@/ui";
 import { choicesOf, POLICY_PATHS, usePolicyDraft } from "../policy";
-import { DEFAULT_WARNING_PERCENT, METRICS } from "./model";
+import { DEFAULT_WARNING_PERCENT, MAIN_METRICS, OTHER_METRICS } from "./model";
 
 const ALWAYS = "always";
 const WARNING_PERCENTS = [50, 60, 70, DEFAULT_WARNING_PERCENT, 90];
@@ -30,7 +30,7 @@ export function SlaFields({ index }: { index: number }) {
         />
       </Card>
       <Card title={t("slas.targets")} description={t("slas.targetsHint")}>
-        {METRICS.map((metric) => (
+        {[...MAIN_METRICS, ...OTHER_METRICS].map((metric) => (
           <DurationField
             key={metric}
             label={t(`conversation.sla.${metric}`)}

@@ -5,7 +5,7 @@ import { t } from "@/i18n";
 import { EmptyState, formatDuration, IconButton } from "@/ui";
 import { nameOf, usePolicyDraft } from "../policy";
 import styles from "../policy/Policy.module.css";
-import { HOUR_MS, METRICS, type Sla } from "./model";
+import { HOUR_MS, MAIN_METRICS, OTHER_METRICS, type Sla } from "./model";
 
 /** Avoids days, which could be taken for working days. */
 function formatTarget(target?: number | null): string {
@@ -53,9 +53,10 @@ export function SlaList() {
       </div>
     );
   }
+  const metrics = [...MAIN_METRICS, ...OTHER_METRICS.filter((metric) => slas.some((sla) => sla[`${metric}_ms`]))];
   const columns: Column<Sla>[] = [
     { label: t("panel.sla.policy"), cell: (sla) => <Name sla={sla} hours={calendars[sla.calendar ?? ""]?.name} /> },
-    ...METRICS.map((metric) => ({
+    ...metrics.map((metric) => ({
       label: t(`conversation.sla.${metric}`),
       cell: (sla: Sla) => formatTarget(sla[`${metric}_ms`]),
       isSecondary: true,

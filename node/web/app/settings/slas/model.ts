@@ -4,7 +4,9 @@ import { choicesOf, type Policy } from "../policy";
 
 export type Sla = Schemas["SlaPolicy"];
 
-export const METRICS = ["first_response", "next_response", "resolution"] as const;
+/** The targets that most policies have. */
+export const MAIN_METRICS = ["first_response", "next_response", "resolution"] as const;
+export const OTHER_METRICS = ["periodic_update", "team_time"] as const;
 export const DEFAULT_WARNING_PERCENT = 80;
 export const HOUR_MS = 3_600_000;
 

@@ -192,6 +192,7 @@ fn command(state: &State, kind: u8, bits: u8) -> Option<Command> {
             policy.slas = Vec::from_iter((bits > 32).then(|| SlaPolicy {
                 next_response_ms: Some(u64::from(bits) * 100),
                 resolution_ms: Some(60_000),
+                periodic_update_ms: (state.version() > 1 && bits > 200).then_some(10_000),
                 ..SlaPolicy::named("standard")
             }));
             Command::ActivatePolicy {

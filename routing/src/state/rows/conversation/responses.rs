@@ -263,8 +263,14 @@ impl Conversation {
             .flat_map(|sla| SlaMetric::ALL.map(|one| (sla, one)))
         {
             if let Some(is_met) = sla.clock(metric).is_met() {
-                let policy = sla.reported_policy().to_owned();
-                results.record(started_ms, credit, ResultKind::Sla { metric, is_met, policy });
+                let (policy, team) = (sla.reported_policy().to_owned(), None);
+                let result = ResultKind::Sla {
+                    metric,
+                    is_met,
+                    policy,
+                    team,
+                };
+                results.record(started_ms, credit, result);
             }
         }
         if let (Some(ended_ms), Some(outcome)) = (service.ended_at_ms, service.outcome) {

@@ -24,8 +24,8 @@ impl Conversation {
     pub(super) fn shows_sla_change(&self, before: &Self) -> bool {
         match (before.sla(), self.sla()) {
             (Some(old), Some(new)) if self.tracking.extended.owed != before.tracking.extended.owed => {
-                let differs = |metric| old.clock(metric) != new.clock(metric);
-                old.policy != new.policy || differs(SlaMetric::FirstResponse) || differs(SlaMetric::Resolution)
+                let differs = |metric| metric != SlaMetric::NextResponse && old.clock(metric) != new.clock(metric);
+                old.policy != new.policy || SlaMetric::ALL.into_iter().any(differs)
             }
             (old, new) => old != new,
         }

@@ -176,7 +176,8 @@ pub struct InMemoryBackend {
     /// The start time of the simulated clock, in milliseconds. Each command's timestamp is this value plus its log
     /// index.
     pub began_ms: AtomicU64,
-    /// Set this to simulate a cluster whose upgrade is not finalized. `None` means the newest log version.
+    /// Set this to simulate a cluster whose upgrade is not finalized. `None` means the newest log version. The state enters
+    /// that version with the next command, and never goes back.
     pub older_version: Mutex<Option<u16>>,
     /// A command that another node commits just before the next one, to simulate a race.
     pub overtaking_command: Mutex<Option<Command>>,
@@ -197,6 +198,7 @@ impl InMemoryBackend {
         }
         encoded(tenant, key.clone(), command.clone(), self.log_version())?;
         let mut state = self.state.write();
+        state.enter(self.log_version());
         let envelope = Envelope {
             schema: routing::command::COMMAND_SCHEMA,
             tenant,
@@ -733,7 +735,7 @@ impl TestNode {
             fails_with: Mutex::new(None),
             last_command: AtomicBool::new(false),
             began_ms: AtomicU64::new(1_000),
-            older_version: Mutex::default(),
+            older_version: Mutex::new(Some(1)),
             overtaking_command: Mutex::default(),
             access_log_dedup: AccessLogDedup::default(),
             indexer: Mutex::default(),
@@ -819,6 +821,7 @@ impl TestNode {
         for tenant in [OWN_TENANT, OTHER_TENANT] {
             rig.settle(tenant).await;
         }
+        *rig.node.older_version.lock() = None;
         rig
     }
 

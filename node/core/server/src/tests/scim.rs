@@ -204,7 +204,6 @@ async fn secrets_are_kept_only_while_that_grants_nothing_new() {
 #[tokio::test]
 async fn a_user_who_is_created_inactive_cannot_be_assigned() {
     let rig = set_up().await;
-    rig.node.state.write().enter(routing::command::VERSION);
     let user = json!({"userName": "ann", "active": false});
     let user = scim(&rig, "POST", "Users", user).await.ok();
     let path = format!("/v1/conversations/{}", rig.waiting_conversation().await);

@@ -4,7 +4,6 @@ mod fixture;
 
 use engine::metadata::MetadataCommand;
 use routing::conversation::email::Mailbox;
-use routing::state::TIMELINES_SINCE;
 use serde_json::{Value, json};
 use testing::uploads::PNG;
 use testing::{TestNode, agent, customer, supervisor};
@@ -212,13 +211,15 @@ async fn a_stranger_is_only_suggested() {
 
 #[tokio::test]
 async fn a_message_id_has_the_time_of_the_log_from_version_2() {
-    let thread = Thread::new(json!({})).await;
+    let rig = crate::tests::rig().await;
+    *rig.node.older_version.lock() = Some(1);
+    let thread = Thread::on(rig, json!({})).await;
     let conversation = &thread.id[5..];
     let seq = thread.post("emails", email_to(HANA, "Soon.")).await;
     let mut parent = parse(&thread.send(seq).await.unwrap()).message_id.unwrap();
     assert_eq!(parent, format!("<{seq}.{conversation}@shop.example>"));
 
-    thread.rig.node.state.write().enter(TIMELINES_SINCE);
+    *thread.rig.node.older_version.lock() = None;
     let ordinary = json!({"body": {"text": "Today."}});
     for (route, body) in [("emails", email_to(HANA, "Tomorrow.")), ("messages", ordinary)] {
         let seq = thread.post(route, body).await;

@@ -2,7 +2,6 @@
 
 use std::sync::atomic::Ordering;
 
-use routing::command::VERSION;
 use routing::ids::QueueId;
 use serde_json::{Value, json};
 use testing::{AIKO, OWN_TENANT, QUEUE, TestResponse, agent, customer, supervisor};
@@ -89,7 +88,6 @@ struct Chat {
 impl Chat {
     async fn new(metric: &str) -> Self {
         let fixture = Fixture::new().await;
-        fixture.rig.node.state.write().enter(VERSION);
         set_target(&fixture, metric).await.ok();
         fixture.rig.post("/v1/me/sign-in", &agent("aiko"), json!({})).await.ok();
         let id = fixture.start("ann").await;

@@ -3,7 +3,7 @@
 use engine::executor::CommandExecutor;
 use routing::command::{Command, Explanation, PresenceChange, Principal, Timer};
 use routing::ids::{Channel, ConversationId, CustomerId, QueueId};
-use routing::platform::automation::{HOLD_MAX_MS, STATE_RULES_SINCE};
+use routing::platform::automation::HOLD_MAX_MS;
 use routing::settings::resources::{BOT_KIND, ResourceChange, ResourceContent, ResourceId};
 use routing::settings::{AgentSettings, Classification, Preference, QueueSettings};
 use routing::view::{Demand, Views};
@@ -17,7 +17,6 @@ const OTHER: QueueId = QueueId(8);
 /// Returns a node on which `aiko` is available and one rule has this trigger and action.
 async fn rig_with_rule(trigger: &str, action: Value) -> TestNode {
     let rig = rig().await;
-    rig.node.state.write().enter(STATE_RULES_SINCE);
     let (queue, settings) = (OTHER, QueueSettings::named("other"));
     rig.run(OWN_TENANT, Command::PutQueue { queue, settings });
     let (agent, presence) = (AIKO, PresenceChange::Available);

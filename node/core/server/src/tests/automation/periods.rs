@@ -3,16 +3,12 @@
 use protocol::conversation::Text;
 use routing::command::{Author, Command, Timer};
 use routing::ids::Epoch;
-use routing::platform::automation::{AutomationCommand, STATE_RULES_SINCE};
+use routing::platform::automation::AutomationCommand;
 use routing::settings::AgentSettings;
 use testing::AIKO;
 
 use super::*;
 use crate::tests::{inbox, rig};
-
-fn upgrade(rig: &TestNode) {
-    rig.node.state.write().enter(STATE_RULES_SINCE);
-}
 
 fn pass(rig: &TestNode, seconds: u64) {
     rig.node.began_ms.fetch_add(seconds * 1_000, Ordering::Relaxed);
@@ -44,7 +40,6 @@ async fn backlog(rig: &TestNode, rule: &Value) -> Value {
 #[tokio::test]
 async fn a_rule_runs_once_when_its_conditions_come_true_later() {
     let rig = rig().await;
-    upgrade(&rig);
     let mut rule = older_than(60, is_urgent());
     save(&rig, &rule).await;
     let id = rig.waiting_conversation().await;
@@ -76,7 +71,6 @@ async fn a_rule_runs_once_when_its_conditions_come_true_later() {
 #[tokio::test]
 async fn a_rule_runs_after_a_snooze() {
     let rig = rig().await;
-    upgrade(&rig);
     let is_open = json!([{"field": "status", "operator": "is", "values": ["open"]}]);
     save(&rig, &older_than(60, is_open)).await;
     let (snoozed, _) = rig.assigned_conversation().await;
@@ -107,7 +101,6 @@ async fn a_rule_runs_after_a_snooze() {
 #[tokio::test]
 async fn a_customer_is_unanswered_after_a_handoff() {
     let rig = rig().await;
-    upgrade(&rig);
     let aiko = rig.node.state.read().tenant(OWN_TENANT).unwrap().agent(AIKO).unwrap();
     let mut settings = AgentSettings::clone(&aiko.settings);
     let is_bot = routing::command::Value::Bool(true);
@@ -137,7 +130,6 @@ async fn a_customer_is_unanswered_after_a_handoff() {
 #[tokio::test]
 async fn a_rule_reaches_the_backlog_unless_it_ignores_it() {
     let rig = rig().await;
-    upgrade(&rig);
     let id = rig.waiting_conversation().await;
     patch(&rig, &id, json!({"priority": 9})).await;
     inbox::start(&rig, "kai").await;
@@ -168,6 +160,7 @@ async fn a_rule_reaches_the_backlog_unless_it_ignores_it() {
 #[tokio::test]
 async fn an_upgrade_neither_repeats_runs_nor_sweeps_the_backlog() {
     let rig = rig().await;
+    *rig.node.older_version.lock() = Some(1);
     let skipped = inbox::start(&rig, "kai").await;
     pass(&rig, 100);
     let mut rule = older_than(60, json!([]));
@@ -179,7 +172,8 @@ async fn an_upgrade_neither_repeats_runs_nor_sweeps_the_backlog() {
     drain(&rig, &mut runner).await;
     assert_eq!(stats(&rig).await["runs"], 1);
 
-    upgrade(&rig);
+    *rig.node.older_version.lock() = None;
+    pass(&rig, 0);
     drain(&rig, &mut runner).await;
     // The shorter time has passed for all three.
     pass(&rig, 30);
@@ -194,7 +188,6 @@ async fn an_upgrade_neither_repeats_runs_nor_sweeps_the_backlog() {
 #[tokio::test]
 async fn rules_that_undo_each_other_stop() {
     let rig = rig().await;
-    upgrade(&rig);
     let (id, _) = rig.assigned_conversation().await;
     for (from, to) in [("open", "pending"), ("pending", "open")] {
         let trigger = json!({"type": "elapsed", "since": "status_change", "after_ms": 1_000});
@@ -215,7 +208,6 @@ async fn rules_that_undo_each_other_stop() {
 #[tokio::test]
 async fn a_dry_run_sees_conditions_that_came_true_later() {
     let rig = rig().await;
-    upgrade(&rig);
     let (id, _) = rig.assigned_conversation().await;
     pass(&rig, 600);
     patch(&rig, &id, json!({"status": "pending"})).await;

@@ -24,8 +24,11 @@ pub(super) struct Thread {
 }
 
 impl Thread {
-    pub(super) async fn new(mut settings: Value) -> Self {
-        let rig = crate::tests::rig().await;
+    pub(super) async fn new(settings: Value) -> Self {
+        Self::on(crate::tests::rig().await, settings).await
+    }
+
+    pub(super) async fn on(rig: TestNode, mut settings: Value) -> Self {
         settings["address"] = json!(MAILBOX);
         if settings["smtp"].is_null() {
             settings["smtp"] = json!("smtp://127.0.0.1:9");

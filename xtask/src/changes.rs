@@ -74,7 +74,7 @@ fn declared(suite: Suite) -> (&'static str, &'static str) {
         ),
         Suite::Api => (
             "analytics automation backup channels engagement files identity knowledge mcp quality reports streams voice webhooks workforce",
-            "docs/developers docs/reference/api node/sdk node/web/package-lock.json node/web/scripts node/web/sdk node/web/vite.sdk.config.ts",
+            "docs/developers docs/reference/api node/acceptance/mail/messages.py node/sdk node/web/package-lock.json node/web/scripts node/web/sdk node/web/vite.sdk.config.ts",
         ),
         Suite::Security => (
             "analytics automation backup channels engagement files identity knowledge mcp quality reports streams voice web webhooks workforce",

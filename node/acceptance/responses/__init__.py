@@ -1,0 +1,1 @@
+"""Tests of the places where SLAs, automation rules, business hours and reports meet."""

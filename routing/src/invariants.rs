@@ -12,8 +12,10 @@
 //! | I | Every phase has the timers that end it, and the queue manager receives every change. |
 //! | J | Overtaking is bounded ([`overtaking`]). A conversation keeps its age unless it is reopened or snoozed without `keep_age`. |
 //! | L | Bounded collections are within their limits. |
+//! | R | The owed response and its stopwatch match the conversation. Results are only added ([`results`]). |
 
 pub mod overtaking;
+pub mod results;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

@@ -3,6 +3,7 @@
 //!
 //! The invariants must hold after every command, and every offer must match the reference model. At the end, no
 //! conversation may wait while an eligible agent is free, and replaying the log must produce identical bytes.
+//! Each case runs in one of the log versions.
 
 #[path = "oracle/naive_report.rs"]
 mod naive_report;
@@ -13,13 +14,15 @@ use self::naive_report::NaiveReport;
 use crate::simulation::harness::generators::{self, TestStep, test_step};
 use crate::simulation::harness::naive::Naive;
 use proptest::prelude::*;
-use routing::command::{COMMAND_SCHEMA, Command, Envelope, IdempotencyKey, Principal, Timer};
-use routing::event::{AgentItem, AgentItemKind, Event, TenantEvent};
+use routing::command::{COMMAND_SCHEMA, Command, Envelope, IdempotencyKey, Principal, Timer, VERSION};
+use routing::event::{AgentItem, AgentItemKind, ClosedConversation, Event, TenantEvent};
 use routing::ids::{AgentId, Channel, ConversationId, Millis, TenantId};
+use routing::invariants::results::ResultHistory;
 use routing::invariants::{self, History};
 use routing::queue_manager::{Decision, DecisionOutcome, QueueManager};
 use routing::rejection::Rejection;
-use routing::report::{Metrics, RowKey, Subject};
+use routing::report::{Metrics, ResultKind, Results, RowKey, Subject, WaitScope};
+use routing::response::RESPONSES_SINCE;
 use routing::state::{State, Tenant};
 use routing::view::Views;
 
@@ -46,6 +49,9 @@ impl Flight {
 struct World {
     state: State,
     history: History,
+    results: ResultHistory,
+    /// The results of the conversations that have left memory.
+    evicted: Vec<Results>,
     log: Vec<(u64, Millis, Envelope)>,
     /// The KPIs as recomputed from events, for comparison with those that the state counted.
     report: NaiveReport,
@@ -63,10 +69,12 @@ struct World {
 }
 
 impl World {
-    fn new() -> Self {
+    fn new(version: u16) -> Self {
         let mut world = Self {
             state: State::new(),
             history: History::default(),
+            results: ResultHistory::default(),
+            evicted: Vec::new(),
             log: Vec::new(),
             report: NaiveReport::default(),
             left: BTreeMap::new(),
@@ -79,6 +87,7 @@ impl World {
             settled: Vec::new(),
             triages: false,
         };
+        world.state.enter(version);
         world
             .apply(Command::PutTenant { name: "t".into() }, None)
             .expect("a tenant");
@@ -123,12 +132,20 @@ impl World {
             if let Event::ReportClosed { key, metrics } = &event {
                 self.left.entry(key.clone()).or_default().add(metrics);
             }
+            if let Event::Archived { view, record, .. } = &event {
+                let (view, record) = ((**view).clone(), record.clone());
+                let summary = ClosedConversation { view, record }.into_summary();
+                self.evicted.push(summary.expect("the record is valid").results);
+            }
             self.history
                 .observe(&event)
                 .unwrap_or_else(|violation| panic!("{violation} after {envelope:?}"));
             self.unheard.push_back((index, event));
         }
-        let checked = invariants::check(&self.state).and_then(|()| self.history.check(self.tenant()));
+        let tenant = self.state.tenant(TENANT).expect("the tenant exists");
+        let checked = invariants::check(&self.state)
+            .and_then(|()| self.history.check(tenant))
+            .and_then(|()| self.results.check(tenant));
         checked.unwrap_or_else(|violation| panic!("{violation} after {envelope:?}"));
         result.map(|_| ())
     }
@@ -389,6 +406,12 @@ impl World {
         }
         counted.retain(|key, _| !matches!(key.subject, Subject::Tag { .. } | Subject::Load { .. }));
         self.report.end(self.state.at_ms());
+        if self.state.version() >= RESPONSES_SINCE {
+            // The reference model has the waits of version 1. `waits_balance` checks those of later versions.
+            for rows in [&mut counted, &mut self.report.rows] {
+                rows.retain(|key, _| !matches!(key.subject, Subject::Visits { .. } | Subject::Customers { .. }));
+            }
+        }
         naive_report::compare(&self.report, &counted);
     }
 
@@ -416,11 +439,42 @@ impl World {
             let ended = visits.answered + visits.abandoned + visits.canceled + visits.snoozed + visits.moved_out;
             assert!((ended..=ended + open).contains(&began), "{open} open: {visits:?}");
         }
+        if self.state.version() >= RESPONSES_SINCE {
+            self.results_match(&queues, WaitScope::Queue);
+            self.results_match(&customers, WaitScope::Customer);
+        }
+    }
+
+    /// Asserts that the conversations' results add up to the waits and first responses that the KPIs `counted`.
+    fn results_match(&self, counted: &Metrics, scope: WaitScope) {
+        let tenant = self.tenant();
+        let summaries = (tenant.conversations(None)).filter_map(|view| tenant.summary(view.conversation));
+        let in_memory = Vec::from_iter(summaries.map(|summary| summary.results));
+        // The number and the total duration of answered waits, of abandoned waits and of first responses.
+        let mut sums = [(0_u64, 0_u64); 3];
+        for (.., kind) in in_memory.iter().chain(&self.evicted).flat_map(Results::iter) {
+            let (index, ms) = match kind {
+                ResultKind::Wait(wait) if [scope, WaitScope::Both].contains(&wait.scope) => {
+                    (usize::from(!wait.is_answered), wait.waited_ms)
+                }
+                ResultKind::FirstResponse(ms) => (2, *ms),
+                _ => continue,
+            };
+            sums[index] = (sums[index].0 + 1, sums[index].1 + ms);
+        }
+        let (visits, work) = (&counted.visits, &counted.work);
+        let kpis = [
+            (visits.answered, visits.answered_wait_ms),
+            (visits.abandoned, visits.abandoned_wait_ms),
+            (work.replied, work.first_reply_ms),
+        ];
+        assert_eq!(sums, kpis, "{scope:?}");
     }
 
     /// Asserts that replaying the log, with or without a snapshot halfway, produces an identical state.
     fn replay(&self) {
         let mut again = State::new();
+        again.enter(self.state.version());
         let mut half = None;
         for (at, (index, at_ms, envelope)) in self.log.iter().enumerate() {
             if at == self.log.len() / 2 {
@@ -474,21 +528,22 @@ proptest! {
 
     #[test]
     #[ignore = "slow unless optimized: cargo xtask suite simulation"]
-    fn invariants_hold_with_unreliable_decisions(steps in prop::collection::vec(test_step(), 1..200)) {
-        let mut world = World::new();
+    fn invariants_hold_with_unreliable_decisions(steps in prop::collection::vec(test_step(), 1..200), version in 1..=VERSION) {
+        let mut world = World::new(version);
         for step in &steps {
             world.step(step);
         }
         world.quiet();
         world.close_quarter();
+        world.waits_balance();
         world.kpis();
         world.replay();
     }
 
     #[test]
     #[ignore = "slow unless optimized: cargo xtask suite simulation"]
-    fn invariants_hold_with_updates_and_merges(steps in prop::collection::vec(test_step(), 1..200)) {
-        let mut world = World { triages: true, ..World::new() };
+    fn invariants_hold_with_updates_and_merges(steps in prop::collection::vec(test_step(), 1..200), version in 1..=VERSION) {
+        let mut world = World { triages: true, ..World::new(version) };
         for step in &steps {
             world.step(step);
         }

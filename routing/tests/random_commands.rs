@@ -1,5 +1,6 @@
 //! Applies random valid and invalid commands to the state. The invariants must hold after each command, rejections must
 //! change nothing, and a state restored from a snapshot must end up identical to one that ran without interruption.
+//! A run uses log version 1, the newest version, or upgrades in between.
 
 #[path = "random/parts.rs"]
 mod parts;
@@ -14,6 +15,7 @@ use routing::conversation::features::FeatureState;
 use routing::event::feed::FeedItem;
 use routing::event::{ClosedConversation, ConversationChange, ConversationView, Event, TenantEvent};
 use routing::ids::*;
+use routing::invariants::results::ResultHistory;
 use routing::invariants::{self, History};
 use routing::settings::*;
 use routing::state::State;
@@ -148,8 +150,9 @@ fn agent_settings() -> impl Strategy<Value = (AgentId, AgentSettings)> {
     });
     let queues = proptest::collection::btree_map(queue(), membership, 1..4);
     let skills = proptest::collection::btree_map(skill(), 1u8..=10, 0..2);
-    (agent(), queues, skills, 1u16..4, 1u32..5, any::<bool>(), any::<bool>()).prop_map(
-        |(id, queues, skills, chats, total, can_self_assign, supervisor)| {
+    let roles = (any::<bool>(), proptest::bool::weighted(0.15));
+    (agent(), queues, skills, 1u16..4, 1u32..5, any::<bool>(), roles).prop_map(
+        |(id, queues, skills, chats, total, can_self_assign, (supervisor, is_bot))| {
             let mut channels = BTreeMap::new();
             let chat = ChannelCapacity {
                 concurrent_max: chats,
@@ -181,7 +184,7 @@ fn agent_settings() -> impl Strategy<Value = (AgentId, AgentSettings)> {
                 disconnect_grace_ms: 15_000,
                 rate: None,
                 warm_up_ms: 0,
-                attributes: BTreeMap::new(),
+                attributes: BTreeMap::from_iter(is_bot.then(|| (BOT.to_owned(), Value::Bool(true)))),
             };
             (id, settings)
         },
@@ -355,6 +358,7 @@ fn step() -> impl Strategy<Value = Step> {
 struct World {
     state: State,
     history: History,
+    results: ResultHistory,
     index: u64,
     now_ms: i64,
     applied: BTreeMap<&'static str, u32>,
@@ -364,15 +368,20 @@ struct World {
 
 impl World {
     fn new() -> Self {
+        Self::in_version(VERSION)
+    }
+
+    fn in_version(version: u16) -> Self {
         let mut world = Self {
             state: State::new(),
             history: History::default(),
+            results: ResultHistory::default(),
             index: 0,
             now_ms: 1_000_000,
             applied: BTreeMap::new(),
             stored: BTreeMap::new(),
         };
-        world.state.enter(routing::command::VERSION);
+        world.state.enter(version);
         world.apply(
             Command::PutTenant {
                 name: "acme".to_owned(),
@@ -402,6 +411,10 @@ impl World {
     }
 
     fn apply(&mut self, command: Command, key: Option<IdempotencyKey>) {
+        // A node does not propose such a command.
+        if command.since() > self.state.version() {
+            return;
+        }
         self.index += 1;
         let envelope = Envelope {
             schema: COMMAND_SCHEMA,
@@ -443,6 +456,7 @@ impl World {
         let tenant = self.state.tenant(TENANT).expect("the tenant");
         self.history
             .check(tenant)
+            .and_then(|()| self.results.check(tenant))
             .unwrap_or_else(|violation| panic!("{violation} after {envelope:?}"));
     }
 
@@ -586,10 +600,18 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 160, max_shrink_iters: 4_000, ..ProptestConfig::default() })]
 
     #[test]
-    fn invariants_hold_after_every_command(steps in proptest::collection::vec(step(), 1..160), cut in 0usize..160) {
-        let (mut one, mut other) = (World::new(), World::new());
+    fn invariants_hold_after_every_command(
+        steps in proptest::collection::vec(step(), 1..160),
+        cut in 0usize..160,
+        upgrade in prop_oneof![Just(0usize), 1usize..160],
+    ) {
+        let (mut one, mut other) = (World::in_version(1), World::in_version(1));
         let mut captured = None;
         for (n, step) in steps.iter().enumerate() {
+            if n == upgrade {
+                one.state.enter(VERSION);
+                other.state.enter(VERSION);
+            }
             one.step(step);
             other.step(step);
             if n == cut {

@@ -3,6 +3,7 @@
 //! After every command, the runner checks all invariants, compares the event history with the state, and verifies a
 //! snapshot round trip. A rejected command must change nothing. Scripts named `qm_*` test the queue manager. Labels
 //! such as R21 in their comments refer to the rows of `docs/reference/routing-capabilities.md`.
+//! Scripts named `v2_*` enable log version 2, and the others run in version 1.
 //!
 //! `UPDATE_GOLDENFILES=1 cargo test -p kaiwa-routing --test routing scripts` regenerates the traces. Review the changes
 //! before you commit them.
@@ -17,6 +18,8 @@ mod parse;
 mod participants;
 #[path = "script/policy.rs"]
 mod policy;
+#[path = "script/results.rs"]
+mod results;
 #[path = "script/runner.rs"]
 mod runner;
 #[path = "script/send_email.rs"]
@@ -94,6 +97,7 @@ fn failover_does_not_change_decisions() {
 ///
 /// `format_states.txt` records the state's digest and snapshot hash after each script. Run with `KAIWA_UPDATE=1` to add
 /// lines for new scripts. Existing lines are never rewritten, so add a script instead of editing the commands of one.
+/// Log version 2 can change until it is released, so its scripts are left out.
 #[test]
 fn the_format_identifier_covers_the_state_after_each_script() {
     let tests = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests");
@@ -108,7 +112,7 @@ fn the_format_identifier_covers_the_state_after_each_script() {
     let lines = recorded.lines().skip(1);
     let known: BTreeMap<&str, &str> = lines.filter_map(|line| line.split_once(' ')).collect();
     let (mut current, mut changed) = (header.clone(), Vec::new());
-    for name in names(|_| true) {
+    for name in names(|name| !name.starts_with("v2_")) {
         let script = std::fs::read_to_string(tests.join("scripts").join(&name)).expect("a script");
         let mut runner = runner::Runner::with_fixed_estimates();
         goldenscript::generate(&mut runner, &script).unwrap_or_else(|error| panic!("{name}: {error}"));

@@ -15,6 +15,7 @@
 //! - H: Replicas are equal at equal indexes, including those restored from snapshots.
 //! - I: No timer fires early or is lost, and no conversation waits while an eligible agent is free.
 //! - J: Conversations are offered in queue order.
+//! - R: A conversation's owed response is consistent, and its results are only added to.
 //!
 //! Set `KAIWA_SIMULATION_SEEDS=1000..2000` to run a different range of seeds.
 

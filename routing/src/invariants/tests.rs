@@ -8,6 +8,7 @@ use crate::command::{Body, COMMAND_SCHEMA, Command, Envelope, Explanation, Prese
 use crate::event::{AgentItem, AgentItemKind, Entry, OfferOutcome, UnassignReason};
 use crate::ids::Channel;
 use crate::ids::CustomerId;
+use crate::report::{Credit, ResultKind, Results};
 use crate::settings::{AgentSettings, Capacity, Classification, Membership, QueueSettings};
 use crate::view::Presence;
 
@@ -43,7 +44,12 @@ fn agent_settings(concurrent_max: u16) -> AgentSettings {
 
 /// Returns a state in which one conversation is offered to one agent, and the history of its events.
 fn offered() -> (State, History) {
+    offered_in_version(1)
+}
+
+fn offered_in_version(version: u16) -> (State, History) {
     let (mut state, mut history) = (State::new(), History::default());
+    state.enter(version);
     let commands = [
         Command::PutTenant {
             name: "acme".to_owned(),
@@ -322,4 +328,49 @@ fn history_check_detects_missing_event() {
         .check(state.tenant(TENANT).expect("the tenant"))
         .expect_err("a violation");
     assert_eq!(violation.letter, 'I');
+}
+
+#[test]
+fn r_detects_a_wrong_stopwatch_or_owed_response() {
+    let accept = Envelope {
+        schema: COMMAND_SCHEMA,
+        tenant: TENANT,
+        key: None,
+        command: Command::AcceptOffer {
+            conversation: C,
+            agent: MIA,
+            epoch: Epoch(1),
+        },
+    };
+    for fault in 0..3 {
+        let (mut state, _) = offered_in_version(crate::command::VERSION);
+        state.apply(9, 2_000, &accept, &mut Vec::new()).expect("applied");
+        check(&state).expect("invariants hold");
+        let tenant = state.tenant_mut(TENANT).expect("the tenant");
+        let row = tenant.stored.conversations.get_mut(&C).expect("c");
+        match fault {
+            0 => row.extension_mut().responses = None,
+            1 => row.responses_mut().expect("a stopwatch").owed = None,
+            _ => row.responses_mut().expect("a stopwatch").stopwatch.calendar = Some(crate::ids::CalendarId(1)),
+        }
+        assert_eq!(check(&state).expect_err("a violation").letter, 'R', "fault {fault}");
+    }
+}
+
+#[test]
+fn r_detects_a_rewritten_result() {
+    let of = |agent, kinds: &[ResultKind]| {
+        let (mut results, queue) = (Results::default(), Some(SUPPORT));
+        for kind in kinds {
+            results.record(1_000, Credit { agent, queue }, kind.clone());
+        }
+        results
+    };
+    let next = ResultKind::NextResponses { count: 1, total_ms: 5 };
+    let kinds = [next.clone(), ResultKind::Rating(1), next, ResultKind::Return];
+    let before = of(Some(MIA), &kinds[..2]);
+    assert!(results::extends(&of(Some(MIA), &kinds), &before));
+    assert!(!results::extends(&of(None, &kinds), &before));
+    assert!(!results::extends(&of(Some(MIA), &kinds[..1]), &before));
+    assert!(!results::extends(&before, &of(Some(MIA), &kinds[..3])));
 }

@@ -1,7 +1,9 @@
 //! Parses the script commands for channel messages, contacts and bot turns.
 
 use routing::command::{Command, Principal, Value};
-use routing::conversation::channels::{ACCOUNT_KIND, Bounce, ChannelAddress, DeliveryStatus, SentMessage};
+use routing::conversation::channels::{
+    ACCOUNT_KIND, Bounce, ChannelAddress, DeliveryStatus, OutboundStart, SentMessage,
+};
 use routing::conversation::email::{Email, Mailbox, SenderClaim};
 use routing::conversation::quarantine::QuarantineReason;
 use routing::conversation::turn::{BotActions, BotOutcome, Turn};
@@ -11,7 +13,7 @@ use routing::platform::contacts::ContactUpdate;
 use routing::settings::Classification;
 use routing::settings::resources::{ResourceChange, ResourceContent, ResourceId};
 
-use super::parse::{Arguments, Fallible, Names, attributes, body, parts, principal};
+use super::parse::{Arguments, Fallible, Names, attributes, body, classification, parts, principal};
 
 /// Parses an inbound message, such as `receive c1 hana@line id=7 queues=support text`. If the message starts a new
 /// conversation, that conversation is named `c1`.
@@ -123,6 +125,30 @@ pub(super) fn write_first(names: &mut Names, args: &mut Arguments<'_>) -> Fallib
         pace_ms: args.duration("pace", 0)?,
         body: body(args.next("text")?),
     })
+}
+
+/// Parses `start_outbound c1 hana@email queues=support TEXT`. The principal of the line's `key=` is the author.
+pub(super) fn start_outbound(names: &mut Names, args: &mut Arguments<'_>) -> Fallible<Command> {
+    let conversation = names.conversation(args.next("conversation")?);
+    let (customer, account) = args
+        .next("customer@account")?
+        .split_once('@')
+        .ok_or("customer@account")?;
+    Ok(Command::StartOutbound(Box::new(OutboundStart {
+        to: ChannelAddress {
+            account: account.into(),
+            address: customer.into(),
+        },
+        conversation,
+        channel: Channel(account.to_owned()),
+        customer: CustomerId(customer.to_owned()),
+        attributes: attributes(args),
+        tags: Default::default(),
+        classification: classification(names, args)?,
+        message: Some(body(args.next("text")?)),
+        schedule: None,
+        callback: None,
+    })))
 }
 
 /// Parses `external c1 driver ken@line`, which adds an external participant. Omitting the address removes the

@@ -181,9 +181,10 @@ pub(super) fn requirements(text: Option<&str>) -> Fallible<Vec<Requirement>> {
 }
 
 pub(super) fn principal(names: &mut Names, text: &str) -> Principal {
-    match text.strip_prefix("admin@") {
-        Some(admin) => Principal::Admin(admin.to_owned()),
-        None => Principal::Agent(names.agent(text)),
+    match text.split_once('@') {
+        Some(("admin", name)) => Principal::Admin(name.to_owned()),
+        Some(("customer", name)) => Principal::Customer(CustomerId(name.to_owned())),
+        _ => Principal::Agent(names.agent(text)),
     }
 }
 
@@ -434,7 +435,7 @@ fn resources(names: &mut Names, args: &mut Arguments<'_>) -> Fallible<Command> {
     })
 }
 
-/// Parses one step of a file upload: `upload 1 begin c1 bytes=70000`, `upload 1 part at=0 bytes=65536`,
+/// Parses one step of a file upload: `upload 1 begin c1 bytes=70000 [by=mia]`, `upload 1 part at=0 bytes=65536`,
 /// `upload 1 finish`, `upload 1 remove` to cancel it, or `upload 1 delete c1 bytes=70000` for a finished file.
 fn upload(names: &mut Names, args: &mut Arguments<'_>) -> Fallible<Command> {
     let file = FileId(args.next("file")?.parse()?);
@@ -442,13 +443,14 @@ fn upload(names: &mut Names, args: &mut Arguments<'_>) -> Fallible<Command> {
     let conversation = matches!(did, "begin" | "delete")
         .then(|| args.next("conversation"))
         .transpose()?;
+    let by = principal(names, args.key("by").unwrap_or("admin@root"));
     let mut number = |key| Fallible::Ok(args.key(key).map_or(Ok(0), str::parse)?);
     let (bytes, offset) = (number("bytes")?, number("at")?);
     Ok(match (did, conversation) {
         ("begin", Some(conversation)) => Command::BeginFile {
             file,
             conversation: names.conversation(conversation),
-            by: Principal::Admin("root".to_owned()),
+            by,
             name: "a.png".to_owned(),
             bytes,
             role: routing::conversation::files::FileRole::Message,
@@ -471,7 +473,7 @@ fn upload(names: &mut Names, args: &mut Arguments<'_>) -> Fallible<Command> {
                 bytes,
                 by_visitor: false,
             },
-            by: Principal::Admin("root".to_owned()),
+            by,
         },
         _ => Command::RemoveFile { file },
     })
@@ -559,6 +561,7 @@ pub(super) fn command(names: &mut Names, name: &str, args: &mut Arguments<'_>) -
         "delivery" => customers::delivery_status(names, args)?,
         "accounts" => customers::accounts(args),
         "write_first" => customers::write_first(names, args)?,
+        "start_outbound" => customers::start_outbound(names, args)?,
         "external" => customers::external_participant(names, args)?,
         "reroute" => Command::Reroute {
             conversation: names.conversation(args.next("conversation")?),

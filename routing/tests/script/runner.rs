@@ -2,6 +2,7 @@
 //!
 //! In addition to the state machine commands in `parse.rs`, a script can use:
 //!
+//! - `version 2` enables a log version.
 //! - `wait 5s` advances the clock without firing any timers.
 //! - `due` fires all due timers in order, as a queue manager would.
 //! - `run [limit=N]` applies the queue manager's decisions until it has no more.
@@ -12,6 +13,7 @@
 //!   state.
 //! - `show why|words CONVERSATION [AGENT]` explains a conversation's routing as raw data or in sentences.
 //! - `show estimate|decision CONVERSATION` prints its position and estimated wait, or the reasons for its last offer.
+//! - `show results CONVERSATION` prints since when its customer is waiting, and the results that count in reports.
 //! - `show audit` prints the audit records added since the last call. Their hashes are always verified but not printed.
 //! - `show outlook CHANNEL queues=QUEUE [required=…]` prints the staffing and the estimate for a new conversation.
 //! - `draft`, `activate`, `show policies` and `show policy VERSION` are described in `policy.rs`.
@@ -28,6 +30,7 @@ use routing::command::{COMMAND_SCHEMA, Command, Envelope, IdempotencyKey, Princi
 use routing::event::audit::AuditVerifier;
 use routing::event::{ClosedConversation, Event, Receipt, TenantEvent};
 use routing::ids::{AgentId, ConversationId, CustomerId, Millis, QueueId, TenantId};
+use routing::invariants::results::ResultHistory;
 use routing::invariants::{self, History};
 use routing::queue_manager::explanation;
 use routing::queue_manager::{DecisionOutcome, QueueManager};
@@ -37,7 +40,7 @@ use routing::state::State;
 use routing::view::Views;
 
 use super::parse::{self, Arguments, Names};
-use super::{policy, trace, triage};
+use super::{policy, results, trace, triage};
 
 const TENANT: TenantId = TenantId(1);
 /// The maximum number of loop iterations in the `run` and `due` script commands. Exceeding it is treated as an infinite
@@ -80,6 +83,7 @@ enum Show {
 pub(super) struct Runner {
     state: State,
     history: History,
+    results: ResultHistory,
     names: Names,
     queue_manager: Option<QueueManager>,
     index: u64,
@@ -104,6 +108,7 @@ impl Runner {
         Self {
             state: State::new(),
             history: History::default(),
+            results: ResultHistory::default(),
             names: Names::default(),
             queue_manager: None,
             index: 0,
@@ -210,6 +215,7 @@ impl Runner {
         invariants::check(&self.state)?;
         if let Some(tenant) = self.state.tenant(TENANT) {
             self.history.check(tenant)?;
+            self.results.check(tenant)?;
         }
         through_bytes(&self.state).map(drop)
     }
@@ -487,6 +493,10 @@ impl Runner {
                 let view = tenant.conversation(id).ok_or("no such conversation")?;
                 writeln!(out, "{} {}", self.names.c(id), super::sla::describe(&view))?;
             }
+            "results" => {
+                let id = self.names.conversation(args.next("conversation")?);
+                writeln!(out, "{}", results::describe(tenant, &self.names, id)?)?;
+            }
             "policies" => {
                 for version in tenant.policies() {
                     writeln!(out, "{}", policy::version(&self.names, version))?;
@@ -620,6 +630,7 @@ impl goldenscript::Runner for Runner {
                 self.now_ms += parse::millis(words.next("duration")?)?;
                 writeln!(out, "it is {}", trace::time(self.now_ms))?;
             }
+            "version" => self.state.enter(words.next("version")?.parse()?),
             "due" => self.due(&mut out)?,
             "run" => {
                 let limit = words.number("limit", 64)?;

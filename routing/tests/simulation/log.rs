@@ -141,6 +141,9 @@ impl Replica {
             .then(|| self.state.full_hash());
         let digest = self.state.digest();
         if first {
+            if let Some(tenant) = self.tenant() {
+                oracle.results.check(tenant)?;
+            }
             if whole.is_some() {
                 oracle.check_whole(&self.state)?;
             }

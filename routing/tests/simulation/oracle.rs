@@ -8,6 +8,7 @@ use routing::command::{Author, Body, Command, Envelope, IdempotencyKey, Timer};
 use routing::event::{AgentItem, AgentItemKind, Entry, EntryKind, Event, Receipt};
 use routing::helpdesk::MergeDirection;
 use routing::ids::{AgentId, ConversationId, CustomerId, Epoch, Millis, QueueId, Seq};
+use routing::invariants::results::ResultHistory;
 use routing::invariants::{self, History, Violation};
 use routing::rejection::Rejection;
 use routing::settings::QueueSettings;
@@ -44,6 +45,7 @@ enum Claim {
 #[derive(Debug, Default)]
 pub(super) struct Oracle {
     history: History,
+    pub results: ResultHistory,
     at_ms: Millis,
     commands: u64,
     /// The result (receipt) of the first successful command with each idempotency key. Every retry must return the same

@@ -6,11 +6,13 @@ use std::collections::BTreeMap;
 use super::agent::Agent;
 use super::conversation::{Alarm, Conversation, ConversationExtras, Stage};
 use super::index::Index;
+use super::sla::OwedResponse;
 use super::tenant::Tenant;
 use crate::command::Reader;
 use crate::helpdesk::ConversationStatus;
 use crate::ids::{AgentId, Channel, ConversationId, QueueId};
 use crate::limits;
+use crate::report::ResultKind;
 use crate::settings::AbsentAssignee;
 use crate::sla::{SlaMetric, SlaStatus};
 use crate::state::report::WaitingClass;
@@ -36,6 +38,7 @@ impl Tenant {
                 self.check_participants(row)?;
                 self.check_triage(row)?;
                 self.check_sla(row)?;
+                self.check_responses(row)?;
                 check_alarms(row)?;
                 check_cursors(row)?;
                 check_relaxed(row)?;
@@ -172,6 +175,50 @@ impl Tenant {
             })?;
         }
         Ok(())
+    }
+
+    /// Checks the response that a conversation owes, its stopwatch and its results.
+    fn check_responses(&self, row: &Conversation) -> Result<(), Violation> {
+        // Rows from log version 1 get their state when they change, and keep what that version recorded.
+        let (id, is_all_new) = (row.id, self.stored.responses_since_ms == Some(0));
+        let Some(state) = row.responses() else {
+            return holds('R', !is_all_new || !row.open() || row.in_queue(), || {
+                format!("{id} is {} but has no stopwatch", row.stage.as_str())
+            });
+        };
+        let kind = row.tracking.extended.owed;
+        let is_consistent = match kind {
+            // The customer of an outbound conversation may not have written yet.
+            OwedResponse::First => true,
+            OwedResponse::Next => state.owed.is_some(),
+            OwedResponse::Nothing => state.owed.is_none(),
+        };
+        holds('R', is_consistent, || {
+            format!("{id} owes the response {kind:?} since {:?}", state.owed)
+        })?;
+        holds('R', !is_all_new || !row.awaiting_reply || state.owed.is_some(), || {
+            format!("{id} has an unanswered message but owes no response")
+        })?;
+        let owner = row.owner().and_then(|agent| self.stored.agents.get(&agent));
+        let turn = row.turn(owner.is_some_and(|owner| owner.settings.is_bot()));
+        let queue = row.queue.and_then(|queue| self.stored.queues.get(&queue));
+        let has_its_calendar = state.stopwatch.calendar == queue.and_then(|queue| queue.settings.calendar);
+        holds(
+            'R',
+            state.stopwatch.turn == turn && (has_its_calendar || !row.open()),
+            || {
+                format!(
+                    "{id} needs the turn {turn:?} and its queue's calendar, but has {:?}",
+                    state.stopwatch
+                )
+            },
+        )?;
+        let Some(results) = &state.results else { return Ok(()) };
+        let first_responses = (results.iter()).filter(|(.., kind)| matches!(kind, ResultKind::FirstResponse(_)));
+        holds('R', first_responses.count() <= 1, || {
+            format!("{id} has more than one first response")
+        })?;
+        bounded("results", results.iter().count(), limits::RESULTS_MAX)
     }
 
     /// Checks that each participant and invited agent is permitted in their role and appears only once.

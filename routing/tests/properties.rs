@@ -434,7 +434,7 @@ impl World {
             .conversations(None)
             .filter(|view| view.ended_at_ms.is_none())
             .count() as u64;
-        for visits in [queues.visits, customers.visits] {
+        for visits in [&queues.visits, &customers.visits] {
             let began = visits.arrived + visits.moved_in;
             let ended = visits.answered + visits.abandoned + visits.canceled + visits.snoozed + visits.moved_out;
             assert!((ended..=ended + open).contains(&began), "{open} open: {visits:?}");

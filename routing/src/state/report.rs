@@ -221,6 +221,7 @@ fn moves(before: Option<&Conversation>, after: Option<&Conversation>) -> bool {
         || a.since_ms != b.since_ms
         || a.extras != b.extras
         || a.waits() != b.waits()
+        || a.is_unasked() != b.is_unasked()
         || tally::differs(a, b)
 }
 

@@ -14,6 +14,7 @@ use crate::ids::{CustomerId, Epoch, Millis, Seq};
 use crate::limits;
 use crate::platform::contacts::{ContactUpdate, ContactUpdateRecord, Feedback, FeedbackKind};
 use crate::rejection::Rejection;
+use crate::response::{Effect, RESPONSES_SINCE};
 use crate::settings::{Classification, Selector};
 use crate::state::conversation::ownership;
 use crate::state::conversation::response;
@@ -305,6 +306,12 @@ fn open_row(
     (row.awaiting_reply, row.customer_spoke) = (open.awaiting_reply, true);
     if open.awaiting_reply {
         row.owe_response(d.at_ms);
+    }
+    if open.awaiting_reply && d.version >= RESPONSES_SINCE {
+        // Otherwise the next response would count from the start of the conversation.
+        let asks = |entry: &&Entry| Effect::of_entry(&entry.kind, |_| false) == Effect::Asks;
+        let message = transcript.entries.iter().rfind(asks);
+        row.tracking.activity.customer_message_ms = message.map_or(0, |entry| entry.at_ms);
     }
     row.tracking.activity.status_change_ms = d.at_ms;
     row.extras_mut().promised = true;

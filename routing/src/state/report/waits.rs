@@ -336,14 +336,15 @@ impl ReportFold<'_> {
         if row.has_agent_reply() && waits.queue.is_none() && before.is_some_and(is_continued) {
             return;
         }
-        let (now, was) = (
-            WaitMark::now(row, self.at_ms),
-            before.filter(|before| before.is_active_in_queue()),
-        );
-        // The customer of an outbound conversation is not waiting.
-        if row.responses().is_some_and(|state| state.owed.is_none()) && !row.replied {
+        // The customer of an outbound conversation is not waiting, and arrives with their first message.
+        let owes_nothing = row.responses().is_some_and(|state| state.owed.is_none());
+        if owes_nothing && !row.replied {
             return;
         }
+        let (now, was) = (
+            WaitMark::now(row, self.at_ms),
+            before.filter(|before| before.is_active_in_queue() && (owes_nothing || !before.is_unasked())),
+        );
         let moved_on = was.filter(|was| was.queue != row.queue);
         if let (Some(was), Some(began)) = (moved_on, waits.queue.and_then(|wait| wait.began)) {
             self.book_wait(RowScope::Queue(was.queue), row, began.at_ms, |row| {

@@ -76,7 +76,7 @@ pub(super) async fn preview_rule_backlog(
         Some(_) => state.query(tenant, query::Policy { version: None }).await?.policy,
         None => None,
     };
-    backlog.ignore_before_ms = clock_of(policy.as_ref(), calendar)?.started_before_ms(now_ms, after_ms);
+    backlog.ignore_before_ms = clock_of(policy.as_deref(), calendar)?.started_before_ms(now_ms, after_ms);
     let name = request.name.unwrap_or_default();
     let signal = Signal::Overdue(name.clone());
     let mut next = Some(ConversationId(0));

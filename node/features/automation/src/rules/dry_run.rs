@@ -170,7 +170,7 @@ impl DryRun {
             }
             false => None,
         };
-        let clock = clock_of(policy.as_ref(), calendar)?;
+        let clock = clock_of(policy.as_deref(), calendar)?;
         let holds_on_states = holds_on_states(&self.state, self.tenant).await?;
         for hit in self
             .state

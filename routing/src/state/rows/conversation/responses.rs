@@ -167,6 +167,12 @@ impl Conversation {
         Some(owed?.at_ms)
     }
 
+    /// Returns whether a program started the conversation, and neither the customer nor anyone else has written since.
+    pub(crate) fn is_unasked(&self) -> bool {
+        let is_first = self.tracking.extended.owed == OwedResponse::First && !self.replied;
+        is_first && self.responses().is_some_and(|state| state.owed.is_none())
+    }
+
     /// Returns the agent and the queue for a result that happens now.
     pub(crate) fn credit(&self) -> Credit {
         let (agent, queue) = (self.assignee(), self.queue);
@@ -193,6 +199,10 @@ impl Conversation {
             std::mem::replace(&mut self.tracking.extended.owed, OwedResponse::Nothing) == OwedResponse::First;
         let (credit, is_assigned) = (Credit { agent, ..self.credit() }, self.owner().is_some());
         let state = self.responses_mut()?;
+        // Release 1.0 recorded a bot's reply as the first response, and that figure stays.
+        let is_recorded =
+            |results: &Results| (results.iter()).any(|(.., kind)| matches!(kind, ResultKind::FirstResponse(_)));
+        let is_first = is_first && !state.results.as_deref().is_some_and(is_recorded);
         let owed_ms = state.owed_ms().filter(|_| !is_spoken);
         let picked_up_ms = match is_assigned && state.stopwatch.turn != Turn::Bot {
             true => state.assigned_ms,

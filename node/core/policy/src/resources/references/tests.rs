@@ -113,7 +113,7 @@ fn leaves_of(kind: &Kind) -> Vec<Leaf> {
 /// Returns whether a field is named after something that can be deleted, such as `team` or `queues`.
 fn is_named(leaf: &Leaf) -> bool {
     let others = ["queue", "agent", "calendar", "skill", "sla", "field", "account"];
-    let is_kind = |word: &str| Kind::named(word).is_some() || others.iter().any(|other| *other == word);
+    let is_kind = |word: &str| Kind::named(word).is_some() || others.contains(&word);
     let name = leaf.path.rsplit('/').find(|step| *step != "*").unwrap();
     is_kind(name) || name.strip_suffix('s').is_some_and(is_kind)
 }

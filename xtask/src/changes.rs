@@ -45,8 +45,9 @@ fn declared(suite: Suite) -> (&'static str, &'static str) {
             "docs/operators/site-failover.md",
         ),
         Suite::Failover => ("reports webhooks", "docs/reference/metrics.md"),
-        Suite::KnownBugs => ("reports webhooks", ""),
-        Suite::Simulation | Suite::Fuzz => ("", ""),
+        Suite::KnownBugs => ("automation reports webhooks", ""),
+        Suite::Simulation => ("automation", ""),
+        Suite::Fuzz => ("", ""),
         Suite::Workforce => ("backup reports workforce", ""),
         // The web application's types come from the API description, to which every feature contributes.
         Suite::Web => (

@@ -360,11 +360,18 @@ impl Suites<'_> {
                 "--nocapture",
             )
         };
+        let modeled = |name, bug: &str| {
+            let filter = format!("known_bug_{bug}");
+            optimized_test(name, "--package kaiwa-server --test responses", &filter)
+        };
         vec![
             self.harness("processes", "bugs"),
             simulated("cluster"),
             simulated("routing"),
             optimized_test("moves", "--package kaiwa-engine --test moves", "known_bug"),
+            modeled("bot-reply", "bot_reply_is_a_response"),
+            modeled("merged-results", "merge_drops_results"),
+            modeled("night-hours", "night_counts"),
             self.repair("repair", "test_known_bug.py"),
         ]
     }
@@ -410,6 +417,12 @@ impl Suites<'_> {
                 "--package kaiwa-server --lib",
                 "tenant_balancer::simulation",
                 100,
+            ),
+            seeded(
+                "reports-model",
+                "--package kaiwa-server --test responses",
+                "days::the_node --nocapture",
+                1000,
             ),
             seeded("transport", "--package kaiwa-cluster --test links", "", 24),
             properties(routing("properties", others), 256),

@@ -2,6 +2,7 @@
 //! clock.
 //!
 //! [`days`] compares generated days with an independent [`model`]. `KAIWA_SIMULATION_SEEDS=100..200` selects the seeds.
+//! [`table`] checks what each author and kind of entry means to each consumer.
 //!
 //! These tests have their own binary, because failpoints are global to the process.
 
@@ -11,6 +12,7 @@ mod generator;
 mod ledger;
 mod model;
 mod node;
+mod table;
 
 use parking_lot::RwLock;
 

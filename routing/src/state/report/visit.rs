@@ -17,7 +17,10 @@ impl ReportFold<'_> {
             let subject = Subject::Queue { queue, channel };
             self.book(quarter_hour_of(after.since_ms), subject, |row| row.visits.offline += 1);
         }
-        if !is_undo && after.open() && !after.has_agent_reply() && before.is_some_and(|before| !before.open()) {
+        // If staff reopen an unanswered conversation, its response has been owed since an earlier time.
+        let asks_now = after.responses().is_none() || after.owed_since_ms() == Some(self.at_ms);
+        let is_reopened = after.open() && before.is_some_and(|before| !before.open());
+        if is_reopened && asks_now && !is_undo && !after.has_agent_reply() {
             self.mark(after, Mark::Contacted);
             after.record_result(self.at_ms, after.credit(), ResultKind::Return);
         }

@@ -156,12 +156,17 @@ impl Conversation {
     /// Lengthens the current waits to that of a merged conversation, if its customer has waited longer.
     pub(crate) fn inherit_wait(&mut self, source: &Self) {
         let reading = |row: &Self| row.responses().map(|state| state.stopwatch.people_ms);
-        let (Some(began), Some(theirs), Some(ours)) = (source.began_to_wait(), reading(source), reading(self)) else {
+        let (Some(in_queue), Some(theirs), Some(ours)) = (source.began_to_wait(), reading(source), reading(self))
+        else {
             return;
         };
+        let overall = source.waits().get().customer.and_then(|wait| wait.began);
         let mut waits = self.waits().get();
-        for wait in [&mut waits.customer, &mut waits.queue].into_iter().flatten() {
-            if let Some(mark) = &mut wait.began {
+        for (wait, began) in [
+            (&mut waits.customer, overall.unwrap_or(in_queue)),
+            (&mut waits.queue, in_queue),
+        ] {
+            if let Some(mark) = wait.as_mut().and_then(|wait| wait.began.as_mut()) {
                 mark.rested_ms += began.until_reading(theirs).saturating_sub(mark.until_reading(ours));
             }
         }
@@ -563,7 +568,8 @@ impl ReportFold<'_> {
         })
     }
 
-    /// Continues waits that were counted as canceled. If that count has left memory, the conversation arrives again.
+    /// Continues waits that were counted as canceled. If that count has left memory, the conversation counts as a second
+    /// arrival. Log version 1 then also restarts its wait.
     pub(super) fn restore_waits(&mut self, row: &mut Conversation, waits: &Waits) {
         let keys: Vec<RowKey> = [
             (RowScope::Queue(row.queue), waits.queue),
@@ -574,11 +580,14 @@ impl ReportFold<'_> {
         .collect();
         let rows = &mut self.report.rows;
         let is_counted = |key: &RowKey| rows.get(key).is_some_and(|metrics| metrics.visits.canceled > 0);
-        if keys.is_empty() || !keys.iter().all(is_counted) {
+        if keys.is_empty() || (row.responses().is_none() && !keys.iter().all(is_counted)) {
             return;
         }
         for key in keys {
-            rows.change(key, |metrics| metrics.visits.canceled -= 1);
+            rows.change(key, |metrics| match metrics.visits.canceled {
+                0 => metrics.visits.arrived += 1,
+                _ => metrics.visits.canceled -= 1,
+            });
         }
         if waits.customer.is_some() {
             row.service.first_wait = row.service.first_wait.filter(|wait| wait.end != WaitEnd::Canceled);

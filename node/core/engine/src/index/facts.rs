@@ -195,7 +195,8 @@ impl FactsBuilder {
             return Ok(None);
         };
         let is_discarded = view.spam || view.merged_into.is_some();
-        if is_discarded && summary.results.iter().next().is_none() {
+        let has_results = summary.results.iter().next().is_some();
+        if is_discarded && !has_results {
             return Ok(None);
         }
         let (metrics, agent) = (&summary.metrics, view.assignee.or(summary.last_agent));
@@ -203,7 +204,7 @@ impl FactsBuilder {
         let has_waited = matches!(view.phase, Phase::Waiting | Phase::Offered)
             || visits.answered + visits.abandoned + visits.canceled + visits.offline > 0;
         // Campaign messages and survey invitations count only once the customer answers.
-        if !has_waited && !self.has_customer_message && agent.is_none() {
+        if !has_waited && !has_results && !self.has_customer_message && agent.is_none() {
             return Ok(None);
         }
         // The conversation remembers its last bot even if that has been deleted.

@@ -130,6 +130,7 @@ impl Indexer {
                 teams: teams.collect(),
                 starts: Vec::new(),
                 repeat_window_ms: tenant.fcr_window_ms(),
+                responses_since_ms: tenant.responses_since_ms(),
             };
             (tenant.feed().1, context)
         };

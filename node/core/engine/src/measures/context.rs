@@ -58,6 +58,8 @@ pub(crate) struct Context {
     /// The contact and the time of each start or return that may be a repeat contact, sorted.
     pub starts: Vec<(u64, Millis)>,
     pub repeat_window_ms: u64,
+    /// The time from which conversations have all their results recorded, or `None` under log version 1.
+    pub responses_since_ms: Option<Millis>,
 }
 
 impl Context {

@@ -396,7 +396,8 @@ impl Measure {
                     let mut results = facts.results.iter();
                     let is_only = !results
                         .any(|(other_ms, _, kind)| other_ms != at_ms && matches!(kind, ResultKind::Closure { .. }));
-                    let was_reopened = facts.is_reopened && is_only && facts.closed_at_ms.is_some();
+                    let is_old = (context.responses_since_ms).is_none_or(|since_ms| facts.started_at_ms < since_ms);
+                    let was_reopened = is_old && facts.is_reopened && is_only && facts.closed_at_ms.is_some();
                     u64::from(!was_reopened && !context.has_repeat(facts, Some(at_ms)))
                 }
                 _ => return None,

@@ -59,6 +59,8 @@ pub struct Demand {
     /// Whether the conversation is never assigned automatically, because it is asynchronous and its queue is pick-only.
     pub awaits_pick: bool,
     /// Whether the conversation is new, and is withheld from agents until the automation rules have been evaluated on it.
+    /// It is not serialized, because the digest of log version 1 covers this struct.
+    #[serde(skip)]
     pub awaits_rules: bool,
     /// The conversation's preferred agent, if they were passed over because they could not take it in time.
     pub skipped_agent: Option<AgentId>,

@@ -907,11 +907,17 @@ impl TestNode {
     /// its assignment epoch, which the agent's requests must include.
     pub async fn assigned_conversation(&self) -> (String, u64) {
         let id = self.waiting_conversation().await;
+        let epoch = self.assign(&id).await;
+        (id, epoch)
+    }
+
+    /// Assigns a waiting conversation to the agent `aiko`, and returns the assignment epoch.
+    pub async fn assign(&self, id: &str) -> u64 {
         self.post("/v1/me/sign-in", &agent("aiko"), json!({})).await.ok();
-        let Epoch(epoch) = self.offer(&id, AIKO);
+        let Epoch(epoch) = self.offer(id, AIKO);
         let path = format!("/v1/conversations/{id}/offer/accept");
         let receipt = self.post(&path, &agent("aiko"), json!({"epoch": epoch})).await.ok();
-        (id, receipt["epoch"].as_u64().unwrap())
+        receipt["epoch"].as_u64().unwrap()
     }
 
     /// Sends a request to `router` and buffers the response, whose body must be UTF-8 and at most 4 MiB.

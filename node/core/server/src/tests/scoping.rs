@@ -24,13 +24,14 @@ async fn rig() -> TestNode {
     rig
 }
 
-/// Starts a conversation as the supervisor, and returns its path.
+/// Files a conversation for a customer, and returns its path.
 async fn start(rig: &TestNode, customer: &str, queue: QueueId) -> String {
     let body = json!({
         "customer": customer, "queues": [queue], "message": {"text": "parcel"},
         "attributes": {"answer": format!("answer in {queue}")},
     });
-    let started = rig.post("/v1/conversations", &supervisor(), body).await.ok();
+    let key = rig.api_key(&[Permission::ConversationsWrite]).await;
+    let started = rig.post("/v1/conversations", &key, body).await.ok();
     format!(
         "/v1/conversations/{}",
         started["receipt"]["conversation"].as_str().unwrap()

@@ -333,6 +333,8 @@ async fn watch_of_a_company_ends_with_it() {
 #[tokio::test(start_paused = true)]
 async fn settings_change_with_settings_and_not_with_presence() {
     let (rig, aiko) = (crate::tests::rig().await, agent("aiko"));
+    // The first command enters log version 2, which changes the settings version.
+    rig.waiting_conversation().await;
     let mut settings = Client::open(&rig, &aiko, "settings", "").await.unwrap();
     let mut presence = Client::open(&rig, &aiko, "presence", "").await.unwrap();
     assert_eq!(json!(presence.items), json!({}));

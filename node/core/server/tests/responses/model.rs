@@ -358,6 +358,13 @@ impl Conversation {
                     Status::Pending | Status::Snoozed => self.wake(),
                     Status::Resolved => self.come_back(),
                 }
+                if !self.is_owed() && !self.has_first_response && !self.has_bot_reply {
+                    self.arrive();
+                    let is_picked_up = self.assignee.is_some() && !self.is_with_bot();
+                    for wait in self.waits.iter_mut().flatten() {
+                        wait.picked_up_ms = is_picked_up.then_some(0);
+                    }
+                }
                 self.ask();
                 (self.has_customer, self.is_follow_up) = (true, false);
                 self.triggered.push(Rule::Received);

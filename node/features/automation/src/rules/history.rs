@@ -9,7 +9,7 @@ use routing::platform::automation::ElapsedSince;
 use routing::response::Effect;
 use routing::settings::Policy;
 
-use super::occurrence::{Signal, is_attached_to};
+use super::occurrence::{Opening, Signal, is_attached_to};
 
 /// A past signal, with the properties that the transcript tells for its time.
 pub(super) struct PastSignal {
@@ -51,12 +51,14 @@ impl Replay<'_> {
                 signal: Signal::Changed(vec![Change::Number(view.number)]),
             });
         }
+        let is_outbound = Opening::of(view, &entries).is_outbound;
         let ignored: Vec<bool> = entries.iter().map(|entry| is_ignored(entry, &entries)).collect();
         let entries = entries.into_iter().zip(ignored);
         let entries = entries.filter_map(|(entry, is_ignored)| (!is_ignored).then_some(entry));
         let mut status_ms = previous_ms;
         // The customer's unanswered message, the last reply, and the time since which a person has owed a response.
-        let (mut asked_ms, mut replied_ms, mut owed_ms) = (None::<Millis>, None::<Millis>, None::<Millis>);
+        let (mut asked_ms, mut replied_ms) = (None::<Millis>, None::<Millis>);
+        let mut owed_ms = (!is_outbound).then_some(view.started_at_ms);
         for entry in entries.map(Some).chain([None]) {
             let at_ms = entry.as_ref().map_or(until_ms, |entry| entry.at_ms);
             if let AutomationTrigger::Elapsed { since, after_ms, .. } = *self.trigger
@@ -86,7 +88,11 @@ impl Replay<'_> {
             match (&change, Effect::of_entry(&entry.kind, &is_bot)) {
                 (Some(Change::Status(new)), _) if *new == status => continue,
                 (Some(Change::Status(new)), _) => (status, status_ms) = (*new, at_ms),
-                (Some(Change::Assignee(new)), _) => assignee = *new,
+                (Some(Change::Assignee(new)), _) => {
+                    if std::mem::replace(&mut assignee, *new).is_some_and(&is_bot) {
+                        owed_ms = Some(at_ms);
+                    }
+                }
                 (_, Effect::Asks) => (asked_ms, owed_ms) = (Some(at_ms), owed_ms.or(Some(at_ms))),
                 (_, Effect::Responds) => (asked_ms, replied_ms, owed_ms) = (None, Some(at_ms), None),
                 (_, Effect::BotReplies) => (asked_ms, replied_ms) = (None, Some(at_ms)),

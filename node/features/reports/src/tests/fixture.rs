@@ -269,4 +269,23 @@ impl Fixture {
         self.post(&abandoned, "close", &customer("gus"), json!({})).await;
         self.start("hal").await;
     }
+
+    /// Adds a chat that meets targets for periodic updates and for time with one team. Aiko must be signed in.
+    pub(super) async fn add_team_chat(&self) {
+        let (rig, aiko) = (&self.rig, agent("aiko"));
+        let path = format!("/v1/admin/tenants/{OWN_TENANT}/policy");
+        let mut policy = rig.admin("GET", &path, None).await.ok()["policy"].take();
+        policy["slas"] = json!([{"name": "Teams", "periodic_update_ms": HOUR_MS, "team_time_ms": HOUR_MS}]);
+        rig.admin("PUT", &path, Some(policy)).await.ok();
+        rig.resource("team", "billing", json!({"queues": []})).await.ok();
+        let id = self.start("ivy").await;
+        self.answer(&id, AIKO).await;
+        let path = format!("/v1/conversations/{id}");
+        rig.call("PATCH", &path, &supervisor(), json!({"team": "billing"}))
+            .await
+            .ok();
+        self.post(&id, "messages", &aiko, json!({"body": {"text": "Done"}}))
+            .await;
+        self.post(&id, "close", &aiko, json!({})).await;
+    }
 }

@@ -12,6 +12,7 @@ async fn every_number_agrees_with_its_list() {
     fixture.add_history().await;
     fixture.add_chats().await;
     fixture.add_bot_failures().await;
+    fixture.add_team_chat().await;
     for kind in "overview agents teams queues channels tags sla satisfaction quality bots business".split(' ') {
         let report = fixture.get(&format!("summary?report={kind}")).await;
         let rows = items(&report["rows"]).iter();

@@ -90,11 +90,13 @@ async fn chats_count_for_bots_and_slas_but_spam_and_duplicates_do_not() {
     fixture.add_chats().await;
     let expected = json!({
         "overview": {"created": 5, "resolved": 2, "unresolved": 2},
-        "queues": {"answered": 3, "abandoned": 1, "service_level": 0.6667},
+        "queues": {"answered": 2, "abandoned": 1, "service_level": 0.5},
         "workload": {"offer_acceptance": 1},
         "bots": {"bot_conversations": 2, "bot_resolved": 1, "bot_handoffs": 1, "bot_resolution_rate": 0.5, "bot_csat": 1},
-        format!("agents&agent={AIKO}"): {"answered": 1, "transferred": 1, "resolved": 1},
-        format!("sla&agent={AIKO}"): {"sla_met": 1, "sla_breached": 1, "sla_first_response": 0.5, "sla_resolution": 1},
+        format!("agents&agent={AIKO}"): {"answered": 2, "transferred": 1, "resolved": 1},
+        "sla": {"sla_breached": 1, "sla_first_response": 0.5},
+        // The breach happened before the chat was assigned.
+        format!("sla&agent={AIKO}"): {"sla_met": 1, "sla_breached": 0, "sla_first_response": 1, "sla_resolution": 1},
     });
     assert_totals(&fixture, expected).await;
 }

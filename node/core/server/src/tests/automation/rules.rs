@@ -129,7 +129,9 @@ async fn each_change_triggers_its_rule_and_a_rules_own_changes_trigger_none() {
         )
         .await;
     }
-    let (id, _) = rig.assigned_conversation().await;
+    let id = rig.waiting_conversation().await;
+    settle(&rig).await;
+    rig.assign(&id).await;
     let (path, body) = (
         |route: &str| format!("/v1/conversations/{id}/{route}"),
         json!({"body": {"text": "hello"}}),
@@ -270,8 +272,9 @@ async fn spam_triggers_nothing() {
 }
 
 #[tokio::test]
-async fn elapsed_time_fires_once_per_uninterrupted_period() {
+async fn elapsed_time_fires_once_per_uninterrupted_period_in_log_version_1() {
     let rig = rig().await;
+    *rig.node.older_version.lock() = Some(1);
     let (id, _) = rig.assigned_conversation().await;
     let after = async |seconds: u64| {
         rig.node.began_ms.fetch_add(seconds * 1_000, Ordering::Relaxed);

@@ -80,5 +80,8 @@ def test_block_of_a_merged_address_outlasts_erasure(open_desk):
     until("the key is accepted", lambda: desk.node.call("GET", "/v1/contacts/eve", key).status != 401)
     desk.node.call("PUT", "/v1/contacts/eve/block", key, {}).require()
     until("the merged address is blocked", lambda: not desk.accepts_email(), interval_s=1)
+    # A probe that arrived before the block started a conversation.
+    for view in desk.call("sue", "GET", "/conversations")["conversations"]:
+        desk.update("sue", view["conversation"], status="resolved")
     desk.node.call("DELETE", "/v1/contacts/eve", key).require()
     assert not within(BLOCK_LIST_S, desk.accepts_email, 1)

@@ -125,7 +125,8 @@ pub(crate) fn fold(stored: &mut TenantRows, changes: &mut Changes, events: &mut 
         .filter(|(id, after)| {
             let is_reported = (changes.answers.iter())
                 .any(|(answered, answer)| answered == *id && answer.first_response_ms.is_some())
-                || events.iter().filter_map(closed).any(|(closed, _)| closed == **id);
+                || events.iter().filter_map(closed).any(|(closed, _)| closed == **id)
+                || changes.merge.as_ref().is_some_and(|(target, _)| target == *id);
             let before = conversations.get(id).map(|row| &**row);
             moves(before, after.as_deref())
                 || (is_reported && after.as_ref().is_some_and(|row| row.responses().is_some()))

@@ -203,7 +203,6 @@ pub(crate) fn merge(target: &mut Conversation, source: &Conversation) {
         ours.at_ms = ours.at_ms.min(theirs.at_ms);
         ours.people_ms = ours.people_ms.min(state.stopwatch.people_ms.saturating_sub(owed_ms));
     }
-    target.inherit_wait(source);
 }
 
 /// Sets the turn, the calendar and the no-reply timer of the conversations that the command affects.

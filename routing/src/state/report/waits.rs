@@ -153,26 +153,6 @@ impl Conversation {
         self.waits().get().queue.is_some()
     }
 
-    /// Lengthens the current waits to that of a merged conversation, if its customer has waited longer.
-    pub(crate) fn inherit_wait(&mut self, source: &Self) {
-        let reading = |row: &Self| row.responses().map(|state| state.stopwatch.people_ms);
-        let (Some(in_queue), Some(theirs), Some(ours)) = (source.began_to_wait(), reading(source), reading(self))
-        else {
-            return;
-        };
-        let overall = source.waits().get().customer.and_then(|wait| wait.began);
-        let mut waits = self.waits().get();
-        for (wait, began) in [
-            (&mut waits.customer, overall.unwrap_or(in_queue)),
-            (&mut waits.queue, in_queue),
-        ] {
-            if let Some(mark) = wait.as_mut().and_then(|wait| wait.began.as_mut()) {
-                mark.rested_ms += began.until_reading(theirs).saturating_sub(mark.until_reading(ours));
-            }
-        }
-        self.update_waits(|stored| *stored = waits.into());
-    }
-
     fn began_to_wait(&self) -> Option<WaitMark> {
         self.waits().get().queue.and_then(|wait| wait.began)
     }
@@ -264,6 +244,7 @@ impl ReportFold<'_> {
         if !has_moved_on {
             self.begin(before, row, &mut waits);
         }
+        self.inherit(before, row, &mut waits);
         if let Some(answer) = answers.first() {
             finished = self.end_answered(row, &waits, answer.credit, |began| {
                 began.until_reading(answer.picked_up_ms)
@@ -372,6 +353,37 @@ impl ReportFold<'_> {
         if row.is_active_in_queue() && was.is_none() && !has_agent_reply {
             self.book_wait(RowScope::Customers, row, now.at_ms, |row| row.visits.arrived += 1);
             waits.customer = Wait::begin(waits.customer, now);
+        }
+    }
+
+    /// Continues the waits of a merge's source in its target, which keeps the longer of each. The source's own count as
+    /// canceled, so a long wait would otherwise vanish from the service level.
+    fn inherit(&mut self, before: Option<&Conversation>, row: &mut Conversation, waits: &mut Waits) {
+        let reading = |row: &Conversation| row.responses().map(|state| state.stopwatch.people_ms);
+        let merge = self.changes.merge.as_ref().filter(|(target, _)| *target == row.id);
+        let source = merge.map(|(_, source)| (source.waits().get(), reading(source)));
+        let (Some((source, Some(theirs))), Some(ours)) = (source, reading(row).filter(|_| row.is_active_in_queue()))
+        else {
+            return;
+        };
+        let (now, began) = (WaitMark::now(row, self.at_ms), |wait: Option<Wait>| wait?.began);
+        for (scope, wait, source) in [
+            (RowScope::Customers, &mut waits.customer, source.customer),
+            (RowScope::Queue(row.queue), &mut waits.queue, source.queue),
+        ] {
+            let Some(source) = began(source) else { continue };
+            if began(*wait).is_none() {
+                self.book_wait(scope, row, now.at_ms, |row| row.visits.arrived += 1);
+                *wait = Wait::begin(*wait, now);
+            }
+            if let Some(mark) = wait.as_mut().and_then(|wait| wait.began.as_mut()) {
+                mark.rested_ms += source.until_reading(theirs).saturating_sub(mark.until_reading(ours));
+            }
+        }
+        // An earlier assignment did not pick up a wait that begins now.
+        let is_new = before.is_some_and(|before| before.began_to_wait().is_none()) && !row.is_with_bot();
+        if let Some(state) = row.responses_mut().filter(|_| is_new) {
+            state.assigned_ms = ours;
         }
     }
 

@@ -148,15 +148,9 @@ fn may_merge(source: &Conversation, target: &Conversation) -> bool {
     if target.is_merged || target.is_with_bot() || source.is_with_bot() {
         return false;
     }
-    // It is not defined whether a target that the merge returns to a queue arrives there, or takes on the source's wait.
-    let may_arrive = match target.status {
-        Status::Open | Status::Pending => false,
-        Status::Snoozed => target.assignee.is_none(),
-        Status::Resolved => !target.has_reply,
-    };
     match source.status {
         Status::Resolved => true,
-        _ if source.is_owed() => !may_arrive,
+        _ if source.is_owed() => true,
         _ => source.assignee.is_some() && target.status != Status::Resolved,
     }
 }

@@ -322,6 +322,17 @@ impl Conversation {
         self.ask();
     }
 
+    /// Begins the wait in a conversation that an API key started.
+    fn arrive_if_unasked(&mut self) {
+        if !self.is_owed() && !self.has_first_response && !self.has_bot_reply {
+            self.arrive();
+            let is_picked_up = self.assignee.is_some() && !self.is_with_bot();
+            for wait in self.waits.iter_mut().flatten() {
+                wait.picked_up_ms = is_picked_up.then_some(0);
+            }
+        }
+    }
+
     /// Ends the waits. Returns each with its scope.
     fn take_waits(&mut self) -> Vec<(Scope, Wait)> {
         let waits = [Scope::Customer, Scope::Queue]
@@ -358,13 +369,7 @@ impl Conversation {
                     Status::Pending | Status::Snoozed => self.wake(),
                     Status::Resolved => self.come_back(),
                 }
-                if !self.is_owed() && !self.has_first_response && !self.has_bot_reply {
-                    self.arrive();
-                    let is_picked_up = self.assignee.is_some() && !self.is_with_bot();
-                    for wait in self.waits.iter_mut().flatten() {
-                        wait.picked_up_ms = is_picked_up.then_some(0);
-                    }
-                }
+                self.arrive_if_unasked();
                 self.ask();
                 (self.has_customer, self.is_follow_up) = (true, false);
                 self.triggered.push(Rule::Received);
@@ -426,11 +431,14 @@ impl Conversation {
         }
     }
 
-    /// A conversation that was snoozed in its queue arrives again.
+    /// A conversation that was snoozed in its queue arrives there again. So does its customer, unless a person has replied.
     fn wake(&mut self) {
         self.set_status(Status::Open);
         if self.assignee.is_none() {
             self.arrive();
+            if self.has_reply {
+                self.waits[Scope::Customer as usize] = None;
+            }
         }
     }
 
@@ -519,7 +527,7 @@ impl Conversation {
             }
             self.waits = closure.waits;
         }
-        if self.is_owed() && !self.has_reply && !self.is_waiting() {
+        if self.is_owed() && !self.has_reply && self.waits.iter().all(Option::is_none) {
             self.arrive();
         }
         if let Some(person) = assignee {
@@ -535,8 +543,12 @@ impl Conversation {
             match self.status {
                 Status::Open => {}
                 Status::Pending | Status::Snoozed => self.wake(),
-                Status::Resolved => self.reopen(false),
+                Status::Resolved => {
+                    self.ask();
+                    self.reopen(false);
+                }
             }
+            self.arrive_if_unasked();
             self.ask();
             self.owed = self.owed.map(|ours| Owed {
                 since_ms: ours.since_ms.min(theirs.since_ms),
@@ -544,12 +556,21 @@ impl Conversation {
                 ..ours
             });
         }
-        let [overall, in_queue] = source.waits;
-        for (ours, theirs) in self.waits.iter_mut().zip([overall.or(in_queue), in_queue]) {
+        let assigned_ms = match self.waits[Scope::Queue as usize] {
+            Some(wait) => wait.picked_up_ms.map(|waited_ms| wait.waited_ms - waited_ms),
+            None => self.assignee.map(|_| 0),
+        };
+        let new_wait = self.new_wait();
+        for (ours, theirs) in self.waits.iter_mut().zip(source.waits) {
+            let is_new = ours.is_none();
+            *ours = ours.or(theirs.and(new_wait));
             if let (Some(ours), Some(theirs)) = (ours, theirs) {
                 let longer_ms = theirs.waited_ms.saturating_sub(ours.waited_ms);
                 ours.waited_ms += longer_ms;
-                ours.picked_up_ms = ours.picked_up_ms.map(|waited_ms| waited_ms + longer_ms);
+                ours.picked_up_ms = match is_new {
+                    true => assigned_ms.map(|assigned_ms| longer_ms.saturating_sub(assigned_ms)),
+                    false => ours.picked_up_ms.map(|waited_ms| waited_ms + longer_ms),
+                };
             }
         }
         let (now_ms, our_sla, their_sla, is_running) =

@@ -980,7 +980,7 @@ pub struct ConversationView {
     pub merged: Vec<ConversationId>,
     /// The time of the last transcript entry or change of a field, in Unix milliseconds.
     pub updated_at_ms: Millis,
-    /// Whether the customer's latest message is unanswered.
+    /// Whether the customer has written, and neither a person nor the bot that has the conversation has replied.
     pub awaiting_reply: bool,
     /// The latest time at which the snooze ends, in Unix milliseconds. `None` unless the status is snoozed.
     pub snoozed_until_ms: Option<Millis>,

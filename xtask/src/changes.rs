@@ -431,7 +431,7 @@ mod tests {
         assert!(has_word(&of("bench", "src/main.rs"), "soak"));
         assert_eq!(of("fuzz", "src/main.rs"), "fuzz docs");
         assert_eq!(of("routing", "tests/new.rs"), "known-bugs simulation");
-        assert_eq!(of("testing", "src/lib.rs"), "simulation docs");
+        assert_eq!(of("testing", "src/lib.rs"), "known-bugs simulation docs");
     }
 
     #[test]

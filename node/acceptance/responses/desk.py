@@ -232,7 +232,7 @@ class Desk:
         return lambda conversation: until("the rule runs", lambda: tag in self.view(conversation).get("tags", []))
 
     def report(self, name, **totals):
-        """Returns a report's figures by row label and metric, with the totals under "total".
+        """Returns a report's values by row label and metric, with the totals under "total".
 
         Reports lag behind commands, so this waits for the given `totals`, and fails without them. They must include
         one that the test's last command changed.

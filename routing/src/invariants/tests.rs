@@ -362,7 +362,7 @@ fn r_detects_a_rewritten_result() {
     let of = |agent, kinds: &[ResultKind]| {
         let (mut results, queue) = (Results::default(), Some(SUPPORT));
         for kind in kinds {
-            results.record(1_000, Credit { agent, queue }, kind.clone());
+            results.record(1_000, Credit { agent, queue }, None, kind.clone());
         }
         results
     };

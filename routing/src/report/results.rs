@@ -1,7 +1,7 @@
 //! The results of one conversation, each recorded when it happens.
 //!
 //! The interval KPIs count a result at that moment, and the reports on conversations read it later, so both show the
-//! same figures. A merge, transfer, reopening or undo adds results and changes none.
+//! same numbers. A merge, transfer, reopening or undo adds results and changes none.
 
 use serde::{Deserialize, Serialize};
 
@@ -69,8 +69,6 @@ pub enum ResultKind {
         is_met: bool,
         /// The name of the policy that set the target.
         policy: String,
-        /// The team whose time was measured. Only [`SlaMetric::TeamTime`] has one.
-        team: Option<String>,
     },
     /// An assignment ended.
     Handling {
@@ -116,22 +114,29 @@ struct Recorded {
 /// A conversation's first [`RESULTS_MAX`] results, in order.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Results {
-    credits: Vec<Credit>,
+    /// Each credit with the conversation's team at the time.
+    credits: Vec<(Credit, Option<String>)>,
     recorded: Vec<Recorded>,
 }
 
 impl Results {
     /// Returns each result with its time in Unix milliseconds and its credit.
     pub fn iter(&self) -> impl DoubleEndedIterator<Item = (Millis, Credit, &ResultKind)> {
+        self.with_teams().map(|(result, _)| result)
+    }
+
+    /// Works like [`Self::iter`], and adds the team that had the conversation at the time.
+    pub fn with_teams(&self) -> impl DoubleEndedIterator<Item = ((Millis, Credit, &ResultKind), Option<&str>)> {
         self.recorded.iter().map(|one| {
-            let credit = self.credits.get(usize::from(one.credit));
-            (one.at_ms, credit.copied().unwrap_or_default(), &one.kind)
+            let known = self.credits.get(usize::from(one.credit));
+            let (credit, team) = known.map_or_else(Default::default, |(credit, team)| (*credit, team.as_deref()));
+            ((one.at_ms, credit, &one.kind), team)
         })
     }
 
-    /// Adds a result.
-    pub fn record(&mut self, at_ms: Millis, credit: Credit, kind: ResultKind) {
-        let known = self.credits.iter().position(|other| *other == credit);
+    /// Adds a result, which counts for `credit` and `team`.
+    pub fn record(&mut self, at_ms: Millis, credit: Credit, team: Option<&str>, kind: ResultKind) {
+        let known = (self.credits.iter()).position(|other| (other.0, other.1.as_deref()) == (credit, team));
         let index = known.unwrap_or(self.credits.len()) as u16;
         let is_full = self.recorded.len() >= RESULTS_MAX;
         let mut earlier = self.recorded.iter_mut().rev().filter(|one| one.credit == index);
@@ -155,7 +160,7 @@ impl Results {
             return;
         }
         if known.is_none() {
-            self.credits.push(credit);
+            self.credits.push((credit, team.map(str::to_owned)));
         }
         let credit = index;
         self.recorded.push(Recorded { at_ms, credit, kind });

@@ -79,6 +79,19 @@ impl SlaClock {
         (self.counted_ms, self.alert, self.due_ms) = (0, None, None);
     }
 
+    /// Gives a clock without a target one that leaves room for the deadline of `source`, a clock in a merged conversation.
+    /// Returns the new target, or `None` if none is needed.
+    pub(crate) fn inherit_target(&mut self, source: &Self, context: ClockContext<'_>) -> Option<u64> {
+        if self.target_ms.is_some() || source.state == ClockState::Stopped {
+            return None;
+        }
+        // Closed hours of the source's calendar can count on this clock.
+        let until_due_ms = source.running_due_ms().unwrap_or(0).saturating_sub(context.at_ms);
+        let room_ms = source.target_ms?.max(until_due_ms);
+        self.target_ms = Some(self.elapsed_ms(context).saturating_add(room_ms));
+        self.target_ms
+    }
+
     /// Takes on the deadline of a clock in a merged conversation, if that is earlier. `source` must be up to date.
     /// Its breach is not recorded again.
     pub(crate) fn inherit(&mut self, source: &Self, context: ClockContext<'_>) {

@@ -580,7 +580,8 @@ pub struct Conversation {
     /// The time of the last transcript entry or update, in milliseconds since the Unix epoch. Visible only to staff.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub updated_at_ms: Option<Millis>,
-    /// Whether the customer's latest message is unanswered. A message alone causes no `conversation` frame.
+    /// Whether the customer has written, and neither a person nor the bot that has the conversation has replied.
+    /// A message alone causes no `conversation` frame.
     /// Visible only to staff.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]

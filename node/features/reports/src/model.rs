@@ -34,7 +34,7 @@ pub(crate) struct ReportSummary {
     pub previous: Option<ReportPeriod>,
     /// Whether conversations may be missing, because the search index is being rebuilt or cannot read some of them.
     pub incomplete: bool,
-    /// The time of the upgrade from release 1.0, in Unix milliseconds, if either period begins before it. Earlier figures
+    /// The time of the upgrade from release 1.0, in Unix milliseconds, if either period begins before it. Earlier results
     /// keep the definitions of that release, in which a bot's reply counts as an answer.
     pub definitions_changed_at_ms: Option<u64>,
     /// The current goal of the queues that the report covers. It is `null` if their percentages differ, or if the report

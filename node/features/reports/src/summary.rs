@@ -62,7 +62,7 @@ impl<'a> Report<'a> {
         };
         let responses_since_ms = match state.query(identity.tenant, query::ResponsesSince).await {
             Err(problem) if problem.code == "feature_not_enabled" => None,
-            // A tenant that has had no command since the upgrade has only earlier figures.
+            // A tenant that has had no command since the upgrade has only earlier results.
             since_ms => Some(since_ms?.unwrap_or_else(now_ms)),
         };
         Ok(Self {

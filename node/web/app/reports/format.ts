@@ -33,7 +33,7 @@ export function formatPeriod({ from, to }: { from: string; to: string }): string
 }
 
 /**
- * Describes the upgrade that changed the definitions, if the report has earlier figures. The divider precedes the
+ * Describes the upgrade that changed the definitions, if the report has earlier results. The divider precedes the
  * interval in which it happened, and is absent if that was outside the current period.
  */
 export function definitionChange({ definitions_changed_at_ms: at, time_zone: timeZone, current }: Summary) {

@@ -82,8 +82,8 @@ fn classify_outcome(
     let by_agent = matches!(by, Author::Agent { .. });
     let resolved = match stated {
         Some(stated) => stated && (row.has_agent_reply() || !by_agent),
-        // A customer who leaves after being requeued is not considered helped by the earlier reply.
-        None if outcome == CloseOutcome::Answered => !(gave_up && row.in_queue()),
+        // A customer who leaves a bot, or leaves after being requeued, is not considered helped by the earlier reply.
+        None if outcome == CloseOutcome::Answered => !(gave_up && (row.in_queue() || row.is_with_bot())),
         // Staff and rules also resolve conversations that need no reply.
         None => outcome == CloseOutcome::Canceled && matches!(by, Author::Supervisor(_)) && row.responses().is_some(),
     };

@@ -132,6 +132,7 @@ impl Tenant {
             && (row.sla()).is_some_and(|sla| sla.clock(SlaMetric::PeriodicUpdate).target_ms.is_some());
         let needs_sla_update = self.stored.slas.review.is_some()
             || is_periodic_update
+            || !row.extension().inherited_targets.is_empty()
             || (row.sla().is_some() && (is_bot || owed == OwedResponse::First))
             || row.alarm(Alarm::Sla).is_some_and(|due_ms| due_ms <= at_ms);
         if needs_sla_update {

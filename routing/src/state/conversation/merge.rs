@@ -12,7 +12,7 @@ use crate::limits;
 use crate::rejection::Rejection;
 use crate::response::{Action, Effect, RESPONSES_SINCE};
 use crate::state::draft::Draft;
-use crate::state::platform::features;
+use crate::state::platform::{features, handoff};
 use crate::state::rows::conversation::{Conversation, Stage};
 use crate::state::validate;
 
@@ -76,6 +76,11 @@ pub(crate) fn merge(
         demand_attention(d, target)?;
     }
     if let Some(from) = from {
+        // A bot cannot give the response that a person owes, and the clocks would stand still while it has the target.
+        let assignee = d.conversation(target)?.owner();
+        if from.owed_since_ms().is_some() && assignee.is_some_and(|agent| response::is_bot(d, agent)) {
+            handoff::to_people(d, target)?;
+        }
         let row = d.conversation_mut(target)?;
         response::merge(row, &from);
         row.since_ms = row.since_ms.min(from.since_ms);

@@ -8,7 +8,7 @@ use super::{close, idle, ownership, participants, reopening, response, resume, s
 use crate::command::{Author, Body, Principal, Reader, Value};
 use crate::conversation::channels::CALL_ANSWERED;
 use crate::event::{EntryKind, Event, Receipt};
-use crate::ids::{Channel, ConversationId, Seq};
+use crate::ids::{AgentId, Channel, ConversationId, Seq};
 use crate::limits;
 use crate::rejection::Rejection;
 use crate::response::{Action, Effect, Party, RESPONSES_SINCE, agent_of};
@@ -197,7 +197,23 @@ pub(crate) fn act(d: &mut Draft<'_>, id: ConversationId, author: &Author, action
         let at_ms = d.at_ms;
         d.conversation_mut(id)?.tracking.activity.record_reply(at_ms);
     }
-    response::apply(d, id, (effect, action), agent)
+    apply_effect(d, id, (effect, action), agent)
+}
+
+/// Works like [`response::apply`], and gives the customer the queue's time to answer a written reply.
+pub(crate) fn apply_effect(
+    d: &mut Draft<'_>,
+    id: ConversationId,
+    (effect, action): (Effect, Action),
+    agent: Option<AgentId>,
+) -> Result<(), Rejection> {
+    response::apply(d, id, (effect, action), agent)?;
+    let is_reply =
+        matches!(effect, Effect::Responds | Effect::BotReplies) && matches!(action, Action::Text | Action::File);
+    match is_reply && d.version >= RESPONSES_SINCE {
+        true => idle::start_silence_timer(d, id),
+        false => Ok(()),
+    }
 }
 
 /// Ends the wait as log version 1 does, which counts a bot's reply but not a supervisor's.

@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use super::{idle, ownership};
+use super::ownership;
 use crate::event::Event;
 use crate::ids::{AgentId, CalendarId, ConversationId, Millis};
 use crate::rejection::Rejection;
@@ -58,7 +58,7 @@ pub(crate) fn compact(row: &mut Arc<Conversation>, at_ms: Millis) {
 }
 
 impl Tenant {
-    /// Returns the time from which reports follow [`crate::response`], in Unix milliseconds. Earlier figures are as release
+    /// Returns the time from which reports follow [`crate::response`], in Unix milliseconds. Earlier results are as release
     /// 1.0 defined them. It is 0 if there are none, and `None` until the first command of log version 2.
     pub fn responses_since_ms(&self) -> Option<Millis> {
         self.stored.responses_since_ms
@@ -67,8 +67,8 @@ impl Tenant {
 
 impl Conversation {
     /// Returns the start of the period in which the customer has been waiting for an answer from a person or a bot.
-    pub(crate) fn waiting_for_reply_since_ms(&self, tenant: &TenantRows) -> Option<Millis> {
-        let is_compacted = tenant.responses_since_ms.is_some() && self.responses().is_none() && self.in_queue();
+    pub(crate) fn waiting_for_reply_since_ms(&self, is_version_2: bool) -> Option<Millis> {
+        let is_compacted = is_version_2 && self.responses().is_none() && self.in_queue();
         match self.owed_since_ms() {
             None if is_compacted && self.tracking.extended.owed == OwedResponse::First => Some(self.started_at_ms),
             None if self.awaiting_reply => Some(self.tracking.activity.customer_message_ms),
@@ -135,12 +135,9 @@ pub(crate) fn apply(
                 row.clear_alarm(Alarm::NoReply);
             }
         }
-        Effect::BotReplies | Effect::None => return Ok(()),
+        Effect::BotReplies | Effect::None => {}
     }
-    match effect == Effect::Asks || action == Action::Call {
-        true => Ok(()),
-        false => idle::start_silence_timer(d, id),
-    }
+    Ok(())
 }
 
 /// Notes the stopwatch at an assignment to `agent`.

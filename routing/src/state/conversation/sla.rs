@@ -122,17 +122,19 @@ fn update(d: &mut Draft<'_>, id: ConversationId, needs_policy: bool) -> Result<(
         let facts = view.facts();
         policy = slas.policies.iter().find(|policy| policy.conditions.matches(&facts));
     }
-    if policy.is_none() && row.sla().is_none() {
+    let merge = d.changes.merge.as_ref().filter(|(target, _)| *target == id);
+    if policy.is_none() && row.sla().is_none() && merge.is_none_or(|(_, source)| source.sla().is_none()) {
         return Ok(());
     }
     let mut sla = row.sla().cloned().unwrap_or_default();
+    let mut inherited = row.extension().inherited_targets.clone();
     let actions = SlaMetric::ALL.map(|metric| action_for(d, row, metric));
     let (current, before) = (Responsible::of(row), d.stored().conversations.get(&id));
     let has_left_team = before.is_some_and(|before| before.triage().team != current.team);
     let answer = d.changes.answers.iter().find(|(answered, _)| *answered == id);
     let responder = answer.map(|(_, answer)| Responsible {
         credit: answer.credit,
-        team: None,
+        team: current.team.clone(),
     });
 
     // A deadline that passed before this command is a breach even if its timer has not fired yet.
@@ -154,9 +156,18 @@ fn update(d: &mut Draft<'_>, id: ConversationId, needs_policy: bool) -> Result<(
             let event = record(d.conversation_mut(id)?, &sla.policy, (metric, true), responsible, at_ms);
             d.emit(event);
         }
+        let has_ended = matches!(
+            action,
+            ClockAction::Achieve | ClockAction::Restart | ClockAction::Cancel
+        );
+        if let Some(index) = inherited.iter().position(|(other, _)| has_ended && *other == metric) {
+            inherited.remove(index);
+            sla.clocks[metric as usize].target_ms = None;
+        }
     }
     if needs_policy {
-        adopt(&mut sla, policy, context);
+        inherited.retain(|(metric, _)| policy.is_none_or(|policy| policy.target_ms(*metric).is_none()));
+        adopt(&mut sla, policy, &inherited, context);
     }
 
     let calendar = calendar_of(d, &sla);
@@ -173,10 +184,25 @@ fn update(d: &mut Draft<'_>, id: ConversationId, needs_policy: bool) -> Result<(
             (SlaMetric::TeamTime, SlaMetric::TeamTime),
         ] {
             let is_other_team = ours == SlaMetric::TeamTime && source.triage().team != current.team;
-            if let Some(clock) = current_clock(d, source, theirs).filter(|_| !is_other_team) {
-                sla.clocks[ours as usize].inherit(&clock, context);
+            let Some(clock) = current_clock(d, source, theirs).filter(|_| !is_other_team) else {
+                continue;
+            };
+            let action = actions[ours as usize];
+            if matches!(action, ClockAction::Run | ClockAction::Pause)
+                && let Some(target_ms) = sla.clocks[ours as usize].inherit_target(&clock, context)
+            {
+                inherited.push((ours, target_ms));
+                if let Some(theirs) = source.sla().filter(|_| !sla.has_policy) {
+                    sla.policy.clone_from(&theirs.policy);
+                    (sla.has_policy, sla.warning_percent) = (true, theirs.warning_percent);
+                }
+                act(&mut sla, ours, action, context);
             }
+            sla.clocks[ours as usize].inherit(&clock, context);
         }
+    }
+    if d.conversation(id)?.extension().inherited_targets != inherited {
+        d.conversation_mut(id)?.extension_mut().inherited_targets = inherited;
     }
     record_breaches(d, id, &mut sla, &current)?;
     for metric in SlaMetric::ALL {
@@ -281,18 +307,25 @@ fn act(sla: &mut ConversationSla, metric: SlaMetric, action: ClockAction, contex
     false
 }
 
-/// Copies a policy's terms. The time that was counted under the old terms, which are those of `context`, is kept.
-fn adopt(sla: &mut ConversationSla, policy: Option<&SlaPolicy>, context: ClockContext<'_>) {
+/// Copies a policy's terms, and the `inherited` targets that it lacks. The time that was counted under the old terms,
+/// which are those of `context`, is kept.
+fn adopt(
+    sla: &mut ConversationSla,
+    policy: Option<&SlaPolicy>,
+    inherited: &[(SlaMetric, u64)],
+    context: ClockContext<'_>,
+) {
     let calendar = policy.and_then(|policy| policy.calendar);
     for metric in SlaMetric::ALL {
-        let target_ms = policy.and_then(|policy| policy.target_ms(metric));
+        let inherited = inherited.iter().find(|(other, _)| *other == metric);
+        let target_ms = (policy.and_then(|policy| policy.target_ms(metric))).or(inherited.map(|(_, ms)| *ms));
         let clock = &mut sla.clocks[metric as usize];
         if clock.is_running() && (calendar != sla.calendar || target_ms != clock.target_ms) {
             clock.pause(context);
         }
         clock.target_ms = target_ms;
     }
-    (sla.calendar, sla.has_policy) = (calendar, policy.is_some());
+    (sla.calendar, sla.has_policy) = (calendar, policy.is_some() || !inherited.is_empty());
     if let Some(policy) = policy {
         sla.policy.clone_from(&policy.name);
         sla.warning_percent = policy.warning_percent;
@@ -356,9 +389,8 @@ fn record(
         metric,
         is_met,
         policy: policy.to_owned(),
-        team: responsible.team.clone().filter(|_| metric == SlaMetric::TeamTime),
     };
-    row.record_result(at_ms, responsible.credit, result);
+    row.record_result_for(responsible.team.as_deref(), at_ms, responsible.credit, result);
     Event::SlaResult {
         conversation: row.id,
         policy: policy.to_owned(),
@@ -381,8 +413,7 @@ pub(crate) fn follow_message(row: &mut Conversation, context: ClockContext<'_>, 
     let met_policy = act(sla, metric, action, context).then(|| sla.policy.clone());
     let next_ms = sla.clock(metric).next_alert_ms(context);
     if let Some(policy) = met_policy {
-        let (credit, team) = (row.credit(), None);
-        let responsible = Responsible { credit, team };
+        let responsible = Responsible::of(row);
         events.push(record(row, &policy, (metric, true), &responsible, context.at_ms));
     }
     if let Some(next_ms) = next_ms {

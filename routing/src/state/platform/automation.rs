@@ -220,7 +220,10 @@ impl Tenant {
 
     /// Returns the start of a conversation's period in Unix milliseconds, or `None` if that period is not running.
     pub fn period_start_ms(&self, id: ConversationId, since: ElapsedSince) -> Option<Millis> {
-        self.stored.conversations.get(&id)?.period_start_ms(since, &self.stored)
+        self.stored
+            .conversations
+            .get(&id)?
+            .period_start_ms(since, self.responses_since_ms().is_some())
     }
 
     /// Returns the conversations in memory from the ID `from` on, each with the starts of [`ElapsedSince::ALL`].
@@ -229,7 +232,7 @@ impl Tenant {
         rows.map(|(id, row)| {
             (
                 *id,
-                ElapsedSince::ALL.map(|since| row.period_start_ms(since, &self.stored)),
+                ElapsedSince::ALL.map(|since| row.period_start_ms(since, self.responses_since_ms().is_some())),
             )
         })
     }

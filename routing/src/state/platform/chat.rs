@@ -15,7 +15,6 @@ use crate::limits;
 use crate::platform::contacts::NAME;
 use crate::rejection::Rejection;
 use crate::response::{Action, Effect};
-use crate::state::conversation::response;
 use crate::state::conversation::start::{self, NewConversation};
 use crate::state::conversation::{eviction, message, reopening};
 use crate::state::draft::Draft;
@@ -240,7 +239,7 @@ fn record_answer(d: &mut Draft<'_>, id: ConversationId, input: &ChatInput) -> Re
         row.awaiting_reply = false;
         row.clear_alarm(Alarm::NoReply);
         row.tracking.activity.record_reply(at_ms);
-        response::apply(d, id, (Effect::Responds, Action::Text), None)?;
+        message::apply_effect(d, id, (Effect::Responds, Action::Text), None)?;
     }
     Ok(())
 }

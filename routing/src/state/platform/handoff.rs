@@ -25,6 +25,12 @@ pub(crate) fn request(d: &mut Draft<'_>, id: ConversationId) -> Result<Receipt, 
         return Err(validate::wrong_state(row, "open"));
     }
     start::is_present(d, id)?;
+    to_people(d, id)?;
+    Ok(d.receipt_for(id))
+}
+
+/// Takes an open conversation from its bot, and keeps bots from getting it again.
+pub(crate) fn to_people(d: &mut Draft<'_>, id: ConversationId) -> Result<(), Rejection> {
     let row = d.conversation(id)?;
     let stage = row.stage;
     let is_bot = |agent| d.agent(agent).is_ok_and(|agent| agent.settings.is_bot());
@@ -47,12 +53,12 @@ pub(crate) fn request(d: &mut Draft<'_>, id: ConversationId) -> Result<Receipt, 
             start::requeue(d, id)?;
         }
         Stage::Waiting => {}
-        _ => return Ok(d.receipt_for(id)),
+        _ => return Ok(()),
     }
     if let Some(queue) = people.filter(|_| matches!(stage, Stage::Waiting) || has_bot) {
         start::move_when_admitted(d, id, queue)?;
     }
-    Ok(d.receipt_for(id))
+    Ok(())
 }
 
 /// If `bot` answered ahead of the members of a closed queue, treats the conversation as arriving outside business hours.

@@ -332,6 +332,9 @@ impl ReportFold<'_> {
             before.filter(|before| before.is_active_in_queue() && (owes_nothing || !before.is_unasked())),
         );
         let moved_on = was.filter(|was| was.queue != row.queue);
+        // A bot that hands off after a person has responded begins another wait.
+        let is_handed_back =
+            waits.queue.is_none() && was.is_some_and(|was| was.is_with_bot() && was.owner() != row.owner());
         if let (Some(was), Some(began)) = (moved_on, waits.queue.and_then(|wait| wait.began)) {
             self.book_wait(RowScope::Queue(was.queue), row, began.at_ms, |row| {
                 row.visits.moved_out += 1
@@ -340,7 +343,7 @@ impl ReportFold<'_> {
                 row.visits.moved_in += 1
             });
             waits.queue = Wait::begin(None, now);
-        } else if row.is_active_in_queue() && (was.is_none() || moved_on.is_some()) {
+        } else if row.is_active_in_queue() && (was.is_none() || moved_on.is_some() || is_handed_back) {
             self.book_wait(RowScope::Queue(row.queue), row, now.at_ms, |row| {
                 row.visits.arrived += 1
             });

@@ -140,17 +140,17 @@ impl FactsBuilder {
         agent: Option<AgentId>,
         feedback: &CombinedFeedback,
     ) -> Results {
-        let (mut results, mut ratings) = (Results::default(), Vec::<(Credit, u8)>::new());
-        let mut rate = |credit: Credit, rating| {
-            ratings.retain(|(earlier, _)| earlier.agent != credit.agent);
-            ratings.push((credit, rating));
+        let (mut results, mut ratings) = (Results::default(), Vec::<(Credit, Option<&str>, u8)>::new());
+        let mut rate = |credit: Credit, team, rating| {
+            ratings.retain(|(earlier, ..)| earlier.agent != credit.agent);
+            ratings.push((credit, team, rating));
         };
         let mut rated_agent = None;
-        for (at_ms, mut credit, kind) in recorded.iter() {
+        for ((at_ms, mut credit, kind), team) in recorded.with_teams() {
             match kind {
                 ResultKind::Rating(rating) => {
                     rated_agent = Some(credit.agent);
-                    rate(credit, *rating);
+                    rate(credit, team, *rating);
                     continue;
                 }
                 ResultKind::Sla { .. } if view.spam => continue,
@@ -161,7 +161,7 @@ impl FactsBuilder {
                 }
                 _ => {}
             }
-            results.record(at_ms, credit, kind.clone());
+            results.record(at_ms, credit, team, kind.clone());
         }
         let unrecorded = feedback.rating.filter(|_| rated_agent.is_none());
         if let Some((rated, rating)) = feedback
@@ -169,14 +169,13 @@ impl FactsBuilder {
             .or(unrecorded.map(|rating| (feedback.agent, rating)))
         {
             let agent = rated.or(rated_agent.flatten()).or(agent);
-            let mut credits = recorded.iter().map(|(_, credit, _)| credit);
-            let queue = credits
-                .rfind(|credit| credit.agent == agent)
-                .map_or(view.queue, |credit| credit.queue);
-            rate(Credit { agent, queue }, rating);
+            let latest = recorded.with_teams().rfind(|((_, credit, _), _)| credit.agent == agent);
+            let current = (view.queue, view.team.as_deref());
+            let (queue, team) = latest.map_or(current, |((_, credit, _), team)| (credit.queue, team));
+            rate(Credit { agent, queue }, team, rating);
         }
-        for (credit, rating) in ratings {
-            results.record(view.started_at_ms, credit, ResultKind::Rating(rating));
+        for (credit, team, rating) in ratings {
+            results.record(view.started_at_ms, credit, team, ResultKind::Rating(rating));
         }
         results
     }
@@ -196,7 +195,8 @@ impl FactsBuilder {
         };
         let is_discarded = view.spam || view.merged_into.is_some();
         let has_results = summary.results.iter().next().is_some();
-        if is_discarded && !has_results {
+        // A merged conversation was still a repeat contact.
+        if view.spam && !has_results {
             return Ok(None);
         }
         let (metrics, agent) = (&summary.metrics, view.assignee.or(summary.last_agent));

@@ -142,9 +142,11 @@ impl Indexer {
         let scanned = Filter::Or(later.iter().cloned().chain([candidates(&context.selection)]).collect());
         let scanner = self.scanner(source, tenant, Some((scanned, feed))).await?;
         if let Some(later) = later {
-            let add = |starts: &mut Vec<(u64, Millis)>, facts: &Facts| {
+            let since_ms = context.responses_since_ms.unwrap_or(Millis::MAX);
+            let add = move |starts: &mut Vec<(u64, Millis)>, facts: &Facts| {
                 let returns = facts.results.iter().filter(|(.., kind)| **kind == ResultKind::Return);
-                let start_ms = Some(facts.started_at_ms).filter(|_| !facts.is_discarded);
+                // Release 1.0 left out the starts of merged conversations.
+                let start_ms = Some(facts.started_at_ms).filter(|at_ms| !facts.is_discarded || *at_ms >= since_ms);
                 let times = returns.map(|(at_ms, ..)| at_ms).chain(start_ms);
                 starts.extend(times.map(|at_ms| (facts.contact, at_ms)));
             };

@@ -10,7 +10,6 @@ use routing::report::Credit;
 use serde::{Deserialize, Serialize};
 
 use super::facts::Facts;
-use super::metric::Sample;
 
 /// The conversations that a report covers.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -51,6 +50,21 @@ pub(super) enum Perspective {
     Agent,
 }
 
+/// One contribution of a conversation to a measure.
+#[derive(Clone, Copy)]
+pub(super) struct Sample<'a> {
+    pub at_ms: Millis,
+    pub credit: Credit,
+    /// The SLA policy of an SLA result.
+    pub policy: Option<&'a str>,
+    /// The team that had the conversation. Without one, the sample counts for the agent's teams.
+    pub team: Option<&'a str>,
+    /// The addend of a sum, or of a mean's numerator.
+    pub value: f64,
+    /// The addend of a mean's denominator.
+    pub weight: f64,
+}
+
 pub(crate) struct Context {
     pub selection: Selection,
     /// The current teams of each agent.
@@ -71,9 +85,6 @@ impl Context {
         sample: &Sample<'_>,
         mut visit: impl FnMut(&str),
     ) {
-        if let (ReportDimension::Team, Some(team)) = (dimension, sample.team) {
-            return visit(team);
-        }
         let (mut buffer, Credit { agent, queue }) = (IdBuffer::default(), sample.credit);
         let names: &[String] = match dimension {
             ReportDimension::Agent => return visit(agent.map_or("", |id| id.written(&mut buffer))),
@@ -87,9 +98,9 @@ impl Context {
                         .map_or("", |reason| reason.as_str()),
                 );
             }
-            ReportDimension::Team => match agent.and_then(|id| self.teams.get(&id)) {
-                Some(teams) if facts.team.is_none() => teams,
-                _ => facts.team.as_slice(),
+            ReportDimension::Team => match sample.team {
+                Some(team) => return visit(team),
+                None => agent.and_then(|id| self.teams.get(&id)).map_or(&[], Vec::as_slice),
             },
             ReportDimension::Tag | ReportDimension::Topic => &facts.tags,
             ReportDimension::Disposition => facts.disposition.as_slice(),

@@ -8,7 +8,7 @@ use routing::sla::SlaMetric;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::context::{Context, Perspective};
+use super::context::{Context, Perspective, Sample};
 use super::facts::{BotFacts, Facts};
 
 /// A metric of conversations. Each report includes the definitions of its metrics.
@@ -232,21 +232,6 @@ impl From<ReportMetric> for Measure {
     }
 }
 
-/// One contribution of a conversation to a measure.
-#[derive(Clone, Copy)]
-pub(super) struct Sample<'a> {
-    pub at_ms: Millis,
-    pub credit: Credit,
-    /// The SLA policy of an SLA result.
-    pub policy: Option<&'a str>,
-    /// The team of a result that names one.
-    pub team: Option<&'a str>,
-    /// The addend of a sum, or of a mean's numerator.
-    pub value: f64,
-    /// The addend of a mean's denominator.
-    pub weight: f64,
-}
-
 impl Measure {
     /// Calls `emit` with each of a conversation's samples for rows by `by`, or for a total if that is `None`. Numbers and
     /// lists both use only this.
@@ -268,7 +253,7 @@ impl Measure {
                 at_ms: facts.started_at_ms,
                 credit: facts.credit(self.metric.agent(facts)),
                 policy: None,
-                team: None,
+                team: facts.team.as_deref(),
                 value,
                 weight: 1.0,
             };
@@ -276,7 +261,7 @@ impl Measure {
         }
         let perspective = context.perspective(by);
         let samples = || {
-            let results = facts.results.iter();
+            let results = facts.results.with_teams();
             (results.filter_map(|result| self.of_result(result, facts, context, perspective))).filter(counts)
         };
         // A conversation counts once in each row of the SLA metrics, with its worst result there.
@@ -284,7 +269,7 @@ impl Measure {
             Some(ReportDimension::Agent) => a.credit.agent == b.credit.agent,
             Some(ReportDimension::Team) => {
                 let teams = |sample: &Sample<'_>| context.teams.get(&sample.credit.agent?);
-                match (a.team.or(facts.team.as_deref()), b.team.or(facts.team.as_deref())) {
+                match (a.team, b.team) {
                     (None, None) => teams(a) == teams(b),
                     (one, other) => one == other,
                 }
@@ -329,13 +314,13 @@ impl Measure {
     /// count when their conversation started.
     fn of_result<'a>(
         &self,
-        (mut at_ms, credit, kind): (Millis, Credit, &'a ResultKind),
+        ((mut at_ms, credit, kind), team): ((Millis, Credit, &'a ResultKind), Option<&'a str>),
         facts: &Facts,
         context: &Context,
         perspective: Perspective,
     ) -> Option<Sample<'a>> {
         use ReportMetric as Metric;
-        let (mut weight, mut policy, mut team) = (1.0, None, None);
+        let (mut weight, mut policy) = (1.0, None);
         let value = match (kind, self.metric) {
             (ResultKind::Wait(wait), metric) => {
                 let other = match perspective {
@@ -407,7 +392,6 @@ impl Measure {
                     metric,
                     is_met,
                     policy: name,
-                    team: owner,
                 },
                 wanted,
             ) => {
@@ -420,7 +404,7 @@ impl Measure {
                     | (Metric::SlaTeamTime, SlaMetric::TeamTime) => {}
                     _ => return None,
                 }
-                (at_ms, policy, team) = (facts.started_at_ms, Some(name.as_str()), owner.as_deref());
+                (at_ms, policy) = (facts.started_at_ms, Some(name.as_str()));
                 u64::from(*is_met)
             }
             (ResultKind::Rating(rating), Metric::Csat | Metric::Ratings) => {

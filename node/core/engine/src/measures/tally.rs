@@ -8,9 +8,9 @@ use routing::ids::{ConversationId, Millis};
 use runtime::limits::REPORT_LINES_MAX;
 use serde::{Deserialize, Serialize};
 
-use super::context::{Context, Selection};
+use super::context::{Context, Sample, Selection};
 use super::facts::Facts;
-use super::metric::{Aggregate, Measure, ReportMetric, Sample};
+use super::metric::{Aggregate, Measure, ReportMetric};
 
 /// Returns the values of measures in total, by group and by interval.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]

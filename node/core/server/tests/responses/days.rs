@@ -6,9 +6,9 @@ use std::ops::Range;
 
 use routing::report::Metrics;
 
-use crate::figures::{self, By, Cell, Figures, cell};
 use crate::generator::generate;
 use crate::ledger::{Action, Rule, Run, Step, time};
+use crate::measurements::{self, By, Cell, Measurements, cell};
 use crate::model::Model;
 use crate::node::{Node, agent_id, queue_id, routing_policy, shared_kpis};
 use crate::{FAILPOINTS, block_on};
@@ -98,17 +98,17 @@ fn count_runs(runs: &[Run]) -> BTreeMap<String, u64> {
     counts
 }
 
-/// Returns the figures that the interval KPIs must repeat. They have no row for conversations without an agent.
-fn shared_figures(reports: &Figures) -> BTreeMap<Cell, f64> {
+/// Returns the measurements that the interval KPIs must repeat. They have no row for conversations without an agent.
+fn shared_measurements(reports: &Measurements) -> BTreeMap<Cell, f64> {
     let shared = shared_kpis(&Metrics::default()).map(|(metric, _)| cell(By::Total, "", metric).2);
-    let mut figures = BTreeMap::new();
+    let mut measurements = BTreeMap::new();
     for (key, (value, _)) in reports {
         let (by, row, metric) = key;
         if shared.contains(metric) && (*by != By::Agent || !row.is_empty()) {
-            figures.extend(value.map(|value| (key.clone(), value)));
+            measurements.extend(value.map(|value| (key.clone(), value)));
         }
     }
-    figures
+    measurements
 }
 
 async fn replay(ledger: &[Step], model: &mut Model, node: &mut Node) -> Result<(), String> {
@@ -120,8 +120,8 @@ async fn replay(ledger: &[Step], model: &mut Model, node: &mut Node) -> Result<(
     let (runs, reports, kpis) = (node.runs().await?, node.reports().await?, node.kpis().await?);
     let results = [
         compare(["model", "node"], [&count_runs(&model.runs), &count_runs(&runs)]),
-        compare(["model", "report"], [&figures::compute(model), &reports]),
-        compare(["report", "KPI"], [&shared_figures(&reports), &kpis]),
+        compare(["model", "report"], [&measurements::compute(model), &reports]),
+        compare(["report", "KPI"], [&shared_measurements(&reports), &kpis]),
     ];
     let errors: Vec<String> = results.into_iter().filter_map(Result::err).collect();
     match errors.is_empty() {

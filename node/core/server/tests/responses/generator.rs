@@ -145,7 +145,7 @@ fn is_allowed(model: &Model, number: usize, action: Action) -> bool {
 }
 
 fn may_merge(source: &Conversation, target: &Conversation) -> bool {
-    if target.is_merged || target.is_with_bot() || source.is_with_bot() {
+    if target.is_merged || source.is_with_bot() || (target.is_with_bot() && !source.is_owed()) {
         return false;
     }
     match source.status {

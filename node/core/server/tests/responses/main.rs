@@ -7,9 +7,9 @@
 //! These tests have their own binary, because failpoints are global to the process.
 
 mod days;
-mod figures;
 mod generator;
 mod ledger;
+mod measurements;
 mod model;
 mod node;
 mod table;

@@ -418,6 +418,7 @@ impl Conversation {
                 self.situations.push("handoff after a bot's reply");
             }
             self.is_handed_off = true;
+            self.waits[Scope::Queue as usize] = self.waits[Scope::Queue as usize].or(self.new_wait());
         }
         self.assignee = None;
         for wait in self.waits.iter_mut().flatten() {
@@ -456,7 +457,7 @@ impl Conversation {
         if by != Closer::Merge {
             let is_resolved = match by {
                 Closer::Inbox => true,
-                Closer::Customer => has_reply && !is_abandoned && self.assignee.is_some(),
+                Closer::Customer => has_reply && !is_abandoned && self.assignee.is_some() && !self.is_with_bot(),
                 Closer::Assignee | Closer::Merge => has_reply,
             };
             let resolution_ms = is_resolved.then_some(self.resolution_ms);
@@ -550,6 +551,9 @@ impl Conversation {
             }
             self.arrive_if_unasked();
             self.ask();
+            if self.is_with_bot() {
+                self.unassign(true);
+            }
             self.owed = self.owed.map(|ours| Owed {
                 since_ms: ours.since_ms.min(theirs.since_ms),
                 response_ms: ours.response_ms.max(theirs.response_ms),

@@ -29,11 +29,11 @@ use routing::state::Tenant;
 use serde_json::json;
 use testing::{AIKO, BERT, OWN_TENANT, QUEUE, SUE, TestNode};
 
-use crate::figures::{self, By, Cell, Figures, cell};
 use crate::ledger::{
     Action, Content, DAY_MS, HOUR_MS, MINUTE_MS, OPEN_MS, Queue, RULE_AFTER_MS, Rule, Run, SLAS, START_MS, Sender,
     Staff, Step, time,
 };
+use crate::measurements::{self, By, Cell, Measurements, cell};
 
 const OFFICE: CalendarId = CalendarId(1);
 /// The number of days for which the calendar has hours. No ledger is nearly as long.
@@ -489,18 +489,18 @@ impl Node {
         Ok(runs)
     }
 
-    /// Returns the figures of the reports on conversations.
-    pub(crate) async fn reports(&self) -> Result<Figures, String> {
+    /// Returns the measurements of the reports on conversations.
+    pub(crate) async fn reports(&self) -> Result<Measurements, String> {
         let until_ms = self.now_ms() + 1;
         let hours_ms: Vec<u64> = (START_MS..until_ms).step_by(HOUR_MS as usize).collect();
-        let mut figures = Figures::new();
+        let mut cells = Measurements::new();
         for (by, dimension) in [
             (By::Agent, ReportDimension::Agent),
             (By::Queue, ReportDimension::Queue),
             (By::Channel, ReportDimension::Channel),
             (By::Sla, ReportDimension::Sla),
         ] {
-            let metrics = figures::metrics(by);
+            let metrics = measurements::metrics(by);
             let request = MeasureConversations {
                 selection: Selection {
                     from_ms: START_MS,
@@ -521,7 +521,7 @@ impl Node {
                     .zip(measurements)
                     .filter(|(_, one)| one.conversations > 0)
                 {
-                    figures.insert(cell(by, row, *metric), (one.value, one.conversations));
+                    cells.insert(cell(by, row, *metric), (one.value, one.conversations));
                 }
             };
             for (key, measurements) in &report.rows {
@@ -532,7 +532,7 @@ impl Node {
                 add(By::Hour, &time(*hour_ms), measurements);
             }
         }
-        Ok(figures)
+        Ok(cells)
     }
 
     /// Returns those of the interval KPIs that have a value and that the reports also show.
@@ -567,7 +567,7 @@ impl Node {
     }
 }
 
-/// Returns the figures that both engines have, by the formulas in `docs/supervisors/kpis.md`.
+/// Returns the measurements that both engines have, by the formulas in `docs/supervisors/kpis.md`.
 pub(crate) fn shared_kpis(metrics: &Metrics) -> [(Metric, Option<f64>); 13] {
     let (visits, work) = (&metrics.visits, &metrics.work);
     let ratio = |sum: u64, count: u64| (count > 0).then(|| sum as f64 / count as f64);

@@ -15,8 +15,8 @@ use routing::settings::{Classification, NoReply, Order, Policy, SlaPolicy};
 use serde_json::{Value, json};
 use testing::{API_KEY, OWN_TENANT, TestNode};
 
-use crate::figures::{By, cell};
 use crate::ledger::{Action, Channel, Content, MINUTE_MS, Queue, RULE_AFTER_MS, Rule, START_MS, Sender, Staff, Step};
+use crate::measurements::{By, cell};
 use crate::node::{Node, address, agent_id, body, customer, queue_id, routing_policy};
 use crate::{FAILPOINTS, block_on};
 
@@ -314,8 +314,8 @@ async fn act(node: &mut Node, row: Row, column: Column) -> Result<(), String> {
 
 /// Returns which of `metrics` the report has a value for in the sales queue.
 async fn reported<const N: usize>(node: &Node, metrics: [Metric; N]) -> [bool; N] {
-    let figures = node.reports().await.unwrap();
-    metrics.map(|metric| figures.contains_key(&cell(By::Queue, "Sales", metric)))
+    let measurements = node.reports().await.unwrap();
+    metrics.map(|metric| measurements.contains_key(&cell(By::Queue, "Sales", metric)))
 }
 
 async fn observe(row: Row, column: Column, was_owed: bool) -> Seen {

@@ -7,7 +7,6 @@ use crate::command::Author;
 use crate::event::EntryKind;
 use crate::ids::Millis;
 use crate::platform::automation::ElapsedSince;
-use crate::state::rows::tenant::TenantRows;
 
 /// Times in Unix milliseconds. Zero means never.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -47,8 +46,8 @@ impl Activity {
 
 impl Conversation {
     /// Returns the start of a period, or `None` if that period is not running.
-    pub(crate) fn period_start_ms(&self, since: ElapsedSince, tenant: &TenantRows) -> Option<Millis> {
-        let (activity, waiting_ms) = (&self.tracking.activity, self.waiting_for_reply_since_ms(tenant));
+    pub(crate) fn period_start_ms(&self, since: ElapsedSince, is_version_2: bool) -> Option<Millis> {
+        let (activity, waiting_ms) = (&self.tracking.activity, self.waiting_for_reply_since_ms(is_version_2));
         let (start_ms, is_running) = match since {
             ElapsedSince::Created => (self.started_at_ms, true),
             ElapsedSince::CustomerMessage => (waiting_ms?, true),

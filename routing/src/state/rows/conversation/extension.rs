@@ -10,6 +10,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::{Conversation, Responses};
 use crate::ids::Millis;
+use crate::sla::SlaMetric;
 use crate::state::rows::sla::OwedResponse;
 use crate::state::rows::sparse_box::{SharedDefault, SparseBox, impl_shared_default};
 
@@ -19,6 +20,8 @@ pub(crate) struct Extension {
     pub responses: Option<Responses>,
     /// For each elapsed-time rule that has run here, its key and the start of the period in which it last ran.
     pub rule_marks: Vec<(u64, Millis)>,
+    /// The SLA targets that a merge brought and the conversation's own policy lacks, in milliseconds. Each applies once.
+    pub inherited_targets: Vec<(SlaMetric, u64)>,
 }
 
 impl_shared_default!(Extension);

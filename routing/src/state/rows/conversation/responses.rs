@@ -199,7 +199,7 @@ impl Conversation {
             std::mem::replace(&mut self.tracking.extended.owed, OwedResponse::Nothing) == OwedResponse::First;
         let (credit, is_assigned) = (Credit { agent, ..self.credit() }, self.owner().is_some());
         let state = self.responses_mut()?;
-        // Release 1.0 recorded a bot's reply as the first response, and that figure stays.
+        // Release 1.0 recorded a bot's reply as the first response, and that result stays.
         let is_recorded =
             |results: &Results| (results.iter()).any(|(.., kind)| matches!(kind, ResultKind::FirstResponse(_)));
         let is_first = is_first && !state.results.as_deref().is_some_and(is_recorded);
@@ -223,10 +223,15 @@ impl Conversation {
         })
     }
 
-    /// Adds a result. Does nothing in version 1.
+    /// Adds a result that counts for the conversation's team. Does nothing in version 1.
     pub(crate) fn record_result(&mut self, at_ms: Millis, credit: Credit, kind: ResultKind) {
+        let team = self.triage().team.clone();
+        self.record_result_for(team.as_deref(), at_ms, credit, kind);
+    }
+
+    pub(crate) fn record_result_for(&mut self, team: Option<&str>, at_ms: Millis, credit: Credit, kind: ResultKind) {
         if let Some(state) = self.responses_mut() {
-            Arc::make_mut(state.results.get_or_insert_default()).record(at_ms, credit, kind);
+            Arc::make_mut(state.results.get_or_insert_default()).record(at_ms, credit, team, kind);
         }
     }
 
@@ -248,6 +253,7 @@ impl Conversation {
         if self.triage().spam || self.triage().merged_into.is_some() {
             return results;
         }
+        let team = self.triage().team.as_deref();
         let credit = Credit {
             agent: self.assignee().or(self.offers.last_agent),
             queue: self.queue,
@@ -262,9 +268,14 @@ impl Conversation {
                 within_target: wait.within_target,
                 scope: WaitScope::Both,
             };
-            results.record(started_ms, Credit { agent, ..credit }, ResultKind::Wait(result));
+            results.record(started_ms, Credit { agent, ..credit }, team, ResultKind::Wait(result));
             if let WaitEnd::Answered { reply_ms: Some(ms) } = wait.end {
-                results.record(started_ms, Credit { agent, ..credit }, ResultKind::FirstResponse(ms));
+                results.record(
+                    started_ms,
+                    Credit { agent, ..credit },
+                    team,
+                    ResultKind::FirstResponse(ms),
+                );
             }
         }
         for (sla, metric) in self
@@ -273,14 +284,9 @@ impl Conversation {
             .flat_map(|sla| SlaMetric::ALL.map(|one| (sla, one)))
         {
             if let Some(is_met) = sla.clock(metric).is_met() {
-                let (policy, team) = (sla.reported_policy().to_owned(), None);
-                let result = ResultKind::Sla {
-                    metric,
-                    is_met,
-                    policy,
-                    team,
-                };
-                results.record(started_ms, credit, result);
+                let policy = sla.reported_policy().to_owned();
+                let result = ResultKind::Sla { metric, is_met, policy };
+                results.record(started_ms, credit, team, result);
             }
         }
         if let (Some(ended_ms), Some(outcome)) = (service.ended_at_ms, service.outcome) {
@@ -292,17 +298,17 @@ impl Conversation {
                     is_handled: true,
                     is_bot: false,
                 };
-                results.record(ended_ms, credit, handling);
+                results.record(ended_ms, credit, team, handling);
             }
             let is_resolved = self.resolved || outcome == CloseOutcome::Canceled;
             let closure = ResultKind::Closure {
                 resolution_ms: is_resolved.then(|| self.active_ms(ended_ms)),
                 has_reply: self.resolved && self.has_agent_reply(),
             };
-            results.record(ended_ms, credit, closure);
+            results.record(ended_ms, credit, team, closure);
         }
         if let Some(rating) = self.extras.as_ref().and_then(|extras| extras.rating) {
-            results.record(started_ms, credit, ResultKind::Rating(rating));
+            results.record(started_ms, credit, team, ResultKind::Rating(rating));
         }
         results
     }

@@ -1,4 +1,4 @@
-//! Computes the figures of the reports from the model's results, as `docs/supervisors/reports.md` defines them.
+//! Computes the measurements of the reports from the model's results, as `docs/supervisors/reports.md` defines them.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -22,7 +22,7 @@ pub(crate) enum By {
 pub(crate) type Cell = (By, String, String);
 
 /// The value and the number of conversations of each cell that has any.
-pub(crate) type Figures = BTreeMap<Cell, (Option<f64>, u64)>;
+pub(crate) type Measurements = BTreeMap<Cell, (Option<f64>, u64)>;
 
 pub(crate) fn cell(by: By, row: &str, metric: Metric) -> Cell {
     (by, row.to_owned(), format!("{metric:?}"))
@@ -79,7 +79,7 @@ pub(crate) fn metrics(by: By) -> Vec<Metric> {
 /// One addend of a metric: its conversation, its value, and its share of a mean's denominator.
 type Sample = (usize, u64, u64);
 
-pub(crate) fn compute(model: &Model) -> Figures {
+pub(crate) fn compute(model: &Model) -> Measurements {
     let mut cells = BTreeMap::<Cell, (Aggregate, Vec<Sample>)>::new();
     for by in [By::Total, By::Hour, By::Agent, By::Queue, By::Channel, By::Sla] {
         for (number, conversation) in model.conversations.iter().enumerate() {

@@ -200,7 +200,8 @@ impl Runner {
             self.saved_at_ms = now_ms;
             self.save().await?;
         }
-        Ok(self.cursor.event < known_end || self.cursor.at_ms < at_ms)
+        let is_sweeping = matches!(&self.schedule, Schedule::States(periods) if periods.is_sweeping());
+        Ok(self.cursor.event < known_end || self.cursor.at_ms < at_ms || is_sweeping)
     }
 
     fn log_time_ms(&self) -> Millis {

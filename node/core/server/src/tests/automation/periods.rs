@@ -2,10 +2,10 @@
 
 use protocol::conversation::Text;
 use routing::command::{Author, Command, Timer};
-use routing::ids::Epoch;
+use routing::ids::{Channel, ConversationId, CustomerId, Epoch};
 use routing::platform::automation::AutomationCommand;
-use routing::settings::AgentSettings;
-use testing::AIKO;
+use routing::settings::{AgentSettings, Classification};
+use testing::{AIKO, QUEUE};
 
 use super::*;
 use crate::tests::{inbox, rig};
@@ -155,6 +155,46 @@ async fn a_rule_reaches_the_backlog_unless_it_ignores_it() {
     save(&rig, &rule).await;
     settle(&rig).await;
     assert_eq!(notes(&rig, &id).await, ["old", "old"]);
+}
+
+#[tokio::test]
+async fn a_new_deadline_does_not_wait_for_the_backlog() {
+    let rig = rig().await;
+    // The backlog is longer than one page.
+    let (first, last) = (1 << 100, (1 << 100) + 1_100);
+    for number in first..=last {
+        let start = Command::StartConversation {
+            conversation: ConversationId(number),
+            channel: Channel("email".to_owned()),
+            customer: CustomerId(format!("customer-{number}")),
+            attributes: Default::default(),
+            tags: Default::default(),
+            classification: Classification {
+                queues: vec![QUEUE],
+                ..Classification::default()
+            },
+            message: None,
+            schedule: None,
+            callback: None,
+        };
+        rig.run(OWN_TENANT, start);
+    }
+    pass(&rig, 600);
+    let (old, new) = (ConversationId(last).to_string(), rig.waiting_conversation().await);
+    for id in [&old, &new] {
+        patch(&rig, id, json!({"priority": 9})).await;
+    }
+    save(&rig, &older_than(60, is_urgent())).await;
+    let mut runner = load(&rig).await;
+    for seconds in [50, 11] {
+        pass(&rig, seconds);
+        let now_ms = rig.node.state.read().at_ms();
+        assert!(runner.step(Vec::new(), now_ms).await.unwrap());
+    }
+    assert_eq!(notes(&rig, &new).await, ["old"]);
+    assert!(notes(&rig, &old).await.is_empty());
+    drain(&rig, &mut runner).await;
+    assert_eq!(notes(&rig, &old).await, ["old"]);
 }
 
 #[tokio::test]

@@ -94,7 +94,8 @@ pub struct RuleTraits {
     pub age_ms: Option<u64>,
     /// Whether new conversations are held for the rule: it runs on their creation, or can route them by their first message.
     pub precedes_routing: bool,
-    /// The rule does not run in periods that began before this time, because log version 1 has handled them.
+    /// The rule does not run in periods that began before this time, because log version 1 has handled them. For that
+    /// version, a period of [`ElapsedSince::CustomerMessage`] began with the customer's last message.
     pub handled_before_ms: Millis,
 }
 

@@ -45,6 +45,11 @@ pub(crate) fn open(stored: &TenantRows, row: &mut Conversation, at_ms: Millis) {
     if is_bot {
         state.assigned_ms = 0;
     }
+    // The next message overwrites this time, which tells the automation rules what version 1 has handled.
+    let message_ms = row.version_1_message_ms(stored.responses_since_ms);
+    if message_ms > row.started_at_ms {
+        row.extension_mut().version_1_message_ms = message_ms;
+    }
     row.replied = row.has_agent_reply();
     row.extension_mut().responses = Some(state);
 }

@@ -82,12 +82,15 @@ fn run_rule(d: &mut Draft<'_>, run: &RuleRun) -> Result<Receipt, Rejection> {
     let (progress, name) = (&d.stored().automation, &run.plan.name);
     let period = match run.cause {
         Cause::Elapsed {
-            conversation, since_ms, ..
-        } if d.version >= STATE_RULES_SINCE => Some((conversation, since_ms)),
+            conversation,
+            since,
+            since_ms,
+            ..
+        } if d.version >= STATE_RULES_SINCE => Some((conversation, since, since_ms)),
         _ => None,
     };
     let has_run = match period {
-        Some((id, since_ms)) => d.base().handled_periods(name)(id, since_ms),
+        Some((id, since, since_ms)) => d.base().handled_periods(name, since)(id, since_ms),
         None => progress.cursor.covers(run.cause) || progress.runs.contains(&(run.cause, name.clone())),
     };
     if has_run {
@@ -120,7 +123,7 @@ fn run_rule(d: &mut Draft<'_>, run: &RuleRun) -> Result<Receipt, Rejection> {
             return Err(Rejection::NothingOutstanding);
         }
     }
-    if let Some((id, since_ms)) = period {
+    if let Some((id, _, since_ms)) = period {
         let tenant = d.base();
         marks::mark(tenant, d.conversation_mut(id)?, name, since_ms);
     }

@@ -55,7 +55,10 @@ pub struct RuleBacklogPage {
 impl RuleBacklog {
     pub(super) fn execute(self, replica: &Replica<'_>) -> Result<RuleBacklogPage, EngineError> {
         replica.with_tenant(|tenant| {
-            let (starts_ms, is_handled) = (self.from_ms..self.before_ms, tenant.handled_periods(&self.rule));
+            let (starts_ms, is_handled) = (
+                self.from_ms..self.before_ms,
+                tenant.handled_periods(&self.rule, self.since),
+            );
             let mut rows = tenant.period_starts(self.first);
             let due = rows.by_ref().take(BACKLOG_SCAN_MAX).filter_map(|(id, starts)| {
                 let since_ms = starts[self.since as usize]?;

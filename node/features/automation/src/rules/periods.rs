@@ -240,7 +240,7 @@ impl Periods {
                 let Some(since_ms) = starts[rule.since as usize].filter(|since_ms| starts_ms.contains(since_ms)) else {
                     continue;
                 };
-                let is_handled = handled_periods.get_or_insert_with(|| tenant.handled_periods(&rule.name));
+                let is_handled = handled_periods.get_or_insert_with(|| tenant.handled_periods(&rule.name, rule.since));
                 if !is_handled(id, since_ms) {
                     // A period that is older than the clock has no deadline on it.
                     let due_ms = clock.deadline_ms(since_ms, rule.after_ms).unwrap_or(0);

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 
 use super::resource_of;
 use crate::ids::{ConversationId, Millis};
-use crate::platform::automation::{Cause, STATE_RULES_SINCE};
+use crate::platform::automation::{Cause, ElapsedSince, STATE_RULES_SINCE};
 use crate::settings::resources::CheckpointSlot;
 use crate::state::draft::Draft;
 use crate::state::rows::conversation::Conversation;
@@ -51,7 +51,11 @@ pub(crate) fn mark_import(d: &Draft<'_>, row: &mut Conversation) {
 
 impl Tenant {
     /// Returns a function that tells whether `rule` is done with the period of a conversation that began at a given time.
-    pub fn handled_periods<'a>(&'a self, rule: &str) -> impl Fn(ConversationId, Millis) -> bool + use<'a> {
+    pub fn handled_periods<'a>(
+        &'a self,
+        rule: &str,
+        since: ElapsedSince,
+    ) -> impl Fn(ConversationId, Millis) -> bool + use<'a> {
         let (key, before_ms) = (key_of(self, rule), self.handled_before_ms(rule));
         // The last runs of log version 1 may be beyond the cursor, which no longer passes them. They sort after the events.
         let runs = self.stored.automation.runs.iter().rev();
@@ -63,12 +67,20 @@ impl Tenant {
         });
         let unmarked: BTreeSet<(ConversationId, Millis)> = runs.flatten().collect();
         move |id: ConversationId, since_ms: Millis| {
+            let row = self.stored.conversations.get(&id);
             // A handoff or a merge can move the start of a period back, which does not make it a new one.
-            let is_marked = self.stored.conversations.get(&id).is_some_and(|row| {
+            let is_marked = row.is_some_and(|row| {
                 let mut marks = row.extension().rule_marks.iter();
                 marks.any(|(other, marked_ms)| Some(*other) == key && since_ms <= *marked_ms)
             });
-            is_marked || since_ms < before_ms || unmarked.contains(&(id, since_ms))
+            // Version 1 counted from the customer's last message, and not from the oldest unanswered one.
+            let old_since_ms = match (since, row) {
+                (ElapsedSince::CustomerMessage, Some(row)) => {
+                    since_ms.max(row.version_1_message_ms(self.responses_since_ms()))
+                }
+                _ => since_ms,
+            };
+            is_marked || old_since_ms < before_ms || unmarked.contains(&(id, old_since_ms))
         }
     }
 }

@@ -45,6 +45,16 @@ impl Activity {
 }
 
 impl Conversation {
+    /// Returns the time of the customer's last message under log version 1, or 0 if it is of no consequence.
+    /// `upgraded_ms` is [`Tenant::responses_since_ms`](crate::state::Tenant::responses_since_ms).
+    pub(crate) fn version_1_message_ms(&self, upgraded_ms: Option<Millis>) -> Millis {
+        let message_ms = self.tracking.activity.customer_message_ms;
+        match upgraded_ms.is_none_or(|upgraded_ms| message_ms < upgraded_ms) {
+            true => message_ms,
+            false => self.extension().version_1_message_ms,
+        }
+    }
+
     /// Returns the start of a period, or `None` if that period is not running.
     pub(crate) fn period_start_ms(&self, since: ElapsedSince, is_version_2: bool) -> Option<Millis> {
         let (activity, waiting_ms) = (&self.tracking.activity, self.waiting_for_reply_since_ms(is_version_2));

@@ -22,6 +22,8 @@ pub(crate) struct Extension {
     pub rule_marks: Vec<(u64, Millis)>,
     /// The SLA targets that a merge brought and the conversation's own policy lacks, in milliseconds. Each applies once.
     pub inherited_targets: Vec<(SlaMetric, u64)>,
+    /// The time of the customer's last message under log version 1, if that was after the start. Otherwise it is 0.
+    pub version_1_message_ms: Millis,
 }
 
 impl_shared_default!(Extension);

@@ -226,6 +226,43 @@ async fn an_upgrade_neither_repeats_runs_nor_sweeps_the_backlog() {
 }
 
 #[tokio::test]
+async fn an_upgrade_keeps_the_run_that_a_second_message_had_postponed() {
+    let rig = rig().await;
+    *rig.node.older_version.lock() = Some(1);
+    let trigger = json!({"type": "elapsed", "since": "customer_message", "after_ms": 60_000});
+    put_rule(&rig, "late", trigger, json!([note("late")])).await;
+    let handled = inbox::start(&rig, "ann").await;
+    let (postponed, chased_again) = (inbox::start(&rig, "kai").await, inbox::start(&rig, "lea").await);
+    let chase = async |id: &str, name: &str| {
+        let (path, body) = (
+            format!("/v1/conversations/{id}/messages"),
+            json!({"body": {"text": "Hello?"}}),
+        );
+        rig.post(&path, &customer(name), body).await.ok();
+    };
+    pass(&rig, 10);
+    chase(&handled, "ann").await;
+    pass(&rig, 40);
+    chase(&postponed, "kai").await;
+    chase(&chased_again, "lea").await;
+    pass(&rig, 40);
+    settle(&rig).await;
+    assert_eq!(stats(&rig).await["runs"], 1);
+
+    *rig.node.older_version.lock() = None;
+    pass(&rig, 1);
+    chase(&handled, "ann").await;
+    chase(&chased_again, "lea").await;
+    for seconds in [1, 600] {
+        pass(&rig, seconds);
+        settle(&rig).await;
+        for id in [&handled, &postponed, &chased_again] {
+            assert_eq!(notes(&rig, id).await, ["late"]);
+        }
+    }
+}
+
+#[tokio::test]
 async fn rules_that_undo_each_other_stop() {
     let rig = rig().await;
     let (id, _) = rig.assigned_conversation().await;

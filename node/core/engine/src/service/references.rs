@@ -26,7 +26,7 @@ use routing::settings::references::{
     TYPED_REFERENCES_SINCE, of_agent, of_classification, of_queue, of_rule, of_sla, of_view, required_by_view,
 };
 use routing::settings::resources::{Needed, ResourceChange, ResourceId};
-use routing::settings::roles::ROLE_KIND;
+use routing::settings::roles::{ROLE_KIND, TEAM_KIND};
 use routing::settings::saved_views::SavedView;
 use runtime::error::EngineError;
 use runtime::problem::Problem;
@@ -99,6 +99,19 @@ pub fn users<'a>(
 /// Returns `in_use` (409) with the users. Also fails if the cluster is unavailable.
 pub fn check_unused<'a>(state: &'a AppState, by: &'a Identity, target: Needed) -> BoxFuture<'a, Result<(), Problem>> {
     Box::pin(async move { check_deletions(state, by, BTreeSet::from([target]), Pending::default()).await })
+}
+
+/// Checks that nothing but its members refers to a team, before a caller removes them in order to delete it.
+///
+/// # Errors
+/// Returns `in_use` (409) with the users. Also fails if the cluster is unavailable.
+pub fn check_team<'a>(state: &'a AppState, by: &'a Identity, team: &str) -> BoxFuture<'a, Result<(), Problem>> {
+    let gone = BTreeSet::from([Needed::resource(TEAM_KIND, team)]);
+    let pending = Pending {
+        removes_members: true,
+        ..Pending::default()
+    };
+    Box::pin(check_deletions(state, by, gone, pending))
 }
 
 /// Checks that nothing outside the routing policy uses what a new policy omits.
@@ -182,7 +195,7 @@ async fn check_changes(state: &AppState, by: &Identity, changes: &mut [ResourceC
     });
     let pending = Pending {
         changes: &*changes,
-        replaces_policy: false,
+        ..Pending::default()
     };
     check_deletions(state, by, gone, pending).await?;
 
@@ -279,6 +292,8 @@ struct Pending<'a> {
     changes: &'a [ResourceChange],
     /// Whether the routing policy is replaced. The state machine validates the references within the new one.
     replaces_policy: bool,
+    /// Whether the agents stop referring to what is deleted.
+    removes_members: bool,
 }
 
 /// Finds the users of `targets` in the settings as they will be after `pending`.
@@ -340,9 +355,11 @@ async fn search(
             add(user, of_queue(queue));
         }
     }
-    for (id, agent) in &settings.agents {
-        let user = Dependent::new("agent", &agent.name, Some(id.to_string()));
-        add(user, of_agent(agent));
+    if !pending.removes_members {
+        for (id, agent) in &settings.agents {
+            let user = Dependent::new("agent", &agent.name, Some(id.to_string()));
+            add(user, of_agent(agent));
+        }
     }
     Ok(uses)
 }

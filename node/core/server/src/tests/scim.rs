@@ -135,6 +135,24 @@ async fn a_user_whom_a_rule_names_is_deleted_and_the_rule_is_audited() {
 }
 
 #[tokio::test]
+async fn a_group_that_a_rule_names_keeps_its_members() {
+    let rig = set_up().await;
+    let body = json!({"displayName": "Gold", "members": [{"value": AIKO}]});
+    let group = scim(&rig, "POST", "Groups", body).await.ok();
+    let path = format!("Groups/{}", group["id"].as_str().unwrap());
+    let conditions = json!({"all": [{"field": "team", "operator": "is", "values": ["gold"]}]});
+    let actions = json!([{"type": "set_priority", "priority": 9}]);
+    let rule =
+        json!({"title": "Gold", "trigger": {"type": "note_added"}, "conditions": conditions, "actions": actions});
+    rig.resource("automation_rule", "urgent", rule).await.ok();
+
+    let refused = scim(&rig, "DELETE", &path, json!({})).await;
+    assert_eq!(refused.status, 409, "{}", refused.text);
+    assert!(refused.text.contains("automation_rule"), "{}", refused.text);
+    assert_eq!(members(&read(&rig, &path).await), json!([AIKO]));
+}
+
+#[tokio::test]
 async fn owners_cannot_be_changed() {
     let rig = set_up().await;
     // A second owner shows that the refusals do not depend on being the last one.

@@ -8,6 +8,7 @@ use axum::http::StatusCode;
 use axum::response::IntoResponse;
 use engine::query;
 use engine::service::members::check_can_manage;
+use engine::service::references;
 use engine::service::request_key::RequestKey;
 use policy::resources::{Resource, Team, id_of};
 use routing::command::Command;
@@ -229,6 +230,7 @@ pub(super) async fn patch(
     save(&context, &directory, group, wanted).await
 }
 
+/// Removes a team's members and deletes it. If a setting names the team, nothing changes and the response is 409.
 pub(super) async fn remove(
     Extension(context): Extension<Context>,
     Path((_, id)): Path<(String, String)>,
@@ -239,6 +241,7 @@ pub(super) async fn remove(
     for agent in &members {
         check_can_manage(&context.state, &context.who, *agent).await?;
     }
+    references::check_team(&context.state, &context.who, &group.name).await?;
     for agent in members {
         set_membership(&context, agent, &group.name, false).await?;
     }

@@ -51,6 +51,8 @@ const LISTS: Partial<Record<string, string>> = {
 
 /** Returns the page on which a setting is changed, if it is known. */
 export function pathOf({ kind, name, id }: Dependent): string | undefined {
+  // The server omits the name of a setting that the user may not read.
+  if (!name) return undefined;
   if (kind === "view") return `/inbox/${id}`;
   const base = EDITORS[kind];
   return base ? editPath(base, name) : LISTS[kind];

@@ -138,7 +138,7 @@ async function dependents(target: Target): Promise<Impact[]> {
   const all = await fetchDependents(target);
   return [...new Set(all.map(({ kind }) => kind))].flatMap((kind) => {
     const users = all.filter((user) => user.kind === kind);
-    const names = users.map(({ title, name }) => title || name);
+    const names = users.map(({ title, name }) => title || name || "…");
     return usedBy(kind as UserKind, names).map((line) => ({ ...line, paths: users.map(pathOf) }));
   });
 }

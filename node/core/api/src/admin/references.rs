@@ -47,7 +47,8 @@ fn target(kind: &str, name: String) -> Result<Needed, Problem> {
 /// exist, so you can also find what still names a deleted agent.
 ///
 /// # Errors
-/// Returns `unknown_kind` if the kind does not exist, and `bad_parameter` if an ID is malformed.
+/// Returns `unknown_kind` if the kind does not exist, `bad_parameter` if an ID is malformed, and `forbidden` if you may
+/// neither read nor change settings of the target's kind.
 #[utoipa::path(
     get, path = "/v1/admin/tenants/{tenant}/dependents/{kind}/{name}", tag = "settings",
     params(
@@ -64,6 +65,9 @@ pub async fn list(
     PathParams((tenant, kind, name)): PathParams<(TenantId, String, String)>,
 ) -> Reply<DependentList> {
     let identity = admin.within(tenant);
-    let dependents = references::users(&state, &identity, target(&kind, name)?).await?;
+    let target = target(&kind, name)?;
+    references::check_readable(&identity, &kind)?;
+    let users = references::users(&state, &identity, target).await?;
+    let dependents = users.into_iter().map(|user| user.redacted_for(&identity)).collect();
     Ok(axum::Json(DependentList { dependents }))
 }

@@ -15,9 +15,9 @@ use std::fmt;
 
 use axum::http::StatusCode;
 use futures::future::BoxFuture;
-use policy::resources::KINDS;
 use policy::resources::references::{self, Reference};
-use protocol::access::Identity;
+use policy::resources::{KINDS, Kind};
+use protocol::access::{Identity, Permission, Requirement};
 use routing::command::Command;
 use routing::ids::TenantId;
 use routing::limits::RESOURCE_NEEDS_MAX;
@@ -47,7 +47,8 @@ pub struct Dependent {
     /// A kind of resource, or `agent`, `queue`, `routing_rule`, `sla` or `view`.
     #[schema(example = "automation_rule")]
     pub kind: String,
-    /// The setting's name. The routing fallback is the routing rule `fallback`.
+    /// The setting's name. The routing fallback is the routing rule `fallback`. If you may not read settings of this
+    /// kind, the name is empty, and the ID and the title are omitted.
     pub name: String,
     /// The ID of an agent, queue or view.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -66,18 +67,45 @@ impl Dependent {
             title: None,
         }
     }
+
+    /// Removes everything but the kind, unless `by` may read settings of that kind.
+    pub fn redacted_for(self, by: &Identity) -> Self {
+        match check_readable(by, &self.kind) {
+            Ok(()) => self,
+            Err(_) => Self::new(&self.kind, "", None),
+        }
+    }
 }
 
 impl fmt::Display for Dependent {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} `{}`", self.kind, self.name)
+        match self.name.is_empty() {
+            true => write!(f, "{} (name hidden)", self.kind),
+            false => write!(f, "{} `{}`", self.kind, self.name),
+        }
     }
 }
 
 /// The users of each target that has any.
 type Uses = BTreeMap<Needed, Vec<Dependent>>;
 
-/// Returns every setting that refers to `target`, except other people's personal views.
+/// Checks that `by` may read or change settings of a kind: a kind of resource, `agent`, `view` or a part of the routing policy.
+///
+/// # Errors
+/// Returns `forbidden` (403) if they may do neither.
+pub fn check_readable(by: &Identity, kind: &str) -> Result<(), Problem> {
+    let requirement = match (Kind::named(kind), kind) {
+        (Some(resource), _) if by.has(resource.write_permission) => return Ok(()),
+        (Some(resource), _) => resource.read_requirement(),
+        (None, "agent") => Requirement::any_of(&[Permission::MembersRead, Permission::MembersWrite]),
+        (None, "view") => Requirement::any_of(&[Permission::ConversationsHandle, Permission::ConversationsRead]),
+        (None, _) => Requirement::any_of(&[Permission::SettingsRead, Permission::SettingsWrite]),
+    };
+    by.check(requirement).map_err(Problem::from)
+}
+
+/// Returns every setting that refers to `target`, except other people's personal views. Apply
+/// [`Dependent::redacted_for`] before showing one to the caller.
 ///
 /// # Errors
 /// Fails if the tenant is unknown or the cluster is unavailable.
@@ -269,14 +297,15 @@ async fn check_deletions(
     for (target, users) in search(state, by, &gone, pending).await? {
         // The state machine answers for something that is already gone, perhaps with the receipt of a first attempt.
         if catalog.has(&target).await? {
-            return Err(in_use(&target, &users));
+            return Err(in_use(by, &target, &users));
         }
     }
     Ok(())
 }
 
-fn in_use(target: &Needed, users: &[Dependent]) -> Problem {
-    let named: Vec<String> = users.iter().take(NAMED_USERS_MAX).map(ToString::to_string).collect();
+fn in_use(by: &Identity, target: &Needed, users: &[Dependent]) -> Problem {
+    let name_of = |user: &Dependent| user.clone().redacted_for(by).to_string();
+    let named: Vec<String> = users.iter().take(NAMED_USERS_MAX).map(name_of).collect();
     let more = match users.len() - named.len() {
         0 => String::new(),
         more => format!(" and {more} more"),

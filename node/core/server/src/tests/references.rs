@@ -1,5 +1,6 @@
 //! Tests that nothing is deleted while a setting refers to it.
 
+use protocol::access::Permission;
 use routing::command::{Command, Principal};
 use routing::ids::{AgentId, QueueId};
 use routing::rejection::Rejection;
@@ -164,6 +165,33 @@ async fn what_an_action_names_is_kept() {
         .await
         .ok();
     assert_kept_by(&rig, &targets, "macro `m`").await;
+}
+
+#[tokio::test]
+async fn a_caller_learns_only_the_names_that_they_may_read() {
+    let (rig, targets) = set_up().await;
+    rig.resource("automation_rule", "confidential", rule(any_of(&targets)))
+        .await
+        .ok();
+    let actions = json!([{"type": "remove_tags", "tags": ["vip"]}]);
+    rig.resource("macro", "m", json!({"title": "Demote", "actions": actions}))
+        .await
+        .ok();
+    let key = rig.api_key(&[Permission::ContentWrite]).await;
+    let path = |rest: &str| format!("/v1/admin/tenants/{OWN_TENANT}/{rest}");
+
+    for target in ["team/gold".to_owned(), format!("queue/{SPARE}"), format!("agent/{NOA}")] {
+        let refused = rig.get(&path(&format!("dependents/{target}")), &key).await;
+        assert_eq!(refused.problem(), (403, "forbidden"), "{target}");
+    }
+    assert_eq!(
+        rig.get(&path("dependents/tag/vip"), &key).await.ok()["dependents"],
+        json!([{"kind": "automation_rule", "name": ""}, {"kind": "macro", "name": "m", "title": "Demote"}])
+    );
+    let refused = rig.call("DELETE", &path("resources/tag/vip"), &key, json!(null)).await;
+    assert_eq!(refused.problem(), (409, "in_use"));
+    let users = "by automation_rule (name hidden), macro `m`;";
+    assert!(refused.text.contains(users), "{}", refused.text);
 }
 
 #[tokio::test]

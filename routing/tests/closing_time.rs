@@ -1,9 +1,11 @@
 //! Tests of what a waiting customer is told at closing time.
 
-use routing::command::{COMMAND_SCHEMA, Command, Envelope, Timer, VERSION, Value};
+use routing::command::{COMMAND_SCHEMA, Command, Envelope, Explanation, PresenceChange, Timer, VERSION, Value};
 use routing::event::{EntryKind, Event};
-use routing::ids::{CalendarId, Channel, ConversationId, CustomerId, QueueId, TenantId};
-use routing::settings::{Calendar, Classification, ClosingAction, OpenHours, QueueSettings, WhenClosed};
+use routing::ids::{AgentId, CalendarId, Channel, ConversationId, CustomerId, QueueId, TenantId};
+use routing::settings::{
+    AgentSettings, Calendar, Capacity, Classification, ClosingAction, Membership, OpenHours, QueueSettings, WhenClosed,
+};
 use routing::state::State;
 
 const QUEUE: QueueId = QueueId(1);
@@ -31,8 +33,8 @@ fn apply(state: &mut State, at_ms: u64, command: Command) -> Vec<String> {
     texts
 }
 
-/// Returns the messages that a conversation gets when its queue closes, one per line.
-fn told(version: u16, channel: &str, language: &str, mut settings: QueueSettings) -> String {
+/// Returns a state in which one conversation waits in an open queue.
+fn waiting(version: u16, channel: &str, language: &str, mut settings: QueueSettings) -> State {
     let mut given = Calendar {
         hours: vec![OpenHours {
             from_ms: 0,
@@ -71,8 +73,42 @@ fn told(version: u16, channel: &str, language: &str, mut settings: QueueSettings
     ] {
         apply(&mut state, 1, command);
     }
-    let timer = Timer::CalendarEdge { calendar };
+    state
+}
+
+/// Returns the messages that the conversation gets when its queue closes, one per line.
+fn close(mut state: State) -> String {
+    let timer = Timer::CalendarEdge { calendar: OFFICE };
     apply(&mut state, CLOSES_MS, Command::Fire { timer }).join("\n")
+}
+
+fn told(version: u16, channel: &str, language: &str, settings: QueueSettings) -> String {
+    close(waiting(version, channel, language, settings))
+}
+
+fn told_during_offer(version: u16, then: ClosingAction, text: &str) -> String {
+    let mut settings = queue(then);
+    settings.at_closing.text = text.to_owned();
+    let mut state = waiting(version, "chat", "en", settings);
+    let (agent, presence) = (AgentId(1), PresenceChange::Available);
+    let settings = AgentSettings {
+        name: "ana".to_owned(),
+        queues: Membership::plain([QUEUE]),
+        capacity: Capacity::every_channel(3),
+        ..AgentSettings::default()
+    };
+    for command in [
+        Command::PutAgent { agent, settings },
+        Command::SignIn { agent, presence },
+        Command::Offer {
+            conversation: ConversationId(1),
+            agent,
+            explanation: Explanation::default(),
+        },
+    ] {
+        apply(&mut state, CLOSES_MS - 1_000, command);
+    }
+    close(state)
 }
 
 fn queue(then: ClosingAction) -> QueueSettings {
@@ -111,4 +147,15 @@ fn the_texts_of_the_queue_come_first() {
 fn there_is_no_default_for_email_or_in_log_version_1() {
     assert_eq!(told(VERSION, "email", "en", queue(ClosingAction::Serve)), "");
     assert_eq!(told(1, "chat", "en", queue(ClosingAction::Serve)), "");
+}
+
+#[test]
+fn a_chat_that_is_being_offered_gets_the_default_only_if_the_queue_has_no_text() {
+    let text = "Good night.";
+    assert_eq!(told_during_offer(VERSION, ClosingAction::Serve, text), text);
+    assert_eq!(told_during_offer(1, ClosingAction::Serve, text), "");
+    for then in [ClosingAction::Snooze, ClosingAction::MoveQueue(OTHER)] {
+        assert_eq!(told_during_offer(VERSION, then, text), "");
+        assert!(told_during_offer(VERSION, then, "").contains("You keep your place"));
+    }
 }

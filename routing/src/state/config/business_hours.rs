@@ -81,13 +81,18 @@ fn begins_to_count(
 fn closes(d: &mut Draft<'_>, id: ConversationId, queue: QueueId) -> Result<(), Rejection> {
     let (row, settings) = (d.conversation(id)?, d.queue(queue)?.settings.clone());
     // An offer continues. It may yet expire, so its customer is told what applies to a conversation that stays.
-    let (then, text) = match row.stage {
-        Stage::Waiting => (settings.at_closing.then, settings.at_closing.text.as_str()),
-        _ => (ClosingAction::Serve, ""),
+    let (is_waiting, at_closing) = (row.stage == Stage::Waiting, &settings.at_closing);
+    let then = if is_waiting {
+        at_closing.then
+    } else {
+        ClosingAction::Serve
     };
-    let text = match text.is_empty() && d.version >= DEFAULT_NOTICE_SINCE && is_waiting_in_chat(row) {
-        true => default_notice(row, then, &settings.when_closed),
-        false => text,
+    let needs_notice = d.version >= DEFAULT_NOTICE_SINCE && is_waiting_in_chat(row);
+    let text = match at_closing.text.as_str() {
+        "" if needs_notice => default_notice(row, then, &settings.when_closed),
+        // The queue's text describes the queue's action, so it would mislead a customer to whom that does not apply.
+        text if is_waiting || (needs_notice && matches!(at_closing.then, ClosingAction::Serve)) => text,
+        _ => "",
     };
     if !text.is_empty() {
         message::post_system_text(d, id, text.to_owned())?;

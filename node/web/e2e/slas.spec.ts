@@ -184,7 +184,8 @@ test("periodic updates and team time count down, restart and reach the report", 
   await page.goto(new URL("/reports/sla?period=today&by=team", page.url()).href);
   const reports = reportsPage(page);
   await expect(reports.tile("Periodic update SLA").locator("strong")).toHaveText("100%");
-  expect(await reports.values("Front line")).toMatchObject({ "Team time SLA": "100%" });
-  expect(await reports.values("Engineering")).toMatchObject({ "Team time SLA": "–" });
+  expect(await reports.values("Front line")).toMatchObject({ "Periodic update SLA": "100%", "Team time SLA": "100%" });
+  // The results stay with the team that had the conversation.
+  await expect(page.getByRole("rowheader", { name: "Engineering" })).toHaveCount(0);
   await checkScreen(page, "reports-sla");
 });

@@ -105,6 +105,22 @@ def differences(expected, actual, place):
         yield f"{place}: expected {expected!r:.200}, got {actual!r:.200}"
 
 
+def by_metric(body):
+    """Keys a report's values by metric, so that it can gain columns. Only the prose of a definition may change."""
+    if not isinstance(body, dict) or "metrics" not in body:
+        return body
+    keys = [metric["key"] for metric in body["metrics"]]
+
+    def keyed(value, name=None):
+        if name in ("metrics", "totals", "values"):
+            value = dict(zip(keys, value, strict=True))
+        if isinstance(value, dict):
+            return {key: keyed(inner, key) for key, inner in value.items() if key != "definition"}
+        return [keyed(inner) for inner in value] if isinstance(value, list) else value
+
+    return keyed(body)
+
+
 def compare(node):
     """Checks that the recorded responses are unchanged, and that the node accepts writes."""
     expected = json.loads((node.folder / "expected.json").read_text())
@@ -112,7 +128,9 @@ def compare(node):
     node.environment |= fake_clock(f"{expected['recorded_at'] + 1 - time.time():+.0f}")
     with serving(node):
         responses = expected["responses"]
-        changed = [line for path, body in responses.items() for line in differences(body, read(node, path), path)]
+        changed = []
+        for path, body in responses.items():
+            changed += differences(by_metric(body), by_metric(read(node, path)), path)
         assert not changed, "\n".join(changed)
         node.run("archive", "scrub")
         node.run("tenant", "load", ROOT / "ops/sample-tenant.toml")

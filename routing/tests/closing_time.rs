@@ -1,4 +1,4 @@
-//! Tests of what a waiting customer is told at closing time.
+//! Tests of the notice that a waiting customer gets at closing time.
 
 use routing::command::{COMMAND_SCHEMA, Command, Envelope, Explanation, PresenceChange, Timer, VERSION, Value};
 use routing::event::{EntryKind, Event};

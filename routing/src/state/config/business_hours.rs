@@ -6,7 +6,7 @@
 //! suspended while the queue is closed ([`must_be_open`]).
 //!
 //! At closing time, [`crate::settings::AtClosing`] decides whether waiting conversations are still served, snoozed or
-//! moved, and what their customers are told. A conversation that arrives at a closed queue is not served before it
+//! moved, and the notices to their customers. A conversation that arrives at a closed queue is not served before it
 //! opens, even if agents are available for another queue. Customers need not stay connected while the queue is closed.
 
 use super::calendar;
@@ -80,7 +80,7 @@ fn begins_to_count(
 
 fn closes(d: &mut Draft<'_>, id: ConversationId, queue: QueueId) -> Result<(), Rejection> {
     let (row, settings) = (d.conversation(id)?, d.queue(queue)?.settings.clone());
-    // An offer continues. It may yet expire, so its customer is told what applies to a conversation that stays.
+    // An offer continues. It may yet expire, so its customer gets the notice for a conversation that stays.
     let (is_waiting, at_closing) = (row.stage == Stage::Waiting, &settings.at_closing);
     let then = if is_waiting {
         at_closing.then

@@ -88,6 +88,8 @@ const ADDED: &[(&str, &str)] = &[
     ("routing::FeedItem.Feature", "only a transaction writes it"),
     ("routing::SlaMetric.periodic_update", "`SlaPolicy::since`"),
     ("routing::SlaMetric.team_time", "`SlaPolicy::since`"),
+    ("routing::Subject.retracted_agent", "`RESPONSES_SINCE`"),
+    ("routing::Subject.retracted_queue", "`RESPONSES_SINCE`"),
 ];
 
 const _: () = assert!(FORMAT == 15, "all 1.x releases have the same data format");

@@ -4,7 +4,7 @@
 //! equal on every replica. Each row covers one interval and one [`Subject`]. The state flushes the rows of old
 //! intervals as [`crate::event::Event::ReportClosed`]. If an interval changes later, for example because a customer is
 //! answered after hours of waiting, the state flushes another row with the difference. Consumers must sum rows with
-//! equal keys ([`Metrics::add`]).
+//! equal keys ([`Metrics::add`]), and then subtract the retractions ([`Subject::is_retraction`]).
 //!
 //! # Terms
 //!
@@ -104,6 +104,30 @@ pub enum Subject {
         /// The hour, counted from the start of the interval, that the row covers. It bounds the size of a row.
         hour: u8,
     },
+    /// What must be subtracted from a [`Subject::Queue`] row that has left the state, because a rating was replaced.
+    RetractedQueue {
+        /// The row's queue.
+        queue: Option<QueueId>,
+        /// The row's channel.
+        channel: Arc<Channel>,
+    },
+    /// Like [`Subject::RetractedQueue`], for a [`Subject::Agent`] row.
+    RetractedAgent {
+        /// The row's agent.
+        agent: AgentId,
+        /// The row's channel.
+        channel: Arc<Channel>,
+    },
+}
+
+impl Subject {
+    /// Returns whether the row's metrics must be subtracted instead of added.
+    pub fn is_retraction(&self) -> bool {
+        matches!(
+            self,
+            Self::Tag { retracted: true, .. } | Self::RetractedQueue { .. } | Self::RetractedAgent { .. }
+        )
+    }
 }
 
 /// The key of a row of metrics: a 15-minute interval and a subject.

@@ -56,7 +56,9 @@ pub use rows::tenant::Tenant;
 pub use snapshot::CapturedState;
 
 use self::config::{calendar, policy, put};
-use self::conversation::{close, eviction, message, offer, participants, relax, reroute, snooze, start, transfer};
+use self::conversation::{
+    close, eviction, message, offer, participants, rating, relax, reroute, snooze, start, transfer,
+};
 use self::platform::{
     bot_turn, contacts, erasure, features, files, handoff, holds, inbound, mentions, outbound, redaction, resources,
 };
@@ -693,7 +695,7 @@ fn execute(d: &mut Draft<'_>, command: &Command) -> Result<Receipt, Rejection> {
             conversation,
             rating,
             comment,
-        } => close::rate(d, *conversation, *rating, comment.as_deref()),
+        } => rating::rate(d, *conversation, *rating, comment.as_deref()),
         Command::ChangeResources { changes, by, note } => resources::change(d, changes, by, note),
         Command::Checkpoint {
             resource,

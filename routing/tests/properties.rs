@@ -404,7 +404,9 @@ impl World {
                 assert!(pairs.all(|(lost, gained)| lost <= gained), "{key:?}");
             }
         }
-        counted.retain(|key, _| !matches!(key.subject, Subject::Tag { .. } | Subject::Load { .. }));
+        counted.retain(|key, _| {
+            !key.subject.is_retraction() && !matches!(key.subject, Subject::Tag { .. } | Subject::Load { .. })
+        });
         self.report.end(self.state.at_ms());
         if self.state.version() >= RESPONSES_SINCE {
             // The reference model has the waits of version 1. `waits_balance` checks those of later versions.

@@ -203,6 +203,7 @@ test("a time rule asks before it runs on existing conversations", async ({ works
   const page = await open(ada, "/automation/rules", { account: true });
   await page.getByRole("switch", { name: "Note stale mail" }).press("Space");
   await expect(page.getByRole("alertdialog")).toContainText("1 conversation already matches this rule.");
+  await checkScreen(page, "rule-backlog");
   await button(page, "Run now").click();
   await expect(page.getByRole("switch", { name: "Note stale mail" })).toBeChecked();
   await page.goto(email.path);

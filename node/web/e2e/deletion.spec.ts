@@ -90,6 +90,7 @@ test("a deletion says what it affects, and how much", async ({ workspace, ada, k
     ]);
     await expect(confirm).toBeDisabled();
     await expect(dialog.getByRole("link")).toHaveAttribute("href", /\/automation\/macros\/edit\?name=escalate$/);
+    await checkScreen(page, "delete-in-use");
     await expect(workspace.admin.delete("/resources/tag/vip")).rejects.toThrow("in_use");
     await goTo("Roles", "Auditor");
     await ask(["1 person has this roleNoa Levi"]);

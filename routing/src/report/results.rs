@@ -3,6 +3,8 @@
 //! The interval KPIs count a result at that moment, and the reports on conversations read it later, so both show the
 //! same numbers. A merge, transfer, reopening or undo adds results and changes none.
 
+use std::collections::BTreeSet;
+
 use serde::{Deserialize, Serialize};
 
 use crate::ids::{AgentId, Millis, QueueId};
@@ -99,7 +101,7 @@ pub enum ResultKind {
     },
     /// The customer came back to the conversation after it was closed.
     Return,
-    /// The customer gave a rating from 1 to 5.
+    /// The customer gave a rating from 1 to 5, in the chat or in a survey. It replaces an earlier one of the same agent.
     Rating(u8),
 }
 
@@ -131,6 +133,15 @@ impl Results {
             let known = self.credits.get(usize::from(one.credit));
             let (credit, team) = known.map_or_else(Default::default, |(credit, team)| (*credit, team.as_deref()));
             ((one.at_ms, credit, &one.kind), team)
+        })
+    }
+
+    /// Returns the latest rating of each agent, with its time in Unix milliseconds and its credit. The newest comes first.
+    pub fn ratings(&self) -> impl Iterator<Item = (Millis, Credit, u8)> {
+        let mut rated = BTreeSet::new();
+        self.iter().rev().filter_map(move |(at_ms, credit, kind)| match kind {
+            ResultKind::Rating(stars) if rated.insert(credit.agent) => Some((at_ms, credit, *stars)),
+            _ => None,
         })
     }
 

@@ -17,6 +17,7 @@ pub(super) mod message;
 pub(super) mod offer;
 pub(super) mod ownership;
 pub(super) mod participants;
+pub(super) mod rating;
 pub(super) mod relax;
 pub(super) mod reopening;
 pub(super) mod reroute;

@@ -10,7 +10,7 @@ use super::conversation::response;
 use super::platform::erasure::KeyChange;
 use super::platform::resources::Resource;
 use super::rows::agent::{self, Agent};
-use super::rows::conversation::{Alarm, Answer, Conversation, Stage};
+use super::rows::conversation::{Alarm, Answer, Conversation, Rating, Stage};
 use super::rows::email_tables::{KnownEmail, ReplyCount};
 use super::rows::queue::Queue;
 use super::rows::sla::TenantSlas;
@@ -61,6 +61,8 @@ pub(crate) struct Changes {
     pub queues: BTreeMap<QueueId, Option<Arc<Queue>>>,
     /// The responses that people gave.
     pub answers: Vec<(ConversationId, Answer)>,
+    /// The ratings that customers gave.
+    pub ratings: Vec<(ConversationId, Rating)>,
     /// The target of a merge, and its source as it was before.
     pub merge: Option<(ConversationId, Box<Conversation>)>,
     /// Whether the command ended a 15-minute reporting interval.

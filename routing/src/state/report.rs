@@ -133,7 +133,7 @@ pub(crate) fn fold(stored: &mut TenantRows, changes: &mut Changes, events: &mut 
         })
         .map(|(id, _)| *id)
         .collect();
-    let has_counted_events = events.iter().any(counters::counts);
+    let has_counted_events = events.iter().any(counters::counts) || !changes.ratings.is_empty();
     if moved.is_empty() && changes.agents.is_empty() && !has_counted_events && !changes.interval_ended {
         return;
     }
@@ -182,6 +182,11 @@ pub(crate) fn fold(stored: &mut TenantRows, changes: &mut Changes, events: &mut 
             None => conversations.get(id).map(|row| &**row),
         };
         fold.count_event(event, row);
+    }
+    for (id, rating) in std::mem::take(&mut fold.changes.ratings) {
+        if let Some(Some(row)) = after.get(&id) {
+            fold.count_rating(row, rating);
+        }
     }
     fold.set_meters();
     if fold.changes.interval_ended {

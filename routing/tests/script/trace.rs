@@ -625,6 +625,11 @@ impl Names {
                 let note = if *retracted { " (retracted)" } else { "" };
                 format!("tag {tag} in {queue} {}{note}", channel.0)
             }
+            Subject::RetractedQueue { queue, channel } => {
+                let queue = queue.map_or("no queue", |queue| self.q(queue));
+                format!("{queue} {} (retracted)", channel.0)
+            }
+            Subject::RetractedAgent { agent, channel } => format!("{} {} (retracted)", self.a(*agent), channel.0),
             Subject::Load { queue, .. } => format!("load of {}", self.q(*queue)),
         };
         let mut line = format!("report of {subject} from {}:", time(key.quarter_ms));

@@ -122,7 +122,7 @@ pub(crate) fn interval_columns() -> Vec<Column<ReportLine>> {
             "Those resolved although no agent replied";
         resolution_ms: Integer = Some(row.metrics.work.resolution_ms), "The total time to resolution";
         repeated: Integer = Some(row.metrics.work.repeated), "Resolved conversations whose customer returned";
-        ratings: Integer = Some(row.metrics.work.ratings), "Chat ratings";
+        ratings: Integer = Some(row.metrics.work.ratings), "Ratings from chats and surveys";
         satisfied: Integer = Some(row.metrics.work.satisfied), "Ratings of 4 or 5";
         rating_sum: Integer = Some(row.metrics.work.rating_sum), "The sum of the ratings";
     }

@@ -1,4 +1,5 @@
 import type { Schemas } from "@kaiwa/sdk";
+import type { ReactNode } from "react";
 import { t } from "@/i18n";
 import { formatDuration } from "@/ui";
 import styles from "./Goal.module.css";
@@ -15,8 +16,13 @@ export function goalLabel({ percent, threshold_ms }: Goal): string {
 export const isBelowGoal = (share?: number | null, goal?: Goal | null) =>
   share != null && goal != null && share < goal.percent / 100;
 
+interface GoalMeterProps {
+  share?: number | null;
+  goal?: Goal | null;
+}
+
 /** A bar for a service level, which is a fraction, with a tick at its goal. It is empty without both. */
-export function GoalMeter({ share, goal }: { share?: number | null; goal?: Goal | null }) {
+export function GoalMeter({ share, goal }: GoalMeterProps) {
   if (share == null || !goal) return null;
   const isBelow = isBelowGoal(share, goal);
   const label = t(isBelow ? "ui.goalMissed" : "ui.goalMet", { goal: goalLabel(goal) });
@@ -25,5 +31,15 @@ export function GoalMeter({ share, goal }: { share?: number | null; goal?: Goal 
       <span className={styles.level} style={{ width: `${100 * share}%` }} />
       <span className={styles.tick} style={{ left: `${goal.percent}%` }} />
     </span>
+  );
+}
+
+/** A meter and its value for a table cell. Values have the same width, so that the meters line up across rows. */
+export function GoalValue({ children, ...meter }: GoalMeterProps & { children: ReactNode }) {
+  return (
+    <>
+      <GoalMeter {...meter} />
+      <span className={styles.value}>{children}</span>
+    </>
   );
 }

@@ -1,6 +1,6 @@
 import type { Schemas } from "@kaiwa/sdk";
 import { Link } from "@tanstack/react-router";
-import { GoalMeter } from "@/charts";
+import { GoalValue } from "@/charts";
 import { t } from "@/i18n";
 import { Badge, EmptyState, formatNumber, Panel, Table, usePager } from "@/ui";
 import styles from "./Live.module.css";
@@ -70,8 +70,9 @@ export function Queues({ queues, isTv, onOpen }: QueuesProps) {
                   {isUnstaffed(queue) ? <Badge tone="danger">{t("common.none")}</Badge> : formatNumber(now.available)}
                 </td>
                 <td data-numeric>
-                  <GoalMeter share={recent.service_level} goal={queue.service_level_goal} />
-                  {percent(recent.service_level)}
+                  <GoalValue share={recent.service_level} goal={queue.service_level_goal}>
+                    {percent(recent.service_level)}
+                  </GoalValue>
                 </td>
                 <td data-numeric>{formatNumber(recent.abandoned)}</td>
               </tr>

@@ -1,6 +1,6 @@
 import { ArrowDown, ArrowUp, ChartColumn } from "lucide-react";
 import { Button, Link } from "react-aria-components";
-import { GoalMeter } from "@/charts";
+import { GoalValue } from "@/charts";
 import { locale, t } from "@/i18n";
 import { Avatar, ChannelIcon, EmptyState, Panel, Select, Table, Tooltip, usePager } from "@/ui";
 import { formatValue } from "./format";
@@ -55,15 +55,21 @@ export function Breakdown({ summary }: { summary: Summary }) {
     return metrics.map((metric, index) => {
       const { value, conversations } = values[index] ?? {};
       const text = value == null ? "–" : formatValue(metric, value);
+      const content = hasList(report, metric, values[index]) ? (
+        <Link className={styles.number} href={href({ list: metric.key, row })}>
+          {text}
+        </Link>
+      ) : (
+        text
+      );
       return (
         <td key={metric.key} data-numeric className={value || conversations ? undefined : styles.muted}>
-          {metric.key === SERVICE_LEVEL && <GoalMeter share={value} goal={goal} />}
-          {hasList(report, metric, values[index]) ? (
-            <Link className={styles.number} href={href({ list: metric.key, row })}>
-              {text}
-            </Link>
+          {metric.key === SERVICE_LEVEL ? (
+            <GoalValue share={value} goal={goal}>
+              {content}
+            </GoalValue>
           ) : (
-            text
+            content
           )}
         </td>
       );

@@ -12,7 +12,6 @@ use crate::event::{AgentItemKind, CloseOutcome, EntryKind, Event, OfferOutcome, 
 use crate::ids::{AgentId, ConversationId, Epoch};
 use crate::limits;
 use crate::rejection::Rejection;
-use crate::report::{Credit, ResultKind};
 use crate::response::RESPONSES_SINCE;
 use crate::settings::{AbsentAssignee, WrapUp};
 use crate::state::config::calendar;
@@ -521,49 +520,4 @@ pub(crate) fn leave(d: &mut Draft<'_>, id: ConversationId) -> Result<(), Rejecti
     });
     d.remove_conversation(id);
     Ok(())
-}
-
-/// Records the customer's satisfaction (CSAT) rating for the conversation's last agent.
-///
-/// A conversation can be rated once, at any time after its first assignment. A reopened conversation can be
-/// rated again after its next assignment.
-pub(crate) fn rate(
-    d: &mut Draft<'_>,
-    id: ConversationId,
-    rating: u8,
-    comment: Option<&str>,
-) -> Result<Receipt, Rejection> {
-    if !(1..=limits::RATING_MAX).contains(&rating) {
-        let why = format!("{rating} is not between 1 and {}", limits::RATING_MAX);
-        return Err(validate::invalid("rating", why));
-    }
-    if let Some(comment) = comment {
-        validate::length("comment", comment.len(), limits::SURVEY_COMMENT_MAX_BYTES)?;
-    }
-    let row = d.conversation(id)?;
-    let (queue, agent) = (row.queue, row.offers.last_agent);
-    if agent.is_none() {
-        return Err(validate::wrong_state(row, "answered by an agent"));
-    }
-    if row.extras.as_ref().is_some_and(|extras| extras.rating.is_some()) {
-        return Err(Rejection::AlreadyExists {
-            what: "a rating of this conversation".to_owned(),
-        });
-    }
-    let at_ms = d.at_ms;
-    let row = d.conversation_mut(id)?;
-    row.extras_mut().rating = Some(rating);
-    row.record_result(at_ms, Credit { agent, queue }, ResultKind::Rating(rating));
-    let comment = comment.map(str::to_owned);
-    let seq = d.entry(id, EntryKind::Rated { rating, comment })?;
-    d.emit(Event::Rated {
-        conversation: id,
-        queue,
-        agent,
-        rating,
-    });
-    Ok(Receipt {
-        seq: Some(seq),
-        ..d.receipt_for(id)
-    })
 }

@@ -8,7 +8,7 @@ use crate::event::{Receipt, UnassignReason};
 use crate::ids::{AgentId, ConversationId, Epoch, QueueId};
 use crate::limits;
 use crate::rejection::Rejection;
-use crate::state::conversation::{admission, close, message, offer, start};
+use crate::state::conversation::{admission, close, message, offer, rating, start};
 use crate::state::draft::Draft;
 use crate::state::validate;
 
@@ -59,7 +59,7 @@ fn make(
         message::note(d, id, &Principal::Agent(agent), note)?;
     }
     if let Some(rating) = moves.rating {
-        close::rate(d, id, rating, None)?;
+        rating::rate(d, id, rating, None)?;
     }
     match moves.then {
         BotOutcome::Wait => Ok(()),

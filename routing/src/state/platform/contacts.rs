@@ -1,5 +1,5 @@
-//! Commands that update a customer's contact data. The updates are emitted as events and are not stored in the
-//! replicated state.
+//! Commands that update a customer's contact data. The updates are emitted as events. Of their content, the
+//! replicated state keeps only a survey's rating.
 
 use std::sync::Arc;
 
@@ -9,7 +9,7 @@ use crate::ids::CustomerId;
 use crate::limits;
 use crate::platform::contacts::{ContactUpdate, ContactUpdateRecord, FeedbackKind, NOTES};
 use crate::rejection::Rejection;
-use crate::state::conversation::eviction;
+use crate::state::conversation::{eviction, rating};
 use crate::state::draft::Draft;
 use crate::state::validate;
 
@@ -22,6 +22,13 @@ pub(crate) fn update(
     for (customer, known) in updates {
         validate::contact_or_company(customer)?;
         validate_update(customer, known)?;
+        if let ContactUpdate::Feedback(feedback) = known
+            && let FeedbackKind::Survey {
+                rating: Some(stars), ..
+            } = feedback.kind
+        {
+            rating::record(d, feedback.conversation, feedback.agent, stars)?;
+        }
         emit(d, customer, by, known.clone());
     }
     Ok(d.receipt())

@@ -5,8 +5,8 @@ use crate::event::{AgentItem, AgentItemKind, CloseOutcome, Event, OfferOutcome};
 use crate::ids::{AgentId, ConversationId, Millis};
 use crate::limits::RATING_MAX;
 use crate::platform::repeats::{Mark, Resolution};
-use crate::report::{Credit, Metrics, ResultKind, Subject, quarter_hour_of};
-use crate::state::rows::conversation::Conversation;
+use crate::report::{Credit, Metrics, ResultKind, RowKey, Subject, quarter_hour_of};
+use crate::state::rows::conversation::{Conversation, Rating};
 
 /// Returns whether an event contributes to any metric.
 pub(super) fn counts(event: &Event) -> bool {
@@ -31,17 +31,79 @@ pub(super) fn credited_agent(row: &Conversation) -> Option<AgentId> {
 
 /// Counts a conversation that closed at `at_ms`, and its resolution if it has one.
 pub(super) fn add_closure(metrics: &mut Metrics, row: &Conversation, at_ms: Millis) {
+    add_resolution(
+        metrics,
+        row.resolved.then(|| row.active_ms(at_ms)),
+        row.has_agent_reply(),
+    );
+}
+
+/// Counts a [`ResultKind::Closure`].
+pub(super) fn add_resolution(metrics: &mut Metrics, resolution_ms: Option<u64>, has_reply: bool) {
     metrics.work.closed += 1;
-    if row.resolved {
-        let (took_ms, answered) = (row.active_ms(at_ms), row.has_agent_reply());
-        metrics.work.resolved_by_agent += u64::from(answered);
-        metrics.work.resolved_without_agent += u64::from(!answered);
+    if let Some(took_ms) = resolution_ms {
+        metrics.work.resolved_by_agent += u64::from(has_reply);
+        metrics.work.resolved_without_agent += u64::from(!has_reply);
         metrics.work.resolution_ms += took_ms;
         metrics.resolutions.record(took_ms);
     }
 }
 
+/// Counts a rating from 1 to 5.
+pub(super) fn add_rating(metrics: &mut Metrics, stars: u8) {
+    metrics.work.ratings += 1;
+    metrics.work.satisfied += u64::from(stars.saturating_add(1) >= RATING_MAX);
+    metrics.work.rating_sum += u64::from(stars);
+}
+
 impl ReportFold<'_> {
+    /// Counts a rating in the interval in which its conversation started, and takes back the one that it replaces.
+    pub(super) fn count_rating(&mut self, row: &Conversation, rating: Rating) {
+        let quarter_ms = quarter_hour_of(row.started_at_ms);
+        // Each subject comes with that of its retractions.
+        let subjects = |Credit { agent, queue }| {
+            let channel = || row.channel.clone();
+            let of_queue = (
+                Subject::Queue {
+                    queue,
+                    channel: channel(),
+                },
+                Subject::RetractedQueue {
+                    queue,
+                    channel: channel(),
+                },
+            );
+            let of_agent = agent.map(|agent| {
+                let retractions = Subject::RetractedAgent {
+                    agent,
+                    channel: channel(),
+                };
+                let channel = channel();
+                (Subject::Agent { agent, channel }, retractions)
+            });
+            [of_queue].into_iter().chain(of_agent)
+        };
+        if let Some((credit, stars)) = rating.replaced {
+            let mut counted = Metrics::default();
+            add_rating(&mut counted, stars);
+            for (subject, retractions) in subjects(credit) {
+                // Live KPIs read no retractions, so a row that is still in memory is corrected in place.
+                let key = RowKey { quarter_ms, subject };
+                let has_rating = self.report.rows.get(&key).is_some_and(|metrics| {
+                    (metrics.work.list().zip(counted.work.list())).all(|((_, has), (_, needs))| has >= needs)
+                });
+                match has_rating {
+                    true => self.book(quarter_ms, key.subject, |metrics| metrics.work.subtract(&counted.work)),
+                    false => self.book(quarter_ms, retractions, |metrics| metrics.add(&counted)),
+                }
+            }
+        }
+        let (credit, stars) = rating.given;
+        for (subject, _) in subjects(credit) {
+            self.book(quarter_ms, subject, |metrics| add_rating(metrics, stars));
+        }
+    }
+
     /// Records the result of each closure that [`Self::closed`] counts.
     pub(super) fn record_closures(&self, row: &mut Conversation) {
         let (id, counts) = (row.id, !row.is_discarded());
@@ -123,13 +185,9 @@ impl ReportFold<'_> {
                 rating,
                 ..
             } => {
-                if let Some(row) = row(conversation) {
-                    let rating = *rating;
-                    self.book_work(row, *agent, |metrics| {
-                        metrics.work.ratings += 1;
-                        metrics.work.satisfied += u64::from(rating + 1 >= RATING_MAX);
-                        metrics.work.rating_sum += u64::from(rating);
-                    });
+                // From version 2, the handler reports its ratings to `count_rating`.
+                if let Some(row) = row(conversation).filter(|row| row.responses().is_none()) {
+                    self.book_work(row, *agent, |metrics| add_rating(metrics, *rating));
                 }
             }
             _ => {}

@@ -3,10 +3,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{Report, ReportFold};
+use super::{Report, ReportFold, counters};
 use crate::event::{CloseOutcome, Event};
 use crate::ids::Millis;
-use crate::limits::RATING_MAX;
 use crate::platform::repeats::Mark;
 use crate::report::{ATTENTION_ONE, Metrics, Subject, quarter_hour_of};
 use crate::state::draft::Changes;
@@ -41,7 +40,7 @@ pub(crate) fn measure_past(stored: &TenantRows, rows: &mut [(Conversation, Optio
         }
         // The rest of an open conversation is measured like that of any other in the state.
         if !row.open() {
-            fold.past_work(row);
+            fold.past_work(row, stored.responses_since_ms.is_some());
             fold.tally(None, Some(row));
         }
     }
@@ -109,7 +108,7 @@ impl ReportFold<'_> {
         wait
     }
 
-    fn past_work(&mut self, row: &Conversation) {
+    fn past_work(&mut self, row: &Conversation, is_version_2: bool) {
         let (agent, served_ms) = (row.offers.last_agent, row.service.served_ms);
         self.at_ms = row.service.ended_at_ms.unwrap_or(row.started_at_ms);
         if let Some(assigned_at_ms) = row.service.answered_at_ms {
@@ -127,11 +126,8 @@ impl ReportFold<'_> {
         }
         self.closed(row, row.service.outcome.unwrap_or(CloseOutcome::Canceled));
         if let Some(rating) = row.extras.as_ref().and_then(|extras| extras.rating) {
-            self.book_work(row, agent, |sum| {
-                sum.work.ratings += 1;
-                sum.work.satisfied += u64::from(rating + 1 >= RATING_MAX);
-                sum.work.rating_sum += u64::from(rating);
-            });
+            let quarter_ms = quarter_hour_of(if is_version_2 { row.started_at_ms } else { self.at_ms });
+            self.book_both(quarter_ms, row, agent, |sum| counters::add_rating(sum, rating));
         }
     }
 }

@@ -7,8 +7,7 @@
 use super::{ReportFold, counters};
 use crate::event::CloseOutcome;
 use crate::ids::{Millis, QueueId};
-use crate::limits::RATING_MAX;
-use crate::report::{FinishedWait, Metrics, Subject, quarter_hour_of};
+use crate::report::{FinishedWait, Metrics, ResultKind, Results, Subject, Visits, WaitScope, quarter_hour_of};
 use crate::state::rows::conversation::{Conversation, FirstWait, Stage, WaitEnd};
 
 /// How long after its interval a conversation's load is recorded. An intraday report covers at most 25 hours.
@@ -31,7 +30,64 @@ fn share(row: &Conversation) -> Option<Metrics> {
     if row.features().tags.is_empty() {
         return None;
     }
-    metrics(row)
+    match row.responses().and_then(|state| state.results.as_deref()) {
+        Some(results) => Some(sum_results(&results.counted(), metrics(row).unwrap_or_default().visits)),
+        None => metrics(row),
+    }
+}
+
+/// Returns the metrics of a conversation's results. `first` describes its first wait, and has the counters for which there
+/// is no result.
+fn sum_results(results: &Results, first: Visits) -> Metrics {
+    let mut sum = Metrics::default();
+    let mut arrivals = first.arrived;
+    for (_, _, kind) in results.iter() {
+        match *kind {
+            ResultKind::Wait(wait) if wait.scope != WaitScope::Queue => {
+                let end = match wait.is_answered {
+                    true => WaitEnd::Answered { reply_ms: None },
+                    false => WaitEnd::Abandoned { short: false },
+                };
+                let (waited_ms, within_target) = (wait.waited_ms, wait.within_target);
+                let wait = FirstWait {
+                    waited_ms,
+                    within_target,
+                    end,
+                };
+                add_wait(&mut sum, wait);
+            }
+            ResultKind::FirstResponse(reply_ms) => add_first_reply(&mut sum, reply_ms),
+            ResultKind::Handling {
+                talk_ms,
+                hold_ms,
+                wrap_ms,
+                is_handled,
+                is_bot: false,
+            } => {
+                sum.work.talk_ms += talk_ms;
+                sum.work.hold_ms += hold_ms;
+                sum.work.wrap_ms += wrap_ms;
+                if is_handled {
+                    sum.work.handled += 1;
+                    sum.handle_times.record(talk_ms + hold_ms + wrap_ms);
+                }
+            }
+            ResultKind::Closure {
+                resolution_ms,
+                has_reply,
+            } => counters::add_resolution(&mut sum, resolution_ms, has_reply),
+            ResultKind::Return => arrivals += 1,
+            _ => {}
+        }
+    }
+    for (_, _, stars) in results.ratings() {
+        counters::add_rating(&mut sum, stars);
+    }
+    let visits = &mut sum.visits;
+    (visits.offline, visits.canceled) = (first.offline, first.canceled);
+    visits.short_abandoned = first.short_abandoned.min(visits.abandoned);
+    visits.arrived = arrivals.max(visits.answered + visits.abandoned + visits.canceled);
+    sum
 }
 
 /// Returns the metrics of the conversation as a whole, or `None` if it never asked for an agent.
@@ -57,9 +113,7 @@ pub(super) fn metrics(row: &Conversation) -> Option<Metrics> {
         share.handle_times.record(service.served_ms);
     }
     if let Some(rating) = row.extras.as_ref().and_then(|extras| extras.rating) {
-        share.work.ratings = 1;
-        share.work.satisfied = u64::from(rating + 1 >= RATING_MAX);
-        share.work.rating_sum = u64::from(rating);
+        counters::add_rating(&mut share, rating);
     }
     Some(share)
 }
@@ -68,25 +122,29 @@ fn add_wait(share: &mut Metrics, wait: FirstWait) {
     let visits = &mut share.visits;
     match wait.end {
         WaitEnd::Answered { reply_ms } => {
-            visits.answered = 1;
-            visits.answered_within = u64::from(wait.within_target);
-            visits.answered_wait_ms = wait.waited_ms;
+            visits.answered += 1;
+            visits.answered_within += u64::from(wait.within_target);
+            visits.answered_wait_ms += wait.waited_ms;
             share.waits.record(wait.waited_ms);
             if let Some(reply_ms) = reply_ms {
-                share.work.replied = 1;
-                share.work.first_reply_ms = reply_ms;
-                share.first_replies.record(reply_ms);
+                add_first_reply(share, reply_ms);
             }
         }
         WaitEnd::Abandoned { short } => {
-            visits.abandoned = 1;
-            visits.abandoned_within = u64::from(wait.within_target);
-            visits.short_abandoned = u64::from(short);
-            visits.abandoned_wait_ms = wait.waited_ms;
+            visits.abandoned += 1;
+            visits.abandoned_within += u64::from(wait.within_target);
+            visits.short_abandoned += u64::from(short);
+            visits.abandoned_wait_ms += wait.waited_ms;
         }
-        WaitEnd::Canceled => visits.canceled = 1,
+        WaitEnd::Canceled => visits.canceled += 1,
     }
-    share.wait_max_ms = wait.waited_ms;
+    share.wait_max_ms = share.wait_max_ms.max(wait.waited_ms);
+}
+
+fn add_first_reply(share: &mut Metrics, reply_ms: u64) {
+    share.work.replied += 1;
+    share.work.first_reply_ms += reply_ms;
+    share.first_replies.record(reply_ms);
 }
 
 fn share_differs(a: &Conversation, b: &Conversation) -> bool {

@@ -18,7 +18,7 @@ use thin_vec::ThinVec;
 
 use self::parts::{Annotations, Offers, Service};
 pub(crate) use self::parts::{FirstWait, OfferTerms, RoutingRequirements, WaitEnd};
-pub(crate) use self::responses::{Answer, OwedSince, Responses, Turn};
+pub(crate) use self::responses::{Answer, OwedSince, Rating, Responses, Turn};
 pub(crate) use self::tracking::{NO_ENTRY, Tracking};
 pub(crate) use self::triage::Snooze;
 use self::triage::Triage;

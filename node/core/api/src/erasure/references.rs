@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use engine::executor::list_resources;
 use engine::query::customers::Profile;
 use engine::service::addresses::{generated_customer_id, is_email};
+use engine::service::blocklist::PROPAGATION_MAX;
 use engine::service::request_key::RequestKey;
 use engine::{AppState, query};
 use policy::resources::{BlocklistEntry, Resource};
@@ -94,7 +95,7 @@ fn standalone_entries(contact: &Profile, block: &BlocklistEntry) -> Vec<Blocklis
 ///
 /// An abusive customer must not lift a block by requesting erasure. The erasure removes the links from a blocked ID to
 /// the contact's other IDs and addresses, so those get entries of their own. Entries that can no longer block anyone
-/// are deleted.
+/// are deleted. If the block depends on those links, this returns only when the new entries apply on every node.
 pub(super) async fn update_blocklist(
     state: &AppState,
     by: &Identity,
@@ -135,6 +136,7 @@ pub(super) async fn update_blocklist(
         .filter(|entry| contact.ids().any(|id| entry.contact.as_ref() == Some(&id.0)))
         .max_by_key(|entry| until_ms(entry))
         .map_or_else(Vec::new, |block| standalone_entries(contact, block));
+    let depends_on_links = needed.len() > 1 || needed.iter().any(|entry| entry.contact.is_none());
     let mut changes = Vec::new();
     for entry in needed {
         let is_covered = active.iter().any(|other| {
@@ -157,6 +159,10 @@ pub(super) async fn update_blocklist(
             note: String::new(),
         };
         state.submit(by, RequestKey::own(), command).await.map(drop)?;
+    }
+    // A node with an older list still blocks through the links, so they must stay until every node has the new entries.
+    if depends_on_links {
+        tokio::time::sleep(PROPAGATION_MAX).await;
     }
     Ok(kept)
 }

@@ -164,8 +164,12 @@ impl FactsBuilder {
             results.record(at_ms, credit, team, kind.clone());
         }
         let unrecorded = feedback.rating.filter(|_| rated_agent.is_none());
-        if let Some((rated, rating)) = feedback
-            .survey_rating
+        // Only version 1 leaves a survey's rating unrecorded. Its own ratings have the conversation's start time.
+        let is_superseded = |rated: Option<AgentId>| {
+            (recorded.ratings()).any(|(at_ms, credit, _)| credit.agent == rated && at_ms != view.started_at_ms)
+        };
+        if let Some((rated, rating)) = (feedback.survey_rating)
+            .filter(|(rated, _)| !is_superseded(*rated))
             .or(unrecorded.map(|rating| (feedback.agent, rating)))
         {
             let agent = rated.or(rated_agent.flatten()).or(agent);

@@ -45,11 +45,14 @@ impl Directory {
     /// Returns the teams that a row counts for.
     fn teams_of(&self, subject: &Subject) -> Vec<&String> {
         match subject {
-            Subject::Agent { agent, .. } | Subject::Time { agent } => {
+            Subject::Agent { agent, .. } | Subject::Time { agent } | Subject::RetractedAgent { agent, .. } => {
                 let teams = self.agents.get(agent).into_iter().flat_map(|settings| &settings.teams);
                 teams.filter(|team| self.teams.contains_key(*team)).collect()
             }
-            Subject::Queue { queue, .. } | Subject::Visits { queue, .. } | Subject::Tag { queue, .. } => {
+            Subject::Queue { queue, .. }
+            | Subject::Visits { queue, .. }
+            | Subject::Tag { queue, .. }
+            | Subject::RetractedQueue { queue, .. } => {
                 let teams = self.teams.iter();
                 let teams = teams.filter(|(_, queues)| queue.is_some_and(|queue| queues.contains(&queue)));
                 teams.map(|(name, _)| name).collect()
@@ -120,7 +123,8 @@ impl<'a> ReportBuilder<'a> {
         let Some(line) = query.line_of(key) else {
             return Ok(());
         };
-        if let Subject::Agent { agent, .. } | Subject::Time { agent } = &key.subject
+        if let Subject::Agent { agent, .. } | Subject::Time { agent } | Subject::RetractedAgent { agent, .. } =
+            &key.subject
             && !query.scope.is_all()
             && directory
                 .agents
@@ -129,9 +133,9 @@ impl<'a> ReportBuilder<'a> {
         {
             return Ok(());
         }
-        let sums = match key.subject {
-            Subject::Tag { retracted: true, .. } => &mut self.retracted,
-            _ => &mut self.lines,
+        let sums = match key.subject.is_retraction() {
+            true => &mut self.retracted,
+            false => &mut self.lines,
         };
         if query.is_of_teams() {
             let teams = directory.teams_of(&key.subject);

@@ -165,10 +165,16 @@ impl ReportQuery {
             Subject::Customers { channel } if !self.is_of_agents() && !self.is_of_queues() => {
                 (None, None, Some(channel))
             }
-            Subject::Queue { queue, channel } | Subject::Visits { queue, channel } if !self.is_of_agents() => {
+            Subject::Queue { queue, channel }
+            | Subject::Visits { queue, channel }
+            | Subject::RetractedQueue { queue, channel }
+                if !self.is_of_agents() =>
+            {
                 (Some(*queue), None, Some(channel))
             }
-            Subject::Agent { agent, channel } if self.is_of_agents() => (None, Some(*agent), Some(channel)),
+            Subject::Agent { agent, channel } | Subject::RetractedAgent { agent, channel } if self.is_of_agents() => {
+                (None, Some(*agent), Some(channel))
+            }
             // Agent time has no queue or channel.
             Subject::Time { agent } if !self.is_of_queues() && !channels => (None, Some(*agent), None),
             _ => return None,

@@ -1,8 +1,8 @@
-//! Enforces the tenants' block lists. A change takes effect on every node within [`runtime::limits::CACHE_TTL`].
+//! Enforces the tenants' block lists. A change takes effect on every node within [`PROPAGATION_MAX`].
 
 use std::net::IpAddr;
 use std::sync::{Arc, Weak};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use axum::http::StatusCode;
 use foldhash::HashMap;
@@ -19,6 +19,9 @@ use runtime::{clock, metrics};
 
 use crate::executor::{CommandExecutor, StaleReads, list_resources};
 use crate::query;
+
+/// The time after which every node applies a change to a block list. It allows a second for a load that began before it.
+pub const PROPAGATION_MAX: Duration = CACHE_TTL.saturating_add(Duration::from_secs(1));
 
 /// What is known about the origin of a request, message or call.
 #[derive(Clone, Copy, Debug, Default)]

@@ -39,8 +39,11 @@ impl Family {
 
     fn of(subject: &Subject) -> Self {
         match subject {
-            Subject::Queue { .. } | Subject::Visits { .. } | Subject::Customers { .. } => Self::Queues,
-            Subject::Agent { .. } | Subject::Time { .. } => Self::Agents,
+            Subject::Queue { .. }
+            | Subject::Visits { .. }
+            | Subject::Customers { .. }
+            | Subject::RetractedQueue { .. } => Self::Queues,
+            Subject::Agent { .. } | Subject::Time { .. } | Subject::RetractedAgent { .. } => Self::Agents,
             Subject::Tag { .. } => Self::Tags,
             Subject::Load { .. } => Self::Load,
         }

@@ -19,7 +19,7 @@ const DEFAULT_SEEDS: Range<u64> = 0..16;
 const DIFFERENCES_MAX: usize = 25;
 
 /// The actions and situations that must occur, besides a run of each rule.
-const COVERAGE: [&str; 33] = [
+const COVERAGE: [&str; 35] = [
     "Start",
     "StartOutbound",
     "Text by Customer",
@@ -45,12 +45,14 @@ const COVERAGE: [&str; 33] = [
     "Leave",
     "MergeInto",
     "Rate",
+    "AnswerSurvey",
     "abandoned",
     "assigned and unanswered at night",
     "customer came back",
     "handoff after a bot's reply",
     "merge of a breach",
     "merge of a deadline",
+    "rating replaced",
     "reopened by staff",
     "undo",
 ];
@@ -111,6 +113,19 @@ fn shared_measurements(reports: &Measurements) -> BTreeMap<Cell, f64> {
     measurements
 }
 
+/// Checks that a tag which all conversations have has the KPIs of the whole tenant.
+async fn compare_tag(node: &Node, kpis: &BTreeMap<Cell, f64>) -> Result<(), String> {
+    if !node.tags {
+        return Ok(());
+    }
+    let (mut total, mut of_tag) = (kpis.clone(), node.tag_kpis().await?);
+    for side in [&mut total, &mut of_tag] {
+        // A tag's longest wait is only an upper bound.
+        side.retain(|(by, _, metric), _| *by == By::Total && metric != "LongestWait");
+    }
+    compare(["total", "tag"], [&total, &of_tag])
+}
+
 async fn replay(ledger: &[Step], model: &mut Model, node: &mut Node) -> Result<(), String> {
     for step in ledger {
         model.apply(*step);
@@ -122,6 +137,7 @@ async fn replay(ledger: &[Step], model: &mut Model, node: &mut Node) -> Result<(
         compare(["model", "node"], [&count_runs(&model.runs), &count_runs(&runs)]),
         compare(["model", "report"], [&measurements::compute(model), &reports]),
         compare(["report", "KPI"], [&shared_measurements(&reports), &kpis]),
+        compare_tag(node, &kpis).await,
     ];
     let errors: Vec<String> = results.into_iter().filter_map(Result::err).collect();
     match errors.is_empty() {
@@ -158,7 +174,7 @@ fn run(seed: u64) -> Result<Vec<String>, String> {
     let (ledger, mut model) = (generate(seed), Model::default());
     block_on(async {
         let mut node = Node::new(routing_policy()).await;
-        node.evicts = seed % 2 == 1;
+        (node.evicts, node.tags) = (seed % 2 == 1, seed % 4 >= 2);
         let result = replay(&ledger, &mut model, &mut node).await;
         result.map_err(|error| {
             let command = "cargo test -p kaiwa-server --test responses days::the_node";

@@ -7,6 +7,8 @@ use crate::model::{Conversation, Model, Status};
 
 /// The number of actions in a ledger. They take about eight hours.
 const ACTIONS: usize = 120;
+/// The number of attempts to answer a survey after the last action.
+const SURVEY_ANSWERS: usize = 10;
 
 fn pick<T: Copy>(random: &mut SplitMix64, choices: &[T]) -> T {
     choices[random.below(choices.len() as u64) as usize]
@@ -31,6 +33,23 @@ pub(crate) fn generate(seed: u64) -> Vec<Step> {
         };
         model.apply(step);
         ledger.push(step);
+    }
+    // Surveys are answered late, when most of the KPIs that they correct have left the state.
+    for _ in 0..SURVEY_ANSWERS {
+        at_ms += 1 + random.below(MINUTE_MS);
+        model.advance(at_ms);
+        let conversation = random.below(model.conversations.len() as u64) as usize;
+        let rated = model.conversations[conversation].last_assignee;
+        let action = Action::AnswerSurvey(rated, 1 + random.below(5) as u8);
+        if is_allowed(&model, conversation, action) {
+            let step = Step {
+                at_ms,
+                conversation,
+                action,
+            };
+            model.apply(step);
+            ledger.push(step);
+        }
     }
     // Every snooze and wrap-up ends within this time.
     ledger.push(Step {
@@ -122,7 +141,7 @@ fn is_allowed(model: &Model, number: usize, action: Action) -> bool {
     let (is_assigned, is_with_bot) = (it.assignee.is_some(), it.is_with_bot());
     let may_end = is_active && (!is_with_bot || it.has_bot_reply);
     match action {
-        Action::Reopen => is_resolved && !is_with_bot,
+        Action::Reopen => is_resolved,
         _ if it.is_merged => false,
         Action::Post(Sender::Customer, _) | Action::Post(_, Content::Note) => true,
         Action::Post(..) => is_active,
@@ -140,6 +159,7 @@ fn is_allowed(model: &Model, number: usize, action: Action) -> bool {
         Action::Leave => may_end,
         Action::MergeInto(target) => target != number && may_merge(it, &model.conversations[target]),
         Action::Rate(_) => is_resolved && it.may_rate,
+        Action::AnswerSurvey(rated, _) => is_resolved && rated.is_some(),
         Action::Start { .. } | Action::StartOutbound(..) | Action::Idle => false,
     }
 }

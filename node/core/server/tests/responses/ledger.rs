@@ -176,6 +176,8 @@ pub(crate) enum Action {
     Reopen,
     MergeInto(usize),
     Rate(u8),
+    /// The customer rates the last assignee in a survey.
+    AnswerSurvey(Option<Staff>, u8),
     /// Only time passes.
     Idle,
 }

@@ -658,12 +658,15 @@ impl Conversation {
                 self.end_work(true);
                 self.is_merged = true;
             }
-            Action::Rate(rating) => {
-                let agent = self.last_assignee;
+            Action::Rate(rating) | Action::AnswerSurvey(_, rating) => {
+                let (agent, count) = (self.last_assignee, self.facts.len());
                 self.facts
                     .retain(|fact| !matches!(fact.kind, Kind::Rating(_)) || fact.agent != agent);
+                if self.facts.len() < count {
+                    self.situations.push("rating replaced");
+                }
                 self.record(self.started_ms, agent, Kind::Rating(rating));
-                self.may_rate = false;
+                self.may_rate &= action != Action::Rate(rating);
                 self.triggered.push(Rule::Rated);
             }
             Action::Idle => {}

@@ -19,6 +19,7 @@ use routing::event::{ConversationView, EntryKind};
 use routing::helpdesk::{Editor, StatusChange, Update};
 use routing::ids::{AgentId, CalendarId, Channel, ConversationId, CustomerId, FileId, QueueId};
 use routing::platform::automation::{AutomationCommand, Cursor};
+use routing::platform::contacts::{ContactUpdate, Feedback, FeedbackKind};
 use routing::report::Metrics;
 use routing::response::RESPONSES_SINCE;
 use routing::settings::{
@@ -36,6 +37,7 @@ use crate::ledger::{
 use crate::measurements::{self, By, Cell, Measurements, cell};
 
 const OFFICE: CalendarId = CalendarId(1);
+const TAG: &str = "any";
 /// The number of days for which the calendar has hours. No ledger is nearly as long.
 const DAYS: u64 = 7;
 
@@ -203,6 +205,8 @@ pub(crate) struct Node {
     ids: BTreeMap<usize, ConversationId>,
     /// Whether closed conversations leave memory, so that later steps have to restore them.
     pub(crate) evicts: bool,
+    /// Whether every conversation starts with [`TAG`].
+    pub(crate) tags: bool,
 }
 
 impl Node {
@@ -251,6 +255,7 @@ impl Node {
             rig,
             ids: BTreeMap::new(),
             evicts: false,
+            tags: false,
         }
     }
 
@@ -348,7 +353,7 @@ impl Node {
             disposition: None,
             resolved: None,
         };
-        let mut key = None;
+        let (mut key, tags) = (None, BTreeSet::from_iter(self.tags.then(|| TAG.to_owned())));
         let command = match action {
             Action::Start {
                 channel,
@@ -359,7 +364,7 @@ impl Node {
                 channel: Channel(channel.name().to_owned()),
                 customer: customer(number),
                 attributes: BTreeMap::new(),
-                tags: BTreeSet::new(),
+                tags,
                 classification: classification(queue),
                 message: has_message.then(body),
                 schedule: None,
@@ -378,7 +383,7 @@ impl Node {
                     channel: Channel("email".to_owned()),
                     customer: customer(number),
                     attributes: BTreeMap::new(),
-                    tags: BTreeSet::new(),
+                    tags,
                     classification: classification(queue),
                     message: Some(body()),
                     schedule: None,
@@ -458,6 +463,23 @@ impl Node {
                 rating,
                 comment: None,
             },
+            Action::AnswerSurvey(staff, rating) => {
+                let kind = FeedbackKind::Survey {
+                    survey: Some("follow-up".to_owned()),
+                    rating: Some(rating),
+                    nps: None,
+                    comments: BTreeMap::new(),
+                };
+                let feedback = Box::new(Feedback {
+                    conversation,
+                    agent: staff.map(agent_id),
+                    kind,
+                });
+                Command::UpdateContacts {
+                    updates: vec![(customer(number), ContactUpdate::Feedback(feedback))],
+                    by: principal(Sender::Customer, number),
+                }
+            }
             Action::Idle => return Ok(()),
         };
         self.submit(key, command).await
@@ -565,10 +587,24 @@ impl Node {
         }
         Ok(kpis)
     }
+
+    /// Returns the interval KPIs of [`TAG`], as the cells of a total.
+    pub(crate) async fn tag_kpis(&self) -> Result<BTreeMap<Cell, f64>, String> {
+        let request = ReportQuery {
+            from_ms: START_MS,
+            until_ms: self.now_ms() + 1,
+            tag: Some(TAG.to_owned()),
+            ..ReportQuery::default()
+        };
+        let lines = self.query(query::Report(request)).await?;
+        let kpis = lines.iter().flat_map(|line| shared_kpis(&line.metrics));
+        let cells = kpis.filter_map(|(metric, value)| Some((cell(By::Total, "", metric), value?)));
+        Ok(cells.collect())
+    }
 }
 
 /// Returns the measurements that both engines have, by the formulas in `docs/supervisors/kpis.md`.
-pub(crate) fn shared_kpis(metrics: &Metrics) -> [(Metric, Option<f64>); 13] {
+pub(crate) fn shared_kpis(metrics: &Metrics) -> [(Metric, Option<f64>); 15] {
     let (visits, work) = (&metrics.visits, &metrics.work);
     let ratio = |sum: u64, count: u64| (count > 0).then(|| sum as f64 / count as f64);
     let count = |count: u64| (count > 0).then_some(count as f64);
@@ -596,5 +632,7 @@ pub(crate) fn shared_kpis(metrics: &Metrics) -> [(Metric, Option<f64>); 13] {
         (Metric::Resolved, count(resolved)),
         (Metric::ResolutionTime, ratio(work.resolution_ms, resolved)),
         (Metric::ResolutionRate, ratio(work.resolved_by_agent, work.closed)),
+        (Metric::Ratings, count(work.ratings)),
+        (Metric::Csat, ratio(work.satisfied, work.ratings)),
     ]
 }

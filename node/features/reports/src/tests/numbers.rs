@@ -165,6 +165,28 @@ async fn resolving_without_a_reply_counts_as_resolved() {
 }
 
 #[tokio::test]
+async fn a_merged_conversation_is_still_a_repeat_contact() {
+    let (fixture, sue) = (Fixture::new().await, supervisor());
+    let rig = &fixture.rig;
+    let assert_overview = async |created: u64, rate: f64| {
+        let values = json!({"created": created, "resolved": 1, "first_contact_resolution": rate});
+        assert_totals(&fixture, json!({"overview": values})).await;
+    };
+    let first = format!("/v1/conversations/{}", fixture.start("ann").await);
+    let resolve = json!({"status": "resolved"});
+    rig.call("PATCH", &first, &sue, resolve).await.ok();
+    // The target belongs to another customer, so that it is not a repeat contact itself.
+    let merge = format!("/v1/conversations/{}/merge", fixture.start("bob").await);
+    assert_overview(2, 1.0).await;
+
+    // Nobody answers the repeat contact, so it has no results of its own.
+    let repeat = fixture.start("ann").await;
+    assert_overview(3, 0.0).await;
+    rig.post(&merge, &sue, json!({"source": repeat})).await.ok();
+    assert_overview(2, 0.0).await;
+}
+
+#[tokio::test]
 async fn reports_follow_archiving_edits_merges_and_erasure() {
     let fixture = Fixture::new().await;
     let (rig, bob, sue) = (&fixture.rig, fixture.add_history().await, supervisor());

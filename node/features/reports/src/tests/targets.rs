@@ -125,7 +125,12 @@ impl Chat {
 
     /// Returns a metric of the SLA report by row label.
     async fn report(&self, by: &str, key: &str) -> Value {
-        let report = self.fixture.get(&format!("summary?report=sla&by={by}")).await;
+        self.report_of("sla", by, key).await
+    }
+
+    /// Returns a metric of any report by row label.
+    async fn report_of(&self, kind: &str, by: &str, key: &str) -> Value {
+        let report = self.fixture.get(&format!("summary?report={kind}&by={by}")).await;
         let column = items(&report["metrics"])
             .iter()
             .position(|metric| metric["key"] == key)
@@ -191,6 +196,42 @@ async fn each_team_has_its_own_time_and_keeps_its_result() {
         json!({"front": 0.0, "back": 1.0})
     );
     assert_eq!(chat.report("sla", "sla_attainment").await, json!({"Standard": 0.0}));
+}
+
+#[tokio::test]
+async fn results_stay_with_the_team_that_had_the_conversation() {
+    let chat = Chat::new("next_response").await;
+    // Aiko is in neither team, so a result can reach their rows only through the conversation's team.
+    for team in ["billing", "returns"] {
+        chat.fixture.rig.resource("team", team, json!({})).await.ok();
+    }
+    let respond_and_resolve = async |minutes: u64| {
+        chat.send(&customer("ann")).await;
+        chat.wait(minutes);
+        chat.send(&agent("aiko")).await;
+        chat.update(json!({"status": "resolved"})).await;
+    };
+    chat.update(json!({"team": "billing"})).await;
+    chat.fixture.answer(&chat.id, AIKO).await;
+    respond_and_resolve(1).await;
+
+    // An earlier reopening would undo the closure.
+    chat.wait(30);
+    chat.update(json!({"status": "open"})).await;
+    chat.update(json!({"team": "returns"})).await;
+    respond_and_resolve(11).await;
+
+    let first_responses = chat.report_of("teams", "team", "first_response_time").await;
+    assert!(first_responses["billing"].is_number(), "{first_responses}");
+    assert!(first_responses["returns"].is_null(), "{first_responses}");
+    assert_eq!(
+        chat.report("team", "sla_next_response").await,
+        json!({"billing": 1.0, "returns": 0.0})
+    );
+    assert_eq!(
+        chat.report_of("teams", "team", "resolved").await,
+        json!({"billing": 1.0, "returns": 1.0})
+    );
 }
 
 #[tokio::test]

@@ -87,6 +87,14 @@ pub(crate) struct Answer {
     pub first_response_ms: Option<u64>,
 }
 
+/// A customer's rating, as the interval KPIs need it.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Rating {
+    pub given: (Credit, u8),
+    /// The same agent's earlier rating, which no longer counts.
+    pub replaced: Option<(Credit, u8)>,
+}
+
 impl Responses {
     /// Derives the state at `at_ms` from the fields of log version 1. The caller sets the turn and the calendar.
     /// `closed_since_ms` is the time at which the queue closed, if it is closed.

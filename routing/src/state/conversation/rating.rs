@@ -1,0 +1,79 @@
+//! Customer satisfaction (CSAT) ratings, from the chat and from surveys.
+
+use crate::event::{EntryKind, Event, Receipt};
+use crate::ids::{AgentId, ConversationId};
+use crate::limits;
+use crate::rejection::Rejection;
+use crate::report::{Credit, ResultKind};
+use crate::response::RESPONSES_SINCE;
+use crate::state::draft::Draft;
+use crate::state::rows::conversation::Rating;
+use crate::state::validate;
+
+/// Records the customer's satisfaction (CSAT) rating for the conversation's last agent.
+///
+/// A conversation can be rated once, at any time after its first assignment. A reopened conversation can be
+/// rated again after its next assignment.
+pub(crate) fn rate(
+    d: &mut Draft<'_>,
+    id: ConversationId,
+    rating: u8,
+    comment: Option<&str>,
+) -> Result<Receipt, Rejection> {
+    if !(1..=limits::RATING_MAX).contains(&rating) {
+        let why = format!("{rating} is not between 1 and {}", limits::RATING_MAX);
+        return Err(validate::invalid("rating", why));
+    }
+    if let Some(comment) = comment {
+        validate::length("comment", comment.len(), limits::SURVEY_COMMENT_MAX_BYTES)?;
+    }
+    let row = d.conversation(id)?;
+    let (queue, agent) = (row.queue, row.offers.last_agent);
+    if agent.is_none() {
+        return Err(validate::wrong_state(row, "answered by an agent"));
+    }
+    if row.extras.as_ref().is_some_and(|extras| extras.rating.is_some()) {
+        return Err(Rejection::AlreadyExists {
+            what: "a rating of this conversation".to_owned(),
+        });
+    }
+    d.conversation_mut(id)?.extras_mut().rating = Some(rating);
+    record(d, id, agent, rating)?;
+    let comment = comment.map(str::to_owned);
+    let seq = d.entry(id, EntryKind::Rated { rating, comment })?;
+    d.emit(Event::Rated {
+        conversation: id,
+        queue,
+        agent,
+        rating,
+    });
+    Ok(Receipt {
+        seq: Some(seq),
+        ..d.receipt_for(id)
+    })
+}
+
+/// Records a rating of `agent`, which replaces their earlier one in this conversation. Does nothing in version 1, where a
+/// survey's answer therefore does not restore the conversation.
+pub(crate) fn record(
+    d: &mut Draft<'_>,
+    id: ConversationId,
+    agent: Option<AgentId>,
+    stars: u8,
+) -> Result<(), Rejection> {
+    if d.version < RESPONSES_SINCE {
+        return Ok(());
+    }
+    let at_ms = d.at_ms;
+    let row = d.conversation_mut(id)?;
+    let results = row.responses().and_then(|state| state.results.as_deref());
+    // A rating of version 1 has the conversation's start time. Its interval is unknown, so it stays in the KPIs.
+    let replaced = (results.into_iter().flat_map(|results| results.ratings()))
+        .find(|(given_ms, credit, _)| credit.agent == agent && *given_ms != row.started_at_ms)
+        .map(|(_, credit, stars)| (credit, stars));
+    let credit = Credit { agent, ..row.credit() };
+    row.record_result(at_ms, credit, ResultKind::Rating(stars));
+    let given = (credit, stars);
+    d.changes.ratings.push((id, Rating { given, replaced }));
+    Ok(())
+}

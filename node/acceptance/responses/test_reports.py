@@ -103,3 +103,21 @@ def test_new_rating_after_a_reopening_replaces_the_first(rated):
     desk.update("ana", chat, status="resolved")
     desk.post("eve", chat, "rating", {"rating": 5})
     desk.report("satisfaction", ratings=1, csat=1)
+
+
+def test_survey_rates_the_agent_who_closed_and_counts_once(open_desk):
+    desk = open_desk('[[survey]]\nname = "after"\nquestions = [{ name = "stars", type = "satisfaction" }]\n')
+    desk.sign_in("ana")
+    chat = desk.assigned("ana", desk.chat())
+    desk.say("ana", chat)
+    desk.update("ana", chat, status="resolved")
+    desk.post("eve", chat, "rating", {"rating": 1})
+    token = desk.call("eve", "GET", f"/conversations/{chat}/survey")["token"]
+    desk.sign_in("bob")
+    desk.update("sue", chat, status="open", assignee=desk.ids["bob"])
+    for stars in (2, 5):
+        desk.call("eve", "POST", f"/surveys/{token}", {"answers": {"stars": stars}})
+    rows = desk.report("satisfaction&by=agent", ratings=1, csat=1)
+    assert {label: row["ratings"] for label, row in rows.items() if row["ratings"]} == {"ana": 1, "total": 1}
+    kpis = desk.call("sue", "GET", "/reports?by=agent")["rows"]
+    assert {row["name"]: row["satisfaction"] for row in kpis} == {"ana": 1, "bob": None}

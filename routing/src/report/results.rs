@@ -103,6 +103,10 @@ pub enum ResultKind {
     Return,
     /// The customer gave a rating from 1 to 5, in the chat or in a survey. It replaces an earlier one of the same agent.
     Rating(u8),
+    /// The customer's wait ended without an answer, although they had not given up.
+    WaitCanceled,
+    /// An undo continued the wait that was canceled last.
+    WaitResumed,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -59,6 +59,8 @@ fn result(kind: &ResultKind) -> String {
             format!("{end}{}", flag(!has_reply, " without a reply"))
         }
         ResultKind::Return => "customer came back".to_owned(),
+        ResultKind::WaitCanceled => "wait canceled".to_owned(),
+        ResultKind::WaitResumed => "wait resumed".to_owned(),
         ResultKind::Rating(rating) => format!("rated {rating}"),
         other => format!("{other:?}"),
     }

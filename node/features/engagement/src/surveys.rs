@@ -18,7 +18,7 @@ use policy::resources::{Resource, Survey, SurveyQuestion, SurveyQuestionType};
 use protocol::access::{Action, Identity};
 use protocol::attribute::{Attribute, Attributes};
 use routing::command::Command;
-use routing::event::ConversationView;
+use routing::event::{ConversationView, Entry, EntryKind};
 use routing::ids::ConversationId;
 use routing::platform::contacts::{ContactUpdate, Feedback, FeedbackKind};
 use runtime::budgets::Budget;
@@ -219,7 +219,8 @@ fn to_feedback(name: String, survey: &Survey, answers: Attributes) -> Result<Fee
     })
 }
 
-/// Records a survey response or an order for a conversation, and credits it to the agent who was assigned last.
+/// Records a survey response or an order for a conversation, and credits it to the agent who was assigned last. A survey asks
+/// about the latest closure, so its response ignores anyone who has been assigned since.
 pub(super) async fn record(
     state: &AppState,
     identity: &Identity,
@@ -228,7 +229,13 @@ pub(super) async fn record(
 ) -> Reply<ReceiptBody> {
     let conversation = view.conversation;
     let entries = lifecycle_entries(state, identity.tenant, conversation).await?;
-    let agent = entries.iter().rev().find_map(|entry| entry.kind.new_owner());
+    let is_closure = |entry: &Entry| matches!(entry.kind, EntryKind::Closed { .. });
+    let end = match verdict {
+        FeedbackKind::Survey { .. } => entries.iter().rposition(is_closure),
+        _ => None,
+    };
+    let rated = &entries[..end.unwrap_or(entries.len())];
+    let agent = rated.iter().rev().find_map(|entry| entry.kind.new_owner());
     let feedback = Box::new(Feedback {
         conversation,
         agent,

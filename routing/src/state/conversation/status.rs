@@ -146,7 +146,8 @@ pub(crate) fn reopen(d: &mut Draft<'_>, id: ConversationId, assignee: Option<Age
     let assignee = assignee.filter(|agent| ownership::is_person(d, *agent));
     let is_follow_up = !row.customer_present() || assignee.is_some_and(|agent| ownership::is_offline(d, agent));
     let (answered, customer_spoke) = (row.has_agent_reply(), row.customer_spoke);
-    let has_only_bot_reply = row.responses().is_some_and(|state| state.has_only_bot_reply);
+    let with_bot = row.responses().filter(|state| state.has_only_bot_reply);
+    let (has_only_bot_reply, has_message) = (with_bot.is_some(), with_bot.is_some_and(|state| state.has_message));
     // A customer who was never called back is still waiting for the call.
     let callback = row
         .extras
@@ -159,7 +160,7 @@ pub(crate) fn reopen(d: &mut Draft<'_>, id: ConversationId, assignee: Option<Age
     // People take over, so a bot's reply counts as little as it does after a handoff.
     row.replied |= answered && !has_only_bot_reply;
     (row.answered, row.customer_spoke) = (answered, customer_spoke);
-    row.awaiting_reply = row.service.ended_unanswered;
+    row.awaiting_reply = row.service.ended_unanswered || has_message;
     if row.awaiting_reply {
         row.owe_response(at_ms);
     }

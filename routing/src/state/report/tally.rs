@@ -7,7 +7,7 @@
 use super::{ReportFold, counters};
 use crate::event::CloseOutcome;
 use crate::ids::{Millis, QueueId};
-use crate::report::{FinishedWait, Metrics, ResultKind, Results, Subject, Visits, WaitScope, quarter_hour_of};
+use crate::report::{FinishedWait, Metrics, ResultKind, Results, Subject, WaitScope, quarter_hour_of};
 use crate::state::rows::conversation::{Conversation, FirstWait, Stage, WaitEnd};
 
 /// How long after its interval a conversation's load is recorded. An intraday report covers at most 25 hours.
@@ -30,17 +30,19 @@ fn share(row: &Conversation) -> Option<Metrics> {
     if row.features().tags.is_empty() {
         return None;
     }
-    match row.responses().and_then(|state| state.results.as_deref()) {
-        Some(results) => Some(sum_results(&results.counted(), metrics(row).unwrap_or_default().visits)),
-        None => metrics(row),
+    let Some(state) = row.responses() else {
+        return metrics(row);
+    };
+    match &state.results {
+        Some(results) => Some(sum_results(row, &results.counted())),
+        // Nobody has waited in an outbound conversation.
+        None => state.owed.and_then(|_| metrics(row)),
     }
 }
 
-/// Returns the metrics of a conversation's results. `first` describes its first wait, and has the counters for which there
-/// is no result.
-fn sum_results(results: &Results, first: Visits) -> Metrics {
+/// Returns the metrics of a conversation's `results`, and of its current wait.
+fn sum_results(row: &Conversation, results: &Results) -> Metrics {
     let mut sum = Metrics::default();
-    let mut arrivals = first.arrived;
     for (_, _, kind) in results.iter() {
         match *kind {
             ResultKind::Wait(wait) if wait.scope != WaitScope::Queue => {
@@ -76,17 +78,19 @@ fn sum_results(results: &Results, first: Visits) -> Metrics {
                 resolution_ms,
                 has_reply,
             } => counters::add_resolution(&mut sum, resolution_ms, has_reply),
-            ResultKind::Return => arrivals += 1,
+            ResultKind::WaitCanceled => sum.visits.canceled += 1,
+            ResultKind::WaitResumed => sum.visits.canceled = sum.visits.canceled.saturating_sub(1),
             _ => {}
         }
     }
     for (_, _, stars) in results.ratings() {
         counters::add_rating(&mut sum, stars);
     }
-    let visits = &mut sum.visits;
-    (visits.offline, visits.canceled) = (first.offline, first.canceled);
+    // These have no results, and neither has a wait that log version 1 canceled.
+    let (visits, first) = (&mut sum.visits, metrics(row).unwrap_or_default().visits);
+    (visits.offline, visits.canceled) = (first.offline, visits.canceled.max(first.canceled));
     visits.short_abandoned = first.short_abandoned.min(visits.abandoned);
-    visits.arrived = arrivals.max(visits.answered + visits.abandoned + visits.canceled);
+    visits.arrived = visits.answered + visits.abandoned + visits.canceled + u64::from(row.is_customer_waiting());
     sum
 }
 

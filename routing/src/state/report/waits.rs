@@ -148,6 +148,11 @@ impl Conversation {
         self.began_to_wait().is_some() && !(self.is_with_bot() && self.replied)
     }
 
+    /// Returns whether the customer's wait across all queues is running.
+    pub(super) fn is_customer_waiting(&self) -> bool {
+        self.waits().get().customer.is_some_and(|wait| wait.began.is_some())
+    }
+
     /// Returns whether a response would end a wait, including one that a bot or a snooze has interrupted.
     pub(crate) fn has_open_wait(&self) -> bool {
         self.waits().get().queue.is_some()
@@ -566,6 +571,9 @@ impl ReportFold<'_> {
             });
         }
         if !gave_up {
+            if overall.is_some() {
+                row.record_result(at_ms, row.credit(), ResultKind::WaitCanceled);
+            }
             return overall.map(|_| FirstWait {
                 waited_ms: 0,
                 within_target: false,
@@ -597,6 +605,9 @@ impl ReportFold<'_> {
         let is_counted = |key: &RowKey| rows.get(key).is_some_and(|metrics| metrics.visits.canceled > 0);
         if keys.is_empty() || (row.responses().is_none() && !keys.iter().all(is_counted)) {
             return;
+        }
+        if (keys.iter()).any(|key| matches!(key.subject, Subject::Customers { .. }) && is_counted(key)) {
+            row.record_result(self.at_ms, row.credit(), ResultKind::WaitResumed);
         }
         for key in keys {
             rows.change(key, |metrics| match metrics.visits.canceled {

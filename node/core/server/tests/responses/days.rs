@@ -114,16 +114,21 @@ fn shared_measurements(reports: &Measurements) -> BTreeMap<Cell, f64> {
 }
 
 /// Checks that a tag which all conversations have has the KPIs of the whole tenant.
-async fn compare_tag(node: &Node, kpis: &BTreeMap<Cell, f64>) -> Result<(), String> {
+async fn compare_tag(node: &Node) -> Result<(), String> {
     if !node.tags {
         return Ok(());
     }
-    let (mut total, mut of_tag) = (kpis.clone(), node.tag_kpis().await?);
-    for side in [&mut total, &mut of_tag] {
-        // A tag's longest wait is only an upper bound.
-        side.retain(|(by, _, metric), _| *by == By::Total && metric != "LongestWait");
-    }
-    compare(["total", "tag"], [&total, &of_tag])
+    let values = |metrics: Metrics| {
+        let shared = shared_kpis(&metrics).map(|(metric, value)| (format!("{metric:?}"), value));
+        let (mut values, visits) = (BTreeMap::from(shared), metrics.visits);
+        // A tag's longest wait is only an upper bound, and a tag counts no second arrival after a snooze.
+        values.remove("LongestWait");
+        values.insert("Offered".to_owned(), Some((visits.arrived - visits.snoozed) as f64));
+        values.insert("Canceled".to_owned(), Some(visits.canceled as f64));
+        values
+    };
+    let (total, of_tag) = (node.total_kpis(false).await?, node.total_kpis(true).await?);
+    compare(["total", "tag"], [&values(total), &values(of_tag)])
 }
 
 async fn replay(ledger: &[Step], model: &mut Model, node: &mut Node) -> Result<(), String> {
@@ -137,7 +142,7 @@ async fn replay(ledger: &[Step], model: &mut Model, node: &mut Node) -> Result<(
         compare(["model", "node"], [&count_runs(&model.runs), &count_runs(&runs)]),
         compare(["model", "report"], [&measurements::compute(model), &reports]),
         compare(["report", "KPI"], [&shared_measurements(&reports), &kpis]),
-        compare_tag(node, &kpis).await,
+        compare_tag(node).await,
     ];
     let errors: Vec<String> = results.into_iter().filter_map(Result::err).collect();
     match errors.is_empty() {

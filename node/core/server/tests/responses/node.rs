@@ -588,18 +588,16 @@ impl Node {
         Ok(kpis)
     }
 
-    /// Returns the interval KPIs of [`TAG`], as the cells of a total.
-    pub(crate) async fn tag_kpis(&self) -> Result<BTreeMap<Cell, f64>, String> {
+    /// Returns the interval KPIs of the whole tenant, or of [`TAG`].
+    pub(crate) async fn total_kpis(&self, of_tag: bool) -> Result<Metrics, String> {
         let request = ReportQuery {
             from_ms: START_MS,
             until_ms: self.now_ms() + 1,
-            tag: Some(TAG.to_owned()),
+            tag: of_tag.then(|| TAG.to_owned()),
             ..ReportQuery::default()
         };
-        let lines = self.query(query::Report(request)).await?;
-        let kpis = lines.iter().flat_map(|line| shared_kpis(&line.metrics));
-        let cells = kpis.filter_map(|(metric, value)| Some((cell(By::Total, "", metric), value?)));
-        Ok(cells.collect())
+        let line = self.query(query::Report(request)).await?.pop();
+        Ok(line.map(|line| line.metrics).unwrap_or_default())
     }
 }
 

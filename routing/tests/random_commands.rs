@@ -398,7 +398,11 @@ impl World {
             );
         }
         for queue in 1..4 {
-            let settings = QueueSettings::named(&format!("queue {}", QueueId(queue)));
+            let mut settings = QueueSettings::named(&format!("queue {}", QueueId(queue)));
+            // A history has used up its conversation IDs long before a random setting limits a queue.
+            if queue == 3 {
+                (settings.length_max, settings.when_full) = (1, WhenFull::Reject);
+            }
             world.apply(
                 Command::PutQueue {
                     queue: QueueId(queue),

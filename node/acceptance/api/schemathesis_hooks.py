@@ -12,6 +12,7 @@ RULES = [
     "specify at most one of `queue`, `agent` and `customer`",
     "must be 1 when `auto_accept` is enabled",
     "the time range is empty",
+    "the number of intervals in this time range is too large",
     "`customer` is required when staff start a conversation",
     "the snooze must end in the future",
     "snooze duration in milliseconds",

@@ -112,12 +112,13 @@ def test_survey_rates_the_agent_who_closed_and_counts_once(open_desk):
     desk.say("ana", chat)
     desk.update("ana", chat, status="resolved")
     desk.post("eve", chat, "rating", {"rating": 1})
-    token = desk.call("eve", "GET", f"/conversations/{chat}/survey")["token"]
+    token = desk.call("eve", "GET", f"/conversations/{chat}/survey")["survey"]["token"]
     desk.sign_in("bob")
     desk.update("sue", chat, status="open", assignee=desk.ids["bob"])
     for stars in (2, 5):
         desk.call("eve", "POST", f"/surveys/{token}", {"answers": {"stars": stars}})
     rows = desk.report("satisfaction&by=agent", ratings=1, csat=1)
     assert {label: row["ratings"] for label, row in rows.items() if row["ratings"]} == {"ana": 1, "total": 1}
-    kpis = desk.call("sue", "GET", "/reports?by=agent")["rows"]
+    period = f"from_ms={now_ms() - 3_600_000}&until_ms={now_ms() + 3_600_000}"
+    kpis = desk.call("sue", "GET", f"/reports?{period}&by=agent")["rows"]
     assert {row["name"]: row["satisfaction"] for row in kpis} == {"ana": 1, "bob": None}

@@ -107,6 +107,8 @@ pub enum ResultKind {
     WaitCanceled,
     /// An undo continued the wait that was canceled last.
     WaitResumed,
+    /// A snooze ended the customer's wait.
+    WaitSnoozed,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

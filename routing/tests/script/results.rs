@@ -61,6 +61,7 @@ fn result(kind: &ResultKind) -> String {
         ResultKind::Return => "customer came back".to_owned(),
         ResultKind::WaitCanceled => "wait canceled".to_owned(),
         ResultKind::WaitResumed => "wait resumed".to_owned(),
+        ResultKind::WaitSnoozed => "wait snoozed".to_owned(),
         ResultKind::Rating(rating) => format!("rated {rating}"),
         other => format!("{other:?}"),
     }

@@ -79,6 +79,7 @@ fn sum_results(row: &Conversation, results: &Results) -> Metrics {
                 has_reply,
             } => counters::add_resolution(&mut sum, resolution_ms, has_reply),
             ResultKind::WaitCanceled => sum.visits.canceled += 1,
+            ResultKind::WaitSnoozed => sum.visits.snoozed += 1,
             ResultKind::WaitResumed => sum.visits.canceled = sum.visits.canceled.saturating_sub(1),
             _ => {}
         }
@@ -90,7 +91,8 @@ fn sum_results(row: &Conversation, results: &Results) -> Metrics {
     let (visits, first) = (&mut sum.visits, metrics(row).unwrap_or_default().visits);
     (visits.offline, visits.canceled) = (first.offline, visits.canceled.max(first.canceled));
     visits.short_abandoned = first.short_abandoned.min(visits.abandoned);
-    visits.arrived = visits.answered + visits.abandoned + visits.canceled + u64::from(row.is_customer_waiting());
+    let ended = visits.answered + visits.abandoned + visits.canceled + visits.snoozed;
+    visits.arrived = ended + u64::from(row.is_customer_waiting());
     sum
 }
 

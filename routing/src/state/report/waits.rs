@@ -270,6 +270,9 @@ impl ReportFold<'_> {
             (waits.customer, waits.queue) = (None, None);
         }
         if row.stage == Stage::Scheduled {
+            if waits.customer.is_some_and(|wait| wait.began.is_some()) {
+                row.record_result(self.at_ms, row.credit(), ResultKind::WaitSnoozed);
+            }
             for (of, wait) in [
                 (RowScope::Queue(row.queue), &mut waits.queue),
                 (RowScope::Customers, &mut waits.customer),

@@ -121,9 +121,10 @@ async fn compare_tag(node: &Node) -> Result<(), String> {
     let values = |metrics: Metrics| {
         let shared = shared_kpis(&metrics).map(|(metric, value)| (format!("{metric:?}"), value));
         let (mut values, visits) = (BTreeMap::from(shared), metrics.visits);
-        // A tag's longest wait is only an upper bound, and a tag counts no second arrival after a snooze.
+        // A tag's longest wait is only an upper bound.
         values.remove("LongestWait");
-        values.insert("Offered".to_owned(), Some((visits.arrived - visits.snoozed) as f64));
+        values.insert("Offered".to_owned(), Some(visits.arrived as f64));
+        values.insert("Snoozed".to_owned(), Some(visits.snoozed as f64));
         values.insert("Canceled".to_owned(), Some(visits.canceled as f64));
         values
     };

@@ -26,13 +26,7 @@ pub(crate) fn generate(seed: u64) -> Vec<Step> {
         at_ms += 1 + random.below(pause_max_ms);
         model.advance(at_ms);
         let (conversation, action) = choose(random, &model, ledger.last().map(|step| step.conversation));
-        let step = Step {
-            at_ms,
-            conversation,
-            action,
-        };
-        model.apply(step);
-        ledger.push(step);
+        ledger.push(take_step(&mut model, at_ms, conversation, action));
     }
     // Surveys are answered late, when most of the KPIs that they correct have left the state.
     for _ in 0..SURVEY_ANSWERS {
@@ -42,13 +36,7 @@ pub(crate) fn generate(seed: u64) -> Vec<Step> {
         let rated = model.conversations[conversation].last_assignee;
         let action = Action::AnswerSurvey(rated, 1 + random.below(5) as u8);
         if is_allowed(&model, conversation, action) {
-            let step = Step {
-                at_ms,
-                conversation,
-                action,
-            };
-            model.apply(step);
-            ledger.push(step);
+            ledger.push(take_step(&mut model, at_ms, conversation, action));
         }
     }
     // Every snooze and wrap-up ends within this time.
@@ -58,6 +46,17 @@ pub(crate) fn generate(seed: u64) -> Vec<Step> {
         action: Action::Idle,
     });
     ledger
+}
+
+/// Applies an action to the model, and returns it as a step of the ledger.
+fn take_step(model: &mut Model, at_ms: u64, conversation: usize, action: Action) -> Step {
+    let step = Step {
+        at_ms,
+        conversation,
+        action,
+    };
+    model.apply(step);
+    step
 }
 
 /// Returns a conversation and an action. Half of the actions continue the `previous` conversation, so that quick sequences

@@ -25,6 +25,20 @@ async fn move_nodes(cluster: &mut Cluster, nodes: &[u64]) {
     }
 }
 
+/// Stops all nodes and gives them new addresses. Only node 1 is configured with the new addresses of the others.
+async fn stop_and_renumber_all(cluster: &mut Cluster) {
+    let others = [(2, free_address()), (3, free_address())];
+    for node in 1..=3 {
+        cluster.close(node).await;
+    }
+    for (node, address) in others.into_iter().chain([(1, free_address())]) {
+        let config = &mut cluster.nodes.get_mut(&node).unwrap().config;
+        (config.listen, config.advertise) = (address, address.into());
+    }
+    let peer_addresses = others.map(|(node, address)| (NodeId(node), address.into()));
+    cluster.nodes.get_mut(&1).unwrap().config.peer_addresses = BTreeMap::from(peer_addresses);
+}
+
 /// Checks that the cluster works after an address change. Every node must learn all current addresses and apply the
 /// newly proposed `command`.
 async fn all_is_well(cluster: &Cluster, command: &str) {
@@ -46,21 +60,31 @@ async fn nodes_rejoin_after_changing_address() {
     all_is_well(&cluster, "one has moved").await;
     move_nodes(&mut cluster, &[1, 2]).await;
     all_is_well(&cluster, "a majority has moved").await;
-    // All nodes move at once, and only node 1 is configured with the others' new addresses.
-    let others = [(2, free_address()), (3, free_address())];
-    for node in 1..=3 {
-        cluster.close(node).await;
-    }
-    for (node, address) in others.into_iter().chain([(1, free_address())]) {
-        let config = &mut cluster.nodes.get_mut(&node).unwrap().config;
-        (config.listen, config.advertise) = (address, address.into());
-    }
-    let peer_addresses = others.map(|(node, address)| (NodeId(node), address.into()));
-    cluster.nodes.get_mut(&1).unwrap().config.peer_addresses = BTreeMap::from(peer_addresses);
+    stop_and_renumber_all(&mut cluster).await;
     for node in 1..=3 {
         cluster.open(node).await;
     }
     all_is_well(&cluster, "all have moved").await;
+}
+
+/// Node 2 leads a shard, but learns the new address of node 3 only from the membership of another shard.
+#[tokio::test(flavor = "multi_thread")]
+async fn late_node_rejoins_after_all_have_changed_address() {
+    let mut cluster = Cluster::start_with_stable_leaders(1).await;
+    stop_and_renumber_all(&mut cluster).await;
+    for node in 1..=2 {
+        cluster.open(node).await;
+    }
+    let addresses = cluster.addresses();
+    let knows = |(node, other)| cluster.shards(node).status().nodes[&NodeId(other)] == addresses[&NodeId(other)];
+    let have_met = || [(1, 1), (1, 2), (2, 1), (2, 2)].into_iter().all(knows);
+    cluster.wait_until("the addresses of two nodes", have_met).await;
+    for (shard, leader) in [(ShardId(0), 1), (SHARD, 2)] {
+        cluster.leader(shard).await;
+        cluster.shards(1).transfer_leader(shard, NodeId(leader)).await.unwrap();
+    }
+    cluster.open(3).await;
+    all_is_well(&cluster, "the last has moved").await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

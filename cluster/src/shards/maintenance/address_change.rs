@@ -9,6 +9,8 @@
 //!
 //! The response lists the other nodes that have moved, so two nodes that moved at the same time find each other through a third. If all
 //! nodes have moved, one must be configured with the new addresses ([`crate::config::Config::peer_addresses`]).
+//! A node can also learn an address from one shard's membership before another shard's leader has heard of it. It then
+//! uses the address at which the peer answers.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -97,6 +99,7 @@ pub(crate) async fn watch(inner: Arc<Inner>, mut peer_addresses: BTreeMap<NodeId
         if known_as.is_some() {
             inner.announce_address().await;
         }
+        inner.resolve_conflicts().await;
         inner.write_addresses().await;
         crate::ticks::sleep_to_tick(pause).await;
         if known_as.is_some() || !peer_addresses.is_empty() {
@@ -112,6 +115,33 @@ impl Inner {
         let is_other = |known: &PeerAddress| *known != self.addresses.own;
         let mut replicas = self.replicas().into_iter();
         replicas.find_map(|replica| Some(replica.members().remove(&self.node)?.endpoint()).filter(is_other))
+    }
+
+    /// Returns the distinct addresses that the memberships of the local shards list for each node.
+    fn listed_addresses(&self) -> BTreeMap<NodeId, Vec<PeerAddress>> {
+        let mut listed: BTreeMap<_, Vec<_>> = BTreeMap::new();
+        for (node, address) in self.replicas().iter().flat_map(|replica| replica.members()) {
+            let (addresses, address) = (listed.entry(node).or_default(), address.endpoint());
+            if !addresses.contains(&address) {
+                addresses.push(address);
+            }
+        }
+        listed
+    }
+
+    /// Finds the current address of each unreachable peer that the local shards list under different addresses.
+    async fn resolve_conflicts(&self) {
+        let is_conflict = |(node, addresses): &(NodeId, Vec<_>)| *node != self.node && addresses.len() > 1;
+        for (node, addresses) in self.listed_addresses().into_iter().filter(is_conflict) {
+            if self.transport.probe(node).await.is_ok() {
+                continue;
+            }
+            for address in addresses {
+                if matches!(self.is_at(node, &address).await, Ok(true)) {
+                    break;
+                }
+            }
+        }
     }
 
     /// Announces this node's address to all peers, and learns the new addresses of other nodes from their responses.
@@ -156,25 +186,21 @@ impl Inner {
     }
 
     /// Switches to `address` for connections to `node`, after verifying that the node is reachable there. An address
-    /// that is already in use is not verified again.
+    /// that is already in use is not verified again, unless it has yet to be written to a local shard.
     ///
     /// Returns `false` and changes nothing if `address` is an IP address and the node's known host name still works.
     async fn is_at(&self, node: NodeId, address: &PeerAddress) -> Result<bool, CallError> {
         let known = self.identity.get().and_then(|mut known| known.nodes.remove(&node));
         let known = known.ok_or_else(|| CallError::Unreachable(node, "not a cluster member".into()))?;
-        let now = self
-            .addresses
-            .moved
-            .lock()
-            .get(&node)
-            .cloned()
-            .unwrap_or(known.endpoint());
+        let moved_to = self.addresses.moved.lock().get(&node).cloned();
+        let is_untracked = moved_to.is_none() && self.listed_addresses().get(&node).is_some_and(|all| all.len() > 1);
+        let now = moved_to.unwrap_or(known.endpoint());
         if matches!((&now, address), (PeerAddress::Named(..), PeerAddress::At(_)))
             && self.transport.probe_at(node, &now).await.is_ok()
         {
             return Ok(false);
         }
-        if now != *address {
+        if now != *address || is_untracked {
             self.transport.probe_at(node, address).await?;
             tracing::info!(peer = %node, before = %now, %address, "a peer's address changed");
             self.addresses.moved.lock().insert(node, address.clone());

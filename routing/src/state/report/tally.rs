@@ -33,11 +33,8 @@ fn share(row: &Conversation) -> Option<Metrics> {
     let Some(state) = row.responses() else {
         return metrics(row);
     };
-    match &state.results {
-        Some(results) => Some(sum_results(row, &results.counted())),
-        // Nobody has waited in an outbound conversation.
-        None => state.owed.and_then(|_| metrics(row)),
-    }
+    let results = state.results.as_deref().map(Results::counted).unwrap_or_default();
+    Some(sum_results(row, &results)).filter(|sum| *sum != Metrics::default())
 }
 
 /// Returns the metrics of a conversation's `results`, and of its current wait.

@@ -24,6 +24,14 @@ def test_customer_is_not_silent_after_a_handoff(open_desk):
     assert desk.view(chat)["status"] == "open"
 
 
+def test_customer_is_unanswered_after_staff_reopen_a_chat_that_a_bot_closed(open_desk):
+    desk = open_desk(RECEPTIONIST.replace("handoff = {}", "end = {}"))
+    chat = desk.chat()
+    until("the bot closes the chat", lambda: desk.view(chat)["status"] == "resolved")
+    desk.update("sue", chat, status="open")
+    assert desk.view(chat)["awaiting_reply"]
+
+
 def test_new_time_rule_reaches_the_backlog(open_desk):
     desk = open_desk()
     desk.sign_in("ana")

@@ -355,3 +355,16 @@ async fn customer_can_check_availability_before_starting() {
         (403, "forbidden")
     );
 }
+
+/// The default float parser of serde_json reads this number as 4251805609701310.5.
+#[tokio::test]
+async fn large_integer_with_a_zero_fraction_is_read_exactly() {
+    let rig = crate::tests::rig().await;
+    let body = r#"{"channel": "web_chat", "attributes": {"order": 4251805609701310.0}}"#;
+    let request = TestNode::request("POST", "/v1/conversations", Some(&customer("ann")), Some(body.into()));
+    let started = TestNode::send(&rig.public, request).await.ok();
+    assert_eq!(
+        started["conversation"]["attributes"]["order"],
+        json!(4_251_805_609_701_310_i64)
+    );
+}

@@ -389,13 +389,19 @@ def test_exclusive_contacts(stack):
     hana.becomes("ringing")
 
     def work(name):
+        interrupted = None
         while contact := stack.next(name):
-            seen.append(contact["number"])
+            # If an interrupted outcome had no effect, its contact is still reserved for this agent.
+            if contact["id"] != interrupted:
+                seen.append(contact["number"])
+            interrupted = None
             try:
                 stack.post(name, f"{CAMPAIGN}/contacts/{contact['id']}/outcome", outcome="not_interested")
             except HttpError as error:
                 # The response to the first try died with the leader. The contacts' statuses are checked below.
-                if error.response.json["code"] not in ("reservation_expired", "idempotency_result_unavailable"):
+                if error.response.json["code"] == "idempotency_result_unavailable":
+                    interrupted = contact["id"]
+                elif error.response.json["code"] != "reservation_expired":
                     raise
 
     for name in stack.names:

@@ -15,15 +15,22 @@ pub struct Idle {
 }
 
 impl Idle {
-    /// Starts eight conversations and waits until they are assigned.
+    /// Starts eight conversations and answers them. A conversation is not idle while the agent owes a response.
     ///
     /// # Errors
     /// Returns an error if a conversation cannot be started or is not assigned in time.
     pub async fn begin(stage: &Fixture) -> Result<Self> {
-        let mut visitors = Vec::new();
+        let (desk, mut visitors) = (stage.desk("idle"), Vec::new());
         for visitor in stage.visitors("idle", 8).await? {
-            let (at_ms, epoch) = stage.desk("idle").until_assigned(visitor.conversation).await?;
-            visitors.push((visitor, at_ms, epoch));
+            let (id, answer) = (visitor.conversation, format!("Hello, {}.", visitor.name));
+            let (_, epoch) = desk.until_assigned(id).await?;
+            desk.say(id, answer.clone()).await;
+            let transcript = stage.transcript(id).await?;
+            let answered = transcript
+                .iter()
+                .find(|line| line.text.as_ref() == Some(&answer))
+                .context("the agent's answer is missing from the transcript")?;
+            visitors.push((visitor, answered.at_ms, epoch));
         }
         Ok(Self { visitors })
     }
@@ -35,14 +42,14 @@ impl Idle {
     /// Returns an error if a request or a check fails.
     pub async fn check(&self, stage: &Fixture, tally: &mut SituationCounts) -> Result<()> {
         let desk = stage.desk("idle");
-        for (visitor, assigned_ms, epoch) in &self.visitors {
+        for (visitor, answered_ms, epoch) in &self.visitors {
             let id = visitor.conversation;
             let view = stage.until_view(id, "paused", |view| view["phase"] == "paused").await?;
             let (paused_ms, _) = stage.once(id, "paused").await?;
             stage
                 .in_time(
                     &format!("{}: the idle pause", visitor.name),
-                    assigned_ms + STEP_MS,
+                    answered_ms + STEP_MS,
                     paused_ms,
                 )
                 .await?;

@@ -3,11 +3,19 @@
 
 use anyhow::{Context, Result, ensure};
 use protocol::frames::ClientFrame;
-use routing::ids::{Epoch, Millis};
+use routing::ids::{ConversationId, Epoch, Millis};
 
 use super::SituationCounts;
 use crate::fixture::{Fixture, STEP_MS};
 use crate::scripted::Visitor;
+
+/// Returns the timestamp of the first message with `text` in a conversation's transcript.
+async fn sent_at(stage: &Fixture, id: ConversationId, text: &str) -> Result<Millis> {
+    let transcript = stage.transcript(id).await?;
+    let line = transcript.iter().find(|line| line.text.as_deref() == Some(text));
+    line.map(|line| line.at_ms)
+        .with_context(|| format!("{id}: `{text}` is missing from the transcript"))
+}
 
 /// A test case in which assigned conversations are inactive and must be paused automatically.
 pub struct Idle {
@@ -25,12 +33,7 @@ impl Idle {
             let (id, answer) = (visitor.conversation, format!("Hello, {}.", visitor.name));
             let (_, epoch) = desk.until_assigned(id).await?;
             desk.say(id, answer.clone()).await;
-            let transcript = stage.transcript(id).await?;
-            let answered = transcript
-                .iter()
-                .find(|line| line.text.as_ref() == Some(&answer))
-                .context("the agent's answer is missing from the transcript")?;
-            visitors.push((visitor, answered.at_ms, epoch));
+            visitors.push((visitor, sent_at(stage, id, &answer).await?, epoch));
         }
         Ok(Self { visitors })
     }
@@ -102,17 +105,13 @@ impl Silent {
             let id = visitor.conversation;
             stage.until_view(id, "closed", |view| view["phase"] == "closed").await?;
             let question = format!("Are you there, {}?", visitor.name);
-            let transcript = stage.transcript(id).await?;
-            let asked = transcript
-                .iter()
-                .find(|line| line.text.as_ref() == Some(&question))
-                .context("the agent's question is missing from the transcript")?;
+            let asked_ms = sent_at(stage, id, &question).await?;
             let (closed_ms, closed) = stage.once(id, "closed").await?;
             ensure!(closed["outcome"] == "silent_abandoned", "{id}: {closed}");
             stage
                 .in_time(
                     &format!("{}: the abandonment", visitor.name),
-                    asked.at_ms + STEP_MS,
+                    asked_ms + STEP_MS,
                     closed_ms,
                 )
                 .await?;

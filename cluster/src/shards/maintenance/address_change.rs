@@ -137,8 +137,12 @@ impl Inner {
                 continue;
             }
             for address in addresses {
-                if matches!(self.is_at(node, &address).await, Ok(true)) {
-                    break;
+                match self.is_at(node, &address).await {
+                    Ok(true) => break,
+                    Ok(false) => {}
+                    Err(error) => {
+                        tracing::debug!(peer = %node, %address, %error, "the peer is unreachable at a listed address");
+                    }
                 }
             }
         }
@@ -186,23 +190,25 @@ impl Inner {
     }
 
     /// Switches to `address` for connections to `node`, after verifying that the node is reachable there. An address
-    /// that is already in use is not verified again, unless it has yet to be written to a local shard.
+    /// that is already in use is verified again only if the local shards disagree about it.
     ///
     /// Returns `false` and changes nothing if `address` is an IP address and the node's known host name still works.
     async fn is_at(&self, node: NodeId, address: &PeerAddress) -> Result<bool, CallError> {
         let known = self.identity.get().and_then(|mut known| known.nodes.remove(&node));
         let known = known.ok_or_else(|| CallError::Unreachable(node, "not a cluster member".into()))?;
         let moved_to = self.addresses.moved.lock().get(&node).cloned();
-        let is_untracked = moved_to.is_none() && self.listed_addresses().get(&node).is_some_and(|all| all.len() > 1);
+        let shards_disagree = moved_to.is_none() && self.listed_addresses().get(&node).is_some_and(|all| all.len() > 1);
         let now = moved_to.unwrap_or(known.endpoint());
         if matches!((&now, address), (PeerAddress::Named(..), PeerAddress::At(_)))
             && self.transport.probe_at(node, &now).await.is_ok()
         {
             return Ok(false);
         }
-        if now != *address || is_untracked {
+        if now != *address || shards_disagree {
             self.transport.probe_at(node, address).await?;
-            tracing::info!(peer = %node, before = %now, %address, "a peer's address changed");
+            if now != *address {
+                tracing::info!(peer = %node, before = %now, %address, "a peer's address changed");
+            }
             self.addresses.moved.lock().insert(node, address.clone());
             self.refresh_peers();
         }

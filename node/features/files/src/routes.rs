@@ -194,12 +194,12 @@ pub async fn create_upload(
     key: RequestKey,
     request: Request,
 ) -> Result<Response, Problem> {
-    let (role, action) = match (staged, private) {
-        (Some(true), _) => (FileRole::Staged, Action::PostNote),
-        (_, Some(true)) => (FileRole::Note, Action::PostNote),
-        _ => (FileRole::Message, Action::PostMessage),
+    let role = match (staged, private) {
+        (Some(true), _) => FileRole::Staged,
+        (_, Some(true)) => FileRole::Note,
+        _ => FileRole::Message,
     };
-    state.authorize(&identity, action, conversation).await?;
+    state.authorize(&identity, action_of(&role), conversation).await?;
     let headers = request.headers();
     let is_tus = headers.contains_key(TUS_RESUMABLE);
     let length = if is_tus { UPLOAD_LENGTH } else { header::CONTENT_LENGTH };
@@ -253,6 +253,14 @@ pub async fn create_upload(
         sent.file = earlier;
     }
     Ok((StatusCode::CREATED, [location(sent.file)], axum::Json(sent)).into_response())
+}
+
+/// Returns the action that posting a file with `role` amounts to.
+fn action_of(role: &FileRole) -> Action {
+    match role {
+        FileRole::Staged | FileRole::Note => Action::PostNote,
+        _ => Action::PostMessage,
+    }
 }
 
 /// Returns the file that an earlier attempt of the same request posted, if `receipt` is that attempt's.
@@ -392,6 +400,14 @@ async fn finish_once(
     let FileState::Uploading(upload) = find(state, identity.tenant, file).await? else {
         return Err(unknown());
     };
+    // An upload can stay open for a day, so the access that began it may have ended.
+    let permitted = state.authorize(identity, action_of(&upload.role), upload.conversation);
+    if let Err(problem) = permitted.await {
+        if problem.status == 403 || problem.status == 404 {
+            abort_upload(state, identity, file).await;
+        }
+        return Err(problem);
+    }
     let turn = state.extension::<Arc<FileService>>().acquire_permit().await?;
     let (mut sum, mut kept) = (Sha256::new(), Vec::new());
     for offset in parts(upload.bytes) {
@@ -522,7 +538,8 @@ pub async fn upload_state(
 
 /// Appends data to a resumable upload (tus 1.0).
 ///
-/// When the last byte arrives, the file is posted to its conversation.
+/// When the last byte arrives, the file is posted to its conversation. If the caller may no longer post there, the upload
+/// is deleted, and the request fails with 403 `forbidden` or 404 `unknown_conversation`.
 ///
 /// # Errors
 ///

@@ -376,7 +376,9 @@ async fn resources(
     PathParams(kind): PathParams<String>,
     QueryParams(params): QueryParams<ChangeParams>,
 ) -> Reply<ResourceSyncPage> {
-    identity.check(known_of(&kind, |_| true)?.read_requirement())?;
+    let known = known_of(&kind, |_| true)?;
+    identity.check(known.read_requirement())?;
+    engine::service::resource_checks::check_read_scope(&identity, &known)?;
     let (tenant, log) = (identity.tenant, feed_range(&state, identity.tenant).await?);
     let mut pager = Pager::open(&state, (tenant, &kind), &QueueScope::All, log, &params)?;
     let objects = match pager.step() {

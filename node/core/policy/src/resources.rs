@@ -162,13 +162,40 @@ pub const KINDS: [Kind; 40] = [
     Kind::of::<TranscriptionRule>(),
 ];
 
+/// What a member whom teams limit to some queues may do with a kind of resource, if their permissions allow it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ResourceScope {
+    /// The resource belongs to no queue, like a tag. A limited member may read and change it.
+    Shared,
+    /// The resource has a `queues` field. A limited member may not change it if that lists a queue outside their own.
+    ListedQueues,
+    /// The resource acts on all queues. A limited member may only read it.
+    Workspace,
+    /// The resource names customers of any queue. A limited member may neither read nor change it.
+    Customers,
+}
+
+/// The part of a resource that all staff may read.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum StaffFields {
+    /// Nothing, not even its name.
+    None,
+    /// Its name and these top-level fields.
+    Only(&'static [&'static str]),
+    /// Everything, for content that is written for staff or customers to read.
+    All,
+}
+
 /// The body of a named configuration resource, such as a webhook or a canned response.
 pub trait Resource: ToSchema + Serialize + DeserializeOwned + 'static {
     /// The name of the resource kind in URLs and tenant files, such as `canned_response`.
     const KIND: &'static str;
 
-    /// Whether agents and supervisors may read resources of this kind.
-    const STAFF_READABLE: bool = false;
+    /// How a team's limit on queues applies to resources of this kind.
+    const SCOPE: ResourceScope;
+
+    /// The fields that all staff may read, without the permission to read settings.
+    const STAFF_FIELDS: StaffFields;
 
     /// The permission that creating, changing or deleting a resource of this kind requires.
     const WRITE_PERMISSION: Permission = Permission::SettingsWrite;
@@ -218,8 +245,10 @@ pub struct Kind {
     pub type_name: fn() -> Cow<'static, str>,
     /// Appends the kind's OpenAPI schema and all schemas that it refers to.
     pub schemas: fn(&mut Vec<(String, RefOr<Schema>)>),
-    /// Whether agents and supervisors may read resources of this kind.
-    pub for_staff: bool,
+    /// How a team's limit on queues applies to resources of this kind.
+    pub scope: ResourceScope,
+    /// The fields that all staff may read.
+    pub staff_fields: StaffFields,
     /// The permission that changing a resource of this kind requires.
     pub write_permission: Permission,
     /// The names of write-only fields, which the API never returns.
@@ -236,7 +265,8 @@ impl Kind {
                 schemas.push((T::name().into_owned(), T::schema()));
                 T::schemas(schemas);
             },
-            for_staff: T::STAFF_READABLE,
+            scope: T::SCOPE,
+            staff_fields: T::STAFF_FIELDS,
             write_permission: T::WRITE_PERMISSION,
             hidden: T::HIDDEN,
             read: |item, names, faults| {

@@ -89,17 +89,17 @@ export function useNames() {
 /** The schema of each kind of resource that staff can read. The route's own schema is the same for all kinds. */
 export interface ResourceKinds {
   article: Schemas["Article"];
-  assistant: Schemas["Assistant"];
+  assistant: Pick<Schemas["Assistant"], "translation">;
   canned_response: Schemas["CannedResponse"];
   conversation_field: Schemas["CustomField"];
   customer_field: Schemas["CustomField"];
   disposition: Schemas["Disposition"];
-  integration: Schemas["Integration"];
+  integration: unknown;
   macro: Schemas["Macro"];
   tag: Schemas["Tag"];
   team: Schemas["Team"];
-  webrtc: Schemas["WebRtc"];
-  widget: Schemas["Widget"];
+  webrtc: unknown;
+  widget: Pick<Schemas["Widget"], "origins" | "cobrowse">;
 }
 
 export interface NamedResource<Kind extends keyof ResourceKinds> {

@@ -9,12 +9,12 @@ use std::collections::BTreeMap;
 use axum::http::StatusCode;
 use futures::future::BoxFuture;
 use policy::resources::{
-    AiTool, AutomationAction, AutomationRule, Bot, Campaign, ChannelAccount, Flow, Integration, LlmProvider, Macro,
-    McpServer, Resource, RetentionRule, Secret, Stream, VoiceLine, Webhook,
+    AiTool, AutomationAction, AutomationRule, Bot, Campaign, ChannelAccount, Flow, Integration, Kind, LlmProvider,
+    Macro, McpServer, Resource, ResourceScope, Secret, Stream, VoiceLine, Webhook,
 };
 use protocol::access::{Identity, IdentityKind, Permission};
 use protocol::weak_secret::{WeakSecret, check_inbound_secret};
-use routing::ids::TenantId;
+use routing::ids::{QueueId, TenantId};
 use routing::settings::resources::ResourceChange;
 use runtime::problem::Problem;
 use serde_json::Value;
@@ -59,6 +59,7 @@ pub fn check<'a>(
     changes: &'a [ResourceChange],
 ) -> BoxFuture<'a, Result<(), Problem>> {
     Box::pin(async move {
+        check_scope(state, by, changes).await?;
         check_access(by, changes)?;
         check_automation(by, changes)?;
         check_bots(state, by.tenant, changes).await?;
@@ -71,13 +72,55 @@ pub fn check<'a>(
     })
 }
 
+/// Checks that the caller may read resources of `kind`, given the queues that their teams limit them to.
+///
+/// # Errors
+/// Returns `forbidden` (403) if the kind names customers of all queues and the caller is limited.
+pub fn check_read_scope(by: &Identity, kind: &Kind) -> Result<(), Problem> {
+    match kind.scope {
+        ResourceScope::Shared | ResourceScope::ListedQueues | ResourceScope::Workspace => Ok(()),
+        ResourceScope::Customers => require_all_queues(by),
+    }
+}
+
+/// Checks each change against the [`ResourceScope`] of its kind.
+async fn check_scope(state: &AppState, by: &Identity, changes: &[ResourceChange]) -> Result<(), Problem> {
+    if by.queues.is_all() {
+        return Ok(());
+    }
+    for change in changes {
+        match Kind::named(&change.resource.kind).map(|kind| kind.scope) {
+            Some(ResourceScope::Shared) => {}
+            Some(ResourceScope::ListedQueues) => {
+                let (id, version) = (change.resource.clone(), None);
+                let stored = state.query(by.tenant, crate::query::Resource { id, version }).await?;
+                let before = stored.as_ref().and_then(|stored| stored.body.as_deref());
+                let after = change.content.as_ref().map(|content| &*content.body);
+                for body in before.into_iter().chain(after) {
+                    let listed: ListedQueues = serde_json::from_str(body).map_err(|_| Problem::internal())?;
+                    if !listed.queues.into_iter().all(|queue| by.queues.contains(queue)) {
+                        let detail = format!("{} lists a queue outside those of your teams", change.resource);
+                        return Err(Problem::forbidden(detail));
+                    }
+                }
+            }
+            Some(ResourceScope::Workspace | ResourceScope::Customers) | None => require_all_queues(by)?,
+        }
+    }
+    Ok(())
+}
+
+/// The field that every kind with [`ResourceScope::ListedQueues`] has.
+#[derive(serde::Deserialize)]
+struct ListedQueues {
+    #[serde(default)]
+    queues: Vec<QueueId>,
+}
+
 /// Checks what some kinds require in addition to their write permission.
 fn check_access(by: &Identity, changes: &[ResourceChange]) -> Result<(), Problem> {
     for change in changes {
         let kind = change.resource.kind.as_str();
-        if kind == RetentionRule::KIND {
-            require_all_queues(by)?;
-        }
         if kind == policy::resources::ReportSchedule::KIND && change.content.is_some() {
             by.require(Permission::ReportsRead)?;
         }

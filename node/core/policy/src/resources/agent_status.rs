@@ -2,7 +2,7 @@ use protocol::access::Permission;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::Resource;
+use super::{Resource, ResourceScope, StaffFields};
 
 /// A reason for being away that agents can choose, such as `Lunch`. The resource's name is the label.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
@@ -23,5 +23,6 @@ impl AgentStatus {
 impl Resource for AgentStatus {
     const KIND: &'static str = "agent_status";
     const WRITE_PERMISSION: Permission = Permission::ContentWrite;
-    const STAFF_READABLE: bool = true;
+    const SCOPE: ResourceScope = ResourceScope::Shared;
+    const STAFF_FIELDS: StaffFields = StaffFields::All;
 }

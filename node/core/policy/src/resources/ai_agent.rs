@@ -3,7 +3,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::Resource;
+use super::{Resource, ResourceScope, StaffFields};
 
 /// An AI agent: a language model that answers customers from public articles and calls tools. A `bot` puts it to work.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
@@ -101,6 +101,8 @@ pub enum AiOutcome {
 
 impl Resource for AiAgent {
     const KIND: &'static str = "ai_agent";
+    const SCOPE: ResourceScope = ResourceScope::Workspace;
+    const STAFF_FIELDS: StaffFields = StaffFields::None;
 
     fn validation_error(&self) -> Option<(&'static str, String)> {
         let is_invalid = |text: &String| text.trim().is_empty() || text.chars().count() > 1000;

@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 use text::template::Template;
 use utoipa::ToSchema;
 
-use super::{OAuthClient, RequestEncoding, Resource};
+use super::{OAuthClient, RequestEncoding, Resource, ResourceScope, StaffFields};
 use crate::mapping::Mapping;
 
 /// A lookup or an action that AI agents can use. Set exactly one of `integration`, `http` and `mcp`.
@@ -192,6 +192,8 @@ impl AiTool {
 
 impl Resource for AiTool {
     const KIND: &'static str = "ai_tool";
+    const SCOPE: ResourceScope = ResourceScope::Workspace;
+    const STAFF_FIELDS: StaffFields = StaffFields::None;
 
     fn validation_error(&self) -> Option<(&'static str, String)> {
         let error = |field: &'static str, message: &str| Some((field, message.to_owned()));

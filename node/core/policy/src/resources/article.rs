@@ -4,7 +4,7 @@ use protocol::access::Permission;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::Resource;
+use super::{Resource, ResourceScope, StaffFields};
 
 const TITLE_MAX_CHARS: usize = 1_000;
 const LANGUAGES_MAX: usize = 64;
@@ -47,7 +47,8 @@ pub struct Article {
 impl Resource for Article {
     const KIND: &'static str = "article";
     const WRITE_PERMISSION: Permission = Permission::ContentWrite;
-    const STAFF_READABLE: bool = true;
+    const SCOPE: ResourceScope = ResourceScope::Shared;
+    const STAFF_FIELDS: StaffFields = StaffFields::All;
 
     fn validation_error(&self) -> Option<(&'static str, String)> {
         if !self.title.keys().eq(self.text.keys()) {
@@ -85,7 +86,8 @@ pub struct ArticleCategory {
 impl Resource for ArticleCategory {
     const KIND: &'static str = "article_category";
     const WRITE_PERMISSION: Permission = Permission::ContentWrite;
-    const STAFF_READABLE: bool = true;
+    const SCOPE: ResourceScope = ResourceScope::Shared;
+    const STAFF_FIELDS: StaffFields = StaffFields::All;
 
     fn validation_error(&self) -> Option<(&'static str, String)> {
         title_error(&self.title)

@@ -4,7 +4,7 @@ use routing::limits::NAME_MAX_BYTES;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::{RedactionRule, Resource};
+use super::{RedactionRule, Resource, ResourceScope, StaffFields};
 
 const INTENTS_MAX: usize = 32;
 const MEANING_MAX_BYTES: usize = 300;
@@ -110,7 +110,9 @@ impl Assistant {
 
 impl Resource for Assistant {
     const KIND: &'static str = "assistant";
-    const STAFF_READABLE: bool = true;
+    const SCOPE: ResourceScope = ResourceScope::Workspace;
+    const STAFF_FIELDS: StaffFields =
+        StaffFields::Only(&["detect_language", "suggestions", "summaries", "translation"]);
 
     fn validation_error(&self) -> Option<(&'static str, String)> {
         let labels =

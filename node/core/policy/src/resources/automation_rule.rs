@@ -6,8 +6,8 @@ use routing::platform::automation::{ElapsedSince, RULE_KIND};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::Resource;
 use super::automation_action::{AutomationAction, actions_error};
+use super::{Resource, ResourceScope, StaffFields};
 use crate::mapping::Mapping;
 use crate::rules::RuleError;
 
@@ -159,6 +159,8 @@ impl AutomationRule {
 
 impl Resource for AutomationRule {
     const KIND: &'static str = RULE_KIND;
+    const SCOPE: ResourceScope = ResourceScope::Workspace;
+    const STAFF_FIELDS: StaffFields = StaffFields::None;
 
     fn nested_error(&self) -> Option<(String, String)> {
         if let Err(error) = self.conditions.validate(Usage::Automation) {
@@ -186,7 +188,8 @@ pub struct Macro {
 impl Resource for Macro {
     const KIND: &'static str = "macro";
     const WRITE_PERMISSION: Permission = Permission::ContentWrite;
-    const STAFF_READABLE: bool = true;
+    const SCOPE: ResourceScope = ResourceScope::Shared;
+    const STAFF_FIELDS: StaffFields = StaffFields::All;
 
     fn nested_error(&self) -> Option<(String, String)> {
         actions_error(&self.actions, true)

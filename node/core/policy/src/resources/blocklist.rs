@@ -6,7 +6,7 @@ use protocol::access::Permission;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::Resource;
+use super::{Resource, ResourceScope, StaffFields};
 
 /// An entry of the block list. Set exactly one of `contact`, `email`, `phone` and `network`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
@@ -40,6 +40,8 @@ pub struct BlocklistEntry {
 impl Resource for BlocklistEntry {
     const KIND: &'static str = routing::settings::resources::BLOCKLIST_KIND;
     const WRITE_PERMISSION: Permission = Permission::BlocklistWrite;
+    const SCOPE: ResourceScope = ResourceScope::Customers;
+    const STAFF_FIELDS: StaffFields = StaffFields::None;
 
     fn validation_error(&self) -> Option<(&'static str, String)> {
         let is_email = |email: &str| {

@@ -3,7 +3,7 @@ use routing::settings::resources::BOT_KIND;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::Resource;
+use super::{Resource, ResourceScope, StaffFields};
 
 /// A chatbot that follows a flow, runs an AI agent or calls your webhook. It acts as the agent of the same name, which the
 /// server creates if the bot has `queues`.
@@ -86,6 +86,8 @@ fn close_after_ms() -> u64 {
 
 impl Resource for Bot {
     const KIND: &'static str = BOT_KIND;
+    const SCOPE: ResourceScope = ResourceScope::Workspace;
+    const STAFF_FIELDS: StaffFields = StaffFields::None;
 
     fn validation_error(&self) -> Option<(&'static str, String)> {
         if self.channels.iter().any(|name| Channel(name.clone()).is_spoken()) {

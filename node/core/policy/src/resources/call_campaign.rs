@@ -2,7 +2,7 @@ use routing::ids::QueueId;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::Resource;
+use super::{Resource, ResourceScope, StaffFields};
 
 /// A preview dialing campaign: agents see one contact of a list at a time, and decide when to call. Add contacts with
 /// `POST /v1/call-campaigns/NAME/contacts`.
@@ -60,4 +60,6 @@ fn retention_days() -> u32 {
 
 impl Resource for CallCampaign {
     const KIND: &'static str = "call_campaign";
+    const SCOPE: ResourceScope = ResourceScope::Workspace;
+    const STAFF_FIELDS: StaffFields = StaffFields::None;
 }

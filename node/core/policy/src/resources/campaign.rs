@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use text::template::{self, Template, TemplateError};
 use utoipa::ToSchema;
 
-use super::Resource;
+use super::{Resource, ResourceScope, StaffFields};
 use crate::time_zones::wait_for_window_ms;
 
 /// An outbound campaign, such as reminders, offers or follow-up questions. Recipients are submitted separately, with
@@ -86,6 +86,8 @@ fn day() -> u16 {
 
 impl Resource for Campaign {
     const KIND: &'static str = "campaign";
+    const SCOPE: ResourceScope = ResourceScope::Workspace;
+    const STAFF_FIELDS: StaffFields = StaffFields::None;
 
     fn validation_error(&self) -> Option<(&'static str, String)> {
         if self.text.is_empty() == self.template.is_none() {

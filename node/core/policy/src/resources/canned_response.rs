@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use text::template::Template;
 use utoipa::ToSchema;
 
-use super::Resource;
+use super::{Resource, ResourceScope, StaffFields};
 
 /// Matches the `{{ customer }}` and `{{ agent }}` placeholders in a canned response. The agent workspace substitutes
 /// them without a template engine, so keep this in sync with `node/web/app/composer/canned.ts`.
@@ -48,7 +48,8 @@ pub struct CannedResponse {
 impl Resource for CannedResponse {
     const KIND: &'static str = "canned_response";
     const WRITE_PERMISSION: Permission = Permission::ContentWrite;
-    const STAFF_READABLE: bool = true;
+    const SCOPE: ResourceScope = ResourceScope::ListedQueues;
+    const STAFF_FIELDS: StaffFields = StaffFields::All;
 
     fn validation_error(&self) -> Option<(&'static str, String)> {
         if let Err(error) = Template::parse(&self.text) {

@@ -5,7 +5,7 @@ use serde_json::{Map, Value, json};
 use text::phone::Country;
 use utoipa::ToSchema;
 
-use super::{MailboxOAuth, PlusAddressing, PushService, Resource, render_signature};
+use super::{MailboxOAuth, PlusAddressing, PushService, Resource, ResourceScope, StaffFields, render_signature};
 use crate::mapping::Mapping;
 
 /// An account with a messaging service, SMS gateway, email server or push service. Providers deliver inbound messages
@@ -511,6 +511,8 @@ impl ChannelAccount {
 
 impl Resource for ChannelAccount {
     const KIND: &'static str = routing::conversation::channels::ACCOUNT_KIND;
+    const SCOPE: ResourceScope = ResourceScope::Workspace;
+    const STAFF_FIELDS: StaffFields = StaffFields::None;
 
     fn validation_error(&self) -> Option<(&'static str, String)> {
         match (&self.http, &self.email, &self.push, &self.driver) {

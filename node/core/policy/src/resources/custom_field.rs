@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use utoipa::openapi::{RefOr, Schema};
 use utoipa::{PartialSchema, ToSchema};
 
-use super::Resource;
+use super::{Resource, ResourceScope, StaffFields};
 
 /// The definition of a custom field on contacts or conversations, such as `plan` or `order number`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
@@ -87,7 +87,8 @@ macro_rules! field_kind {
 
         impl Resource for $name {
             const KIND: &'static str = $kind;
-            const STAFF_READABLE: bool = true;
+            const SCOPE: ResourceScope = ResourceScope::Workspace;
+            const STAFF_FIELDS: StaffFields = StaffFields::All;
 
             fn validation_error(&self) -> Option<(&'static str, String)> {
                 let is_invalid = self.0.r#type != FieldType::Text && !self.0.choices.is_empty();

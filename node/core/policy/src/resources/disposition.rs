@@ -3,7 +3,7 @@ use routing::ids::QueueId;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::Resource;
+use super::{Resource, ResourceScope, StaffFields};
 
 /// A conversation outcome that agents select when they close a conversation or finish wrap-up.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
@@ -22,5 +22,6 @@ pub struct Disposition {
 impl Resource for Disposition {
     const KIND: &'static str = routing::settings::resources::DISPOSITION_KIND;
     const WRITE_PERMISSION: Permission = Permission::ContentWrite;
-    const STAFF_READABLE: bool = true;
+    const SCOPE: ResourceScope = ResourceScope::ListedQueues;
+    const STAFF_FIELDS: StaffFields = StaffFields::All;
 }

@@ -11,7 +11,7 @@ use utoipa::ToSchema;
 pub use self::validation::FlowProblem;
 pub use self::voice::{FlowCallback, FlowCheckQueue, FlowInput, FlowSendMessage, FlowVoicemail, Ivr};
 use super::redaction_rule::compiled;
-use super::{OAuthClient, RequestEncoding, Resource};
+use super::{OAuthClient, RequestEncoding, Resource, ResourceScope, StaffFields};
 
 /// The scripted dialog of a bot or an IVR, as a sequence of steps.
 ///
@@ -316,6 +316,8 @@ impl FlowStep {
 
 impl Resource for Flow {
     const KIND: &'static str = "flow";
+    const SCOPE: ResourceScope = ResourceScope::Workspace;
+    const STAFF_FIELDS: StaffFields = StaffFields::None;
 
     fn nested_error(&self) -> Option<(String, String)> {
         for (index, step) in self.steps.iter().enumerate() {

@@ -3,8 +3,8 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::Resource;
 use super::article::title_error;
+use super::{Resource, ResourceScope, StaffFields};
 use crate::image::InlineImage;
 
 /// The public website that shows a tenant's articles, at `/help/{tenant}`. If a tenant has several of these resources,
@@ -51,7 +51,8 @@ pub struct HelpCenter {
 
 impl Resource for HelpCenter {
     const KIND: &'static str = "help_center";
-    const STAFF_READABLE: bool = true;
+    const SCOPE: ResourceScope = ResourceScope::Workspace;
+    const STAFF_FIELDS: StaffFields = StaffFields::All;
 
     fn validation_error(&self) -> Option<(&'static str, String)> {
         if let Some(Err(error)) = self.logo.as_deref().map(InlineImage::parse) {

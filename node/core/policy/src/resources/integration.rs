@@ -3,7 +3,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::{OAuthClient, RequestEncoding, Resource};
+use super::{OAuthClient, RequestEncoding, Resource, ResourceScope, StaffFields};
 use crate::mapping::Mapping;
 
 /// An integration with an external system, such as a shop or a CRM. Agents see that system's records about the customer
@@ -93,7 +93,8 @@ pub mod over {
 
 impl Resource for Integration {
     const KIND: &'static str = "integration";
-    const STAFF_READABLE: bool = true;
+    const SCOPE: ResourceScope = ResourceScope::Workspace;
+    const STAFF_FIELDS: StaffFields = StaffFields::Only(&[]);
 
     fn nested_error(&self) -> Option<(String, String)> {
         self.oauth.as_ref()?.error_at("oauth")

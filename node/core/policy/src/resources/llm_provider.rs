@@ -1,7 +1,7 @@
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::Resource;
+use super::{Resource, ResourceScope, StaffFields};
 
 /// A large language model (LLM) served by an OpenAI-compatible API. No requests are sent until a feature, such as the
 /// assistant, is configured to use it.
@@ -41,6 +41,8 @@ impl LlmProvider {
 
 impl Resource for LlmProvider {
     const KIND: &'static str = "llm_provider";
+    const SCOPE: ResourceScope = ResourceScope::Workspace;
+    const STAFF_FIELDS: StaffFields = StaffFields::None;
 
     fn validation_error(&self) -> Option<(&'static str, String)> {
         super::url::url_error(&self.url).map(|right| ("url", right))

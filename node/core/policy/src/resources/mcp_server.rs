@@ -1,7 +1,7 @@
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::{OAuthClient, Resource};
+use super::{OAuthClient, Resource, ResourceScope, StaffFields};
 
 /// A Model Context Protocol server with the Streamable HTTP transport. AI agents can use only those of its tools that
 /// an `ai_tool` names.
@@ -22,6 +22,8 @@ pub struct McpServer {
 
 impl Resource for McpServer {
     const KIND: &'static str = "mcp_server";
+    const SCOPE: ResourceScope = ResourceScope::Workspace;
+    const STAFF_FIELDS: StaffFields = StaffFields::None;
 
     fn nested_error(&self) -> Option<(String, String)> {
         self.oauth.as_ref()?.error_at("oauth")

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 pub use self::redactor::Redactor;
-use super::Resource;
+use super::{Resource, ResourceScope, StaffFields};
 
 /// The maximum size in bytes of a compiled redaction pattern. The limit also bounds matching time: the worst case is
 /// 1.7 s on a crafted message, while typical patterns take microseconds.
@@ -69,6 +69,8 @@ pub(super) fn wrong(error: &regex::Error) -> String {
 
 impl Resource for RedactionRule {
     const KIND: &'static str = "redaction_rule";
+    const SCOPE: ResourceScope = ResourceScope::Workspace;
+    const STAFF_FIELDS: StaffFields = StaffFields::None;
 
     fn validation_error(&self) -> Option<(&'static str, String)> {
         match &self.pattern {

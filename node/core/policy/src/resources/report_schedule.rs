@@ -3,7 +3,7 @@ use routing::ids::{AgentId, QueueId};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::Resource;
+use super::{Resource, ResourceScope, StaffFields};
 use crate::time_zones;
 
 /// A report, which is a selection of metrics.
@@ -189,6 +189,8 @@ fn is_address(text: &str) -> bool {
 
 impl Resource for ReportSchedule {
     const KIND: &'static str = "report_schedule";
+    const SCOPE: ResourceScope = ResourceScope::Workspace;
+    const STAFF_FIELDS: StaffFields = StaffFields::None;
 
     fn validation_error(&self) -> Option<(&'static str, String)> {
         if let Some(invalid) = self.recipients.iter().find(|address| !is_address(address)) {

@@ -4,7 +4,7 @@ use routing::platform::keys::RuleNumber;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::Resource;
+use super::{Resource, ResourceScope, StaffFields};
 
 /// The step in which a rule's cutoff time advances, in milliseconds (one hour).
 const STEP_MS: Millis = 3_600_000;
@@ -62,4 +62,6 @@ impl RetentionRule {
 impl Resource for RetentionRule {
     const KIND: &'static str = "retention_rule";
     const WRITE_PERMISSION: Permission = Permission::DataErase;
+    const SCOPE: ResourceScope = ResourceScope::Workspace;
+    const STAFF_FIELDS: StaffFields = StaffFields::None;
 }

@@ -2,7 +2,7 @@ use protocol::access::Permission;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::Resource;
+use super::{Resource, ResourceScope, StaffFields};
 
 /// A named set of permissions that can be given to agents, in addition to the built-in roles.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
@@ -20,6 +20,8 @@ pub struct CustomRole {
 impl Resource for CustomRole {
     const KIND: &'static str = routing::settings::roles::ROLE_KIND;
     const WRITE_PERMISSION: Permission = Permission::MembersWrite;
+    const SCOPE: ResourceScope = ResourceScope::Shared;
+    const STAFF_FIELDS: StaffFields = StaffFields::None;
 
     fn validation_error(&self) -> Option<(&'static str, String)> {
         let why = "only the built-in `owner` role can have `workspace:own`";

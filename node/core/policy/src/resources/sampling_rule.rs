@@ -3,7 +3,7 @@ use routing::conditions::{Conditions, Usage};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::Resource;
+use super::{Resource, ResourceScope, StaffFields};
 
 /// A rule that adds a share of the resolved conversations to the queue of quality reviews.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
@@ -37,6 +37,8 @@ fn enabled_by_default() -> bool {
 impl Resource for SamplingRule {
     const KIND: &'static str = "sampling_rule";
     const WRITE_PERMISSION: Permission = Permission::QualityManage;
+    const SCOPE: ResourceScope = ResourceScope::Workspace;
+    const STAFF_FIELDS: StaffFields = StaffFields::None;
 
     fn nested_error(&self) -> Option<(String, String)> {
         let error = self.conditions.validate(Usage::View).err()?;

@@ -4,7 +4,7 @@ use protocol::access::Permission;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::Resource;
+use super::{Resource, ResourceScope, StaffFields};
 
 /// The questions by which reviewers score a conversation. A review keeps the version that it was scored with.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
@@ -83,6 +83,8 @@ impl RatingScale {
 impl Resource for Scorecard {
     const KIND: &'static str = "scorecard";
     const WRITE_PERMISSION: Permission = Permission::QualityManage;
+    const SCOPE: ResourceScope = ResourceScope::Shared;
+    const STAFF_FIELDS: StaffFields = StaffFields::None;
 
     fn validation_error(&self) -> Option<(&'static str, String)> {
         let has_no_weight = self.questions.iter().all(|question| question.weight == 0);

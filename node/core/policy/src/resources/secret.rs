@@ -3,7 +3,7 @@ use base64::engine::general_purpose::STANDARD;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::Resource;
+use super::{Resource, ResourceScope, StaffFields};
 
 /// A credential, such as a webhook signing secret or a provider's API token. Other resources refer to it by name. The
 /// API never returns its value.
@@ -51,6 +51,8 @@ impl Secret {
 impl Resource for Secret {
     const KIND: &'static str = routing::settings::resources::SECRET_KIND;
     const HIDDEN: &'static [&'static str] = &["value"];
+    const SCOPE: ResourceScope = ResourceScope::Workspace;
+    const STAFF_FIELDS: StaffFields = StaffFields::None;
 
     fn validation_error(&self) -> Option<(&'static str, String)> {
         let is_host = |host: &str| {

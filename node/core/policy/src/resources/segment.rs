@@ -2,7 +2,7 @@ use routing::conditions::{Conditions, Field, Usage};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::Resource;
+use super::{Resource, ResourceScope, StaffFields};
 
 /// A group of contacts that is defined by conditions. A widget's proactive messages can target it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
@@ -19,6 +19,8 @@ pub struct ContactSegment {
 
 impl Resource for ContactSegment {
     const KIND: &'static str = "segment";
+    const SCOPE: ResourceScope = ResourceScope::Workspace;
+    const STAFF_FIELDS: StaffFields = StaffFields::None;
 
     fn nested_error(&self) -> Option<(String, String)> {
         for (list, conditions) in [("all", &self.conditions.all), ("any", &self.conditions.any)] {

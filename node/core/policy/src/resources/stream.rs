@@ -1,7 +1,7 @@
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::Resource;
+use super::{Resource, ResourceScope, StaffFields};
 
 /// A NATS JetStream subject or a Kafka topic that receives the tenant's events.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
@@ -116,6 +116,8 @@ fn address(server: &str) -> Option<(&str, u16)> {
 
 impl Resource for Stream {
     const KIND: &'static str = "stream";
+    const SCOPE: ResourceScope = ResourceScope::Workspace;
+    const STAFF_FIELDS: StaffFields = StaffFields::None;
 
     fn validation_error(&self) -> Option<(&'static str, String)> {
         let (field, message) = if self.addresses().len() < self.servers.len() {

@@ -4,7 +4,7 @@ use routing::ids::QueueId;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::Resource;
+use super::{Resource, ResourceScope, StaffFields};
 
 /// A customer feedback survey for conversations that were answered. It appears in the chat when the conversation ends,
 /// or is sent later as a link.
@@ -75,6 +75,8 @@ pub struct SurveyDelay {
 
 impl Resource for Survey {
     const KIND: &'static str = "survey";
+    const SCOPE: ResourceScope = ResourceScope::Workspace;
+    const STAFF_FIELDS: StaffFields = StaffFields::None;
 
     fn nested_error(&self) -> Option<(String, String)> {
         let mut names = BTreeSet::new();

@@ -3,7 +3,7 @@ use routing::ids::QueueId;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::Resource;
+use super::{Resource, ResourceScope, StaffFields};
 
 /// A group of agents. A team can limit which queues, conversations, contacts and reports its members see.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
@@ -31,4 +31,6 @@ pub struct Team {
 impl Resource for Team {
     const KIND: &'static str = routing::settings::roles::TEAM_KIND;
     const WRITE_PERMISSION: Permission = Permission::MembersWrite;
+    const SCOPE: ResourceScope = ResourceScope::Shared;
+    const STAFF_FIELDS: StaffFields = StaffFields::None;
 }

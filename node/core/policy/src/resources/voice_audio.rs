@@ -4,7 +4,7 @@ use routing::ids::{Channel, QueueId};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::Resource;
+use super::{Resource, ResourceScope, StaffFields};
 
 /// How a caller consents to call recording.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
@@ -90,6 +90,8 @@ fn daily_limit() -> u32 {
 
 impl Resource for TranscriptionRule {
     const KIND: &'static str = "transcription_rule";
+    const SCOPE: ResourceScope = ResourceScope::Workspace;
+    const STAFF_FIELDS: StaffFields = StaffFields::None;
 
     fn validation_error(&self) -> Option<(&'static str, String)> {
         language_error(self.language.as_deref())

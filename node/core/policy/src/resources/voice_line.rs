@@ -5,7 +5,7 @@ use utoipa::ToSchema;
 use super::voice_audio::{RecordingConsent, VoicemailSettings, language_error};
 use super::voice_outbound::{OutboundCalling, is_e164, is_prefix};
 use super::voice_trunk::SipTrunk;
-use super::{Ivr, Resource};
+use super::{Ivr, Resource, ResourceScope, StaffFields};
 
 /// A phone line served by one or more `kaiwa bridge` processes. Its calls become conversations on the `voice` channel.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
@@ -131,6 +131,8 @@ fn announce_every_ms() -> u64 {
 
 impl Resource for VoiceLine {
     const KIND: &'static str = "voice_line";
+    const SCOPE: ResourceScope = ResourceScope::Workspace;
+    const STAFF_FIELDS: StaffFields = StaffFields::None;
 
     fn validation_error(&self) -> Option<(&'static str, String)> {
         if let Err(error) = self.country.parse::<Country>() {

@@ -2,7 +2,7 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use super::url::url_error;
-use super::{OAuthClient, Resource};
+use super::{OAuthClient, Resource, ResourceScope, StaffFields};
 
 /// The headers that control the connection, which a webhook cannot set.
 const RESERVED_HEADERS: [&str; 8] = [
@@ -115,6 +115,8 @@ impl Webhook {
 
 impl Resource for Webhook {
     const KIND: &'static str = "webhook";
+    const SCOPE: ResourceScope = ResourceScope::Workspace;
+    const STAFF_FIELDS: StaffFields = StaffFields::None;
 
     fn validation_error(&self) -> Option<(&'static str, String)> {
         url_error(&self.url).map(|right| ("url", right))

@@ -1,7 +1,7 @@
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::Resource;
+use super::{Resource, ResourceScope, StaffFields};
 
 /// WebRTC settings. If a tenant has this resource, agents can start voice calls, video calls and screen sharing from a
 /// chat.
@@ -24,7 +24,8 @@ pub struct WebRtc {
 
 impl Resource for WebRtc {
     const KIND: &'static str = "webrtc";
-    const STAFF_READABLE: bool = true;
+    const SCOPE: ResourceScope = ResourceScope::Workspace;
+    const STAFF_FIELDS: StaffFields = StaffFields::Only(&[]);
 
     fn validation_error(&self) -> Option<(&'static str, String)> {
         let is_known = |url: &str| matches!(url.split_once(':'), Some(("stun" | "turn" | "turns", host)) if !host.is_empty() && !host.contains('/'));

@@ -3,7 +3,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::Resource;
+use super::{Resource, ResourceScope, StaffFields};
 use crate::image::InlineImage;
 
 /// A chat widget that you embed in your website with one script tag. Its texts are keyed by language code:
@@ -217,7 +217,8 @@ pub struct ProactiveMessage {
 
 impl Resource for Widget {
     const KIND: &'static str = "widget";
-    const STAFF_READABLE: bool = true;
+    const SCOPE: ResourceScope = ResourceScope::Workspace;
+    const STAFF_FIELDS: StaffFields = StaffFields::Only(&["origins", "cobrowse"]);
 
     fn validation_error(&self) -> Option<(&'static str, String)> {
         if let Some(Err(error)) = self.logo.as_deref().map(InlineImage::parse) {

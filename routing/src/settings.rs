@@ -11,7 +11,7 @@ pub mod roles;
 pub mod saved_views;
 mod sla;
 
-pub use agent::{AgentSettings, AssignmentRate, BOT, Capacity, ChannelCapacity, Membership};
+pub use agent::{ALL_QUEUES, AgentSettings, AssignmentRate, BOT, Capacity, ChannelCapacity, Membership};
 pub use classification::{Classification, Comparison, Preference, Requirement, Rule, Selector, SelectorTest};
 pub(crate) use policy::Replaced;
 pub(crate) use policy::Rules;

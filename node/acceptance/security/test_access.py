@@ -1,5 +1,9 @@
 """Access ends when its reason ends, and teams and roles limit what they are said to limit."""
 
+import secrets
+
+import pytest
+
 from harness import require
 from security.server import Tenant, agent, shop
 
@@ -56,3 +60,28 @@ def test_agents_do_not_read_an_integrations_requests(server):
     require(server.call("GET", f"{tenant.path}/resources/integration", tenant.ann).status == 403, "she reads settings")
     (listed,) = server.call("GET", "/v1/resources/integration", tenant.ann)["resources"]
     assert (listed["name"], listed["resource"]) == ("shop", {})
+
+
+@pytest.mark.parametrize("path", ["scim_member", "scim_group", "agent", "team"])
+def test_leaving_the_last_team_does_not_widen_access(server, path):
+    """A supervisor who loses his only limiting team gains the other queues only through an explicit grant."""
+    secret = secrets.token_hex(20)
+    tenant = Tenant(server, LIMITED_SUPERVISOR).with_sso(scim_token=secret)
+    chat, tom = tenant.start(tenant.customer("hana"), topic="private"), tenant.token("supervisor", "tom")
+    require(tenant.get(chat, "/entries", tom).status == 404, "he can already read it")
+    groups, person = f"/scim/v2/{tenant.id}/Groups", f"/agents/{tenant.agents['tom']}"
+    group = f"{groups}/{server.call('GET', groups, secret)['Resources'][0]['id']}"
+    settings = {"name": "tom", "role": "supervisor", "queues": [queue(tenant, "general")]}
+    removal = {"Operations": [{"op": "remove", "path": f'members[value eq "{tenant.agents["tom"]}"]'}]}
+    leave = {
+        "scim_member": lambda: server.call("PATCH", group, secret, removal),
+        "scim_group": lambda: server.call("DELETE", group, secret),
+        "agent": lambda: tenant.admin("PUT", person, settings),
+        "team": lambda: tenant.admin("PUT", "/resources/team/front", {}),
+    }
+    leave[path]().require()
+    assert tenant.get(chat, "/entries", tom).status == 404
+    tenant.admin("PUT", person, settings).require()
+    assert tenant.get(chat, "/entries", tom).status == 404, "a change that omits the attribute lifted the limit"
+    tenant.admin("PUT", person, settings | {"attributes": {"all_queues": True}}).require()
+    assert tenant.get(chat, "/entries", tom).ok

@@ -203,6 +203,10 @@ pub struct AssignmentRate {
 /// The name of the agent attribute that is `true` for bots.
 pub const BOT: &str = "bot";
 
+/// The name of the agent attribute that is `false` for a person who sees only their own queues even if no team limits
+/// them. The service layer sets and interprets it.
+pub const ALL_QUEUES: &str = "all_queues";
+
 /// An agent's skills, queue memberships, capacity, role and teams.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AgentSettings {
@@ -270,6 +274,11 @@ impl AgentSettings {
             roles::TEAM_KIND => self.teams.contains(&resource.name),
             _ => false,
         }
+    }
+
+    /// Returns whether the agent is limited to some queues regardless of their teams. See [`ALL_QUEUES`].
+    pub fn is_always_limited(&self) -> bool {
+        self.attributes.get(ALL_QUEUES) == Some(&Value::Bool(false))
     }
 
     /// Returns whether the agent is a bot, which is the case if its [`BOT`] attribute is `true`.

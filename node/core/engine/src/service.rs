@@ -532,7 +532,7 @@ impl AppState {
                     .iter_mut()
                     .try_for_each(|change| seal_change(&data_key, change))?;
             }
-            Box::pin(members::check_command(self, identity, &command)).await?;
+            Box::pin(members::check_command(self, identity, &mut command)).await?;
             references::check_command(self, identity, &mut command).await?;
             let key = Some(identity.key(key.instance, key.number));
             let receipt = commands::submit(&*self.backend, identity, key, command).await?;

@@ -65,11 +65,11 @@ impl Access {
             None => read::<CustomRole>(replica, &settings.role)?
                 .map_or(Permissions::NONE, |role| role.permissions.into_iter().collect()),
         };
-        let mut queues: Option<BTreeSet<QueueId>> = None;
+        let own = || -> BTreeSet<QueueId> { settings.queues.keys().copied().collect() };
+        let mut queues = settings.is_always_limited().then(own);
         for name in &settings.teams {
             // A missing team counts as one with no queues, so that losing it cannot lift its members' limit.
             if let Some(listed) = read::<Team>(replica, name)?.map_or(Some(Vec::new()), |team| team.queues) {
-                let own = || settings.queues.keys().copied().collect();
                 queues.get_or_insert_with(own).extend(listed);
             }
         }

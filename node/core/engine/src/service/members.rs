@@ -3,20 +3,23 @@
 //! Nobody can grant access that they lack, or act on someone who has more access than they do. [`AppState::submit`]
 //! applies these rules to every command. Changes that are stored elsewhere, such as disabling an account or issuing a
 //! credential for it, must call [`check_can_disable`] or [`check_can_manage`].
+//!
+//! A limit on queues outlasts the team that set it: the member gets the attribute [`ALL_QUEUES`] with the value `false`.
+//! Only a change that sets it to `true` lifts the limit.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use axum::http::StatusCode;
 use policy::resources::{CustomRole, Team};
 use protocol::access::{Identity, IdentityKind, Permission, Permissions, QueueScope, built_in_role};
-use routing::command::Command;
+use routing::command::{Command, Value};
 use routing::ids::{AgentId, QueueId, TenantId};
-use routing::settings::AgentSettings;
 use routing::settings::resources::{ResourceChange, ResourceId};
 use routing::settings::roles::{OWNER, ROLE_KIND, TEAM_KIND};
+use routing::settings::{ALL_QUEUES, AgentSettings};
 use runtime::problem::Problem;
 
-use super::AppState;
+use super::{AppState, commands};
 use crate::executor::list_resources;
 use crate::query;
 
@@ -69,13 +72,17 @@ impl Definitions {
         )
     }
 
+    /// Returns whether an agent with these settings is limited to some queues.
+    fn limits(&self, settings: &AgentSettings) -> bool {
+        !self.access(settings).1.is_all()
+    }
+
     /// Returns the permissions and queues of an agent with these settings.
     fn access(&self, settings: &AgentSettings) -> (Permissions, QueueScope) {
-        let mut limit: Option<BTreeSet<QueueId>> = None;
+        let own = || -> BTreeSet<QueueId> { settings.queues.keys().copied().collect() };
+        let mut limit = settings.is_always_limited().then(own);
         for queues in settings.teams.iter().filter_map(|team| self.teams.get(team)) {
-            limit
-                .get_or_insert_with(|| settings.queues.keys().copied().collect())
-                .extend(queues);
+            limit.get_or_insert_with(own).extend(queues);
         }
         let scope = limit.map_or(QueueScope::All, QueueScope::only);
         let permissions = built_in_role(&settings.role).or_else(|| self.roles.get(&settings.role).copied());
@@ -106,14 +113,72 @@ fn is_operator(by: &Identity) -> bool {
     matches!(by.who, IdentityKind::Operator(_))
 }
 
-/// Checks a command that changes an agent, a role or a team. Other commands pass.
-pub(super) async fn check_command(state: &AppState, by: &Identity, command: &Command) -> Result<(), Problem> {
+/// Checks a command that changes an agent, a role or a team, and keeps it from lifting a limit implicitly. Other commands
+/// pass.
+pub(super) async fn check_command(state: &AppState, by: &Identity, command: &mut Command) -> Result<(), Problem> {
     match command {
-        Command::PutAgent { agent, settings } => check_agent_change(state, by, *agent, settings).await,
+        Command::PutAgent { agent, settings } => {
+            keep_limit(state, by.tenant, *agent, settings).await?;
+            check_agent_change(state, by, *agent, settings).await
+        }
         Command::RemoveAgent { agent } => check_can_disable(state, by, *agent).await,
-        Command::ChangeResources { changes, .. } => check_resource_changes(state, by, changes).await,
+        Command::ChangeResources { changes, .. } => {
+            check_resource_changes(state, by, changes).await?;
+            keep_limits_of_members(state, by, changes).await
+        }
         _ => Ok(()),
     }
+}
+
+/// Amends an agent's new settings so that a limited agent stays limited, unless they set [`ALL_QUEUES`] to `true`.
+async fn keep_limit(
+    state: &AppState,
+    tenant: TenantId,
+    agent: AgentId,
+    after: &mut AgentSettings,
+) -> Result<(), Problem> {
+    if after.attributes.get(ALL_QUEUES) == Some(&Value::Bool(true)) {
+        // A stored `true` would be copied by a later change, and lift a limit that was set in between.
+        after.attributes.remove(ALL_QUEUES);
+        return Ok(());
+    }
+    let Some(before) = state.query(tenant, query::Access::ById(agent)).await? else {
+        return Ok(());
+    };
+    if before.queues.is_some() && !Definitions::load(state, tenant).await?.limits(after) {
+        after.attributes.insert(ALL_QUEUES.to_owned(), Value::Bool(false));
+    }
+    Ok(())
+}
+
+/// Sets [`ALL_QUEUES`] to `false` for the members who would lose their limit because a team stops listing queues. This
+/// alters nobody's current access, so it can stay if `changes` are then rejected.
+async fn keep_limits_of_members(state: &AppState, by: &Identity, changes: &[ResourceChange]) -> Result<(), Problem> {
+    let teams = Vec::from_iter(changes.iter().filter(|change| change.resource.kind == TEAM_KIND));
+    if teams.is_empty() {
+        return Ok(());
+    }
+    let before = Definitions::load(state, by.tenant).await?;
+    let mut after = before.clone();
+    for ResourceChange { resource, content, .. } in teams {
+        // A team that has members cannot be deleted.
+        if let Some(content) = content {
+            after.set(resource, Some(&*content.body))?;
+        }
+    }
+    let agents = state.query(by.tenant, query::Settings).await?.agents;
+    for (agent, listed) in agents {
+        if !before.limits(&listed) || after.limits(&listed) {
+            continue;
+        }
+        // A large team takes a while, so the list could overwrite a newer change to the agent.
+        if let Some(record) = state.query(by.tenant, query::Agent(agent)).await? {
+            let mut settings = AgentSettings::clone(&record.settings);
+            settings.attributes.insert(ALL_QUEUES.to_owned(), Value::Bool(false));
+            let _receipt = commands::submit(&*state.backend, by, None, Command::PutAgent { agent, settings }).await?;
+        }
+    }
+    Ok(())
 }
 
 /// Checks that the caller has all the access that `agent` has, and may therefore act on their account. An agent who

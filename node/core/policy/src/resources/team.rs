@@ -14,7 +14,7 @@ pub struct Team {
     #[schema(max_length = 1000, example = "Handles invoices and refunds.")]
     pub description: String,
     /// The queues that the team's members are limited to, together with their own queues and those of their other
-    /// teams. If omitted, the team sets no limit.
+    /// teams. If omitted, the team sets no limit, but members whom it limited before stay limited to their own queues.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(max_items = 64)]
     pub queues: Option<Vec<QueueId>>,

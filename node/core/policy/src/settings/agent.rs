@@ -34,7 +34,8 @@ pub struct AgentBody {
     /// The agent's role: `owner`, `administrator`, `supervisor`, `agent`, `read_only` or the name of a `role` resource.
     #[schema(min_length = 1, max_length = 64)]
     pub role: String,
-    /// The names of the agent's teams. Teams that list queues limit the agent to those queues and their own.
+    /// The names of the agent's teams. Teams that list queues limit the agent to those queues and their own. An agent who
+    /// leaves the last such team stays limited, until you save them with the attribute `all_queues` set to `true`.
     #[schema(value_type = Vec<String>, max_items = 32)]
     pub teams: BTreeSet<String>,
     /// How long the agent's conversations stay assigned after the agent's last connection closes, in milliseconds.

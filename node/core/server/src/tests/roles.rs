@@ -122,8 +122,13 @@ async fn a_team_administrator_cannot_leave_their_queues() {
         .ok();
     let admin = person(&rig, BERT, "administrator", &["tokyo"]).await;
     assert!(!admin.has(Permission::SecurityWrite) && !admin.has(Permission::AuditRead));
+    let mut unlimited = put_agent(BERT, "administrator", &[]);
+    if let Command::PutAgent { settings, .. } = &mut unlimited {
+        let name = routing::settings::ALL_QUEUES.to_owned();
+        settings.attributes.insert(name, routing::command::Value::Bool(true));
+    }
     for command in [
-        put_agent(BERT, "administrator", &[]),
+        unlimited,
         put_agent(AgentId(99), "agent", &[]),
         put_resource(&admin, "team", "tokyo", &json!({})),
         put_resource(&admin, "team", "tokyo", &json!({"queues": [QUEUE]})),

@@ -4,7 +4,7 @@ import secrets
 
 import pytest
 
-from harness import require
+from harness import require, within
 from security.server import Tenant, agent, shop
 
 LIMITED_SUPERVISOR = '[[team]]\nname = "front"\nqueues = ["general"]\n' + agent(
@@ -85,3 +85,27 @@ def test_leaving_the_last_team_does_not_widen_access(server, path):
     assert tenant.get(chat, "/entries", tom).status == 404, "a change that omits the attribute lifted the limit"
     tenant.admin("PUT", person, settings | {"attributes": {"all_queues": True}}).require()
     assert tenant.get(chat, "/entries", tom).ok
+
+
+@pytest.mark.parametrize("reason", ["sessions", "disabled"])
+def test_a_staff_token_ends_with_the_sessions(server, reason):
+    """Ending a person's sessions ends the tokens that were issued for them for good, and nobody else's."""
+    tenant = Tenant(server)
+    sue, ann = (f"/agents/{tenant.agents[name]}" for name in ("sue", "ann"))
+
+    def issue(person):
+        return tenant.admin("POST", f"{person}/token", {"hours": 720})["token"]
+
+    def works(token):
+        return server.call("GET", "/v1/contacts", token).ok
+
+    token, other = issue(sue), issue(ann)
+    require(works(token), "the token never worked")
+    if reason == "sessions":
+        tenant.admin("DELETE", f"{sue}/sessions").require()
+    else:
+        for disabled in (True, False):
+            tenant.admin("PUT", f"{sue}/access", {"disabled": disabled}).require()
+    assert within(3, lambda: not works(token))
+    assert works(issue(sue)) and works(other)
+    assert not works(token), "a new token brought the old one back"

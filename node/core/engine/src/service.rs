@@ -457,7 +457,10 @@ impl AppState {
         disabled: Option<bool>,
         external_id: Option<Option<String>>,
     ) -> Result<(), Problem> {
-        // This comes first, because callers do not retry once the metadata has changed.
+        // These come first, because callers do not retry once the metadata has changed.
+        if disabled == Some(true) {
+            self.end_tokens(tenant, agent).await?;
+        }
         if let Some(disabled) = disabled {
             match self
                 .backend
@@ -490,7 +493,8 @@ impl AppState {
         }
         self.change_accounts(by.tenant, AccountCommand::RemoveAccount { agent })
             .await?;
-        // An agent who is added later under the same ID must not bring these keys back.
+        // An agent who is added later under the same ID must not bring these tokens and keys back.
+        self.end_tokens(by.tenant, agent).await?;
         let metadata = self.backend.metadata();
         let keys = metadata.accounts.api_keys(by.tenant);
         let created = Vec::from_iter(keys.filter(|key| key.creator() == Some(agent)).cloned());

@@ -138,13 +138,22 @@ pub fn reserved_key(kid: &str) -> Option<(&str, &str)> {
     Some((&kid[..dot], &kid[dot + 1..]))
 }
 
+/// The purpose in the ID of a key that signs the tokens that the cluster issues for staff.
+pub const STAFF_KEY_PURPOSE: &str = "staff";
+
+/// Returns whether `kid` names the key that signs one person's tokens. Their ID follows [`STAFF_KEY_PURPOSE`].
+pub fn is_personal_key(kid: &str) -> bool {
+    let person = reserved_key(kid).and_then(|(purpose, _)| purpose.strip_prefix(STAFF_KEY_PURPOSE));
+    person.is_some_and(|person| !person.is_empty())
+}
+
 /// Returns whether the key `kid` may sign bearer tokens with this role. A reserved key serves only its purpose.
 pub fn may_sign(kid: &str, role: Role) -> bool {
     match reserved_key(kid) {
         None => true,
         Some(("widget", _)) => role == Role::Customer,
-        Some(("staff" | "session", _)) => role != Role::Customer,
-        Some(_) => false,
+        Some((STAFF_KEY_PURPOSE | "session", _)) => role != Role::Customer,
+        Some(_) => is_personal_key(kid) && role != Role::Customer,
     }
 }
 

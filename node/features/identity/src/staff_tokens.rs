@@ -38,8 +38,8 @@ pub struct StaffTokenResponse {
 
 /// Issues a staff token for an agent.
 ///
-/// The action is recorded in the audit log. To revoke all tokens issued this way, remove the tenant's signing key
-/// `staff.ten_…`.
+/// The action is recorded in the audit log. The token stops working when all of the agent's sessions are ended, their
+/// password is changed or reset, or they are disabled or removed.
 ///
 /// # Errors
 /// Returns 404 `unknown_tenant` or `unknown_agent` if the tenant or agent does not exist, and 403 `forbidden` if the
@@ -65,7 +65,7 @@ pub async fn issue(
     let by = admin.within(tenant);
     engine::service::members::check_can_manage(&state, &by, agent).await?;
     state.audit_change(&by, "issue_token", agent).await?;
-    let key = state.signing_key(tenant, format!("staff.{tenant}")).await?;
+    let key = state.staff_token_key(tenant, agent).await?;
     let now_s = unix_now_s();
     let TokenClaims { audience, issuer } = state.token_claims.clone();
     let grant = Grant {

@@ -67,7 +67,11 @@ pub async fn list(
     if !directory.tenants.contains_key(&tenant) {
         return Err(unknown_tenant());
     }
-    let keys = directory.keys_of(tenant).map(|key| SigningKeyInfo {
+    // A personal key is managed through its owner's sessions.
+    let listed = directory
+        .keys_of(tenant)
+        .filter(|key| !protocol::token::is_personal_key(&key.kid));
+    let keys = listed.map(|key| SigningKeyInfo {
         kid: key.kid.clone(),
         algorithm: match key.algorithm {
             KeyAlgorithm::Hs256 => SigningAlgorithm::Hs256,

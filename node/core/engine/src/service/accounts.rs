@@ -1,6 +1,9 @@
 //! Changes to accounts, sessions and API keys.
 
 use axum::http::StatusCode;
+use base64::Engine as _;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use protocol::token::{STAFF_KEY_PURPOSE, TenantKey};
 use routing::ids::{AgentId, SessionId, TenantId};
 use routing::rejection::Rejection;
 use runtime::error::EngineError;
@@ -13,6 +16,14 @@ use crate::query;
 
 /// How many times an update of an account is attempted while concurrent updates win.
 const UPDATE_ATTEMPTS_MAX: usize = 8;
+/// The log version from which every node accepts tokens that a personal key signed.
+const PERSONAL_KEYS_SINCE: u16 = 2;
+
+/// Returns the ID of the key that signs the tokens that are issued for `agent`. Base64 keeps it within the length limit.
+fn personal_key_id(tenant: TenantId, AgentId(agent): AgentId) -> String {
+    let person = URL_SAFE_NO_PAD.encode(agent.to_be_bytes());
+    format!("{STAFF_KEY_PURPOSE}{person}.{tenant}")
+}
 
 impl AppState {
     /// Commits a change to a tenant's accounts, sessions or API keys, and waits until it is visible on this node.
@@ -69,7 +80,38 @@ impl AppState {
         Err(Problem::new(StatusCode::TOO_MANY_REQUESTS, "overloaded", detail))
     }
 
-    /// Ends all sessions of a person, apart from `except`.
+    /// Returns the key with which to sign a token for `agent`. It is their own, so that removing it ends their tokens on
+    /// every node. Until an upgrade from log version 1 is finalized, it is the key that the tenant's staff share.
+    ///
+    /// # Errors
+    /// Returns an error if the cluster is unavailable, or the key cannot be decrypted.
+    pub async fn staff_token_key(&self, tenant: TenantId, agent: AgentId) -> Result<TenantKey, Problem> {
+        let enabled = self.backend.require_version(tenant, PERSONAL_KEYS_SINCE).await;
+        let kid = match enabled.map_err(Problem::from) {
+            Ok(()) => personal_key_id(tenant, agent),
+            Err(problem) if problem.code == "feature_not_enabled" => format!("{STAFF_KEY_PURPOSE}.{tenant}"),
+            Err(problem) => return Err(problem),
+        };
+        // Another node may have just removed the key.
+        self.backend.refresh_metadata().await?;
+        self.signing_key(tenant, kid).await
+    }
+
+    /// Ends the tokens that were signed with a person's own key, and the connections that use them.
+    pub(super) async fn end_tokens(&self, tenant: TenantId, agent: AgentId) -> Result<(), Problem> {
+        let kid = personal_key_id(tenant, agent);
+        self.backend.refresh_metadata().await?;
+        if !self.backend.metadata().has_key(tenant, &kid) {
+            return Ok(());
+        }
+        match self.backend.remove_key(tenant, kid).await {
+            // A concurrent request has removed it.
+            Ok(()) | Err(EngineError::Rejected(Rejection::Invalid { .. })) => Ok(()),
+            Err(error) => Err(error.into()),
+        }
+    }
+
+    /// Ends all sessions of a person, apart from `except`, and the tokens that were issued for them.
     ///
     /// # Errors
     /// Returns an error if the cluster is unavailable.
@@ -80,6 +122,23 @@ impl AppState {
         except: Option<SessionId>,
     ) -> Result<(), Problem> {
         let command = AccountCommand::EndSessions { agent, except };
-        Ok(self.change_accounts(tenant, command).await?)
+        self.change_accounts(tenant, command).await?;
+        self.end_tokens(tenant, agent).await
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use protocol::token::{KID_MAX_BYTES, Role, is_personal_key, may_sign};
+
+    use super::*;
+
+    #[test]
+    fn a_personal_key_signs_only_staff_tokens() {
+        let tenant = TenantId(7);
+        let kid = personal_key_id(tenant, AgentId(u128::MAX));
+        assert!(kid.len() <= KID_MAX_BYTES && is_personal_key(&kid), "{kid}");
+        assert!(may_sign(&kid, Role::Agent) && !may_sign(&kid, Role::Customer));
+        assert!(!is_personal_key(&format!("staff.{tenant}")) && !is_personal_key("staffing"));
     }
 }

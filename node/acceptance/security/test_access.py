@@ -1,10 +1,11 @@
 """Access ends when its reason ends, and teams and roles limit what they are said to limit."""
 
+import base64
 import secrets
 
 import pytest
 
-from harness import require, within
+from harness import PICTURE, require, within
 from security.server import Tenant, agent, shop
 
 LIMITED_SUPERVISOR = '[[team]]\nname = "front"\nqueues = ["general"]\n' + agent(
@@ -109,3 +110,17 @@ def test_a_staff_token_ends_with_the_sessions(server, reason):
     assert within(3, lambda: not works(token))
     assert works(issue(sue)) and works(other)
     assert not works(token), "a new token brought the old one back"
+
+
+def test_images_of_internal_articles_need_a_sign_in(server):
+    """An image that only an internal article shows is served to the tenant's staff, and to nobody else."""
+    tenant, other = Tenant(server), Tenant(server)
+    upload = {"data": base64.b64encode(PICTURE).decode()}
+    image = server.call("POST", f"{tenant.path}/knowledge/images", tenant.sue, upload)["path"]
+    article = {"title": {"en": "Limits"}, "text": {"en": f"![Limits]({image})"}}
+    tenant.admin("PUT", "/resources/article/limits", article | {"internal": True}).require()
+    for token in (None, tenant.customer("hana"), other.sue):
+        assert server.call("GET", image, token).status == 404
+    assert server.call("GET", image, tenant.ann).require().headers["cache-control"] == "private, no-store"
+    tenant.admin("PUT", "/resources/article/limits", article).require()
+    assert within(30, lambda: server.call("GET", image).ok)

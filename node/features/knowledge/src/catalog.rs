@@ -1,6 +1,6 @@
 //! Each node's in-memory copy of a tenant's published articles.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -12,6 +12,8 @@ use runtime::cache::TtlCache;
 use runtime::keyed_mutex::KeyedMutex;
 use runtime::problem::Problem;
 use runtime::task::spawn_blocking;
+
+use crate::images;
 
 /// How long an unused catalog stays in memory.
 const IDLE_TTL: Duration = Duration::from_secs(24 * 3_600);
@@ -56,13 +58,19 @@ pub struct Catalog {
     pub articles: BTreeMap<String, Arc<Published>>,
     /// The help center's table of contents, by language code.
     pub(crate) contents: BTreeMap<String, Sections>,
+    /// The IDs of the images that public articles show.
+    pub(crate) public_images: BTreeSet<String>,
 }
 
 impl Catalog {
     /// Creates a catalog of articles that are keyed by name.
     pub fn new(articles: BTreeMap<String, Arc<Published>>) -> Self {
         let mut contents = BTreeMap::<String, Sections>::new();
+        let mut public_images = BTreeSet::new();
         for published in articles.values().filter(|published| !published.article.internal) {
+            for text in published.article.text.values() {
+                public_images.extend(images::ids_in(text).map(str::to_owned));
+            }
             for language in published.article.title.keys() {
                 let sections = contents.entry(language.clone()).or_default();
                 let section = sections.entry(published.article.category.clone()).or_default();
@@ -77,7 +85,11 @@ impl Catalog {
                 });
             }
         }
-        Self { articles, contents }
+        Self {
+            articles,
+            contents,
+            public_images,
+        }
     }
 
     /// Returns an article, unless it is internal.

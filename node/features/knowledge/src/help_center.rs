@@ -12,11 +12,13 @@ use std::time::{Duration, Instant};
 
 use axum::Router;
 use axum::extract::{MatchedPath, Request, State};
+use axum::http::request::Parts;
 use axum::http::{HeaderMap, HeaderValue, StatusCode, Uri, header};
 use axum::middleware::{Next, from_fn, from_fn_with_state};
 use axum::response::{Html, IntoResponse, Redirect, Response};
 use axum::routing::get;
 use engine::AppState;
+use engine::http::caller::authenticate;
 use engine::http::client::scope_client;
 use engine::http::client_address::ClientAddress;
 use engine::http::input::{self, PathParams};
@@ -168,13 +170,13 @@ async fn show(
     State(state): State<AppState>,
     PathParams(target): PathParams<Target>,
     uri: Uri,
-    request: HeaderMap,
+    request: Parts,
 ) -> Response {
     // The editor and the widget show images while the site is offline too.
     if let Some(id) = target.path.strip_prefix("images/") {
-        return image(&state, target.tenant, id).await.into_response();
+        return image(&state, target.tenant, id, &request).await.into_response();
     }
-    match open(&state, &target, &uri, &request).await {
+    match open(&state, &target, &uri, &request.headers).await {
         Ok(pages) => {
             let result = Box::pin(page(&state, Arc::clone(&pages), target.path, uri)).await;
             respond(&state, &pages, result)
@@ -183,13 +185,30 @@ async fn show(
     }
 }
 
-async fn image(state: &AppState, tenant: TenantId, id: &str) -> Result<Response, Problem> {
+/// Returns whether a request has the session cookie or bearer credential of one of the tenant's staff.
+async fn is_from_staff(state: &AppState, tenant: TenantId, request: &Parts) -> Result<bool, Problem> {
+    match authenticate(request, state).await {
+        Ok(identity) => Ok(identity.tenant == tenant && identity.customer().is_none()),
+        Err(problem) if problem.status.is_client_error() => Ok(false),
+        Err(problem) => Err(problem),
+    }
+}
+
+async fn image(state: &AppState, tenant: TenantId, id: &str, request: &Parts) -> Result<Response, Problem> {
     admit(state, tenant)?;
+    let is_public = catalog::current(state, tenant).await?.public_images.contains(id);
+    let cache_control = if is_public {
+        "public, max-age=86400, immutable"
+    } else if is_from_staff(state, tenant, request).await? {
+        "private, no-store"
+    } else {
+        return Err(images::unknown_image());
+    };
     let _slot = IMAGE_READS.acquire(tenant).await?;
     let (media_type, bytes) = images::read(state, tenant, id).await?;
     let headers = [
         (header::CONTENT_TYPE, media_type),
-        (header::CACHE_CONTROL, "public, max-age=86400, immutable"),
+        (header::CACHE_CONTROL, cache_control),
     ];
     Ok((headers, bytes).into_response())
 }

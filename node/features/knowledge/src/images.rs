@@ -1,4 +1,5 @@
-//! The images of articles. An image's ID is a hash of its content, so its URL cannot be guessed without the image.
+//! The images of articles. An image's ID is a hash of its content. Only staff can download an image that no public
+//! article shows.
 
 use axum::Json;
 use axum::extract::State;
@@ -19,6 +20,8 @@ use utoipa_axum::router::OpenApiRouter;
 
 /// The image files in Base64, by ID.
 pub(crate) const IMAGES: Collection<String> = Collection::new("knowledge.images");
+/// The length of the hash whose hexadecimal form is an image's ID.
+const ID_BYTES: usize = 16;
 const IMAGE_MAX_BYTES: usize = 2 << 20;
 const UPLOAD_MAX_BYTES: usize = 3 << 20;
 /// SVG is excluded because it can contain scripts.
@@ -49,7 +52,14 @@ async fn decode(encoded: String) -> Result<(&'static str, Vec<u8>), Problem> {
     }
 }
 
-fn unknown_image() -> Problem {
+/// Returns the IDs in the image paths of an article's Markdown.
+pub(crate) fn ids_in(text: &str) -> impl Iterator<Item = &str> {
+    text.split("/images/")
+        .skip(1)
+        .filter_map(|rest| rest.get(..2 * ID_BYTES))
+}
+
+pub(crate) fn unknown_image() -> Problem {
     Problem::not_found("unknown_file", "the image was not found")
 }
 
@@ -70,7 +80,7 @@ struct ArticleImageUpload {
 /// A stored image.
 #[derive(Debug, Serialize, ToSchema)]
 struct ArticleImage {
-    /// The path to use in an article's Markdown. Anyone who knows it can download the image.
+    /// The path to use in an article's Markdown. Only staff can download the image until a public article shows it.
     path: String,
 }
 
@@ -93,7 +103,7 @@ async fn upload(
     JsonBody(ArticleImageUpload { data }): JsonBody<ArticleImageUpload, UPLOAD_MAX_BYTES>,
 ) -> Reply<ArticleImage> {
     let (_, bytes) = decode(data.clone()).await?;
-    let (id, records) = (hex::encode(&Sha256::digest(bytes)[..16]), state.records(tenant));
+    let (id, records) = (hex::encode(&Sha256::digest(bytes)[..ID_BYTES]), state.records(tenant));
     if records.version(IMAGES, &id).await? == 0 {
         records.put(IMAGES, &id, &data).await?;
     }

@@ -130,14 +130,21 @@ async fn repeated_votes_count_once_and_are_rate_limited() {
 }
 
 #[tokio::test]
-async fn an_image_outlives_its_article_because_the_history_shows_it() {
+async fn an_image_outlives_its_article_for_staff_because_the_history_shows_it() {
     let (node, site) = site().await;
     let upload = json!({ "data": STANDARD.encode("GIF89a") });
     let stored = admin(&node, "POST", "knowledge/images", Some(upload)).await.ok();
     let url = stored["path"].as_str().unwrap();
     put(&node, "article", "map", article("Map", &format!("![Map]({url})"))).await;
+    let path = url.splitn(4, '/').last().unwrap();
+    assert_eq!(get(&site, path).await.status, 200);
     admin(&node, "DELETE", "knowledge/articles/map", None).await.ok();
-    assert_eq!(get(&site, url.splitn(4, '/').last().unwrap()).await.status, 200);
+    admin(&node, "GET", "knowledge/help-center", None).await.ok();
+    assert_eq!(get(&site, path).await.status, 404);
+    for (token, status) in [(testing::agent("aiko"), 200), (testing::customer("ann"), 404)] {
+        let request = TestNode::request("GET", url, Some(token.as_str()), None);
+        assert_eq!(TestNode::send(&site, request).await.status, status);
+    }
 }
 
 #[tokio::test]

@@ -57,7 +57,7 @@ pub const FORMAT: u16 = 15;
 /// | Version | Release | Adds |
 /// |---|---|---|
 /// | 1 | 1.0 | |
-/// | 2 | 1.1 | [`Transaction`], with the records of conversations and the entries and events of features; [`Command::CustomerConnected`]; a compact encoding of messages and read receipts |
+/// | 2 | 1.1 | [`Transaction`], with the records of conversations and the entries and events of features; [`Command::CustomerConnected`]; [`Command::RevokeMention`]; a compact encoding of messages and read receipts |
 pub const VERSION: u16 = 2;
 
 /// The log version that introduced [`Transaction`].
@@ -1142,6 +1142,13 @@ pub enum Command {
         /// The conversation whose customer connected.
         conversation: ConversationId,
     },
+    /// Ends the access that a mention gave an agent. It does nothing if the agent is not mentioned.
+    RevokeMention {
+        /// The conversation, which may be closed.
+        conversation: ConversationId,
+        /// The mentioned agent.
+        agent: AgentId,
+    },
 }
 
 impl Command {
@@ -1157,7 +1164,7 @@ impl Command {
             Self::WriteRecords(write) if write.changes.iter().any(|(id, _)| id.is_of_conversation()) => {
                 TRANSACTIONS_VERSION
             }
-            Self::CustomerConnected { .. } => 2,
+            Self::CustomerConnected { .. } | Self::RevokeMention { .. } => 2,
             Self::Automation(command) => command.since(),
             Self::Fire {
                 timer: Timer::RuleHold { .. },

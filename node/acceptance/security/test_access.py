@@ -124,3 +124,25 @@ def test_images_of_internal_articles_need_a_sign_in(server):
     assert server.call("GET", image, tenant.ann).require().headers["cache-control"] == "private, no-store"
     tenant.admin("PUT", "/resources/article/limits", article).require()
     assert within(30, lambda: server.call("GET", image).ok)
+
+
+def test_an_agent_cannot_keep_access_by_a_mention(server):
+    """An agent who mentions herself in a waiting email cannot read it after it moves to a queue that she does not serve."""
+    tenant = Tenant(server)
+    tenant.email("hana@example.org", "Question", "hello", is_authentic=True)
+    email = tenant.conversations("email")[-1]
+    tenant.note(email, tenant.ann, ".", mentions=[tenant.agents["ann"]]).require()
+    move = {"queue": queue(tenant, "private"), "assignee": tenant.agents["bob"]}
+    tenant.post(email, "", tenant.sue, move, "PATCH").require()
+    assert tenant.get(email, "/entries", tenant.ann).status == 404
+
+
+def test_a_mention_can_be_revoked(server):
+    """A mention is listed with its conversation, and the access ends when it is revoked."""
+    tenant = Tenant(server)
+    chat, ann = tenant.start(tenant.customer("hana"), topic="private"), tenant.agents["ann"]
+    tenant.assign(chat, "bob")
+    tenant.note(chat, tenant.bob, "Please look.", mentions=[ann]).require()
+    assert tenant.get(chat, token=tenant.ann)["mentioned"] == [ann]
+    server.call("DELETE", f"/v1/conversations/{chat}/mentions/{ann}", tenant.bob).require()
+    assert tenant.get(chat, "/entries", tenant.ann).status == 404

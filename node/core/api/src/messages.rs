@@ -113,7 +113,8 @@ pub async fn post_message(
 pub struct NoteBody {
     /// The content of the note.
     pub body: Text,
-    /// The IDs of agents to mention. They are notified and gain read access to the conversation.
+    /// The IDs of agents to mention. They are notified and gain read access to the conversation. Your own ID is
+    /// ignored.
     #[serde(default)]
     #[schema(max_items = 16)]
     pub mentions: Vec<AgentId>,

@@ -47,6 +47,12 @@ pub(crate) fn mention(
     Ok(receipt)
 }
 
+/// Ends the read access that a mention gave `agent`.
+pub(crate) fn revoke(d: &mut Draft<'_>, id: ConversationId, agent: AgentId) -> Result<Receipt, Rejection> {
+    features::update(d, id, |state| _ = state.mentioned.remove(&agent))?;
+    Ok(d.receipt_for(id))
+}
+
 /// Adds a message delivery failure to an agent's list of unread mentions. Like a mention, this lets the agent read the
 /// conversation after it is closed.
 ///

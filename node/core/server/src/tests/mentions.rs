@@ -45,4 +45,10 @@ async fn mentioned_offline_agent_is_notified_and_can_read_and_add_notes() {
     let until = json!({ "until": mention["agent_seq"] });
     rig.post("/v1/me/mentions/seen", &bert, until).await.ok();
     assert_eq!(rig.get("/v1/me/mentions", &bert).await.ok()["mentions"], json!([]));
+
+    let grant = format!("{path}/mentions/{BERT}");
+    let refused = rig.call("DELETE", &grant, &bert, json!({})).await;
+    assert_eq!(refused.problem().0, 403);
+    rig.call("DELETE", &grant, &agent("aiko"), json!({})).await.ok();
+    assert_eq!(rig.get(&path, &bert).await.problem().0, 404);
 }

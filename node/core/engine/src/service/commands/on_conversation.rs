@@ -103,19 +103,23 @@ impl OnConversation<'_> {
                 },
                 body: body.into(),
             },
-            ClientFrame::Note { body, mentions, .. } => match mentions.is_empty() {
-                true => Command::PostNote {
-                    conversation,
-                    by: self.identity.principal(),
-                    body: body.into(),
-                },
-                false => Command::Mention {
-                    conversation,
-                    agent: self.agent()?,
-                    body: body.into(),
-                    recipients: mentions,
-                },
-            },
+            ClientFrame::Note { body, mut mentions, .. } => {
+                // A mention grants access, which nobody may do for themselves.
+                mentions.retain(|agent| Some(*agent) != self.identity.agent());
+                match mentions.is_empty() {
+                    true => Command::PostNote {
+                        conversation,
+                        by: self.identity.principal(),
+                        body: body.into(),
+                    },
+                    false => Command::Mention {
+                        conversation,
+                        agent: self.agent()?,
+                        body: body.into(),
+                        recipients: mentions,
+                    },
+                }
+            }
             ClientFrame::Whisper { body, .. } => Command::PostWhisper {
                 conversation,
                 agent: self.agent()?,

@@ -189,7 +189,7 @@ async fn show(
 async fn is_from_staff(state: &AppState, tenant: TenantId, request: &Parts) -> Result<bool, Problem> {
     match authenticate(request, state).await {
         Ok(identity) => Ok(identity.tenant == tenant && identity.customer().is_none()),
-        Err(problem) if problem.status.is_client_error() => Ok(false),
+        Err(problem) if problem.status < 500 => Ok(false),
         Err(problem) => Err(problem),
     }
 }

@@ -192,7 +192,6 @@ async fn admit(parts: &mut Parts, state: &AppState, route: &str, mut requirement
         if route.contains("/resources/{kind}")
             && let Some(kind) = param("kind").and_then(Kind::named)
         {
-            engine::service::resource_checks::check_read_scope(&identity, &kind)?;
             requirement = resource_requirement(&kind, parts.method.is_safe());
         }
     }

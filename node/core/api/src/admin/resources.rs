@@ -225,10 +225,11 @@ pub(crate) async fn page(
 )]
 pub async fn list(
     State(state): State<AppState>,
-    _: Administrator,
+    admin: Administrator,
     PathParams((tenant, kind)): PathParams<(TenantId, String)>,
     QueryParams(params): QueryParams<ResourceListParams>,
 ) -> Reply<AnyResourcePage> {
+    resource_checks::check_read_scope(&admin.within(tenant), &find_kind(&kind)?)?;
     page(&state, tenant, kind, params).await
 }
 
@@ -250,11 +251,11 @@ pub async fn list(
 )]
 pub async fn get(
     State(state): State<AppState>,
-    _: Administrator,
+    admin: Administrator,
     PathParams((tenant, kind, name)): PathParams<(TenantId, String, String)>,
     QueryParams(VersionParams { version }): QueryParams<VersionParams>,
 ) -> Result<([(HeaderName, String); 1], axum::Json<AnyResourceVersion>), Problem> {
-    find_kind(&kind)?;
+    resource_checks::check_read_scope(&admin.within(tenant), &find_kind(&kind)?)?;
     let resource = ResourceId { kind, name };
     let unknown = match version {
         Some(version) => Problem::not_found(
@@ -287,11 +288,11 @@ pub async fn get(
 )]
 pub async fn versions(
     State(state): State<AppState>,
-    _: Administrator,
+    admin: Administrator,
     PathParams((tenant, kind, name)): PathParams<(TenantId, String, String)>,
     QueryParams(params): QueryParams<VersionListParams>,
 ) -> Reply<AnyResourceHistory> {
-    find_kind(&kind)?;
+    resource_checks::check_read_scope(&admin.within(tenant), &find_kind(&kind)?)?;
     let limit = page_limit(params.limit, PAGE_MAX)?;
     let question = query::ResourceVersions {
         id: ResourceId { kind, name },

@@ -13,14 +13,16 @@ use futures::future::BoxFuture;
 use protocol::access::{Identity, IdentityKind, Permissions, built_in_role};
 use protocol::attribute::attributes_in;
 use protocol::token::Role;
+use routing::command::Principal;
 use routing::ids::{AgentId, CustomerId, TenantId};
+use routing::settings::roles::API_KEY_PREFIX;
 use runtime::budgets::Budget;
 use runtime::clock;
 use runtime::error::EngineError;
 use runtime::metrics;
 use runtime::problem::Problem;
 
-use super::api_key::{api_key_identity, record_use};
+use super::api_key::{api_key_identity, current_access, record_use};
 use super::session_cookie;
 use crate::query;
 use crate::service::AppState;
@@ -208,6 +210,38 @@ pub fn token_role(permissions: Permissions) -> Role {
 /// Returns `forbidden` (403) if the agent is unknown or disabled. Also fails if the query fails.
 pub async fn staff_identity(backend: &dyn Backend, tenant: TenantId, agent: AgentId) -> Result<Identity, Problem> {
     resolve(backend, tenant, query::Access::ById(agent)).await
+}
+
+/// Returns what the author of an earlier change may do now. Use it to authorize an effect that happens later, such as a
+/// scheduled delivery. Returns `None` for a customer, a member who is disabled or removed, and a key that is not valid.
+///
+/// # Errors
+/// Returns an error if a query fails.
+pub fn author_identity<'a>(
+    backend: &'a dyn Backend,
+    tenant: TenantId,
+    author: &'a Principal,
+) -> BoxFuture<'a, Result<Option<Identity>, Problem>> {
+    Box::pin(async move {
+        let name = match author {
+            Principal::Customer(_) => return Ok(None),
+            Principal::Agent(agent) => {
+                return match staff_identity(backend, tenant, *agent).await {
+                    Err(problem) if problem.status == 403 => Ok(None),
+                    outcome => outcome.map(Some),
+                };
+            }
+            Principal::Admin(name) => name,
+        };
+        let Some(key_name) = name.strip_prefix(API_KEY_PREFIX) else {
+            return Ok(Some(Identity::operator(tenant, name.as_str())));
+        };
+        let key = backend.metadata().accounts.api_key_named(tenant, key_name).cloned();
+        match key.filter(|key| key.expires_at_ms.is_none_or(|expiry_ms| clock::now_ms() < expiry_ms)) {
+            Some(key) => current_access(backend, tenant, &key).await,
+            None => Ok(None),
+        }
+    })
 }
 
 /// Returns the identity of the person who is signed in to a session, with all permissions of their role.

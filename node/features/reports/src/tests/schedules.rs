@@ -144,3 +144,24 @@ async fn scheduling_a_report_requires_the_permission_to_read_it() {
         assert_eq!(rig.call("PUT", &path, &key, schedule.clone()).await.status, status);
     }
 }
+
+#[tokio::test]
+async fn a_schedule_sends_nothing_after_its_author_loses_access() {
+    use protocol::access::Permission::{ReportsRead, SettingsWrite};
+
+    let (fixture, _, emails) = setup().await;
+    let (rig, scopes) = (&fixture.rig, [ReportsRead, SettingsWrite]);
+    let secret = rig.api_key_in(OWN_TENANT, &scopes, &[]).await;
+    let path = format!("/v1/admin/tenants/{OWN_TENANT}/resources/report_schedule/Daily");
+    let mut schedule = rig.admin("GET", &path, None).await.ok()["resource"].clone();
+    schedule["recipients"] = json!(["author@shop.example"]);
+    rig.call("PUT", &path, &secret, schedule).await.ok();
+    assert_eq!(fixture.step(fixture.due_ms()).await, "sent");
+
+    let metadata = rig.state.backend.metadata();
+    let key = metadata.accounts.api_keys(OWN_TENANT).next().unwrap().id;
+    let revoke = engine::metadata::accounts::AccountCommand::RevokeApiKey(key);
+    rig.state.change_accounts(OWN_TENANT, revoke).await.unwrap();
+    assert_eq!(fixture.step(fixture.due_ms() + DAY_MS).await, "failed");
+    assert_eq!(emails.len(), 1);
+}

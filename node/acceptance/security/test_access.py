@@ -18,7 +18,7 @@ def queue(tenant, name):
 
 
 def test_an_upload_needs_access_when_it_finishes(server):
-    """An agent who has lost a chat cannot send its customer a file by finishing an upload that she announced earlier."""
+    """An agent who has lost a chat cannot send its customer a file by finishing an upload that she began earlier."""
     tenant = Tenant(server)
     hana = tenant.customer("hana")
     chat = tenant.start(hana)
@@ -56,7 +56,7 @@ def test_a_team_limits_changing_canned_responses(server):
 
 
 def test_agents_do_not_read_an_integrations_requests(server):
-    """An agent, who lacks `settings:read`, gets an integration's name but not its URL and headers, which can hold a key."""
+    """An agent gets the name of an integration, but not its URL and headers, which can hold a key."""
     tenant = Tenant(server, shop(url="'$WEB/shop/orders?key=marker-in-the-url'"))
     require(server.call("GET", f"{tenant.path}/resources/integration", tenant.ann).status == 403, "she reads settings")
     (listed,) = server.call("GET", "/v1/resources/integration", tenant.ann)["resources"]
@@ -127,7 +127,7 @@ def test_images_of_internal_articles_need_a_sign_in(server):
 
 
 def test_an_agent_cannot_keep_access_by_a_mention(server):
-    """An agent who mentions herself in a waiting email cannot read it after it moves to a queue that she does not serve."""
+    """An agent who mentions herself in a waiting email cannot read it after it moves to another queue."""
     tenant = Tenant(server)
     tenant.email("hana@example.org", "Question", "hello", is_authentic=True)
     email = tenant.conversations("email")[-1]

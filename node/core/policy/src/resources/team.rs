@@ -3,7 +3,7 @@ use routing::ids::QueueId;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::Resource;
+use super::{Resource, ResourceScope, StaffFields};
 
 /// A group of agents. A team can limit which queues, conversations, contacts and reports its members see.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
@@ -14,7 +14,7 @@ pub struct Team {
     #[schema(max_length = 1000, example = "Handles invoices and refunds.")]
     pub description: String,
     /// The queues that the team's members are limited to, together with their own queues and those of their other
-    /// teams. If omitted, the team sets no limit.
+    /// teams. If omitted, the team sets no limit, but members whom it limited before stay limited to their own queues.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(max_items = 64)]
     pub queues: Option<Vec<QueueId>>,
@@ -31,4 +31,6 @@ pub struct Team {
 impl Resource for Team {
     const KIND: &'static str = routing::settings::roles::TEAM_KIND;
     const WRITE_PERMISSION: Permission = Permission::MembersWrite;
+    const SCOPE: ResourceScope = ResourceScope::Shared;
+    const STAFF_FIELDS: StaffFields = StaffFields::None;
 }

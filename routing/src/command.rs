@@ -889,7 +889,7 @@ pub enum Command {
         by: Principal,
     },
     /// Adds an audit log record for an administrative change, such as a new token signing key. It is used for changes
-    /// that are stored outside the tenant's state and would otherwise not be audited.
+    /// and bulk reads that would otherwise not be audited.
     RecordChange {
         /// The name of the action, which becomes the audit record's `action` field.
         did: String,

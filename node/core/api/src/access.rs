@@ -1,4 +1,6 @@
-//! The layer that authenticates each request and enforces the `x-permission` of its route.
+//! The layer that authenticates each request, and enforces the `x-permission` and `x-audit` of its route.
+
+mod audit;
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -12,7 +14,7 @@ use engine::http::caller::{Administrator, Caller, authenticate_operator};
 use engine::http::routes::{PERMISSION_EXTENSION, WORKSPACE_PREFIX, operations};
 use engine::{AppState, freshness};
 use policy::resources::Kind;
-use protocol::access::Requirement;
+use protocol::access::{Audit, Requirement};
 use routing::ids::TenantId;
 use runtime::metrics;
 use runtime::problem::Problem;
@@ -67,18 +69,25 @@ enum Rule {
 pub(crate) struct AccessRules {
     port: Port,
     by_path: HashMap<String, Vec<(&'static str, Rule)>>,
+    /// The methods of each path whose audit record this layer writes.
+    audited: HashMap<String, Vec<(&'static str, Audit)>>,
 }
 
 impl AccessRules {
     /// Creates rules that refuse every route.
     pub(crate) fn new(port: Port) -> Self {
-        let by_path = HashMap::new();
-        Self { port, by_path }
+        let (by_path, audited) = (HashMap::new(), HashMap::new());
+        Self { port, by_path, audited }
     }
 
     /// Adds the operations of `document`. Those for which `is_served` returns `false` appear not to exist.
     pub(crate) fn with(mut self, document: OpenApi, is_served: fn(&str, &Operation) -> bool) -> Self {
         for (path, mut item) in document.paths.paths {
+            for (method, operation) in operations(&mut item) {
+                if let Some(audit) = operation.as_ref().and_then(audit::written_by_layer) {
+                    self.audited.entry(path.clone()).or_default().push((method, audit));
+                }
+            }
             let rules = operations(&mut item).into_iter().filter_map(|(method, operation)| {
                 let operation = operation.as_ref()?;
                 let rule = match is_served(&path, operation) {
@@ -90,6 +99,13 @@ impl AccessRules {
             self.by_path.entry(path.clone()).or_default().extend(rules);
         }
         self
+    }
+
+    /// Returns the declaration of a request whose audit record this layer writes.
+    fn audit_of(&self, route: &str, method: &Method) -> Option<&Audit> {
+        let mut methods = self.audited.get(route)?.iter();
+        let found = methods.find(|(name, _)| *name == method.as_str() || (*name == "GET" && *method == Method::HEAD));
+        found.map(|(_, audit)| audit)
     }
 
     /// Returns the requirement of a request that matched the route pattern `route`, or the response that refuses it.
@@ -170,9 +186,16 @@ async fn admit_and_run(rules: Arc<AccessRules>, state: AppState, request: Reques
         }),
         Port::Public => admit(&mut parts, &state, route.as_str(), requirement).await,
     };
-    match admitted {
-        Ok(()) => next.run(Request::from_parts(parts, body)).await,
-        Err(problem) => problem.into_response(),
+    if let Err(problem) = admitted {
+        return problem.into_response();
+    }
+    match rules.audit_of(route.as_str(), &parts.method) {
+        // Boxed, so that the future of every other request stays small.
+        Some(declared) => {
+            let audited = Box::pin(audit::run(&state, declared, route.as_str(), (parts, body), next));
+            audited.await.into_response()
+        }
+        None => next.run(Request::from_parts(parts, body)).await,
     }
 }
 

@@ -102,7 +102,7 @@ pub fn routes() -> OpenApiRouter<AppState> {
 #[utoipa::path(
     post, path = "/v1/admin/node/drain", tag = "cluster", request_body = DrainBody,
     responses((status = 202, body = DrainResponse)),
-    extensions(("x-permission" = json!("operator")))
+    extensions(("x-permission" = json!("operator")), ("x-audit" = json!("none")))
 )]
 pub async fn drain(
     State(state): State<AppState>,
@@ -123,7 +123,7 @@ pub async fn drain(
 #[utoipa::path(
     get, path = "/v1/admin/node/drain", tag = "cluster",
     responses((status = 200, body = DrainResponse)),
-    extensions(("x-permission" = json!("operator")))
+    extensions(("x-permission" = json!("operator")), ("x-audit" = json!("none")))
 )]
 pub async fn drain_progress(State(state): State<AppState>, _: Administrator) -> Reply<DrainResponse> {
     let progress = (state.extension::<NodeControl>().drain)(DrainAction::Inspect).await?;
@@ -139,7 +139,7 @@ pub async fn drain_progress(State(state): State<AppState>, _: Administrator) -> 
 #[utoipa::path(
     delete, path = "/v1/admin/node/drain", tag = "cluster",
     responses((status = 200, body = DrainResponse)),
-    extensions(("x-permission" = json!("operator")))
+    extensions(("x-permission" = json!("operator")), ("x-audit" = json!("none")))
 )]
 pub async fn cancel_drain(State(state): State<AppState>, _: Administrator) -> Reply<DrainResponse> {
     let progress = (state.extension::<NodeControl>().drain)(DrainAction::Cancel).await?;
@@ -164,7 +164,7 @@ pub struct ReloadRequest {
 #[utoipa::path(
     post, path = "/v1/admin/node/reload", tag = "cluster", request_body = ReloadRequest,
     responses((status = 200, body = ReloadBody)),
-    extensions(("x-permission" = json!("operator")))
+    extensions(("x-permission" = json!("operator")), ("x-audit" = json!("none")))
 )]
 pub async fn reload(
     State(state): State<AppState>,

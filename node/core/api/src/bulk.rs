@@ -89,7 +89,10 @@ impl From<Problem> for BulkUpdateError {
 #[utoipa::path(
     post, path = "/v1/conversations/bulk", tag = "conversations", request_body = BulkUpdateRequest,
     responses((status = 200, body = BulkUpdateResponse)),
-    extensions(("x-permission" = json!("conversations:handle | conversations:write | conversations:manage")))
+    extensions(
+        ("x-permission" = json!("conversations:handle | conversations:write | conversations:manage")),
+        ("x-audit" = json!("sometimes: update_conversation | run_macro"))
+    )
 )]
 pub async fn update_many(
     State(state): State<AppState>,

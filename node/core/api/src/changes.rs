@@ -57,7 +57,7 @@ pub(crate) fn routes() -> OpenApiRouter<AppState> {
     get, path = "/v1/changes/conversations", tag = "changes",
     params(ChangeParams),
     responses((status = 200, body = ConversationSyncPage)),
-    extensions(("x-permission" = json!("conversations:read")))
+    extensions(("x-permission" = json!("conversations:read")), ("x-audit" = json!("read: sync_conversations")))
 )]
 async fn conversations(
     State(state): State<AppState>,
@@ -131,7 +131,7 @@ async fn conversation_change(
     get, path = "/v1/changes/contacts", tag = "changes",
     params(ChangeParams),
     responses((status = 200, body = ContactSyncPage)),
-    extensions(("x-permission" = json!("contacts:read")))
+    extensions(("x-permission" = json!("contacts:read")), ("x-audit" = json!("read: sync_contacts")))
 )]
 async fn contacts(
     State(state): State<AppState>,
@@ -240,7 +240,7 @@ async fn contact_change(
     get, path = "/v1/changes/companies", tag = "changes",
     params(ChangeParams),
     responses((status = 200, body = CompanySyncPage)),
-    extensions(("x-permission" = json!("contacts:read")))
+    extensions(("x-permission" = json!("contacts:read")), ("x-audit" = json!("read: sync_contacts")))
 )]
 async fn companies(
     State(state): State<AppState>,
@@ -288,7 +288,7 @@ async fn company_change(
     get, path = "/v1/changes/agents", tag = "changes",
     params(ChangeParams),
     responses((status = 200, body = AgentSyncPage)),
-    extensions(("x-permission" = json!("members:read")))
+    extensions(("x-permission" = json!("members:read")), ("x-audit" = json!("read: sync_settings")))
 )]
 async fn agents(
     State(state): State<AppState>,
@@ -368,7 +368,10 @@ async fn agent_change(state: &AppState, tenant: TenantId, id: AgentId) -> Result
     get, path = "/v1/changes/resources/{kind}", tag = "changes",
     params(("kind" = String, Path, description = "The kind of resource, such as `canned_response`."), ChangeParams),
     responses((status = 200, body = ResourceSyncPage)),
-    extensions(("x-permission" = json!("data:erase | content:write | settings:read | members:read | blocklist:write | quality:manage")))
+    extensions(
+        ("x-permission" = json!("data:erase | content:write | settings:read | members:read | blocklist:write | quality:manage")),
+        ("x-audit" = json!("read: sync_settings"))
+    )
 )]
 async fn resources(
     State(state): State<AppState>,

@@ -120,7 +120,7 @@ pub struct CompanyRequest {
 #[utoipa::path(
     get, path = "/v1/companies", tag = "contacts", params(CompanyListParams),
     responses((status = 200, body = CompanyPage)),
-    extensions(("x-permission" = json!("contacts:read")))
+    extensions(("x-permission" = json!("contacts:read")), ("x-audit" = json!("read: search_contacts")))
 )]
 pub async fn list(
     State(state): State<AppState>,
@@ -170,7 +170,7 @@ pub async fn list(
 #[utoipa::path(
     post, path = "/v1/companies", tag = "contacts", request_body = CompanyRequest,
     responses((status = 200, body = Company)),
-    extensions(("x-permission" = json!("contacts:write")))
+    extensions(("x-permission" = json!("contacts:write")), ("x-audit" = json!("always: update_company")))
 )]
 pub async fn create(
     State(state): State<AppState>,
@@ -194,7 +194,7 @@ pub async fn create(
     get, path = "/v1/companies/{company}", tag = "contacts",
     params(("company" = String, Path, description = "The ID of the company.")),
     responses((status = 200, body = Company)),
-    extensions(("x-permission" = json!("contacts:read")))
+    extensions(("x-permission" = json!("contacts:read")), ("x-audit" = json!("none")))
 )]
 pub async fn get(
     State(state): State<AppState>,
@@ -213,7 +213,7 @@ pub async fn get(
     patch, path = "/v1/companies/{company}", tag = "contacts", request_body = CompanyRequest,
     params(("company" = String, Path, description = "The ID of the company.")),
     responses((status = 200, body = Company)),
-    extensions(("x-permission" = json!("contacts:write")))
+    extensions(("x-permission" = json!("contacts:write")), ("x-audit" = json!("always: update_company")))
 )]
 pub async fn patch(
     State(state): State<AppState>,
@@ -236,7 +236,7 @@ pub async fn patch(
     delete, path = "/v1/companies/{company}", tag = "contacts",
     params(("company" = String, Path, description = "The ID of the company.")),
     responses((status = 200, body = ReceiptBody)),
-    extensions(("x-permission" = json!("data:erase")))
+    extensions(("x-permission" = json!("data:erase")), ("x-audit" = json!("always: delete_company")))
 )]
 pub async fn delete(
     State(state): State<AppState>,

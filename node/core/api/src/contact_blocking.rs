@@ -122,7 +122,7 @@ async fn set_blocked(
     get, path = "/v1/contacts/{customer}/block", tag = "contacts",
     params(("customer" = String, Path, description = "The customer ID of the contact.")),
     responses((status = 200, body = ContactBlock)),
-    extensions(("x-permission" = json!("contacts:read")))
+    extensions(("x-permission" = json!("contacts:read")), ("x-audit" = json!("none")))
 )]
 pub async fn get(
     State(state): State<AppState>,
@@ -143,7 +143,7 @@ pub async fn get(
     put, path = "/v1/contacts/{customer}/block", tag = "contacts", request_body = BlockContactRequest,
     params(("customer" = String, Path, description = "The customer ID of the contact.")),
     responses((status = 200, body = ContactBlock)),
-    extensions(("x-permission" = json!("blocklist:write")))
+    extensions(("x-permission" = json!("blocklist:write")), ("x-audit" = json!("always: change_resources")))
 )]
 pub async fn block(
     State(state): State<AppState>,
@@ -162,7 +162,7 @@ pub async fn block(
     delete, path = "/v1/contacts/{customer}/block", tag = "contacts",
     params(("customer" = String, Path, description = "The customer ID of the contact.")),
     responses((status = 200, body = ContactBlock)),
-    extensions(("x-permission" = json!("blocklist:write")))
+    extensions(("x-permission" = json!("blocklist:write")), ("x-audit" = json!("always: change_resources")))
 )]
 pub async fn unblock(
     State(state): State<AppState>,

@@ -158,7 +158,7 @@ async fn check_visibility(
     Ok(())
 }
 
-/// Writes one audit record for each kind of change to addresses and merges among the updates.
+/// Writes one audit record for each kind of change to fields, addresses and merges among the updates.
 ///
 /// The audit log cannot be erased, so it holds no customer IDs or addresses. A single contact is identified by their
 /// newest conversation instead.
@@ -174,7 +174,8 @@ pub(crate) async fn audit(
             ContactUpdate::Address { .. } => "remove_address",
             ContactUpdate::Merge { merged: true, .. } => "merge_contacts",
             ContactUpdate::Merge { .. } => "unmerge_contacts",
-            _ => continue,
+            ContactUpdate::Fields(_) => "update_contact",
+            ContactUpdate::Feedback(_) => continue,
         };
         actions.entry(action).or_default().insert(customer);
     }

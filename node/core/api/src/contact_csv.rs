@@ -69,7 +69,7 @@ pub struct ContactExportParams {
 #[utoipa::path(
     get, path = "/v1/contact-export", tag = "contacts", params(ContactExportParams),
     responses((status = 200, description = "A header and one row per contact.", content_type = "text/csv", body = String)),
-    extensions(("x-permission" = json!("data:export")))
+    extensions(("x-permission" = json!("data:export")), ("x-audit" = json!("always: export_contacts")))
 )]
 pub async fn export(
     State(state): State<AppState>,

@@ -148,7 +148,7 @@ impl ExportedFeedback {
     get, path = "/v1/contacts/{customer}/export", tag = "contacts",
     params(("customer" = String, Path, description = "The customer ID of the contact.")),
     responses((status = 200, body = ContactExport)),
-    extensions(("x-permission" = json!("data:export")))
+    extensions(("x-permission" = json!("data:export")), ("x-audit" = json!("always: export_contact")))
 )]
 pub async fn export_contact(
     State(state): State<AppState>,

@@ -135,7 +135,10 @@ fn in_use(address: &str) -> ContactImportIssue {
 #[utoipa::path(
     post, path = "/v1/contact-import", tag = "contacts", request_body = ContactImportRequest,
     responses((status = 200, body = ContactImportResponse)),
-    extensions(("x-permission" = json!("contacts:merge")))
+    extensions(
+        ("x-permission" = json!("contacts:merge")),
+        ("x-audit" = json!("sometimes: update_contact | add_address | remove_address"))
+    )
 )]
 pub async fn import(
     State(state): State<AppState>,

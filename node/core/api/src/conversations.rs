@@ -131,7 +131,10 @@ pub struct StartConversationResponse {
         (status = 200, description = "No conversation was created. The customer's open conversation continues.", body = StartConversationResponse,
             headers(("Location" = String)))
     ),
-    extensions(("x-permission" = json!("customer | conversations:handle | conversations:write")))
+    extensions(
+        ("x-permission" = json!("customer | conversations:handle | conversations:write")),
+        ("x-audit" = json!("sometimes: add_address"))
+    )
 )]
 pub async fn start(
     State(state): State<AppState>,
@@ -305,7 +308,7 @@ pub struct AvailabilityParams {
 #[utoipa::path(
     get, path = "/v1/availability", tag = "conversations", params(AvailabilityParams),
     responses((status = 200, body = Availability)),
-    extensions(("x-permission" = json!("authenticated")))
+    extensions(("x-permission" = json!("authenticated")), ("x-audit" = json!("none")))
 )]
 pub async fn availability(
     State(state): State<AppState>,
@@ -376,7 +379,10 @@ pub fn visible_views(state: &AppState, views: &[ConversationView], identity: &Id
 #[utoipa::path(
     get, path = "/v1/conversations", tag = "conversations", params(ConversationListParams),
     responses((status = 200, body = ConversationPage)),
-    extensions(("x-permission" = json!("customer | conversations:handle | conversations:read")))
+    extensions(
+        ("x-permission" = json!("customer | conversations:handle | conversations:read")),
+        ("x-audit" = json!("none"))
+    )
 )]
 pub async fn list(
     State(state): State<AppState>,
@@ -403,7 +409,10 @@ pub async fn list(
     get, path = "/v1/conversations/{conversation}", tag = "conversations",
     params(("conversation" = String, Path, description = "The ID of the conversation.")),
     responses((status = 200, body = Conversation)),
-    extensions(("x-permission" = json!("customer | conversations:handle | conversations:read")))
+    extensions(
+        ("x-permission" = json!("customer | conversations:handle | conversations:read")),
+        ("x-audit" = json!("none"))
+    )
 )]
 pub async fn get(
     State(state): State<AppState>,
@@ -446,7 +455,7 @@ pub struct ExplanationParams {
     get, path = "/v1/conversations/{conversation}/explanation", tag = "conversations",
     params(("conversation" = String, Path, description = "The ID of the conversation."), ExplanationParams),
     responses((status = 200, body = ExplanationResponse)),
-    extensions(("x-permission" = json!("conversations:handle | conversations:read")))
+    extensions(("x-permission" = json!("conversations:handle | conversations:read")), ("x-audit" = json!("none")))
 )]
 pub async fn why(
     State(state): State<AppState>,

@@ -23,7 +23,7 @@ use protocol::attribute::{Attribute, AttributeOrNull, Attributes};
 use protocol::conversation::{Conversation, ConversationPage};
 use protocol::limits::PAGE_MAX;
 use protocol::token::Role;
-use routing::command::{Command, Value};
+use routing::command::{Command, IdempotencyKey, Value};
 use routing::conversation::verification::VerificationSource;
 use routing::event::ConversationView;
 use routing::ids::{Channel, ConversationId, CustomerId, TenantId};
@@ -447,7 +447,7 @@ impl ContactValidator {
 #[utoipa::path(
     get, path = "/v1/contacts", tag = "contacts", params(ContactListParams),
     responses((status = 200, body = ContactPage)),
-    extensions(("x-permission" = json!("contacts:read")))
+    extensions(("x-permission" = json!("contacts:read")), ("x-audit" = json!("read: search_contacts")))
 )]
 pub async fn list(
     State(state): State<AppState>,
@@ -469,7 +469,10 @@ pub async fn list(
 #[utoipa::path(
     post, path = "/v1/contacts", tag = "contacts", request_body = ContactUpdateRequest,
     responses((status = 200, body = Contact)),
-    extensions(("x-permission" = json!("contacts:write")))
+    extensions(
+        ("x-permission" = json!("contacts:write")),
+        ("x-audit" = json!("always: update_contact | add_address | remove_address"))
+    )
 )]
 pub async fn create(
     State(state): State<AppState>,
@@ -516,7 +519,7 @@ pub async fn create(
     get, path = "/v1/contacts/{customer}", tag = "contacts",
     params(("customer" = String, Path, description = "The customer ID of the contact.")),
     responses((status = 200, body = Contact)),
-    extensions(("x-permission" = json!("contacts:read")))
+    extensions(("x-permission" = json!("contacts:read")), ("x-audit" = json!("none")))
 )]
 pub async fn get(
     State(state): State<AppState>,
@@ -540,7 +543,10 @@ pub async fn get(
     patch, path = "/v1/contacts/{customer}", tag = "contacts", request_body = ContactUpdateRequest,
     params(("customer" = String, Path, description = "The customer ID of the contact.")),
     responses((status = 200, body = Contact)),
-    extensions(("x-permission" = json!("contacts:write")))
+    extensions(
+        ("x-permission" = json!("contacts:write")),
+        ("x-audit" = json!("always: update_contact | add_address | remove_address"))
+    )
 )]
 pub async fn patch(
     State(state): State<AppState>,
@@ -612,7 +618,11 @@ async fn submit_updates(
     key: RequestKey,
     mut news: Vec<(CustomerId, ContactUpdate)>,
 ) -> Reply<ReceiptBody> {
-    crate::contact_changes::audit(state, identity, &news).await?;
+    // A retry with an idempotency key changes nothing, and its first attempt was audited.
+    let earlier = query::RequestResult(identity.key(key.instance, key.number));
+    if !IdempotencyKey::is_opaque_number(key.number) || state.query(identity.tenant, earlier).await?.is_none() {
+        crate::contact_changes::audit(state, identity, &news).await?;
+    }
     let by = identity.principal();
     let may_verify = scope::may_verify_addresses(identity);
     for (customer, update) in &mut news {
@@ -640,7 +650,7 @@ async fn submit_updates(
     get, path = "/v1/contacts/{customer}/conversations", tag = "contacts",
     params(("customer" = String, Path, description = "The customer ID of the contact."), ContactHistoryParams),
     responses((status = 200, body = ConversationPage)),
-    extensions(("x-permission" = json!("contacts:read")))
+    extensions(("x-permission" = json!("contacts:read")), ("x-audit" = json!("none")))
 )]
 pub async fn history(
     State(state): State<AppState>,
@@ -723,7 +733,7 @@ async fn set_merged(
     post, path = "/v1/contacts/{customer}/merge", tag = "contacts", request_body = MergeContactRequest,
     params(("customer" = String, Path, description = "The customer ID that remains the primary ID after the merge.")),
     responses((status = 200, body = ReceiptBody)),
-    extensions(("x-permission" = json!("contacts:merge")))
+    extensions(("x-permission" = json!("contacts:merge")), ("x-audit" = json!("always: merge_contacts")))
 )]
 pub async fn merge(
     State(state): State<AppState>,
@@ -746,7 +756,7 @@ pub async fn merge(
     post, path = "/v1/contacts/{customer}/unmerge", tag = "contacts", request_body = MergeContactRequest,
     params(("customer" = String, Path, description = "The primary customer ID of the merged contact.")),
     responses((status = 200, body = ReceiptBody)),
-    extensions(("x-permission" = json!("contacts:merge")))
+    extensions(("x-permission" = json!("contacts:merge")), ("x-audit" = json!("always: unmerge_contacts")))
 )]
 pub async fn unmerge(
     State(state): State<AppState>,
@@ -769,7 +779,7 @@ pub async fn unmerge(
 #[utoipa::path(
     post, path = "/v1/me/identify", tag = "me", request_body = IdentifyVisitorRequest,
     responses((status = 200, body = ReceiptBody)),
-    extensions(("x-permission" = json!("customer")))
+    extensions(("x-permission" = json!("customer")), ("x-audit" = json!("none")))
 )]
 pub async fn identify(
     State(state): State<AppState>,

@@ -136,7 +136,7 @@ fn status_of(presence: &Presence, statuses: &[String]) -> Option<String> {
 /// Returns `forbidden` if the caller is not a member of the workspace.
 #[utoipa::path(
     get, path = "/v1/directory", tag = "me", responses((status = 200, body = Directory)),
-    extensions(("x-permission" = json!("staff")))
+    extensions(("x-permission" = json!("staff")), ("x-audit" = json!("none")))
 )]
 pub async fn directory(State(state): State<AppState>, Staff(identity): Staff) -> Reply<Directory> {
     Ok(axum::Json(load(&state, identity.tenant).await?))

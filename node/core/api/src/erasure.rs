@@ -65,7 +65,7 @@ pub struct ErasureResponse {
     delete, path = "/v1/contacts/{customer}", tag = "contacts",
     params(("customer" = String, Path, description = "The customer ID of the contact.")),
     responses((status = 200, body = ErasureResponse)),
-    extensions(("x-permission" = json!("data:erase")))
+    extensions(("x-permission" = json!("data:erase")), ("x-audit" = json!("always: erase")))
 )]
 pub async fn erase_customer(
     State(state): State<AppState>,
@@ -134,7 +134,7 @@ impl Sink for RepeatedErasure {
     delete, path = "/v1/conversations/{conversation}", tag = "conversations",
     params(("conversation" = String, Path, description = "The ID of the conversation.")),
     responses((status = 200, body = ErasureResponse)),
-    extensions(("x-permission" = json!("data:erase")))
+    extensions(("x-permission" = json!("data:erase")), ("x-audit" = json!("always: erase")))
 )]
 pub async fn erase_conversation(
     State(state): State<AppState>,

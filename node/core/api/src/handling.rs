@@ -139,7 +139,10 @@ pub struct ExtendBody {
     post, path = "/v1/conversations/{conversation}/close", tag = "handling", request_body = CloseBody,
     params(("conversation" = String, Path, description = "The ID of the conversation.")),
     responses((status = 200, body = ReceiptBody)),
-    extensions(("x-permission" = json!("customer | conversations:handle | conversations:manage")))
+    extensions(
+        ("x-permission" = json!("customer | conversations:handle | conversations:manage")),
+        ("x-audit" = json!("none"))
+    )
 )]
 pub async fn close(ActionRequest(on, body): ActionRequest<CloseBody>) -> Reply<ReceiptBody> {
     let frame = ClientFrame::Close {
@@ -165,7 +168,10 @@ pub async fn close(ActionRequest(on, body): ActionRequest<CloseBody>) -> Reply<R
     post, path = "/v1/conversations/{conversation}/reopen", tag = "handling", request_body = ActBody,
     params(("conversation" = String, Path, description = "The ID of the conversation.")),
     responses((status = 200, body = ReceiptBody)),
-    extensions(("x-permission" = json!("customer | conversations:handle | conversations:manage")))
+    extensions(
+        ("x-permission" = json!("customer | conversations:handle | conversations:manage")),
+        ("x-audit" = json!("none"))
+    )
 )]
 pub async fn reopen(ActionRequest(on, body): ActionRequest<ActBody>) -> Reply<ReceiptBody> {
     let frame = ClientFrame::Reopen {
@@ -187,7 +193,7 @@ pub async fn reopen(ActionRequest(on, body): ActionRequest<ActBody>) -> Reply<Re
     post, path = "/v1/conversations/{conversation}/pause", tag = "handling", request_body = ActBody,
     params(("conversation" = String, Path, description = "The ID of the conversation.")),
     responses((status = 200, body = ReceiptBody)),
-    extensions(("x-permission" = json!("conversations:handle")))
+    extensions(("x-permission" = json!("conversations:handle")), ("x-audit" = json!("none")))
 )]
 pub async fn pause(ActionRequest(on, body): ActionRequest<ActBody>) -> Reply<ReceiptBody> {
     let frame = ClientFrame::Pause {
@@ -210,7 +216,10 @@ pub async fn pause(ActionRequest(on, body): ActionRequest<ActBody>) -> Reply<Rec
     post, path = "/v1/conversations/{conversation}/resume", tag = "handling", request_body = ActBody,
     params(("conversation" = String, Path, description = "The ID of the conversation.")),
     responses((status = 200, body = ReceiptBody)),
-    extensions(("x-permission" = json!("customer | conversations:handle | conversations:manage")))
+    extensions(
+        ("x-permission" = json!("customer | conversations:handle | conversations:manage")),
+        ("x-audit" = json!("none"))
+    )
 )]
 pub async fn resume(ActionRequest(on, body): ActionRequest<ActBody>) -> Reply<ReceiptBody> {
     let frame = ClientFrame::Resume {
@@ -233,7 +242,7 @@ pub async fn resume(ActionRequest(on, body): ActionRequest<ActBody>) -> Reply<Re
     post, path = "/v1/conversations/{conversation}/transfer", tag = "handling", request_body = TransferBody,
     params(("conversation" = String, Path, description = "The ID of the conversation.")),
     responses((status = 200, body = ReceiptBody)),
-    extensions(("x-permission" = json!("conversations:handle")))
+    extensions(("x-permission" = json!("conversations:handle")), ("x-audit" = json!("none")))
 )]
 pub async fn transfer(ActionRequest(on, body): ActionRequest<TransferBody>) -> Reply<ReceiptBody> {
     let frame = ClientFrame::Transfer {
@@ -257,7 +266,7 @@ pub async fn transfer(ActionRequest(on, body): ActionRequest<TransferBody>) -> R
     post, path = "/v1/conversations/{conversation}/override", tag = "handling", request_body = OverrideBody,
     params(("conversation" = String, Path, description = "The ID of the conversation.")),
     responses((status = 200, body = ReceiptBody)),
-    extensions(("x-permission" = json!("conversations:manage")))
+    extensions(("x-permission" = json!("conversations:manage")), ("x-audit" = json!("always: override_conversation")))
 )]
 pub async fn change(ActionRequest(on, OverrideBody { change }): ActionRequest<OverrideBody>) -> Reply<ReceiptBody> {
     on.authorize(Action::Override).await?;
@@ -279,7 +288,7 @@ pub async fn change(ActionRequest(on, OverrideBody { change }): ActionRequest<Ov
     post, path = "/v1/conversations/{conversation}/pull", tag = "handling", request_body = EmptyRequest,
     params(("conversation" = String, Path, description = "The ID of the conversation.")),
     responses((status = 200, body = ReceiptBody)),
-    extensions(("x-permission" = json!("conversations:handle")))
+    extensions(("x-permission" = json!("conversations:handle")), ("x-audit" = json!("none")))
 )]
 pub async fn pull(ActionRequest(on, EmptyRequest {}): ActionRequest<EmptyRequest>) -> Reply<ReceiptBody> {
     let frame = ClientFrame::Pull {
@@ -299,7 +308,7 @@ pub async fn pull(ActionRequest(on, EmptyRequest {}): ActionRequest<EmptyRequest
     post, path = "/v1/conversations/{conversation}/assign", tag = "handling", request_body = AssignBody,
     params(("conversation" = String, Path, description = "The ID of the conversation.")),
     responses((status = 200, body = ReceiptBody)),
-    extensions(("x-permission" = json!("conversations:manage")))
+    extensions(("x-permission" = json!("conversations:manage")), ("x-audit" = json!("always: manual_assign")))
 )]
 pub async fn assign(ActionRequest(on, AssignBody { agent }): ActionRequest<AssignBody>) -> Reply<ReceiptBody> {
     on.authorize(Action::AssignByHand).await?;
@@ -322,7 +331,7 @@ pub async fn assign(ActionRequest(on, AssignBody { agent }): ActionRequest<Assig
     post, path = "/v1/conversations/{conversation}/offer/accept", tag = "offers", request_body = EpochBody,
     params(("conversation" = String, Path, description = "The ID of the conversation.")),
     responses((status = 200, body = ReceiptBody)),
-    extensions(("x-permission" = json!("conversations:handle")))
+    extensions(("x-permission" = json!("conversations:handle")), ("x-audit" = json!("none")))
 )]
 pub async fn accept(ActionRequest(on, EpochBody { epoch }): ActionRequest<EpochBody>) -> Reply<ReceiptBody> {
     let frame = ClientFrame::Accept {
@@ -342,7 +351,7 @@ pub async fn accept(ActionRequest(on, EpochBody { epoch }): ActionRequest<EpochB
     post, path = "/v1/conversations/{conversation}/offer/decline", tag = "offers", request_body = DeclineBody,
     params(("conversation" = String, Path, description = "The ID of the conversation.")),
     responses((status = 200, body = ReceiptBody)),
-    extensions(("x-permission" = json!("conversations:handle")))
+    extensions(("x-permission" = json!("conversations:handle")), ("x-audit" = json!("none")))
 )]
 pub async fn decline(
     ActionRequest(on, DeclineBody { epoch, reason }): ActionRequest<DeclineBody>,
@@ -365,7 +374,7 @@ pub async fn decline(
     post, path = "/v1/conversations/{conversation}/wrap-up/finish", tag = "handling", request_body = FinishBody,
     params(("conversation" = String, Path, description = "The ID of the conversation.")),
     responses((status = 200, body = ReceiptBody)),
-    extensions(("x-permission" = json!("conversations:handle")))
+    extensions(("x-permission" = json!("conversations:handle")), ("x-audit" = json!("none")))
 )]
 pub async fn finish_wrap_up(
     ActionRequest(on, FinishBody { epoch, disposition }): ActionRequest<FinishBody>,
@@ -389,7 +398,7 @@ pub async fn finish_wrap_up(
     post, path = "/v1/conversations/{conversation}/wrap-up/extend", tag = "handling", request_body = ExtendBody,
     params(("conversation" = String, Path, description = "The ID of the conversation.")),
     responses((status = 200, body = ReceiptBody)),
-    extensions(("x-permission" = json!("conversations:handle")))
+    extensions(("x-permission" = json!("conversations:handle")), ("x-audit" = json!("none")))
 )]
 pub async fn extend_wrap_up(
     ActionRequest(on, ExtendBody { epoch, by_ms }): ActionRequest<ExtendBody>,

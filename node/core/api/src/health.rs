@@ -72,7 +72,7 @@ fn ok() -> axum::Json<Health> {
 /// Checks that the process is running (liveness probe).
 #[utoipa::path(
     get, path = "/livez", tag = "health", responses((status = 200, body = Health)),
-    extensions(("x-permission" = json!("public")))
+    extensions(("x-permission" = json!("public")), ("x-audit" = json!("none")))
 )]
 pub async fn livez() -> axum::Json<Health> {
     ok()
@@ -87,7 +87,7 @@ pub async fn livez() -> axum::Json<Health> {
 /// Returns `not_ready` with status 503 if the node is not ready. The error's `detail` lists the reasons.
 #[utoipa::path(
     get, path = "/readyz", tag = "health", responses((status = 200, body = Health)),
-    extensions(("x-permission" = json!("public")))
+    extensions(("x-permission" = json!("public")), ("x-audit" = json!("none")))
 )]
 pub async fn readyz(State(state): State<AppState>) -> Result<axum::Json<Health>, Problem> {
     let Readiness { reasons, .. } = (state.extension::<NodeControl>().readiness)().await;
@@ -106,7 +106,7 @@ pub async fn readyz(State(state): State<AppState>) -> Result<axum::Json<Health>,
 /// Returns `not_ready` with status 503 if the node is not ready or is a standby.
 #[utoipa::path(
     get, path = "/readyz/active", tag = "health", responses((status = 200, body = Health)),
-    extensions(("x-permission" = json!("public")))
+    extensions(("x-permission" = json!("public")), ("x-audit" = json!("none")))
 )]
 pub async fn readyz_active(State(state): State<AppState>) -> Result<axum::Json<Health>, Problem> {
     if (state.extension::<NodeControl>().readiness)().await.is_standby {
@@ -120,7 +120,7 @@ pub async fn readyz_active(State(state): State<AppState>) -> Result<axum::Json<H
 #[utoipa::path(
     get, path = "/metrics", tag = "health",
     responses((status = 200, body = String, content_type = "text/plain")),
-    extensions(("x-permission" = json!("public")))
+    extensions(("x-permission" = json!("public")), ("x-audit" = json!("none")))
 )]
 pub async fn metrics(State(state): State<AppState>) -> Response {
     let Readiness { reasons, .. } = (state.extension::<NodeControl>().readiness)().await;

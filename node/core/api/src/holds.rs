@@ -68,7 +68,7 @@ pub struct LegalHoldList {
 #[utoipa::path(
     get, path = "/v1/holds", tag = "contacts",
     responses((status = 200, body = LegalHoldList)),
-    extensions(("x-permission" = json!("data:erase")))
+    extensions(("x-permission" = json!("data:erase")), ("x-audit" = json!("none")))
 )]
 pub async fn list_holds(State(state): State<AppState>, Caller(identity): Caller) -> Reply<LegalHoldList> {
     let mut holds = Vec::new();
@@ -131,7 +131,7 @@ async fn require_scope(state: &AppState, identity: &Identity, target: &HoldTarge
     put, path = "/v1/contacts/{customer}/hold", tag = "contacts", request_body = LegalHoldRequest,
     params(("customer" = String, Path, description = "The customer ID of the contact.")),
     responses((status = 200, body = ReceiptBody)),
-    extensions(("x-permission" = json!("data:erase")))
+    extensions(("x-permission" = json!("data:erase")), ("x-audit" = json!("always: place_hold")))
 )]
 pub async fn hold_contact(
     State(state): State<AppState>,
@@ -170,7 +170,7 @@ pub async fn hold_contact(
     delete, path = "/v1/contacts/{customer}/hold", tag = "contacts",
     params(("customer" = String, Path, description = "The customer ID of the contact.")),
     responses((status = 200, body = ReceiptBody)),
-    extensions(("x-permission" = json!("data:erase")))
+    extensions(("x-permission" = json!("data:erase")), ("x-audit" = json!("always: release_hold")))
 )]
 pub async fn release_contact(
     State(state): State<AppState>,
@@ -194,7 +194,7 @@ pub async fn release_contact(
     put, path = "/v1/conversations/{conversation}/hold", tag = "conversations", request_body = LegalHoldRequest,
     params(("conversation" = String, Path, description = "The ID of the conversation.")),
     responses((status = 200, body = ReceiptBody)),
-    extensions(("x-permission" = json!("data:erase")))
+    extensions(("x-permission" = json!("data:erase")), ("x-audit" = json!("always: place_hold")))
 )]
 pub async fn hold_conversation(
     State(state): State<AppState>,
@@ -223,7 +223,7 @@ pub async fn hold_conversation(
     delete, path = "/v1/conversations/{conversation}/hold", tag = "conversations",
     params(("conversation" = String, Path, description = "The ID of the conversation.")),
     responses((status = 200, body = ReceiptBody)),
-    extensions(("x-permission" = json!("data:erase")))
+    extensions(("x-permission" = json!("data:erase")), ("x-audit" = json!("always: release_hold")))
 )]
 pub async fn release_conversation(
     State(state): State<AppState>,

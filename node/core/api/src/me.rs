@@ -37,7 +37,7 @@ pub fn routes() -> OpenApiRouter<AppState> {
 /// Returns `unknown_agent` if the calling agent has just been deleted.
 #[utoipa::path(
     get, path = "/v1/me", tag = "me", responses((status = 200, body = Me)),
-    extensions(("x-permission" = json!("authenticated")))
+    extensions(("x-permission" = json!("authenticated")), ("x-audit" = json!("none")))
 )]
 pub async fn me(State(state): State<AppState>, Caller(identity): Caller) -> Reply<Me> {
     let role = match &identity.who {
@@ -124,7 +124,7 @@ pub struct SignOutBody {}
 #[utoipa::path(
     post, path = "/v1/me/sign-in", tag = "me", request_body = SignInBody,
     responses((status = 200, body = ReceiptBody)),
-    extensions(("x-permission" = json!("conversations:handle")))
+    extensions(("x-permission" = json!("conversations:handle")), ("x-audit" = json!("none")))
 )]
 pub async fn sign_in(
     State(state): State<AppState>,
@@ -147,7 +147,7 @@ pub async fn sign_in(
 #[utoipa::path(
     post, path = "/v1/me/sign-out", tag = "me", request_body = SignOutBody,
     responses((status = 200, body = ReceiptBody)),
-    extensions(("x-permission" = json!("conversations:handle")))
+    extensions(("x-permission" = json!("conversations:handle")), ("x-audit" = json!("none")))
 )]
 pub async fn sign_out(
     State(state): State<AppState>,
@@ -166,7 +166,7 @@ pub async fn sign_out(
 #[utoipa::path(
     put, path = "/v1/me/presence", tag = "me", request_body = SetPresenceRequest,
     responses((status = 200, body = ReceiptBody)),
-    extensions(("x-permission" = json!("conversations:handle")))
+    extensions(("x-permission" = json!("conversations:handle")), ("x-audit" = json!("none")))
 )]
 pub async fn set_presence(
     State(state): State<AppState>,

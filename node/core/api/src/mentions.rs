@@ -68,7 +68,7 @@ fn of(identity: &Identity) -> Result<AgentId, Problem> {
 /// Returns `forbidden` if the caller is a customer.
 #[utoipa::path(
     get, path = "/v1/me/mentions", tag = "me", responses((status = 200, body = MentionList)),
-    extensions(("x-permission" = json!("staff")))
+    extensions(("x-permission" = json!("staff")), ("x-audit" = json!("none")))
 )]
 pub async fn list(State(state): State<AppState>, Caller(identity): Caller) -> Reply<MentionList> {
     let agent = of(&identity)?;
@@ -118,7 +118,7 @@ async fn mention_response(state: &AppState, identity: &Identity, mention: Mentio
 #[utoipa::path(
     post, path = "/v1/me/mentions/seen", tag = "me", request_body = MarkMentionsSeenRequest,
     responses((status = 200, body = ReceiptBody)),
-    extensions(("x-permission" = json!("staff")))
+    extensions(("x-permission" = json!("staff")), ("x-audit" = json!("none")))
 )]
 pub async fn mark_seen(
     State(state): State<AppState>,

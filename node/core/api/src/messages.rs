@@ -54,7 +54,10 @@ pub struct EntryListParams {
     get, path = "/v1/conversations/{conversation}/entries", tag = "messages",
     params(("conversation" = String, Path, description = "The ID of the conversation."), EntryListParams),
     responses((status = 200, body = EntryPage)),
-    extensions(("x-permission" = json!("customer | conversations:handle | conversations:read")))
+    extensions(
+        ("x-permission" = json!("customer | conversations:handle | conversations:read")),
+        ("x-audit" = json!("sometimes: view"))
+    )
 )]
 pub async fn entries(
     State(state): State<AppState>,
@@ -93,7 +96,10 @@ pub struct MessageBody {
     post, path = "/v1/conversations/{conversation}/messages", tag = "messages", request_body = MessageBody,
     params(("conversation" = String, Path, description = "The ID of the conversation.")),
     responses((status = 200, body = ReceiptBody)),
-    extensions(("x-permission" = json!("customer | conversations:handle | conversations:write")))
+    extensions(
+        ("x-permission" = json!("customer | conversations:handle | conversations:write")),
+        ("x-audit" = json!("none"))
+    )
 )]
 pub async fn post_message(
     ActionRequest(on, MessageBody { body, epoch }): ActionRequest<MessageBody>,
@@ -130,7 +136,7 @@ pub struct NoteBody {
     post, path = "/v1/conversations/{conversation}/notes", tag = "messages", request_body = NoteBody,
     params(("conversation" = String, Path, description = "The ID of the conversation.")),
     responses((status = 200, body = ReceiptBody)),
-    extensions(("x-permission" = json!("conversations:handle | conversations:write")))
+    extensions(("x-permission" = json!("conversations:handle | conversations:write")), ("x-audit" = json!("none")))
 )]
 pub async fn post_note(ActionRequest(on, NoteBody { body, mentions }): ActionRequest<NoteBody>) -> Reply<ReceiptBody> {
     let frame = ClientFrame::Note {
@@ -161,7 +167,7 @@ pub struct MarkReadRequest {
     put, path = "/v1/conversations/{conversation}/read", tag = "messages", request_body = MarkReadRequest,
     params(("conversation" = String, Path, description = "The ID of the conversation.")),
     responses((status = 200, body = ReceiptBody)),
-    extensions(("x-permission" = json!("customer | conversations:handle")))
+    extensions(("x-permission" = json!("customer | conversations:handle")), ("x-audit" = json!("none")))
 )]
 pub async fn mark_read(
     ActionRequest(on, MarkReadRequest { seq }): ActionRequest<MarkReadRequest>,
@@ -192,7 +198,10 @@ pub struct AttributeChanges {
     patch, path = "/v1/conversations/{conversation}/attributes", tag = "messages", request_body = AttributeChanges,
     params(("conversation" = String, Path, description = "The ID of the conversation.")),
     responses((status = 200, body = ReceiptBody)),
-    extensions(("x-permission" = json!("customer | conversations:handle | conversations:write")))
+    extensions(
+        ("x-permission" = json!("customer | conversations:handle | conversations:write")),
+        ("x-audit" = json!("none"))
+    )
 )]
 pub async fn set_attributes(
     ActionRequest(on, AttributeChanges { attributes }): ActionRequest<AttributeChanges>,

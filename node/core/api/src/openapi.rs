@@ -49,9 +49,12 @@ const API_OVERVIEW: &str = "kaiwa is a contact center routing service. Use this 
     MCP (`/mcp`) follow their own standards, and describe themselves through those standards' discovery mechanisms.\n\n\
     **Permissions.** Each operation states what it requires in `x-permission`: any one of the listed permissions, `customer`, \
     `staff` (a signed-in member), `authenticated` (any credential), `operator` (the admin key, on the admin port) or `public`.\n\n\
+    **Audit log.** Each operation states in `x-audit` what it leaves in the tenant's audit log: `none`, or its actions after \
+    `always` (each request that takes effect), `sometimes` (depending on the request), `request` (each permitted request, even if \
+    it then fails) or `read` (repeated reads are recorded once in ten minutes). Customers' requests are not audited.\n\n\
     **Errors.** Every error is a problem details object (RFC 9457) with a stable `code`. Each operation lists its most important \
     codes. Operations can also fail with status 401 (missing or invalid credentials), 400 or 422 (invalid request), 429 (too many \
-    requests) or 503 (temporarily unavailable). A failed request changes nothing, unless the code is `outcome_unknown`. Cluster \
+    requests) or 503 (temporarily unavailable). A failed request changes nothing but the audit log, unless the code is `outcome_unknown`. Cluster \
     operations (`/v1/admin/cluster/…`), contact import and erasure are exceptions. They are applied in steps and can be incomplete \
     after an error such as `not_finished`. Repeat the request to complete them. A call recording stays stored even if its \
     transcription fails.\n\n\
@@ -133,7 +136,7 @@ pub struct SchemaForm {
 #[utoipa::path(
     get, path = "/openapi.json", tag = "health", params(SchemaForm),
     responses((status = 200, description = "An OpenAPI 3.1 document.", body = Value)),
-    extensions(("x-permission" = json!("public")))
+    extensions(("x-permission" = json!("public")), ("x-audit" = json!("none")))
 )]
 pub async fn document_json(
     Extension(spec): Extension<Arc<OpenApiSpec>>,
@@ -146,7 +149,7 @@ pub async fn document_json(
 #[utoipa::path(
     get, path = "/asyncapi.json", tag = "health", params(SchemaForm),
     responses((status = 200, description = "An AsyncAPI 3.0 document.", body = Value)),
-    extensions(("x-permission" = json!("public")))
+    extensions(("x-permission" = json!("public")), ("x-audit" = json!("none")))
 )]
 pub async fn asyncapi_json(
     Extension(spec): Extension<Arc<OpenApiSpec>>,

@@ -135,7 +135,7 @@ pub struct WhisperBody {
     post, path = "/v1/conversations/{conversation}/invitations", tag = "participants", request_body = InviteBody,
     params(("conversation" = String, Path, description = "The ID of the conversation.")),
     responses((status = 200, body = ReceiptBody)),
-    extensions(("x-permission" = json!("conversations:handle")))
+    extensions(("x-permission" = json!("conversations:handle")), ("x-audit" = json!("none")))
 )]
 pub async fn invite(ActionRequest(on, body): ActionRequest<InviteBody>) -> Reply<ReceiptBody> {
     let frame = ClientFrame::Invite {
@@ -157,7 +157,7 @@ pub async fn invite(ActionRequest(on, body): ActionRequest<InviteBody>) -> Reply
     post, path = "/v1/conversations/{conversation}/invitation/accept", tag = "participants", request_body = EmptyRequest,
     params(("conversation" = String, Path, description = "The ID of the conversation.")),
     responses((status = 200, body = ReceiptBody)),
-    extensions(("x-permission" = json!("conversations:handle")))
+    extensions(("x-permission" = json!("conversations:handle")), ("x-audit" = json!("none")))
 )]
 pub async fn accept(ActionRequest(on, EmptyRequest {}): ActionRequest<EmptyRequest>) -> Reply<ReceiptBody> {
     let frame = ClientFrame::AnswerInvitation {
@@ -176,7 +176,7 @@ pub async fn accept(ActionRequest(on, EmptyRequest {}): ActionRequest<EmptyReque
     post, path = "/v1/conversations/{conversation}/invitation/decline", tag = "participants", request_body = EmptyRequest,
     params(("conversation" = String, Path, description = "The ID of the conversation.")),
     responses((status = 200, body = ReceiptBody)),
-    extensions(("x-permission" = json!("conversations:handle")))
+    extensions(("x-permission" = json!("conversations:handle")), ("x-audit" = json!("none")))
 )]
 pub async fn decline(ActionRequest(on, EmptyRequest {}): ActionRequest<EmptyRequest>) -> Reply<ReceiptBody> {
     let frame = ClientFrame::AnswerInvitation {
@@ -200,7 +200,7 @@ pub async fn decline(ActionRequest(on, EmptyRequest {}): ActionRequest<EmptyRequ
     post, path = "/v1/conversations/{conversation}/join", tag = "participants", request_body = JoinBody,
     params(("conversation" = String, Path, description = "The ID of the conversation.")),
     responses((status = 200, body = ReceiptBody)),
-    extensions(("x-permission" = json!("conversations:manage")))
+    extensions(("x-permission" = json!("conversations:manage")), ("x-audit" = json!("always: join_as")))
 )]
 pub async fn join(ActionRequest(on, JoinBody { role }): ActionRequest<JoinBody>) -> Reply<ReceiptBody> {
     let frame = ClientFrame::Join {
@@ -219,7 +219,7 @@ pub async fn join(ActionRequest(on, JoinBody { role }): ActionRequest<JoinBody>)
     post, path = "/v1/conversations/{conversation}/leave", tag = "participants", request_body = EmptyRequest,
     params(("conversation" = String, Path, description = "The ID of the conversation.")),
     responses((status = 200, body = ReceiptBody)),
-    extensions(("x-permission" = json!("conversations:handle")))
+    extensions(("x-permission" = json!("conversations:handle")), ("x-audit" = json!("none")))
 )]
 pub async fn leave(ActionRequest(on, EmptyRequest {}): ActionRequest<EmptyRequest>) -> Reply<ReceiptBody> {
     let frame = ClientFrame::Leave {
@@ -239,7 +239,7 @@ pub async fn leave(ActionRequest(on, EmptyRequest {}): ActionRequest<EmptyReques
     post, path = "/v1/conversations/{conversation}/participants/remove", tag = "participants", request_body = RemoveBody,
     params(("conversation" = String, Path, description = "The ID of the conversation.")),
     responses((status = 200, body = ReceiptBody)),
-    extensions(("x-permission" = json!("conversations:handle")))
+    extensions(("x-permission" = json!("conversations:handle")), ("x-audit" = json!("none")))
 )]
 pub async fn remove(ActionRequest(on, RemoveBody { epoch, agent }): ActionRequest<RemoveBody>) -> Reply<ReceiptBody> {
     let frame = ClientFrame::Remove {
@@ -263,7 +263,7 @@ pub async fn remove(ActionRequest(on, RemoveBody { epoch, agent }): ActionReques
     post, path = "/v1/conversations/{conversation}/transfer/complete", tag = "participants", request_body = CompleteBody,
     params(("conversation" = String, Path, description = "The ID of the conversation.")),
     responses((status = 200, body = ReceiptBody)),
-    extensions(("x-permission" = json!("conversations:handle")))
+    extensions(("x-permission" = json!("conversations:handle")), ("x-audit" = json!("none")))
 )]
 pub async fn complete(
     ActionRequest(on, CompleteBody { epoch, to }): ActionRequest<CompleteBody>,
@@ -286,7 +286,7 @@ pub async fn complete(
     post, path = "/v1/conversations/{conversation}/whispers", tag = "participants", request_body = WhisperBody,
     params(("conversation" = String, Path, description = "The ID of the conversation.")),
     responses((status = 200, body = ReceiptBody)),
-    extensions(("x-permission" = json!("conversations:handle")))
+    extensions(("x-permission" = json!("conversations:handle")), ("x-audit" = json!("none")))
 )]
 pub async fn whisper(ActionRequest(on, WhisperBody { body }): ActionRequest<WhisperBody>) -> Reply<ReceiptBody> {
     let frame = ClientFrame::Whisper {

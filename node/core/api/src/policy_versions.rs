@@ -109,7 +109,7 @@ pub(crate) async fn current_policy(state: &AppState, tenant: TenantId) -> Reply<
 /// Returns `forbidden` if the caller is not a supervisor.
 #[utoipa::path(
     get, path = "/v1/policy", tag = "policy", responses((status = 200, body = PolicyView)),
-    extensions(("x-permission" = json!("settings:read")))
+    extensions(("x-permission" = json!("settings:read")), ("x-audit" = json!("none")))
 )]
 pub async fn own_policy(State(state): State<AppState>, Caller(identity): Caller) -> Reply<PolicyView> {
     current_policy(&state, identity.tenant).await
@@ -121,7 +121,7 @@ pub async fn own_policy(State(state): State<AppState>, Caller(identity): Caller)
 /// Returns `forbidden` if the caller is not a supervisor.
 #[utoipa::path(
     get, path = "/v1/policy/versions", tag = "policy", responses((status = 200, body = PolicyVersionList)),
-    extensions(("x-permission" = json!("settings:read")))
+    extensions(("x-permission" = json!("settings:read")), ("x-audit" = json!("none")))
 )]
 pub async fn own_versions(State(state): State<AppState>, Caller(identity): Caller) -> Reply<PolicyVersionList> {
     let records = records(&state, identity.tenant).await?;

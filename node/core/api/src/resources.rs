@@ -23,7 +23,7 @@ pub fn routes() -> OpenApiRouter<AppState> {
     get, path = "/v1/resources/{kind}", tag = "resources",
     params(("kind" = String, Path, description = "The kind of resource, such as `canned_response` or `disposition`."), ResourceListParams),
     responses((status = 200, body = AnyResourcePage)),
-    extensions(("x-permission" = json!("staff")))
+    extensions(("x-permission" = json!("staff")), ("x-audit" = json!("none")))
 )]
 pub async fn list(
     State(state): State<AppState>,

@@ -106,7 +106,10 @@ impl From<Excerpt> for SearchExcerpt {
 #[utoipa::path(
     get, path = "/v1/search", tag = "conversations", params(ConversationListParams),
     responses((status = 200, body = SearchPage)),
-    extensions(("x-permission" = json!("conversations:handle | conversations:read")))
+    extensions(
+        ("x-permission" = json!("conversations:handle | conversations:read")),
+        ("x-audit" = json!("sometimes: view"))
+    )
 )]
 pub async fn search(
     State(state): State<AppState>,

@@ -67,7 +67,10 @@ pub struct RatingBody {
     post, path = "/v1/conversations/{conversation}/snooze", tag = "scheduling", request_body = SnoozeRequest,
     params(("conversation" = String, Path, description = "The ID of the conversation.")),
     responses((status = 200, body = ReceiptBody)),
-    extensions(("x-permission" = json!("customer | conversations:handle | conversations:manage")))
+    extensions(
+        ("x-permission" = json!("customer | conversations:handle | conversations:manage")),
+        ("x-audit" = json!("none"))
+    )
 )]
 pub async fn snooze(ActionRequest(on, body): ActionRequest<SnoozeRequest>) -> Reply<ReceiptBody> {
     let frame = ClientFrame::Snooze {
@@ -91,7 +94,10 @@ pub async fn snooze(ActionRequest(on, body): ActionRequest<SnoozeRequest>) -> Re
     post, path = "/v1/conversations/{conversation}/unsnooze", tag = "scheduling", request_body = EmptyRequest,
     params(("conversation" = String, Path, description = "The ID of the conversation.")),
     responses((status = 200, body = ReceiptBody)),
-    extensions(("x-permission" = json!("customer | conversations:handle | conversations:manage")))
+    extensions(
+        ("x-permission" = json!("customer | conversations:handle | conversations:manage")),
+        ("x-audit" = json!("none"))
+    )
 )]
 pub async fn unsnooze(ActionRequest(on, EmptyRequest {}): ActionRequest<EmptyRequest>) -> Reply<ReceiptBody> {
     let frame = ClientFrame::Unsnooze {
@@ -113,7 +119,7 @@ pub async fn unsnooze(ActionRequest(on, EmptyRequest {}): ActionRequest<EmptyReq
     post, path = "/v1/conversations/{conversation}/callback", tag = "scheduling", request_body = CallbackBody,
     params(("conversation" = String, Path, description = "The ID of the conversation.")),
     responses((status = 200, body = ReceiptBody)),
-    extensions(("x-permission" = json!("customer | conversations:manage")))
+    extensions(("x-permission" = json!("customer | conversations:manage")), ("x-audit" = json!("none")))
 )]
 pub async fn request_callback(
     ActionRequest(on, CallbackBody { contact }): ActionRequest<CallbackBody>,
@@ -137,7 +143,7 @@ pub async fn request_callback(
     post, path = "/v1/conversations/{conversation}/handoff", tag = "automation", request_body = EmptyRequest,
     params(("conversation" = String, Path, description = "The ID of the conversation.")),
     responses((status = 200, body = ReceiptBody)),
-    extensions(("x-permission" = json!("customer")))
+    extensions(("x-permission" = json!("customer")), ("x-audit" = json!("none")))
 )]
 pub async fn request_human(ActionRequest(on, EmptyRequest {}): ActionRequest<EmptyRequest>) -> Reply<ReceiptBody> {
     let frame = ClientFrame::RequestHuman {
@@ -156,7 +162,7 @@ pub async fn request_human(ActionRequest(on, EmptyRequest {}): ActionRequest<Emp
     post, path = "/v1/conversations/{conversation}/rating", tag = "feedback", request_body = RatingBody,
     params(("conversation" = String, Path, description = "The ID of the conversation.")),
     responses((status = 200, body = ReceiptBody)),
-    extensions(("x-permission" = json!("customer")))
+    extensions(("x-permission" = json!("customer")), ("x-audit" = json!("none")))
 )]
 pub async fn rate(ActionRequest(on, RatingBody { rating, comment }): ActionRequest<RatingBody>) -> Reply<ReceiptBody> {
     let frame = ClientFrame::Rate {

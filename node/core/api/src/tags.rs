@@ -37,7 +37,7 @@ pub struct TagChanges {
     patch, path = "/v1/conversations/{conversation}/tags", tag = "messages", request_body = TagChanges,
     params(("conversation" = String, Path, description = "The ID of the conversation.")),
     responses((status = 200, body = ReceiptBody)),
-    extensions(("x-permission" = json!("conversations:handle | conversations:write")))
+    extensions(("x-permission" = json!("conversations:handle | conversations:write")), ("x-audit" = json!("none")))
 )]
 pub async fn change(
     State(state): State<AppState>,

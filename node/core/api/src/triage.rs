@@ -42,7 +42,10 @@ pub struct ConversationMerge {
     patch, path = "/v1/conversations/{conversation}", tag = "conversations", request_body = ConversationUpdate,
     params(("conversation" = String, Path, description = "The ID of the conversation.")),
     responses((status = 200, body = Conversation)),
-    extensions(("x-permission" = json!("conversations:handle | conversations:write | conversations:manage")))
+    extensions(
+        ("x-permission" = json!("conversations:handle | conversations:write | conversations:manage")),
+        ("x-audit" = json!("sometimes: update_conversation"))
+    )
 )]
 pub async fn update_conversation(
     State(state): State<AppState>,
@@ -68,7 +71,10 @@ pub async fn update_conversation(
     post, path = "/v1/conversations/{conversation}/merge", tag = "conversations", request_body = ConversationMerge,
     params(("conversation" = String, Path, description = "The ID of the conversation that continues.")),
     responses((status = 200, body = Conversation)),
-    extensions(("x-permission" = json!("conversations:handle | conversations:manage")))
+    extensions(
+        ("x-permission" = json!("conversations:handle | conversations:manage")),
+        ("x-audit" = json!("always: merge_conversations"))
+    )
 )]
 pub async fn merge_conversations(
     State(state): State<AppState>,

@@ -159,7 +159,7 @@ async fn views_of(state: &AppState, identity: &Identity) -> Result<Vec<View>, Pr
 /// Returns `forbidden` if the caller is a customer or may not read conversations.
 #[utoipa::path(
     get, path = "/v1/views", tag = "conversations", responses((status = 200, body = ViewList)),
-    extensions(("x-permission" = json!("conversations:handle | conversations:read")))
+    extensions(("x-permission" = json!("conversations:handle | conversations:read")), ("x-audit" = json!("none")))
 )]
 pub async fn list(State(state): State<AppState>, Staff(identity): Staff) -> Reply<ViewList> {
     let mut views = views_of(&state, &identity).await?;

@@ -1,4 +1,4 @@
-//! Deduplicates audit records of staff viewing a conversation, so that paging through a transcript is recorded once.
+//! Deduplicates audit records of reads by staff, so that paging through a transcript or a list is recorded once.
 
 use std::time::Duration;
 
@@ -7,17 +7,26 @@ use routing::ids::{ConversationId, TenantId};
 use runtime::cache::Cache;
 use runtime::limits::ACCESS_LOG_DEDUP_WINDOW;
 
-/// The maximum number of recent transcript views to remember. Evicting one early is harmless: it only causes a
+/// The maximum number of recent reads to remember. Evicting one early is harmless: it only causes a
 /// duplicate audit record.
 const VIEWS_MAX: u64 = 100_000;
 
-/// A record that a staff member viewed a conversation's transcript, as `(tenant, viewer, conversation)`.
-pub type ConversationAccess = (TenantId, Principal, ConversationId);
+/// The object of an audited read.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub enum ReadTarget {
+    /// A conversation's transcript.
+    Transcript(ConversationId),
+    /// Anything else, as the `action` and `to` fields of its audit record.
+    Other(String, String),
+}
 
-/// A cache that prevents duplicate audit records when staff view the same conversation repeatedly. It remembers each
-/// view for [`ACCESS_LOG_DEDUP_WINDOW`].
+/// A read by a staff member, as `(tenant, reader, target)`.
+pub type AuditedRead = (TenantId, Principal, ReadTarget);
+
+/// A cache that prevents duplicate audit records when staff read the same data repeatedly. It remembers each
+/// read for [`ACCESS_LOG_DEDUP_WINDOW`].
 #[derive(Debug)]
-pub struct AccessLogDedup(Cache<ConversationAccess, ()>);
+pub struct AccessLogDedup(Cache<AuditedRead, ()>);
 
 impl Default for AccessLogDedup {
     fn default() -> Self {
@@ -31,13 +40,13 @@ impl AccessLogDedup {
         Self(cache)
     }
 
-    /// Returns whether this view of a conversation was recently recorded in the audit log.
-    pub fn has(&self, look: &ConversationAccess) -> bool {
+    /// Returns whether this read was recently recorded in the audit log.
+    pub fn has(&self, look: &AuditedRead) -> bool {
         self.0.contains_key(look)
     }
 
-    /// Marks a view of a conversation as recorded in the audit log.
-    pub fn insert(&self, look: ConversationAccess) {
+    /// Marks a read as recorded in the audit log.
+    pub fn insert(&self, look: AuditedRead) {
         self.0.insert(look, ());
     }
 }
@@ -48,11 +57,11 @@ mod tests {
 
     use super::*;
 
-    fn view(conversation: u128) -> ConversationAccess {
+    fn view(conversation: u128) -> AuditedRead {
         (
             TenantId(1),
             Principal::Admin("root".to_owned()),
-            ConversationId(conversation),
+            ReadTarget::Transcript(ConversationId(conversation)),
         )
     }
 

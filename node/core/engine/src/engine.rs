@@ -1009,7 +1009,7 @@ impl Engine {
         &self.inner.positions
     }
 
-    /// Returns the cache of conversation views that this node recently recorded in the audit log.
+    /// Returns the cache of the reads that this node recently recorded in the audit log.
     pub fn access_log_dedup(&self) -> &AccessLogDedup {
         &self.inner.access_log_dedup
     }

@@ -56,7 +56,7 @@ pub trait CommandExecutor: Send + Sync + 'static {
     fn secrets(&self) -> Option<Unsealer> {
         None
     }
-    /// Returns the cache of recently audited conversation views, or `None` to audit every view.
+    /// Returns the cache of recently audited reads, or `None` to audit every read.
     fn access_log_dedup(&self) -> Option<&AccessLogDedup> {
         None
     }

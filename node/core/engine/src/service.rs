@@ -75,6 +75,7 @@ use self::commands::{CommandRequest, Start};
 use self::receipt::ReceiptBody;
 use self::request_key::RequestKey;
 use self::signed::new_key;
+use crate::access_log::ReadTarget;
 use crate::metadata::MetadataCommand;
 use crate::metadata::accounts::AccountCommand;
 use crate::query::{self, Query};
@@ -422,15 +423,21 @@ impl AppState {
     /// # Errors
     /// Returns an error if the record cannot be committed.
     pub async fn audit_change(&self, by: &Identity, did: &str, to: impl ToString) -> Result<(), Problem> {
-        let mut to = to.to_string();
-        // An SSO issuer URL can exceed the size limit of an audit record.
-        to.truncate(to.floor_char_boundary(REMARK_MAX_BYTES));
-        let command = Command::RecordChange {
-            did: did.to_owned(),
-            to,
-            by: by.principal(),
-        };
-        commands::note(&*self.backend, by, command).await
+        let record = audit_record(by, did, to.to_string());
+        commands::note(&*self.backend, by, record).await
+    }
+
+    /// Records in the tenant's audit log that staff are about to receive data. Does nothing for a customer, or if this
+    /// node recently recorded the same read.
+    ///
+    /// # Errors
+    /// Returns an error if the record cannot be committed. The data must then not be sent.
+    pub async fn audit_read(&self, by: &Identity, action: &str, to: String) -> Result<(), Problem> {
+        if by.customer().is_some() {
+            return Ok(());
+        }
+        let target = ReadTarget::Other(action.to_owned(), to.clone());
+        commands::note_read(&*self.backend, by, target, audit_record(by, action, to)).await
     }
 
     /// Records in the audit log that an agent is about to be disabled or enabled. Does nothing if the agent already has
@@ -538,5 +545,15 @@ impl AppState {
             let receipt = commands::submit(&*self.backend, identity, key, command).await?;
             Ok(axum::Json(receipt.into()))
         })
+    }
+}
+
+fn audit_record(by: &Identity, action: &str, mut to: String) -> Command {
+    // An SSO issuer URL can exceed the size limit of an audit record.
+    to.truncate(to.floor_char_boundary(REMARK_MAX_BYTES));
+    Command::RecordChange {
+        did: action.to_owned(),
+        to,
+        by: by.principal(),
     }
 }

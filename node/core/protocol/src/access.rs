@@ -33,6 +33,7 @@ use routing::ids::{AgentId, CustomerId, Epoch, TenantId};
 use routing::settings::AgentSettings;
 use routing::settings::roles::API_KEY_PREFIX;
 
+mod audit;
 mod permission;
 mod requirement;
 mod rights;
@@ -40,6 +41,7 @@ mod visibility;
 
 pub use routing::ids::SessionId;
 
+pub use self::audit::Audit;
 pub use self::permission::{BUILT_IN_ROLES, Permission, Permissions, QueueScope, UnknownPermission, built_in_role};
 pub use self::requirement::Requirement;
 pub use self::rights::RightsVersion;

@@ -72,7 +72,7 @@ pub const ENTRIES_PAGE_MAX: usize = 500;
 /// The maximum total size of the messages in an exported conversation, in bytes.
 pub const EXPORT_MAX_BYTES: usize = 16 << 20;
 /// The deduplication window for access auditing. Within it, a node records only a staff member's first view of a
-/// conversation.
+/// conversation, or first read of a list or file.
 pub const ACCESS_LOG_DEDUP_WINDOW: Duration = Duration::from_secs(600);
 /// The timeout for executing a client's command.
 pub const COMMAND_DEADLINE: Duration = Duration::from_secs(10);

@@ -49,7 +49,7 @@ struct ChangesParams {
     get, path = "/v1/admin/tenants/{tenant}/analytics/changes", tag = "reports",
     params(("tenant" = String, Path, description = "The ID of the tenant."), ChangesParams),
     responses((status = 200, body = AnalyticsChanges)),
-    extensions(("x-permission" = json!("data:export")))
+    extensions(("x-permission" = json!("data:export")), ("x-audit" = json!("none")))
 )]
 async fn list_analytics_changes(
     State(state): State<AppState>,
@@ -87,7 +87,7 @@ struct TableParams {
         TableParams
     ),
     responses((status = 200, description = "The Parquet file", content_type = "application/vnd.apache.parquet", body = Vec<u8>)),
-    extensions(("x-permission" = json!("data:export")))
+    extensions(("x-permission" = json!("data:export")), ("x-audit" = json!("always: export_analytics")))
 )]
 async fn download_analytics_table(
     State(state): State<AppState>,

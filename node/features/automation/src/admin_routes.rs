@@ -24,7 +24,7 @@ pub fn routes() -> OpenApiRouter<AppState> {
 #[utoipa::path(
     post, path = "/v1/admin/tenants/{tenant}/translations", tag = "automation", request_body = TranslationRequest,
     params(("tenant" = String, Path, description = "`ten_…`")), responses((status = 200, body = Translation)),
-    extensions(("x-permission" = json!("content:write | settings:write")))
+    extensions(("x-permission" = json!("content:write | settings:write")), ("x-audit" = json!("none")))
 )]
 pub async fn translate(
     State(state): State<AppState>,

@@ -59,7 +59,10 @@ pub struct Suggestion {
     get, path = "/v1/conversations/{conversation}/suggestion", tag = "automation",
     params(("conversation" = String, Path, description = "`conv_…`"), SuggestionParams),
     responses((status = 200, body = Suggestion)),
-    extensions(("x-permission" = json!("conversations:handle | conversations:write")))
+    extensions(
+        ("x-permission" = json!("conversations:handle | conversations:write")),
+        ("x-audit" = json!("sometimes: view"))
+    )
 )]
 pub async fn suggest(
     State(state): State<AppState>,
@@ -183,7 +186,7 @@ impl TranslationRequest {
 /// fails.
 #[utoipa::path(
     post, path = "/v1/translations", tag = "automation", request_body = TranslationRequest, responses((status = 200, body = Translation)),
-    extensions(("x-permission" = json!("conversations:handle | conversations:write")))
+    extensions(("x-permission" = json!("conversations:handle | conversations:write")), ("x-audit" = json!("none")))
 )]
 pub async fn translate(
     State(state): State<AppState>,

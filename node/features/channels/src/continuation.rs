@@ -117,7 +117,7 @@ async fn reachable(
     get, path = "/v1/conversations/{conversation}/channels", tag = "channels",
     params(("conversation" = String, Path, description = "The ID of the conversation.")),
     responses((status = 200, body = ReachableChannels)),
-    extensions(("x-permission" = json!("conversations:handle | conversations:manage")))
+    extensions(("x-permission" = json!("conversations:handle | conversations:manage")), ("x-audit" = json!("none")))
 )]
 async fn list_reachable_channels(
     State(state): State<AppState>,
@@ -143,7 +143,10 @@ async fn list_reachable_channels(
     post, path = "/v1/conversations/{conversation}/channel", tag = "channels", request_body = ChangeChannelRequest,
     params(("conversation" = String, Path, description = "The ID of the conversation.")),
     responses((status = 200, body = ReceiptBody)),
-    extensions(("x-permission" = json!("conversations:handle | conversations:manage")))
+    extensions(
+        ("x-permission" = json!("conversations:handle | conversations:manage")),
+        ("x-audit" = json!("always: change_channel"))
+    )
 )]
 async fn change_channel(
     State(state): State<AppState>,
@@ -185,5 +188,8 @@ async fn change_channel(
         customer: start.customer,
         attributes,
     };
+    state
+        .audit_change(identity, "change_channel", view.conversation)
+        .await?;
     action.submit(Command::ChangeChannel(Box::new(change))).await
 }

@@ -50,7 +50,7 @@ pub fn routes() -> OpenApiRouter<AppState> {
     params(("tenant" = String, Path, description = "The tenant ID (`ten_…`)"), ("channel" = String, Path, description = "The name of the channel account")),
     request_body(content = Object, content_type = "application/json", description = "The payload, in the provider's own format"),
     responses((status = 200, description = "The webhook was processed", body = String)),
-    extensions(("x-permission" = json!("public")))
+    extensions(("x-permission" = json!("public")), ("x-audit" = json!("none")))
 )]
 pub async fn call(
     State(state): State<AppState>,
@@ -75,7 +75,7 @@ pub async fn call(
     get, path = "/v1/channels/{tenant}/{channel}", tag = "channels", security(()),
     params(("tenant" = String, Path, description = "The tenant ID (`ten_…`)"), ("channel" = String, Path, description = "The name of the channel account")),
     responses((status = 200, description = "The webhook was processed", body = String)),
-    extensions(("x-permission" = json!("public")))
+    extensions(("x-permission" = json!("public")), ("x-audit" = json!("none")))
 )]
 pub async fn test_channel(
     State(state): State<AppState>,

@@ -184,7 +184,7 @@ fn allowed_origin(headers: &HeaderMap, widget: &Widget) -> Result<Option<String>
     get, path = "/v1/widgets/{tenant}/{widget}", tag = "widget", security(()),
     params(("tenant" = String, Path, description = "The tenant ID (`ten_…`)"), ("widget" = String, Path, description = "The name of the widget")),
     responses((status = 200, body = WidgetResponse)),
-    extensions(("x-permission" = json!("public")))
+    extensions(("x-permission" = json!("public")), ("x-audit" = json!("none")))
 )]
 pub async fn get(
     State(state): State<AppState>,
@@ -208,7 +208,7 @@ pub async fn get(
         ("digest" = String, Path, description = "The last segment of the widget's `logo_url`")
     ),
     responses((status = 200, description = "The image", body = Vec<u8>, content_type = "image/*")),
-    extensions(("x-permission" = json!("public")))
+    extensions(("x-permission" = json!("public")), ("x-audit" = json!("none")))
 )]
 async fn get_logo(
     State(state): State<AppState>,
@@ -235,7 +235,7 @@ struct ProactiveMessageList {
     get, path = "/v1/me/widgets/{widget}/proactive-messages", tag = "widget",
     params(("widget" = String, Path, description = "The name of the widget")),
     responses((status = 200, body = ProactiveMessageList)),
-    extensions(("x-permission" = json!("customer")))
+    extensions(("x-permission" = json!("customer")), ("x-audit" = json!("none")))
 )]
 async fn list_proactive_messages(
     State(state): State<AppState>,
@@ -260,7 +260,7 @@ async fn list_proactive_messages(
     post, path = "/v1/widgets/{tenant}/{widget}", tag = "widget", security(()), request_body = VisitorTokenRequest,
     params(("tenant" = String, Path, description = "The tenant ID (`ten_…`)"), ("widget" = String, Path, description = "The name of the widget")),
     responses((status = 200, body = VisitorToken)),
-    extensions(("x-permission" = json!("public")))
+    extensions(("x-permission" = json!("public")), ("x-audit" = json!("none")))
 )]
 pub async fn issue_visitor_token(
     State(state): State<AppState>,
@@ -337,7 +337,7 @@ pub struct WidgetChallenge {
     get, path = "/v1/widgets/{tenant}/{widget}/challenge", tag = "widget", security(()),
     params(("tenant" = String, Path, description = "The tenant ID (`ten_…`)"), ("widget" = String, Path, description = "The name of the widget")),
     responses((status = 200, body = WidgetChallenge)),
-    extensions(("x-permission" = json!("public")))
+    extensions(("x-permission" = json!("public")), ("x-audit" = json!("none")))
 )]
 pub async fn issue_challenge(
     State(state): State<AppState>,

@@ -64,7 +64,7 @@ pub struct ConversionResponse {
 #[utoipa::path(
     post, path = "/v1/me/orders", tag = "feedback", request_body = ConversionRequest,
     responses((status = 200, body = ConversionResponse)),
-    extensions(("x-permission" = json!("customer")))
+    extensions(("x-permission" = json!("customer")), ("x-audit" = json!("none")))
 )]
 pub async fn own_order(
     State(state): State<AppState>,
@@ -86,7 +86,7 @@ pub async fn own_order(
     post, path = "/v1/admin/tenants/{tenant}/contacts/{customer}/orders", tag = "feedback", request_body = ConversionRequest,
     params(("tenant" = String, Path, description = "`ten_…`"), ("customer" = String, Path, description = "The customer's ID")),
     responses((status = 200, body = ConversionResponse)),
-    extensions(("x-permission" = json!("conversations:write")))
+    extensions(("x-permission" = json!("conversations:write")), ("x-audit" = json!("none")))
 )]
 pub async fn order(
     State(state): State<AppState>,

@@ -80,7 +80,10 @@ pub struct ConversationExport {
     params(("conversation" = String, Path, description = "`conv_…`"), ExportParams),
     responses((status = 200, description = "The conversation in the requested format",
         content((ConversationExport = "application/json"), (String = "text/plain"), (Value = "application/vcon+json")))),
-    extensions(("x-permission" = json!("customer | conversations:handle | conversations:read")))
+    extensions(
+        ("x-permission" = json!("customer | conversations:handle | conversations:read")),
+        ("x-audit" = json!("always: export_conversation"))
+    )
 )]
 pub async fn export(
     State(state): State<AppState>,

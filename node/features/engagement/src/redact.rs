@@ -71,7 +71,7 @@ pub struct RedactEntryRequest {
     post, path = "/v1/conversations/{conversation}/entries/{seq}/redact", tag = "messages", request_body = RedactEntryRequest,
     params(("conversation" = String, Path, description = "`conv_…`"), ("seq" = u64, Path, description = "The sequence number of the entry.")),
     responses((status = 200, body = ReceiptBody)),
-    extensions(("x-permission" = json!("data:erase")))
+    extensions(("x-permission" = json!("data:erase")), ("x-audit" = json!("always: redact")))
 )]
 pub async fn redact_entry(
     State(state): State<AppState>,

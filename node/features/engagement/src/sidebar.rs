@@ -67,7 +67,7 @@ pub struct ChannelAccountList {
 /// Returns 403 `forbidden` if the caller is not staff.
 #[utoipa::path(
     get, path = "/v1/channels", tag = "channels", responses((status = 200, body = ChannelAccountList)),
-    extensions(("x-permission" = json!("conversations:handle | conversations:write")))
+    extensions(("x-permission" = json!("conversations:handle | conversations:write")), ("x-audit" = json!("none")))
 )]
 pub async fn accounts(State(state): State<AppState>, Staff(identity): Staff) -> Reply<ChannelAccountList> {
     let all = list_resources(&*state.backend, identity.tenant, ChannelAccount::KIND).await?;
@@ -126,7 +126,10 @@ pub struct ExternalAddress {
     post, path = "/v1/conversations/{conversation}/external-participants", tag = "participants", request_body = ExternalParticipantBody,
     params(("conversation" = String, Path, description = "`conv_…`")),
     responses((status = 200, body = ReceiptBody)),
-    extensions(("x-permission" = json!("conversations:handle | conversations:manage")))
+    extensions(
+        ("x-permission" = json!("conversations:handle | conversations:manage")),
+        ("x-audit" = json!("sometimes: add_external_participant"))
+    )
 )]
 pub async fn set_external_participant(
     State(state): State<AppState>,
@@ -159,6 +162,11 @@ pub async fn set_external_participant(
             Some((reach, customer))
         }
     };
+    if contact.is_some() {
+        state
+            .audit_change(&on.identity, "add_external_participant", on.conversation)
+            .await?;
+    }
     let command = Command::SetExternalParticipant {
         conversation: on.conversation,
         name,
@@ -210,7 +218,10 @@ pub struct IntegrationNoteRequest {
     get, path = "/v1/conversations/{conversation}/integration", tag = "contacts",
     params(("conversation" = String, Path, description = "`conv_…`"), IntegrationParams),
     responses((status = 200, body = IntegrationResponse)),
-    extensions(("x-permission" = json!("conversations:handle | conversations:read")))
+    extensions(
+        ("x-permission" = json!("conversations:handle | conversations:read")),
+        ("x-audit" = json!("sometimes: view"))
+    )
 )]
 pub async fn integration_lookup(
     State(state): State<AppState>,
@@ -238,7 +249,10 @@ pub async fn integration_lookup(
     post, path = "/v1/conversations/{conversation}/integration/notes", tag = "contacts", request_body = IntegrationNoteRequest,
     params(("conversation" = String, Path, description = "`conv_…`")),
     responses((status = 200, body = Empty)),
-    extensions(("x-permission" = json!("conversations:handle | conversations:write")))
+    extensions(
+        ("x-permission" = json!("conversations:handle | conversations:write")),
+        ("x-audit" = json!("always: send_integration_note"))
+    )
 )]
 pub async fn note(
     State(state): State<AppState>,
@@ -251,6 +265,9 @@ pub async fn note(
     let (customer, _) = integrations::customer(&state, identity.tenant, &view).await?;
     let agent = identity.agent();
     let agent = agent.and_then(|agent| state.backend.agent_name(identity.tenant, agent));
+    state
+        .audit_change(&identity, "send_integration_note", conversation)
+        .await?;
     system
         .note(&customer, (&text, &agent.unwrap_or_default()), conversation)
         .await?;
@@ -282,7 +299,7 @@ pub struct SmsSegmentsResponse {
 /// Returns 401 if the request has no valid token.
 #[utoipa::path(
     post, path = "/v1/sms/segments", tag = "channels", request_body = SmsSegmentsRequest, responses((status = 200, body = SmsSegmentsResponse)),
-    extensions(("x-permission" = json!("authenticated")))
+    extensions(("x-permission" = json!("authenticated")), ("x-audit" = json!("none")))
 )]
 pub async fn parts(
     _: Caller,

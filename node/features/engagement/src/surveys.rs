@@ -78,7 +78,7 @@ pub struct SurveyAnswers {
     get, path = "/v1/conversations/{conversation}/survey", tag = "feedback",
     params(("conversation" = String, Path, description = "`conv_…`")),
     responses((status = 200, body = PostChatSurvey)),
-    extensions(("x-permission" = json!("customer")))
+    extensions(("x-permission" = json!("customer")), ("x-audit" = json!("none")))
 )]
 pub async fn post_chat_survey(
     State(state): State<AppState>,
@@ -126,7 +126,7 @@ pub async fn post_chat_survey(
     get, path = "/v1/surveys/{token}", tag = "feedback", security(()),
     params(("token" = String, Path, description = "The survey token, which follows `#` in the survey link")),
     responses((status = 200, body = SurveyPrompt)),
-    extensions(("x-permission" = json!("public")))
+    extensions(("x-permission" = json!("public")), ("x-audit" = json!("none")))
 )]
 pub async fn get(State(state): State<AppState>, PathParams(ticket): PathParams<String>) -> Reply<SurveyPrompt> {
     let (ticket, survey, _) = resolve_token(&state, &ticket).await?;
@@ -145,7 +145,7 @@ pub async fn get(State(state): State<AppState>, PathParams(ticket): PathParams<S
     post, path = "/v1/surveys/{token}", tag = "feedback", security(()), request_body = SurveyAnswers,
     params(("token" = String, Path, description = "The survey token, which follows `#` in the survey link")),
     responses((status = 200, body = ReceiptBody)),
-    extensions(("x-permission" = json!("public")))
+    extensions(("x-permission" = json!("public")), ("x-audit" = json!("none")))
 )]
 pub async fn answer(
     State(state): State<AppState>,

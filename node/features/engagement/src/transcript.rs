@@ -202,7 +202,10 @@ async fn brand(state: &AppState, tenant: TenantId, params: &TranscriptParams) ->
     get, path = "/v1/conversations/{conversation}/transcript", tag = "messages",
     params(("conversation" = String, Path, description = "`conv_…`"), TranscriptParams),
     responses((status = 200, description = "The transcript", body = String, content_type = "text/plain")),
-    extensions(("x-permission" = json!("customer | conversations:handle | conversations:read")))
+    extensions(
+        ("x-permission" = json!("customer | conversations:handle | conversations:read")),
+        ("x-audit" = json!("always: export_conversation"))
+    )
 )]
 async fn download_transcript(
     State(state): State<AppState>,
@@ -239,7 +242,10 @@ async fn download_transcript(
     post, path = "/v1/conversations/{conversation}/transcript", tag = "messages", request_body = EmailTranscriptRequest,
     params(("conversation" = String, Path, description = "`conv_…`")),
     responses((status = 200, body = ReceiptBody)),
-    extensions(("x-permission" = json!("customer | conversations:handle | conversations:write")))
+    extensions(
+        ("x-permission" = json!("customer | conversations:handle | conversations:write")),
+        ("x-audit" = json!("always: email_transcript"))
+    )
 )]
 async fn email_transcript(
     State(state): State<AppState>,

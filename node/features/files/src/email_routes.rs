@@ -33,7 +33,10 @@ pub(crate) fn routes() -> OpenApiRouter<AppState> {
     get, path = "/v1/files/{file}/email-content", tag = "files",
     params(("file" = String, Path, description = "`file_…`")),
     responses((status = 200, body = EmailContent)),
-    extensions(("x-permission" = json!("conversations:handle | conversations:read")))
+    extensions(
+        ("x-permission" = json!("conversations:handle | conversations:read")),
+        ("x-audit" = json!("sometimes: view"))
+    )
 )]
 async fn email_content(
     State(state): State<AppState>,
@@ -66,7 +69,10 @@ struct AttachedEmailParams {
     get, path = "/v1/files/{file}/email", tag = "files",
     params(("file" = String, Path, description = "`file_…`"), AttachedEmailParams),
     responses((status = 200, body = AttachedEmail)),
-    extensions(("x-permission" = json!("conversations:handle | conversations:read")))
+    extensions(
+        ("x-permission" = json!("conversations:handle | conversations:read")),
+        ("x-audit" = json!("read: download_file"))
+    )
 )]
 async fn attached_email(
     State(state): State<AppState>,

@@ -184,7 +184,10 @@ fn with_tus_headers(status: StatusCode, headers: impl IntoIterator<Item = (Heade
     params(("conversation" = String, Path, description = "`conv_…`"), UploadParams),
     request_body(content = Vec<u8>, content_type = "application/octet-stream"),
     responses((status = 201, description = "The file was uploaded, or a resumable upload was started", body = UploadResponse, headers(("Location" = String)))),
-    extensions(("x-permission" = json!("customer | conversations:handle | conversations:write")))
+    extensions(
+        ("x-permission" = json!("customer | conversations:handle | conversations:write")),
+        ("x-audit" = json!("none"))
+    )
 )]
 pub async fn create_upload(
     State(state): State<AppState>,
@@ -491,7 +494,10 @@ async fn own_upload(state: &AppState, identity: &Identity, file: FileId) -> Resu
     head, path = "/v1/files/{file}", tag = "files",
     params(("file" = String, Path, description = "`file_…`")),
     responses((status = 200, description = "`Upload-Offset` is the number of bytes stored", headers(("Upload-Offset" = u64), ("Upload-Length" = u64)))),
-    extensions(("x-permission" = json!("customer | conversations:handle | conversations:write")))
+    extensions(
+        ("x-permission" = json!("customer | conversations:handle | conversations:write")),
+        ("x-audit" = json!("none"))
+    )
 )]
 pub async fn upload_state(
     State(state): State<AppState>,
@@ -536,7 +542,10 @@ pub async fn upload_state(
     params(("file" = String, Path, description = "`file_…`"), ("Upload-Offset" = u64, Header, description = "The byte offset at which the body starts")),
     request_body(content = Vec<u8>, content_type = "application/offset+octet-stream"),
     responses((status = 204, description = "`Upload-Offset` is the number of bytes stored", headers(("Upload-Offset" = u64)))),
-    extensions(("x-permission" = json!("customer | conversations:handle | conversations:write")))
+    extensions(
+        ("x-permission" = json!("customer | conversations:handle | conversations:write")),
+        ("x-audit" = json!("none"))
+    )
 )]
 pub async fn resume_upload(
     State(state): State<AppState>,
@@ -573,7 +582,10 @@ pub async fn resume_upload(
     get, path = "/v1/files/{file}/link", tag = "files",
     params(("file" = String, Path, description = "`file_…`")),
     responses((status = 200, body = FileLink)),
-    extensions(("x-permission" = json!("customer | conversations:handle | conversations:read")))
+    extensions(
+        ("x-permission" = json!("customer | conversations:handle | conversations:read")),
+        ("x-audit" = json!("read: download_file"))
+    )
 )]
 pub async fn link(
     State(state): State<AppState>,
@@ -679,7 +691,7 @@ pub async fn visible_file(state: &AppState, identity: &Identity, file: FileId) -
         (status = 200, description = "The whole file", content_type = "application/octet-stream", body = Vec<u8>),
         (status = 206, description = "The requested byte range", content_type = "application/octet-stream", body = Vec<u8>)
     ),
-    extensions(("x-permission" = json!("public")))
+    extensions(("x-permission" = json!("public")), ("x-audit" = json!("sometimes: download_file")))
 )]
 pub async fn download(
     State(state): State<AppState>,
@@ -712,7 +724,9 @@ pub async fn download(
         }
         None => {
             let Caller(identity) = Caller::from_request_parts(&mut parts, &state).await?;
-            (identity.tenant, visible_file(&state, &identity, file).await?)
+            let head = visible_file(&state, &identity, file).await?;
+            state.audit_read(&identity, "download_file", file.to_string()).await?;
+            (identity.tenant, head)
         }
     };
     let etag = format!(
@@ -915,7 +929,10 @@ fn file_owner(tenant: TenantId, head: &FileHead) -> FileRef {
     delete, path = "/v1/files/{file}", tag = "files",
     params(("file" = String, Path, description = "`file_…`")),
     responses((status = 204, description = "The file or upload was deleted")),
-    extensions(("x-permission" = json!("customer | conversations:handle | conversations:write | data:erase")))
+    extensions(
+        ("x-permission" = json!("customer | conversations:handle | conversations:write | data:erase")),
+        ("x-audit" = json!("sometimes: delete_file"))
+    )
 )]
 pub async fn remove(
     State(state): State<AppState>,

@@ -189,7 +189,7 @@ fn issued(status: StatusCode, key: &ApiKey, secret: String) -> Response {
 /// Returns 404 `unknown_tenant` if the tenant does not exist.
 #[utoipa::path(
     get, path = "/v1/admin/tenants/{tenant}/api-keys", tag = "tenants",
-    extensions(("x-permission" = json!("security:write"))),
+    extensions(("x-permission" = json!("security:write")), ("x-audit" = json!("none"))),
     params(("tenant" = String, Path, description = "The tenant ID (`ten_…`)")),
     responses((status = 200, body = ApiKeyList))
 )]
@@ -222,7 +222,7 @@ pub async fn list_api_keys(
 /// taken, and 422 `invalid` if the name, a team or the expiry time is invalid.
 #[utoipa::path(
     post, path = "/v1/admin/tenants/{tenant}/api-keys", tag = "tenants", request_body = CreateApiKeyRequest,
-    extensions(("x-permission" = json!("security:write"))),
+    extensions(("x-permission" = json!("security:write")), ("x-audit" = json!("always: create_api_key"))),
     params(("tenant" = String, Path, description = "The tenant ID (`ten_…`)")),
     responses((status = 201, body = IssuedApiKey))
 )]
@@ -326,7 +326,7 @@ async fn check_teams(state: &AppState, tenant: TenantId, request: &CreateApiKeyR
 #[utoipa::path(
     post, path = "/v1/admin/tenants/{tenant}/api-keys/{api_key}/rotate", tag = "tenants",
     request_body = RotateApiKeyRequest,
-    extensions(("x-permission" = json!("security:write"))),
+    extensions(("x-permission" = json!("security:write")), ("x-audit" = json!("always: rotate_api_key"))),
     params(
         ("tenant" = String, Path, description = "The tenant ID (`ten_…`)"),
         ("api_key" = String, Path, description = "The API key ID (`key_…`)"),
@@ -389,7 +389,7 @@ pub async fn rotate_api_key(
 /// Returns 404 `unknown_api_key` if the key does not exist.
 #[utoipa::path(
     delete, path = "/v1/admin/tenants/{tenant}/api-keys/{api_key}", tag = "tenants",
-    extensions(("x-permission" = json!("security:write"))),
+    extensions(("x-permission" = json!("security:write")), ("x-audit" = json!("always: revoke_api_key"))),
     params(
         ("tenant" = String, Path, description = "The tenant ID (`ten_…`)"),
         ("api_key" = String, Path, description = "The API key ID (`key_…`)"),

@@ -48,7 +48,7 @@ pub struct StaffTokenResponse {
     post, path = "/v1/admin/tenants/{tenant}/agents/{agent}/token", tag = "settings", request_body = StaffTokenRequest,
     params(("tenant" = String, Path, description = "The tenant ID (`ten_…`)"), ("agent" = String, Path, description = "The agent ID (`agt_…`)")),
     responses((status = 200, body = StaffTokenResponse)),
-    extensions(("x-permission" = json!("members:write")))
+    extensions(("x-permission" = json!("members:write")), ("x-audit" = json!("always: issue_token")))
 )]
 pub async fn issue(
     State(state): State<AppState>,

@@ -138,7 +138,7 @@ async fn write_resource(
     get, path = "/v1/admin/tenants/{tenant}/knowledge/articles/{name}", tag = "knowledge",
     params(("tenant" = String, Path, description = "The ID of the tenant."), ("name" = String, Path, description = "The name of the article.")),
     responses((status = 200, body = EditableArticle)),
-    extensions(("x-permission" = json!("content:write | settings:read")))
+    extensions(("x-permission" = json!("content:write | settings:read")), ("x-audit" = json!("none")))
 )]
 async fn get(
     State(state): State<AppState>,
@@ -173,7 +173,7 @@ struct ArticleDraftRequest {
     put, path = "/v1/admin/tenants/{tenant}/knowledge/articles/{name}/draft", tag = "knowledge", request_body = ArticleDraftRequest,
     params(("tenant" = String, Path, description = "The ID of the tenant."), ("name" = String, Path, description = "The name of the article.")),
     responses((status = 200, body = EditableArticle)),
-    extensions(("x-permission" = json!("content:write")))
+    extensions(("x-permission" = json!("content:write")), ("x-audit" = json!("none")))
 )]
 async fn save_draft(
     State(state): State<AppState>,
@@ -217,7 +217,7 @@ async fn save_draft(
     delete, path = "/v1/admin/tenants/{tenant}/knowledge/articles/{name}/draft", tag = "knowledge",
     params(("tenant" = String, Path, description = "The ID of the tenant."), ("name" = String, Path, description = "The name of the article.")),
     responses((status = 200, body = Empty)),
-    extensions(("x-permission" = json!("content:write")))
+    extensions(("x-permission" = json!("content:write")), ("x-audit" = json!("none")))
 )]
 async fn discard_draft(
     State(state): State<AppState>,
@@ -248,7 +248,7 @@ struct ArticlePublishRequest {
     post, path = "/v1/admin/tenants/{tenant}/knowledge/articles/{name}/publish", tag = "knowledge", request_body = ArticlePublishRequest,
     params(("tenant" = String, Path, description = "The ID of the tenant."), ("name" = String, Path, description = "The name of the article.")),
     responses((status = 200, body = EditableArticle)),
-    extensions(("x-permission" = json!("content:write")))
+    extensions(("x-permission" = json!("content:write")), ("x-audit" = json!("always: change_resources")))
 )]
 async fn publish(
     State(state): State<AppState>,
@@ -294,7 +294,7 @@ struct ArticleUnpublishRequest {}
     post, path = "/v1/admin/tenants/{tenant}/knowledge/articles/{name}/unpublish", tag = "knowledge", request_body = ArticleUnpublishRequest,
     params(("tenant" = String, Path, description = "The ID of the tenant."), ("name" = String, Path, description = "The name of the article.")),
     responses((status = 200, body = EditableArticle)),
-    extensions(("x-permission" = json!("content:write")))
+    extensions(("x-permission" = json!("content:write")), ("x-audit" = json!("always: change_resources")))
 )]
 async fn unpublish(
     State(state): State<AppState>,
@@ -326,7 +326,7 @@ async fn unpublish(
     delete, path = "/v1/admin/tenants/{tenant}/knowledge/articles/{name}", tag = "knowledge",
     params(("tenant" = String, Path, description = "The ID of the tenant."), ("name" = String, Path, description = "The name of the article.")),
     responses((status = 200, body = Empty)),
-    extensions(("x-permission" = json!("content:write")))
+    extensions(("x-permission" = json!("content:write")), ("x-audit" = json!("sometimes: change_resources")))
 )]
 async fn delete(
     State(state): State<AppState>,

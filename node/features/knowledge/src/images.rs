@@ -84,7 +84,7 @@ struct ArticleImage {
     post, path = "/v1/admin/tenants/{tenant}/knowledge/images", tag = "knowledge", request_body = ArticleImageUpload,
     params(("tenant" = String, Path, description = "The ID of the tenant.")),
     responses((status = 200, body = ArticleImage)),
-    extensions(("x-permission" = json!("content:write")))
+    extensions(("x-permission" = json!("content:write")), ("x-audit" = json!("request: upload_article_image")))
 )]
 async fn upload(
     State(state): State<AppState>,
@@ -110,7 +110,7 @@ async fn upload(
     delete, path = "/v1/admin/tenants/{tenant}/knowledge/images/{id}", tag = "knowledge",
     params(("tenant" = String, Path, description = "The ID of the tenant."), ("id" = String, Path, description = "The last segment of the image's path.")),
     responses((status = 200, body = Empty)),
-    extensions(("x-permission" = json!("content:write")))
+    extensions(("x-permission" = json!("content:write")), ("x-audit" = json!("always: delete_article_image")))
 )]
 async fn delete(
     State(state): State<AppState>,

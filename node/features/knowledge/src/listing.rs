@@ -153,7 +153,7 @@ fn select(mut articles: Vec<ArticleSummary>, params: &ArticleListParams, limit: 
     get, path = "/v1/admin/tenants/{tenant}/knowledge/articles", tag = "knowledge",
     params(("tenant" = String, Path, description = "The ID of the tenant."), ArticleListParams),
     responses((status = 200, body = ArticleList)),
-    extensions(("x-permission" = json!("content:write | settings:read")))
+    extensions(("x-permission" = json!("content:write | settings:read")), ("x-audit" = json!("none")))
 )]
 async fn list(
     State(state): State<AppState>,
@@ -192,7 +192,7 @@ struct HelpCenterStatus {
     get, path = "/v1/admin/tenants/{tenant}/knowledge/help-center", tag = "knowledge",
     params(("tenant" = String, Path, description = "The ID of the tenant.")),
     responses((status = 200, body = HelpCenterStatus)),
-    extensions(("x-permission" = json!("content:write | settings:read")))
+    extensions(("x-permission" = json!("content:write | settings:read")), ("x-audit" = json!("none")))
 )]
 async fn status(
     State(state): State<AppState>,

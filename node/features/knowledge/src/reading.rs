@@ -57,7 +57,7 @@ struct ArticleContent {
     get, path = "/v1/articles/{name}/content", tag = "knowledge",
     params(("name" = String, Path, description = "The name of the article."), ArticleContentParams),
     responses((status = 200, body = ArticleContent)),
-    extensions(("x-permission" = json!("authenticated")))
+    extensions(("x-permission" = json!("authenticated")), ("x-audit" = json!("none")))
 )]
 async fn get(
     State(state): State<AppState>,

@@ -86,7 +86,7 @@ struct ArticleVote {
 /// Returns 404 `unknown_article` if the article does not exist, or if a customer votes on an internal article.
 #[utoipa::path(
     post, path = "/v1/articles/votes", tag = "knowledge", request_body = ArticleVote, responses((status = 200, body = Empty)),
-    extensions(("x-permission" = json!("authenticated")))
+    extensions(("x-permission" = json!("authenticated")), ("x-audit" = json!("none")))
 )]
 async fn create(
     State(state): State<AppState>,
@@ -118,7 +118,7 @@ struct ArticleVotesParams {
     get, path = "/v1/admin/tenants/{tenant}/articles/votes", tag = "knowledge",
     params(("tenant" = String, Path, description = "The ID of the tenant."), ArticleVotesParams),
     responses((status = 200, body = ArticleVotes)),
-    extensions(("x-permission" = json!("reports:read | content:write")))
+    extensions(("x-permission" = json!("reports:read | content:write")), ("x-audit" = json!("none")))
 )]
 async fn get(
     State(state): State<AppState>,

@@ -64,7 +64,7 @@ pub(crate) fn router() -> OpenApiRouter<AppState> {
 #[utoipa::path(
     get, path = "/v1/quality/scorecards", tag = "quality",
     responses((status = 200, body = CurrentScorecards)),
-    extensions(("x-permission" = json!("quality:review | quality:manage")))
+    extensions(("x-permission" = json!("quality:review | quality:manage")), ("x-audit" = json!("none")))
 )]
 async fn list_current_scorecards(State(state): State<AppState>, Caller(caller): Caller) -> Reply<CurrentScorecards> {
     let stored = list_resources(&*state.backend, caller.tenant, Scorecard::KIND).await?;

@@ -251,7 +251,10 @@ pub fn to_csv(rows: &[ReportRow]) -> Result<Vec<u8>, csv::Error> {
     get, path = "/v1/reports", tag = "reports", params(ReportParams),
     responses((status = 200, description = "The report as JSON, or as CSV with the field names as column headers.",
         content((Report = "application/json"), (String = "text/csv")))),
-    extensions(("x-permission" = json!("conversations:handle | reports:read")))
+    extensions(
+        ("x-permission" = json!("conversations:handle | reports:read")),
+        ("x-audit" = json!("sometimes: export_report"))
+    )
 )]
 async fn report(
     State(state): State<AppState>,
@@ -306,7 +309,7 @@ async fn report(
 /// Returns `forbidden` if the caller is not a supervisor.
 #[utoipa::path(
     get, path = "/v1/reports/live", tag = "reports", responses((status = 200, body = LiveBody)),
-    extensions(("x-permission" = json!("reports:read")))
+    extensions(("x-permission" = json!("reports:read")), ("x-audit" = json!("none")))
 )]
 async fn live(State(state): State<AppState>, Caller(identity): Caller) -> Reply<LiveBody> {
     let live = state
@@ -324,7 +327,7 @@ async fn live(State(state): State<AppState>, Caller(identity): Caller) -> Reply<
 #[utoipa::path(
     get, path = "/v1/reports/wallboard", tag = "reports",
     responses((status = 200, body = Wallboard)),
-    extensions(("x-permission" = json!("reports:read")))
+    extensions(("x-permission" = json!("reports:read")), ("x-audit" = json!("none")))
 )]
 async fn own_wallboard(State(state): State<AppState>, Caller(identity): Caller) -> Result<Response, Problem> {
     wallboard::wallboard_response(&state, &identity).await
@@ -341,7 +344,7 @@ async fn own_wallboard(State(state): State<AppState>, Caller(identity): Caller) 
 #[utoipa::path(
     get, path = "/v1/reports/intraday", tag = "reports", params(IntradayParams),
     responses((status = 200, body = IntradayReport)),
-    extensions(("x-permission" = json!("reports:read")))
+    extensions(("x-permission" = json!("reports:read")), ("x-audit" = json!("none")))
 )]
 async fn own_intraday(
     State(state): State<AppState>,
@@ -363,7 +366,7 @@ async fn own_intraday(
 #[utoipa::path(
     post, path = "/v1/reports/replay", tag = "reports", request_body = ReplayRequest,
     responses((status = 200, body = ReplayResponse)),
-    extensions(("x-permission" = json!("reports:read")))
+    extensions(("x-permission" = json!("reports:read")), ("x-audit" = json!("none")))
 )]
 async fn own_replay(
     State(state): State<AppState>,

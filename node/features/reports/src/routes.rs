@@ -49,7 +49,7 @@ pub(crate) fn admin() -> OpenApiRouter<AppState> {
     get, path = "/v1/reports/summary", tag = "reports", params(SummaryParams),
     responses((status = 200, description = "The report as JSON or CSV.",
         content((ReportSummary = "application/json"), (String = "text/csv")))),
-    extensions(("x-permission" = json!("reports:read")))
+    extensions(("x-permission" = json!("reports:read")), ("x-audit" = json!("sometimes: export_report")))
 )]
 async fn report_summary(
     State(state): State<AppState>,
@@ -83,7 +83,7 @@ async fn report_summary(
 #[utoipa::path(
     get, path = "/v1/reports/conversations", tag = "reports", params(ListParams),
     responses((status = 200, body = ReportConversationPage)),
-    extensions(("x-permission" = json!("reports:read")))
+    extensions(("x-permission" = json!("reports:read")), ("x-audit" = json!("read: read_report_rows")))
 )]
 async fn report_conversations(
     State(state): State<AppState>,
@@ -104,7 +104,7 @@ async fn report_conversations(
 #[utoipa::path(
     get, path = "/v1/reports/agent-intervals", tag = "reports", params(IntervalParams),
     responses((status = 200, body = AgentIntervalPage)),
-    extensions(("x-permission" = json!("reports:read")))
+    extensions(("x-permission" = json!("reports:read")), ("x-audit" = json!("read: read_report_rows")))
 )]
 async fn report_agent_intervals(
     State(state): State<AppState>,
@@ -132,7 +132,7 @@ struct ReportScheduleStatus {
     get, path = "/v1/admin/tenants/{tenant}/report-schedules/{name}", tag = "reports",
     params(("tenant" = String, Path, description = "The ID of the tenant."), ("name" = String, Path, description = "The name of the `report_schedule` resource.")),
     responses((status = 200, body = ReportScheduleStatus)),
-    extensions(("x-permission" = json!("settings:read")))
+    extensions(("x-permission" = json!("settings:read")), ("x-audit" = json!("none")))
 )]
 async fn report_schedule_status(
     State(state): State<AppState>,
@@ -162,7 +162,7 @@ struct SendReportRequest {}
     post, path = "/v1/admin/tenants/{tenant}/report-schedules/{name}/send", tag = "reports", request_body = SendReportRequest,
     params(("tenant" = String, Path, description = "The ID of the tenant."), ("name" = String, Path, description = "The name of the `report_schedule` resource.")),
     responses((status = 200, body = ReportDelivery)),
-    extensions(("x-permission" = json!("settings:write")))
+    extensions(("x-permission" = json!("settings:write")), ("x-audit" = json!("always: export_report")))
 )]
 async fn send_scheduled_report(
     State(state): State<AppState>,

@@ -37,7 +37,7 @@ struct StreamStatusList {
     get, path = "/v1/admin/tenants/{tenant}/streams", tag = "webhooks",
     params(("tenant" = String, Path, description = "`ten_…`")),
     responses((status = 200, body = StreamStatusList)),
-    extensions(("x-permission" = json!("settings:read")))
+    extensions(("x-permission" = json!("settings:read")), ("x-audit" = json!("none")))
 )]
 async fn list_streams(
     State(state): State<AppState>,
@@ -59,7 +59,7 @@ async fn list_streams(
     post, path = "/v1/admin/tenants/{tenant}/streams/{name}/replay", tag = "webhooks", request_body = RedeliveryRequest,
     params(("tenant" = String, Path, description = "`ten_…`"), ("name" = String, Path, description = "The name of the stream")),
     responses((status = 200, body = ReceiptBody)),
-    extensions(("x-permission" = json!("settings:write")))
+    extensions(("x-permission" = json!("settings:write")), ("x-audit" = json!("request: replay_deliveries")))
 )]
 async fn replay_stream(
     State(state): State<AppState>,

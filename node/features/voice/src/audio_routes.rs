@@ -52,7 +52,7 @@ fn wav_response(wav: Bytes) -> Response {
     post, path = "/v1/voice-lines/{tenant}/{line}/voicemails", tag = "channels", request_body = NewVoicemail,
     params(("tenant" = String, Path, description = "The ID of the tenant."), ("line" = String, Path, description = "The name of the voice line.")),
     responses((status = 200, body = StartedVoicemail)),
-    extensions(("x-permission" = json!("public")))
+    extensions(("x-permission" = json!("public")), ("x-audit" = json!("none")))
 )]
 async fn start_voicemail(
     line: AuthenticatedLine,
@@ -72,7 +72,7 @@ async fn start_voicemail(
     get, path = "/v1/voice-lines/{tenant}/{line}/voicemail-greeting", tag = "channels",
     params(("tenant" = String, Path, description = "The ID of the tenant."), ("line" = String, Path, description = "The name of the voice line.")),
     responses((status = 200, body = Vec<u8>, content_type = "audio/wav"), (status = 204)),
-    extensions(("x-permission" = json!("public")))
+    extensions(("x-permission" = json!("public")), ("x-audit" = json!("none")))
 )]
 async fn voicemail_greeting(line: AuthenticatedLine) -> Result<Response, Problem> {
     let wav = match line.settings.voicemail.as_ref().and_then(|it| it.greeting.as_deref()) {
@@ -108,7 +108,10 @@ struct CallRecordingUpdate {
     put, path = "/v1/conversations/{conversation}/recording", tag = "conversations", request_body = CallRecordingUpdate,
     params(("conversation" = String, Path, description = "The ID of the conversation.")),
     responses((status = 204)),
-    extensions(("x-permission" = json!("conversations:handle")))
+    extensions(
+        ("x-permission" = json!("conversations:handle")),
+        ("x-audit" = json!("always: pause_recording | resume_recording"))
+    )
 )]
 async fn update_call_recording(
     State(state): State<AppState>,
@@ -169,7 +172,7 @@ struct SpeechPreview {
     post, path = "/v1/admin/tenants/{tenant}/speech/try", tag = "channels", request_body = SpeechPreview,
     params(("tenant" = String, Path, description = "The ID of the tenant.")),
     responses((status = 200, body = Vec<u8>, content_type = "audio/wav")),
-    extensions(("x-permission" = json!("settings:write")))
+    extensions(("x-permission" = json!("settings:write")), ("x-audit" = json!("none")))
 )]
 async fn preview_speech(
     State(state): State<AppState>,

@@ -77,7 +77,7 @@ pub(crate) fn routes() -> OpenApiRouter<engine::AppState> {
     post, path = "/v1/voice-lines/{tenant}/{line}/heartbeat", tag = "channels", request_body = BridgeHeartbeat,
     params(("tenant" = String, Path, description = "The ID of the tenant."), ("line" = String, Path, description = "The name of the voice line.")),
     responses((status = 200, body = AssignedCalls)),
-    extensions(("x-permission" = json!("public")))
+    extensions(("x-permission" = json!("public")), ("x-audit" = json!("none")))
 )]
 async fn bridge_heartbeat(
     line: AuthenticatedLine,

@@ -78,7 +78,7 @@ impl FromRequestParts<AppState> for AuthenticatedLine {
     post, path = "/v1/voice-lines/{tenant}/{line}/calls", tag = "channels", request_body = CallReport,
     params(("tenant" = String, Path, description = "The ID of the tenant."), ("line" = String, Path, description = "The name of the voice line.")),
     responses((status = 200, body = CallPlan)),
-    extensions(("x-permission" = json!("public")))
+    extensions(("x-permission" = json!("public")), ("x-audit" = json!("none")))
 )]
 pub async fn report(mut line: AuthenticatedLine, JsonBody(report): JsonBody<CallReport>) -> Reply<CallPlan> {
     line.report(&report).await.map(axum::Json)
@@ -108,7 +108,7 @@ pub struct PlanChangesParams {
     get, path = "/v1/voice-lines/{tenant}/{line}/changes", tag = "channels",
     params(("tenant" = String, Path, description = "The ID of the tenant."), ("line" = String, Path, description = "The name of the voice line."), PlanChangesParams),
     responses((status = 204)),
-    extensions(("x-permission" = json!("public")))
+    extensions(("x-permission" = json!("public")), ("x-audit" = json!("none")))
 )]
 pub async fn changes(
     line: AuthenticatedLine,
@@ -154,7 +154,7 @@ pub struct RecordingParams {
     params(("tenant" = String, Path, description = "The ID of the tenant."), ("line" = String, Path, description = "The name of the voice line."), RecordingParams),
     request_body(content = Vec<u8>, content_type = "application/octet-stream"),
     responses((status = 204)),
-    extensions(("x-permission" = json!("public")))
+    extensions(("x-permission" = json!("public")), ("x-audit" = json!("none")))
 )]
 pub async fn recording(
     line: AuthenticatedLine,

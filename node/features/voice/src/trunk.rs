@@ -48,7 +48,7 @@ async fn settings(state: &AppState, tenant: TenantId, name: &str) -> Result<Voic
     get, path = "/v1/admin/tenants/{tenant}/voice-lines/{name}/configuration", tag = "channels",
     params(("tenant" = String, Path, description = "The ID of the tenant."), ("name" = String, Path, description = "The name of the voice line.")),
     responses((status = 200, body = VoiceConfiguration)),
-    extensions(("x-permission" = json!("settings:read")))
+    extensions(("x-permission" = json!("settings:read")), ("x-audit" = json!("none")))
 )]
 async fn voice_line_configuration(
     State(state): State<AppState>,
@@ -124,7 +124,7 @@ async fn probe(state: &AppState, tenant: TenantId, line: &str, bridge: BridgeRec
     get, path = "/v1/admin/tenants/{tenant}/voice-lines/{name}/health", tag = "channels",
     params(("tenant" = String, Path, description = "The ID of the tenant."), ("name" = String, Path, description = "The name of the voice line.")),
     responses((status = 200, body = VoiceLineHealth)),
-    extensions(("x-permission" = json!("settings:read")))
+    extensions(("x-permission" = json!("settings:read")), ("x-audit" = json!("none")))
 )]
 async fn voice_line_health(
     State(state): State<AppState>,
@@ -172,7 +172,7 @@ struct TestCallRequest {
     post, path = "/v1/admin/tenants/{tenant}/voice-lines/{name}/test-call", tag = "channels", request_body = TestCallRequest,
     params(("tenant" = String, Path, description = "The ID of the tenant."), ("name" = String, Path, description = "The name of the voice line.")),
     responses((status = 200, body = TestCall)),
-    extensions(("x-permission" = json!("settings:write")))
+    extensions(("x-permission" = json!("settings:write")), ("x-audit" = json!("request: test_connection")))
 )]
 async fn place_test_call(
     State(state): State<AppState>,

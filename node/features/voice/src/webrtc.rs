@@ -84,7 +84,7 @@ fn browser_call<'v>(state: &AppState, identity: &Identity, view: &'v Conversatio
     get, path = "/v1/conversations/{conversation}/call", tag = "conversations",
     params(("conversation" = String, Path, description = "The ID of the conversation.")),
     responses((status = 200, body = CallSetup)),
-    extensions(("x-permission" = json!("customer | conversations:handle")))
+    extensions(("x-permission" = json!("customer | conversations:handle")), ("x-audit" = json!("none")))
 )]
 pub async fn setup(
     State(state): State<AppState>,
@@ -146,7 +146,7 @@ pub async fn setup(
     post, path = "/v1/conversations/{conversation}/softphone", tag = "conversations", request_body = SessionDescription,
     params(("conversation" = String, Path, description = "The ID of the conversation.")),
     responses((status = 200, body = SessionDescription)),
-    extensions(("x-permission" = json!("conversations:handle")))
+    extensions(("x-permission" = json!("conversations:handle")), ("x-audit" = json!("none")))
 )]
 pub async fn softphone(
     State(state): State<AppState>,

@@ -245,7 +245,7 @@ fn parse_cursor(feed: &Feed, cursor: &str) -> Result<u64, Problem> {
     get, path = "/v1/admin/tenants/{tenant}/webhooks", tag = "webhooks",
     params(("tenant" = String, Path, description = "`ten_…`")),
     responses((status = 200, body = WebhookStatusList)),
-    extensions(("x-permission" = json!("settings:read")))
+    extensions(("x-permission" = json!("settings:read")), ("x-audit" = json!("none")))
 )]
 pub async fn list(
     State(state): State<AppState>,
@@ -267,7 +267,7 @@ pub async fn list(
     get, path = "/v1/admin/tenants/{tenant}/channels", tag = "channels",
     params(("tenant" = String, Path, description = "`ten_…`")),
     responses((status = 200, body = ChannelStatusList)),
-    extensions(("x-permission" = json!("settings:read")))
+    extensions(("x-permission" = json!("settings:read")), ("x-audit" = json!("none")))
 )]
 pub async fn channels(
     State(state): State<AppState>,
@@ -371,7 +371,7 @@ pub async fn statuses(state: &AppState, tenant: TenantId, kind: &str) -> Result<
         ("tenant" = String, Path, description = "`ten_…`"), ("name" = String, Path, description = "The name of the webhook"), DeliveryListParams
     ),
     responses((status = 200, body = DeliveryPage)),
-    extensions(("x-permission" = json!("settings:read")))
+    extensions(("x-permission" = json!("settings:read")), ("x-audit" = json!("none")))
 )]
 pub async fn deliveries(
     State(state): State<AppState>,
@@ -435,7 +435,7 @@ pub async fn deliveries(
     post, path = "/v1/admin/tenants/{tenant}/webhooks/{name}/replay", tag = "webhooks", request_body = RedeliveryRequest,
     params(("tenant" = String, Path, description = "`ten_…`"), ("name" = String, Path, description = "The name of the webhook")),
     responses((status = 200, body = ReceiptBody)),
-    extensions(("x-permission" = json!("settings:write")))
+    extensions(("x-permission" = json!("settings:write")), ("x-audit" = json!("request: replay_deliveries")))
 )]
 pub async fn replay(
     State(state): State<AppState>,
@@ -459,7 +459,7 @@ pub async fn replay(
     post, path = "/v1/admin/tenants/{tenant}/channels/{name}/replay", tag = "channels", request_body = RedeliveryRequest,
     params(("tenant" = String, Path, description = "`ten_…`"), ("name" = String, Path, description = "The name of the channel account")),
     responses((status = 200, body = ReceiptBody)),
-    extensions(("x-permission" = json!("settings:write")))
+    extensions(("x-permission" = json!("settings:write")), ("x-audit" = json!("request: replay_deliveries")))
 )]
 pub async fn replay_channel(
     State(state): State<AppState>,

@@ -71,7 +71,7 @@ pub(crate) fn routes() -> OpenApiRouter<AppState> {
 #[utoipa::path(
     get, path = "/v1/workforce/me/calendar", tag = "workforce",
     responses((status = 200, body = ShiftCalendar)),
-    extensions(("x-permission" = json!("conversations:handle")))
+    extensions(("x-permission" = json!("conversations:handle")), ("x-audit" = json!("none")))
 )]
 async fn subscription(State(state): State<AppState>, Caller(identity): Caller) -> Reply<ShiftCalendar> {
     let key = own_agent(&identity)?.to_string();
@@ -88,7 +88,7 @@ async fn subscription(State(state): State<AppState>, Caller(identity): Caller) -
 #[utoipa::path(
     post, path = "/v1/workforce/me/calendar", tag = "workforce", request_body = NewShiftCalendar,
     responses((status = 200, body = ShiftCalendar)),
-    extensions(("x-permission" = json!("conversations:handle")))
+    extensions(("x-permission" = json!("conversations:handle")), ("x-audit" = json!("request: create_calendar_link")))
 )]
 async fn subscribe(
     State(state): State<AppState>,
@@ -119,7 +119,7 @@ async fn subscribe(
 #[utoipa::path(
     delete, path = "/v1/workforce/me/calendar", tag = "workforce",
     responses((status = 204, description = "The URL no longer works.")),
-    extensions(("x-permission" = json!("conversations:handle")))
+    extensions(("x-permission" = json!("conversations:handle")), ("x-audit" = json!("request: revoke_calendar_link")))
 )]
 async fn revoke(State(state): State<AppState>, Caller(identity): Caller) -> Result<StatusCode, Problem> {
     let key = own_agent(&identity)?.to_string();
@@ -138,7 +138,7 @@ async fn revoke(State(state): State<AppState>, Caller(identity): Caller) -> Resu
     get, path = "/v1/workforce/calendars/{token}", tag = "workforce", security(()),
     params(("token" = String, Path, description = "The last segment of the subscription's URL.")),
     responses((status = 200, description = "The calendar.", body = String, content_type = "text/calendar")),
-    extensions(("x-permission" = json!("public")))
+    extensions(("x-permission" = json!("public")), ("x-audit" = json!("none")))
 )]
 async fn feed(State(state): State<AppState>, PathParams(token): PathParams<String>) -> Result<Response, Problem> {
     let unknown = || {

@@ -102,7 +102,7 @@ pub(crate) async fn load(
 #[utoipa::path(
     get, path = "/v1/workforce/me/schedule", tag = "workforce", params(ScheduleParams),
     responses((status = 200, body = MySchedule)),
-    extensions(("x-permission" = json!("conversations:handle")))
+    extensions(("x-permission" = json!("conversations:handle")), ("x-audit" = json!("none")))
 )]
 async fn get_schedule(
     State(state): State<AppState>,
@@ -123,7 +123,7 @@ async fn get_schedule(
 #[utoipa::path(
     get, path = "/v1/workforce/me/preferences", tag = "workforce",
     responses((status = 200, body = MyPreferences)),
-    extensions(("x-permission" = json!("conversations:handle")))
+    extensions(("x-permission" = json!("conversations:handle")), ("x-audit" = json!("none")))
 )]
 async fn get_preferences(State(state): State<AppState>, Caller(identity): Caller) -> Reply<MyPreferences> {
     MyPreferences::load(&state, identity.tenant, own_agent(&identity)?)
@@ -137,7 +137,7 @@ async fn get_preferences(State(state): State<AppState>, Caller(identity): Caller
 #[utoipa::path(
     put, path = "/v1/workforce/me/preferences", tag = "workforce", request_body = ShiftPreferences,
     responses((status = 200, body = MyPreferences)),
-    extensions(("x-permission" = json!("conversations:handle")))
+    extensions(("x-permission" = json!("conversations:handle")), ("x-audit" = json!("none")))
 )]
 async fn put_preferences(
     State(state): State<AppState>,

@@ -53,7 +53,7 @@ pub struct AgentListParams {
     get, path = "/v1/admin/tenants/{tenant}/agents", tag = "settings",
     params(("tenant" = String, Path, description = "The ID of the tenant."), AgentListParams),
     responses((status = 200, body = AgentPage)),
-    extensions(("x-permission" = json!("members:read")))
+    extensions(("x-permission" = json!("members:read")), ("x-audit" = json!("none")))
 )]
 pub async fn list(
     State(state): State<AppState>,
@@ -82,7 +82,7 @@ pub async fn list(
     get, path = "/v1/admin/tenants/{tenant}/agents/{agent}", tag = "settings",
     params(("tenant" = String, Path, description = "The ID of the tenant."), ("agent" = String, Path, description = "The ID of the agent.")),
     responses((status = 200, body = Agent)),
-    extensions(("x-permission" = json!("members:read")))
+    extensions(("x-permission" = json!("members:read")), ("x-audit" = json!("none")))
 )]
 pub async fn get(
     State(state): State<AppState>,
@@ -144,7 +144,7 @@ async fn check_routable(
         ("tenant" = String, Path, description = "The ID of the tenant."), ("agent" = String, Path, description = "The ID of the agent."), SaveAgentParams
     ),
     responses((status = 200, body = ReceiptBody)),
-    extensions(("x-permission" = json!("members:write")))
+    extensions(("x-permission" = json!("members:write")), ("x-audit" = json!("always: put_agent")))
 )]
 pub async fn put(
     State(state): State<AppState>,
@@ -176,7 +176,7 @@ pub async fn put(
         ("tenant" = String, Path, description = "The ID of the tenant."), ("agent" = String, Path, description = "The ID of the agent."), SaveAgentParams
     ),
     responses((status = 200, body = ReceiptBody)),
-    extensions(("x-permission" = json!("members:write")))
+    extensions(("x-permission" = json!("members:write")), ("x-audit" = json!("always: remove_agent")))
 )]
 pub async fn remove(
     State(state): State<AppState>,
@@ -212,7 +212,7 @@ pub struct AccessBody {
     get, path = "/v1/admin/tenants/{tenant}/agents/{agent}/access", tag = "settings",
     params(("tenant" = String, Path, description = "The ID of the tenant."), ("agent" = String, Path, description = "The ID of the agent.")),
     responses((status = 200, body = AccessBody)),
-    extensions(("x-permission" = json!("members:read")))
+    extensions(("x-permission" = json!("members:read")), ("x-audit" = json!("none")))
 )]
 pub async fn get_access(
     State(state): State<AppState>,
@@ -235,7 +235,10 @@ pub async fn get_access(
     put, path = "/v1/admin/tenants/{tenant}/agents/{agent}/access", tag = "settings", request_body = AccessBody,
     params(("tenant" = String, Path, description = "The ID of the tenant."), ("agent" = String, Path, description = "The ID of the agent.")),
     responses((status = 200, body = AccessBody)),
-    extensions(("x-permission" = json!("members:write")))
+    extensions(
+        ("x-permission" = json!("members:write")),
+        ("x-audit" = json!("sometimes: disable_agent | enable_agent"))
+    )
 )]
 pub async fn put_access(
     State(state): State<AppState>,

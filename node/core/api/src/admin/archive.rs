@@ -35,7 +35,7 @@ fn archive_of(state: &AppState) -> Result<&Archive, EngineError> {
 #[utoipa::path(
     get, path = "/v1/admin/archive", tag = "cluster",
     responses((status = 200, body = ArchiveStatus)),
-    extensions(("x-permission" = json!("operator")))
+    extensions(("x-permission" = json!("operator")), ("x-audit" = json!("none")))
 )]
 pub async fn archive_status(State(state): State<AppState>, _: Administrator) -> Reply<ArchiveStatus> {
     Ok(axum::Json(archive_of(&state)?.status().await))
@@ -51,7 +51,7 @@ pub async fn archive_status(State(state): State<AppState>, _: Administrator) -> 
 #[utoipa::path(
     post, path = "/v1/admin/archive/seal", tag = "cluster", request_body = EmptyRequest,
     responses((status = 200, body = ArchiveStatus)),
-    extensions(("x-permission" = json!("operator")))
+    extensions(("x-permission" = json!("operator")), ("x-audit" = json!("none")))
 )]
 pub async fn seal_archive(
     State(state): State<AppState>,
@@ -72,7 +72,7 @@ pub async fn seal_archive(
 #[utoipa::path(
     post, path = "/v1/admin/archive/scrub", tag = "cluster", request_body = EmptyRequest,
     responses((status = 200, body = ArchiveStatus)),
-    extensions(("x-permission" = json!("operator")))
+    extensions(("x-permission" = json!("operator")), ("x-audit" = json!("none")))
 )]
 pub async fn scrub_archive(
     State(state): State<AppState>,

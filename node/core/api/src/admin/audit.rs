@@ -49,7 +49,7 @@ pub struct AuditLogParams {
     get, path = "/v1/admin/tenants/{tenant}/audit", tag = "tenants",
     params(("tenant" = String, Path, description = "The ID of the tenant."), AuditLogParams),
     responses((status = 200, description = "JSON Lines, with one audit record per line.", content_type = "application/jsonl", body = String)),
-    extensions(("x-permission" = json!("audit:read")))
+    extensions(("x-permission" = json!("audit:read")), ("x-audit" = json!("none")))
 )]
 pub async fn audit(
     State(state): State<AppState>,

@@ -50,7 +50,7 @@ pub struct BackupIndexParams {
 #[utoipa::path(
     get, path = "/v1/admin/cluster/backup-index", tag = "cluster", params(BackupIndexParams),
     responses((status = 200, content_type = "application/octet-stream", body = Vec<u8>)),
-    extensions(("x-permission" = json!("operator")))
+    extensions(("x-permission" = json!("operator")), ("x-audit" = json!("none")))
 )]
 pub async fn backup_index(
     State(state): State<AppState>,
@@ -100,7 +100,7 @@ pub struct BackupIndexChunkParams {
 #[utoipa::path(
     get, path = "/v1/admin/cluster/backup-index-chunk", tag = "cluster", params(BackupIndexChunkParams),
     responses((status = 200, content_type = "application/octet-stream", body = Vec<u8>)),
-    extensions(("x-permission" = json!("operator")))
+    extensions(("x-permission" = json!("operator")), ("x-audit" = json!("none")))
 )]
 pub async fn backup_index_chunk(
     State(state): State<AppState>,

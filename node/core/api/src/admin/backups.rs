@@ -44,7 +44,7 @@ pub struct BackupList {
 #[utoipa::path(
     get, path = "/v1/admin/cluster/backups", tag = "cluster",
     responses((status = 200, body = BackupList)),
-    extensions(("x-permission" = json!("operator")))
+    extensions(("x-permission" = json!("operator")), ("x-audit" = json!("none")))
 )]
 pub async fn list_backups(State(state): State<AppState>, _: Administrator) -> Reply<BackupList> {
     let metadata = state.backend.metadata();
@@ -64,7 +64,7 @@ pub async fn list_backups(State(state): State<AppState>, _: Administrator) -> Re
 #[utoipa::path(
     post, path = "/v1/admin/cluster/backups", tag = "cluster", request_body = BackupRun,
     responses((status = 204)),
-    extensions(("x-permission" = json!("operator")))
+    extensions(("x-permission" = json!("operator")), ("x-audit" = json!("none")))
 )]
 pub async fn record_backup(
     State(state): State<AppState>,

@@ -29,7 +29,7 @@ pub fn routes() -> OpenApiRouter<AppState> {
 #[utoipa::path(
     get, path = "/v1/admin/cluster/balance", tag = "cluster",
     responses((status = 200, body = BalancePlan)),
-    extensions(("x-permission" = json!("operator")))
+    extensions(("x-permission" = json!("operator")), ("x-audit" = json!("none")))
 )]
 pub async fn balance_plan(State(state): State<AppState>, _: Administrator) -> Reply<BalancePlan> {
     let survey = state.backend.survey_load().await;
@@ -46,7 +46,7 @@ pub async fn balance_plan(State(state): State<AppState>, _: Administrator) -> Re
 #[utoipa::path(
     get, path = "/v1/admin/cluster/balance/tenants", tag = "cluster",
     responses((status = 200, body = TenantPlan)),
-    extensions(("x-permission" = json!("operator")))
+    extensions(("x-permission" = json!("operator")), ("x-audit" = json!("none")))
 )]
 pub async fn tenant_balance_plan(State(state): State<AppState>, _: Administrator) -> Reply<TenantPlan> {
     let (survey, traffic) = tokio::join!(state.backend.survey_load(), state.backend.survey_traffic());
@@ -63,7 +63,7 @@ pub async fn tenant_balance_plan(State(state): State<AppState>, _: Administrator
 #[utoipa::path(
     patch, path = "/v1/admin/cluster/balance", tag = "cluster", request_body = BalancerUpdate,
     responses((status = 204)),
-    extensions(("x-permission" = json!("operator")))
+    extensions(("x-permission" = json!("operator")), ("x-audit" = json!("none")))
 )]
 pub async fn update_balancer(
     State(state): State<AppState>,

@@ -63,7 +63,7 @@ pub struct CalendarList {
     get, path = "/v1/admin/tenants/{tenant}/calendars", tag = "settings",
     params(("tenant" = String, Path, description = "The ID of the tenant.")),
     responses((status = 200, body = CalendarList)),
-    extensions(("x-permission" = json!("settings:read")))
+    extensions(("x-permission" = json!("settings:read")), ("x-audit" = json!("none")))
 )]
 pub async fn list(
     State(state): State<AppState>,
@@ -85,7 +85,7 @@ pub async fn list(
     get, path = "/v1/admin/tenants/{tenant}/calendars/{calendar}", tag = "settings",
     params(("tenant" = String, Path, description = "The ID of the tenant."), ("calendar" = String, Path, description = "The ID of the calendar.")),
     responses((status = 200, body = CalendarView)),
-    extensions(("x-permission" = json!("settings:read")))
+    extensions(("x-permission" = json!("settings:read")), ("x-audit" = json!("none")))
 )]
 pub async fn get(
     State(state): State<AppState>,
@@ -111,7 +111,7 @@ pub async fn get(
         ("tenant" = String, Path, description = "The ID of the tenant."), ("calendar" = String, Path, description = "The ID of the calendar."), PolicyEditParams
     ),
     responses((status = 200, body = PolicyEditResponse)),
-    extensions(("x-permission" = json!("settings:write")))
+    extensions(("x-permission" = json!("settings:write")), ("x-audit" = json!("always: put_calendar")))
 )]
 pub async fn put(
     State(state): State<AppState>,
@@ -134,7 +134,7 @@ pub async fn put(
     delete, path = "/v1/admin/tenants/{tenant}/calendars/{calendar}", tag = "settings",
     params(("tenant" = String, Path, description = "The ID of the tenant."), ("calendar" = String, Path, description = "The ID of the calendar.")),
     responses((status = 200, body = ReceiptBody)),
-    extensions(("x-permission" = json!("settings:write")))
+    extensions(("x-permission" = json!("settings:write")), ("x-audit" = json!("always: remove_calendar")))
 )]
 pub async fn remove(
     State(state): State<AppState>,
@@ -155,7 +155,7 @@ pub async fn remove(
     get, path = "/v1/admin/tenants/{tenant}/routing", tag = "settings",
     params(("tenant" = String, Path, description = "The ID of the tenant.")),
     responses((status = 200, body = RoutingBody)),
-    extensions(("x-permission" = json!("settings:read")))
+    extensions(("x-permission" = json!("settings:read")), ("x-audit" = json!("none")))
 )]
 pub async fn get_routing(
     State(state): State<AppState>,
@@ -176,7 +176,7 @@ pub async fn get_routing(
     put, path = "/v1/admin/tenants/{tenant}/routing", tag = "settings", request_body = RoutingBody,
     params(("tenant" = String, Path, description = "The ID of the tenant."), PolicyEditParams),
     responses((status = 200, body = PolicyEditResponse)),
-    extensions(("x-permission" = json!("settings:write")))
+    extensions(("x-permission" = json!("settings:write")), ("x-audit" = json!("always: put_routing")))
 )]
 pub async fn put_routing(
     State(state): State<AppState>,

@@ -87,7 +87,7 @@ pub struct InitClusterResponse {
 #[utoipa::path(
     post, path = "/v1/admin/cluster/init", tag = "cluster", request_body = InitBody,
     responses((status = 200, body = InitClusterResponse)),
-    extensions(("x-permission" = json!("operator")))
+    extensions(("x-permission" = json!("operator")), ("x-audit" = json!("none")))
 )]
 pub async fn init(
     State(state): State<AppState>,
@@ -210,7 +210,7 @@ pub struct ClusterStatusParams {
 #[utoipa::path(
     get, path = "/v1/admin/cluster/status", tag = "cluster", params(ClusterStatusParams),
     responses((status = 200, body = StatusBody)),
-    extensions(("x-permission" = json!("operator")))
+    extensions(("x-permission" = json!("operator")), ("x-audit" = json!("none")))
 )]
 pub async fn status(
     State(state): State<AppState>,
@@ -298,7 +298,7 @@ pub async fn status(
 #[utoipa::path(
     post, path = "/v1/admin/cluster/nodes", tag = "cluster", request_body = NodeBody,
     responses((status = 204)),
-    extensions(("x-permission" = json!("operator")))
+    extensions(("x-permission" = json!("operator")), ("x-audit" = json!("none")))
 )]
 pub async fn add_node(
     State(state): State<AppState>,
@@ -323,7 +323,7 @@ pub async fn add_node(
     delete, path = "/v1/admin/cluster/nodes/{node}", tag = "cluster",
     params(("node" = u64, Path, minimum = 1, description = "The ID of the node.")),
     responses((status = 204)),
-    extensions(("x-permission" = json!("operator")))
+    extensions(("x-permission" = json!("operator")), ("x-audit" = json!("none")))
 )]
 pub async fn remove_node(
     State(state): State<AppState>,
@@ -367,7 +367,7 @@ pub struct ReplicasBody {
 #[utoipa::path(
     put, path = "/v1/admin/cluster/replicas", tag = "cluster", request_body = ReplicasBody,
     responses((status = 204)),
-    extensions(("x-permission" = json!("operator")))
+    extensions(("x-permission" = json!("operator")), ("x-audit" = json!("none")))
 )]
 pub async fn set_replicas(
     State(state): State<AppState>,
@@ -401,7 +401,7 @@ pub struct LeaderBody {
     post, path = "/v1/admin/cluster/shards/{shard}/leader", tag = "cluster", request_body = LeaderBody,
     params(("shard" = u32, Path, description = "The ID of the shard. Shard 0 holds the cluster metadata.")),
     responses((status = 204)),
-    extensions(("x-permission" = json!("operator")))
+    extensions(("x-permission" = json!("operator")), ("x-audit" = json!("none")))
 )]
 pub async fn transfer_leader(
     State(state): State<AppState>,
@@ -437,7 +437,7 @@ pub struct BackupParams {
     get, path = "/v1/admin/cluster/shards/{shard}/backup", tag = "cluster",
     params(("shard" = u32, Path, description = "The ID of the shard. Shard 0 holds the cluster metadata."), BackupParams),
     responses((status = 200, content_type = "application/octet-stream", body = Vec<u8>)),
-    extensions(("x-permission" = json!("operator")))
+    extensions(("x-permission" = json!("operator")), ("x-audit" = json!("none")))
 )]
 pub async fn backup(
     State(state): State<AppState>,
@@ -479,7 +479,7 @@ pub struct BackupObjectParams {
 #[utoipa::path(
     get, path = "/v1/admin/cluster/backup-object", tag = "cluster", params(BackupObjectParams),
     responses((status = 200, content_type = "application/octet-stream", body = Vec<u8>)),
-    extensions(("x-permission" = json!("operator")))
+    extensions(("x-permission" = json!("operator")), ("x-audit" = json!("none")))
 )]
 pub async fn backup_object(
     State(state): State<AppState>,
@@ -538,7 +538,7 @@ pub struct EnableVersionResponse {
 #[utoipa::path(
     post, path = "/v1/admin/cluster/version", tag = "cluster", request_body = EnableVersionRequest,
     responses((status = 200, body = EnableVersionResponse)),
-    extensions(("x-permission" = json!("operator")))
+    extensions(("x-permission" = json!("operator")), ("x-audit" = json!("none")))
 )]
 pub async fn enable_version(
     State(state): State<AppState>,

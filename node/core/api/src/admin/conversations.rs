@@ -52,7 +52,7 @@ pub struct AdminCloseRequest {
         ("conversation" = String, Path, description = "The ID of the conversation."),
     ),
     responses((status = 200, body = ReceiptBody)),
-    extensions(("x-permission" = json!("conversations:manage")))
+    extensions(("x-permission" = json!("conversations:manage")), ("x-audit" = json!("none")))
 )]
 pub async fn close(
     State(state): State<AppState>,

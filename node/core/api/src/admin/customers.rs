@@ -55,7 +55,10 @@ pub struct ContactBatchRequest {
     post, path = "/v1/admin/tenants/{tenant}/contacts", tag = "contacts", request_body = ContactBatchRequest,
     params(("tenant" = String, Path, description = "The ID of the tenant.")),
     responses((status = 200, body = ReceiptBody)),
-    extensions(("x-permission" = json!("contacts:write")))
+    extensions(
+        ("x-permission" = json!("contacts:write")),
+        ("x-audit" = json!("sometimes: update_contact | add_address | remove_address"))
+    )
 )]
 pub async fn update_batch(
     State(state): State<AppState>,

@@ -43,7 +43,7 @@ pub struct KeyRotation {
 #[utoipa::path(
     post, path = "/v1/admin/cluster/rotate-key", tag = "cluster", request_body = EmptyRequest,
     responses((status = 200, body = KeyRotation)),
-    extensions(("x-permission" = json!("operator")))
+    extensions(("x-permission" = json!("operator")), ("x-audit" = json!("none")))
 )]
 pub async fn rotate_key(
     State(state): State<AppState>,

@@ -34,7 +34,7 @@ pub struct FailpointBody {
     put, path = "/v1/admin/failpoints/{name}", tag = "cluster", request_body = FailpointBody,
     params(("name" = String, Path, description = "The name of the failpoint, such as `actors::queue_manager`.")),
     responses((status = 200, body = FailpointBody)),
-    extensions(("x-permission" = json!("operator")))
+    extensions(("x-permission" = json!("operator")), ("x-audit" = json!("none")))
 )]
 pub async fn put(
     Path(name): Path<String>,

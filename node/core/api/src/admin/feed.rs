@@ -262,7 +262,7 @@ impl FeedReader {
     params(("tenant" = String, Path, description = "The ID of the tenant."), FeedParams),
     responses((status = 200, description = "A page of events, or a continuous event stream.",
         content((FeedPageBody = "application/json"), (String = "text/event-stream")))),
-    extensions(("x-permission" = json!("events:read")))
+    extensions(("x-permission" = json!("events:read")), ("x-audit" = json!("read: read_feed")))
 )]
 pub async fn feed(
     State(state): State<AppState>,

@@ -40,7 +40,7 @@ pub fn routes() -> OpenApiRouter<AppState> {
     post, path = "/v1/admin/tenants/{tenant}/holiday-import", tag = "settings", request_body = HolidayImportRequest,
     params(("tenant" = String, Path, description = "The ID of the tenant.")),
     responses((status = 200, body = HolidayProposal)),
-    extensions(("x-permission" = json!("settings:write")))
+    extensions(("x-permission" = json!("settings:write")), ("x-audit" = json!("none")))
 )]
 async fn read_holidays(
     State(state): State<AppState>,

@@ -49,7 +49,7 @@ pub struct ImportParams {
     params(("tenant" = String, Path, description = "The ID of the tenant."), ImportParams),
     request_body(content = ImportConversation, content_type = "application/x-ndjson", description = "One conversation per line."),
     responses((status = 200, description = "The result of each line.", body = ImportReport)),
-    extensions(("x-permission" = json!("workspace:own")))
+    extensions(("x-permission" = json!("workspace:own")), ("x-audit" = json!("sometimes: import_conversations")))
 )]
 pub async fn import_conversations(
     State(state): State<AppState>,
@@ -80,7 +80,7 @@ pub async fn import_conversations(
     params(("tenant" = String, Path, description = "The ID of the tenant."), ImportParams),
     request_body(content = ImportContact, content_type = "application/x-ndjson", description = "One contact per line."),
     responses((status = 200, description = "The result of each line.", body = ImportReport)),
-    extensions(("x-permission" = json!("workspace:own")))
+    extensions(("x-permission" = json!("workspace:own")), ("x-audit" = json!("sometimes: import_contacts")))
 )]
 pub async fn import_contacts(
     State(state): State<AppState>,
@@ -110,7 +110,7 @@ pub async fn import_contacts(
     params(("tenant" = String, Path, description = "The ID of the tenant."), ImportParams),
     request_body(content = ImportCompany, content_type = "application/x-ndjson", description = "One company per line."),
     responses((status = 200, description = "The result of each line.", body = ImportReport)),
-    extensions(("x-permission" = json!("workspace:own")))
+    extensions(("x-permission" = json!("workspace:own")), ("x-audit" = json!("sometimes: import_contacts")))
 )]
 pub async fn import_companies(
     State(state): State<AppState>,

@@ -56,7 +56,7 @@ pub struct SigningKeyList {
     get, path = "/v1/admin/tenants/{tenant}/keys", tag = "tenants",
     params(("tenant" = String, Path, description = "The ID of the tenant.")),
     responses((status = 200, body = SigningKeyList)),
-    extensions(("x-permission" = json!("security:write")))
+    extensions(("x-permission" = json!("security:write")), ("x-audit" = json!("none")))
 )]
 pub async fn list(
     State(state): State<AppState>,
@@ -96,7 +96,7 @@ pub struct SigningKeyRequest {
     put, path = "/v1/admin/tenants/{tenant}/keys/{kid}", tag = "tenants", request_body = SigningKeyRequest,
     params(("tenant" = String, Path, description = "The ID of the tenant."), ("kid" = String, Path, pattern = "^[A-Za-z0-9._-]{1,64}$", description = "The key ID.")),
     responses((status = 204)),
-    extensions(("x-permission" = json!("security:write")))
+    extensions(("x-permission" = json!("security:write")), ("x-audit" = json!("always: put_key")))
 )]
 pub async fn put(
     State(state): State<AppState>,
@@ -146,7 +146,7 @@ pub async fn put(
     delete, path = "/v1/admin/tenants/{tenant}/keys/{kid}", tag = "tenants",
     params(("tenant" = String, Path, description = "The ID of the tenant."), ("kid" = String, Path, pattern = "^[A-Za-z0-9._-]{1,64}$", description = "The key ID.")),
     responses((status = 204)),
-    extensions(("x-permission" = json!("security:write")))
+    extensions(("x-permission" = json!("security:write")), ("x-audit" = json!("always: remove_key")))
 )]
 pub async fn remove(
     State(state): State<AppState>,

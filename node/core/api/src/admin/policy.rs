@@ -193,7 +193,10 @@ fn lint_problem(findings: &[Finding]) -> Option<Problem> {
         ("If-Match" = Option<String>, Header, description = "The version that the active policy must have.", pattern = "^\"?[0-9]{1,15}\"?$")
     ),
     responses((status = 200, body = SavePolicyResponse)),
-    extensions(("x-permission" = json!("settings:write")))
+    extensions(
+        ("x-permission" = json!("settings:write")),
+        ("x-audit" = json!("sometimes: activate_policy | change_resources"))
+    )
 )]
 pub async fn put(
     State(state): State<AppState>,
@@ -276,7 +279,7 @@ pub async fn put(
     get, path = "/v1/admin/tenants/{tenant}/policy/lint", tag = "policy",
     params(("tenant" = String, Path, description = "The ID of the tenant.")),
     responses((status = 200, body = LintResponse)),
-    extensions(("x-permission" = json!("settings:read")))
+    extensions(("x-permission" = json!("settings:read")), ("x-audit" = json!("none")))
 )]
 pub async fn lint_current(
     State(state): State<AppState>,
@@ -299,7 +302,7 @@ pub async fn lint_current(
     post, path = "/v1/admin/tenants/{tenant}/policy/lint", tag = "policy", request_body = PolicyBody,
     params(("tenant" = String, Path, description = "The ID of the tenant.")),
     responses((status = 200, body = LintResponse)),
-    extensions(("x-permission" = json!("settings:read")))
+    extensions(("x-permission" = json!("settings:read")), ("x-audit" = json!("none")))
 )]
 pub async fn lint_submitted(
     State(state): State<AppState>,
@@ -324,7 +327,7 @@ pub async fn lint_submitted(
         ("tenant" = String, Path, description = "The ID of the tenant."), ("version" = u64, Path, description = "The version number, starting at 1."), PolicyDiffParams
     ),
     responses((status = 200, body = PolicyVersionView)),
-    extensions(("x-permission" = json!("settings:read")))
+    extensions(("x-permission" = json!("settings:read")), ("x-audit" = json!("none")))
 )]
 pub async fn version(
     State(state): State<AppState>,

@@ -70,7 +70,7 @@ async fn records(state: &AppState, identity: &protocol::access::Identity) -> Res
     get, path = "/v1/admin/tenants/{tenant}/queues", tag = "settings",
     params(("tenant" = String, Path, description = "The ID of the tenant.")),
     responses((status = 200, body = QueueList)),
-    extensions(("x-permission" = json!("settings:read")))
+    extensions(("x-permission" = json!("settings:read")), ("x-audit" = json!("none")))
 )]
 pub async fn list(
     State(state): State<AppState>,
@@ -93,7 +93,7 @@ pub async fn list(
     get, path = "/v1/admin/tenants/{tenant}/queues/{queue}", tag = "settings",
     params(("tenant" = String, Path, description = "The ID of the tenant."), ("queue" = String, Path, description = "The ID of the queue.")),
     responses((status = 200, body = Queue)),
-    extensions(("x-permission" = json!("settings:read")))
+    extensions(("x-permission" = json!("settings:read")), ("x-audit" = json!("none")))
 )]
 pub async fn get(
     State(state): State<AppState>,
@@ -120,7 +120,7 @@ pub async fn get(
         ("tenant" = String, Path, description = "The ID of the tenant."), ("queue" = String, Path, description = "The ID of the queue."), PolicyEditParams
     ),
     responses((status = 200, body = PolicyEditResponse)),
-    extensions(("x-permission" = json!("settings:write")))
+    extensions(("x-permission" = json!("settings:write")), ("x-audit" = json!("always: put_queue")))
 )]
 pub async fn put(
     State(state): State<AppState>,
@@ -144,7 +144,7 @@ pub async fn put(
     delete, path = "/v1/admin/tenants/{tenant}/queues/{queue}", tag = "settings",
     params(("tenant" = String, Path, description = "The ID of the tenant."), ("queue" = String, Path, description = "The ID of the queue.")),
     responses((status = 200, body = ReceiptBody)),
-    extensions(("x-permission" = json!("settings:write")))
+    extensions(("x-permission" = json!("settings:write")), ("x-audit" = json!("always: remove_queue")))
 )]
 pub async fn remove(
     State(state): State<AppState>,

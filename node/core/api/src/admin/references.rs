@@ -57,7 +57,10 @@ fn target(kind: &str, name: String) -> Result<Needed, Problem> {
         ("name" = String, Path, description = "The ID of the queue, agent or calendar, or else the name.")
     ),
     responses((status = 200, body = DependentList)),
-    extensions(("x-permission" = json!("content:write | settings:read | settings:write | members:write | quality:manage")))
+    extensions(
+        ("x-permission" = json!("content:write | settings:read | settings:write | members:write | quality:manage")),
+        ("x-audit" = json!("none"))
+    )
 )]
 pub async fn list(
     State(state): State<AppState>,

@@ -221,7 +221,10 @@ pub(crate) async fn page(
     get, path = "/v1/admin/tenants/{tenant}/resources/{kind}", tag = "resources",
     params(("tenant" = String, Path, description = "The ID of the tenant."), ("kind" = String, Path, description = "The kind of resource, such as `canned_response`."), ResourceListParams),
     responses((status = 200, body = AnyResourcePage)),
-    extensions(("x-permission" = json!("data:erase | content:write | settings:read | members:read | blocklist:write | quality:manage")))
+    extensions(
+        ("x-permission" = json!("data:erase | content:write | settings:read | members:read | blocklist:write | quality:manage")),
+        ("x-audit" = json!("none"))
+    )
 )]
 pub async fn list(
     State(state): State<AppState>,
@@ -246,7 +249,10 @@ pub async fn list(
         ("name" = String, Path, description = "The name of the resource."), VersionParams
     ),
     responses((status = 200, body = AnyResourceVersion)),
-    extensions(("x-permission" = json!("data:erase | content:write | settings:read | members:read | blocklist:write | quality:manage")))
+    extensions(
+        ("x-permission" = json!("data:erase | content:write | settings:read | members:read | blocklist:write | quality:manage")),
+        ("x-audit" = json!("none"))
+    )
 )]
 pub async fn get(
     State(state): State<AppState>,
@@ -283,7 +289,10 @@ pub async fn get(
         ("name" = String, Path, description = "The name of the resource."), VersionListParams
     ),
     responses((status = 200, body = AnyResourceHistory)),
-    extensions(("x-permission" = json!("data:erase | content:write | settings:read | members:read | blocklist:write | quality:manage")))
+    extensions(
+        ("x-permission" = json!("data:erase | content:write | settings:read | members:read | blocklist:write | quality:manage")),
+        ("x-audit" = json!("none"))
+    )
 )]
 pub async fn versions(
     State(state): State<AppState>,
@@ -356,7 +365,10 @@ async fn save(
         ("If-None-Match" = Option<String>, Header, description = "`*` creates the resource only if it does not exist.", pattern = "^[*]$")
     ),
     responses((status = 200, body = ReceiptBody)),
-    extensions(("x-permission" = json!("data:erase | content:write | settings:write | members:write | blocklist:write | quality:manage")))
+    extensions(
+        ("x-permission" = json!("data:erase | content:write | settings:write | members:write | blocklist:write | quality:manage")),
+        ("x-audit" = json!("always: change_resources"))
+    )
 )]
 pub async fn put(
     State(state): State<AppState>,
@@ -408,7 +420,10 @@ pub async fn put(
         ("If-Match" = Option<String>, Header, description = "The version that the resource must have.", pattern = "^\"?[0-9]{1,15}\"?$")
     ),
     responses((status = 200, body = ReceiptBody)),
-    extensions(("x-permission" = json!("data:erase | content:write | settings:write | members:write | blocklist:write | quality:manage")))
+    extensions(
+        ("x-permission" = json!("data:erase | content:write | settings:write | members:write | blocklist:write | quality:manage")),
+        ("x-audit" = json!("always: change_resources"))
+    )
 )]
 pub async fn remove(
     State(state): State<AppState>,
@@ -439,7 +454,10 @@ pub async fn remove(
     post, path = "/v1/admin/tenants/{tenant}/resources", tag = "resources", request_body = ResourceChanges,
     params(("tenant" = String, Path, description = "The ID of the tenant.")),
     responses((status = 200, body = ReceiptBody)),
-    extensions(("x-permission" = json!("data:erase | content:write | settings:write | members:write | blocklist:write | quality:manage")))
+    extensions(
+        ("x-permission" = json!("data:erase | content:write | settings:write | members:write | blocklist:write | quality:manage")),
+        ("x-audit" = json!("always: change_resources"))
+    )
 )]
 pub async fn change(
     State(state): State<AppState>,

@@ -67,7 +67,7 @@ pub struct RetentionPreview {
     post, path = "/v1/admin/tenants/{tenant}/retention/preview", tag = "settings", request_body = RetentionChange,
     params(("tenant" = String, Path, description = "The ID of the tenant.")),
     responses((status = 200, body = RetentionPreview)),
-    extensions(("x-permission" = json!("data:erase")))
+    extensions(("x-permission" = json!("data:erase")), ("x-audit" = json!("none")))
 )]
 pub async fn preview_retention(
     State(state): State<AppState>,

@@ -75,7 +75,7 @@ pub struct RoleList {
     get, path = "/v1/admin/tenants/{tenant}/roles", tag = "settings",
     params(("tenant" = String, Path, description = "The ID of the tenant.")),
     responses((status = 200, body = RoleList)),
-    extensions(("x-permission" = json!("members:read")))
+    extensions(("x-permission" = json!("members:read")), ("x-audit" = json!("none")))
 )]
 pub async fn list(
     State(state): State<AppState>,

@@ -96,7 +96,7 @@ pub struct RuleTestResponse {
     post, path = "/v1/admin/tenants/{tenant}/policy/try", tag = "policy", request_body = RuleTestRequest,
     params(("tenant" = String, Path, description = "The ID of the tenant.")),
     responses((status = 200, body = RuleTestResponse)),
-    extensions(("x-permission" = json!("settings:read")))
+    extensions(("x-permission" = json!("settings:read")), ("x-audit" = json!("none")))
 )]
 pub async fn test_rules(
     State(state): State<AppState>,

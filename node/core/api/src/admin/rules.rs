@@ -29,7 +29,7 @@ pub fn routes() -> OpenApiRouter<AppState> {
     get, path = "/v1/admin/tenants/{tenant}/rules", tag = "settings",
     params(("tenant" = String, Path, description = "The ID of the tenant.")),
     responses((status = 200, body = RulesBody)),
-    extensions(("x-permission" = json!("settings:read")))
+    extensions(("x-permission" = json!("settings:read")), ("x-audit" = json!("none")))
 )]
 pub async fn get(
     State(state): State<AppState>,
@@ -54,7 +54,7 @@ pub async fn get(
     put, path = "/v1/admin/tenants/{tenant}/rules", tag = "settings", request_body = RulesBody,
     params(("tenant" = String, Path, description = "The ID of the tenant.")),
     responses((status = 200, body = PolicyEditResponse)),
-    extensions(("x-permission" = json!("settings:write")))
+    extensions(("x-permission" = json!("settings:write")), ("x-audit" = json!("always: put_rules")))
 )]
 pub async fn put(
     State(state): State<AppState>,

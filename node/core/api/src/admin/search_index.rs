@@ -66,7 +66,7 @@ impl From<IndexReport> for SearchIndexStatus {
     get, path = "/v1/admin/tenants/{tenant}/search-index", tag = "cluster",
     params(("tenant" = String, Path, description = "The ID of the tenant.")),
     responses((status = 200, body = SearchIndexStatus)),
-    extensions(("x-permission" = json!("operator")))
+    extensions(("x-permission" = json!("operator")), ("x-audit" = json!("none")))
 )]
 pub async fn index_status(
     State(state): State<AppState>,
@@ -87,7 +87,7 @@ pub async fn index_status(
     post, path = "/v1/admin/tenants/{tenant}/search-index/rebuild", tag = "cluster", request_body = EmptyRequest,
     params(("tenant" = String, Path, description = "The ID of the tenant.")),
     responses((status = 202, body = SearchIndexStatus)),
-    extensions(("x-permission" = json!("operator")))
+    extensions(("x-permission" = json!("operator")), ("x-audit" = json!("none")))
 )]
 pub async fn rebuild_index(
     State(state): State<AppState>,

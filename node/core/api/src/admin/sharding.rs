@@ -50,7 +50,7 @@ fn shard_count(state: &AppState) -> ShardCount {
 #[utoipa::path(
     get, path = "/v1/admin/cluster/shards", tag = "cluster",
     responses((status = 200, body = ShardCount)),
-    extensions(("x-permission" = json!("operator")))
+    extensions(("x-permission" = json!("operator")), ("x-audit" = json!("none")))
 )]
 pub async fn get_shard_count(State(state): State<AppState>, _: Administrator) -> Reply<ShardCount> {
     state.backend.refresh_metadata().await?;
@@ -75,7 +75,7 @@ pub struct SetShardCountRequest {
 #[utoipa::path(
     put, path = "/v1/admin/cluster/shards", tag = "cluster", request_body = SetShardCountRequest,
     responses((status = 202, body = ShardCount)),
-    extensions(("x-permission" = json!("operator")))
+    extensions(("x-permission" = json!("operator")), ("x-audit" = json!("none")))
 )]
 pub async fn set_shard_count(
     State(state): State<AppState>,
@@ -166,7 +166,7 @@ pub struct TenantMoveList {
 #[utoipa::path(
     get, path = "/v1/admin/cluster/moves", tag = "cluster",
     responses((status = 200, body = TenantMoveList)),
-    extensions(("x-permission" = json!("operator")))
+    extensions(("x-permission" = json!("operator")), ("x-audit" = json!("none")))
 )]
 pub async fn list_tenant_moves(State(state): State<AppState>, _: Administrator) -> Reply<TenantMoveList> {
     let metadata = state.backend.metadata();
@@ -186,7 +186,7 @@ pub async fn list_tenant_moves(State(state): State<AppState>, _: Administrator) 
     get, path = "/v1/admin/tenants/{tenant}/move", tag = "tenants",
     params(("tenant" = String, Path, description = "The ID of the tenant.")),
     responses((status = 200, body = TenantMoveResponse)),
-    extensions(("x-permission" = json!("operator")))
+    extensions(("x-permission" = json!("operator")), ("x-audit" = json!("none")))
 )]
 pub async fn get_tenant_move(
     State(state): State<AppState>,
@@ -222,7 +222,7 @@ pub struct MoveTenantRequest {
     post, path = "/v1/admin/tenants/{tenant}/move", tag = "tenants", request_body = MoveTenantRequest,
     params(("tenant" = String, Path, description = "The ID of the tenant.")),
     responses((status = 202, body = TenantMoveResponse)),
-    extensions(("x-permission" = json!("operator")))
+    extensions(("x-permission" = json!("operator")), ("x-audit" = json!("none")))
 )]
 pub async fn start_tenant_move(
     State(state): State<AppState>,
@@ -256,7 +256,7 @@ pub async fn start_tenant_move(
     delete, path = "/v1/admin/tenants/{tenant}/move", tag = "tenants",
     params(("tenant" = String, Path, description = "The ID of the tenant.")),
     responses((status = 200, body = TenantMoveResponse)),
-    extensions(("x-permission" = json!("operator")))
+    extensions(("x-permission" = json!("operator")), ("x-audit" = json!("none")))
 )]
 pub async fn cancel_tenant_move(
     State(state): State<AppState>,
@@ -285,7 +285,7 @@ pub struct PlacementModeRequest {
     put, path = "/v1/admin/tenants/{tenant}/placement", tag = "tenants", request_body = PlacementModeRequest,
     params(("tenant" = String, Path, description = "The ID of the tenant.")),
     responses((status = 204)),
-    extensions(("x-permission" = json!("operator")))
+    extensions(("x-permission" = json!("operator")), ("x-audit" = json!("none")))
 )]
 pub async fn set_placement_mode(
     State(state): State<AppState>,

@@ -85,7 +85,7 @@ fn log_request(admin: &Administrator, operation: &str) {
 #[utoipa::path(
     get, path = "/v1/admin/cluster/sites", tag = "cluster",
     responses((status = 200, body = SitesBody)),
-    extensions(("x-permission" = json!("operator")))
+    extensions(("x-permission" = json!("operator")), ("x-audit" = json!("none")))
 )]
 pub async fn site_status(State(state): State<AppState>, _: Administrator) -> Reply<SitesBody> {
     let SiteControl { shards, data_dir } = control(&state)?;
@@ -125,7 +125,7 @@ pub struct SwitchoverRequest {
 #[utoipa::path(
     post, path = "/v1/admin/cluster/sites/switchover", tag = "cluster", request_body = SwitchoverRequest,
     responses((status = 204)),
-    extensions(("x-permission" = json!("operator")))
+    extensions(("x-permission" = json!("operator")), ("x-audit" = json!("none")))
 )]
 pub async fn switch_site(
     State(state): State<AppState>,
@@ -184,7 +184,7 @@ pub struct PromoteRequest {
 #[utoipa::path(
     post, path = "/v1/admin/cluster/sites/promote", tag = "cluster", request_body = PromoteRequest,
     responses((status = 200, body = PromotionBody)),
-    extensions(("x-permission" = json!("operator")))
+    extensions(("x-permission" = json!("operator")), ("x-audit" = json!("none")))
 )]
 pub async fn promote_site(
     State(state): State<AppState>,
@@ -217,7 +217,7 @@ pub async fn promote_site(
 #[utoipa::path(
     post, path = "/v1/admin/cluster/sites/rejoin", tag = "cluster", request_body = EmptyRequest,
     responses((status = 202, body = RejoinBody)),
-    extensions(("x-permission" = json!("operator")))
+    extensions(("x-permission" = json!("operator")), ("x-audit" = json!("none")))
 )]
 pub async fn rejoin_site(
     State(state): State<AppState>,

@@ -52,7 +52,7 @@ async fn skills(state: &AppState, tenant: TenantId) -> Result<BTreeMap<SkillName
     get, path = "/v1/admin/tenants/{tenant}/skills", tag = "settings",
     params(("tenant" = String, Path, description = "The ID of the tenant.")),
     responses((status = 200, body = SkillList)),
-    extensions(("x-permission" = json!("settings:read")))
+    extensions(("x-permission" = json!("settings:read")), ("x-audit" = json!("none")))
 )]
 pub async fn list(
     State(state): State<AppState>,
@@ -75,7 +75,7 @@ pub async fn list(
     get, path = "/v1/admin/tenants/{tenant}/skills/{skill}", tag = "settings",
     params(("tenant" = String, Path, description = "The ID of the tenant."), ("skill" = String, Path, min_length = 1, max_length = 64, description = "The name of the skill.")),
     responses((status = 200, body = SkillBody)),
-    extensions(("x-permission" = json!("settings:read")))
+    extensions(("x-permission" = json!("settings:read")), ("x-audit" = json!("none")))
 )]
 pub async fn get(
     State(state): State<AppState>,
@@ -96,7 +96,7 @@ pub async fn get(
     put, path = "/v1/admin/tenants/{tenant}/skills/{skill}", tag = "settings", request_body = SkillBody,
     params(("tenant" = String, Path, description = "The ID of the tenant."), ("skill" = String, Path, min_length = 1, max_length = 64, description = "The name of the skill.")),
     responses((status = 200, body = PolicyEditResponse)),
-    extensions(("x-permission" = json!("settings:write")))
+    extensions(("x-permission" = json!("settings:write")), ("x-audit" = json!("always: put_skill")))
 )]
 pub async fn put(
     State(state): State<AppState>,
@@ -117,7 +117,7 @@ pub async fn put(
     delete, path = "/v1/admin/tenants/{tenant}/skills/{skill}", tag = "settings",
     params(("tenant" = String, Path, description = "The ID of the tenant."), ("skill" = String, Path, min_length = 1, max_length = 64, description = "The name of the skill.")),
     responses((status = 200, body = ReceiptBody)),
-    extensions(("x-permission" = json!("settings:write")))
+    extensions(("x-permission" = json!("settings:write")), ("x-audit" = json!("always: remove_skill")))
 )]
 pub async fn remove(
     State(state): State<AppState>,

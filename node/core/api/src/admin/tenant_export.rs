@@ -58,7 +58,7 @@ pub fn routes() -> OpenApiRouter<AppState> {
     get, path = "/v1/admin/tenants/{tenant}/export", tag = "tenants",
     params(("tenant" = String, Path, description = "The ID of the tenant.")),
     responses((status = 200, description = "One JSON record per line.", content_type = "application/x-ndjson", body = String)),
-    extensions(("x-permission" = json!("workspace:own")))
+    extensions(("x-permission" = json!("workspace:own")), ("x-audit" = json!("always: export_tenant")))
 )]
 pub async fn export(
     State(state): State<AppState>,

@@ -56,7 +56,7 @@ pub struct QuotaUsage {
     get, path = "/v1/admin/tenants/{tenant}/quotas", tag = "tenants",
     params(("tenant" = String, Path, description = "The ID of the tenant.")),
     responses((status = 200, body = TenantQuotas)),
-    extensions(("x-permission" = json!("settings:read")))
+    extensions(("x-permission" = json!("settings:read")), ("x-audit" = json!("none")))
 )]
 pub async fn get_quotas(
     State(state): State<AppState>,
@@ -89,7 +89,7 @@ pub async fn get_quotas(
     put, path = "/v1/admin/tenants/{tenant}/quotas", tag = "tenants", request_body = Quotas,
     params(("tenant" = String, Path, description = "The ID of the tenant.")),
     responses((status = 204)),
-    extensions(("x-permission" = json!("operator")))
+    extensions(("x-permission" = json!("operator")), ("x-audit" = json!("always: put_quotas")))
 )]
 pub async fn put_quotas(
     State(state): State<AppState>,
@@ -138,7 +138,7 @@ pub struct DeleteTenantParams {
     delete, path = "/v1/admin/tenants/{tenant}", tag = "tenants",
     params(("tenant" = String, Path, description = "The ID of the tenant."), DeleteTenantParams),
     responses((status = 204)),
-    extensions(("x-permission" = json!("workspace:own")))
+    extensions(("x-permission" = json!("workspace:own")), ("x-audit" = json!("none")))
 )]
 pub async fn delete(
     State(state): State<AppState>,

@@ -65,7 +65,7 @@ pub struct TenantList {
 /// Returns `unauthenticated` or `api_key_invalid` if the API key is missing or invalid.
 #[utoipa::path(
     get, path = "/v1/admin/tenants", tag = "tenants", responses((status = 200, body = TenantList)),
-    extensions(("x-permission" = json!("operator")))
+    extensions(("x-permission" = json!("operator")), ("x-audit" = json!("none")))
 )]
 pub async fn list(State(state): State<AppState>, _: Administrator) -> Reply<TenantList> {
     let directory = state.backend.metadata();
@@ -83,7 +83,7 @@ pub async fn list(State(state): State<AppState>, _: Administrator) -> Reply<Tena
     get, path = "/v1/admin/tenants/{tenant}", tag = "tenants",
     params(("tenant" = String, Path, description = "The ID of the tenant.")),
     responses((status = 200, body = Tenant)),
-    extensions(("x-permission" = json!("settings:read")))
+    extensions(("x-permission" = json!("settings:read")), ("x-audit" = json!("none")))
 )]
 pub async fn get(
     State(state): State<AppState>,
@@ -150,7 +150,7 @@ pub struct StorageUsage {
     get, path = "/v1/admin/tenants/{tenant}/disk-usage", tag = "tenants",
     params(("tenant" = String, Path, description = "The ID of the tenant.")),
     responses((status = 200, body = DiskUsage)),
-    extensions(("x-permission" = json!("operator")))
+    extensions(("x-permission" = json!("operator")), ("x-audit" = json!("none")))
 )]
 pub async fn disk(
     State(state): State<AppState>,
@@ -215,7 +215,7 @@ pub struct TenantBody {
     put, path = "/v1/admin/tenants/{tenant}", tag = "tenants", request_body = TenantBody,
     params(("tenant" = String, Path, description = "The ID of the tenant: `ten_` followed by 32 hexadecimal digits of your choice.")),
     responses((status = 204)),
-    extensions(("x-permission" = json!("operator")))
+    extensions(("x-permission" = json!("operator")), ("x-audit" = json!("always: put_tenant")))
 )]
 pub async fn put(
     State(state): State<AppState>,

@@ -56,7 +56,7 @@ pub struct UnroutableList {
     post, path = "/v1/admin/tenants/{tenant}/policy/unroutable", tag = "policy", request_body = UnroutableCheckRequest,
     params(("tenant" = String, Path, description = "The ID of the tenant.")),
     responses((status = 200, body = UnroutableList)),
-    extensions(("x-permission" = json!("settings:read")))
+    extensions(("x-permission" = json!("settings:read")), ("x-audit" = json!("none")))
 )]
 pub async fn check(
     State(state): State<AppState>,

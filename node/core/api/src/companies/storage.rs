@@ -115,6 +115,9 @@ pub(super) async fn save(
     if let Some(problem) = find_conflict(state, by, &updates).await? {
         return Err(problem);
     }
+    if !updates.is_empty() {
+        state.audit_change(by, "update_company", &id.0).await?;
+    }
     submit(state, by, updates.clone()).await?;
     if let Some(problem) = find_conflict(state, by, &updates).await? {
         match &before {

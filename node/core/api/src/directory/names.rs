@@ -149,7 +149,7 @@ fn lists(headers: &HeaderMap, name: HeaderName, item: &str) -> bool {
     get, path = "/v1/directory/names", tag = "me",
     params(("If-None-Match" = Option<String>, Header, description = "The `ETag` of an earlier response.")),
     responses((status = 200, body = DirectoryNames), (status = 304, description = "The names have not changed.")),
-    extensions(("x-permission" = json!("staff")))
+    extensions(("x-permission" = json!("staff")), ("x-audit" = json!("none")))
 )]
 pub(super) async fn names(
     State(state): State<AppState>,

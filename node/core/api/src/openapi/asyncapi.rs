@@ -46,7 +46,7 @@ pub(super) fn from_openapi(openapi: &Value) -> Value {
 fn message(kind: &str, frame: &Value, openapi: &Value) -> Value {
     let schema = &openapi["components"]["schemas"][referenced_name(&frame["schema"]).unwrap_or_default()];
     let mut message = json!({"name": kind, "payload": frame["schema"]});
-    for (key, source) in [("description", schema), ("x-permission", frame)] {
+    for (key, source) in [("description", schema), ("x-permission", frame), ("x-audit", frame)] {
         if let Some(value) = source.get(key) {
             message[key] = value.clone();
         }

@@ -19,6 +19,7 @@ pub(super) fn describe(document: &mut Value) {
         operation["tags"] = json!(["connections"]);
         // The credential is in the body: first a token, then the connection ID.
         operation["x-permission"] = json!("public");
+        operation["x-audit"] = json!("none");
         operation["security"] = json!([{}]);
         operation["responses"]["default"] = json!({"$ref": "#/components/responses/Problem"});
         document["paths"][path][method] = operation;

@@ -107,6 +107,9 @@ fn client_frames(schemas: &mut Value) -> Value {
     for (kind, requirement) in ClientFrame::REQUIREMENTS {
         index[*kind]["x-permission"] = json!(requirement.to_string());
     }
+    for (kind, audit) in ClientFrame::AUDITS {
+        index[*kind]["x-audit"] = json!(audit);
+    }
     index
 }
 

@@ -93,7 +93,7 @@ async fn commit(
 #[utoipa::path(
     post, path = "/v1/views", tag = "conversations", request_body = SaveViewRequest,
     responses((status = 200, body = View)),
-    extensions(("x-permission" = json!("staff")))
+    extensions(("x-permission" = json!("staff")), ("x-audit" = json!("sometimes: change_shared_view")))
 )]
 pub(super) async fn create(
     State(state): State<AppState>,
@@ -118,7 +118,7 @@ pub(super) async fn create(
     put, path = "/v1/views/{view}", tag = "conversations", request_body = SaveViewRequest,
     params(("view" = inline(ViewId), Path, description = "The ID of the saved view.")),
     responses((status = 200, body = View)),
-    extensions(("x-permission" = json!("staff")))
+    extensions(("x-permission" = json!("staff")), ("x-audit" = json!("sometimes: change_shared_view")))
 )]
 pub(super) async fn replace(
     State(state): State<AppState>,
@@ -141,7 +141,7 @@ pub(super) async fn replace(
     delete, path = "/v1/views/{view}", tag = "conversations",
     params(("view" = inline(ViewId), Path, description = "The ID of the saved view.")),
     responses((status = 200, body = ReceiptBody)),
-    extensions(("x-permission" = json!("staff")))
+    extensions(("x-permission" = json!("staff")), ("x-audit" = json!("sometimes: change_shared_view")))
 )]
 pub(super) async fn delete(
     State(state): State<AppState>,

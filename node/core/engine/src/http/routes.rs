@@ -13,6 +13,8 @@ use crate::service::AppState;
 
 /// The OpenAPI extension in which a route declares its [`Requirement`](protocol::access::Requirement).
 pub const PERMISSION_EXTENSION: &str = "x-permission";
+/// The OpenAPI extension in which a route declares its [`Audit`](protocol::access::Audit).
+pub const AUDIT_EXTENSION: &str = "x-audit";
 /// The prefix of the routes that administer one workspace.
 pub const WORKSPACE_PREFIX: &str = "/v1/admin/tenants/{tenant}";
 

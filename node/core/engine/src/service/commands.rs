@@ -30,6 +30,7 @@ use self::on_conversation::{OnConversation, current_epoch};
 use super::request_key::RequestKey;
 use super::scope::search_scope;
 use super::{abuse, redact_errors};
+use crate::access_log::ReadTarget;
 use crate::executor::CommandExecutor;
 use crate::query;
 
@@ -281,14 +282,25 @@ pub async fn audit_view(
     if identity.is_party_to(view) {
         return Ok(());
     }
-    let (conversation, by, access_log_dedup) = (view.conversation, identity.principal(), core.access_log_dedup());
-    let look = (identity.tenant, by.clone(), conversation);
-    if access_log_dedup.is_some_and(|access_log_dedup| access_log_dedup.has(&look)) {
+    let (conversation, by) = (view.conversation, identity.principal());
+    let record = Command::RecordView { conversation, by };
+    note_read(core, identity, ReadTarget::Transcript(conversation), record).await
+}
+
+/// Commits the audit `record` of a read, unless this node recorded the caller's read of `target` recently.
+pub(super) async fn note_read(
+    core: &dyn CommandExecutor,
+    identity: &Identity,
+    target: ReadTarget,
+    record: Command,
+) -> Result<(), Problem> {
+    let (read, recent) = ((identity.tenant, identity.principal(), target), core.access_log_dedup());
+    if recent.is_some_and(|recent| recent.has(&read)) {
         return Ok(());
     }
-    note(core, identity, Command::RecordView { conversation, by }).await?;
-    if let Some(access_log_dedup) = access_log_dedup {
-        access_log_dedup.insert(look);
+    note(core, identity, record).await?;
+    if let Some(recent) = recent {
+        recent.insert(read);
     }
     Ok(())
 }

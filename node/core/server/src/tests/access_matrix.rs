@@ -8,8 +8,9 @@
 //!   contacts or their files.
 //!
 //! A new route is covered without a change here, unless it is public. [`relationships`] covers the rules that depend on
-//! a caller's part in a conversation.
+//! a caller's part in a conversation, and [`audit`] what each operation leaves in the audit log.
 
+mod audit;
 mod cast;
 mod connection;
 mod fixture;

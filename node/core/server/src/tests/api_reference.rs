@@ -6,6 +6,7 @@ use std::sync::LazyLock;
 
 use api::openapi::SchemaForm;
 use api::openapi::schemas::{elements, members, operations, referenced_name};
+use protocol::access::Audit;
 use regex::Regex;
 use serde_json::{Value, json};
 
@@ -215,6 +216,21 @@ fn summary_of(operation: &Value) -> String {
         .to_owned()
 }
 
+/// Returns a sentence, after a space, about the audit action of an operation or frame. A server frame has none.
+fn audit_of(definition: &Value) -> String {
+    let Some(audit) = definition["x-audit"].as_str().and_then(Audit::parse) else {
+        return String::new();
+    };
+    let actions = audit.actions().join("` or `");
+    match audit {
+        Audit::None => " No audit action.".to_owned(),
+        Audit::Read(_) => format!(" Audit action: `{actions}`, once for repeated reads."),
+        Audit::Request(_) => format!(" Audit action: `{actions}`, even if the request fails."),
+        Audit::Always(_) => format!(" Audit action: `{actions}`."),
+        Audit::Sometimes(_) => format!(" Audit action: `{actions}`, depending on the request."),
+    }
+}
+
 fn operation_section(path: &str, method: &str, operation: &Value) -> String {
     let (id, permission) = (text(&operation["operationId"]), text(&operation["x-permission"]));
     let request = match operation.get("requestBody") {
@@ -230,8 +246,9 @@ fn operation_section(path: &str, method: &str, operation: &Value) -> String {
         format!("<a id=\"{id}\"></a>\n\n## {}", summary_of(operation)),
         format!("```text\n{} {path}\n```", method.to_uppercase()),
         format!(
-            "Requires `{}`. Operation ID: `{id}`.",
-            permission.replace(" | ", "` or `")
+            "Requires `{}`. Operation ID: `{id}`.{}",
+            permission.replace(" | ", "` or `"),
+            audit_of(operation)
         ),
         prose(&operation["description"]),
         parameters_of(operation),
@@ -317,7 +334,7 @@ fn frames_page(document: &Value) -> String {
                 kind,
                 "",
                 &frame["schema"],
-                &(description_of(resolve(&frame["schema"])) + &permission),
+                &(description_of(resolve(&frame["schema"])) + &permission + &audit_of(frame)),
             )
         };
         blocks.push(format!("## Frames from the {sender}"));

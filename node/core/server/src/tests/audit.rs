@@ -57,6 +57,40 @@ async fn viewing_a_conversation_without_owning_it_is_audited() {
 }
 
 #[tokio::test]
+async fn repeated_bulk_reads_are_audited_once_without_their_query() {
+    let rig = crate::tests::rig().await;
+    rig.waiting_conversation().await;
+    let before = records(&rig, 0).await.len() as u64;
+    let refused = rig.get("/v1/changes/companies?limit=0", &supervisor()).await;
+    assert!(refused.status.is_client_error(), "{refused:?}");
+    for path in ["changes/contacts", "changes/contacts?limit=1", "contacts?text=ann"] {
+        rig.get(&format!("/v1/{path}"), &supervisor()).await.ok();
+    }
+    let path = format!("/v1/admin/tenants/{OWN_TENANT}/contacts");
+    rig.admin("GET", &path, None).await.ok();
+    let sue = SUE.to_string();
+    let expected = [
+        json!({ "by": sue, "action": "sync_contacts", "to": "GET /v1/changes/contacts" }),
+        json!({ "by": sue, "action": "search_contacts", "to": "GET /v1/contacts" }),
+        json!({ "by": "admin ops", "action": "search_contacts", "to": "GET /v1/admin/tenants/{tenant}/contacts" }),
+    ];
+    assert_eq!(records(&rig, before).await, expected);
+}
+
+#[tokio::test]
+async fn a_request_is_audited_before_its_handler_runs() {
+    let rig = crate::tests::rig().await;
+    let before = records(&rig, 0).await.len() as u64;
+    let path = format!("/v1/admin/tenants/{OWN_TENANT}/webhooks/missing/replay");
+    assert_eq!(rig.post(&path, &agent("aiko"), json!({})).await.status, 403);
+    let failed = rig.admin("POST", &path, Some(json!({}))).await;
+    assert!(failed.status.is_client_error(), "{failed:?}");
+    let to = "POST /v1/admin/tenants/{tenant}/webhooks/missing/replay";
+    let expected = json!({ "by": "admin ops", "action": "replay_deliveries", "to": to });
+    assert_eq!(records(&rig, before).await, [expected]);
+}
+
+#[tokio::test]
 async fn history_exports_are_audited() {
     let rig = crate::tests::rig().await;
     for (part, exported) in [

@@ -85,7 +85,7 @@ impl Feature for Refunds {
     post, path = "/v1/conversations/{conversation}/refunds", tag = "conversations", request_body = Refund,
     params(("conversation" = String, Path, description = "`conv_…`")),
     responses((status = 200, body = u64)),
-    extensions(("x-permission" = json!("staff")))
+    extensions(("x-permission" = json!("staff")), ("x-audit" = json!("none")))
 )]
 async fn issue_refund(
     State(state): State<AppState>,

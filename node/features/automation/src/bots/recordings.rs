@@ -81,7 +81,7 @@ fn duration_ms(data: &str) -> Option<u64> {
     get, path = "/v1/admin/tenants/{tenant}/ivr-recordings", tag = "automation",
     params(("tenant" = String, Path, description = "The ID of the tenant.")),
     responses((status = 200, body = IvrRecordings)),
-    extensions(("x-permission" = json!("settings:read | settings:write")))
+    extensions(("x-permission" = json!("settings:read | settings:write")), ("x-audit" = json!("none")))
 )]
 async fn list_ivr_recordings(
     State(state): State<AppState>,
@@ -101,7 +101,7 @@ async fn list_ivr_recordings(
     get, path = "/v1/admin/tenants/{tenant}/ivr-recordings/{name}", tag = "automation",
     params(("tenant" = String, Path, description = "The ID of the tenant."), ("name" = String, Path, description = "The name of the recording.")),
     responses((status = 200, body = IvrRecordingAudio)),
-    extensions(("x-permission" = json!("settings:read | settings:write")))
+    extensions(("x-permission" = json!("settings:read | settings:write")), ("x-audit" = json!("none")))
 )]
 async fn get_ivr_recording(
     State(state): State<AppState>,
@@ -124,7 +124,7 @@ async fn get_ivr_recording(
     put, path = "/v1/admin/tenants/{tenant}/ivr-recordings/{name}", tag = "automation", request_body = IvrRecordingAudio,
     params(("tenant" = String, Path, description = "The ID of the tenant."), ("name" = String, Path, description = "The name of the recording: up to 64 ASCII letters, digits, `-` and `_`.")),
     responses((status = 200, body = IvrRecording)),
-    extensions(("x-permission" = json!("settings:write")))
+    extensions(("x-permission" = json!("settings:write")), ("x-audit" = json!("always: put_ivr_recording")))
 )]
 async fn put_ivr_recording(
     State(state): State<AppState>,
@@ -171,7 +171,7 @@ async fn put_ivr_recording(
     delete, path = "/v1/admin/tenants/{tenant}/ivr-recordings/{name}", tag = "automation",
     params(("tenant" = String, Path, description = "The ID of the tenant."), ("name" = String, Path, description = "The name of the recording.")),
     responses((status = 200, body = Empty)),
-    extensions(("x-permission" = json!("settings:write")))
+    extensions(("x-permission" = json!("settings:write")), ("x-audit" = json!("always: delete_ivr_recording")))
 )]
 async fn delete_ivr_recording(
     State(state): State<AppState>,

@@ -50,7 +50,7 @@ pub(super) struct RuleBacklog {
     request_body = RuleBacklogRequest,
     params(("tenant" = String, Path, description = "`ten_…`")),
     responses((status = 200, body = RuleBacklog)),
-    extensions(("x-permission" = json!("settings:read")))
+    extensions(("x-permission" = json!("settings:read")), ("x-audit" = json!("none")))
 )]
 pub(super) async fn preview_rule_backlog(
     State(state): State<AppState>,

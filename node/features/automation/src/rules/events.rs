@@ -71,7 +71,7 @@ pub(super) struct EventsReceipt {
         (Vec<CloudEvent> = "application/cloudevents-batch+json")
     )),
     responses((status = 200, body = EventsReceipt)),
-    extensions(("x-permission" = json!("conversations:write")))
+    extensions(("x-permission" = json!("conversations:write")), ("x-audit" = json!("none")))
 )]
 pub(super) async fn post_events(
     State(state): State<AppState>,

@@ -54,7 +54,10 @@ pub(super) struct MacroResponse {
     post, path = "/v1/conversations/{conversation}/macros", tag = "automation", request_body = MacroRequest,
     params(("conversation" = String, Path, description = "The ID of the conversation.")),
     responses((status = 200, body = MacroResponse)),
-    extensions(("x-permission" = json!("conversations:handle | conversations:write | conversations:manage")))
+    extensions(
+        ("x-permission" = json!("conversations:handle | conversations:write | conversations:manage")),
+        ("x-audit" = json!("always: run_macro"))
+    )
 )]
 pub(super) async fn apply_macro(
     State(state): State<AppState>,

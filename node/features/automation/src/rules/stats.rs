@@ -41,7 +41,7 @@ pub(super) struct AutomationRuleStats {
     get, path = "/v1/admin/tenants/{tenant}/automation/stats", tag = "automation",
     params(("tenant" = String, Path, description = "`ten_…`")),
     responses((status = 200, body = AutomationStats)),
-    extensions(("x-permission" = json!("settings:read")))
+    extensions(("x-permission" = json!("settings:read")), ("x-audit" = json!("none")))
 )]
 pub(super) async fn get_automation_stats(
     State(state): State<AppState>,

@@ -43,7 +43,10 @@ pub(crate) fn routes() -> OpenApiRouter<AppState> {
     post, path = "/v1/conversations/{conversation}/emails", tag = "messages", request_body = SendEmailRequest,
     params(("conversation" = String, Path, description = "The ID of the conversation.")),
     responses((status = 200, body = ReceiptBody)),
-    extensions(("x-permission" = json!("conversations:handle | conversations:write")))
+    extensions(
+        ("x-permission" = json!("conversations:handle | conversations:write")),
+        ("x-audit" = json!("sometimes: forward_email | email_outside_recipient"))
+    )
 )]
 async fn send_email(
     State(state): State<AppState>,
@@ -69,6 +72,18 @@ async fn send_email(
     let files = input::files(&state, identity, &request, &context, account).await?;
     input::check_text(&request)?;
 
+    // Answering the people who are already in the thread is ordinary traffic.
+    let is_in_thread = |address: &str| {
+        let mut known = draft.to.iter().chain(&draft.cc);
+        known.any(|mailbox| mailbox.address.eq_ignore_ascii_case(address))
+    };
+    let stays_in_thread = (to.iter().chain(&cc).chain(&bcc)).all(|mailbox| is_in_thread(&mailbox.address));
+    let audit_action = match request.mode {
+        EmailMode::Forward => Some("forward_email"),
+        EmailMode::Reply if stays_in_thread => None,
+        EmailMode::Reply | EmailMode::Side => Some("email_outside_recipient"),
+    };
+
     let starts_side = request.mode != EmailMode::Reply && draft.side.is_none();
     let agent = agent_name(&state, identity.tenant, identity.agent());
     if !request.quote.unwrap_or(!starts_side) && !draft.composition.is_forward {
@@ -89,6 +104,10 @@ async fn send_email(
             "email_too_large",
             "the names of the recipients or files are too long",
         ));
+    }
+    if let Some(name) = audit_action {
+        // The audit log cannot be erased, so it does not get the addresses. The email's entry has them.
+        state.audit_change(identity, name, action.conversation).await?;
     }
     let command = SendEmail {
         conversation: action.conversation,
@@ -119,7 +138,10 @@ fn author(identity: &Identity, view: &ConversationView, epoch: Option<Epoch>) ->
     get, path = "/v1/conversations/{conversation}/emails/draft", tag = "messages",
     params(("conversation" = String, Path, description = "The ID of the conversation."), DraftParams),
     responses((status = 200, body = EmailDraft)),
-    extensions(("x-permission" = json!("conversations:handle | conversations:read")))
+    extensions(
+        ("x-permission" = json!("conversations:handle | conversations:read")),
+        ("x-audit" = json!("sometimes: view"))
+    )
 )]
 async fn email_draft(
     State(state): State<AppState>,
@@ -162,7 +184,7 @@ async fn email_draft(
 #[utoipa::path(
     get, path = "/v1/email-senders", tag = "channels",
     responses((status = 200, body = EmailSenderList)),
-    extensions(("x-permission" = json!("conversations:handle | conversations:write")))
+    extensions(("x-permission" = json!("conversations:handle | conversations:write")), ("x-audit" = json!("none")))
 )]
 async fn email_senders(State(state): State<AppState>, Caller(identity): Caller) -> Reply<EmailSenderList> {
     let accounts = SendingAccounts::load(&state, identity.tenant).await?;

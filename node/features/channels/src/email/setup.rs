@@ -60,7 +60,7 @@ pub(crate) fn admin_routes() -> OpenApiRouter<AppState> {
     get, path = "/v1/admin/tenants/{tenant}/mailbox-presets", tag = "channels",
     params(("tenant" = String, Path, description = "The ID of the tenant."), MailboxPresetParams),
     responses((status = 200, body = MailboxPresets)),
-    extensions(("x-permission" = json!("settings:read")))
+    extensions(("x-permission" = json!("settings:read")), ("x-audit" = json!("none")))
 )]
 async fn presets(
     State(state): State<AppState>,
@@ -91,7 +91,7 @@ async fn presets(
     get, path = "/v1/admin/tenants/{tenant}/mailboxes", tag = "channels",
     params(("tenant" = String, Path, description = "The ID of the tenant.")),
     responses((status = 200, body = MailboxList)),
-    extensions(("x-permission" = json!("settings:read")))
+    extensions(("x-permission" = json!("settings:read")), ("x-audit" = json!("none")))
 )]
 async fn list(
     State(state): State<AppState>,
@@ -114,7 +114,7 @@ async fn list(
     get, path = "/v1/admin/tenants/{tenant}/mailboxes/{name}", tag = "channels",
     params(("tenant" = String, Path, description = "The ID of the tenant."), ("name" = String, Path, description = "The name of the channel account.")),
     responses((status = 200, body = MailboxDetails)),
-    extensions(("x-permission" = json!("settings:read")))
+    extensions(("x-permission" = json!("settings:read")), ("x-audit" = json!("none")))
 )]
 async fn get(
     State(state): State<AppState>,
@@ -139,7 +139,7 @@ async fn get(
         ("If-None-Match" = Option<String>, Header, description = "`*` creates the mailbox only if it does not exist.")
     ),
     responses((status = 200, body = MailboxDetails)),
-    extensions(("x-permission" = json!("settings:write")))
+    extensions(("x-permission" = json!("settings:write")), ("x-audit" = json!("always: change_resources")))
 )]
 async fn put(
     State(state): State<AppState>,
@@ -179,7 +179,7 @@ async fn put(
     delete, path = "/v1/admin/tenants/{tenant}/mailboxes/{name}", tag = "channels",
     params(("tenant" = String, Path, description = "The ID of the tenant."), ("name" = String, Path, description = "The name of the channel account.")),
     responses((status = 204)),
-    extensions(("x-permission" = json!("settings:write")))
+    extensions(("x-permission" = json!("settings:write")), ("x-audit" = json!("always: change_resources")))
 )]
 async fn remove(
     State(state): State<AppState>,
@@ -203,7 +203,7 @@ async fn remove(
     post, path = "/v1/admin/tenants/{tenant}/mailboxes/{name}/check", tag = "channels", request_body = MailboxCheckRequest,
     params(("tenant" = String, Path, description = "The ID of the tenant."), ("name" = String, Path, description = "The name of the channel account.")),
     responses((status = 200, body = MailboxCheck)),
-    extensions(("x-permission" = json!("settings:write")))
+    extensions(("x-permission" = json!("settings:write")), ("x-audit" = json!("none")))
 )]
 async fn check(
     State(state): State<AppState>,
@@ -247,7 +247,7 @@ async fn check(
     post, path = "/v1/admin/tenants/{tenant}/mailboxes/{name}/test", tag = "channels", request_body = MailboxTestRequest,
     params(("tenant" = String, Path, description = "The ID of the tenant."), ("name" = String, Path, description = "The name of the channel account.")),
     responses((status = 200, body = MailboxTest)),
-    extensions(("x-permission" = json!("settings:write")))
+    extensions(("x-permission" = json!("settings:write")), ("x-audit" = json!("request: test_connection")))
 )]
 async fn send_test(
     State(state): State<AppState>,
@@ -278,7 +278,7 @@ async fn send_test(
     post, path = "/v1/admin/tenants/{tenant}/mailboxes/{name}/dkim", tag = "channels", request_body = MailboxDkimRequest,
     params(("tenant" = String, Path, description = "The ID of the tenant."), ("name" = String, Path, description = "The name of the channel account.")),
     responses((status = 200, body = MailboxDetails)),
-    extensions(("x-permission" = json!("settings:write")))
+    extensions(("x-permission" = json!("settings:write")), ("x-audit" = json!("always: change_resources")))
 )]
 async fn generate_dkim(
     State(state): State<AppState>,

@@ -62,7 +62,7 @@ pub(crate) fn admin_routes() -> OpenApiRouter<AppState> {
     get, path = "/v1/admin/tenants/{tenant}/messaging-services", tag = "channels",
     params(("tenant" = String, Path, description = "The ID of the tenant.")),
     responses((status = 200, body = MessagingServiceList)),
-    extensions(("x-permission" = json!("settings:read")))
+    extensions(("x-permission" = json!("settings:read")), ("x-audit" = json!("none")))
 )]
 async fn list_messaging_services(_: Administrator) -> Json<MessagingServiceList> {
     let services = services::ALL.into_iter().map(Into::into).collect();
@@ -77,7 +77,7 @@ async fn list_messaging_services(_: Administrator) -> Json<MessagingServiceList>
     get, path = "/v1/admin/tenants/{tenant}/messaging-accounts", tag = "channels",
     params(("tenant" = String, Path, description = "The ID of the tenant.")),
     responses((status = 200, body = MessagingAccountList)),
-    extensions(("x-permission" = json!("settings:read")))
+    extensions(("x-permission" = json!("settings:read")), ("x-audit" = json!("none")))
 )]
 async fn list_messaging_accounts(
     State(state): State<AppState>,
@@ -100,7 +100,7 @@ async fn list_messaging_accounts(
     get, path = "/v1/admin/tenants/{tenant}/messaging-accounts/{name}", tag = "channels",
     params(("tenant" = String, Path, description = "The ID of the tenant."), ("name" = String, Path, description = "The name of the channel account.")),
     responses((status = 200, body = MessagingAccount)),
-    extensions(("x-permission" = json!("settings:read")))
+    extensions(("x-permission" = json!("settings:read")), ("x-audit" = json!("none")))
 )]
 async fn get_messaging_account(
     State(state): State<AppState>,
@@ -126,7 +126,7 @@ async fn get_messaging_account(
         ("If-None-Match" = Option<String>, Header, description = "`*` creates the account only if it does not exist.")
     ),
     responses((status = 200, body = MessagingAccount)),
-    extensions(("x-permission" = json!("settings:write")))
+    extensions(("x-permission" = json!("settings:write")), ("x-audit" = json!("always: change_resources")))
 )]
 async fn put_messaging_account(
     State(state): State<AppState>,
@@ -184,7 +184,7 @@ async fn put_messaging_account(
     delete, path = "/v1/admin/tenants/{tenant}/messaging-accounts/{name}", tag = "channels",
     params(("tenant" = String, Path, description = "The ID of the tenant."), ("name" = String, Path, description = "The name of the channel account.")),
     responses((status = 204)),
-    extensions(("x-permission" = json!("settings:write")))
+    extensions(("x-permission" = json!("settings:write")), ("x-audit" = json!("always: change_resources")))
 )]
 async fn delete_messaging_account(
     State(state): State<AppState>,
@@ -208,7 +208,7 @@ async fn delete_messaging_account(
     post, path = "/v1/admin/tenants/{tenant}/messaging-accounts/{name}/check", tag = "channels", request_body = MessagingCheckRequest,
     params(("tenant" = String, Path, description = "The ID of the tenant."), ("name" = String, Path, description = "The name of the channel account.")),
     responses((status = 200, body = MessagingCheck)),
-    extensions(("x-permission" = json!("settings:write")))
+    extensions(("x-permission" = json!("settings:write")), ("x-audit" = json!("none")))
 )]
 async fn check_messaging_account(
     State(state): State<AppState>,
@@ -236,7 +236,7 @@ async fn check_messaging_account(
     post, path = "/v1/admin/tenants/{tenant}/messaging-accounts/{name}/webhook", tag = "channels", request_body = MessagingWebhookRequest,
     params(("tenant" = String, Path, description = "The ID of the tenant."), ("name" = String, Path, description = "The name of the channel account.")),
     responses((status = 200, body = MessagingAccount)),
-    extensions(("x-permission" = json!("settings:write")))
+    extensions(("x-permission" = json!("settings:write")), ("x-audit" = json!("request: register_messaging_webhook")))
 )]
 async fn register_messaging_webhook(
     State(state): State<AppState>,
@@ -265,7 +265,7 @@ async fn register_messaging_webhook(
     delete, path = "/v1/admin/tenants/{tenant}/messaging-accounts/{name}/problems", tag = "channels",
     params(("tenant" = String, Path, description = "The ID of the tenant."), ("name" = String, Path, description = "The name of the channel account.")),
     responses((status = 204)),
-    extensions(("x-permission" = json!("settings:write")))
+    extensions(("x-permission" = json!("settings:write")), ("x-audit" = json!("none")))
 )]
 async fn dismiss_messaging_problems(
     State(state): State<AppState>,
@@ -292,7 +292,7 @@ async fn dismiss_messaging_problems(
     get, path = "/v1/admin/tenants/{tenant}/messaging-accounts/{name}/test", tag = "channels",
     params(("tenant" = String, Path, description = "The ID of the tenant."), ("name" = String, Path, description = "The name of the channel account."), MessagingTestParams),
     responses((status = 200, body = MessagingTest)),
-    extensions(("x-permission" = json!("conversations:read")))
+    extensions(("x-permission" = json!("conversations:read")), ("x-audit" = json!("none")))
 )]
 async fn await_messaging_test(
     State(state): State<AppState>,

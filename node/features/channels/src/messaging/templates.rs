@@ -89,7 +89,7 @@ struct TemplateParams {
     get, path = "/v1/conversations/{conversation}/templates", tag = "messages",
     params(("conversation" = String, Path, description = "The ID of the conversation."), TemplateParams),
     responses((status = 200, body = MessageTemplateList)),
-    extensions(("x-permission" = json!("conversations:handle | conversations:write")))
+    extensions(("x-permission" = json!("conversations:handle | conversations:write")), ("x-audit" = json!("none")))
 )]
 async fn conversation_templates(
     State(state): State<AppState>,
@@ -110,7 +110,7 @@ async fn conversation_templates(
     get, path = "/v1/channel-accounts/{name}/templates", tag = "messages",
     params(("name" = String, Path, description = "The name of the channel account."), TemplateParams),
     responses((status = 200, body = MessageTemplateList)),
-    extensions(("x-permission" = json!("conversations:handle | conversations:write")))
+    extensions(("x-permission" = json!("conversations:handle | conversations:write")), ("x-audit" = json!("none")))
 )]
 async fn account_templates(
     State(state): State<AppState>,

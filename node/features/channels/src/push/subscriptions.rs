@@ -175,7 +175,7 @@ impl PushDevice {
     put, path = "/v1/conversations/{conversation}/push-subscription", tag = "messages", request_body = PushSubscriptionBody,
     params(("conversation" = String, Path, description = "The conversation ID (`conv_…`)")),
     responses((status = 200, body = ReceiptBody)),
-    extensions(("x-permission" = json!("customer")))
+    extensions(("x-permission" = json!("customer")), ("x-audit" = json!("none")))
 )]
 async fn set_push_subscription(
     State(state): State<AppState>,

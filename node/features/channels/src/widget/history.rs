@@ -81,7 +81,7 @@ struct ChatSummary {
 #[utoipa::path(
     get, path = "/v1/me/conversations", tag = "widget", params(ChatHistoryParams),
     responses((status = 200, body = ChatHistory)),
-    extensions(("x-permission" = json!("customer")))
+    extensions(("x-permission" = json!("customer")), ("x-audit" = json!("none")))
 )]
 async fn list_own_chats(
     State(state): State<AppState>,

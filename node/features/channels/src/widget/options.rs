@@ -58,7 +58,7 @@ async fn all<T: Resource>(state: &AppState, tenant: TenantId) -> Result<Vec<T>, 
 /// Returns 401 if the request has no valid credential.
 #[utoipa::path(
     get, path = "/v1/me/chat-options", tag = "widget", responses((status = 200, body = ChatOptions)),
-    extensions(("x-permission" = json!("authenticated")))
+    extensions(("x-permission" = json!("authenticated")), ("x-audit" = json!("none")))
 )]
 async fn get_chat_options(State(state): State<AppState>, Caller(identity): Caller) -> Reply<ChatOptions> {
     ChatOptions::load(&state, identity.tenant).await.map(axum::Json)

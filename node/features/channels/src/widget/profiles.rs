@@ -79,7 +79,7 @@ fn render(state: &AppState, tenant: TenantId, agent: AgentId, stored: &StoredPro
     get, path = "/v1/agents/{agent}/profile", tag = "widget",
     params(("agent" = String, Path, description = "The agent ID (`agt_…`)")),
     responses((status = 200, body = AgentProfile)),
-    extensions(("x-permission" = json!("authenticated")))
+    extensions(("x-permission" = json!("authenticated")), ("x-audit" = json!("none")))
 )]
 async fn get_profile(
     State(state): State<AppState>,
@@ -102,7 +102,7 @@ async fn get_profile(
         ("digest" = String, Path, description = "The last segment of the profile's `avatar_url`")
     ),
     responses((status = 200, description = "The image", body = Vec<u8>, content_type = "image/*")),
-    extensions(("x-permission" = json!("public")))
+    extensions(("x-permission" = json!("public")), ("x-audit" = json!("none")))
 )]
 async fn get_avatar(
     State(state): State<AppState>,
@@ -124,7 +124,7 @@ async fn get_avatar(
 #[utoipa::path(
     patch, path = "/v1/me/profile", tag = "me", request_body = AgentProfileUpdate,
     responses((status = 200, body = AgentProfile)),
-    extensions(("x-permission" = json!("conversations:handle")))
+    extensions(("x-permission" = json!("conversations:handle")), ("x-audit" = json!("always: update_profile")))
 )]
 async fn update_own_profile(
     State(state): State<AppState>,
@@ -146,7 +146,7 @@ async fn update_own_profile(
     patch, path = "/v1/admin/tenants/{tenant}/agents/{agent}/profile", tag = "settings", request_body = AgentProfileUpdate,
     params(("tenant" = String, Path, description = "The tenant ID (`ten_…`)"), ("agent" = String, Path, description = "The agent ID (`agt_…`)")),
     responses((status = 200, body = AgentProfile)),
-    extensions(("x-permission" = json!("members:write")))
+    extensions(("x-permission" = json!("members:write")), ("x-audit" = json!("always: update_profile")))
 )]
 async fn update_profile(
     State(state): State<AppState>,

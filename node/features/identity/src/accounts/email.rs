@@ -44,7 +44,7 @@ struct AccountEmailChange {
 /// caller lacks, and 422 `password_required` or `wrong_password` if the account is the caller's own.
 #[utoipa::path(
     put, path = "/v1/admin/tenants/{tenant}/agents/{agent}/email", tag = "accounts", request_body = AccountEmailChange,
-    extensions(("x-permission" = json!("members:write"))),
+    extensions(("x-permission" = json!("members:write")), ("x-audit" = json!("always: change_email"))),
     params(
         ("tenant" = String, Path, description = "The tenant ID (`ten_…`)"),
         ("agent" = String, Path, description = "The agent ID (`agt_…`)"),

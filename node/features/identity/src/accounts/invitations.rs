@@ -147,7 +147,7 @@ struct InvitationRequest {
 /// person has or would have access that the caller lacks.
 #[utoipa::path(
     post, path = "/v1/admin/tenants/{tenant}/invitations", tag = "accounts", request_body = InvitationRequest,
-    extensions(("x-permission" = json!("members:write"))),
+    extensions(("x-permission" = json!("members:write")), ("x-audit" = json!("always: invite"))),
     params(("tenant" = String, Path, description = "The tenant ID (`ten_…`)")),
     responses((status = 200, body = AccountLink))
 )]
@@ -284,7 +284,7 @@ struct PendingInvitationList {
 /// Lists the invitations that have not been accepted.
 #[utoipa::path(
     get, path = "/v1/admin/tenants/{tenant}/invitations", tag = "accounts",
-    extensions(("x-permission" = json!("members:read"))),
+    extensions(("x-permission" = json!("members:read")), ("x-audit" = json!("none"))),
     params(("tenant" = String, Path, description = "The tenant ID (`ten_…`)")),
     responses((status = 200, body = PendingInvitationList))
 )]
@@ -325,7 +325,7 @@ async fn pending_account(state: &AppState, by: &Identity, agent: AgentId) -> Res
 /// that the caller lacks.
 #[utoipa::path(
     post, path = "/v1/admin/tenants/{tenant}/invitations/{agent}/resend", tag = "accounts", request_body = LinkDelivery,
-    extensions(("x-permission" = json!("members:write"))),
+    extensions(("x-permission" = json!("members:write")), ("x-audit" = json!("always: invite"))),
     params(
         ("tenant" = String, Path, description = "The tenant ID (`ten_…`)"),
         ("agent" = String, Path, description = "The agent ID (`agt_…`)"),
@@ -356,7 +356,7 @@ async fn resend_invitation(
 /// that the caller lacks.
 #[utoipa::path(
     delete, path = "/v1/admin/tenants/{tenant}/invitations/{agent}", tag = "accounts",
-    extensions(("x-permission" = json!("members:write"))),
+    extensions(("x-permission" = json!("members:write")), ("x-audit" = json!("always: revoke_invitation"))),
     params(
         ("tenant" = String, Path, description = "The tenant ID (`ten_…`)"),
         ("agent" = String, Path, description = "The agent ID (`agt_…`)"),
@@ -416,7 +416,7 @@ struct InvitationDetails {
 /// Returns 401 `token_invalid` if the invitation is unknown, expired, revoked or already accepted.
 #[utoipa::path(
     post, path = "/v1/invitations/lookup", tag = "accounts", request_body = InvitationLookup,
-    extensions(("x-permission" = json!("public"))),
+    extensions(("x-permission" = json!("public")), ("x-audit" = json!("none"))),
     responses((status = 200, body = InvitationDetails))
 )]
 async fn look_up_invitation(
@@ -466,7 +466,7 @@ struct InvitationAcceptance {
 /// `already_exists` if a name is taken.
 #[utoipa::path(
     post, path = "/v1/invitations/accept", tag = "accounts", request_body = InvitationAcceptance,
-    extensions(("x-permission" = json!("public"))),
+    extensions(("x-permission" = json!("public")), ("x-audit" = json!("always: accept_invitation"))),
     responses((status = 200, body = CurrentSession))
 )]
 async fn accept_invitation(

@@ -51,7 +51,7 @@ struct SignInOptions {
 /// Returns what a sign-in page can offer.
 #[utoipa::path(
     get, path = "/v1/sign-in-options", tag = "accounts",
-    extensions(("x-permission" = json!("public"))),
+    extensions(("x-permission" = json!("public")), ("x-audit" = json!("none"))),
     responses((status = 200, body = SignInOptions))
 )]
 async fn sign_in_options(State(state): State<AppState>) -> Json<SignInOptions> {
@@ -213,7 +213,7 @@ pub(super) async fn pass_first_factor(
 /// 429 `rate_limited` after too many attempts.
 #[utoipa::path(
     post, path = "/v1/login/password", tag = "accounts", request_body = PasswordSignIn,
-    extensions(("x-permission" = json!("public"))),
+    extensions(("x-permission" = json!("public")), ("x-audit" = json!("sometimes: sign_in | sign_in_failed"))),
     responses((status = 200, body = SignInOutcome))
 )]
 async fn sign_in_with_password(
@@ -269,7 +269,7 @@ struct SecondFactorSignIn {
 /// `rate_limited` after too many attempts.
 #[utoipa::path(
     post, path = "/v1/login/second-factor", tag = "accounts", request_body = SecondFactorSignIn,
-    extensions(("x-permission" = json!("public"))),
+    extensions(("x-permission" = json!("public")), ("x-audit" = json!("sometimes: sign_in | sign_in_failed"))),
     responses((status = 200, body = CurrentSession))
 )]
 async fn sign_in_with_second_factor(

@@ -48,7 +48,7 @@ struct OwnAccount {
 /// Returns 403 `forbidden` if the caller has no session.
 #[utoipa::path(
     get, path = "/v1/me/account", tag = "accounts",
-    extensions(("x-permission" = json!("staff"))),
+    extensions(("x-permission" = json!("staff")), ("x-audit" = json!("none"))),
     responses((status = 200, body = OwnAccount))
 )]
 async fn get_own_account(State(state): State<AppState>, Caller(identity): Caller) -> Reply<OwnAccount> {
@@ -86,7 +86,7 @@ struct PasswordChange {
 /// Returns 422 `wrong_password` or `weak_password`, and 403 `forbidden` if the caller has no session or no password.
 #[utoipa::path(
     post, path = "/v1/me/password", tag = "accounts", request_body = PasswordChange,
-    extensions(("x-permission" = json!("staff"))),
+    extensions(("x-permission" = json!("staff")), ("x-audit" = json!("always: change_password"))),
     responses((status = 204, description = "The password has changed."))
 )]
 async fn change_password(

@@ -51,7 +51,7 @@ struct AgentAccount {
 /// Returns 404 `unknown_agent` if the agent does not exist.
 #[utoipa::path(
     get, path = "/v1/admin/tenants/{tenant}/agents/{agent}/account", tag = "accounts",
-    extensions(("x-permission" = json!("members:read"))),
+    extensions(("x-permission" = json!("members:read")), ("x-audit" = json!("none"))),
     params(
         ("tenant" = String, Path, description = "The tenant ID (`ten_…`)"),
         ("agent" = String, Path, description = "The agent ID (`agt_…`)"),
@@ -82,7 +82,7 @@ struct AgentAccountList {
 /// The response contains no secrets.
 #[utoipa::path(
     get, path = "/v1/admin/tenants/{tenant}/accounts", tag = "accounts",
-    extensions(("x-permission" = json!("members:read"))),
+    extensions(("x-permission" = json!("members:read")), ("x-audit" = json!("none"))),
     params(("tenant" = String, Path, description = "The tenant ID (`ten_…`)")),
     responses((status = 200, body = AgentAccountList))
 )]

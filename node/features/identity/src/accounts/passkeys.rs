@@ -112,7 +112,7 @@ struct PasskeyChallenge {
 /// passkeys.
 #[utoipa::path(
     post, path = "/v1/me/passkeys/options", tag = "accounts", request_body = PasswordConfirmation,
-    extensions(("x-permission" = json!("staff"))),
+    extensions(("x-permission" = json!("staff")), ("x-audit" = json!("none"))),
     responses((status = 200, body = PasskeyChallenge))
 )]
 async fn start_passkey_registration(
@@ -173,7 +173,7 @@ struct NewPasskey {
 /// Returns 422 `passkey_rejected` if the registration has expired or the credential does not match it.
 #[utoipa::path(
     post, path = "/v1/me/passkeys", tag = "accounts", request_body = NewPasskey,
-    extensions(("x-permission" = json!("staff"))),
+    extensions(("x-permission" = json!("staff")), ("x-audit" = json!("always: add_passkey"))),
     responses((status = 200, body = PasskeySummary))
 )]
 async fn register_passkey(
@@ -235,7 +235,7 @@ struct PasskeyList {
 /// Returns 403 `forbidden` if the caller has no session.
 #[utoipa::path(
     get, path = "/v1/me/passkeys", tag = "accounts",
-    extensions(("x-permission" = json!("staff"))),
+    extensions(("x-permission" = json!("staff")), ("x-audit" = json!("none"))),
     responses((status = 200, body = PasskeyList))
 )]
 async fn list_passkeys(State(state): State<AppState>, Caller(identity): Caller) -> Reply<PasskeyList> {
@@ -255,7 +255,7 @@ async fn list_passkeys(State(state): State<AppState>, Caller(identity): Caller) 
 /// Returns 422 `password_required` or `wrong_password`, and 404 `unknown_passkey` if the caller has no such passkey.
 #[utoipa::path(
     post, path = "/v1/me/passkeys/{passkey}/remove", tag = "accounts", request_body = PasswordConfirmation,
-    extensions(("x-permission" = json!("staff"))),
+    extensions(("x-permission" = json!("staff")), ("x-audit" = json!("always: remove_passkey"))),
     params(("passkey" = String, Path, description = "The passkey's ID")),
     responses((status = 204, description = "The passkey no longer works."))
 )]
@@ -296,7 +296,7 @@ struct PasskeyChallengeRequest {}
 /// Returns 422 `passkeys_unavailable` if `auth.public_url` is an IP address or uses plain HTTP.
 #[utoipa::path(
     post, path = "/v1/login/passkey/options", tag = "accounts", request_body = PasskeyChallengeRequest,
-    extensions(("x-permission" = json!("public"))),
+    extensions(("x-permission" = json!("public")), ("x-audit" = json!("none"))),
     responses((status = 200, body = PasskeyChallenge))
 )]
 async fn start_passkey_sign_in(
@@ -336,7 +336,7 @@ struct PasskeySignIn {
 /// the challenge has expired or was already used.
 #[utoipa::path(
     post, path = "/v1/login/passkey", tag = "accounts", request_body = PasskeySignIn,
-    extensions(("x-permission" = json!("public"))),
+    extensions(("x-permission" = json!("public")), ("x-audit" = json!("sometimes: sign_in | sign_in_failed"))),
     responses((status = 200, body = CurrentSession))
 )]
 async fn sign_in_with_passkey(

@@ -58,7 +58,7 @@ struct PasswordResetRequest {
 /// The response is the same whether or not the account exists. The email's language follows `Accept-Language`.
 #[utoipa::path(
     post, path = "/v1/password-reset", tag = "accounts", request_body = PasswordResetRequest,
-    extensions(("x-permission" = json!("public"))),
+    extensions(("x-permission" = json!("public")), ("x-audit" = json!("none"))),
     responses((status = 202, description = "If the account exists, an email is on its way."))
 )]
 async fn request_password_reset(
@@ -141,7 +141,7 @@ struct PasswordResetConfirmation {
 /// Returns 401 `token_invalid` if the link is not valid, and 422 `weak_password` if the password is too weak.
 #[utoipa::path(
     post, path = "/v1/password-reset/confirm", tag = "accounts", request_body = PasswordResetConfirmation,
-    extensions(("x-permission" = json!("public"))),
+    extensions(("x-permission" = json!("public")), ("x-audit" = json!("always: reset_password"))),
     responses((status = 200, body = SignInOutcome))
 )]
 async fn confirm_password_reset(
@@ -211,7 +211,7 @@ async fn recoverable(state: &AppState, by: &Identity, agent: AgentId) -> Result<
 /// access that the caller lacks.
 #[utoipa::path(
     post, path = "/v1/admin/tenants/{tenant}/agents/{agent}/password-reset", tag = "accounts", request_body = LinkDelivery,
-    extensions(("x-permission" = json!("members:write"))),
+    extensions(("x-permission" = json!("members:write")), ("x-audit" = json!("always: create_password_reset_link"))),
     params(
         ("tenant" = String, Path, description = "The tenant ID (`ten_…`)"),
         ("agent" = String, Path, description = "The agent ID (`agt_…`)"),
@@ -262,7 +262,7 @@ async fn create_password_reset_link(
 /// access that the caller lacks.
 #[utoipa::path(
     delete, path = "/v1/admin/tenants/{tenant}/agents/{agent}/second-factors", tag = "accounts",
-    extensions(("x-permission" = json!("members:write"))),
+    extensions(("x-permission" = json!("members:write")), ("x-audit" = json!("always: reset_second_factors"))),
     params(
         ("tenant" = String, Path, description = "The tenant ID (`ten_…`)"),
         ("agent" = String, Path, description = "The agent ID (`agt_…`)"),

@@ -59,7 +59,7 @@ struct TotpEnrollment {
 /// Returns 422 `password_required` or `wrong_password`, and 409 `wrong_totp_state` if TOTP is already enabled.
 #[utoipa::path(
     post, path = "/v1/me/totp", tag = "accounts", request_body = PasswordConfirmation,
-    extensions(("x-permission" = json!("staff"))),
+    extensions(("x-permission" = json!("staff")), ("x-audit" = json!("none"))),
     responses((status = 200, body = TotpEnrollment))
 )]
 async fn enroll_totp(
@@ -113,7 +113,7 @@ struct RecoveryCodes {
 /// Returns 422 `wrong_code` if the code is wrong, and 409 `wrong_totp_state` if there is no new secret to confirm.
 #[utoipa::path(
     post, path = "/v1/me/totp/confirm", tag = "accounts", request_body = TotpConfirmation,
-    extensions(("x-permission" = json!("staff"))),
+    extensions(("x-permission" = json!("staff")), ("x-audit" = json!("always: enable_totp"))),
     responses((status = 200, body = RecoveryCodes))
 )]
 async fn confirm_totp(
@@ -152,7 +152,7 @@ async fn confirm_totp(
 /// Returns 422 `password_required` or `wrong_password`, and 409 `wrong_totp_state` if TOTP is not enabled.
 #[utoipa::path(
     post, path = "/v1/me/totp/disable", tag = "accounts", request_body = PasswordConfirmation,
-    extensions(("x-permission" = json!("staff"))),
+    extensions(("x-permission" = json!("staff")), ("x-audit" = json!("always: disable_totp"))),
     responses((status = 204, description = "TOTP is disabled."))
 )]
 async fn disable_totp(
@@ -178,7 +178,7 @@ async fn disable_totp(
 /// Returns 422 `password_required` or `wrong_password`, and 409 `wrong_totp_state` if TOTP is not enabled.
 #[utoipa::path(
     post, path = "/v1/me/recovery-codes", tag = "accounts", request_body = PasswordConfirmation,
-    extensions(("x-permission" = json!("staff"))),
+    extensions(("x-permission" = json!("staff")), ("x-audit" = json!("always: regenerate_recovery_codes"))),
     responses((status = 200, body = RecoveryCodes))
 )]
 async fn regenerate_recovery_codes(

@@ -83,7 +83,7 @@ pub struct CurrentSession {
 /// Returns 401 `session_expired` if the session has ended.
 #[utoipa::path(
     get, path = "/v1/session", tag = "me",
-    extensions(("x-permission" = json!("staff"))),
+    extensions(("x-permission" = json!("staff")), ("x-audit" = json!("none"))),
     responses((status = 200, body = CurrentSession))
 )]
 pub async fn current_session(State(state): State<AppState>, Caller(identity): Caller) -> Result<Response, Problem> {
@@ -131,7 +131,7 @@ pub struct SessionToken {
 /// Returns 400 `session_required` unless the session cookie authenticates the request.
 #[utoipa::path(
     post, path = "/v1/session/token", tag = "me", request_body = SessionActionRequest,
-    extensions(("x-permission" = json!("staff"))),
+    extensions(("x-permission" = json!("staff")), ("x-audit" = json!("none"))),
     responses((status = 200, body = SessionToken))
 )]
 pub async fn issue_session_token(
@@ -159,7 +159,7 @@ pub async fn issue_session_token(
 /// Returns 400 `session_required` if the caller's token does not belong to a session.
 #[utoipa::path(
     post, path = "/v1/logout", tag = "me", request_body = SessionActionRequest,
-    extensions(("x-permission" = json!("staff"))),
+    extensions(("x-permission" = json!("staff")), ("x-audit" = json!("always: sign_out"))),
     responses((status = 204, description = "The session has ended."))
 )]
 pub async fn log_out(
@@ -224,7 +224,7 @@ pub struct SessionList {
 /// Returns 403 `forbidden` if the caller is not a person.
 #[utoipa::path(
     get, path = "/v1/me/sessions", tag = "me",
-    extensions(("x-permission" = json!("staff"))),
+    extensions(("x-permission" = json!("staff")), ("x-audit" = json!("none"))),
     responses((status = 200, body = SessionList))
 )]
 pub async fn list_sessions(State(state): State<AppState>, Caller(identity): Caller) -> Reply<SessionList> {
@@ -251,7 +251,7 @@ pub async fn list_sessions(State(state): State<AppState>, Caller(identity): Call
 /// Returns 404 `unknown_session` if the caller has no such session.
 #[utoipa::path(
     delete, path = "/v1/me/sessions/{session}", tag = "me",
-    extensions(("x-permission" = json!("staff"))),
+    extensions(("x-permission" = json!("staff")), ("x-audit" = json!("always: revoke_session"))),
     params(("session" = String, Path, description = "The session ID (`ses_…`)")),
     responses((status = 204, description = "The session has ended."))
 )]
@@ -280,7 +280,7 @@ pub async fn revoke_session(
 /// the caller.
 #[utoipa::path(
     delete, path = "/v1/admin/tenants/{tenant}/agents/{agent}/sessions", tag = "settings",
-    extensions(("x-permission" = json!("members:write"))),
+    extensions(("x-permission" = json!("members:write")), ("x-audit" = json!("always: revoke_sessions"))),
     params(
         ("tenant" = String, Path, description = "The tenant ID (`ten_…`)"),
         ("agent" = String, Path, description = "The agent ID (`agt_…`)"),

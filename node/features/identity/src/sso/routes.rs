@@ -57,7 +57,7 @@ struct LoginParams {
 #[utoipa::path(
     get, path = "/v1/login", tag = "me", params(LoginParams), security(()),
     responses((status = 303, description = "A redirect to the identity provider, or to the sign-in page on failure")),
-    extensions(("x-permission" = json!("public")))
+    extensions(("x-permission" = json!("public")), ("x-audit" = json!("none")))
 )]
 async fn begin(State(state): State<AppState>, QueryParams(params): QueryParams<LoginParams>, parts: Parts) -> Response {
     let workspace = params.workspace.or(params.tenant).unwrap_or_default();
@@ -128,7 +128,7 @@ struct CallbackParams {
 #[utoipa::path(
     get, path = "/v1/login/callback", tag = "me", params(CallbackParams), security(()),
     responses((status = 303, description = "A redirect that sets the session cookie, or a redirect to the sign-in page")),
-    extensions(("x-permission" = json!("public")))
+    extensions(("x-permission" = json!("public")), ("x-audit" = json!("sometimes: sign_in | link_sso | refuse_sso")))
 )]
 async fn callback(
     State(state): State<AppState>,
@@ -211,7 +211,7 @@ struct LinkSsoResponse {
 #[utoipa::path(
     post, path = "/v1/me/sso", tag = "me", request_body = LinkSsoRequest,
     responses((status = 200, body = LinkSsoResponse)),
-    extensions(("x-permission" = json!("staff")))
+    extensions(("x-permission" = json!("staff")), ("x-audit" = json!("none")))
 )]
 async fn link(
     State(state): State<AppState>,

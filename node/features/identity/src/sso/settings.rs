@@ -40,7 +40,7 @@ pub(super) fn not_configured() -> Problem {
     get, path = "/v1/admin/tenants/{tenant}/login", tag = "tenants",
     params(("tenant" = String, Path, description = "The tenant ID (`ten_…`)")),
     responses((status = 200, body = Login)),
-    extensions(("x-permission" = json!("security:write")))
+    extensions(("x-permission" = json!("security:write")), ("x-audit" = json!("none")))
 )]
 async fn get(
     State(state): State<AppState>,
@@ -86,7 +86,7 @@ struct SsoStatus {
     get, path = "/v1/admin/tenants/{tenant}/login/status", tag = "tenants",
     params(("tenant" = String, Path, description = "The tenant ID (`ten_…`)")),
     responses((status = 200, body = SsoStatus)),
-    extensions(("x-permission" = json!("security:write")))
+    extensions(("x-permission" = json!("security:write")), ("x-audit" = json!("none")))
 )]
 async fn get_login_status(
     State(state): State<AppState>,
@@ -169,7 +169,7 @@ impl KeptSecrets {
     put, path = "/v1/admin/tenants/{tenant}/login", tag = "tenants", request_body = Login,
     params(("tenant" = String, Path, description = "The tenant ID (`ten_…`)"), KeptSecrets),
     responses((status = 204)),
-    extensions(("x-permission" = json!("security:write")))
+    extensions(("x-permission" = json!("security:write")), ("x-audit" = json!("always: put_login")))
 )]
 async fn put(
     State(state): State<AppState>,
@@ -256,7 +256,7 @@ async fn end_sessions(state: &AppState, tenant: TenantId) -> Result<(), Problem>
     delete, path = "/v1/admin/tenants/{tenant}/login", tag = "tenants",
     params(("tenant" = String, Path, description = "The tenant ID (`ten_…`)")),
     responses((status = 204)),
-    extensions(("x-permission" = json!("security:write")))
+    extensions(("x-permission" = json!("security:write")), ("x-audit" = json!("always: remove_login")))
 )]
 async fn remove(
     State(state): State<AppState>,
@@ -290,7 +290,7 @@ async fn remove(
         ("agent" = String, Path, description = "The agent ID (`agt_…`)")
     ),
     responses((status = 204)),
-    extensions(("x-permission" = json!("members:write")))
+    extensions(("x-permission" = json!("members:write")), ("x-audit" = json!("always: unlink_sso")))
 )]
 async fn unlink(
     State(state): State<AppState>,

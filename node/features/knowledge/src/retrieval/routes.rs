@@ -95,7 +95,7 @@ impl ArticleSearchRequest {
 #[utoipa::path(
     post, path = "/v1/articles/search", tag = "knowledge", request_body = ArticleSearchRequest,
     responses((status = 200, body = ArticleSearchResponse)),
-    extensions(("x-permission" = json!("authenticated")))
+    extensions(("x-permission" = json!("authenticated")), ("x-audit" = json!("none")))
 )]
 async fn search_articles(
     State(state): State<AppState>,
@@ -118,7 +118,7 @@ async fn search_articles(
 #[utoipa::path(
     post, path = "/v1/admin/tenants/{tenant}/articles/search", tag = "knowledge", request_body = ArticleSearchRequest,
     params(("tenant" = String, Path, description = "`ten_…`")), responses((status = 200, body = ArticleSearchResponse)),
-    extensions(("x-permission" = json!("content:write | settings:read")))
+    extensions(("x-permission" = json!("content:write | settings:read")), ("x-audit" = json!("none")))
 )]
 async fn search_all_articles(
     State(state): State<AppState>,
@@ -176,7 +176,7 @@ struct ArticleIndexStatus {
 #[utoipa::path(
     get, path = "/v1/admin/tenants/{tenant}/articles/index", tag = "knowledge",
     params(("tenant" = String, Path, description = "`ten_…`")), responses((status = 200, body = ArticleIndexStatus)),
-    extensions(("x-permission" = json!("content:write | settings:read")))
+    extensions(("x-permission" = json!("content:write | settings:read")), ("x-audit" = json!("none")))
 )]
 async fn article_index_status(
     State(state): State<AppState>,
@@ -237,7 +237,7 @@ struct IntentTestResponse {
 #[utoipa::path(
     post, path = "/v1/admin/tenants/{tenant}/intents/try", tag = "knowledge", request_body = IntentTestRequest,
     params(("tenant" = String, Path, description = "`ten_…`")), responses((status = 200, body = IntentTestResponse)),
-    extensions(("x-permission" = json!("settings:write")))
+    extensions(("x-permission" = json!("settings:write")), ("x-audit" = json!("none")))
 )]
 async fn test_intents(
     State(state): State<AppState>,

@@ -101,7 +101,7 @@ struct CalibrationPage {
 #[utoipa::path(
     get, path = "/v1/quality/calibrations", tag = "quality", params(CalibrationListParams),
     responses((status = 200, body = CalibrationPage)),
-    extensions(("x-permission" = json!("quality:review | quality:manage")))
+    extensions(("x-permission" = json!("quality:review | quality:manage")), ("x-audit" = json!("none")))
 )]
 async fn list_calibrations(
     State(state): State<AppState>,
@@ -137,7 +137,7 @@ async fn list_calibrations(
     get, path = "/v1/quality/calibrations/{conversation}", tag = "quality",
     params(("conversation" = String, Path, description = "The ID of the conversation.")),
     responses((status = 200, body = CalibrationDetails)),
-    extensions(("x-permission" = json!("quality:review | quality:manage")))
+    extensions(("x-permission" = json!("quality:review | quality:manage")), ("x-audit" = json!("none")))
 )]
 async fn get_calibration(
     State(state): State<AppState>,
@@ -162,7 +162,7 @@ struct EligibleReviewers {
     get, path = "/v1/quality/conversations/{conversation}/reviewers", tag = "quality",
     params(("conversation" = String, Path, description = "The ID of the conversation.")),
     responses((status = 200, body = EligibleReviewers)),
-    extensions(("x-permission" = json!("quality:manage")))
+    extensions(("x-permission" = json!("quality:manage")), ("x-audit" = json!("none")))
 )]
 async fn list_eligible_reviewers(
     State(state): State<AppState>,
@@ -195,7 +195,7 @@ struct StartCalibrationRequest {
     put, path = "/v1/quality/calibrations/{conversation}", tag = "quality", request_body = StartCalibrationRequest,
     params(("conversation" = String, Path, description = "The ID of the conversation.")),
     responses((status = 200, body = CalibrationDetails)),
-    extensions(("x-permission" = json!("quality:manage")))
+    extensions(("x-permission" = json!("quality:manage")), ("x-audit" = json!("none")))
 )]
 async fn start_calibration(
     State(state): State<AppState>,
@@ -269,7 +269,7 @@ struct CalibrationAnswersRequest {
     put, path = "/v1/quality/calibrations/{conversation}/answers", tag = "quality", request_body = CalibrationAnswersRequest,
     params(("conversation" = String, Path, description = "The ID of the conversation.")),
     responses((status = 200, body = CalibrationDetails)),
-    extensions(("x-permission" = json!("quality:review | quality:manage")))
+    extensions(("x-permission" = json!("quality:review | quality:manage")), ("x-audit" = json!("none")))
 )]
 async fn submit_calibration_answers(
     State(state): State<AppState>,
@@ -318,7 +318,7 @@ struct CloseCalibrationRequest {}
     post, path = "/v1/quality/calibrations/{conversation}/close", tag = "quality", request_body = CloseCalibrationRequest,
     params(("conversation" = String, Path, description = "The ID of the conversation.")),
     responses((status = 200, body = CalibrationDetails)),
-    extensions(("x-permission" = json!("quality:manage")))
+    extensions(("x-permission" = json!("quality:manage")), ("x-audit" = json!("none")))
 )]
 async fn close_calibration(
     State(state): State<AppState>,
@@ -346,7 +346,7 @@ async fn close_calibration(
     delete, path = "/v1/quality/calibrations/{conversation}", tag = "quality",
     params(("conversation" = String, Path, description = "The ID of the conversation.")),
     responses((status = 204, description = "The calibration is deleted.")),
-    extensions(("x-permission" = json!("quality:manage")))
+    extensions(("x-permission" = json!("quality:manage")), ("x-audit" = json!("always: delete_calibration")))
 )]
 async fn delete_calibration(
     State(state): State<AppState>,

@@ -90,7 +90,10 @@ struct ReviewPage {
 #[utoipa::path(
     get, path = "/v1/quality/reviews", tag = "quality", params(ReviewListParams),
     responses((status = 200, body = ReviewPage)),
-    extensions(("x-permission" = json!("conversations:handle | quality:review | quality:manage")))
+    extensions(
+        ("x-permission" = json!("conversations:handle | quality:review | quality:manage")),
+        ("x-audit" = json!("none"))
+    )
 )]
 async fn list_reviews(
     State(state): State<AppState>,
@@ -192,7 +195,7 @@ async fn reviewable(
 #[utoipa::path(
     get, path = "/v1/quality/conversations", tag = "quality", params(ReviewableParams),
     responses((status = 200, body = ReviewablePage)),
-    extensions(("x-permission" = json!("quality:review | quality:manage")))
+    extensions(("x-permission" = json!("quality:review | quality:manage")), ("x-audit" = json!("none")))
 )]
 async fn list_reviewable_conversations(
     State(state): State<AppState>,

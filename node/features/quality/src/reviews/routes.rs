@@ -157,7 +157,10 @@ impl Change {
     get, path = "/v1/quality/reviews/{conversation}", tag = "quality",
     params(("conversation" = String, Path, description = "The ID of the conversation.")),
     responses((status = 200, body = ReviewDetails)),
-    extensions(("x-permission" = json!("conversations:handle | quality:review | quality:manage")))
+    extensions(
+        ("x-permission" = json!("conversations:handle | quality:review | quality:manage")),
+        ("x-audit" = json!("none"))
+    )
 )]
 async fn get_review(
     State(state): State<AppState>,
@@ -198,7 +201,7 @@ struct SubmitReviewRequest {
     put, path = "/v1/quality/reviews/{conversation}", tag = "quality", request_body = SubmitReviewRequest,
     params(("conversation" = String, Path, description = "The ID of the conversation.")),
     responses((status = 200, body = ReviewDetails)),
-    extensions(("x-permission" = json!("quality:review | quality:manage")))
+    extensions(("x-permission" = json!("quality:review | quality:manage")), ("x-audit" = json!("none")))
 )]
 async fn submit_review(
     State(state): State<AppState>,
@@ -243,7 +246,10 @@ async fn submit_review(
         ("If-Match" = Option<String>, Header, description = "The version that the review must have.", pattern = "^\"?[0-9]{1,15}\"?$")
     ),
     responses((status = 204, description = "The review is deleted.")),
-    extensions(("x-permission" = json!("quality:review | quality:manage")))
+    extensions(
+        ("x-permission" = json!("quality:review | quality:manage")),
+        ("x-audit" = json!("always: delete_review"))
+    )
 )]
 async fn delete_review(
     State(state): State<AppState>,
@@ -286,7 +292,7 @@ struct AcknowledgeReviewRequest {
     post, path = "/v1/quality/reviews/{conversation}/acknowledge", tag = "quality", request_body = AcknowledgeReviewRequest,
     params(("conversation" = String, Path, description = "The ID of the conversation.")),
     responses((status = 200, body = ReviewDetails)),
-    extensions(("x-permission" = json!("conversations:handle")))
+    extensions(("x-permission" = json!("conversations:handle")), ("x-audit" = json!("none")))
 )]
 async fn acknowledge_review(
     State(state): State<AppState>,
@@ -323,7 +329,7 @@ struct DisputeReviewRequest {
     post, path = "/v1/quality/reviews/{conversation}/dispute", tag = "quality", request_body = DisputeReviewRequest,
     params(("conversation" = String, Path, description = "The ID of the conversation.")),
     responses((status = 200, body = ReviewDetails)),
-    extensions(("x-permission" = json!("conversations:handle")))
+    extensions(("x-permission" = json!("conversations:handle")), ("x-audit" = json!("none")))
 )]
 async fn dispute_review(
     State(state): State<AppState>,
@@ -363,7 +369,7 @@ struct ResolveDisputeRequest {
     post, path = "/v1/quality/reviews/{conversation}/resolve", tag = "quality", request_body = ResolveDisputeRequest,
     params(("conversation" = String, Path, description = "The ID of the conversation.")),
     responses((status = 200, body = ReviewDetails)),
-    extensions(("x-permission" = json!("quality:manage")))
+    extensions(("x-permission" = json!("quality:manage")), ("x-audit" = json!("none")))
 )]
 async fn resolve_review_dispute(
     State(state): State<AppState>,

@@ -103,7 +103,7 @@ selection_params!(GapParams {
 #[utoipa::path(
     get, path = "/v1/reports/topics", tag = "reports", params(TopicParams),
     responses((status = 200, body = TopicReport)),
-    extensions(("x-permission" = json!("reports:read")))
+    extensions(("x-permission" = json!("reports:read")), ("x-audit" = json!("none")))
 )]
 async fn report_topics(
     State(state): State<AppState>,
@@ -123,7 +123,7 @@ async fn report_topics(
 #[utoipa::path(
     get, path = "/v1/reports/content-gaps", tag = "reports", params(GapParams),
     responses((status = 200, body = ContentGapReport)),
-    extensions(("x-permission" = json!("reports:read")))
+    extensions(("x-permission" = json!("reports:read")), ("x-audit" = json!("none")))
 )]
 async fn report_content_gaps(
     State(state): State<AppState>,
@@ -159,7 +159,7 @@ struct ReportConversationDetails {
 #[utoipa::path(
     get, path = "/v1/reports/conversation-details", tag = "reports", params(DetailParams),
     responses((status = 200, body = ReportConversationDetails)),
-    extensions(("x-permission" = json!("reports:read | contacts:read")))
+    extensions(("x-permission" = json!("reports:read | contacts:read")), ("x-audit" = json!("read: read_report_rows")))
 )]
 async fn report_conversation_details(
     State(state): State<AppState>,
@@ -228,7 +228,7 @@ struct ChurnRiskPage {
 #[utoipa::path(
     get, path = "/v1/reports/churn-risk", tag = "reports", params(RiskParams),
     responses((status = 200, body = ChurnRiskPage)),
-    extensions(("x-permission" = json!("reports:read")))
+    extensions(("x-permission" = json!("reports:read")), ("x-audit" = json!("read: read_report_rows")))
 )]
 async fn report_churn_risk(
     State(state): State<AppState>,
@@ -282,7 +282,7 @@ struct ContactChurnRisk {
     get, path = "/v1/contacts/{customer}/churn-risk", tag = "contacts",
     params(("customer" = String, Path, description = "The customer ID of the contact.")),
     responses((status = 200, body = ContactChurnRisk)),
-    extensions(("x-permission" = json!("contacts:read")))
+    extensions(("x-permission" = json!("contacts:read")), ("x-audit" = json!("none")))
 )]
 async fn contact_churn_risk(
     State(state): State<AppState>,

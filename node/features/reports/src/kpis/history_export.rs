@@ -64,7 +64,7 @@ pub struct HistoryExportPage {
     get, path = "/v1/admin/tenants/{tenant}/history/conversations", tag = "reports",
     params(("tenant" = String, Path, description = "The ID of the tenant."), HistoryExportParams),
     responses((status = 200, body = HistoryExportPage)),
-    extensions(("x-permission" = json!("data:export")))
+    extensions(("x-permission" = json!("data:export")), ("x-audit" = json!("always: export_history")))
 )]
 async fn conversations(
     State(state): State<AppState>,
@@ -148,7 +148,7 @@ pub struct PresencePage {
     get, path = "/v1/admin/tenants/{tenant}/history/presences", tag = "reports",
     params(("tenant" = String, Path, description = "The ID of the tenant."), PresenceHistoryParams),
     responses((status = 200, body = PresencePage)),
-    extensions(("x-permission" = json!("data:export")))
+    extensions(("x-permission" = json!("data:export")), ("x-audit" = json!("always: export_history")))
 )]
 async fn presences(
     State(state): State<AppState>,
@@ -182,7 +182,7 @@ async fn presences(
     get, path = "/v1/admin/tenants/{tenant}/history/settings", tag = "reports",
     params(("tenant" = String, Path, description = "The ID of the tenant.")),
     responses((status = 200, body = Setting)),
-    extensions(("x-permission" = json!("data:export")))
+    extensions(("x-permission" = json!("data:export")), ("x-audit" = json!("always: export_history")))
 )]
 async fn setting(
     State(state): State<AppState>,

@@ -120,7 +120,7 @@ fn is_transient(problem: &Problem) -> bool {
     post, path = "/v1/voice-lines/{tenant}/{line}/ivr", tag = "channels", request_body = IvrRequest,
     params(("tenant" = String, Path, description = "The ID of the tenant."), ("line" = String, Path, description = "The name of the voice line.")),
     responses((status = 200, body = IvrTurn)),
-    extensions(("x-permission" = json!("public")))
+    extensions(("x-permission" = json!("public")), ("x-audit" = json!("none")))
 )]
 async fn run_ivr_turn(
     line: AuthenticatedLine,

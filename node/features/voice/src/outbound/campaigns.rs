@@ -138,7 +138,7 @@ struct CallListParams {
     post, path = "/v1/call-campaigns/{campaign}/contacts", tag = "channels", request_body = CallListAddition,
     params(("campaign" = String, Path, description = "The name of the call campaign.")),
     responses((status = 200, body = CallListAdded)),
-    extensions(("x-permission" = json!("campaigns:send")))
+    extensions(("x-permission" = json!("campaigns:send")), ("x-audit" = json!("always: add_campaign_contacts")))
 )]
 async fn add_campaign_contacts(
     State(state): State<AppState>,
@@ -235,7 +235,7 @@ async fn check(
     get, path = "/v1/call-campaigns/{campaign}/contacts", tag = "channels",
     params(("campaign" = String, Path, description = "The name of the call campaign."), CallListParams),
     responses((status = 200, body = CallListPage)),
-    extensions(("x-permission" = json!("campaigns:send")))
+    extensions(("x-permission" = json!("campaigns:send")), ("x-audit" = json!("read: read_call_list")))
 )]
 async fn list_campaign_contacts(
     State(state): State<AppState>,
@@ -262,7 +262,7 @@ async fn list_campaign_contacts(
     get, path = "/v1/call-campaigns/{campaign}/progress", tag = "channels",
     params(("campaign" = String, Path, description = "The name of the call campaign.")),
     responses((status = 200, body = CallListProgress)),
-    extensions(("x-permission" = json!("campaigns:send")))
+    extensions(("x-permission" = json!("campaigns:send")), ("x-audit" = json!("none")))
 )]
 async fn campaign_progress(
     State(state): State<AppState>,
@@ -294,7 +294,7 @@ async fn campaign_progress(
     delete, path = "/v1/call-campaigns/{campaign}/contacts/{entry}", tag = "channels",
     params(("campaign" = String, Path, description = "The name of the call campaign."), ("entry" = String, Path, description = "The `id` of the campaign's contact.")),
     responses((status = 204)),
-    extensions(("x-permission" = json!("campaigns:send")))
+    extensions(("x-permission" = json!("campaigns:send")), ("x-audit" = json!("always: remove_campaign_contact")))
 )]
 async fn remove_campaign_contact(
     State(state): State<AppState>,

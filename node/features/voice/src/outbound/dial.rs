@@ -127,7 +127,7 @@ async fn caller_ids(state: &AppState, identity: &Identity) -> Result<Vec<CallerI
 #[utoipa::path(
     get, path = "/v1/caller-ids", tag = "conversations",
     responses((status = 200, body = CallerIdOptions)),
-    extensions(("x-permission" = json!("conversations:handle")))
+    extensions(("x-permission" = json!("conversations:handle")), ("x-audit" = json!("none")))
 )]
 async fn list_caller_ids(State(state): State<AppState>, Staff(identity): Staff) -> Reply<CallerIdOptions> {
     let items = caller_ids(&state, &identity).await?;
@@ -146,7 +146,7 @@ async fn list_caller_ids(State(state): State<AppState>, Staff(identity): Staff) 
 #[utoipa::path(
     post, path = "/v1/calls", tag = "conversations", request_body = NewCall,
     responses((status = 200, body = ReceiptBody)),
-    extensions(("x-permission" = json!("conversations:handle")))
+    extensions(("x-permission" = json!("conversations:handle")), ("x-audit" = json!("none")))
 )]
 async fn place_call(
     State(state): State<AppState>,

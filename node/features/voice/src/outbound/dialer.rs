@@ -130,7 +130,7 @@ async fn reserved(list: &CallList, agent: &Identity, id: &str) -> Result<Record<
 #[utoipa::path(
     get, path = "/v1/call-campaigns", tag = "channels",
     responses((status = 200, body = DialerCampaigns)),
-    extensions(("x-permission" = json!("conversations:handle")))
+    extensions(("x-permission" = json!("conversations:handle")), ("x-audit" = json!("none")))
 )]
 async fn list_call_campaigns(State(state): State<AppState>, Staff(agent): Staff) -> Reply<DialerCampaigns> {
     let mut items = Vec::new();
@@ -165,7 +165,7 @@ async fn list_call_campaigns(State(state): State<AppState>, Staff(agent): Staff)
     post, path = "/v1/call-campaigns/{campaign}/next", tag = "channels", request_body = DialerRequest,
     params(("campaign" = String, Path, description = "The name of the call campaign.")),
     responses((status = 200, body = CallReservation)),
-    extensions(("x-permission" = json!("conversations:handle")))
+    extensions(("x-permission" = json!("conversations:handle")), ("x-audit" = json!("none")))
 )]
 async fn reserve_campaign_contact(
     State(state): State<AppState>,
@@ -241,7 +241,7 @@ async fn reserve(list: &CallList, agent: &Identity) -> Result<CallReservation, P
     post, path = "/v1/call-campaigns/{campaign}/contacts/{entry}/call", tag = "channels", request_body = DialerRequest,
     params(("campaign" = String, Path, description = "The name of the call campaign."), ("entry" = String, Path, description = "The `id` of the campaign's contact.")),
     responses((status = 200, body = CampaignCall)),
-    extensions(("x-permission" = json!("conversations:handle")))
+    extensions(("x-permission" = json!("conversations:handle")), ("x-audit" = json!("none")))
 )]
 async fn call_campaign_contact(
     State(state): State<AppState>,
@@ -287,7 +287,7 @@ async fn call_campaign_contact(
     post, path = "/v1/call-campaigns/{campaign}/contacts/{entry}/outcome", tag = "channels", request_body = CallOutcomeReport,
     params(("campaign" = String, Path, description = "The name of the call campaign."), ("entry" = String, Path, description = "The `id` of the campaign's contact.")),
     responses((status = 200, body = CallListContact)),
-    extensions(("x-permission" = json!("conversations:handle")))
+    extensions(("x-permission" = json!("conversations:handle")), ("x-audit" = json!("sometimes: add_do_not_call")))
 )]
 async fn record_call_outcome(
     State(state): State<AppState>,

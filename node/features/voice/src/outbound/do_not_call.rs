@@ -136,7 +136,7 @@ pub(super) async fn add(
 #[utoipa::path(
     get, path = "/v1/do-not-call", tag = "contacts", params(DoNotCallParams),
     responses((status = 200, body = DoNotCallPage)),
-    extensions(("x-permission" = json!("blocklist:write")))
+    extensions(("x-permission" = json!("blocklist:write")), ("x-audit" = json!("read: read_call_list")))
 )]
 async fn list_do_not_call(
     State(state): State<AppState>,
@@ -164,7 +164,7 @@ async fn list_do_not_call(
 #[utoipa::path(
     post, path = "/v1/do-not-call", tag = "contacts", request_body = DoNotCallAddition,
     responses((status = 200, body = DoNotCallAdded)),
-    extensions(("x-permission" = json!("blocklist:write")))
+    extensions(("x-permission" = json!("blocklist:write")), ("x-audit" = json!("sometimes: add_do_not_call")))
 )]
 async fn add_do_not_call(
     State(state): State<AppState>,
@@ -190,7 +190,7 @@ async fn add_do_not_call(
 #[utoipa::path(
     post, path = "/v1/do-not-call/remove", tag = "contacts", request_body = DoNotCallRemoval,
     responses((status = 204)),
-    extensions(("x-permission" = json!("blocklist:write")))
+    extensions(("x-permission" = json!("blocklist:write")), ("x-audit" = json!("always: remove_do_not_call")))
 )]
 async fn remove_do_not_call(
     State(state): State<AppState>,

@@ -61,7 +61,7 @@ async fn own_call(state: &AppState, identity: &Identity, id: ConversationId) -> 
     put, path = "/v1/conversations/{conversation}/external-party", tag = "conversations", request_body = NewExternalParty,
     params(("conversation" = String, Path, description = "The ID of the conversation.")),
     responses((status = 204)),
-    extensions(("x-permission" = json!("conversations:handle")))
+    extensions(("x-permission" = json!("conversations:handle")), ("x-audit" = json!("always: add_external_party")))
 )]
 async fn add_external_party(
     State(state): State<AppState>,
@@ -110,7 +110,7 @@ async fn add_external_party(
     delete, path = "/v1/conversations/{conversation}/external-party", tag = "conversations",
     params(("conversation" = String, Path, description = "The ID of the conversation.")),
     responses((status = 204)),
-    extensions(("x-permission" = json!("conversations:handle")))
+    extensions(("x-permission" = json!("conversations:handle")), ("x-audit" = json!("none")))
 )]
 async fn remove_external_party(
     State(state): State<AppState>,

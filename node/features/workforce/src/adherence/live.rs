@@ -114,7 +114,7 @@ struct AdherenceDeviation {
 #[utoipa::path(
     get, path = "/v1/workforce/adherence/live", tag = "workforce",
     responses((status = 200, body = LiveAdherence)),
-    extensions(("x-permission" = json!("workforce:read")))
+    extensions(("x-permission" = json!("workforce:read")), ("x-audit" = json!("none")))
 )]
 pub(super) async fn live_adherence(State(state): State<AppState>, Caller(identity): Caller) -> Reply<LiveAdherence> {
     let shifts = nearby_shifts(&state, identity.tenant).await?;

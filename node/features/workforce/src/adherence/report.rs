@@ -186,7 +186,7 @@ async fn each_day(
     get, path = "/v1/workforce/adherence", tag = "workforce", params(AdherenceParams),
     responses((status = 200, description = "The report as JSON or CSV.",
         content((AdherenceReport = "application/json"), (String = "text/csv")))),
-    extensions(("x-permission" = json!("workforce:read")))
+    extensions(("x-permission" = json!("workforce:read")), ("x-audit" = json!("sometimes: export_report")))
 )]
 pub(super) async fn adherence_report(
     State(state): State<AppState>,
@@ -231,7 +231,7 @@ pub(super) async fn adherence_report(
     get, path = "/v1/workforce/adherence/intervals", tag = "workforce", params(AdherenceParams),
     responses((status = 200, description = "The intervals as JSON or CSV.",
         content((Vec<AdherenceDay> = "application/json"), (String = "text/csv")))),
-    extensions(("x-permission" = json!("workforce:read")))
+    extensions(("x-permission" = json!("workforce:read")), ("x-audit" = json!("sometimes: export_report")))
 )]
 pub(super) async fn adherence_intervals(
     State(state): State<AppState>,

@@ -48,7 +48,7 @@ pub(super) fn routes() -> OpenApiRouter<AppState> {
 #[utoipa::path(
     get, path = "/v1/workforce/me/requests", tag = "workforce", params(ListParams),
     responses((status = 200, body = AgentRequestPage)),
-    extensions(("x-permission" = json!("conversations:handle")))
+    extensions(("x-permission" = json!("conversations:handle")), ("x-audit" = json!("none")))
 )]
 async fn list(
     State(state): State<AppState>,
@@ -68,7 +68,7 @@ async fn list(
 #[utoipa::path(
     post, path = "/v1/workforce/me/time-off", tag = "workforce", request_body = NewTimeOff,
     responses((status = 200, body = AgentRequest)),
-    extensions(("x-permission" = json!("conversations:handle")))
+    extensions(("x-permission" = json!("conversations:handle")), ("x-audit" = json!("none")))
 )]
 async fn request_time_off(
     State(state): State<AppState>,
@@ -88,7 +88,7 @@ async fn request_time_off(
 #[utoipa::path(
     get, path = "/v1/workforce/me/swap-options", tag = "workforce", params(OptionParams),
     responses((status = 200, body = Vec<ShiftSwapOption>)),
-    extensions(("x-permission" = json!("conversations:handle")))
+    extensions(("x-permission" = json!("conversations:handle")), ("x-audit" = json!("none")))
 )]
 async fn list_swap_options(
     State(state): State<AppState>,
@@ -110,7 +110,7 @@ async fn list_swap_options(
 #[utoipa::path(
     post, path = "/v1/workforce/me/swaps", tag = "workforce", request_body = NewShiftSwap,
     responses((status = 200, body = AgentRequest)),
-    extensions(("x-permission" = json!("conversations:handle")))
+    extensions(("x-permission" = json!("conversations:handle")), ("x-audit" = json!("none")))
 )]
 async fn request_swap(
     State(state): State<AppState>,
@@ -133,7 +133,7 @@ async fn request_swap(
     post, path = "/v1/workforce/me/requests/{id}/response", tag = "workforce", request_body = AgentRequestResponse,
     params(("id" = String, Path, description = "The ID of the request.")),
     responses((status = 200, body = AgentRequest)),
-    extensions(("x-permission" = json!("conversations:handle")))
+    extensions(("x-permission" = json!("conversations:handle")), ("x-audit" = json!("none")))
 )]
 async fn respond(
     State(state): State<AppState>,

@@ -58,7 +58,7 @@ async fn load(identity: &Identity, workspace: &Workspace, id: &str) -> Result<(A
 #[utoipa::path(
     get, path = "/v1/workforce/requests", tag = "workforce", params(ListParams),
     responses((status = 200, body = AgentRequestPage)),
-    extensions(("x-permission" = json!("workforce:manage")))
+    extensions(("x-permission" = json!("workforce:manage")), ("x-audit" = json!("none")))
 )]
 async fn list(
     State(state): State<AppState>,
@@ -83,7 +83,7 @@ async fn list(
     post, path = "/v1/workforce/agents/{agent}/time-off", tag = "workforce", request_body = NewTimeOff,
     params(("agent" = String, Path, description = "The ID of the agent.")),
     responses((status = 200, body = AgentRequest)),
-    extensions(("x-permission" = json!("workforce:manage")))
+    extensions(("x-permission" = json!("workforce:manage")), ("x-audit" = json!("always: request_time_off")))
 )]
 async fn add_time_off(
     State(state): State<AppState>,
@@ -115,7 +115,7 @@ async fn add_time_off(
     get, path = "/v1/workforce/requests/{id}/impact", tag = "workforce",
     params(("id" = String, Path, description = "The ID of the request.")),
     responses((status = 200, body = RequestImpact)),
-    extensions(("x-permission" = json!("workforce:manage")))
+    extensions(("x-permission" = json!("workforce:manage")), ("x-audit" = json!("none")))
 )]
 async fn get_impact(
     State(state): State<AppState>,
@@ -141,7 +141,10 @@ async fn get_impact(
     post, path = "/v1/workforce/requests/{id}/decision", tag = "workforce", request_body = NewRequestDecision,
     params(("id" = String, Path, description = "The ID of the request.")),
     responses((status = 200, body = AgentRequest)),
-    extensions(("x-permission" = json!("workforce:manage")))
+    extensions(
+        ("x-permission" = json!("workforce:manage")),
+        ("x-audit" = json!("always: approve_agent_request | deny_agent_request | cancel_time_off"))
+    )
 )]
 async fn decide(
     State(state): State<AppState>,

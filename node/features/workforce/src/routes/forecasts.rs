@@ -111,7 +111,7 @@ pub(super) struct SeriesReforecastList {
     get, path = "/v1/workforce/history", tag = "workforce",
     params(HistoryParams),
     responses((status = 200, body = DailyVolumeList)),
-    extensions(("x-permission" = json!("workforce:read")))
+    extensions(("x-permission" = json!("workforce:read")), ("x-audit" = json!("none")))
 )]
 async fn get_history(planner: Planner, QueryParams(params): QueryParams<HistoryParams>) -> Reply<DailyVolumeList> {
     let _slot = HISTORY_SLOTS.acquire(planner.identity.tenant).await?;
@@ -128,7 +128,7 @@ async fn get_history(planner: Planner, QueryParams(params): QueryParams<HistoryP
 #[utoipa::path(
     get, path = "/v1/workforce/history/import", tag = "workforce",
     responses((status = 200, body = ImportedSeriesList)),
-    extensions(("x-permission" = json!("workforce:read")))
+    extensions(("x-permission" = json!("workforce:read")), ("x-audit" = json!("none")))
 )]
 async fn list_imports(planner: Planner) -> Reply<ImportedSeriesList> {
     let series = imported::list(&planner.workspace().await?).await?;
@@ -146,7 +146,7 @@ async fn list_imports(planner: Planner) -> Reply<ImportedSeriesList> {
 #[utoipa::path(
     post, path = "/v1/workforce/history/import", tag = "workforce", request_body = VolumeImportRequest,
     responses((status = 200, body = ImportedSeriesList)),
-    extensions(("x-permission" = json!("workforce:manage")))
+    extensions(("x-permission" = json!("workforce:manage")), ("x-audit" = json!("always: import_volume_history")))
 )]
 async fn import_history(
     planner: Planner,
@@ -162,7 +162,7 @@ async fn import_history(
 #[utoipa::path(
     delete, path = "/v1/workforce/history/import", tag = "workforce",
     responses((status = 200, body = Empty)),
-    extensions(("x-permission" = json!("workforce:manage")))
+    extensions(("x-permission" = json!("workforce:manage")), ("x-audit" = json!("always: delete_volume_history")))
 )]
 async fn delete_imports(planner: Planner) -> Reply<Empty> {
     imported::delete_all(&planner).await?;
@@ -179,7 +179,7 @@ async fn delete_imports(planner: Planner) -> Reply<Empty> {
 #[utoipa::path(
     post, path = "/v1/workforce/forecasts", tag = "workforce", request_body = ForecastRequest,
     responses((status = 202, description = "The job was queued.", body = PlanningJob)),
-    extensions(("x-permission" = json!("workforce:manage")))
+    extensions(("x-permission" = json!("workforce:manage")), ("x-audit" = json!("always: start_planning_job")))
 )]
 async fn create_forecast(planner: Planner, key: RequestKey, JsonBody(request): JsonBody<ForecastRequest>) -> Accepted {
     submit(&planner, key, Task::Forecast(request)).await
@@ -193,7 +193,7 @@ async fn create_forecast(planner: Planner, key: RequestKey, JsonBody(request): J
     get, path = "/v1/workforce/forecasts/{id}", tag = "workforce",
     params(("id" = String, Path, description = "The ID of the forecast.")),
     responses((status = 200, body = ForecastView)),
-    extensions(("x-permission" = json!("workforce:read")))
+    extensions(("x-permission" = json!("workforce:read")), ("x-audit" = json!("none")))
 )]
 async fn get_forecast(planner: Planner, PathParams(id): PathParams<String>) -> Reply<ForecastView> {
     ForecastView::load(&planner.workspace().await?, &id).await.map(Json)
@@ -203,7 +203,7 @@ async fn get_forecast(planner: Planner, PathParams(id): PathParams<String>) -> R
 #[utoipa::path(
     get, path = "/v1/workforce/forecasts", tag = "workforce",
     responses((status = 200, body = PlanList)),
-    extensions(("x-permission" = json!("workforce:read")))
+    extensions(("x-permission" = json!("workforce:read")), ("x-audit" = json!("none")))
 )]
 async fn list_forecasts(planner: Planner) -> Reply<PlanList> {
     let items = PlanKind::Forecast.list(&planner.store).await?;
@@ -218,7 +218,7 @@ async fn list_forecasts(planner: Planner) -> Reply<PlanList> {
     delete, path = "/v1/workforce/forecasts/{id}", tag = "workforce",
     params(("id" = String, Path, description = "The ID of the forecast.")),
     responses((status = 200, body = Empty)),
-    extensions(("x-permission" = json!("workforce:manage")))
+    extensions(("x-permission" = json!("workforce:manage")), ("x-audit" = json!("always: delete_plan")))
 )]
 async fn delete_forecast(planner: Planner, PathParams(id): PathParams<String>) -> Reply<Empty> {
     PlanKind::Forecast.delete(&planner, &id).await?;
@@ -233,7 +233,7 @@ async fn delete_forecast(planner: Planner, PathParams(id): PathParams<String>) -
     get, path = "/v1/workforce/forecasts/{id}/intervals", tag = "workforce",
     params(("id" = String, Path, description = "The ID of the forecast."), IntervalParams),
     responses((status = 200, body = SeriesIntervalsList)),
-    extensions(("x-permission" = json!("workforce:read")))
+    extensions(("x-permission" = json!("workforce:read")), ("x-audit" = json!("none")))
 )]
 async fn get_intervals(
     planner: Planner,
@@ -258,7 +258,7 @@ async fn get_intervals(
     get, path = "/v1/workforce/forecasts/{id}/accuracy", tag = "workforce",
     params(("id" = String, Path, description = "The ID of the forecast.")),
     responses((status = 200, body = SeriesAccuracyList)),
-    extensions(("x-permission" = json!("workforce:read")))
+    extensions(("x-permission" = json!("workforce:read")), ("x-audit" = json!("none")))
 )]
 async fn get_accuracy(planner: Planner, PathParams(id): PathParams<String>) -> Reply<SeriesAccuracyList> {
     let _slot = HISTORY_SLOTS.acquire(planner.identity.tenant).await?;
@@ -276,7 +276,7 @@ async fn get_accuracy(planner: Planner, PathParams(id): PathParams<String>) -> R
     get, path = "/v1/workforce/forecasts/{id}/intraday", tag = "workforce",
     params(("id" = String, Path, description = "The ID of the forecast.")),
     responses((status = 200, body = SeriesReforecastList)),
-    extensions(("x-permission" = json!("workforce:read")))
+    extensions(("x-permission" = json!("workforce:read")), ("x-audit" = json!("none")))
 )]
 async fn get_intraday(planner: Planner, PathParams(id): PathParams<String>) -> Reply<SeriesReforecastList> {
     let _slot = HISTORY_SLOTS.acquire(planner.identity.tenant).await?;

@@ -52,7 +52,7 @@ pub(super) async fn submit(planner: &Planner, key: RequestKey, task: Task) -> Ac
 #[utoipa::path(
     get, path = "/v1/workforce/jobs", tag = "workforce",
     responses((status = 200, body = PlanningJobList)),
-    extensions(("x-permission" = json!("workforce:read")))
+    extensions(("x-permission" = json!("workforce:read")), ("x-audit" = json!("none")))
 )]
 async fn list_jobs(planner: Planner) -> Reply<PlanningJobList> {
     let items = queue::list(&planner.store).await?;
@@ -67,7 +67,7 @@ async fn list_jobs(planner: Planner) -> Reply<PlanningJobList> {
     get, path = "/v1/workforce/jobs/{id}", tag = "workforce",
     params(("id" = String, Path, description = "The ID of the job.")),
     responses((status = 200, body = PlanningJob)),
-    extensions(("x-permission" = json!("workforce:read")))
+    extensions(("x-permission" = json!("workforce:read")), ("x-audit" = json!("none")))
 )]
 async fn get_job(planner: Planner, PathParams(id): PathParams<String>) -> Reply<PlanningJob> {
     Ok(Json(queue::get(&planner.store, &id).await?.value))
@@ -83,7 +83,7 @@ async fn get_job(planner: Planner, PathParams(id): PathParams<String>) -> Reply<
     post, path = "/v1/workforce/jobs/{id}/cancel", tag = "workforce", request_body = NoParameters,
     params(("id" = String, Path, description = "The ID of the job.")),
     responses((status = 200, body = PlanningJob)),
-    extensions(("x-permission" = json!("workforce:manage")))
+    extensions(("x-permission" = json!("workforce:manage")), ("x-audit" = json!("always: cancel_planning_job")))
 )]
 async fn cancel_job(
     planner: Planner,

@@ -32,7 +32,7 @@ pub(super) fn routes() -> OpenApiRouter<AppState> {
 #[utoipa::path(
     post, path = "/v1/workforce/schedules", tag = "workforce", request_body = ScheduleRequest,
     responses((status = 202, description = "The job was queued.", body = PlanningJob)),
-    extensions(("x-permission" = json!("workforce:manage")))
+    extensions(("x-permission" = json!("workforce:manage")), ("x-audit" = json!("always: start_planning_job")))
 )]
 async fn create_schedule(planner: Planner, key: RequestKey, JsonBody(request): JsonBody<ScheduleRequest>) -> Accepted {
     submit(&planner, key, Task::Schedule(request)).await
@@ -46,7 +46,7 @@ async fn create_schedule(planner: Planner, key: RequestKey, JsonBody(request): J
     get, path = "/v1/workforce/schedules/{id}", tag = "workforce",
     params(("id" = String, Path, description = "The ID of the schedule.")),
     responses((status = 200, body = ScheduleView)),
-    extensions(("x-permission" = json!("workforce:read")))
+    extensions(("x-permission" = json!("workforce:read")), ("x-audit" = json!("none")))
 )]
 async fn get_schedule(planner: Planner, PathParams(id): PathParams<String>) -> Reply<ScheduleView> {
     let workspace = planner.workspace().await?;
@@ -64,7 +64,7 @@ async fn get_schedule(planner: Planner, PathParams(id): PathParams<String>) -> R
     patch, path = "/v1/workforce/schedules/{id}", tag = "workforce", request_body = ScheduleEdit,
     params(("id" = String, Path, description = "The ID of the schedule.")),
     responses((status = 200, body = ScheduleView)),
-    extensions(("x-permission" = json!("workforce:manage")))
+    extensions(("x-permission" = json!("workforce:manage")), ("x-audit" = json!("always: edit_schedule")))
 )]
 async fn edit_schedule(
     planner: Planner,
@@ -78,7 +78,7 @@ async fn edit_schedule(
 #[utoipa::path(
     get, path = "/v1/workforce/schedules", tag = "workforce",
     responses((status = 200, body = PlanList)),
-    extensions(("x-permission" = json!("workforce:read")))
+    extensions(("x-permission" = json!("workforce:read")), ("x-audit" = json!("none")))
 )]
 async fn list_schedules(planner: Planner) -> Reply<PlanList> {
     let items = PlanKind::Schedule.list(&planner.store).await?;
@@ -93,7 +93,7 @@ async fn list_schedules(planner: Planner) -> Reply<PlanList> {
     delete, path = "/v1/workforce/schedules/{id}", tag = "workforce",
     params(("id" = String, Path, description = "The ID of the schedule.")),
     responses((status = 200, body = Empty)),
-    extensions(("x-permission" = json!("workforce:manage")))
+    extensions(("x-permission" = json!("workforce:manage")), ("x-audit" = json!("always: delete_plan")))
 )]
 async fn delete_schedule(planner: Planner, PathParams(id): PathParams<String>) -> Reply<Empty> {
     PlanKind::Schedule.delete(&planner, &id).await?;
@@ -111,7 +111,7 @@ async fn delete_schedule(planner: Planner, PathParams(id): PathParams<String>) -
     post, path = "/v1/workforce/schedules/{id}/publish", tag = "workforce", request_body = PublishScheduleRequest,
     params(("id" = String, Path, description = "The ID of the schedule.")),
     responses((status = 200, body = ScheduleView)),
-    extensions(("x-permission" = json!("workforce:manage")))
+    extensions(("x-permission" = json!("workforce:manage")), ("x-audit" = json!("always: publish_schedule")))
 )]
 async fn publish_schedule(
     planner: Planner,
@@ -129,7 +129,7 @@ async fn publish_schedule(
     post, path = "/v1/workforce/schedules/{id}/unpublish", tag = "workforce", request_body = NoParameters,
     params(("id" = String, Path, description = "The ID of the schedule.")),
     responses((status = 200, body = ScheduleView)),
-    extensions(("x-permission" = json!("workforce:manage")))
+    extensions(("x-permission" = json!("workforce:manage")), ("x-audit" = json!("always: unpublish_schedule")))
 )]
 async fn unpublish_schedule(
     planner: Planner,

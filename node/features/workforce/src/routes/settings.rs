@@ -78,7 +78,7 @@ pub(super) struct PolicyVersionChoice {
 #[utoipa::path(
     get, path = "/v1/workforce/settings", tag = "workforce",
     responses((status = 200, body = VersionedPlanningSettings)),
-    extensions(("x-permission" = json!("workforce:read")))
+    extensions(("x-permission" = json!("workforce:read")), ("x-audit" = json!("none")))
 )]
 async fn get_settings(planner: Planner) -> Reply<VersionedPlanningSettings> {
     let Configuration { version, settings, .. } = Configuration::load(&planner.workspace().await?).await?;
@@ -95,7 +95,7 @@ async fn get_settings(planner: Planner) -> Reply<VersionedPlanningSettings> {
 #[utoipa::path(
     put, path = "/v1/workforce/settings", tag = "workforce", request_body = VersionedPlanningSettings,
     responses((status = 200, body = VersionedPlanningSettings)),
-    extensions(("x-permission" = json!("workforce:manage")))
+    extensions(("x-permission" = json!("workforce:manage")), ("x-audit" = json!("always: update_planning_settings")))
 )]
 async fn put_settings(
     planner: Planner,
@@ -109,7 +109,7 @@ async fn put_settings(
 #[utoipa::path(
     get, path = "/v1/workforce/agents", tag = "workforce",
     responses((status = 200, body = PlanningAgentList)),
-    extensions(("x-permission" = json!("workforce:read")))
+    extensions(("x-permission" = json!("workforce:read")), ("x-audit" = json!("none")))
 )]
 async fn list_agents(planner: Planner) -> Reply<PlanningAgentList> {
     let workspace = planner.workspace().await?;
@@ -135,7 +135,7 @@ async fn list_agents(planner: Planner) -> Reply<PlanningAgentList> {
 #[utoipa::path(
     patch, path = "/v1/workforce/agents", tag = "workforce", request_body = PlanningProfileChanges,
     responses((status = 200, body = PlanningAgentList)),
-    extensions(("x-permission" = json!("workforce:manage")))
+    extensions(("x-permission" = json!("workforce:manage")), ("x-audit" = json!("always: update_planning_profiles")))
 )]
 async fn update_agents(
     planner: Planner,
@@ -149,7 +149,7 @@ async fn update_agents(
 #[utoipa::path(
     get, path = "/v1/workforce/adjustments", tag = "workforce",
     responses((status = 200, body = ForecastAdjustments)),
-    extensions(("x-permission" = json!("workforce:read")))
+    extensions(("x-permission" = json!("workforce:read")), ("x-audit" = json!("none")))
 )]
 async fn get_adjustments(planner: Planner) -> Reply<ForecastAdjustments> {
     ForecastAdjustments::load(&planner.workspace().await?).await.map(Json)
@@ -164,7 +164,10 @@ async fn get_adjustments(planner: Planner) -> Reply<ForecastAdjustments> {
 #[utoipa::path(
     put, path = "/v1/workforce/adjustments", tag = "workforce", request_body = ForecastAdjustments,
     responses((status = 200, body = ForecastAdjustments)),
-    extensions(("x-permission" = json!("workforce:manage")))
+    extensions(
+        ("x-permission" = json!("workforce:manage")),
+        ("x-audit" = json!("always: update_forecast_adjustments"))
+    )
 )]
 async fn put_adjustments(
     planner: Planner,
@@ -178,7 +181,7 @@ async fn put_adjustments(
 #[utoipa::path(
     get, path = "/v1/workforce/choices", tag = "workforce",
     responses((status = 200, body = PlanningChoices)),
-    extensions(("x-permission" = json!("workforce:read")))
+    extensions(("x-permission" = json!("workforce:read")), ("x-audit" = json!("none")))
 )]
 async fn list_choices(planner: Planner) -> Reply<PlanningChoices> {
     let (state, tenant) = (&planner.state, planner.identity.tenant);

@@ -33,7 +33,7 @@ pub(super) fn routes() -> OpenApiRouter<AppState> {
 #[utoipa::path(
     post, path = "/v1/workforce/staffing-plans", tag = "workforce", request_body = StaffingPlanRequest,
     responses((status = 202, description = "The job was queued.", body = PlanningJob)),
-    extensions(("x-permission" = json!("workforce:manage")))
+    extensions(("x-permission" = json!("workforce:manage")), ("x-audit" = json!("always: start_planning_job")))
 )]
 async fn create_staffing_plan(
     planner: Planner,
@@ -51,7 +51,7 @@ async fn create_staffing_plan(
     get, path = "/v1/workforce/staffing-plans/{id}", tag = "workforce",
     params(("id" = String, Path, description = "The ID of the staffing plan.")),
     responses((status = 200, body = StaffingPlanView)),
-    extensions(("x-permission" = json!("workforce:read")))
+    extensions(("x-permission" = json!("workforce:read")), ("x-audit" = json!("none")))
 )]
 async fn get_staffing_plan(planner: Planner, PathParams(id): PathParams<String>) -> Reply<StaffingPlanView> {
     StaffingPlanView::load(&planner.workspace().await?, &id).await.map(Json)
@@ -61,7 +61,7 @@ async fn get_staffing_plan(planner: Planner, PathParams(id): PathParams<String>)
 #[utoipa::path(
     get, path = "/v1/workforce/staffing-plans", tag = "workforce",
     responses((status = 200, body = PlanList)),
-    extensions(("x-permission" = json!("workforce:read")))
+    extensions(("x-permission" = json!("workforce:read")), ("x-audit" = json!("none")))
 )]
 async fn list_staffing_plans(planner: Planner) -> Reply<PlanList> {
     let items = PlanKind::Staffing.list(&planner.store).await?;
@@ -76,7 +76,7 @@ async fn list_staffing_plans(planner: Planner) -> Reply<PlanList> {
     delete, path = "/v1/workforce/staffing-plans/{id}", tag = "workforce",
     params(("id" = String, Path, description = "The ID of the staffing plan.")),
     responses((status = 200, body = Empty)),
-    extensions(("x-permission" = json!("workforce:manage")))
+    extensions(("x-permission" = json!("workforce:manage")), ("x-audit" = json!("always: delete_plan")))
 )]
 async fn delete_staffing_plan(planner: Planner, PathParams(id): PathParams<String>) -> Reply<Empty> {
     PlanKind::Staffing.delete(&planner, &id).await?;
@@ -91,7 +91,7 @@ async fn delete_staffing_plan(planner: Planner, PathParams(id): PathParams<Strin
 #[utoipa::path(
     post, path = "/v1/workforce/predictions", tag = "workforce", request_body = PredictionRequest,
     responses((status = 202, description = "The job was queued.", body = PlanningJob)),
-    extensions(("x-permission" = json!("workforce:manage")))
+    extensions(("x-permission" = json!("workforce:manage")), ("x-audit" = json!("always: start_planning_job")))
 )]
 async fn create_prediction(
     planner: Planner,
@@ -109,7 +109,7 @@ async fn create_prediction(
     get, path = "/v1/workforce/predictions/{id}", tag = "workforce",
     params(("id" = String, Path, description = "The ID of the prediction.")),
     responses((status = 200, body = PredictionView)),
-    extensions(("x-permission" = json!("workforce:read")))
+    extensions(("x-permission" = json!("workforce:read")), ("x-audit" = json!("none")))
 )]
 async fn get_prediction(planner: Planner, PathParams(id): PathParams<String>) -> Reply<PredictionView> {
     let stored = PlanKind::Prediction.read(&planner.store, PREDICTIONS, &id).await?;
@@ -120,7 +120,7 @@ async fn get_prediction(planner: Planner, PathParams(id): PathParams<String>) ->
 #[utoipa::path(
     get, path = "/v1/workforce/predictions", tag = "workforce",
     responses((status = 200, body = PlanList)),
-    extensions(("x-permission" = json!("workforce:read")))
+    extensions(("x-permission" = json!("workforce:read")), ("x-audit" = json!("none")))
 )]
 async fn list_predictions(planner: Planner) -> Reply<PlanList> {
     let items = PlanKind::Prediction.list(&planner.store).await?;
@@ -135,7 +135,7 @@ async fn list_predictions(planner: Planner) -> Reply<PlanList> {
     delete, path = "/v1/workforce/predictions/{id}", tag = "workforce",
     params(("id" = String, Path, description = "The ID of the prediction.")),
     responses((status = 200, body = Empty)),
-    extensions(("x-permission" = json!("workforce:manage")))
+    extensions(("x-permission" = json!("workforce:manage")), ("x-audit" = json!("always: delete_plan")))
 )]
 async fn delete_prediction(planner: Planner, PathParams(id): PathParams<String>) -> Reply<Empty> {
     PlanKind::Prediction.delete(&planner, &id).await?;

@@ -44,6 +44,8 @@ function detailOf({ action, from, to }: AuditRecord): string | undefined {
   if (action === "change_role") return [from, to].map((role) => roleName(String(role))).join(" → ");
   if (action === "change_teams")
     return [from, to].map((teams) => [teams].flat().join(", ") || t("common.none")).join(" → ");
+  // Several routes share an action, so the record names the request.
+  if (typeof to === "string" && /^[A-Z]+ \/v1\//.test(to)) return to.replace("/v1/admin/tenants/{tenant}", "…");
   return action.startsWith("sign_in") ? / from (\S+)$/.exec(String(to))?.[1] : undefined;
 }
 

@@ -1,13 +1,16 @@
-//! What each type of frame requires of its sender.
+//! What each type of frame requires of its sender, and what it leaves in the audit log.
 
 use super::ClientFrame;
 use crate::access::{Action, Permission, Requirement};
 
 macro_rules! requirements {
-    ($($variant:ident = $name:literal => $requirement:expr,)*) => {
+    ($($variant:ident = $name:literal => $requirement:expr, $audit:literal;)*) => {
         impl ClientFrame {
             /// The `type` of every frame, with what it requires of its sender.
             pub const REQUIREMENTS: &'static [(&'static str, Requirement)] = &[$(($name, $requirement),)*];
+
+            /// The `type` of every frame, with the text form of its [`Audit`](crate::access::Audit) declaration.
+            pub const AUDITS: &'static [(&'static str, &'static str)] = &[$(($name, $audit),)*];
 
             /// Returns what the frame requires of its sender, regardless of the conversation.
             pub fn requirement(&self) -> Requirement {
@@ -20,45 +23,46 @@ macro_rules! requirements {
 }
 
 requirements! {
-    Hello = "hello" => Requirement::Authenticated,
-    Start = "start" => Requirement::customer_or(&[Permission::ConversationsWrite]),
-    Follow = "follow" => Action::Read.requirement(),
-    Unfollow = "unfollow" => Action::Read.requirement(),
-    Message = "message" => Action::PostMessage.requirement(),
-    Note = "note" => Action::PostNote.requirement(),
-    Read = "read" => Action::MarkRead.requirement(),
-    Typing = "typing" => Action::Typing.requirement(),
-    Viewing = "viewing" => Requirement::Staff,
-    WatchInbox = "watch_inbox" => Requirement::any_of(&[Permission::ConversationsHandle, Permission::ConversationsRead]),
-    Watch = "watch" => Requirement::Staff,
-    Unwatch = "unwatch" => Requirement::Staff,
-    Signal = "signal" => Requirement::customer_or(&[Permission::ConversationsHandle]),
-    Close = "close" => Action::Close.requirement(),
-    Reopen = "reopen" => Action::Reopen.requirement(),
-    Pause = "pause" => Action::Pause.requirement(),
-    Resume = "resume" => Action::Resume.requirement(),
-    Transfer = "transfer" => Action::Transfer.requirement(),
-    Accept = "accept" => Action::AcceptOffer.requirement(),
-    Decline = "decline" => Action::DeclineOffer.requirement(),
-    SignIn = "sign_in" => Requirement::any_of(&[Permission::ConversationsHandle]),
-    SignOut = "sign_out" => Requirement::any_of(&[Permission::ConversationsHandle]),
-    Presence = "presence" => Requirement::any_of(&[Permission::ConversationsHandle]),
-    FinishWrapUp = "finish_wrap_up" => Action::FinishWrapUp.requirement(),
-    ExtendWrapUp = "extend_wrap_up" => Action::ExtendWrapUp.requirement(),
-    Pull = "pull" => Action::Pull.requirement(),
-    Invite = "invite" => Action::Invite.requirement(),
-    AnswerInvitation = "answer_invitation" => Action::AnswerInvitation.requirement(),
-    Join = "join" => Action::JoinAs.requirement(),
-    Leave = "leave" => Action::Leave.requirement(),
-    Remove = "remove" => Action::RemoveParticipant.requirement(),
-    CompleteTransfer = "complete_transfer" => Action::CompleteTransfer.requirement(),
-    Whisper = "whisper" => Action::Whisper.requirement(),
-    Snooze = "snooze" => Action::Schedule.requirement(),
-    Unsnooze = "unsnooze" => Action::CancelSchedule.requirement(),
-    Callback = "callback" => Action::RequestCallback.requirement(),
-    RequestHuman = "request_human" => Action::WantPerson.requirement(),
-    Rate = "rate" => Action::Rate.requirement(),
-    Targets = "targets" => Action::Transfer.requirement(),
-    Ping = "ping" => Requirement::Authenticated,
-    Pong = "pong" => Requirement::Authenticated,
+    Hello = "hello" => Requirement::Authenticated, "none";
+    Start = "start" => Requirement::customer_or(&[Permission::ConversationsWrite]), "none";
+    Follow = "follow" => Action::Read.requirement(), "sometimes: view";
+    Unfollow = "unfollow" => Action::Read.requirement(), "none";
+    Message = "message" => Action::PostMessage.requirement(), "none";
+    Note = "note" => Action::PostNote.requirement(), "none";
+    Read = "read" => Action::MarkRead.requirement(), "none";
+    Typing = "typing" => Action::Typing.requirement(), "none";
+    Viewing = "viewing" => Requirement::Staff, "none";
+    WatchInbox = "watch_inbox" =>
+        Requirement::any_of(&[Permission::ConversationsHandle, Permission::ConversationsRead]), "none";
+    Watch = "watch" => Requirement::Staff, "none";
+    Unwatch = "unwatch" => Requirement::Staff, "none";
+    Signal = "signal" => Requirement::customer_or(&[Permission::ConversationsHandle]), "none";
+    Close = "close" => Action::Close.requirement(), "none";
+    Reopen = "reopen" => Action::Reopen.requirement(), "none";
+    Pause = "pause" => Action::Pause.requirement(), "none";
+    Resume = "resume" => Action::Resume.requirement(), "none";
+    Transfer = "transfer" => Action::Transfer.requirement(), "none";
+    Accept = "accept" => Action::AcceptOffer.requirement(), "none";
+    Decline = "decline" => Action::DeclineOffer.requirement(), "none";
+    SignIn = "sign_in" => Requirement::any_of(&[Permission::ConversationsHandle]), "none";
+    SignOut = "sign_out" => Requirement::any_of(&[Permission::ConversationsHandle]), "none";
+    Presence = "presence" => Requirement::any_of(&[Permission::ConversationsHandle]), "none";
+    FinishWrapUp = "finish_wrap_up" => Action::FinishWrapUp.requirement(), "none";
+    ExtendWrapUp = "extend_wrap_up" => Action::ExtendWrapUp.requirement(), "none";
+    Pull = "pull" => Action::Pull.requirement(), "none";
+    Invite = "invite" => Action::Invite.requirement(), "none";
+    AnswerInvitation = "answer_invitation" => Action::AnswerInvitation.requirement(), "none";
+    Join = "join" => Action::JoinAs.requirement(), "always: join_as";
+    Leave = "leave" => Action::Leave.requirement(), "none";
+    Remove = "remove" => Action::RemoveParticipant.requirement(), "none";
+    CompleteTransfer = "complete_transfer" => Action::CompleteTransfer.requirement(), "none";
+    Whisper = "whisper" => Action::Whisper.requirement(), "none";
+    Snooze = "snooze" => Action::Schedule.requirement(), "none";
+    Unsnooze = "unsnooze" => Action::CancelSchedule.requirement(), "none";
+    Callback = "callback" => Action::RequestCallback.requirement(), "none";
+    RequestHuman = "request_human" => Action::WantPerson.requirement(), "none";
+    Rate = "rate" => Action::Rate.requirement(), "none";
+    Targets = "targets" => Action::Transfer.requirement(), "none";
+    Ping = "ping" => Requirement::Authenticated, "none";
+    Pong = "pong" => Requirement::Authenticated, "none";
 }

@@ -106,6 +106,13 @@ impl Fixture {
 
     /// Sends a request, and then undoes its changes.
     pub(super) async fn send(&self, port: Port, request: Request<Body>) -> Outcome {
+        let mut outcome = self.send_without_reset(port, request).await;
+        outcome.has_changed_state = self.reset().await;
+        outcome
+    }
+
+    /// Sends a request, and keeps its changes. The outcome's `has_changed_state` is always `false`.
+    pub(super) async fn send_without_reset(&self, port: Port, request: Request<Body>) -> Outcome {
         let router = match port {
             Port::Public => &self.routers.public,
             Port::Admin => &self.routers.admin,
@@ -123,7 +130,7 @@ impl Fixture {
             text: String::from_utf8_lossy(&bytes).into_owned(),
             // The health routes of the admin port belong to no feature.
             has_reached_handler: parts.extensions.get::<ReachedHandler>().is_some() || parts.status.is_success(),
-            has_changed_state: self.reset().await,
+            has_changed_state: false,
         }
     }
 

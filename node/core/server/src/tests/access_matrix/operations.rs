@@ -2,6 +2,7 @@
 
 use axum::body::Body;
 use axum::http::Request;
+use protocol::access::Audit;
 use serde_json::{Map, Value, json};
 use testing::{AIKO, OWN_TENANT, QUEUE, TestNode};
 
@@ -70,6 +71,11 @@ impl Operation {
     pub(super) fn requirement(&self) -> &'static str {
         let declared = self.description["x-permission"].as_str();
         declared.unwrap_or_else(|| panic!("{} declares no `x-permission`", self.name()))
+    }
+
+    /// Returns the operation's `x-audit`, or `None` if it is missing or invalid.
+    pub(super) fn audit(&self) -> Option<Audit> {
+        Audit::parse(self.description["x-audit"].as_str()?)
     }
 
     pub(super) fn is_served_on(&self, port: Port) -> bool {

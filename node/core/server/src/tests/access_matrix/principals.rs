@@ -218,7 +218,13 @@ impl Principal {
 }
 
 /// Adds a person named `{role}-{id}` and signs them in.
-async fn add_person(rig: &TestNode, tenant: TenantId, id: u128, role: &str, team: Option<&str>) -> TestSession {
+pub(super) async fn add_person(
+    rig: &TestNode,
+    tenant: TenantId,
+    id: u128,
+    role: &str,
+    team: Option<&str>,
+) -> TestSession {
     let agent = AgentId(id);
     let settings = AgentSettings {
         name: format!("{role}-{id}"),

@@ -98,7 +98,7 @@ fn failures(test: &AiTestCase, turn: &AiTurn) -> Vec<String> {
 #[utoipa::path(
     post, path = "/v1/admin/tenants/{tenant}/ai-agents/try", tag = "automation", request_body = AiTestRequest,
     params(("tenant" = String, Path, description = "`ten_…`")), responses((status = 200, body = AiTestResult)),
-    extensions(("x-permission" = json!("settings:write")))
+    extensions(("x-permission" = json!("settings:write")), ("x-audit" = json!("sometimes: try_ai_agent_as_contact")))
 )]
 async fn test_ai_agent(
     State(state): State<AppState>,
@@ -170,7 +170,7 @@ fn not_found(name: &str) -> Problem {
 #[utoipa::path(
     get, path = "/v1/admin/tenants/{tenant}/ai-agents/usage", tag = "automation",
     params(("tenant" = String, Path, description = "`ten_…`"), AiResourceName), responses((status = 200, body = AiUsage)),
-    extensions(("x-permission" = json!("settings:read")))
+    extensions(("x-permission" = json!("settings:read")), ("x-audit" = json!("none")))
 )]
 async fn read_ai_usage(
     State(state): State<AppState>,
@@ -200,7 +200,7 @@ struct LlmProviderCheck {
 #[utoipa::path(
     post, path = "/v1/admin/tenants/{tenant}/llm-providers/try", tag = "automation", request_body = AiResourceName,
     params(("tenant" = String, Path, description = "`ten_…`")), responses((status = 200, body = LlmProviderCheck)),
-    extensions(("x-permission" = json!("settings:write")))
+    extensions(("x-permission" = json!("settings:write")), ("x-audit" = json!("request: test_connection")))
 )]
 async fn test_llm_provider(
     State(state): State<AppState>,
@@ -255,7 +255,7 @@ struct McpToolOffers {
 #[utoipa::path(
     post, path = "/v1/admin/tenants/{tenant}/mcp-servers/try", tag = "automation", request_body = AiResourceName,
     params(("tenant" = String, Path, description = "`ten_…`")), responses((status = 200, body = McpToolOffers)),
-    extensions(("x-permission" = json!("settings:write")))
+    extensions(("x-permission" = json!("settings:write")), ("x-audit" = json!("request: test_connection")))
 )]
 async fn test_mcp_server(
     State(state): State<AppState>,

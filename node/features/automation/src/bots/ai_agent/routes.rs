@@ -32,7 +32,10 @@ pub(crate) fn routes() -> OpenApiRouter<AppState> {
 #[utoipa::path(
     get, path = "/v1/conversations/{conversation}/ai-trace", tag = "automation",
     params(("conversation" = String, Path, description = "`conv_…`")), responses((status = 200, body = AiTrace)),
-    extensions(("x-permission" = json!("conversations:handle | conversations:read")))
+    extensions(
+        ("x-permission" = json!("conversations:handle | conversations:read")),
+        ("x-audit" = json!("sometimes: view"))
+    )
 )]
 async fn read_ai_trace(
     State(state): State<AppState>,
@@ -71,7 +74,10 @@ struct AiActionDecision {
 #[utoipa::path(
     post, path = "/v1/conversations/{conversation}/ai-decisions", tag = "automation", request_body = AiActionDecision,
     params(("conversation" = String, Path, description = "`conv_…`")), responses((status = 200, body = AiAction)),
-    extensions(("x-permission" = json!("conversations:handle | conversations:manage")))
+    extensions(
+        ("x-permission" = json!("conversations:handle | conversations:manage")),
+        ("x-audit" = json!("sometimes: view"))
+    )
 )]
 async fn decide_ai_action(
     State(state): State<AppState>,

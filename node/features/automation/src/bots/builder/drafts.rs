@@ -76,7 +76,7 @@ pub(crate) struct BotDraftRequest {
 #[utoipa::path(
     get, path = "/v1/admin/tenants/{tenant}/bot-drafts", tag = "automation",
     params(("tenant" = String, Path, description = "The ID of the tenant.")), responses((status = 200, body = BotDrafts)),
-    extensions(("x-permission" = json!("settings:read")))
+    extensions(("x-permission" = json!("settings:read")), ("x-audit" = json!("none")))
 )]
 pub(crate) async fn list_bot_drafts(
     State(state): State<AppState>,
@@ -101,7 +101,7 @@ pub(crate) async fn list_bot_drafts(
     put, path = "/v1/admin/tenants/{tenant}/bot-drafts/{name}", tag = "automation", request_body = BotDraftRequest,
     params(("tenant" = String, Path, description = "The ID of the tenant."), ("name" = String, Path, description = "The name of the bot.")),
     responses((status = 200, body = BotDraft)),
-    extensions(("x-permission" = json!("settings:write")))
+    extensions(("x-permission" = json!("settings:write")), ("x-audit" = json!("none")))
 )]
 pub(crate) async fn save_bot_draft(
     State(state): State<AppState>,
@@ -151,7 +151,7 @@ pub(crate) async fn save_bot_draft(
     delete, path = "/v1/admin/tenants/{tenant}/bot-drafts/{name}", tag = "automation",
     params(("tenant" = String, Path, description = "The ID of the tenant."), ("name" = String, Path, description = "The name of the bot.")),
     responses((status = 204, description = "The bot has no draft.")),
-    extensions(("x-permission" = json!("settings:write")))
+    extensions(("x-permission" = json!("settings:write")), ("x-audit" = json!("none")))
 )]
 pub(crate) async fn delete_bot_draft(
     State(state): State<AppState>,

@@ -69,7 +69,7 @@ pub(crate) struct PublishedBot {
     post, path = "/v1/admin/tenants/{tenant}/bots/{name}/publish", tag = "automation", request_body = PublishBotRequest,
     params(("tenant" = String, Path, description = "The ID of the tenant."), ("name" = String, Path, description = "The name of the bot.")),
     responses((status = 200, body = PublishedBot)),
-    extensions(("x-permission" = json!("settings:write")))
+    extensions(("x-permission" = json!("settings:write")), ("x-audit" = json!("always: change_resources")))
 )]
 pub(crate) async fn publish_bot(
     State(state): State<AppState>,

@@ -127,7 +127,7 @@ impl CallHost for SimulatedLine {
 #[utoipa::path(
     post, path = "/v1/admin/tenants/{tenant}/flows/try-call", tag = "automation", request_body = CallTestRequest,
     params(("tenant" = String, Path, description = "The ID of the tenant.")), responses((status = 200, body = CallTestResponse)),
-    extensions(("x-permission" = json!("settings:write")))
+    extensions(("x-permission" = json!("settings:write")), ("x-audit" = json!("sometimes: try_flow_with_secrets")))
 )]
 pub(crate) async fn test_call_flow(
     State(app): State<AppState>,

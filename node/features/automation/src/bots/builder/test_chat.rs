@@ -108,7 +108,7 @@ pub(super) async fn check_and_audit(state: &AppState, by: &Identity, flow: &Flow
 #[utoipa::path(
     post, path = "/v1/admin/tenants/{tenant}/flows/try", tag = "automation", request_body = FlowTestRequest,
     params(("tenant" = String, Path, description = "`ten_…`")), responses((status = 200, body = FlowTestResponse)),
-    extensions(("x-permission" = json!("settings:write")))
+    extensions(("x-permission" = json!("settings:write")), ("x-audit" = json!("sometimes: try_flow_with_secrets")))
 )]
 pub(crate) async fn test_flow(
     State(state): State<AppState>,

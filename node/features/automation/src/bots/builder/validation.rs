@@ -83,7 +83,7 @@ impl FlowProblem {
 #[utoipa::path(
     post, path = "/v1/admin/tenants/{tenant}/flows/validate", tag = "automation", request_body = FlowValidationRequest,
     params(("tenant" = String, Path, description = "The ID of the tenant.")), responses((status = 200, body = FlowValidation)),
-    extensions(("x-permission" = json!("settings:read | settings:write")))
+    extensions(("x-permission" = json!("settings:read | settings:write")), ("x-audit" = json!("none")))
 )]
 pub(crate) async fn validate_flow(
     State(state): State<AppState>,

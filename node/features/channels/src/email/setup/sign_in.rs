@@ -51,7 +51,7 @@ fn misconfigured(error: MailboxError) -> Problem {
     post, path = "/v1/admin/tenants/{tenant}/mailboxes/{name}/sign-in", tag = "channels", request_body = MailboxSignInRequest,
     params(("tenant" = String, Path, description = "The ID of the tenant."), ("name" = String, Path, description = "The name of the channel account.")),
     responses((status = 200, body = MailboxSignIn)),
-    extensions(("x-permission" = json!("settings:write")))
+    extensions(("x-permission" = json!("settings:write")), ("x-audit" = json!("always: start_mailbox_sign_in")))
 )]
 async fn start(
     State(state): State<AppState>,
@@ -118,7 +118,7 @@ struct CallbackParams {
 #[utoipa::path(
     get, path = "/v1/mailbox-sign-in/callback", tag = "channels", params(CallbackParams), security(()),
     responses((status = 303, description = "A redirect to the sign-in's `return_to`")),
-    extensions(("x-permission" = json!("public")))
+    extensions(("x-permission" = json!("public")), ("x-audit" = json!("sometimes: change_resources")))
 )]
 async fn callback(
     State(state): State<AppState>,

@@ -62,7 +62,7 @@ impl Default for SpeechCache {
     post, path = "/v1/voice-lines/{tenant}/{line}/prompts", tag = "channels", request_body = PromptSource,
     params(("tenant" = String, Path, description = "The ID of the tenant."), ("line" = String, Path, description = "The name of the voice line.")),
     responses((status = 200, body = Vec<u8>, content_type = "audio/wav"), (status = 204)),
-    extensions(("x-permission" = json!("public")))
+    extensions(("x-permission" = json!("public")), ("x-audit" = json!("none")))
 )]
 pub(crate) async fn get_prompt_audio(
     line: AuthenticatedLine,

@@ -39,8 +39,10 @@ pub(super) async fn run(
         state.audit_change(&identity, action, target.clone()).await?;
     }
     let response = next.run(Request::from_parts(parts, body)).await;
+    // Not only a 2xx response sends data: the feed also streams after a WebSocket upgrade.
+    let has_failed = response.status().is_client_error() || response.status().is_server_error();
     if let Audit::Read(action) = audit
-        && response.status().is_success()
+        && !has_failed
     {
         state.audit_read(&identity, action, target).await?;
     }

@@ -149,7 +149,7 @@ pub async fn mark_seen(
         ("agent" = String, Path, description = "The ID of the mentioned agent.")
     ),
     responses((status = 200, body = ReceiptBody)),
-    extensions(("x-permission" = json!("conversations:handle | conversations:manage")))
+    extensions(("x-permission" = json!("conversations:handle | conversations:manage")), ("x-audit" = json!("always: revoke_mention")))
 )]
 pub async fn revoke(
     State(state): State<AppState>,
@@ -158,6 +158,8 @@ pub async fn revoke(
     key: RequestKey,
 ) -> Reply<ReceiptBody> {
     state.authorize(&identity, Action::Update, conversation).await?;
+    let target = format!("{conversation} {agent}");
+    state.audit_change(&identity, "revoke_mention", target).await?;
     let command = Command::RevokeMention { conversation, agent };
     state.submit(&identity, key, command).await
 }

@@ -8,11 +8,12 @@ use axum::http::request::Parts;
 use axum::http::{Method, StatusCode, header};
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
+use engine::http::body_budget::BodyCharge;
 use engine::http::caller::{Administrator, Caller, authenticate_operator};
 use engine::http::routes::{PERMISSION_EXTENSION, WORKSPACE_PREFIX, operations};
 use engine::{AppState, freshness};
 use policy::resources::Kind;
-use protocol::access::Requirement;
+use protocol::access::{IdentityKind, Requirement};
 use routing::ids::TenantId;
 use runtime::metrics;
 use runtime::problem::Problem;
@@ -166,6 +167,7 @@ async fn admit_and_run(rules: Arc<AccessRules>, state: AppState, request: Reques
     let admitted = match rules.port {
         _ if requirement == Requirement::Public => Ok(()),
         Port::Admin => authenticate_operator(&parts.headers, &state).map(|name| {
+            BodyCharge::exempt(&parts.extensions);
             parts.extensions.insert(Administrator::Operator(name));
         }),
         Port::Public => admit(&mut parts, &state, route.as_str(), requirement).await,
@@ -179,6 +181,9 @@ async fn admit_and_run(rules: Arc<AccessRules>, state: AppState, request: Reques
 /// Authenticates and authorizes a request on the public port.
 async fn admit(parts: &mut Parts, state: &AppState, route: &str, mut requirement: Requirement) -> Result<(), Problem> {
     let Caller(identity) = Caller::from_request_parts(parts, state).await?;
+    if !matches!(identity.who, IdentityKind::Customer(_)) {
+        BodyCharge::assign_to_tenant(&parts.extensions, identity.tenant);
+    }
     let is_workspace = route.starts_with(WORKSPACE_PREFIX);
     if route.contains("{tenant}") {
         let params = RawPathParams::from_request_parts(parts, state).await;

@@ -13,9 +13,12 @@
 //! for links between nodes. The total size of unread responses is also limited. Above that limit, the connection whose
 //! response has waited longest is closed.
 //!
+//! Request bodies, and what a WebSocket sends before it is authenticated, share a [`BodyBudget`].
+//!
 //! HTTP/2 is not supported, because its multiplexing would need separate limits.
 
 mod https;
+mod metered_body;
 mod proxies;
 mod slots;
 mod stream;
@@ -39,6 +42,7 @@ use axum::body::{Body, to_bytes};
 use axum::http::{Method, Request, Response, StatusCode, header};
 use axum::response::IntoResponse;
 use cluster::descriptors::Descriptors;
+use engine::http::body_budget::{BodyBudget, BodyCharge};
 use engine::http::client_address::ClientAddress;
 use futures::future::BoxFuture;
 use hyper::body::Incoming;
@@ -164,6 +168,7 @@ impl ListenerLimits {
 struct ListenerState {
     name: &'static str,
     slots: Arc<ConnectionSlots>,
+    bodies: BodyBudget,
     proxies: TrustedProxies,
     https: Option<TlsCertificateStore>,
     descriptors_end: u64,
@@ -226,6 +231,7 @@ pub fn serve(
         let listener_state = Arc::new(ListenerState {
             name: limits.name,
             slots: ConnectionSlots::new(&limits),
+            bodies: BodyBudget::default(),
             proxies: limits.proxies,
             https,
             descriptors_end: limits.descriptors_end,
@@ -391,9 +397,10 @@ impl ListenerState {
         let service = service_fn(move |request: Request<Incoming>| {
             guest.on_request();
             let (mut request, unread) = UnreadBody::track(request);
+            let address = listener_state.proxies.resolve(from.ip(), request.headers());
+            let charge = metered_body::meter(&mut request, &listener_state.bodies, address);
             let answer = match listener_state.count_forwarded(from, &request, &guest) {
                 Ok(()) => {
-                    let address = listener_state.proxies.resolve(from.ip(), request.headers());
                     request.extensions_mut().insert(ClientAddress(address));
                     request.extensions_mut().insert(ClientInfo::new(&guest));
                     Either::Left(listener_state.respond(request))
@@ -405,7 +412,15 @@ impl ListenerState {
             };
             let guest = Arc::clone(&guest);
             async move {
-                let response = answer.await?;
+                let mut response = answer.await?;
+                // A handler cannot tell a refused body from a broken one. A partial upload still reports its progress.
+                let refusal = charge.as_ref().and_then(BodyCharge::refusal);
+                if let Some(refusal) = refusal.filter(|_| !response.status().is_success()) {
+                    response = refusal.into_response();
+                }
+                if response.status() == StatusCode::SWITCHING_PROTOCOLS {
+                    guest.on_upgrade(charge.filter(BodyCharge::is_anonymous));
+                }
                 let response = unread.drain_or_close(response).await;
                 guest.on_response();
                 Ok::<_, Infallible>(response)

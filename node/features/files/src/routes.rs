@@ -11,6 +11,7 @@ use axum::http::{HeaderMap, HeaderName, HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use engine::http::body_budget::streamed;
 use engine::http::caller::Caller;
 use engine::http::input::{PathParams, QueryParams};
 use engine::query::{self, FileState};
@@ -225,7 +226,7 @@ pub async fn create_upload(
     if is_tus {
         return Ok(with_tus_headers(StatusCode::CREATED, [location(file)]));
     }
-    let received = append_body(&state, &identity, (file, bytes, 0), request.into_body()).await?;
+    let received = append_body(&state, &identity, (file, bytes, 0), streamed(request)).await?;
     if received != bytes {
         abort_upload(&state, &identity, file).await;
         return Err(Problem::bad_request(
@@ -554,7 +555,7 @@ pub async fn resume_upload(
         return Err(Problem::new(StatusCode::CONFLICT, "wrong_offset", detail));
     }
     let at = (file, upload.bytes, upload.received);
-    let received = append_body(&state, &identity, at, request.into_body()).await?;
+    let received = append_body(&state, &identity, at, streamed(request)).await?;
     if received == upload.bytes {
         finish(&state, &identity, file).await?;
     }

@@ -8,6 +8,7 @@ use axum::extract::FromRequestParts;
 use axum::http::StatusCode;
 use axum::http::request::Parts;
 use call_control::{CallPlan, CallReport};
+use engine::http::body_budget::BodyCharge;
 use engine::http::caller::bearer;
 use engine::http::input::{JsonBody, PathParams, QueryParams, deadline, whole};
 use engine::{AppState, Reply, routes};
@@ -63,6 +64,7 @@ impl FromRequestParts<AppState> for AuthenticatedLine {
                 settings,
                 fence: None,
             })
+            .inspect(|_| BodyCharge::assign_to_tenant(&parts.extensions, tenant))
             .ok_or_else(refused)
     }
 }

@@ -95,6 +95,10 @@ impl AsyncRead for Stream {
         }
         if buffer.filled().len() > before {
             conn_state.on_bytes_received();
+            if !conn_state.charge_frames(buffer.filled().len() - before) {
+                buffer.set_filled(before);
+                return Poll::Ready(Err(io::ErrorKind::OutOfMemory.into()));
+            }
         }
         result
     }

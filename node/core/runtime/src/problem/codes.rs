@@ -43,6 +43,7 @@ const CODES: &[(&str, &[u16], Retry, &str)] = &[
     ("bad_rule", &[422], No, "A routing rule is invalid."),
     ("bad_signature", &[401], No, "The signature of a channel provider's webhook request is missing, wrong or expired."),
     ("blocked", &[403], No, "The sender is on the tenant's block list."),
+    ("body_budget_exhausted", &[429], Yes, "The node is receiving too many large request bodies from the address, from the tenant or in total."),
     ("body_too_large", &[413], No, "The request body or uploaded file exceeds the size limit."),
     ("body_too_slow", &[408], Yes, "The request body did not arrive in time."),
     ("body_unreadable", &[400], Yes, "The request body ended before it was complete."),

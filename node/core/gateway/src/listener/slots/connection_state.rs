@@ -10,6 +10,7 @@ use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, AtomicUsize};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
+use engine::http::body_budget::BodyCharge;
 use futures::task::AtomicWaker;
 use parking_lot::Mutex;
 use tokio::time::Instant;
@@ -42,6 +43,8 @@ pub(in crate::listener) struct ConnectionDeadlines {
 pub(in crate::listener) struct ConnectionState {
     slots: Arc<ConnectionSlots>,
     began: Instant,
+    /// The charge for what a WebSocket has sent, until it is authenticated.
+    frames: Mutex<Option<BodyCharge>>,
     doing: AtomicU8,
     /// The start of the current phase, in milliseconds after `began`.
     since: AtomicU64,
@@ -66,6 +69,7 @@ impl ConnectionState {
         Self {
             slots,
             began: Instant::now(),
+            frames: Mutex::new(None),
             doing: AtomicU8::new(HEAD),
             since: AtomicU64::new(0),
             unread: AtomicUsize::new(0),
@@ -92,6 +96,16 @@ impl ConnectionState {
         if self.doing.load(Relaxed) == IDLE {
             self.begins(HEAD);
         }
+    }
+
+    /// Charges what the connection receives to `frames`, until it is authenticated.
+    pub(in crate::listener) fn on_upgrade(&self, frames: Option<BodyCharge>) {
+        *self.frames.lock() = frames;
+    }
+
+    /// Charges `bytes` if the connection is an unauthenticated WebSocket. Returns `false` if the budget refuses them.
+    pub(in crate::listener) fn charge_frames(&self, bytes: usize) -> bool {
+        self.frames.lock().as_ref().is_none_or(|charge| charge.try_add(bytes))
     }
 
     /// Records that a request's headers are complete.
@@ -203,6 +217,7 @@ impl ClientInfo {
     pub fn settled(&self) {
         let Self(conn_state) = self;
         conn_state.doing.store(SETTLED, Relaxed);
+        *conn_state.frames.lock() = None;
         conn_state.slots.settle(conn_state);
         conn_state.slots.set_buffered_bytes(conn_state, 0);
     }

@@ -1,0 +1,23 @@
+"""What one request, address or member of staff can make a node hold or a tenant pay for."""
+
+import select
+import socket
+from contextlib import ExitStack, suppress
+from urllib.parse import urlsplit
+
+from harness import until
+from security.server import Tenant
+
+
+def test_callback_bodies_share_a_budget(server):
+    """One address without credentials cannot make a node hold 100 MiB in callbacks, and small requests still work."""
+    tenant, size, url = Tenant(server), 4 << 20, urlsplit(server.node.api_url)
+    head = f"POST /v1/channels/ten_{'0' * 32}/none HTTP/1.1\r\nHost: localhost\r\nContent-Length: {size}\r\n\r\n"
+    with ExitStack() as stack:
+        sockets = [stack.enter_context(socket.create_connection((url.hostname, url.port), 20)) for _ in range(30)]
+        for one in sockets:
+            with suppress(OSError):
+                one.sendall(head.encode() + b" " * (size - 1))
+        # A refused request has a response or a reset to read. The deadline is shorter than that of a slow body.
+        until("all but 32 MiB are refused", lambda: len(select.select(sockets, [], [], 0)[0]) >= 22, 30)
+        assert tenant.start(tenant.visitor())

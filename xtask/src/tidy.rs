@@ -295,7 +295,20 @@ fn the_production_build_has_no_test_features() {
 #[test]
 fn wrapped_libraries_are_not_used_directly() {
     // Joined here, so that this file does not match.
-    let wrapped: [(String, &[&str], &str); 3] = [
+    let wrapped: [(String, &[&str], &str); 5] = [
+        (
+            ["Program", "compile"].join("::"),
+            &["node/core/policy/src/rules/check.rs"],
+            "`policy::mapping::Mapping`, whose evaluation has a budget",
+        ),
+        (
+            ["minijinja", ""].join("::"),
+            &[
+                "node/libs/text/src/template.rs",
+                "node/features/knowledge/src/help_center/templates.rs",
+            ],
+            "`text::template`, whose rendering has a budget",
+        ),
         (
             ["fail", "fail_point!"].join("::"),
             &["cluster/src/failpoints.rs", "routing/src/util/known_bugs.rs"],

@@ -21,3 +21,24 @@ def test_callback_bodies_share_a_budget(server):
         # A refused request has a response or a reset to read. The deadline is shorter than that of a slow body.
         until("all but 32 MiB are refused", lambda: len(select.select(sockets, [], [], 0)[0]) >= 22, 30)
         assert tenant.start(tenant.visitor())
+
+
+def test_an_expression_has_a_memory_limit(server):
+    """A rule test of 220 kB that would build 300 MB fails that rule, and says why."""
+    tenant = Tenant(server)
+    general = next(
+        one["id"] for one in tenant.admin("GET", "/queues")["queues"] if one["settings"]["name"] == "general"
+    )
+    routed = {"queues": [general]}
+    rule = {
+        "name": "r",
+        "when": "size(trusted.map(k, trusted.text + k)) > 0",
+        "parts": [{"weight": 1, "classification": routed}],
+    }
+    policy = {"queues": {general: {"name": "general"}}, "rules": [rule], "fallback": routed}
+
+    def attempt(trusted):
+        return tenant.admin("POST", "/policy/try", {"channel": "web_chat", "trusted": trusted, "policy": policy})
+
+    assert "exceeded its limit" not in attempt({"text": "x"}).require().text
+    assert "exceeded its limit" in attempt({f"k{n}": 0 for n in range(1500)} | {"text": "x" * 200_000}).text

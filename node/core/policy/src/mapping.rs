@@ -2,18 +2,16 @@
 //! responses.
 
 use std::collections::HashMap;
-use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
 use cel::objects::{Key, Map};
-use cel::{Context, Program};
 use serde_json::{Number, Value};
 
-use crate::rules::{RuleError, compile_over, without_values};
+use crate::rules::{MeteredExpression, RuleError, compile_over, empty_context};
 
 /// A compiled CEL (Common Expression Language) expression that maps JSON inputs to a JSON value.
 #[derive(Debug)]
-pub struct Mapping(Program);
+pub struct Mapping(MeteredExpression);
 
 impl Mapping {
     /// Compiles an expression that may refer to the given `variables`.
@@ -27,23 +25,21 @@ impl Mapping {
 
     /// Returns whether the expression refers to the variable `name`.
     pub fn uses(&self, name: &str) -> bool {
-        self.0.references().has_variable(name)
+        self.0.uses(name)
     }
 
     /// Evaluates the expression with the given variable names and values.
     ///
     /// # Errors
-    /// Returns a message if evaluation fails, for example on a missing key or a type mismatch. The message omits the
-    /// values, which may be customer data.
+    /// Returns a message if evaluation fails, for example on a missing key, a type mismatch or an exceeded budget. The
+    /// message omits the values, which may be customer data.
     pub fn of(&self, values: &[(&str, &Value)]) -> Result<Value, String> {
-        let mut context = Context::default();
-        for (name, value) in values {
+        let mut context = empty_context();
+        // Each variable is a copy of its data.
+        for (name, value) in values.iter().filter(|(name, _)| self.uses(name)) {
             context.add_variable_from_value(*name, into(value));
         }
-        // A panic in the third-party interpreter must fail only this expression.
-        let result = catch_unwind(AssertUnwindSafe(|| self.0.execute(&context)));
-        let result = result.map_err(|_| "the CEL interpreter panicked".to_owned())?;
-        Ok(out_of(&result.map_err(|error| without_values(&error))?))
+        Ok(out_of(&self.0.evaluate(&context).map_err(|error| error.to_string())?))
     }
 
     /// Evaluates the expression to a string. `null` becomes `None`, and other non-string values are formatted as JSON.
@@ -120,5 +116,28 @@ mod tests {
         assert!(of("event.photo").is_err());
         let unknown = Mapping::new("even.text", &["event"]).unwrap_err().to_string();
         assert!(unknown.contains("did you mean `event`?"), "{unknown}");
+    }
+
+    #[test]
+    fn an_evaluation_is_limited_in_bytes_and_steps() {
+        let numbers = |count: u32| Vec::from_iter(0..count);
+        let event = json!({ "text": "x".repeat(200_000), "few": numbers(1_500), "many": numbers(50_000) });
+        let of = |text: &str| Mapping::new(text, &["event"]).unwrap().of(&[("event", &event)]);
+        let chain = ["event.text"; 20].join(" + ");
+        for text in [
+            "event.few.map(n, event.text + string(n))",
+            "event.few.map(n, [event])",
+            "event.few.map(n, {'copy': event['text']})",
+            "event.few.exists(n, event.text.contains('y')) || true",
+            "event.many.all(n, event.missing || true)",
+            "event.many.map(n, [[], []])",
+            chain.as_str(),
+        ] {
+            let error = of(text).expect_err(text);
+            assert!(error.contains("exceeded its limit"), "{text}: {error}");
+        }
+        // A lookup pays for what it finds, and each evaluation has its own budget.
+        assert_eq!(of("size(event.few.map(n, event.few[n] + 1))"), Ok(json!(1_500)));
+        assert_eq!(of("size(event.text + event.text)"), Ok(json!(400_000)));
     }
 }

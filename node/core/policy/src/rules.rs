@@ -13,17 +13,18 @@
 //! The first rule that returns `true` applies. A rule that reads a missing attribute does not match, and
 //! `has(attributes.x)` tests for presence. A rule that fails for another reason does not match either, and is reported
 //! in [`Classified::failed`]. When a rule is saved, [`check()`] limits its size and depth and rejects nested loops.
+//! Each evaluation also has a budget of steps and bytes, and fails if it exceeds either.
 
 mod check;
+mod metered;
 mod syntax;
 
 use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
-use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
+use cel::Context;
 use cel::objects::{Key, Map};
-use cel::{Context, Env, ExecutionError, Program};
 use moka::sync::Cache;
 use routing::command::Value;
 use routing::conditions::Facts;
@@ -36,7 +37,8 @@ use protocol::attribute::float;
 use protocol::attribute::origin::{TAG, for_rules};
 
 pub use check::{Position, RuleError, check, check_all, constant};
-pub(crate) use check::{check_expression, compile_over, without_values};
+pub(crate) use check::{check_expression, compile_over};
+pub(crate) use metered::{MeteredExpression, empty_context};
 
 /// The maximum number of compiled CEL programs to cache for routing rules.
 const PROGRAM_CACHE_CAPACITY: u64 = 4_096;
@@ -96,14 +98,12 @@ pub enum ClassifyError {
 
 /// An evaluator of routing rules that caches compiled CEL programs. Each node shares one instance.
 pub struct Classifier {
-    env: Arc<Env>,
-    programs: Cache<String, Option<Arc<Program>>>,
+    programs: Cache<String, Option<Arc<MeteredExpression>>>,
 }
 
 impl Default for Classifier {
     fn default() -> Self {
         Self {
-            env: Arc::new(Env::stdlib()),
             programs: Cache::new(PROGRAM_CACHE_CAPACITY),
         }
     }
@@ -161,7 +161,7 @@ impl Classifier {
     ) -> Result<Classified, ClassifyError> {
         let mut failed = Vec::new();
         let is_used = |name: &str| rules.iter().any(|rule| rule.when.contains(name));
-        let context = LazyCell::new(|| self.context(situation, is_used));
+        let context = LazyCell::new(|| rule_context(situation, is_used));
         let facts = Facts {
             channel: Some(situation.channel),
             customer: Some(situation.customer),
@@ -203,49 +203,47 @@ impl Classifier {
         Ok(Classified { classification, failed })
     }
 
-    /// Returns a context with the variables for which `is_used` holds. Each variable is a copy of its data.
-    fn context<'v>(&self, situation: RuleContext<'_>, is_used: impl Fn(&str) -> bool) -> Context<'static, 'v> {
-        let mut context = Context::with_env(Arc::clone(&self.env));
-        let (attributes, trusted) = for_rules(situation.attributes);
-        for (name, values) in [("attributes", attributes), ("trusted", trusted)] {
-            if !is_used(name) {
-                continue;
-            }
-            let values = values
-                .into_iter()
-                .map(|(key, value)| (Key::from(key.to_owned()), cel_value(value)));
-            let tags = situation.tags.iter();
-            let tags = tags.map(|tag| (Key::from(format!("{TAG}{tag}")), cel::Value::Bool(true)));
-            let map = Arc::new(values.chain(tags).collect::<HashMap<Key, cel::Value>>());
-            context.add_variable_from_value(name, cel::Value::Map(Map { map }));
-        }
-        for (name, value) in [("channel", &situation.channel.0), ("customer", &situation.customer.0)] {
-            if is_used(name) {
-                context.add_variable_from_value(name, value.clone());
-            }
-        }
-        context
-    }
-
     fn matches(&self, rule: &Rule, context: &Context<'_, '_>) -> Result<bool, String> {
         let program = self.program(&rule.when).ok_or("the expression does not compile")?;
-        // A panic in the third-party interpreter must fail only this rule.
-        let result = catch_unwind(AssertUnwindSafe(|| program.execute(context)));
-        match result.map_err(|_| "the CEL interpreter panicked".to_owned())? {
+        match program.evaluate(context) {
             Ok(cel::Value::Bool(truth)) => Ok(truth),
             Ok(other) => Err(format!(
                 "the expression returns {} instead of a boolean",
                 other.type_of()
             )),
-            Err(ExecutionError::NoSuchKey(_)) => Ok(false),
-            Err(error) => Err(check::without_values(&error)),
+            Err(error) if error.is_missing_key() => Ok(false),
+            Err(error) => Err(error.to_string()),
         }
     }
 
-    fn program(&self, when: &str) -> Option<Arc<Program>> {
+    fn program(&self, when: &str) -> Option<Arc<MeteredExpression>> {
         self.programs
             .get_with_by_ref(when, || check::compile(when).ok().map(Arc::new))
     }
+}
+
+/// Returns a context with the variables for which `is_used` holds. Each variable is a copy of its data.
+fn rule_context<'v>(situation: RuleContext<'_>, is_used: impl Fn(&str) -> bool) -> Context<'static, 'v> {
+    let mut context = empty_context();
+    let (attributes, trusted) = for_rules(situation.attributes);
+    for (name, values) in [("attributes", attributes), ("trusted", trusted)] {
+        if !is_used(name) {
+            continue;
+        }
+        let values = values
+            .into_iter()
+            .map(|(key, value)| (Key::from(key.to_owned()), cel_value(value)));
+        let tags = situation.tags.iter();
+        let tags = tags.map(|tag| (Key::from(format!("{TAG}{tag}")), cel::Value::Bool(true)));
+        let map = Arc::new(values.chain(tags).collect::<HashMap<Key, cel::Value>>());
+        context.add_variable_from_value(name, cel::Value::Map(Map { map }));
+    }
+    for (name, value) in [("channel", &situation.channel.0), ("customer", &situation.customer.0)] {
+        if is_used(name) {
+            context.add_variable_from_value(name, value.clone());
+        }
+    }
+    context
 }
 
 /// Selects one of a rule's weighted outcomes, using `draw` as the random number.

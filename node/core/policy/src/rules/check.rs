@@ -4,20 +4,21 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
+use cel::Program;
 use cel::common::ast::{ComprehensionExpr, EntryExpr, Expr, IdedExpr};
-use cel::{ExecutionError, Program};
 use routing::conditions::{ConditionError, Usage};
 use routing::ids::{Channel, CustomerId};
 use routing::limits::{RULE_MAX_BYTES, RULES_MAX};
 use routing::settings::{Classification, Rule};
 
-use super::{Classifier, RuleContext};
+use super::metered::{MeteredExpression, empty_context};
+use super::{RuleContext, rule_context};
 use crate::toml_input::{nearest, suggestion};
 
 /// The variables that a rule may use.
 const VARIABLES: [&str; 4] = ["attributes", "channel", "customer", "trusted"];
 /// The functions that a rule may call, in addition to operators and the macros `has`, `all`, `exists`, `exists_one`,
-/// `map` and `filter`.
+/// `map` and `filter`. The budget of an evaluation assumes that each needs time and memory in proportion to its arguments.
 const FUNCTIONS: [&str; 10] = [
     "size",
     "contains",
@@ -166,7 +167,6 @@ pub fn check(rule: &Rule) -> Result<(), RuleError> {
 /// Validates a rule's condition by compiling it and evaluating it for a conversation without attributes.
 pub(crate) fn check_expression(when: &str) -> Result<(), RuleError> {
     let program = compile(when)?;
-    let classifier = Classifier::default();
     let (attributes, channel, customer) = (
         BTreeMap::new(),
         Channel("web_chat".to_owned()),
@@ -179,13 +179,12 @@ pub(crate) fn check_expression(when: &str) -> Result<(), RuleError> {
         channel: &channel,
         customer: &customer,
     };
-    let context = classifier.context(situation, |_| true);
-    let result = catch_unwind(AssertUnwindSafe(|| program.execute(&context)));
-    match result.map_err(|_| RuleError::Failing("the CEL interpreter panicked".to_owned()))? {
+    match program.evaluate(&rule_context(situation, |_| true)) {
+        Ok(cel::Value::Bool(_)) => Ok(()),
         // Most rules hit a missing key here, because the trial conversation has no attributes.
-        Ok(cel::Value::Bool(_)) | Err(ExecutionError::NoSuchKey(_)) => Ok(()),
+        Err(error) if error.is_missing_key() => Ok(()),
         Ok(other) => Err(RuleError::NotBoolean(other.type_of().to_string())),
-        Err(error) => Err(RuleError::Failing(without_values(&error))),
+        Err(error) => Err(RuleError::Failing(error.to_string())),
     }
 }
 
@@ -197,28 +196,22 @@ pub fn constant(rule: &Rule) -> Option<bool> {
 
 fn constant_expression(when: &str) -> Option<bool> {
     let program = compile(when).ok()?;
-    if program
-        .references()
-        .variables()
-        .iter()
-        .any(|name| VARIABLES.contains(name))
-    {
+    if VARIABLES.iter().any(|name| program.uses(name)) {
         return None;
     }
-    let context = cel::Context::default();
-    match catch_unwind(AssertUnwindSafe(|| program.execute(&context))).ok()? {
+    match program.evaluate(&empty_context()) {
         Ok(cel::Value::Bool(value)) => Some(value),
         _ => None,
     }
 }
 
 /// Compiles a rule's condition and validates its syntax tree.
-pub(super) fn compile(when: &str) -> Result<Program, RuleError> {
+pub(super) fn compile(when: &str) -> Result<MeteredExpression, RuleError> {
     compile_over(when, &VARIABLES)
 }
 
 /// Compiles an expression that may use `variables`, and validates its syntax tree.
-pub(crate) fn compile_over(when: &str, variables: &[&str]) -> Result<Program, RuleError> {
+pub(crate) fn compile_over(when: &str, variables: &[&str]) -> Result<MeteredExpression, RuleError> {
     if when.len() > RULE_MAX_BYTES {
         return Err(RuleError::TooLong(when.len()));
     }
@@ -231,7 +224,7 @@ pub(crate) fn compile_over(when: &str, variables: &[&str]) -> Result<Program, Ru
     })
 }
 
-fn parse(when: &str, variables: &[&str]) -> Result<Program, RuleError> {
+fn parse(when: &str, variables: &[&str]) -> Result<MeteredExpression, RuleError> {
     let parsed = catch_unwind(AssertUnwindSafe(|| Program::compile(when)));
     let start = Position { line: 1, column: 1 };
     let program = match parsed {
@@ -269,26 +262,7 @@ fn parse(when: &str, variables: &[&str]) -> Result<Program, RuleError> {
         loops: 0,
     }
     .expr(program.expression())?;
-    Ok(program)
-}
-
-/// Describes an evaluation error without the values involved, which may be customer data.
-pub(crate) fn without_values(error: &ExecutionError) -> String {
-    match error {
-        ExecutionError::NoSuchOverload(overload) => overload.to_string(),
-        ExecutionError::UndeclaredReference(name) => format!("undefined reference `{name}`"),
-        ExecutionError::InvalidArgumentCount { expected, actual } => {
-            format!("expected {expected} arguments, got {actual}")
-        }
-        ExecutionError::UnexpectedType { got, want } => format!("got {got}, expected {want}"),
-        ExecutionError::NotSupportedAsMethod { method, .. } => format!("`{method}` cannot be called on this type"),
-        ExecutionError::FunctionError { function, .. } => format!("`{function}` failed"),
-        ExecutionError::ValuesNotComparable(..) => "cannot compare values of different types".to_owned(),
-        ExecutionError::DivisionByZero(_) | ExecutionError::RemainderByZero(_) => "division by zero".to_owned(),
-        ExecutionError::Overflow(operator, ..) => format!("overflow in `{operator}`"),
-        ExecutionError::IndexOutOfBounds(_) => "index out of bounds".to_owned(),
-        _ => "type mismatch".to_owned(),
-    }
+    Ok(MeteredExpression::new(program.expression().clone()))
 }
 
 struct ExpressionChecker<'a> {

@@ -11,11 +11,16 @@ use crate::catalog::{best_language, find_language};
 
 type Strings = BTreeMap<String, String>;
 
+/// The work budget of one page. Each instruction, and each 64 bytes of data, costs one unit. The templates are built in
+/// and linear in their data, so this is far above what the largest sitemap needs.
+const FUEL: u64 = 10_000_000;
+
 static STRINGS: LazyLock<BTreeMap<String, Strings>> =
     LazyLock::new(|| toml::from_str(include_str!("strings.toml")).expect("the built-in texts are valid"));
 
 static TEMPLATES: LazyLock<Environment<'static>> = LazyLock::new(|| {
     let mut environment = Environment::new();
+    environment.set_fuel(Some(FUEL));
     for (name, source) in [
         ("page.html", include_str!("page.html")),
         ("unbranded.html", include_str!("unbranded.html")),

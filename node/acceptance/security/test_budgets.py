@@ -42,3 +42,37 @@ def test_an_expression_has_a_memory_limit(server):
 
     assert "exceeded its limit" not in attempt({"text": "x"}).require().text
     assert "exceeded its limit" in attempt({f"k{n}": 0 for n in range(1500)} | {"text": "x" * 200_000}).text
+
+
+SMS_ACCOUNT = """
+[[secret]]
+name = "twilio"
+value = "0123456789abcdef0123456789abcdef"
+[[channel]]
+name = "twilio"
+channel = "sms"
+[channel.driver]
+name = "twilio"
+secrets = { auth_token = "twilio" }
+[channel.driver.options]
+account_sid = "AC0123456789abcdef0123456789abcdef"
+phone_number = "+12025550100"
+country = "US"
+api_url = "$WEB"
+"""
+
+
+def test_sms_destinations_are_limited(server):
+    """An SMS account writes first to its own country, but not to another country's premium numbers."""
+    tenant = Tenant(server, SMS_ACCOUNT)
+
+    def write(number):
+        body = {"channel": "sms", "to": {"address": number}, "message": {"text": "test"}}
+        return server.call("POST", "/v1/conversations", tenant.ann, body).require()["id"]
+
+    # The British regulator reserves these premium-rate numbers for fiction.
+    premium = write("+449098790000")
+    write("+12025550123")
+    until("the domestic message is sent", lambda: any("2025550123" in one for one in server.web.received("/2010")))
+    until("the agent sees why the other failed", lambda: "sending_limits" in tenant.transcript(premium))
+    assert not [one for one in server.web.received("/2010") if "44909879" in one]

@@ -31,6 +31,7 @@ mod canned_response;
 mod channel;
 mod costs;
 mod custom_field;
+mod destinations;
 mod disposition;
 mod flow;
 mod help_center;
@@ -81,6 +82,7 @@ pub use channel::{
 };
 pub use costs::Costs;
 pub use custom_field::{ConversationField, CustomField, CustomerField, FieldType};
+pub use destinations::SendingLimits;
 pub use disposition::Disposition;
 pub use flow::{
     Flow, FlowAnswerType, FlowArticle, FlowAsk, FlowBranch, FlowCallback, FlowCheckQueue, FlowChoose, FlowEnd,

@@ -126,6 +126,11 @@ pub struct Capabilities {
 }
 
 impl Capabilities {
+    /// Returns whether the channel sends to phone numbers, so that an account's `sending_limits` apply.
+    pub fn uses_phone_numbers(&self) -> bool {
+        self.sms || self.address_kind == AddressKind::Phone
+    }
+
     /// Returns whether the channel is used only to notify customers of live chat replies, as Web Push is. Staff cannot
     /// address messages to such a channel.
     pub fn is_notification_only(&self) -> bool {

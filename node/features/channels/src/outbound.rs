@@ -2,6 +2,7 @@
 //! the result in the log.
 
 mod devices;
+mod limits;
 mod parts;
 
 use std::collections::{BTreeMap, HashMap};
@@ -12,6 +13,7 @@ use cluster::shards::Lane;
 use engine::AppState;
 use engine::actors::leader_context::LeaderContext;
 use engine::message_text::{template_of, text_and_choices};
+use engine::query::LastChatMessage;
 use messaging::outbound::{FileDelivery, LastInbound, Message, OutboundFile, Part, PartContent};
 use parking_lot::Mutex;
 use policy::resources::{ChannelAccount, Resource, Secret, id_of};
@@ -35,6 +37,7 @@ use webhooks::pages::FeedCache;
 use webhooks::{DeliveryOutcome, OutboundEvent};
 
 use self::devices::DeviceAttempts;
+use self::limits::SendingGuard;
 use self::parts::PartSender;
 use crate::channel::{Capabilities, SendResult};
 use crate::email::outgoing;
@@ -71,6 +74,8 @@ pub struct ChannelSender {
     pub(crate) store: AccountStore,
     capabilities: Capabilities,
     is_mailbox: bool,
+    /// The sending limits, if the account sends to phone numbers.
+    guard: Option<SendingGuard>,
     /// The channel to send with, or an error if the account's settings or secrets are invalid. In that case, every
     /// message fails with this error.
     pub(crate) active: Result<ActiveChannel, String>,
@@ -139,6 +144,7 @@ impl ChannelSender {
             pages,
             tenant,
             name: name.to_owned(),
+            guard: SendingGuard::of(&account.settings, &capabilities),
             capabilities,
             is_mailbox: account.settings.email.is_some(),
             active,
@@ -468,13 +474,16 @@ impl ChannelSender {
     /// Records the final status of a message.
     async fn settle(&self, message: &OutboundMessage, status: DeliveryStatus) {
         self.record_status(message, status).await;
+        if let Some(guard) = &self.guard {
+            guard.settle(message);
+        }
         if self.partial_send(message).is_some() {
             parts::forget(&self.store, message).await;
         }
     }
 
-    /// Completes a message, and splits it into the parts that the channel accepts. On failure, returns the `SendResult`
-    /// to report for this attempt.
+    /// Completes a message, splits it into the parts that the channel accepts, and applies the sending limits. On failure,
+    /// returns the `SendResult` to report for this attempt.
     async fn prepare(
         &self,
         active: &ActiveChannel,
@@ -499,8 +508,6 @@ impl ChannelSender {
         }
         if active.channel.adapter().is_some() {
             let latest = self.last_inbound(&message).await;
-            let unreadable =
-                |_| SendResult::RecipientDeferred("the recipient's last message could not be read".to_owned());
             message.last_inbound = latest.map_err(unreadable)?;
         }
         if let (Some(id), Some(file)) = (message.file, &mut message.content.file) {
@@ -515,7 +522,24 @@ impl ChannelSender {
             }
         }
         let parts = message.content.parts(&support, message.seq as u8);
-        Ok((message, parts.map_err(|error| SendResult::Rejected(error.to_string()))?))
+        let parts = parts.map_err(|error| SendResult::Rejected(error.to_string()))?;
+        if let Some(guard) = &self.guard {
+            let has_written = self.has_written(&message).await.map_err(unreadable)?;
+            guard.admit(&self.store, &message, parts.len(), has_written).await?;
+        }
+        Ok((message, parts))
+    }
+
+    /// Returns whether the recipient has written to this account, from the address that `message` goes to.
+    async fn has_written(&self, message: &OutboundMessage) -> Result<bool, Problem> {
+        if message.external.is_some() {
+            return Ok(self.last_inbound(message).await?.is_some());
+        }
+        let latest = self
+            .state
+            .query(self.tenant, LastChatMessage(message.conversation))
+            .await?;
+        Ok(latest.is_some_and(|latest| latest.from == message.to))
     }
 
     /// Returns the recipient's latest message, which opens a service's reply window.
@@ -621,6 +645,10 @@ impl ChannelSender {
             }
         }
     }
+}
+
+fn unreadable(_: Problem) -> SendResult {
+    SendResult::RecipientDeferred("the recipient's last message could not be read".to_owned())
 }
 
 /// Returns a text attribute that staff or a signed token set.

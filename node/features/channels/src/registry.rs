@@ -104,7 +104,16 @@ pub fn validate(account: &ChannelAccount, at: &str) -> Result<(), Problem> {
     match ServiceConfig::of(account, at)? {
         Some(config) => config.check_options(at),
         None => config_at(account, at).map(drop),
+    }?;
+    if !account.sending_limits.is_default() && !capabilities(account).uses_phone_numbers() {
+        let detail = "`sending_limits` applies only to an account that sends to phone numbers";
+        return Err(Problem::invalid(
+            "invalid_value",
+            format!("{at}/sending_limits"),
+            detail,
+        ));
     }
+    Ok(())
 }
 
 /// Returns the driver configuration of a stored channel account.

@@ -24,6 +24,25 @@ pub struct Country {
     calling_code: i32,
 }
 
+impl Country {
+    /// Returns the country of a number in international format. An unassigned number has the main country of its
+    /// calling code.
+    pub fn of_number(international: &str) -> Option<Self> {
+        let number = PhoneNumber::parse(international, None).ok()?;
+        let (whole, national) = (e164(&number), number.get_national_significant_number());
+        let main: Self = whole.strip_prefix('+')?.strip_suffix(national.as_str())?.parse().ok()?;
+        let region = number.get_region_code().unwrap_or(main.region);
+        Some(Self { region, ..main })
+    }
+
+    /// Returns whether a number in E.164 format is in this country and not premium-rate. Countries that share a calling
+    /// code, such as the United States and Jamaica, are different.
+    pub fn has_ordinary_number(self, e164: &str) -> bool {
+        let is_ordinary = |number: PhoneNumber| number.get_type() != PhoneNumberType::PremiumRate;
+        Self::of_number(e164) == Some(self) && PhoneNumber::parse(e164, None).is_ok_and(is_ordinary)
+    }
+}
+
 /// The error for a country that has no known numbering plan.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("`{0}` is not a known country: use an ISO 3166 code such as `JP`, or a calling code such as `81`")]

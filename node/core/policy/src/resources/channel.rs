@@ -5,7 +5,7 @@ use serde_json::{Map, Value, json};
 use text::phone::Country;
 use utoipa::ToSchema;
 
-use super::{MailboxOAuth, PlusAddressing, PushService, Resource, render_signature};
+use super::{MailboxOAuth, PlusAddressing, PushService, Resource, SendingLimits, render_signature};
 use crate::mapping::Mapping;
 
 /// An account with a messaging service, SMS gateway, email server or push service. Providers deliver inbound messages
@@ -29,6 +29,9 @@ pub struct ChannelAccount {
     /// this instead of `http`, `email` or `push`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub driver: Option<ChannelDriver>,
+    /// The allowed destinations and the daily cap of an account that sends to phone numbers.
+    #[serde(default, skip_serializing_if = "SendingLimits::is_default")]
+    pub sending_limits: SendingLimits,
     /// Whether outbound messages are paused. Inbound messages are still accepted.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub paused: bool,
@@ -513,6 +516,9 @@ impl Resource for ChannelAccount {
     const KIND: &'static str = routing::conversation::channels::ACCOUNT_KIND;
 
     fn validation_error(&self) -> Option<(&'static str, String)> {
+        if let Some(error) = self.sending_limits.validation_error() {
+            return Some(error);
+        }
         match (&self.http, &self.email, &self.push, &self.driver) {
             (None, None, Some(push), None) => push.validation_error(),
             (None, None, None, Some(ChannelDriver { name, .. })) => {

@@ -1,9 +1,10 @@
 use serde::{Deserialize, Serialize};
-use text::phone::{Country, written_forms};
+use text::phone::Country;
 use utoipa::ToSchema;
 
+use super::destinations::{is_allowed, is_blocked, prefix_error};
 use super::voice_audio::{RecordingConsent, VoicemailSettings, language_error};
-use super::voice_outbound::{OutboundCalling, is_e164, is_prefix};
+use super::voice_outbound::OutboundCalling;
 use super::voice_trunk::SipTrunk;
 use super::{Ivr, Resource};
 
@@ -88,27 +89,13 @@ impl VoiceLine {
     /// Returns whether the line may dial `number`, which must be in E.164 format. Every call to the carrier must pass
     /// this check.
     pub fn may_dial(&self, number: &str) -> bool {
-        let matches = |prefixes: &[String], form: &str| prefixes.iter().any(|prefix| form.starts_with(prefix));
-        let blocked = &self.blocked_destinations;
-        is_e164(number)
-            && matches(&self.allowed_destinations, number)
-            && !matches(blocked, number)
-            && (blocked.is_empty() || with_trunk_prefix(number).is_none_or(|form| !matches(blocked, &form)))
+        is_allowed(&self.allowed_destinations, number) && !is_blocked(&self.blocked_destinations, number)
     }
 
     /// Returns whether a customer can ask to be called back at the E.164 `number`.
     pub fn may_call_back(&self, number: &str) -> bool {
         self.callbacks && self.may_dial(number)
     }
-}
-
-// People write `+4409` for the British 09 range. Only a trunk prefix that starts with 0 is unambiguous: Russia's 8 also
-// starts area codes.
-fn with_trunk_prefix(number: &str) -> Option<String> {
-    let forms = written_forms(number);
-    let calling_code = number.strip_suffix(forms.first()?.as_str())?;
-    let national = forms.get(1).filter(|national| national.starts_with('0'))?;
-    Some(format!("{calling_code}{national}"))
 }
 
 fn callbacks() -> bool {
@@ -153,14 +140,9 @@ impl Resource for VoiceLine {
                 format!("invalid number `{wrong}`; use E.164 format, such as +81312345678"),
             ));
         }
-        for (field, prefixes) in [
-            ("allowed_destinations", &self.allowed_destinations),
-            ("blocked_destinations", &self.blocked_destinations),
-        ] {
-            if let Some(wrong) = prefixes.iter().find(|prefix| !is_prefix(prefix)) {
-                let reason = format!("invalid prefix `{wrong}`; use `+` followed by digits, such as +8190");
-                return Some((field, reason));
-            }
+        let prefixes = prefix_error("allowed_destinations", &self.allowed_destinations);
+        if let Some(error) = prefixes.or_else(|| prefix_error("blocked_destinations", &self.blocked_destinations)) {
+            return Some(error);
         }
         if let Some(error) = self.outbound.as_ref().and_then(OutboundCalling::validation_error) {
             return Some(error);

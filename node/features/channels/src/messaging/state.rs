@@ -26,6 +26,9 @@ pub(crate) struct AccountState {
     pub templates_revision: u64,
     /// The messages that wait for a retry after some of their parts were sent, by the idempotency key of part 0.
     pub partial_sends: BTreeMap<String, PartialSend>,
+    /// A day since the Unix epoch, and the messages of that day that count toward `messages_per_day`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub daily_count: Option<(u64, u64)>,
     /// The fields of the checkpoint's other users, which an update must preserve.
     #[serde(flatten)]
     other: Map<String, Value>,

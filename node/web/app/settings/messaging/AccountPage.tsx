@@ -42,6 +42,7 @@ import { DeliveryCard } from "../delivery/Delivery";
 import styles from "../email/Mailboxes.module.css";
 import { CredentialsForm } from "./CredentialsForm";
 import { HealthBadge, Problems } from "./Health";
+import { LimitsCard } from "./LimitsCard";
 import { sentence } from "./labels";
 import { Steps } from "./parts";
 import {
@@ -248,6 +249,7 @@ export function AccountPage({ name }: { name: string }) {
       <Problems account={account} />
       {!setup && <ConnectionCard service={service} account={account} />}
       {setup !== "test" && url && <WebhookCard {...{ service, account, url }} isSetup={Boolean(setup)} />}
+      {!setup && ["sms", "whatsapp"].includes(service.channel) && <LimitsCard key={name} name={name} />}
       {!setup && service.capabilities.templates && <TemplatesCard name={name} />}
       {setup !== "webhook" && <TestCard key={setup} service={service} account={account} isSetup={Boolean(setup)} />}
       {!setup && <DeliveryCard source="channels" name={name} />}

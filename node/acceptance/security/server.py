@@ -29,6 +29,7 @@ WEBHOOK_SECRET = base64.b64encode(b"a signing secret for this test..").decode()
 PROFILES = {
     "default": {},
     "budgets": {"KAIWA_ABUSE__EXEMPT": "192.0.2.1"},
+    "https": {"KAIWA_AUTH__PUBLIC_URL": "https://kaiwa.example"},
     "no_egress": {"KAIWA_EGRESS__ALLOW": "192.0.2.1"},
 }
 

@@ -49,7 +49,8 @@ use api::admin::sites::SiteControl;
 use api::health::{self, NodeControl};
 use api::router::Routers;
 use archive::Store;
-use axum::http::Extensions;
+use axum::http::{Extensions, HeaderValue, header};
+use axum::response::Response;
 use axum::{Extension, Router};
 use cluster::descriptors::Descriptors;
 use cluster::format::check_data_dir;
@@ -179,6 +180,7 @@ pub fn run(config: NodeConfig, file: PathBuf, until: StopCondition) -> LocalBoxF
         });
         let shutdown = Shutdown::default();
         let [public, admin] = [public, admin].map(|router| router.layer(Extension(shutdown.clone())));
+        let public = with_hsts(public, &config.auth.public_url);
         let api_listener = Listener::new(api_listener, https.clone()).on(&clients);
         let mut servers = [
             clients.requests().spawn(gateway::listener::serve(
@@ -403,6 +405,21 @@ fn routers(
     let protocols = features.iter().map(|feature| feature.protocol_routes(&state));
     let public = protocols.fold(public, Router::merge);
     (state, public, admin)
+}
+
+/// Adds `Strict-Transport-Security` (RFC 6797) to every response if `public_url` is HTTPS. The URL decides, and not the
+/// listener, because a proxy may terminate TLS. Subdomains are left out, because they may belong to other services.
+fn with_hsts(router: Router, public_url: &str) -> Router {
+    if !public_url.starts_with("https://") {
+        return router;
+    }
+    router.layer(axum::middleware::map_response(|mut response: Response| async move {
+        let one_year = HeaderValue::from_static("max-age=31536000");
+        response
+            .headers_mut()
+            .insert(header::STRICT_TRANSPORT_SECURITY, one_year);
+        response
+    }))
 }
 
 /// Opens a listening socket with a backlog large enough for many clients to reconnect at once.

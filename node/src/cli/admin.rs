@@ -2,11 +2,12 @@
 
 use std::fmt;
 use std::io::Write;
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::time::{Duration, Instant};
 
 use clap::Args;
-use reqwest::{Method, StatusCode};
+use reqwest::{Certificate, ClientBuilder, Method, StatusCode};
+use runtime::config::NodeSettings;
 use serde::Deserialize;
 use serde_json::Value;
 
@@ -120,7 +121,9 @@ impl Admin {
                 "an admin API key is required: set KAIWA_ADMIN_KEY or pass --key".to_owned(),
             ));
         };
-        let http = reqwest::Client::builder()
+        let http = private_authorities()?
+            .into_iter()
+            .fold(reqwest::Client::builder(), ClientBuilder::add_root_certificate)
             .timeout(REQUEST_TIMEOUT)
             .connect_timeout(CONNECT_TIMEOUT)
             .no_proxy()
@@ -274,14 +277,45 @@ impl Admin {
     }
 }
 
-/// Returns the URL at which this machine reaches an admin listener that is bound to `listen`.
-pub(super) fn local_url(mut listen: SocketAddr) -> String {
-    match listen.ip() {
-        IpAddr::V4(Ipv4Addr::UNSPECIFIED) => listen.set_ip(Ipv4Addr::LOCALHOST.into()),
-        IpAddr::V6(Ipv6Addr::UNSPECIFIED) => listen.set_ip(Ipv6Addr::LOCALHOST.into()),
-        _ => {}
+/// Returns the URL of the admin API of a node that is configured like `node`, and runs on `host`.
+pub(super) fn url_on(node: &NodeSettings, host: &str) -> String {
+    let scheme = if node.admin_tls { "https" } else { "http" };
+    format!("{scheme}://{host}:{}", node.admin_listen.port())
+}
+
+/// Returns the URL at which a process on the same machine reaches the admin API of `node`.
+pub(super) fn local_url(node: &NodeSettings) -> String {
+    let mut address = node.admin_listen;
+    let address = match address.ip() {
+        // A certificate names the host as other machines know it.
+        ip if node.admin_tls && !ip.is_loopback() => node.cluster_advertise.to_string(),
+        ip => {
+            match ip {
+                IpAddr::V4(Ipv4Addr::UNSPECIFIED) => address.set_ip(Ipv4Addr::LOCALHOST.into()),
+                IpAddr::V6(Ipv6Addr::UNSPECIFIED) => address.set_ip(Ipv6Addr::LOCALHOST.into()),
+                _ => {}
+            }
+            address.to_string()
+        }
+    };
+    url_on(
+        node,
+        address.rsplit_once(':').map_or(address.as_str(), |(host, _)| host),
+    )
+}
+
+/// Returns the certificates in the PEM file that `KAIWA_ADMIN_CA` names, which are trusted beside the system's.
+fn private_authorities() -> Result<Vec<Certificate>, CliError> {
+    let Some(file) = std::env::var_os("KAIWA_ADMIN_CA").filter(|file| !file.is_empty()) else {
+        return Ok(Vec::new());
+    };
+    let invalid = |why: String| CliError::Usage(format!("cannot use KAIWA_ADMIN_CA ({}): {why}", file.display()));
+    let pem = std::fs::read(&file).map_err(|error| invalid(error.to_string()))?;
+    let certificates = Certificate::from_pem_bundle(&pem).map_err(|error| invalid(error.to_string()))?;
+    match certificates.is_empty() {
+        true => Err(invalid("the file has no PEM certificate".to_owned())),
+        false => Ok(certificates),
     }
-    format!("http://{listen}")
 }
 
 /// Deserializes an admin API response into `T`. A failure is reported as a probable version mismatch.

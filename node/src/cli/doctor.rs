@@ -86,9 +86,7 @@ impl DoctorArgs {
         }
         let mut urls = self.admin.clone();
         if urls.is_empty() {
-            urls.push(config.map_or(DEFAULT_ADMIN_URL.to_owned(), |config| {
-                local_url(config.node.admin_listen)
-            }));
+            urls.push(config.map_or(DEFAULT_ADMIN_URL.to_owned(), |config| local_url(&config.node)));
         }
         let key = KeyArg { key };
         let client = |admin: String| {

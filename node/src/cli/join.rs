@@ -60,12 +60,12 @@ impl Joiner {
             let address = format!("{host}:{}", config.node.cluster_listen.port());
             seeds.push(Seed {
                 address: address.parse().map_err(invalid)?,
-                admin: admin(format!("http://{host}:{}", config.node.admin_listen.port())),
+                admin: admin(super::admin::url_on(&config.node, host)),
             });
         }
         Ok(Self {
             address: config.node.cluster_advertise.to_string(),
-            admin: admin(local_url(config.node.admin_listen)),
+            admin: admin(local_url(&config.node)),
             seeds,
         })
     }

@@ -69,7 +69,7 @@ fn configure(dir: &Path, file: &Path) -> std::io::Result<()> {
 
 /// Waits for the node to start, initializes the cluster on the first run, and prints how to sign in.
 async fn greet(config: NodeConfig, file: PathBuf) -> Result<(), CliError> {
-    let url = format!("http://{}", config.node.admin_listen);
+    let url = super::admin::local_url(&config.node);
     let key = config.auth.admin_keys.first().map(|key| key.key.clone());
     let admin = Admin::new(&AdminArgs {
         admin: url.clone(),

@@ -100,6 +100,8 @@ pub struct NodeSettings {
     pub trusted_proxies: Vec<IpNet>,
     /// The address on which the node serves the admin API, metrics and health checks.
     pub admin_listen: SocketAddr,
+    /// Whether `admin_listen` serves HTTPS, with the certificate in `api_https`.
+    pub admin_tls: bool,
     /// How long a stopping node may spend moving its work and clients to other nodes, in seconds.
     pub drain_timeout_s: u64,
 }
@@ -614,6 +616,11 @@ impl<'a> Draft<'a> {
             self.config.auth.public_url = self.config.node.api_advertise.clone();
         }
         let node = &self.config.node;
+        if node.admin_tls && node.api_https.is_none() {
+            let right = "set `node.api_tls_cert_file` and `node.api_tls_key_file`, which both listeners use";
+            let place = self.place_of("node.admin_tls");
+            errors.add(place, "node.admin_tls", "there is no certificate", right);
+        }
         let listens = node.cluster_listen;
         if self.cluster_advertise.is_none() && (listens.ip().is_unspecified() || listens.port() == 0) {
             let wrong = format!("other nodes cannot connect to {listens}");

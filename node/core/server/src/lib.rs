@@ -190,7 +190,7 @@ pub fn run(config: NodeConfig, file: PathBuf, until: StopCondition) -> LocalBoxF
                 stop.clone(),
             )),
             runtime::task::spawn(gateway::listener::serve(
-                admin_listener.into(),
+                Listener::new(admin_listener, https.clone().filter(|_| config.node.admin_tls)),
                 admin,
                 for_admins,
                 stop.clone(),

@@ -1,5 +1,5 @@
 {{- /* Rejects values that the schema cannot explain, and unsafe upgrades. Renders nothing. */}}
-{{- range $key, $_ := pick (.Values.config.node | default dict) "id" "non_voting" "data_dir" "cluster_advertise" "cluster_listen" "api_listen" "admin_listen" }}
+{{- range $key, $_ := pick (.Values.config.node | default dict) "id" "non_voting" "data_dir" "cluster_advertise" "cluster_listen" "api_listen" "admin_listen" "admin_tls" }}
 {{- fail (printf "config.node.%s is set by the chart" $key) }}
 {{- end }}
 

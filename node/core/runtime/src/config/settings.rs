@@ -333,6 +333,14 @@ pub const SETTINGS: &[Setting] = &[
     },
     Setting {
         section: "node",
+        key: "admin_tls",
+        kind: Kind::Flag(|d, v| d.config.node.admin_tls = v),
+        default: "false",
+        needed: false,
+        doc: "Serves HTTPS instead of plain HTTP on `admin_listen`, with the certificate in `api_tls_cert_file`.",
+    },
+    Setting {
+        section: "node",
         key: "drain_timeout_s",
         kind: Kind::Integer(0, 3_600, |d, v| d.config.node.drain_timeout_s = v),
         default: "20",
@@ -1209,6 +1217,7 @@ pub fn blank() -> NodeConfig {
             api_https: None,
             trusted_proxies: Vec::new(),
             admin_listen: nowhere,
+            admin_tls: false,
             drain_timeout_s: 0,
         },
         site: Default::default(),

@@ -80,7 +80,10 @@ pub enum AutomationCommand {
 impl AutomationCommand {
     /// Returns the log version that introduced the command.
     pub(crate) fn since(&self) -> u16 {
+        let is_unverified = |step: &Step| matches!(step.operation, Operation::UnverifiedUpdate(_));
         match self {
+            Self::RunRule(run) if run.plan.steps.iter().any(is_unverified) => UNVERIFIED_UPDATES_SINCE,
+            Self::RunMacro(run) if run.plan.steps.iter().any(is_unverified) => UNVERIFIED_UPDATES_SINCE,
             Self::RunRule(_) | Self::RunMacro(_) | Self::Advance(_) | Self::ReceiveEvent { .. } => 1,
             Self::AdoptRule { .. } | Self::Release { .. } => STATE_RULES_SINCE,
         }
@@ -221,7 +224,12 @@ pub enum Operation {
     CallWebhook(String),
     /// Records that the action could not be prepared.
     Fail(ActionError),
+    /// Like [`Self::Update`], but the attributes derive from unverified values, and so are unverified themselves.
+    UnverifiedUpdate(Box<Update>),
 }
+
+/// The log version that introduces [`Operation::UnverifiedUpdate`].
+pub const UNVERIFIED_UPDATES_SINCE: u16 = 2;
 
 /// A conversation that a rule starts with a message to the customer.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -418,7 +418,9 @@ fn automation_text(command: &mut AutomationCommand) -> Vec<UserText<'_>> {
     let mut found = Vec::new();
     for step in &mut plan.steps {
         match &mut step.operation {
-            Operation::Update(update) => found.push(UserText::AttributeChanges(&mut update.attributes)),
+            Operation::Update(update) | Operation::UnverifiedUpdate(update) => {
+                found.push(UserText::AttributeChanges(&mut update.attributes))
+            }
             Operation::Reply(body) | Operation::Note(body) => found.push(UserText::Body(body)),
             Operation::Start(start) => found.extend([
                 UserText::Attributes(&mut start.attributes),

@@ -177,7 +177,14 @@ pub(crate) async fn customer(
     // A bot that asks for an address stores whatever the customer answers.
     let automated = &view.features.automated_attributes;
     let is_repeated = automated.contains("staff.email") || automated.contains("staff.phone");
-    Ok((customer, is_their_word || is_claimed || is_repeated))
+    let is_unverified_field = ["email", "phone"].into_iter().any(|name| {
+        let source = found.as_ref().and_then(|known| known.field_sources.get(name));
+        !trusted.contains_key(name) && source.is_some_and(|source| !source.is_verified())
+    });
+    Ok((
+        customer,
+        is_their_word || is_claimed || is_repeated || is_unverified_field,
+    ))
 }
 
 impl IntegrationClient {

@@ -284,7 +284,7 @@ impl DryRun {
                     (Some(start.body.text), None)
                 }
                 Operation::Fail(error) => (None, Some(error)),
-                Operation::Update(update) => {
+                Operation::Update(update) | Operation::UnverifiedUpdate(update) => {
                     assignee = update.assignee.unwrap_or(assignee);
                     let fails = update.status == Some(StatusChange::Pending) && assignee.is_none();
                     let detail = "only an assigned conversation can be set to pending";

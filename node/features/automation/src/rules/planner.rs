@@ -1,5 +1,7 @@
 //! Turns actions into the steps of a command: renders templates, validates values and finds recipients.
 
+use std::collections::BTreeSet;
+
 use axum::http::StatusCode;
 use engine::message_text::template_message;
 use engine::query::customers::Profile;
@@ -11,13 +13,15 @@ use engine::{AppState, query};
 use policy::resources::{AutomationAction as Action, ChannelAccount, fill_template};
 use policy::rules::RoutingOverrides;
 use protocol::access::{Identity, Permission};
+use protocol::attribute::origin::verification_of;
 use protocol::attribute::{Attribute, Attributes};
 use protocol::frames::Text;
 use protocol::update::ConversationUpdate;
 use routing::command::{Body, Value};
 use routing::conversation::channels::{ChannelAddress, SUBJECT};
+use routing::helpdesk::FIELD_ATTRIBUTES;
 use routing::ids::{Channel, QueueId, TenantId};
-use routing::platform::automation::{ACTOR, ActionError, Operation, ProactiveStart, Step};
+use routing::platform::automation::{ACTOR, ActionError, Operation, ProactiveStart, Step, UNVERIFIED_UPDATES_SINCE};
 use runtime::problem::Problem;
 use serde_json::{Value as Json, json};
 use text::template::{self, Template};
@@ -50,6 +54,8 @@ pub(super) struct Planner<'a> {
     context: &'a Context,
     contact: Option<Profile>,
     variables: Json,
+    /// The names of the variables whose values are verified. A variable that is not listed is unverified.
+    verified: BTreeSet<String>,
     /// Whether to skip the changes that precede a new conversation, such as saving its address.
     pub is_dry_run: bool,
 }
@@ -92,9 +98,12 @@ impl<'a> Planner<'a> {
         for (name, value) in contact.iter().flat_map(|contact| &contact.fields) {
             variables[format!("contact_{name}")] = json!(Attribute::from(value));
         }
+        let mut verified = verified_variables(context, contact.as_ref());
         for name in &names {
             if let Some(value) = event.and_then(|event| find(event, name.strip_prefix("event")?)) {
                 variables[name] = value.clone();
+                // Like a contact update, an event comes from the tenant's own systems.
+                verified.insert(name.clone());
             }
         }
         Ok(Self {
@@ -103,6 +112,7 @@ impl<'a> Planner<'a> {
             context,
             contact,
             variables,
+            verified,
             is_dry_run: false,
         })
     }
@@ -175,10 +185,32 @@ impl<'a> Planner<'a> {
                     open: *open,
                 }))
             }
-            _ => Operation::Update(Box::new(
-                validate_update(self.state, self.identity.tenant, self.update(action)?).await?,
-            )),
+            _ => {
+                let tenant = self.identity.tenant;
+                let update = Box::new(validate_update(self.state, tenant, self.update(action)?).await?);
+                match self.reads_unverified(action) && self.can_record_sources().await? {
+                    true => Operation::UnverifiedUpdate(update),
+                    false => Operation::Update(update),
+                }
+            }
         })
+    }
+
+    /// Returns whether the log version has [`Operation::UnverifiedUpdate`].
+    async fn can_record_sources(&self) -> Result<bool, Problem> {
+        match self.state.query(self.identity.tenant, query::LogVersion).await {
+            Ok(version) => Ok(version >= UNVERIFIED_UPDATES_SINCE),
+            Err(problem) if problem.code == "feature_not_enabled" => Ok(false),
+            Err(problem) => Err(problem),
+        }
+    }
+
+    /// Returns whether a template of `action` reads an unverified value, even if only in a condition.
+    fn reads_unverified(&self, action: &Action) -> bool {
+        let names = variable_names(std::slice::from_ref(action));
+        names
+            .iter()
+            .any(|name| self.variables.get(name).is_some() && !self.verified.contains(name))
     }
 
     /// Returns the change of properties that `action` makes, which is empty for the other kinds of actions.
@@ -276,6 +308,30 @@ impl<'a> Planner<'a> {
         let to = drivers.register_recipient(state, by, &start, recipient).await?;
         Ok((start, to))
     }
+}
+
+/// Returns the names of the template variables that have a verified value in the conversation or its contact.
+fn verified_variables(context: &Context, contact: Option<&Profile>) -> BTreeSet<String> {
+    let mut names = BTreeSet::from(["agent", "number"].map(str::to_owned));
+    if let Some(view) = &context.view {
+        for (name, verification) in verification_of(&view.attributes, &view.features.automated_attributes) {
+            if let Some(field) = name.strip_prefix(FIELD_ATTRIBUTES).filter(|_| verification.verified) {
+                names.insert(format!("field_{field}"));
+            }
+        }
+    }
+    // An anonymous or unverified ID proves nothing, even if a merge links it to a contact.
+    let is_identified = !context.customer.is_visitor() && !context.customer.is_unverified();
+    if let Some(contact) = contact.filter(|_| is_identified) {
+        let fields = contact.field_sources.iter().filter(|(_, source)| source.is_verified());
+        names.extend(fields.map(|(name, _)| format!("contact_{name}")));
+        if matches!(contact.fields.get("name"), Some(Value::Text(name)) if !name.is_empty())
+            && names.contains("contact_name")
+        {
+            names.insert("customer".to_owned());
+        }
+    }
+    names
 }
 
 fn variable_names(actions: &[Action]) -> Vec<String> {

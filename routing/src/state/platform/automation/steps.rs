@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use crate::command::{Author, Body, Principal, Value};
 use crate::conversation::channels::AUTOMATIC;
 use crate::event::{EntryKind, Receipt};
-use crate::helpdesk::Editor;
+use crate::helpdesk::{Editor, Update};
 use crate::ids::{ConversationId, CustomerId, Seq};
 use crate::limits;
 use crate::platform::automation::{
@@ -46,6 +46,7 @@ pub(super) fn run_macro(d: &mut Draft<'_>, run: &MacroRun) -> Result<Receipt, Re
     for step in &run.plan.steps {
         match &step.operation {
             Operation::Update(change) => _ = update::update(d, id, &editor, change)?,
+            Operation::UnverifiedUpdate(change) => update_unverified(d, id, &editor, change)?,
             Operation::Note(body) => _ = message::note(d, id, by, body)?,
             Operation::Reply(body) => {
                 let row = d.conversation(id)?;
@@ -163,6 +164,9 @@ fn apply(
         }
         (_, None) => return Err(ActionError::no_conversation()),
         (Operation::Update(change), Some(id)) => _ = update::update(d, id, &Editor { by, supervising: true }, change)?,
+        (Operation::UnverifiedUpdate(change), Some(id)) => {
+            update_unverified(d, id, &Editor { by, supervising: true }, change)?;
+        }
         (Operation::Note(body), Some(id)) => _ = message::note(d, id, &by, body)?,
         (Operation::Reply(body), Some(id)) => {
             admit_message(d, &run.customer, target)?;
@@ -171,6 +175,12 @@ fn apply(
         (Operation::CallWebhook(_), Some(_)) => {}
     }
     Ok(())
+}
+
+/// Applies `change`, and records that the attributes it sets are unverified.
+fn update_unverified(d: &mut Draft<'_>, id: ConversationId, editor: &Editor, change: &Update) -> Result<(), Rejection> {
+    _ = update::update(d, id, editor, change)?;
+    message::update_attributes(d, id, &change.attributes, message::AttributeSource::Automation)
 }
 
 /// Refuses a message that could keep an automatic responder going (RFC 3834, section 2).

@@ -1,0 +1,78 @@
+"""A value that a rule derives is as trusted as its weakest source."""
+
+import json
+
+import pytest
+
+from harness import until
+from security.server import Tenant
+
+SETTINGS = """
+[[llm_provider]]
+name = "m"
+url = "$WEB/scripted"
+model = "m"
+[[ai_tool]]
+name = "look"
+description = "Looks up an order."
+approval = "read_only"
+parameters = [{ name = "order" }, { name = "who", from_contact = "attributes.field.account" }]
+http = { url = "'$WEB/tool/' + arguments.order + '?who=' + arguments.who" }
+[[ai_agent]]
+name = "robin"
+llm_provider = "m"
+tools = ["look"]
+[[bot]]
+name = "robin"
+ai_agent = "robin"
+queues = ["general"]
+[[conversation_field]]
+name = "account"
+[[automation_rule]]
+name = "copy"
+title = "Set the account"
+trigger = { type = "conversation_created" }
+actions = [{ type = "set_field", field = "account", value = "TEMPLATE" }]
+"""
+
+
+@pytest.fixture
+def scripted_model(server, monkeypatch):
+    """Makes the model call the tool with the customer's last message as `order`, and then answer."""
+    respond = server.web.respond
+
+    def scripted(request):
+        if not request.path.startswith("/scripted"):
+            return respond(request)
+        context = json.loads(json.loads(request.body)["messages"][1]["content"])
+        step = {"action": "call", "name": "look", "with": {"order": context["conversation"][-1]["text"]}}
+        for source in context.get("sources", []):
+            step = {"action": "answer", "sources": [source["id"]], "text": "Done."}
+        return {"choices": [{"message": {"content": json.dumps({"step": step})}}]}
+
+    monkeypatch.setattr(server.web, "respond", scripted)
+
+
+@pytest.mark.usefixtures("scripted_model")
+@pytest.mark.parametrize(
+    ("order", "template", "is_verified"),
+    [
+        ("copied", "{{ subject }}", False),
+        ("chosen", "{% if subject == 'typed' %}a{% else %}b{% endif %}", False),
+        ("constant", "house", True),
+        ("numbered", "case-{{ number }}", True),
+    ],
+)
+def test_a_rule_does_not_verify_typed_text(server, order, template, is_verified):
+    """A field that a rule filled reaches an AI tool as a verified detail only if the rule read nothing unverified."""
+    tenant = Tenant(server, SETTINGS.replace("TEMPLATE", template))
+    customer = tenant.customer("hana")
+    chat = server.call("POST", "/v1/conversations", customer, {"attributes": {"subject": "typed"}})["id"]
+
+    def turns():
+        return len(tenant.get(chat, "/ai-trace")["turns"])
+
+    until("the rule has run and the bot has greeted", lambda: tenant.get(chat).json.get("fields") and turns())
+    tenant.say(chat, customer, order).require()
+    until("the bot has answered", lambda: turns() > 1)
+    assert bool(server.web.received(f"/tool/{order}")) == is_verified

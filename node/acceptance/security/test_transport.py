@@ -1,6 +1,10 @@
 """Encryption between clients and a node."""
 
+import ssl
+
 import pytest
+
+from harness import CommandError, Node, responds, run, until
 
 
 @pytest.mark.profile("https")
@@ -13,3 +17,25 @@ def test_an_https_site_sends_hsts(server):
 def test_a_plain_site_sends_no_hsts(server):
     """A site without HTTPS does not ask for it."""
     assert "strict-transport-security" not in server.call("GET", "/sign-in").require().headers
+
+
+def test_the_admin_port_serves_https(sandbox):
+    """The command line reaches the admin port only over HTTPS, and only if it trusts the private authority."""
+    authority, certificate, key = (sandbox.folder / name for name in ("ca.pem", "node.pem", "node.key"))
+    create = ["openssl", "req", "-x509", "-newkey", "rsa:2048", "-nodes"]
+    run(*create, "-subj", "/CN=authority", "-out", authority, "-keyout", sandbox.folder / "ca.key")
+    run(
+        *create,
+        *("-subj", "/CN=node", "-out", certificate, "-keyout", key),
+        *("-CA", authority, "-CAkey", sandbox.folder / "ca.key"),
+        *("-addext", "subjectAltName=IP:127.0.0.1", "-addext", "basicConstraints=CA:FALSE"),
+    )
+    files = f'api_tls_cert_file = "{certificate}"\napi_tls_key_file = "{key}"'
+    node = Node(sandbox, config=f"[node]\nadmin_tls = true\n{files}").start(wait=False)
+    url = node.admin_url.replace("http:", "https:")
+    trust = ssl.create_default_context(cafile=authority)
+    until("the admin port serves HTTPS", lambda: responds(f"{url}/livez", tls=trust), 120)
+    node.run("cluster", "init", node.peer, KAIWA_ADMIN_URL=url, KAIWA_ADMIN_CA=str(authority))
+    with pytest.raises(CommandError):
+        node.run("cluster", "status", KAIWA_ADMIN_URL=url)
+    assert not responds(f"{node.admin_url}/livez")

@@ -118,9 +118,8 @@ def certificate(stack, name):
     """Returns a file with a self-signed certificate and its key."""
     file = stack.folder / f"{name}.pem"
     if not file.exists():
-        command = (
-            f"openssl req -x509 -newkey rsa:2048 -nodes -subj /CN={name} -addext subjectAltName=IP:{EDGE} -keyout -"
-        )
+        names = f"subjectAltName=IP:{EDGE},DNS:{name}.example"
+        command = f"openssl req -x509 -newkey rsa:2048 -nodes -subj /CN={name} -addext {names} -keyout -"
         file.write_text(run(*command.split()))
     return file
 
@@ -155,6 +154,16 @@ def test_trunk_over_tls(stack):
     stack.answering()
     stack.reaches(call.conversation, "scheduled")
     assert not any(message.method == "INVITE" for message in stack.trunk.inbox)
+
+
+class NamedCarrier(OverTls):
+    site = property(lambda self: OverTls.site.fget(self) + '#!define CARRIER_TLS_NAME "carrier.example"\n')
+
+
+@pytest.mark.stack(kind=NamedCarrier)
+def test_trunk_with_the_expected_name(stack):
+    """Calls work in both directions if the carrier's certificate has the name in `CARRIER_TLS_NAME`."""
+    calls_in_both_directions(stack)
 
 
 class Encrypted(Stack):

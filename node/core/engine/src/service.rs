@@ -20,6 +20,7 @@
 pub mod abuse;
 mod accounts;
 pub mod addresses;
+pub mod approvals;
 pub mod auth;
 pub mod availability;
 pub mod backend;

@@ -166,6 +166,7 @@ const CODES: &[(&str, &[u16], Retry, &str)] = &[
     ("search_unavailable", &[503], Yes, "The search index is down or too far behind. Chat and routing are not affected."),
     ("secret_host_mismatch", &[422], No, "The secret of a webhook header or an OAuth client does not list the destination in its `hosts`."),
     ("secret_required", &[422], No, "A server has changed, so the password or client secret must be entered again."),
+    ("self_approval", &[403], No, "The caller, or the creator of their API key, is a party to the request that they tried to approve."),
     ("session_expired", &[401], No, "The session has expired or was revoked, so the user must sign in again."),
     ("session_required", &[400], No, "The operation needs a session, but the request was authenticated in another way."),
     ("shard_not_local", &[409], No, "This node has no replica of the tenant's shard, so the request must go to a node that has one."),

@@ -6,6 +6,7 @@ use axum::http::{HeaderMap, StatusCode};
 use engine::http::caller::Caller;
 use engine::http::input::{JsonBody, PathParams, if_match};
 use engine::redaction::load_rules;
+use engine::service::approvals::check_not_own;
 use engine::service::records::Record;
 use engine::{AppState, Reply, routes};
 use policy::resources::Scorecard;
@@ -358,7 +359,7 @@ struct ResolveDisputeRequest {
 ///
 /// # Errors
 /// Returns `unknown_record` if there is no review, `stale_version` if it has changed, `wrong_state` unless it is disputed,
-/// and `invalid_value` if the answers do not fit its scorecard.
+/// `self_approval` if the dispute is the caller's own, and `invalid_value` if the answers do not fit its scorecard.
 #[utoipa::path(
     post, path = "/v1/quality/reviews/{conversation}/resolve", tag = "quality", request_body = ResolveDisputeRequest,
     params(("conversation" = String, Path, description = "The ID of the conversation.")),
@@ -372,6 +373,7 @@ async fn resolve_review_dispute(
     JsonBody(request): JsonBody<ResolveDisputeRequest, ANSWERS_MAX_BYTES>,
 ) -> Reply<ReviewDetails> {
     let old = find(&state, &caller, id).await?.ok_or_else(not_found)?;
+    check_not_own(&state, &caller, &[old.value.conversation.agent])?;
     let mut review = old.value.clone();
     if let (Some(answers), Some(scorecard), Some(evaluation)) =
         (request.answers, &review.scorecard, &mut review.evaluation)

@@ -52,7 +52,7 @@ async fn a_manager_has_no_power_over_their_own_review() {
     let saved = f.submit(&id, &f.rita, json!([1, 0, 1])).await.ok();
     assert_eq!(f.edit(&id, &sue, &saved["version"], json!([1, 2, 5])).await.status, 403);
     f.respond(&id, &sue, "dispute").await.ok();
-    assert_eq!(f.respond(&id, &sue, "resolve").await.status, 403);
+    assert_eq!(f.respond(&id, &sue, "resolve").await.problem(), (403, "self_approval"));
     assert_eq!(f.rig.call("DELETE", &review(&id), &sue, Value::Null).await.status, 403);
 }
 

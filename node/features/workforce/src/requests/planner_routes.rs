@@ -4,6 +4,7 @@ use axum::Json;
 use axum::extract::State;
 use engine::http::caller::Caller;
 use engine::http::input::{JsonBody, PathParams, QueryParams};
+use engine::service::approvals::check_not_own;
 use engine::service::records::{Batch, retry_on_conflict};
 use engine::service::request_key::RequestKey;
 use engine::{AppState, Reply, routes};
@@ -136,7 +137,7 @@ async fn get_impact(
 /// # Errors
 ///
 /// Returns 404 `unknown_record` or 409 `wrong_request_status`. For a swap, also returns 409 `shift_changed` or
-/// `schedule_rule_violated`.
+/// `schedule_rule_violated`. Returns 403 `self_approval` if the caller approves their own time off or swap.
 #[utoipa::path(
     post, path = "/v1/workforce/requests/{id}/decision", tag = "workforce", request_body = NewRequestDecision,
     params(("id" = String, Path, description = "The ID of the request.")),
@@ -161,6 +162,8 @@ async fn decide(
             return Ok(Json(request));
         }
         if body.action == PlannerRequestAction::Approve {
+            let parties = Vec::from_iter(request.parties());
+            check_not_own(&state, &identity, &parties)?;
             approval::apply(&state, identity.tenant, request.agent, &request.change, &mut batch).await?;
         }
         request.decision = Some(RequestDecision {

@@ -1,13 +1,15 @@
 //! An agent's schedule, calendar, time off and swaps.
 
+use engine::metadata::accounts::{AccountCommand, ApiKey, TokenHash};
+use engine::service::credentials::new_api_key_secret;
 use engine::service::records::{Collection, KeyRange};
 use jiff::tz::TimeZone;
 use protocol::access::Permission::WorkforceManage;
 use routing::command::Command;
-use routing::ids::AgentId;
+use routing::ids::{AgentId, ApiKeyId};
 use runtime::clock::now_ms;
 use serde_json::{Value, json};
-use testing::{AIKO, BERT, OTHER_TENANT, OWN_TENANT, PUBLIC_URL, TestNode, TestResponse, agent};
+use testing::{AIKO, BERT, OTHER_TENANT, OWN_TENANT, PUBLIC_URL, SUE, TestNode, TestResponse, agent};
 
 use super::fixture::{Fixture, at, column, day, publish_shifts, shift};
 use crate::period::date_at;
@@ -108,6 +110,32 @@ async fn approved_time_off_removes_shifts_and_binds_the_planner() {
     );
     week.respond("aiko", &request, "cancel").await.ok();
     assert_eq!(week.planner.get(&schedule).await["violations"], json!([]));
+}
+
+#[tokio::test]
+async fn a_planner_cannot_approve_their_own_request_even_with_an_api_key() {
+    let week = Week::new().await;
+    let node = &week.planner.node;
+    let path = format!("agents/{SUE}/time-off");
+    let request = week.planner.call("POST", &path, week.vacation(0, 1)).await.ok();
+    assert_eq!(week.decide(&request, "approve").await.problem(), (403, "self_approval"));
+
+    let operators_key = node.api_key(&[WorkforceManage]).await;
+    let (metadata, own_key) = (node.state.backend.metadata(), new_api_key_secret(OWN_TENANT));
+    let create = AccountCommand::CreateApiKey(ApiKey {
+        id: ApiKeyId(u128::MAX),
+        name: "own".to_owned(),
+        hash: TokenHash::of(&own_key),
+        created_by: SUE.to_string(),
+        ..ApiKey::clone(metadata.accounts.api_keys(OWN_TENANT).next().unwrap())
+    });
+    node.state.change_accounts(OWN_TENANT, create).await.unwrap();
+    let path = format!("/v1/workforce/{}", path_of(&request, "decision"));
+    let refused = node.post(&path, &own_key, json!({"action": "approve"})).await;
+    assert_eq!(refused.problem(), (403, "self_approval"));
+    node.post(&path, &operators_key, json!({"action": "approve"}))
+        .await
+        .ok();
 }
 
 #[tokio::test]

@@ -86,6 +86,7 @@ const ADDED: &[(&str, &str)] = &[
     ),
     ("routing::EntryKind.feature", "only a transaction writes it"),
     ("routing::FeedItem.Feature", "only a transaction writes it"),
+    ("routing::Rejection.LastOwner", "`LAST_OWNER_SINCE`"),
     ("routing::SlaMetric.periodic_update", "`SlaPolicy::since`"),
     ("routing::SlaMetric.team_time", "`SlaPolicy::since`"),
     ("routing::Subject.retracted_agent", "`RESPONSES_SINCE`"),

@@ -230,6 +230,9 @@ pub enum Rejection {
     /// The conversation was assigned to another agent before the command arrived.
     #[error("the conversation is already assigned to another agent")]
     AlreadyAssigned,
+    /// The command would demote, disable or remove the tenant's only enabled owner. It needs log version 2.
+    #[error("this is the workspace's last enabled owner; appoint another owner first")]
+    LastOwner,
 }
 
 impl Rejection {
@@ -274,6 +277,7 @@ impl Rejection {
             Self::QueueDeleted(_) => "queue_deleted",
             Self::LegalHold => "legal_hold",
             Self::AlreadyAssigned => "already_assigned",
+            Self::LastOwner => "last_owner",
         }
     }
 }

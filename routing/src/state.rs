@@ -26,6 +26,7 @@ mod draft;
 mod idempotency;
 mod moves;
 mod numbers;
+mod owners;
 mod platform;
 mod presence;
 mod quotas;
@@ -262,6 +263,9 @@ impl State {
                 // A timer is proposed again until it fires, so it must not be rejected.
                 if !matches!(envelope.command, Command::Fire { .. }) {
                     quotas::check(tenant, &changes)?;
+                }
+                if moment.version >= owners::LAST_OWNER_SINCE {
+                    owners::check(tenant, &changes)?;
                 }
                 emitted = tenant.commit(changes);
                 receipt

@@ -6,14 +6,15 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use axum::http::StatusCode;
 use policy::resources::{CustomRole, Team};
 use protocol::access::{Identity, IdentityKind, Permission, Permissions, QueueScope, built_in_role};
 use routing::command::Command;
 use routing::ids::{AgentId, QueueId, TenantId};
+use routing::rejection::Rejection;
 use routing::settings::AgentSettings;
 use routing::settings::resources::{ResourceChange, ResourceId};
 use routing::settings::roles::{OWNER, ROLE_KIND, TEAM_KIND};
+use runtime::error::EngineError;
 use runtime::problem::Problem;
 
 use super::AppState;
@@ -137,10 +138,7 @@ pub async fn check_can_manage(state: &AppState, by: &Identity, agent: AgentId) -
 pub async fn check_can_disable(state: &AppState, by: &Identity, agent: AgentId) -> Result<(), Problem> {
     by.require(Permission::MembersWrite)?;
     check_can_manage(state, by, agent).await?;
-    match is_operator(by) {
-        true => Ok(()),
-        false => check_not_last_owner(state, by.tenant, agent).await,
-    }
+    check_not_last_owner(state, by.tenant, agent).await
 }
 
 /// Checks that the caller may create `agent` with the settings `after`, or replace the agent's settings with them.
@@ -216,17 +214,19 @@ pub async fn check_resource_changes(
 
 /// Checks that `agent` is not the tenant's only enabled owner.
 ///
+/// From log version 2, the state machine decides this, also for concurrent requests. This earlier check serves version 1,
+/// and keeps a refused change out of the audit log.
+///
 /// # Errors
 /// Returns `last_owner` (409) if they are. Also fails if the query fails.
-pub async fn check_not_last_owner(state: &AppState, tenant: TenantId, agent: AgentId) -> Result<(), Problem> {
+async fn check_not_last_owner(state: &AppState, tenant: TenantId, agent: AgentId) -> Result<(), Problem> {
     let agents = state.query(tenant, query::Settings).await?.agents;
     let metadata = state.backend.metadata();
     let owners = agents
         .into_iter()
         .filter(|(id, settings)| settings.role == OWNER && !metadata.is_disabled(tenant, *id));
     if owners.map(|(id, _)| id).eq([agent]) {
-        let detail = "this is the workspace's last enabled owner; appoint another owner first";
-        return Err(Problem::new(StatusCode::CONFLICT, "last_owner", detail));
+        return Err(EngineError::Rejected(Rejection::LastOwner).into());
     }
     Ok(())
 }

@@ -137,7 +137,7 @@ async fn a_team_administrator_cannot_leave_their_queues() {
 }
 
 #[tokio::test]
-async fn only_the_operator_can_remove_the_last_owner() {
+async fn nobody_can_remove_the_last_owner() {
     let rig = super::rig().await;
     let owner = person(&rig, SUE, "owner", &[]).await;
     for command in [put_agent(SUE, "agent", &[]), Command::RemoveAgent { agent: SUE }] {
@@ -153,5 +153,26 @@ async fn only_the_operator_can_remove_the_last_owner() {
     .await
     .ok();
     assert!(check_can_disable(&rig.state, &owner, SUE).await.is_err());
-    rig.admin("DELETE", &path(&format!("/agents/{SUE}")), None).await.ok();
+    let removed = rig.admin("DELETE", &path(&format!("/agents/{SUE}")), None).await;
+    assert_eq!(removed.problem(), (409, "last_owner"));
+}
+
+#[tokio::test]
+async fn of_two_owners_who_remove_each_other_one_remains() {
+    let removals: [fn(AgentId) -> Command; 3] = [
+        |agent| put_agent(agent, "agent", &[]),
+        |agent| Command::SetAgentDisabled { agent, disabled: true },
+        |agent| Command::RemoveAgent { agent },
+    ];
+    let (first, second) = (AgentId(901), AgentId(902));
+    for removal in removals {
+        let rig = super::rig().await;
+        for agent in [first, second] {
+            rig.run(OWN_TENANT, put_agent(agent, "owner", &[]));
+        }
+        // Concurrent requests have both passed the service layer's check, so these commands skip it.
+        rig.run(OWN_TENANT, removal(first));
+        let refused = rig.state.backend.command(OWN_TENANT, None, removal(second)).await;
+        assert_eq!(runtime::problem::Problem::from(refused.unwrap_err()).code, "last_owner");
+    }
 }

@@ -1,5 +1,6 @@
 import { api, unwrap } from "@/data";
 import { t } from "@/i18n";
+import { Checkbox } from "@/ui";
 import { AccountFields, AuthCard, AuthForm, BackButton } from "./AuthCard";
 import { NewPasswordField } from "./fields";
 import { enteredAccount, onExpired, proceed, show, useFlow } from "./flow";
@@ -25,15 +26,17 @@ export function ForgotPassword() {
 }
 
 export function ChoosePassword({ token }: { token: string }) {
-  const save: SubmitHandler = (field) =>
-    unwrap(api.POST("/v1/password-reset/confirm", { body: { token, password: field("password") } })).then(
-      proceed,
-      onExpired({ name: "resetExpired" }),
-    );
+  const save: SubmitHandler = (field) => {
+    const body = { token, password: field("password"), remove_passkeys: field("remove_passkeys") !== "" };
+    return unwrap(api.POST("/v1/password-reset/confirm", { body })).then(proceed, onExpired({ name: "resetExpired" }));
+  };
   return (
     <AuthCard title={t("auth.choosePassword")} description={t("auth.signsOutOthers")}>
       <AuthForm submitLabel={t("auth.savePassword")} onSubmit={save}>
         <NewPasswordField label={t("auth.newPassword")} />
+        <Checkbox name="remove_passkeys" value="yes" description={t("auth.removePasskeysHint")}>
+          {t("auth.removePasskeys")}
+        </Checkbox>
       </AuthForm>
     </AuthCard>
   );

@@ -130,6 +130,9 @@ struct PasswordResetConfirmation {
     /// The new password, 10 to 256 characters.
     #[schema(format = Password)]
     password: String,
+    /// Whether to remove all of the account's passkeys, which someone who took over the account may have added.
+    #[serde(default)]
+    remove_passkeys: bool,
 }
 
 /// Sets a new password with a reset link.
@@ -162,6 +165,11 @@ async fn reset_password(
     let hash = hash_new_password(state, (tenant, agent), account.email, &body.password).await?;
     let identity = staff_identity(&*state.backend, tenant, agent).await?;
     state.audit_change(&identity, "reset_password", agent).await?;
+    if body.remove_passkeys {
+        for passkey in &account.passkeys {
+            state.audit_change(&identity, "remove_passkey", &passkey.id).await?;
+        }
+    }
     let reset = |account: &mut Account| {
         if let Some(recipient) = tokens::redeem(account, TokenPurpose::PasswordReset, &body.token)?.state {
             if !account.has_email(&recipient) {
@@ -172,6 +180,9 @@ async fn reset_password(
         account.password_hash = Some(hash.clone());
         account.pending_totp_secret = None;
         account.tokens.clear();
+        if body.remove_passkeys {
+            account.passkeys.clear();
+        }
         Ok(account.clone())
     };
     let account = state.update_account(tenant, agent, reset).await?;

@@ -109,6 +109,23 @@ async fn enable_totp(node: &TestNode) -> (Value, Value, Value) {
     (used, next, confirmed["recovery_codes"].take())
 }
 
+/// Registers a passkey for the person who holds `bearer`, and returns its ID.
+async fn add_passkey(node: &TestNode, bearer: &str) -> String {
+    let challenge = node.post("/v1/me/passkeys/options", bearer, json!({})).await.ok();
+    let (_, credential) = Authenticator::create(&challenge["options"]);
+    let body = json!({"token": challenge["token"], "name": "Laptop", "credential": credential});
+    let passkey = node.post("/v1/me/passkeys", bearer, body).await.ok();
+    passkey["id"].as_str().unwrap().to_owned()
+}
+
+/// Sets Aiko's password to [`NEW_PASSWORD`] with a link from the operator.
+async fn reset_password(node: &TestNode, remove_passkeys: bool) -> TestResponse {
+    let path = workspace(&format!("agents/{AIKO}/password-reset"));
+    let link = node.admin("POST", &path, Some(json!({}))).await.ok();
+    let body = json!({"token": token_in(&link), "password": NEW_PASSWORD, "remove_passkeys": remove_passkeys});
+    anonymous(node, "/v1/password-reset/confirm", body).await
+}
+
 async fn change(node: &TestNode, agent: AgentId, edit: impl Fn(&mut Account)) {
     let apply = |account: &mut Account| {
         edit(account);

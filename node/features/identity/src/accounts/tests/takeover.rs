@@ -156,3 +156,13 @@ async fn an_administrator_changes_an_address_under_the_rules_of_recovery() {
     assert_eq!(sign_in(&node, EMAIL, PASSWORD).await.status, 401);
     sign_in(&node, "new@example.org", PASSWORD).await.ok();
 }
+
+#[tokio::test]
+async fn a_password_reset_removes_passkeys_on_request() {
+    let node = node_with_account().await;
+    super::add_passkey(&node, &node.session(AIKO).await.bearer).await;
+    for (remove_passkeys, left) in [(false, 1), (true, 0)] {
+        super::reset_password(&node, remove_passkeys).await.ok();
+        assert_eq!(super::account_of(&node.state, (OWN_TENANT, AIKO)).passkeys.len(), left);
+    }
+}

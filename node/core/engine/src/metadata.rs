@@ -8,6 +8,7 @@ mod balancing;
 mod growth;
 pub(crate) mod moves;
 mod restores;
+pub mod sign_in;
 mod sso;
 mod staff;
 
@@ -38,6 +39,7 @@ pub use self::balancing::{BalancerSettings, BalancerUpdate, PlacementMode};
 pub use self::growth::{Growth, PendingShards, SHARDS_MAX};
 pub use self::moves::{MoveChange, MovePhase, TenantMove};
 pub use self::restores::Restores;
+use self::sign_in::{SignInCommand, SignInPolicy};
 pub use self::sso::SsoConfig;
 pub use self::staff::{Member, Staff};
 
@@ -103,6 +105,9 @@ pub struct ClusterMetadata {
     /// The restores, recoveries and promotions in this cluster's history. From log version 2, a snapshot appends them if there are any.
     #[serde(skip)]
     pub restores: Restores,
+    /// The sign-in policy of each tenant that has ever set one. A snapshot appends them after `restores` if there are any.
+    #[serde(skip)]
+    pub sign_in_policies: BTreeMap<TenantId, Arc<SignInPolicy>>,
 }
 
 /// The settings that determine which nodes hold replicas of tenant shards.
@@ -284,6 +289,13 @@ pub enum MetadataCommand {
         /// The time of each promotion, in ascending Unix milliseconds.
         times_ms: Vec<u64>,
     },
+    /// Changes a tenant's sign-in policy, or a session under it. Rejected if the tenant is unknown.
+    SignIn {
+        /// The tenant's ID.
+        tenant: TenantId,
+        /// The change.
+        command: SignInCommand,
+    },
 }
 
 /// Returns the encoded command that ends the timeline `ended` in a recovery at `at_ms`, in Unix milliseconds. Returns
@@ -315,6 +327,7 @@ impl MetadataCommand {
                 ..
             } => moves::ADOPT_SINCE,
             Self::BeginTimeline { .. } | Self::RecordPromotions { .. } => routing::state::TIMELINES_SINCE,
+            Self::SignIn { .. } => sign_in::SIGN_IN_POLICY_SINCE,
             _ => 1,
         }
     }
@@ -403,6 +416,7 @@ impl ClusterMetadata {
                 MetadataReply::Done
             }
             MetadataCommand::Accounts { tenant, command } => self.change_accounts(tenant, command),
+            MetadataCommand::SignIn { tenant, command } => self.change_sign_in(tenant, command),
             MetadataCommand::PutQuotas { tenant, quotas } => {
                 if !self.tenants.contains_key(&tenant) {
                     return MetadataReply::Refused(Rejection::UnknownTenant);
@@ -536,13 +550,17 @@ impl ClusterMetadata {
         self.nodes.clear();
     }
 
-    fn change_accounts(&mut self, tenant: TenantId, command: AccountCommand) -> MetadataReply {
+    fn change_accounts(&mut self, tenant: TenantId, mut command: AccountCommand) -> MetadataReply {
         if !self.tenants.contains_key(&tenant) {
             return MetadataReply::Refused(Rejection::UnknownTenant);
         }
         if matches!(&command, AccountCommand::StartSession(session) if self.is_disabled(tenant, session.agent)) {
             let why = "this agent is disabled".to_owned();
             return MetadataReply::Refused(Rejection::NotPermitted { why });
+        }
+        if let AccountCommand::StartSession(session) = &mut command {
+            let policy = self.sign_in_policy(tenant);
+            session.expires_at_ms = policy.end_ms(session, session.created_at_ms, session.expires_at_ms);
         }
         match self.accounts.apply(tenant, command) {
             Ok(()) => MetadataReply::Done,
@@ -558,6 +576,7 @@ impl ClusterMetadata {
         self.keys.retain(|(id, _), _| keep(*id));
         self.data_keys.retain(|id, _| keep(*id));
         self.logins.retain(|id, _| keep(*id));
+        self.sign_in_policies.retain(|id, _| keep(*id));
         self.staff.make_mut().retain(|(id, _), _| keep(*id));
         self.accounts.retain_tenants(keep);
     }
@@ -718,6 +737,10 @@ impl StateMachine for MetadataStateMachine {
     fn snapshot(&mut self) -> SnapshotWriter {
         let (state, digest) = (self.own.clone(), self.digest);
         Box::new(move |to| match state.restores == Restores::default() {
+            _ if !state.sign_in_policies.is_empty() => {
+                let whole = (digest, &*state, &state.restores, &state.sign_in_policies);
+                to.write_all(&codec::encode(&whole))
+            }
             true => to.write_all(&codec::encode(&(digest, &*state))),
             false => to.write_all(&codec::encode(&(digest, &*state, &state.restores))),
         })
@@ -729,9 +752,16 @@ impl StateMachine for MetadataStateMachine {
         let decoded: Result<(u64, ClusterMetadata, Restores), _> = codec::decode(&bytes, usize::MAX >> 1)
             .map(|(digest, state): (u64, ClusterMetadata)| (digest, state, Restores::default()))
             .or_else(|_| codec::decode(&bytes, usize::MAX >> 1));
-        let (digest, state, restores) = decoded.map_err(io::Error::other)?;
+        let (digest, state, restores, sign_in_policies) = decoded
+            .map(|(digest, state, restores)| (digest, state, restores, BTreeMap::new()))
+            .or_else(|_| codec::decode(&bytes, usize::MAX >> 1))
+            .map_err(io::Error::other)?;
         self.digest = digest;
-        self.show(ClusterMetadata { restores, ..state });
+        self.show(ClusterMetadata {
+            restores,
+            sign_in_policies,
+            ..state
+        });
         Ok(())
     }
 }

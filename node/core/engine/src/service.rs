@@ -43,6 +43,7 @@ pub mod references;
 pub mod request_key;
 pub mod resource_checks;
 pub mod scope;
+pub mod sign_in_policy;
 pub mod signed;
 pub mod tags;
 pub mod update;

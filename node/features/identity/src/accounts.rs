@@ -5,6 +5,7 @@
 
 mod defaults;
 mod email;
+mod factors;
 mod invitations;
 mod login;
 mod mail;

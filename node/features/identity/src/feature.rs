@@ -28,6 +28,7 @@ impl Feature for IdentityFeature {
             .merge(staff_tokens::routes())
             .merge(crate::sessions::routes::admin_routes())
             .merge(crate::api_keys::routes())
+            .merge(crate::sign_in_policy::routes())
     }
 
     fn protocol_routes(&self, state: &AppState) -> Router {

@@ -28,6 +28,7 @@ pub mod oauth;
 pub mod scim;
 mod sealed;
 pub mod sessions;
+mod sign_in_policy;
 mod sso;
 pub mod staff_tokens;
 

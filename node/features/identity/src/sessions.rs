@@ -14,6 +14,7 @@ use engine::http::session_cookie::set_cookie;
 pub use engine::metadata::accounts::SignInMethod;
 use engine::metadata::accounts::{AccountCommand, Session, TokenHash};
 use engine::service::credentials::new_cookie_value;
+use engine::service::sign_in_policy::{SecondFactorStatus, check_network};
 use routing::ids::{AgentId, SessionId, TenantId};
 use runtime::problem::Problem;
 use runtime::secrets::random_secret;
@@ -28,7 +29,7 @@ const USER_AGENT_MAX_CHARS: usize = 200;
 /// value of the response's `Set-Cookie` header.
 ///
 /// # Errors
-/// Returns 403 if the agent is unknown or disabled, or must use single sign-on.
+/// Returns 403 if the agent is unknown or disabled, or must use single sign-on, a passkey or another network.
 /// Also fails if the cluster is unavailable.
 pub async fn start(
     state: &AppState,
@@ -46,6 +47,12 @@ pub async fn start(
         return Err(Problem::new(StatusCode::FORBIDDEN, "sso_required", detail));
     }
     let ClientAddress(address) = ClientAddress::of(&request.extensions);
+    check_network(&*state.backend, &identity, address)?;
+    // An account with TOTP has been asked for its code by now.
+    if SecondFactorStatus::of(&*state.backend, tenant, agent, method) == SecondFactorStatus::NotUsed {
+        let detail = "this workspace requires a second factor; sign in with your passkey";
+        return Err(Problem::new(StatusCode::FORBIDDEN, "passkey_required", detail));
+    }
     let user_agent = request.headers.get(USER_AGENT).and_then(|value| value.to_str().ok());
     let (id, now_ms) = (SessionId(rand::random()), clock::now_ms());
     let value = new_cookie_value(tenant, id);

@@ -21,6 +21,7 @@ use runtime::metrics;
 use runtime::problem::Problem;
 
 use super::api_key::{api_key_identity, record_use};
+use super::client_address::ClientAddress;
 use super::session_cookie;
 use crate::query;
 use crate::service::AppState;
@@ -31,6 +32,7 @@ use crate::service::credentials::{
     VerifiedSession, is_api_key, is_session_token, verify_api_key, verify_session_token,
 };
 use crate::service::request_key::RequestKey;
+use crate::service::sign_in_policy::{ENROLLMENT_PATHS, SecondFactorStatus, check_network};
 
 /// An extractor for the authenticated caller on the public port: a customer, a member of the workspace or an API key.
 /// In a route made by [`for_tenant`](super::tenant_routes::for_tenant), it can also be the operator.
@@ -213,11 +215,26 @@ pub async fn staff_identity(backend: &dyn Backend, tenant: TenantId, agent: Agen
 /// Returns the identity of the person who is signed in to a session, with all permissions of their role.
 ///
 /// # Errors
-/// Returns `forbidden` (403) if the agent is unknown or disabled. Also fails if the query fails.
+/// Returns `forbidden` (403) if the agent is unknown or disabled, and `second_factor_required` (403) or `session_expired`
+/// (401) if the session lacks a required second factor. Also fails if the query fails.
 pub async fn session_identity(backend: &dyn Backend, verified: &VerifiedSession) -> Result<Identity, Problem> {
+    verified.second_factor_status(backend).check()?;
     let identity = staff_identity(backend, verified.tenant, verified.session.agent).await?;
     Ok(Identity {
         session: Some(verified.session.id),
+        ..identity
+    })
+}
+
+/// Like [`session_identity`], but lets a person who must enroll a second factor do that, without any permission.
+async fn cookie_identity(backend: &dyn Backend, verified: &VerifiedSession, path: &str) -> Result<Identity, Problem> {
+    if !ENROLLMENT_PATHS.contains(&path) || verified.second_factor_status(backend) != SecondFactorStatus::MustEnroll {
+        return session_identity(backend, verified).await;
+    }
+    let identity = staff_identity(backend, verified.tenant, verified.session.agent).await?;
+    Ok(Identity {
+        session: Some(verified.session.id),
+        permissions: Permissions::NONE,
         ..identity
     })
 }
@@ -254,15 +271,21 @@ pub fn ensure_revocations_known(backend: &dyn Backend) -> Result<(), Problem> {
 /// cookie. The operator's keys are not valid there.
 ///
 /// # Errors
-/// Returns 401 if the credential is missing or invalid, and 403 if its owner has no access. Also fails if the cluster is
-/// unavailable.
-pub fn authenticate<'a>(parts: &'a Parts, state: &'a AppState) -> BoxFuture<'a, Result<Identity, Problem>> {
+/// Returns 401 if the credential is missing or invalid, and 403 if its owner has no access or the workspace's sign-in
+/// policy refuses them. Also fails if the cluster is unavailable.
+pub async fn authenticate(parts: &Parts, state: &AppState) -> Result<Identity, Problem> {
+    let identity = identify_request(parts, state).await?;
+    check_network(&*state.backend, &identity, ClientAddress::of(&parts.extensions).0)?;
+    Ok(identity)
+}
+
+fn identify_request<'a>(parts: &'a Parts, state: &'a AppState) -> BoxFuture<'a, Result<Identity, Problem>> {
     Box::pin(async move {
         let backend = &*state.backend;
         ensure_revocations_known(backend)?;
         let Some(token) = bearer(&parts.headers) else {
             let session = session_cookie::authenticate(state, parts).await?;
-            return session_identity(backend, &session.ok_or(AuthError::Missing)?).await;
+            return cookie_identity(backend, &session.ok_or(AuthError::Missing)?, parts.uri.path()).await;
         };
         if is_api_key(token) {
             let identity = api_key_identity(backend, &verify_api_key(backend, token, clock::now_ms()).await?).await?;

@@ -1,5 +1,6 @@
 //! Ends long-lived responses, such as event streams, when their caller loses access.
 
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -12,8 +13,10 @@ use tokio::time::{Instant, sleep_until};
 use super::api_key::api_key_identity;
 use super::caller::{bearer, ensure_revocations_known, session_identity};
 use crate::service::AppState;
+use crate::service::abuse::Client;
 use crate::service::backend::Backend;
 use crate::service::credentials::{local_session, verify_api_key};
+use crate::service::sign_in_policy::check_network;
 
 /// The interval between checks. It is short enough for a revocation to take effect within a second.
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
@@ -23,6 +26,7 @@ pub struct StreamAccess {
     backend: Arc<dyn Backend>,
     identity: Identity,
     api_key: Option<String>,
+    address: Option<IpAddr>,
     check_at: Instant,
 }
 
@@ -34,6 +38,7 @@ impl StreamAccess {
             backend: Arc::clone(&state.backend),
             identity,
             api_key: bearer(headers).filter(|_| is_api_key).map(str::to_owned),
+            address: Client::current().map(|client| client.address()),
             check_at: Instant::now() + CHECK_INTERVAL,
         }
     }
@@ -55,6 +60,9 @@ impl StreamAccess {
             (None, None) => return Ok(()),
         };
         ensure_revocations_known(backend)?;
+        if let Some(address) = self.address {
+            check_network(backend, &current, address)?;
+        }
         if !before.permissions.is_subset(current.permissions) || !before.queues.is_subset(&current.queues) {
             return Err(Problem::forbidden("your permissions have changed: repeat the request"));
         }

@@ -247,6 +247,27 @@ impl Accounts {
         }
     }
 
+    /// Stores a changed copy of an existing session.
+    pub(super) fn replace_session(&mut self, tenant: TenantId, session: Session) {
+        if let Some(own) = self.tenants.get_mut(&tenant) {
+            Arc::make_mut(own).sessions.insert(session.id.0, session);
+        }
+    }
+
+    /// Sets the expiry time of each of a tenant's sessions to `end_ms` of it, and makes open connections check their
+    /// access again.
+    pub(super) fn limit_sessions(&mut self, tenant: TenantId, end_ms: &dyn Fn(&Session) -> Millis) {
+        self.revocations += 1;
+        let Some(before) = self.tenants.get(&tenant).cloned() else {
+            return;
+        };
+        for (_, stored) in before.sessions.find(Term::Expiry(0)..=Term::Expiry(Millis::MAX)) {
+            let mut session = Session::clone(stored);
+            session.expires_at_ms = end_ms(&session);
+            self.replace_session(tenant, session);
+        }
+    }
+
     pub(super) fn apply(&mut self, tenant: TenantId, command: AccountCommand) -> Result<(), Rejection> {
         let revoked = Arc::make_mut(self.tenants.entry(tenant).or_default()).apply(command)?;
         self.revocations += u64::from(revoked);

@@ -21,6 +21,7 @@ use sha2::{Digest, Sha256};
 pub use self::access_token::{ACCESS_TOKEN_PREFIX, issue_access_token};
 use super::auth::TOKEN_MAX_BYTES;
 use super::backend::Backend;
+use super::sign_in_policy::SecondFactorStatus;
 use crate::metadata::accounts::{Accounts, ApiKey, Session, TokenHash};
 
 /// The prefix of every tenant API key, by which secret scanners can recognize one.
@@ -61,6 +62,11 @@ struct SessionClaims {
 }
 
 impl VerifiedSession {
+    /// Returns whether the session has the second factor that its workspace may require.
+    pub fn second_factor_status(&self, backend: &dyn Backend) -> SecondFactorStatus {
+        SecondFactorStatus::of(backend, self.tenant, self.session.agent, self.session.method)
+    }
+
     /// Returns the value that requests with this session's cookie must send in `X-CSRF-Token`.
     pub fn csrf_token(&self) -> String {
         let digest = Sha256::new_with_prefix("csrf:").chain_update(&self.session.signing_key);

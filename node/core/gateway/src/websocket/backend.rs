@@ -1,6 +1,7 @@
 //! The interface between WebSocket connections and the node. Tests substitute an in-memory implementation.
 
 use std::collections::BTreeMap;
+use std::net::IpAddr;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -38,6 +39,8 @@ pub struct Caller {
     pub expires_at_ms: Millis,
     /// The tenant's key that signed the token. It is empty for sessions and API keys.
     pub signed_by: SignedBy,
+    /// The client's IP address, once it has been checked against the workspace's allowed networks.
+    pub address: Option<IpAddr>,
 }
 
 /// A handle that cancels a subscription when dropped.
@@ -85,6 +88,10 @@ pub trait GatewayBackend: CommandExecutor {
     /// Returns the same errors as [`Self::identify`].
     fn identify_again<'a>(&'a self, _caller: &'a Caller, token: &'a str) -> BoxFuture<'a, Result<Caller, Problem>> {
         Box::pin(self.identify(token))
+    }
+    /// Returns the current expiry time of the caller's session, in Unix milliseconds, or `None` if there is none.
+    fn session_end_ms(&self, _caller: &Caller) -> Option<Millis> {
+        None
     }
     /// Returns a counter that increases whenever any tenant's agents or signing keys change. It is cheap to call.
     fn permissions_version(&self) -> u64;

@@ -1,6 +1,7 @@
 //! The production implementation of [`GatewayBackend`].
 
 use std::collections::BTreeMap;
+use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -25,6 +26,7 @@ use engine::service::commands::{CommandRequest, Start};
 use engine::service::credentials::{
     VerifiedSession, is_api_key, is_session_token, local_session, verify_api_key, verify_session_token,
 };
+use engine::service::sign_in_policy::check_network;
 use engine::subscriptions::ListenAs;
 use engine::subscriptions::inbox::Inbox;
 use engine::subscriptions::watchers::InboxWatchers;
@@ -80,6 +82,7 @@ pub async fn authenticate_caller(
             origin: None,
             expires_at_ms: verified.valid_until_ms.min(now_ms + API_KEY_CONNECTION_MAX_MS),
             signed_by: SignedBy::default(),
+            address: None,
         });
     }
     let verified = verify(authority, engine, token).await.map_err(Problem::from)?;
@@ -97,6 +100,7 @@ pub async fn authenticate_caller(
         origin,
         expires_at_ms: expires_at_s.saturating_mul(1_000),
         signed_by,
+        address: None,
     })
 }
 
@@ -113,10 +117,19 @@ async fn session_caller(engine: &dyn backend::Backend, verified: &VerifiedSessio
         origin: None,
         expires_at_ms: verified.session.expires_at_ms,
         signed_by: SignedBy::default(),
+        address: None,
     })
 }
 
 impl NodeBackend {
+    /// Checks the address of an authenticated caller, and records it for later checks.
+    fn admit_caller(&self, caller: Caller, address: Option<IpAddr>) -> Result<Caller, Problem> {
+        let checked = address.unwrap_or(IpAddr::V4(Ipv4Addr::UNSPECIFIED));
+        check_network(&self.engine, &caller.identity, checked)?;
+        record_use(&self.state.backend, &caller.identity);
+        Ok(Caller { address, ..caller })
+    }
+
     /// Makes the checks that every command from a connection passes just before it reaches the engine.
     fn admit_command(&self, tenant: TenantId) -> Result<(), EngineError> {
         self.state.check_request_quota(tenant)
@@ -158,19 +171,27 @@ impl GatewayBackend for NodeBackend {
     fn identify<'a>(&'a self, token: &'a str) -> BoxFuture<'a, Result<Caller, Problem>> {
         Box::pin(async move {
             let caller = authenticate_caller(&*self.state.authority, &self.engine, token).await?;
-            record_use(&self.state.backend, &caller.identity);
-            Ok(caller)
+            self.admit_caller(caller, Client::current().map(|client| client.address()))
         })
     }
 
     fn identify_again<'a>(&'a self, caller: &'a Caller, token: &'a str) -> BoxFuture<'a, Result<Caller, Problem>> {
         Box::pin(async move {
-            let Some(id) = caller.identity.session else {
-                return self.identify(token).await;
+            let current = match caller.identity.session {
+                Some(id) => {
+                    let session = local_session(&self.engine, caller.identity.tenant, id, clock::now_ms())?;
+                    session_caller(&self.engine, &session).await?
+                }
+                None => authenticate_caller(&*self.state.authority, &self.engine, token).await?,
             };
-            let session = local_session(&self.engine, caller.identity.tenant, id, clock::now_ms())?;
-            session_caller(&self.engine, &session).await
+            self.admit_caller(current, caller.address)
         })
+    }
+
+    fn session_end_ms(&self, Caller { identity, .. }: &Caller) -> Option<Millis> {
+        let metadata = self.engine.metadata();
+        let session = metadata.accounts.session(identity.tenant, identity.session?)?;
+        Some(session.expires_at_ms)
     }
 
     fn check_customer<'a>(
@@ -219,12 +240,23 @@ impl GatewayBackend for NodeBackend {
     fn is_authorization_current(
         &self,
         Caller {
-            identity, signed_by, ..
+            identity,
+            signed_by,
+            expires_at_ms,
+            address,
+            ..
         }: &Caller,
     ) -> bool {
         let directory = self.engine.metadata();
+        let sign_in = directory.sign_in_policy(identity.tenant);
+        if identity.customer().is_none() && address.is_some_and(|address| !sign_in.allows(address)) {
+            return false;
+        }
         let credential_is = match identity.session {
-            Some(id) => directory.accounts.session(identity.tenant, id).is_some(),
+            Some(id) => directory
+                .accounts
+                .session(identity.tenant, id)
+                .is_some_and(|session| session.expires_at_ms >= *expires_at_ms && sign_in.accepts(session.method)),
             None => {
                 let key = self.state.token_key(identity.tenant, &signed_by.kid).ok().flatten();
                 key.is_some_and(|key| signed_by.is(&key))

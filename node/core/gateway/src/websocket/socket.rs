@@ -456,7 +456,11 @@ impl Socket {
                 () = &mut timer => {
                     let now = Instant::now();
                     if now >= token_ends {
-                        return CloseReason::graceful("token_expired", close::POLICY);
+                        match connection.reload_session_end() {
+                            Some(end_ms) if end_ms > expires_at_ms => expires_at_ms = end_ms,
+                            _ => return CloseReason::graceful("token_expired", close::POLICY),
+                        }
+                        token_ends = self.instant_of(expires_at_ms);
                     }
                     if let Err(ending) = self.meet_deadlines(connection, now) {
                         return ending;

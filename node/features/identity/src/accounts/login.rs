@@ -13,6 +13,7 @@ use engine::http::client_address::ClientAddress;
 use engine::http::input::JsonBody;
 use engine::metadata::accounts::{Account, AccountCommand, SignInMethod, TokenPurpose};
 use engine::service::credentials::verify_cookie;
+use engine::service::sign_in_policy::SecondFactorStatus;
 use engine::{AppState, routes};
 use runtime::clock::now_ms;
 use runtime::metrics;
@@ -167,15 +168,24 @@ pub(super) async fn start_session(
         .remember(person, ClientAddress::of(&request.extensions).0);
     let identity = staff_identity(&*state.backend, tenant, agent).await?;
     let settings = settings_of(state, person).await?;
+    let must_enroll = verified.second_factor_status(&*state.backend) == SecondFactorStatus::MustEnroll;
+    let has_idle_timeout = state
+        .backend
+        .metadata()
+        .sign_in_policy(tenant)
+        .idle_timeout_minutes
+        .is_some();
     let mut response = private(SignInOutcome::SignedIn(CurrentSession {
         tenant,
         agent,
         name: settings.name.clone(),
         email: account.email.clone(),
         role: settings.role.clone(),
-        permissions: identity.permissions.iter().collect(),
+        permissions: identity.permissions.iter().filter(|_| !must_enroll).collect(),
         all_queues: identity.queues.is_all(),
         csrf_token: Some(verified.csrf_token()),
+        must_enroll,
+        has_idle_timeout,
     }));
     response.headers_mut().insert(SET_COOKIE, header);
     Ok(response)

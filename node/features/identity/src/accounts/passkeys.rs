@@ -29,6 +29,7 @@ use webauthn_rs::prelude::{
     RegisterPublicKeyCredential, Uuid,
 };
 
+use super::factors::{check_one_remains, record_enrollment};
 use super::login::{audit_failure, counted, invalid_credentials, start_session};
 use super::service::{
     PasswordConfirmation, account_of, admit, private, reauthenticate, relying_party, session_owner, settings_of,
@@ -219,6 +220,7 @@ async fn register_passkey(
         Ok(())
     };
     state.update_account(tenant, agent, add).await?;
+    record_enrollment(&state, &identity, SignInMethod::Passkey).await;
     Ok(Json(PasskeySummary::from(&passkey)))
 }
 
@@ -253,6 +255,7 @@ async fn list_passkeys(State(state): State<AppState>, Caller(identity): Caller) 
 ///
 /// # Errors
 /// Returns 422 `password_required` or `wrong_password`, and 404 `unknown_passkey` if the caller has no such passkey.
+/// Returns 409 `last_second_factor` if the workspace requires one and the caller has no other.
 #[utoipa::path(
     post, path = "/v1/me/passkeys/{passkey}/remove", tag = "accounts", request_body = PasswordConfirmation,
     extensions(("x-permission" = json!("staff"))),
@@ -269,11 +272,14 @@ async fn remove_passkey(
     if account.passkeys.iter().all(|passkey| passkey.id != id) {
         return Err(Problem::not_found("unknown_passkey", "the passkey was not found"));
     }
-    state.audit_change(&identity, "remove_passkey", &id).await?;
     let remove = |account: &mut Account| {
         account.passkeys.retain(|passkey| passkey.id != id);
-        Ok(())
+        check_one_remains(&state, tenant, account)
     };
+    // The trial keeps a refused change out of the audit log.
+    let mut trial = account;
+    remove(&mut trial)?;
+    state.audit_change(&identity, "remove_passkey", &id).await?;
     state.update_account(tenant, agent, remove).await?;
     Ok(StatusCode::NO_CONTENT)
 }

@@ -8,6 +8,7 @@ use engine::http::caller::{Administrator, staff_identity};
 use engine::http::input::{JsonBody, PathParams};
 use engine::metadata::accounts::{Account, SignInMethod, TokenPurpose};
 use engine::service::members::check_can_manage;
+use engine::service::sign_in_policy::check_network;
 use engine::{AppState, routes};
 use protocol::access::{Identity, IdentityKind};
 use routing::ids::{AgentId, TenantId};
@@ -18,6 +19,7 @@ use serde::Deserialize;
 use utoipa::ToSchema;
 use utoipa_axum::router::OpenApiRouter;
 
+use super::factors::check_one_remains;
 use super::login::{SignInOutcome, counted, pass_first_factor};
 use super::mail::{AccountEmailLanguage, Email, Template};
 use super::service::{
@@ -141,7 +143,9 @@ struct PasswordResetConfirmation {
 /// its second factor.
 ///
 /// # Errors
-/// Returns 401 `token_invalid` if the link is not valid, and 422 `weak_password` if the password is too weak.
+/// Returns 401 `token_invalid` if the link is not valid, and 422 `weak_password` if the password is too weak. If the
+/// workspace requires a second factor and the account has only passkeys, `remove_passkeys` fails with 409
+/// `last_second_factor`. Without it, the password is set and the sign-in fails with 403 `passkey_required`.
 #[utoipa::path(
     post, path = "/v1/password-reset/confirm", tag = "accounts", request_body = PasswordResetConfirmation,
     extensions(("x-permission" = json!("public"))),
@@ -160,10 +164,22 @@ async fn reset_password(
     request: &Parts,
     body: &PasswordResetConfirmation,
 ) -> Result<Response, Problem> {
-    admit(state, request)?;
+    let address = admit(state, request)?;
     let Holder { tenant, agent, account } = tokens::holder(state, TokenPurpose::PasswordReset, &body.token).await?;
-    let hash = hash_new_password(state, (tenant, agent), account.email, &body.password).await?;
+    let hash = hash_new_password(state, (tenant, agent), account.email.clone(), &body.password).await?;
     let identity = staff_identity(&*state.backend, tenant, agent).await?;
+    check_network(&*state.backend, &identity, address)?;
+    let remove_passkeys = |account: &mut Account| -> Result<(), Problem> {
+        if !body.remove_passkeys || account.passkeys.is_empty() {
+            return Ok(());
+        }
+        account.passkeys.clear();
+        // Otherwise the link alone would be enough to enroll a new second factor.
+        check_one_remains(state, tenant, account)
+    };
+    // The trial keeps a refused change out of the audit log.
+    let mut trial = account.clone();
+    remove_passkeys(&mut trial)?;
     state.audit_change(&identity, "reset_password", agent).await?;
     if body.remove_passkeys {
         for passkey in &account.passkeys {
@@ -180,9 +196,7 @@ async fn reset_password(
         account.password_hash = Some(hash.clone());
         account.pending_totp_secret = None;
         account.tokens.clear();
-        if body.remove_passkeys {
-            account.passkeys.clear();
-        }
+        remove_passkeys(account)?;
         Ok(account.clone())
     };
     let account = state.update_account(tenant, agent, reset).await?;

@@ -1,4 +1,5 @@
 mod authenticator;
+mod sign_in_policy;
 mod takeover;
 
 use std::sync::Arc;

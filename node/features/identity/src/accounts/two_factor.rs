@@ -5,7 +5,7 @@ use axum::http::StatusCode;
 use axum::response::Response;
 use engine::http::caller::Caller;
 use engine::http::input::JsonBody;
-use engine::metadata::accounts::{Account, TokenPurpose};
+use engine::metadata::accounts::{Account, SignInMethod, TokenPurpose};
 use engine::{AppState, routes};
 use qrcode::QrCode;
 use qrcode::render::svg;
@@ -15,6 +15,7 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 use utoipa_axum::router::OpenApiRouter;
 
+use super::factors::{check_one_remains, record_enrollment};
 use super::service::{
     PasswordConfirmation, account_of, private, reauthenticate, service, session_owner, workspace_name,
 };
@@ -143,13 +144,15 @@ async fn confirm_totp(
         Ok(())
     };
     state.update_account(tenant, agent, enable).await?;
+    record_enrollment(&state, &identity, SignInMethod::Totp).await;
     Ok(private(RecoveryCodes { recovery_codes }))
 }
 
 /// Disables TOTP for the caller, and deletes their recovery codes.
 ///
 /// # Errors
-/// Returns 422 `password_required` or `wrong_password`, and 409 `wrong_totp_state` if TOTP is not enabled.
+/// Returns 422 `password_required` or `wrong_password`, and 409 `wrong_totp_state` if TOTP is not enabled. Returns 409
+/// `last_second_factor` if the workspace requires one and the caller has no passkey.
 #[utoipa::path(
     post, path = "/v1/me/totp/disable", tag = "accounts", request_body = PasswordConfirmation,
     extensions(("x-permission" = json!("staff"))),
@@ -162,12 +165,15 @@ async fn disable_totp(
 ) -> Result<StatusCode, Problem> {
     let ((tenant, agent), account) = reauthenticate(&state, &identity, body.password.as_deref()).await?;
     require_enabled(&account)?;
-    state.audit_change(&identity, "disable_totp", agent).await?;
     let disable = |account: &mut Account| {
         totp::clear(account);
         account.clear_tokens(TokenPurpose::SecondFactor);
-        Ok(())
+        check_one_remains(&state, tenant, account)
     };
+    // The trial keeps a refused change out of the audit log.
+    let mut trial = account;
+    disable(&mut trial)?;
+    state.audit_change(&identity, "disable_totp", agent).await?;
     state.update_account(tenant, agent, disable).await?;
     Ok(StatusCode::NO_CONTENT)
 }

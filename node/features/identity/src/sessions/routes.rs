@@ -10,10 +10,13 @@ use axum::response::{IntoResponse, Response};
 use engine::http::caller::{Administrator, Caller, bearer};
 use engine::http::input::{JsonBody, PathParams};
 use engine::http::session_cookie::set_cookie;
+use engine::metadata::MetadataCommand;
 use engine::metadata::accounts::{AccountCommand, SignInMethod};
+use engine::metadata::sign_in::SignInCommand;
 use engine::service::credentials::local_session;
 use engine::service::members::check_can_manage;
 use engine::service::request_key::RequestKey;
+use engine::service::sign_in_policy::SecondFactorStatus;
 use engine::{AppState, Reply, query, routes};
 use protocol::access::{Identity, IdentityKind, Permission};
 use protocol::frames::ClientFrame;
@@ -24,11 +27,14 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 use utoipa_axum::router::OpenApiRouter;
 
+use super::DEFAULT_LIFETIME;
+
 /// Returns the routes with which people use and manage their own sessions.
 pub fn public_routes() -> OpenApiRouter<AppState> {
     OpenApiRouter::new()
         .routes(routes!(current_session))
         .routes(routes!(issue_session_token))
+        .routes(routes!(report_session_activity))
         .routes(routes!(log_out))
         .routes(routes!(list_sessions))
         .routes(routes!(revoke_session))
@@ -75,6 +81,10 @@ pub struct CurrentSession {
     pub all_queues: bool,
     /// The value to send in `X-CSRF-Token` along with the session cookie, or `null` if the caller has no session.
     pub csrf_token: Option<String>,
+    /// Whether the person must enroll a second factor. Until then, the session can do nothing else.
+    pub must_enroll: bool,
+    /// Whether the workspace ends sessions that do not report activity to `POST /v1/session/activity`.
+    pub has_idle_timeout: bool,
 }
 
 /// Returns the signed-in person, their permissions and their CSRF token.
@@ -93,7 +103,11 @@ pub async fn current_session(State(state): State<AppState>, Caller(identity): Ca
     let (tenant, metadata) = (identity.tenant, state.backend.metadata());
     let session = identity
         .session
-        .map(|id| local_session(&*state.backend, tenant, id, clock::now_ms()));
+        .map(|id| local_session(&*state.backend, tenant, id, clock::now_ms()))
+        .transpose()?;
+    let status = session
+        .as_ref()
+        .map(|session| session.second_factor_status(&*state.backend));
     let account = metadata.accounts.account(tenant, *agent);
     let body = CurrentSession {
         tenant,
@@ -103,7 +117,9 @@ pub async fn current_session(State(state): State<AppState>, Caller(identity): Ca
         role: settings.role.clone(),
         permissions: identity.permissions.iter().collect(),
         all_queues: identity.queues.is_all(),
-        csrf_token: session.transpose()?.map(|session| session.csrf_token()),
+        csrf_token: session.map(|session| session.csrf_token()),
+        must_enroll: status == Some(SecondFactorStatus::MustEnroll),
+        has_idle_timeout: metadata.sign_in_policy(tenant).idle_timeout_minutes.is_some(),
     };
     Ok(([(CACHE_CONTROL, "no-store")], Json(body)).into_response())
 }
@@ -148,6 +164,44 @@ pub async fn issue_session_token(
         local_session(&*state.backend, identity.tenant, id, now_ms)?.issue_token(&*state.backend, now_ms)?;
     let body = SessionToken { token, expires_at_ms };
     Ok(([(CACHE_CONTROL, "no-store")], Json(body)).into_response())
+}
+
+/// Reports that the person is using the current session.
+///
+/// This restarts the workspace's idle timeout, which no other request does. Call it only after the person's own input,
+/// and at most once a minute.
+///
+/// # Errors
+/// Returns 400 `session_required` if the caller's token does not belong to a session.
+#[utoipa::path(
+    post, path = "/v1/session/activity", tag = "me", request_body = SessionActionRequest,
+    extensions(("x-permission" = json!("staff"))),
+    responses((status = 204, description = "The activity was accepted."))
+)]
+pub async fn report_session_activity(
+    State(state): State<AppState>,
+    Caller(identity): Caller,
+    JsonBody(SessionActionRequest {}): JsonBody<SessionActionRequest>,
+) -> Result<StatusCode, Problem> {
+    let id = identity
+        .session
+        .ok_or_else(|| session_required("this token does not belong to a session"))?;
+    let (tenant, metadata, at_ms) = (identity.tenant, state.backend.metadata(), clock::now_ms());
+    let session = local_session(&*state.backend, tenant, id, at_ms)?.session;
+    let lifetime_s = match metadata.logins.get(&tenant) {
+        Some(sso) if session.method == SignInMethod::Sso => u64::from(sso.settings.session_hours) * 3_600,
+        _ => DEFAULT_LIFETIME.as_secs(),
+    };
+    let until_ms = session.created_at_ms + lifetime_s * 1_000;
+    let policy = metadata.sign_in_policies.get(&tenant);
+    if policy.is_some_and(|policy| policy.is_renewal_due(&session, at_ms, until_ms)) {
+        let command = SignInCommand::Renew { id, at_ms, until_ms };
+        state
+            .backend
+            .update_metadata(MetadataCommand::SignIn { tenant, command })
+            .await?;
+    }
+    Ok(StatusCode::NO_CONTENT)
 }
 
 /// Ends the current session.

@@ -81,6 +81,11 @@ impl fmt::Debug for Account {
 }
 
 impl Account {
+    /// Returns whether the account has TOTP or a passkey.
+    pub fn has_second_factor(&self) -> bool {
+        self.totp_secret.is_some() || !self.passkeys.is_empty()
+    }
+
     /// Returns whether the account has this email address, ignoring case.
     pub fn has_email(&self, email: &str) -> bool {
         // Unicode case folding would differ between builds, and would let the Kelvin sign stand in for `k`.

@@ -29,6 +29,15 @@ pub enum SignInMethod {
 }
 
 impl SignInMethod {
+    /// Returns whether the method proves only a password or a link. With single sign-on, the identity provider decides
+    /// which factors it needs.
+    pub fn is_single_factor(self) -> bool {
+        match self {
+            Self::Password | Self::Invitation | Self::PasswordReset => true,
+            Self::Totp | Self::RecoveryCode | Self::Passkey | Self::Sso => false,
+        }
+    }
+
     /// Returns the method's name in the API, the audit log and metrics.
     pub fn as_str(self) -> &'static str {
         match self {

@@ -81,6 +81,13 @@ impl Connection {
         self.caller.expires_at_ms
     }
 
+    /// Adopts the current expiry time of the caller's session, which their activity may have moved, and returns it.
+    pub(in crate::websocket) fn reload_session_end(&mut self) -> Option<u64> {
+        let expires_at_ms = self.backend.session_end_ms(&self.caller)?;
+        Arc::make_mut(&mut self.caller).expires_at_ms = expires_at_ms;
+        Some(expires_at_ms)
+    }
+
     /// Returns whether the caller's access has been revoked.
     pub(in crate::websocket) fn is_over(&self) -> bool {
         self.rights.over

@@ -601,6 +601,7 @@ impl GatewayBackend for Node {
                 _ => return Err(Problem::unauthenticated("token_invalid", "no such token")),
             };
             Ok(Caller {
+                address: None,
                 identity: Identity::new(TENANT, who, permissions),
                 name: name.to_owned(),
                 origin,

@@ -38,7 +38,7 @@ const notFoundRoute = createRoute({ getParentRoute: () => appRoute, path: "$", c
 const signInRoute = createRoute({
   getParentRoute: () => rootRoute,
   path: "/sign-in",
-  component: lazyPage(() => withCatalogs(import("@/auth/SignInPage"), "auth"), "SignInPage"),
+  component: lazyPage(() => withCatalogs(import("@/auth/SignInPage"), "auth", "account"), "SignInPage"),
 });
 
 const galleryRoute = createRoute({

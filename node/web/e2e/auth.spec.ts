@@ -171,3 +171,53 @@ test("an outage of the token route delays the page without signing anyone out", 
   await page.unrouteAll();
   await expect(userMenu(page)).toBeVisible();
 });
+
+test("the sign-in policy makes a person enroll, and closes their socket outside its networks", async ({
+  workspace,
+  mia,
+  page,
+}) => {
+  const account = await workspace.createAccount(mia);
+  await page.goto(`${workspace.url}/account`);
+  await submit(page, account);
+  await expect(userMenu(page)).toBeVisible();
+
+  const policy = { require_second_factor: true, idle_timeout_minutes: 15 };
+  await workspace.admin.put("/sign-in-policy", policy);
+  await expect(page.getByText("Your session has ended")).toBeVisible();
+  await submit(page, account);
+  await expect(page.getByRole("heading", { name: "Set up two-factor authentication" })).toBeFocused();
+  await checkScreen(page, "enroll");
+  await press(page, "Set up an authenticator app");
+  await submit(page, { code: totp(await page.locator("code").innerText(), 0) });
+  await expect(page.getByRole("listitem")).toHaveCount(10);
+  const reported = page.waitForResponse("**/v1/session/activity");
+  await press(page, "I have saved them");
+  await expect(page.getByText("10 recovery codes left")).toBeVisible();
+  await page.keyboard.press("Shift");
+  expect((await reported).status()).toBe(204);
+
+  await workspace.admin.put("/sign-in-policy", { ...policy, allowed_networks: ["203.0.113.0/24"] });
+  await expect(page.getByText("Your session has ended")).toBeVisible();
+  expect(await sessionStatus(page)).toBe(403);
+  await workspace.admin.put("/sign-in-policy", {});
+  expect(await sessionStatus(page)).toBe(200);
+});
+
+test("an owner sets the sign-in policy, but cannot lock themselves out", async ({ workspace, page }) => {
+  const invitation = { email: "olga@example.org", name: "Olga", role: "owner", send_email: false };
+  const { url } = await workspace.admin.post<{ url: string }>("/invitations", invitation);
+  await page.goto(url);
+  await submit(page, { password: NEW_PASSWORD });
+  await expect(userMenu(page)).toBeVisible();
+  await page.goto(new URL("/settings/sign-in-policy", url).href);
+  await page.getByLabel("Idle timeout in minutes").fill("30");
+  await page.getByLabel("IP addresses or CIDR ranges").fill("203.0.113.0/24");
+  const save = page.getByRole("button", { name: /^Save/ });
+  await save.click();
+  await expect(page.getByText("must include your own address").first()).toBeVisible();
+  await checkScreen(page, "sign-in-policy");
+  await page.getByLabel("IP addresses or CIDR ranges").fill("127.0.0.0/8\n::1");
+  await save.click();
+  await expect.poll(() => workspace.admin.get("/sign-in-policy")).toMatchObject({ idle_timeout_minutes: 30 });
+});

@@ -1,52 +1,11 @@
 import type { Schemas } from "@kaiwa/sdk";
-import { Copy, Download, ShieldCheck } from "lucide-react";
-import { CodeField } from "@/auth/fields";
+import { ShieldCheck } from "lucide-react";
+import { Enrollment, RecoveryCodes } from "@/auth/totp";
 import { api, unwrap } from "@/data";
 import { t } from "@/i18n";
-import { Badge, Button, Card, CopyButton, copyText, LinkButton } from "@/ui";
+import { Badge, Button, Card } from "@/ui";
 import styles from "./AccountPage.module.css";
 import { useSteps } from "./useSteps";
-
-function RecoveryCodes({ codes }: { codes: string[] }) {
-  const text = `${codes.join("\n")}\n`;
-  return (
-    <>
-      <ul className={styles.codes}>
-        {codes.map((code) => (
-          <li key={code}>{code}</li>
-        ))}
-      </ul>
-      <div className={styles.buttons}>
-        <LinkButton
-          icon={Download}
-          href={`data:text/plain,${encodeURIComponent(text)}`}
-          download="kaiwa-recovery-codes.txt"
-        >
-          {t("common.download")}
-        </LinkButton>
-        <Button icon={Copy} onPress={() => copyText(text)}>
-          {t("common.copy")}
-        </Button>
-      </div>
-    </>
-  );
-}
-
-function Enrollment({ qr_svg, secret }: Schemas["TotpEnrollment"]) {
-  return (
-    <>
-      <img className={styles.qr} alt={t("account.qr")} src={`data:image/svg+xml,${encodeURIComponent(qr_svg)}`} />
-      <div>
-        <p className={styles.detail}>{t("account.enterKey")}</p>
-        <div className={styles.secret}>
-          <code>{secret.replace(/.{4}(?=.)/g, "$& ")}</code>
-          <CopyButton text={secret} />
-        </div>
-      </div>
-      <CodeField />
-    </>
-  );
-}
 
 export function TwoFactorCard({ account }: { account: Schemas["OwnAccount"] }) {
   const steps = useSteps();

@@ -2,6 +2,7 @@ import { api, unwrap } from "@/data";
 import { t } from "@/i18n";
 import { Checkbox } from "@/ui";
 import { AccountFields, AuthCard, AuthForm, BackButton } from "./AuthCard";
+import { errorCode } from "./errors";
 import { NewPasswordField } from "./fields";
 import { enteredAccount, onExpired, proceed, show, useFlow } from "./flow";
 import type { SubmitHandler } from "./useSubmit";
@@ -28,7 +29,11 @@ export function ForgotPassword() {
 export function ChoosePassword({ token }: { token: string }) {
   const save: SubmitHandler = (field) => {
     const body = { token, password: field("password"), remove_passkeys: field("remove_passkeys") !== "" };
-    return unwrap(api.POST("/v1/password-reset/confirm", { body })).then(proceed, onExpired({ name: "resetExpired" }));
+    return unwrap(api.POST("/v1/password-reset/confirm", { body })).then(proceed, (error) =>
+      errorCode(error) === "passkey_required"
+        ? show({ name: "signIn", notice: t("auth.savedUsePasskey") })
+        : onExpired({ name: "resetExpired" })(error),
+    );
   };
   return (
     <AuthCard title={t("auth.choosePassword")} description={t("auth.signsOutOthers")}>

@@ -2,6 +2,7 @@ import { useEffect, useState } from "react";
 import { LANGUAGES, type Language, language, setLanguage, t } from "@/i18n";
 import { Button, ErrorState, Logo, Spinner } from "@/ui";
 import { AuthCard, BackButton } from "./AuthCard";
+import { Enroll } from "./Enroll";
 import { enteredAccount, type Step, show, start, useFlow } from "./flow";
 import { FirstRun, Invitation } from "./Invitation";
 import { ChoosePassword, ForgotPassword } from "./PasswordReset";
@@ -23,6 +24,8 @@ function CurrentStep({ step }: { step: Step }) {
     case "secondFactor":
     case "recoveryCode":
       return <SecondFactor token={step.token} isRecovery={step.name === "recoveryCode"} />;
+    case "enroll":
+      return <Enroll csrfToken={step.csrfToken} />;
     case "forgot":
       return <ForgotPassword />;
     case "checkEmail":

@@ -13,6 +13,7 @@ export type Step =
   | { name: "failed"; error: unknown; retry: () => void }
   | { name: "signIn"; notice?: string; failure?: string }
   | { name: "secondFactor" | "recoveryCode" | "reset"; token: string }
+  | { name: "enroll"; csrfToken: string }
   | { name: "invitation"; token: string; details: Schemas["InvitationDetails"] }
   | { name: "forgot" | "checkEmail" | "resetExpired" | "invitationExpired" };
 
@@ -47,10 +48,14 @@ export function enteredAccount() {
   return { email: email.trim(), workspace: options?.workspace_required ? workspace.trim() : undefined };
 }
 
-/** Asks for the second factor, or opens the application. */
+/** Asks for the second factor or its setup, or opens the application. */
 export function proceed(outcome: Schemas["SignInOutcome"]): void {
   if ("second_factor" in outcome) {
     show({ name: "secondFactor", token: outcome.second_factor });
+    return;
+  }
+  if (outcome.must_enroll) {
+    show({ name: "enroll", csrfToken: outcome.csrf_token ?? "" });
     return;
   }
   const { workspace, returnTo } = useFlow.getState();

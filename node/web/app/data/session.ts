@@ -1,6 +1,7 @@
 import { ApiError, backoff, isSessionRefusal, sleep } from "@kaiwa/sdk";
 import { credential, nodes, TOKEN_KEY } from "./client";
 import { getConnection } from "./connection";
+import { reportActivity } from "./idle";
 import { restoreUnsent } from "./messages";
 import { refreshLists } from "./queries";
 import { watchSettings } from "./settings";
@@ -55,6 +56,7 @@ async function connect(): Promise<void> {
   // A refusal is reported by `ended`, and `keepFresh` repeats the check after an outage.
   const verify = () => isLeaving || credential.renew().catch(() => {});
   credential.keepFresh();
+  reportActivity();
   credential.ended.subscribe((error) => {
     refusal = error;
     if (isSigningOut) return;

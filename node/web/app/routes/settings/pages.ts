@@ -36,6 +36,7 @@ import {
   Scale,
   ScrollText,
   ShieldCheck,
+  ShieldUser,
   Smile,
   Sparkles,
   Split,
@@ -103,6 +104,7 @@ export const PAGES = {
       page("teams", UsersRound, MEMBERS, lazy(() => import("@/settings/people/TeamsPage"), "TeamsPage", "people")),
       page("roles", ShieldCheck, MEMBERS, lazy(() => import("@/settings/people/RolesPage"), "RolesPage", "people")),
       page("authentication", LockKeyhole, SECURITY, lazy(() => import("@/settings/security/AuthenticationPage"), "AuthenticationPage", "security", "people", "audit")),
+      page("sign-in-policy", ShieldUser, SECURITY, lazy(() => import("@/settings/security/SignInPolicyPage"), "SignInPolicyPage", "security", "audit")),
       page("provisioning", UserCog, SECURITY, lazy(() => import("@/settings/security/ProvisioningPage"), "ProvisioningPage", "security")),
     ]),
     ...group("channels", [

@@ -4,6 +4,7 @@
 //! the person's activity moves it. Requests and open connections do not.
 
 use std::net::IpAddr;
+use std::sync::Arc;
 
 use ipnet::IpNet;
 use routing::ids::{Millis, SessionId, TenantId};
@@ -120,9 +121,7 @@ impl ClusterMetadata {
             session_max_hours: None,
             allowed_networks: Vec::new(),
         };
-        self.sign_in_policies
-            .get(&tenant)
-            .map_or(&UNRESTRICTED, |policy| &**policy)
+        self.sign_in_policies.get(&tenant).map_or(&UNRESTRICTED, Arc::as_ref)
     }
 
     pub(super) fn change_sign_in(&mut self, tenant: TenantId, command: SignInCommand) -> MetadataReply {
@@ -134,7 +133,7 @@ impl ClusterMetadata {
                 self.accounts.limit_sessions(tenant, &|session: &Session| {
                     policy.end_ms(session, at_ms, session.expires_at_ms)
                 });
-                self.sign_in_policies.insert(tenant, policy.into());
+                self.sign_in_policies.insert(tenant, Arc::new(policy));
             }
             SignInCommand::Renew { id, at_ms, until_ms } => {
                 let stored = self.accounts.session(tenant, id);

@@ -80,11 +80,16 @@ impl VerifiedSession {
     /// Returns `encryption_key_unavailable` (503) if this node lacks the operator's key, and `internal` (500) if signing
     /// fails.
     pub fn issue_token(&self, backend: &dyn Backend, now_ms: Millis) -> Result<(String, Millis), Problem> {
+        // Activity moves the end of a session with an idle timeout, which must not leave its token behind.
+        let end_ms = match backend.metadata().sign_in_policy(self.tenant).idle_timeout_minutes {
+            Some(_) => Millis::MAX,
+            None => self.session.expires_at_ms,
+        };
         let claims = SessionClaims {
             tenant: self.tenant,
             sub: self.session.agent,
             sid: self.session.id,
-            exp: self.session.expires_at_ms.min(now_ms + SESSION_TOKEN_TTL_MS) / 1_000,
+            exp: end_ms.min(now_ms + SESSION_TOKEN_TTL_MS) / 1_000,
         };
         let mut header = Header::new(Algorithm::HS256);
         header.typ = Some(SESSION_TOKEN_TYPE.to_owned());

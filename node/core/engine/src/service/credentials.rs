@@ -21,6 +21,7 @@ use sha2::{Digest, Sha256};
 pub use self::access_token::{ACCESS_TOKEN_PREFIX, issue_access_token};
 use super::auth::TOKEN_MAX_BYTES;
 use super::backend::Backend;
+use super::sign_in_policy::SecondFactorStatus;
 use crate::metadata::accounts::{Accounts, ApiKey, Session, TokenHash};
 
 /// The prefix of every tenant API key, by which secret scanners can recognize one.
@@ -61,6 +62,11 @@ struct SessionClaims {
 }
 
 impl VerifiedSession {
+    /// Returns whether the session has the second factor that its workspace may require.
+    pub fn second_factor_status(&self, backend: &dyn Backend) -> SecondFactorStatus {
+        SecondFactorStatus::of(backend, self.tenant, self.session.agent, self.session.method)
+    }
+
     /// Returns the value that requests with this session's cookie must send in `X-CSRF-Token`.
     pub fn csrf_token(&self) -> String {
         let digest = Sha256::new_with_prefix("csrf:").chain_update(&self.session.signing_key);
@@ -74,11 +80,16 @@ impl VerifiedSession {
     /// Returns `encryption_key_unavailable` (503) if this node lacks the operator's key, and `internal` (500) if signing
     /// fails.
     pub fn issue_token(&self, backend: &dyn Backend, now_ms: Millis) -> Result<(String, Millis), Problem> {
+        // Activity moves the end of a session with an idle timeout, which must not leave its token behind.
+        let end_ms = match backend.metadata().sign_in_policy(self.tenant).idle_timeout_minutes {
+            Some(_) => Millis::MAX,
+            None => self.session.expires_at_ms,
+        };
         let claims = SessionClaims {
             tenant: self.tenant,
             sub: self.session.agent,
             sid: self.session.id,
-            exp: self.session.expires_at_ms.min(now_ms + SESSION_TOKEN_TTL_MS) / 1_000,
+            exp: end_ms.min(now_ms + SESSION_TOKEN_TTL_MS) / 1_000,
         };
         let mut header = Header::new(Algorithm::HS256);
         header.typ = Some(SESSION_TOKEN_TYPE.to_owned());

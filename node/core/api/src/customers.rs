@@ -535,7 +535,8 @@ pub async fn get(
 /// # Errors
 /// Returns `forbidden` if the caller is a customer. Returns `unknown_field` if a field is not defined for the tenant,
 /// and `invalid_value` if a value does not match its field's definition. Removing an address fails with `forbidden` if
-/// the contact has a conversation outside your queues, and with `legal_hold` if the contact is held.
+/// the contact has a conversation outside your queues, and with `legal_hold` if the contact is held. So does clearing
+/// or overwriting a held contact's field.
 #[utoipa::path(
     patch, path = "/v1/contacts/{customer}", tag = "contacts", request_body = ContactUpdateRequest,
     params(("customer" = String, Path, description = "The customer ID of the contact.")),

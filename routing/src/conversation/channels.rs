@@ -39,6 +39,9 @@ pub const CAMPAIGN: &str = "staff.campaign";
 /// The conversation attribute of an emailed transcript. It holds the ID of the conversation that was copied.
 pub const TRANSCRIPT_OF: &str = "staff.transcript_of";
 
+/// The conversation attribute of a survey invitation. It holds the ID of the conversation that the survey is about.
+pub const SURVEY_OF: &str = "staff.asks.conversation";
+
 /// The read-only conversation attribute that holds the name of the telephone line that carries a call.
 pub const TELEPHONE_LINE: &str = "token.telephone_line";
 

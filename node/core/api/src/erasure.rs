@@ -125,7 +125,7 @@ impl Sink for RepeatedErasure {
 
 /// Permanently erases a closed conversation's transcript and files.
 ///
-/// Emailed copies of the transcript, and replies to it that started a new conversation, are erased too.
+/// Emailed copies of the transcript, survey invitations, and replies that started a new conversation, are erased too.
 ///
 /// # Errors
 /// Returns `forbidden` if the caller is not a supervisor. Returns `unknown_conversation` if the conversation does not

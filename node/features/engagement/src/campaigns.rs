@@ -21,7 +21,7 @@ use engine::service::request_key::RequestKey;
 use engine::{AppState, Reply, routes};
 use policy::resources::{Campaign, ChannelAccount};
 use protocol::access::Identity;
-use protocol::attribute::reserved::SURVEY_INVITATION;
+use protocol::attribute::reserved::{SURVEY_INVITATION, SURVEY_OF};
 use protocol::attribute::{Attribute, Attributes};
 use protocol::frames::Text;
 use routing::command::{Command, Value};
@@ -116,7 +116,7 @@ pub(crate) async fn send_to_recipient(
     (name, campaign): (String, Campaign),
     key: RequestKey,
     to: CampaignRecipient,
-    survey: Option<&str>,
+    survey: Option<(&str, routing::ids::ConversationId)>,
     format: impl FnOnce(&str) -> Text,
 ) -> Reply<ReceiptBody> {
     let tenant = identity.tenant;
@@ -175,7 +175,10 @@ pub(crate) async fn send_to_recipient(
         .collect();
     let mut start = Start::new(identity, customer, channel, attributes, None)?;
     start.attributes.insert(CAMPAIGN.to_owned(), Value::Text(name));
-    if let Some(survey) = survey {
+    if let Some((survey, about)) = survey {
+        start
+            .attributes
+            .insert(SURVEY_OF.to_owned(), Value::Text(about.to_string()));
         start
             .attributes
             .insert(SURVEY_INVITATION.to_owned(), Value::Text(survey.to_owned()));

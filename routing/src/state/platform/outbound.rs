@@ -5,7 +5,7 @@ use std::sync::Arc;
 use super::outbox;
 use crate::command::factor::Factor;
 use crate::command::{Body, Principal, Value};
-use crate::conversation::channels::{ChannelAddress, OutboundStart, TRANSCRIPT_OF};
+use crate::conversation::channels::{ChannelAddress, OutboundStart, SURVEY_OF, TRANSCRIPT_OF};
 use crate::event::{Event, Receipt};
 use crate::ids::{Millis, QueueId};
 use crate::limits;
@@ -15,6 +15,9 @@ use crate::state::conversation::{message, offer, ownership};
 use crate::state::draft::Draft;
 use crate::state::rows::conversation::Stage;
 use crate::state::validate;
+
+/// The log version from which a survey invitation derives from the conversation that it is about.
+const DERIVED_SURVEYS_SINCE: u16 = 2;
 
 /// The message that starts an outbound conversation, with its destination and sending rate limit.
 pub(crate) struct Outbound<'a> {
@@ -52,7 +55,11 @@ pub(crate) fn begin(
     }
     let id = who.id;
     create_resolved(d, &who, outbound.to, outbound.queue, outbound.reply_window_ms);
-    if let Some(Value::Text(source)) = who.attributes.get(TRANSCRIPT_OF)
+    let surveyed = who
+        .attributes
+        .get(SURVEY_OF)
+        .filter(|_| d.version >= DERIVED_SURVEYS_SINCE);
+    if let Some(Value::Text(source)) = who.attributes.get(TRANSCRIPT_OF).or(surveyed)
         && let Ok(source) = source.parse()
     {
         d.emit(Event::Derived {

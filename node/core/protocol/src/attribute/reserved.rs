@@ -114,6 +114,8 @@ table! {
         CAMPAIGN = channels::CAMPAIGN, PROGRAMS, SHOWN, "The name of the campaign that started the conversation.";
         SURVEY_INVITATION = "staff.asks.survey", OWNER_ONLY, SHOWN,
             "The name of the survey to which the message invites. Redaction rules skip such a message.";
+        SURVEY_OF = channels::SURVEY_OF, OWNER_ONLY, HIDDEN,
+            "The ID of the conversation that this survey invitation is about.";
     }
     "Bots" {
         HUMAN_REQUESTED = "wants_person", ANYONE, SHOWN, "Whether the customer asked for a human agent.";

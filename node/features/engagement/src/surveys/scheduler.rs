@@ -284,7 +284,7 @@ impl InvitationSender {
         let Some(invitee) = self.recipient(conversation, ended_at_ms).await? else {
             return Ok(());
         };
-        let Some(reason) = self.send(invitee, number).await? else {
+        let Some(reason) = self.send(invitee, conversation, number).await? else {
             return Ok(());
         };
         tracing::warn!(tenant = %self.tenant, survey = self.name, %conversation, "skipped a survey invitation");
@@ -358,7 +358,12 @@ impl InvitationSender {
 
     /// Sends a survey invitation. Returns the reason if it is permanently rejected, except for lack of consent, and an
     /// error if a retry may succeed.
-    async fn send(&self, Invitee { to, email_language }: Invitee, number: u64) -> Result<Option<String>, Problem> {
+    async fn send(
+        &self,
+        Invitee { to, email_language }: Invitee,
+        about: ConversationId,
+        number: u64,
+    ) -> Result<Option<String>, Problem> {
         // Retrying cannot supply a missing value, and would hold up every later customer.
         if let Err(error) = self.campaign.render(&to.values) {
             return Ok(Some(error.to_string()));
@@ -372,7 +377,8 @@ impl InvitationSender {
             Some(language) => emails::survey_invitation(text, &link, &self.survey.questions, language),
             None => Text::plain(text),
         };
-        let sent = send_to_recipient(&self.state, &identity, campaign, key, to, Some(&self.name), format).await;
+        let survey = Some((self.name.as_str(), about));
+        let sent = send_to_recipient(&self.state, &identity, campaign, key, to, survey, format).await;
         let Err(problem) = sent else { return Ok(None) };
         let is_of_the_campaign = matches!(
             problem.code,

@@ -144,6 +144,7 @@ impl AnyQuery {
             | WireQuery::LogVersion(_)
             | WireQuery::Versions(_)
             | WireQuery::Activity(_) => routing::command::TRANSACTIONS_VERSION,
+            WireQuery::Appearances(_) => crate::store::appearances::APPEARANCES_SINCE,
             WireQuery::ResponsesSince(_) => routing::response::RESPONSES_SINCE,
             WireQuery::MeasureConversations(request) => {
                 let versions = request.measures.iter().map(|measure| measure.metric.since());
@@ -444,6 +445,7 @@ queries! {
         Activity: Index -> ActivityReport,
         ResponsesSince: Plain -> Option<Millis>,
         RuleBacklog: Plain -> RuleBacklogPage,
+        Appearances: Scan -> Vec<ConversationId>,
     }
     leader {
         Explain -> RoutingExplanation,

@@ -22,6 +22,7 @@
 //! Secrets are sealed before they are proposed (`node/core/runtime/src/encryption.rs`). Expressions see only
 //! placeholders (`node/core/runtime/src/template_secrets.rs`).
 
+pub mod appearances;
 pub mod applied_events;
 pub mod block;
 pub mod journal;

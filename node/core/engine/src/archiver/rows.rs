@@ -19,8 +19,8 @@ use crate::engine::Engine;
 use crate::engine::local_tenants::LocalTenant;
 use crate::query::Replica;
 use crate::store::tables::{
-    CLOSED, CONTACT_VISIBILITY, CUSTOMERS, DERIVED, ENTRIES, FEEDBACK, MARKS, REPLACEMENTS, conversation_key,
-    customer_number, mark_id, visit_key,
+    APPEARANCES, CLOSED, CONTACT_VISIBILITY, CUSTOMERS, DERIVED, ENTRIES, FEEDBACK, MARKS, REPLACEMENTS,
+    conversation_key, customer_number, mark_id, visit_key,
 };
 
 /// The tables that a segment replaces. [`CLOSED`] is last, because its rows lead the next run to the others.
@@ -174,6 +174,7 @@ impl RowRemoval<'_> {
         }
         let is_erased = |key: &[u8], at| Ok(number_at(key, at).is_some_and(|id| keys.is_erased(ConversationId(id))));
         Ok(self.sweep(DERIVED, |key| is_erased(key, 32))?
+            && self.sweep(APPEARANCES, |key| is_erased(key, 32))?
             && self.sweep(CONTACT_VISIBILITY, |key| is_erased(key, 16))?
             && self.sweep(MARKS, |key| Ok(is_mark_unused(&keys, key, window_ms)))?
             && self.sweep(CUSTOMERS, |key| self.is_contact_row_erased(&keys, key))?)

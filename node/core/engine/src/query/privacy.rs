@@ -11,7 +11,8 @@ use runtime::error::EngineError;
 use serde::{Deserialize, Serialize};
 
 use super::replica::{Replica, internal};
-use crate::store::tables::{DERIVED, STORED_FILES, child_key, read_plain};
+use crate::store::appearances::{self, Appearance};
+use crate::store::tables::{APPEARANCES, DERIVED, STORED_FILES, child_key, read_plain};
 
 /// The maximum number of files that one [`ErasedFiles`] query examines.
 const FILES_SCAN_MAX: usize = 4_096;
@@ -57,17 +58,49 @@ pub struct DerivedConversations(pub ConversationId);
 
 impl DerivedConversations {
     pub(super) fn execute(self, replica: &Replica<'_>) -> Result<Vec<ConversationId>, EngineError> {
-        let [mut from, until] = [0, u128::MAX].map(|child| child_key(replica.tenant, self.0, child));
-        let mut all = Vec::new();
-        loop {
-            let found = replica.scan(DERIVED, &from, &until, PAGE_MAX)?;
-            for (_, row) in &found {
-                all.push(read_plain(row).map_err(internal)?);
-            }
-            match found.last().filter(|_| found.len() == PAGE_MAX) {
-                Some((last, _)) => from = [last.as_slice(), &[0]].concat(),
-                None => return Ok(all),
-            }
+        let [from, until] = [0, u128::MAX].map(|child| child_key(replica.tenant, self.0, child));
+        conversations_between(replica, DERIVED, from, &until)
+    }
+}
+
+/// Returns the conversations in which an address appears in one way, oldest first. None of them is erased.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Appearances {
+    /// How the address appears.
+    pub how: Appearance,
+    /// An email address or an international phone number. Other addresses are not indexed.
+    pub address: String,
+}
+
+impl Appearances {
+    pub(super) fn execute(self, replica: &Replica<'_>) -> Result<Vec<ConversationId>, EngineError> {
+        let address = (self.how, self.address.as_str());
+        let key = |id: u128| appearances::key(replica.tenant, replica.keys(), address, ConversationId(id));
+        let (Some(from), Some(until)) = (key(0), key(u128::MAX)) else {
+            return Ok(Vec::new());
+        };
+        let mut ids = conversations_between(replica, APPEARANCES, from, &until)?;
+        ids.retain(|id| !replica.keys().is_erased(*id));
+        Ok(ids)
+    }
+}
+
+/// Reads a range of a table whose values are conversation IDs.
+fn conversations_between(
+    replica: &Replica<'_>,
+    table: u8,
+    mut from: Vec<u8>,
+    until: &[u8],
+) -> Result<Vec<ConversationId>, EngineError> {
+    let mut all = Vec::new();
+    loop {
+        let found = replica.scan(table, &from, until, PAGE_MAX)?;
+        for (_, row) in &found {
+            all.push(read_plain(row).map_err(internal)?);
+        }
+        match found.last().filter(|_| found.len() == PAGE_MAX) {
+            Some((last, _)) => from = [last.as_slice(), &[0]].concat(),
+            None => return Ok(all),
         }
     }
 }

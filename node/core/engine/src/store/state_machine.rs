@@ -32,6 +32,7 @@ use serde::Serialize;
 use smallvec::SmallVec;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
+use super::appearances::{self, APPEARANCES_SINCE, Appearance};
 use super::applied_events::EventFeed;
 use super::journal::{Journals, Record};
 use super::log_codec;
@@ -40,11 +41,11 @@ use super::move_steps::MoveCommand;
 use super::provided_details::{detail_name, provided_in};
 use super::report_rows::ReportBatches;
 use super::tables::{
-    ADDRESSES, AUDIT, CLOSED, CONTACT_VISIBILITY, CUSTOMERS, ContactVisibility, DERIVED, ENTRIES, EncryptedContent,
-    Encryptor, FEED, FEEDBACK, FILE_PARTS, FILES, FeedData, FeedRow, MARKS, PRESENCES, RECORD_PARTS, REPLACEMENTS,
-    REPORTS, RESOURCES, STORED_FILES, address_key, child_key, conversation_key, detail_key, entry_key, fact_key,
-    feed_key, feedback_key, file_key, mark_key, part_key, plain, presence_key, record_part_key, replacement_key,
-    resource_key, visit_key,
+    ADDRESSES, APPEARANCES, AUDIT, CLOSED, CONTACT_VISIBILITY, CUSTOMERS, ContactVisibility, DERIVED, ENTRIES,
+    EncryptedContent, Encryptor, FEED, FEEDBACK, FILE_PARTS, FILES, FeedData, FeedRow, MARKS, PRESENCES, RECORD_PARTS,
+    REPLACEMENTS, REPORTS, RESOURCES, STORED_FILES, address_key, child_key, conversation_key, detail_key, entry_key,
+    fact_key, feed_key, feedback_key, file_key, mark_key, part_key, plain, presence_key, record_part_key,
+    replacement_key, resource_key, visit_key,
 };
 use super::tenant_rows;
 
@@ -575,6 +576,18 @@ impl RowWriter<'_> {
         // Run tables do not support deleting single rows.
         if sealed.is_some() {
             self.put(ENTRIES, entry_key(tenant, entry.conversation, entry.seq), sealed);
+            for address in appearances::in_entry(&entry.kind) {
+                self.appearance(tenant, address, entry.conversation);
+            }
+        }
+    }
+
+    fn appearance(&mut self, tenant: TenantId, address: (Appearance, &str), conversation: ConversationId) {
+        if self.state.version() >= APPEARANCES_SINCE
+            && let Some(of) = self.state.tenant(tenant)
+            && let Some(key) = appearances::key(tenant, of.keys(), address, conversation)
+        {
+            self.put(APPEARANCES, key, Some(plain(&conversation)));
         }
     }
 
@@ -629,6 +642,7 @@ impl RowWriter<'_> {
                         let key = detail_key(tenant, number, &detail.name, detail.source.is_verified());
                         let sealed = self.encrypt(tenant, KeyPath::customer(number), &detail);
                         self.put(CUSTOMERS, key, sealed);
+                        self.appearance(tenant, (Appearance::Typed, detail.value.as_str()), *conversation);
                     }
                 }
                 Event::Imported {

@@ -87,6 +87,9 @@ pub const MARKS: u8 = 25;
 pub const CONTACT_VISIBILITY: u8 = 26;
 /// The values of [records](routing::platform::records). It maps `(tenant, value, offset)` to the part at that offset.
 pub const RECORD_PARTS: u8 = 27;
+/// The index of the conversations in which an address appears. It maps `(tenant, address hash, conversation)` to the
+/// conversation's ID.
+pub const APPEARANCES: u8 = 28;
 
 /// The append-only table of audit logs. It maps `(tenant, number)` to an audit record.
 pub const AUDIT: u8 = RUN_TABLES_FROM + 2;

@@ -334,7 +334,10 @@ async fn erased_data_is_removed_from_every_disk() {
     let (status, closed) = nodes.call(Method::POST, &closing, &ours, Some(&json!({}))).await;
     assert_eq!(status, 200, "{closed}");
     let forgotten = nodes.cluster.admin(1, Method::DELETE, &path, None).await.unwrap();
-    assert_eq!(forgotten, json!({ "conversations": 1, "customers": [hana] }));
+    assert_eq!(
+        json!([forgotten["conversations"], forgotten["customers"]]),
+        json!([1, [hana]])
+    );
     let look = |of: &str| format!("conversations/{of}/entries");
     let (status, _) = nodes.call(Method::GET, &look(&conversation), &ours, None).await;
     assert_eq!(status, 404);

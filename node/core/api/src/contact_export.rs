@@ -7,9 +7,12 @@ use axum::http::header;
 use axum::response::{IntoResponse, Response};
 use engine::http::caller::Caller;
 use engine::http::tenant_routes::PathId;
-use engine::service::privacy::ExportedRecord;
+use engine::query::customers::Profile;
+use engine::service::privacy::{SharedConversation, Subject};
 use engine::service::reads::visible_entries;
+use engine::service::subjects::{ExportedRecord, Inventory};
 use engine::service::{commands, privacy};
+use engine::store::appearances::Appearance;
 use engine::{AppState, query, routes};
 use protocol::access::Identity;
 use protocol::conversation::{Conversation, EntryContent, TranscriptEntry};
@@ -37,12 +40,13 @@ pub fn routes() -> OpenApiRouter<AppState> {
 pub struct ContactExport {
     /// The contact's profile and addresses.
     pub contact: Contact,
-    /// The contact's conversations that the caller may see, oldest first.
+    /// The contact's conversations that the caller may see, with emailed transcripts and survey invitations, oldest first.
     pub conversations: Vec<ExportedConversation>,
     /// The events that other systems posted about the contact or these conversations, oldest first. They are stored for
     /// seven days.
     pub events: Vec<ExportedEvent>,
-    /// The entries for the contact's verified phone numbers in call campaigns and the do-not-call list.
+    /// The traces of AI agents, the contact's messages in other customers' conversations, and the entries for their
+    /// verified phone numbers in call campaigns and the do-not-call list.
     pub records: Vec<ExportedRecord>,
 }
 
@@ -139,7 +143,8 @@ impl ExportedFeedback {
 /// Exports everything that is stored about a contact.
 ///
 /// The download contains the profile and every conversation that the caller may see, with transcripts, links to files
-/// and feedback. It also has the events that other systems posted about them, and their entries in call lists.
+/// and feedback. It also has the events that other systems posted about them, the traces of AI agents, their
+/// messages in other customers' conversations, and their entries in call lists.
 /// The export is recorded in the audit log.
 ///
 /// # Errors
@@ -169,18 +174,26 @@ async fn export(state: &AppState, identity: &Identity, customer: String) -> Resu
     state
         .audit_change(identity, "export_contact", newest.unwrap_or_default())
         .await?;
+    add_copies(state, identity, &mut views).await?;
     let (mut conversations, mut remaining) = (Vec::new(), TRANSCRIPTS_MAX_BYTES);
     for view in &views {
         commands::audit_view(&*state.backend, identity, view).await?;
         conversations.push(export_conversation(state, identity, view, &mut remaining).await?);
     }
-    let events = export_events(state, identity.tenant, customers, &views, remaining).await?;
-    let records = privacy::export_contact_records(state, identity, &contact).await?;
+    let events = export_events(state, identity.tenant, customers.clone(), &views, remaining).await?;
+    let shared = shared_conversations(state, identity, &contact, &views).await?;
+    let subject = Subject {
+        contact,
+        customers,
+        conversations: views,
+        shared,
+    };
+    let records = state.extension::<Inventory>().export(state, identity, &subject).await?;
     let headers = [
         (header::CONTENT_DISPOSITION, "attachment; filename=\"contact.json\""),
         (header::CACHE_CONTROL, "no-store"),
     ];
-    let contact = contact.into();
+    let contact = subject.contact.into();
     Ok((
         headers,
         axum::Json(ContactExport {
@@ -191,6 +204,38 @@ async fn export(state: &AppState, identity: &Identity, customer: String) -> Resu
         }),
     )
         .into_response())
+}
+
+/// Adds the visible copies that kaiwa made of `views`. Other derived conversations hold what other people wrote.
+async fn add_copies(state: &AppState, identity: &Identity, views: &mut Vec<ConversationView>) -> Result<(), Problem> {
+    let sources: Vec<ConversationId> = views.iter().map(|view| view.conversation).collect();
+    for id in privacy::derived_from(state, identity.tenant, sources).await? {
+        let derived = state.query(identity.tenant, query::Conversation(id)).await?;
+        views.extend(derived.filter(|view| privacy::is_copy(view) && identity.may_see(view)));
+    }
+    views.sort_unstable_by_key(|view| view.conversation);
+    Ok(())
+}
+
+/// Returns the visible conversations of other customers in which the contact may have written from a verified address.
+async fn shared_conversations(
+    state: &AppState,
+    identity: &Identity,
+    contact: &Profile,
+    own: &[ConversationView],
+) -> Result<Vec<SharedConversation>, Problem> {
+    let found = privacy::shared_with(state, identity.tenant, contact, own, &[Appearance::Author]).await?;
+    let mut shared = Vec::new();
+    for id in found.into_keys() {
+        let view = state.query(identity.tenant, query::Conversation(id)).await?;
+        if let Some(view) = view.filter(|view| identity.may_see(view)) {
+            commands::audit_view(&*state.backend, identity, &view).await?;
+            // What came from an unverified address may be somebody else's, and must not be handed over.
+            let addresses = privacy::verified_addresses(contact);
+            shared.push(SharedConversation { view, addresses });
+        }
+    }
+    Ok(shared)
 }
 
 /// Reads the events about a contact and its conversations. Fails if they exceed `remaining` bytes.

@@ -1,6 +1,7 @@
 //! Routes that permanently erase a conversation or all of a customer's data, for example to fulfill a GDPR request.
 
-mod references;
+mod elsewhere;
+pub(crate) mod references;
 
 use axum::extract::State;
 use axum::http::StatusCode;
@@ -10,8 +11,9 @@ use engine::http::input::PathParams;
 use engine::http::tenant_routes::PathId;
 use engine::query::customers::Profile;
 use engine::repeated_erasures::pending::{self, CONTACTS, PendingContact};
-use engine::service::privacy;
+use engine::service::privacy::{self, Subject};
 use engine::service::request_key::RequestKey;
+use engine::service::subjects::{ErasureReceipt, Inventory};
 use engine::{AppState, Reply, query, routes};
 use futures::future::BoxFuture;
 use protocol::access::{Action, Identity, Permission};
@@ -27,7 +29,6 @@ use utoipa::ToSchema;
 use utoipa_axum::router::OpenApiRouter;
 
 use crate::customers::profile;
-use crate::idempotency::erase_contact_responses;
 
 /// Returns the routes that erase contacts and conversations.
 pub fn routes() -> OpenApiRouter<AppState> {
@@ -50,12 +51,25 @@ pub struct ErasureResponse {
     /// those that the erasure added for a blocked contact's other IDs and addresses. Absent if there are none.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub kept_blocklist_entries: Vec<String>,
+    /// What was removed, and what was kept and why. kaiwa does not store the receipt.
+    pub receipt: ErasureReceipt,
+}
+
+/// Whether an erasure is requested now, or repeated after a restore.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Occasion {
+    Requested,
+    /// The restore also repeats what the request removed from other customers' data, so nothing more is searched.
+    Repeated,
 }
 
 /// Permanently erases a contact and their conversations.
 ///
 /// This erases the messages, files and contact details stored under all of the contact's IDs. The data becomes
 /// unreadable immediately. The guide "Privacy, retention and GDPR" describes the effect on disks and backups.
+///
+/// It also removes the contact's messages and verified addresses from other customers' conversations. Conversations in
+/// which somebody merely typed or claimed one of the addresses are kept, and the receipt names them.
 ///
 /// # Errors
 /// Returns `forbidden` if the caller is not a supervisor. Returns `unknown_customer` if the contact does not exist.
@@ -75,7 +89,7 @@ pub async fn erase_customer(
     identity.require(Permission::DataErase)?;
     let known = profile(&state, &identity, customer).await?;
     let customers = privacy::covered_ids(&state, identity.tenant, &known).await?;
-    erase_contact(&state, &identity, &customers, Some(&known)).await
+    erase_contact(&state, &identity, &customers, Some(&known), Occasion::Requested).await
 }
 
 /// Erases a contact's `customers`, their conversations and everything else that refers to the contact.
@@ -84,9 +98,10 @@ async fn erase_contact(
     identity: &Identity,
     customers: &[CustomerId],
     contact: Option<&Profile>,
+    occasion: Occasion,
 ) -> Reply<ErasureResponse> {
     let own = privacy::conversation_ids_of(state, identity.tenant, customers).await?;
-    erase_all(state, identity, own, customers, contact).await
+    Box::pin(erase_all(state, identity, own, customers, contact, occasion)).await
 }
 
 /// Erases the contacts that a restore has brought back.
@@ -100,7 +115,7 @@ impl RepeatedErasure {
             return Ok(());
         };
         let known = state.query(identity.tenant, query::Contact(primary.clone())).await?;
-        erase_contact(state, &identity, &customers, known.as_ref())
+        erase_contact(state, &identity, &customers, known.as_ref(), Occasion::Repeated)
             .await
             .map(drop)
     }
@@ -144,7 +159,17 @@ pub async fn erase_conversation(
     identity.require(Permission::DataErase)?;
     match state.authorize(&identity, Action::Read, conversation).await {
         Err(problem) if !may_erase_unread(&identity, &problem) => Err(problem),
-        _ => erase_all(&state, &identity, vec![conversation], &[], None).await,
+        _ => {
+            Box::pin(erase_all(
+                &state,
+                &identity,
+                vec![conversation],
+                &[],
+                None,
+                Occasion::Requested,
+            ))
+            .await
+        }
     }
 }
 
@@ -177,6 +202,7 @@ async fn erase_all(
     sources: Vec<ConversationId>,
     customers: &[CustomerId],
     contact: Option<&Profile>,
+    occasion: Occasion,
 ) -> Reply<ErasureResponse> {
     let derived = privacy::derived_from(state, identity.tenant, sources.clone()).await?;
     let (mut ids, mut conversations) = (Vec::new(), Vec::new());
@@ -189,8 +215,7 @@ async fn erase_all(
         }
         ids.push(id);
     }
-    let is_in_scope = |view: &ConversationView| identity.queues.covers(view.queue) || identity.may_see(view);
-    if !conversations.iter().all(is_in_scope) {
+    if !conversations.iter().all(|view| elsewhere::is_in_scope(identity, view)) {
         return Err(Problem::forbidden(
             "the erasure includes conversations outside the queues of your teams",
         ));
@@ -201,12 +226,27 @@ async fn erase_all(
         .collect();
     privacy::must_not_be_held(state, identity.tenant, &targets).await?;
     conversations.iter().try_for_each(closed)?;
-    let (mut views, mut kept_blocklist_entries) = (0, Vec::new());
+    let inventory = state.extension::<Inventory>();
+    let (mut receipt, mut recipients) = (ErasureReceipt::default(), Vec::new());
     if let Some(contact) = contact {
-        privacy::erase_contact_records(state, identity.tenant, contact).await?;
-        erase_contact_responses(state, identity.tenant).await?;
-        views = references::delete_views(state, identity, contact, customers).await?;
-        kept_blocklist_entries = references::update_blocklist(state, identity, contact, customers).await?;
+        let mut subject = Subject {
+            contact: contact.clone(),
+            customers: customers.to_vec(),
+            conversations,
+            shared: Vec::new(),
+        };
+        if occasion == Occasion::Requested {
+            let shared = elsewhere::shared_conversations(state, identity, &subject, &mut receipt).await?;
+            subject.shared = shared;
+            recipients = elsewhere::recipients_of_copies(state, identity, &subject, &mut receipt).await?;
+        }
+        inventory
+            .erase_mentions(state, identity, &subject, &mut receipt)
+            .await?;
+    }
+    // Only the copies lead to their recipients, so those go first.
+    for some in recipients.chunks(MERGED_MAX) {
+        erase(state, identity, Vec::new(), some.to_vec()).await?;
     }
     // Erase in reverse order of discovery, so that a retry of an interrupted request finds what is left.
     for some in ids.rchunks(ERASE_BATCH_MAX) {
@@ -215,11 +255,17 @@ async fn erase_all(
     for some in customers.rchunks(MERGED_MAX) {
         erase(state, identity, Vec::new(), some.to_vec()).await?;
     }
+    inventory.account_for(ids.len(), customers.len() + recipients.len(), &mut receipt);
     Ok(axum::Json(ErasureResponse {
         conversations: ids.len(),
-        deleted_views: (views > 0).then_some(views),
-        kept_blocklist_entries,
-        customers: customers.iter().map(|customer| customer.0.clone()).collect(),
+        deleted_views: receipt.removed_count(references::VIEWS),
+        kept_blocklist_entries: receipt.kept_ids(references::BLOCKLIST),
+        customers: customers
+            .iter()
+            .chain(&recipients)
+            .map(|customer| customer.0.clone())
+            .collect(),
+        receipt,
     }))
 }
 

@@ -6,6 +6,7 @@ use axum::http::Extensions;
 use engine::actors::sink::Sink;
 use engine::feature::Dependency;
 use engine::service::addresses::ChannelDrivers;
+use engine::service::subjects::StoredKind;
 use engine::watch::Topic;
 use engine::{AppState, Feature, routes};
 use utoipa_axum::router::OpenApiRouter;
@@ -48,6 +49,10 @@ impl Feature for ApiFeature {
             directory::PRESENCE_TOPIC,
             directory::SETTINGS_TOPIC,
         ]
+    }
+
+    fn stored_kinds(&self) -> Vec<StoredKind> {
+        crate::stored_kinds::all()
     }
 
     fn dependencies(&self) -> Vec<Dependency> {

@@ -122,7 +122,8 @@ async fn require_scope(state: &AppState, identity: &Identity, target: &HoldTarge
 /// Places a legal hold on a contact.
 ///
 /// The contact and their past and future conversations cannot be erased, redacted or purged by a retention rule until
-/// the hold is released. The hold includes the unverified contacts that claim one of the contact's verified addresses.
+/// the hold is released. The hold includes the unverified contacts that claim one of the contact's verified addresses,
+/// the existing copies of their conversations, and other customers' conversations in which they have written.
 /// Repeating the request updates the reason, and adds the contacts that were merged or made such a claim since.
 ///
 /// # Errors
@@ -143,7 +144,7 @@ pub async fn hold_contact(
     let target = HoldTarget::Contact(known.customer.clone());
     require_scope(&state, &identity, &target).await?;
     let customers = privacy::covered_ids(&state, identity.tenant, &known).await?;
-    let conversations = privacy::conversation_ids_of(&state, identity.tenant, &customers).await?;
+    let conversations = privacy::conversations_to_hold(&state, identity.tenant, &known, &customers).await?;
     let (mut customers, mut conversations) = (customers.chunks(MERGED_MAX), conversations.chunks(ERASE_BATCH_MAX));
     loop {
         let command = Command::PlaceHold {

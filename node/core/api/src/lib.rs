@@ -65,6 +65,7 @@ pub mod resources;
 pub mod router;
 pub mod search;
 pub mod snooze;
+mod stored_kinds;
 pub mod tags;
 pub mod tenant_balancer;
 pub mod triage;

@@ -13,6 +13,7 @@ use crate::engine::Engine;
 pub use crate::feature_history::{Audience, EntryType, EventType, HistoryType};
 use crate::feed::FeatureEventTypes;
 use crate::service::AppState;
+use crate::service::subjects::{Inventory, StoredKind};
 use crate::watch::{Topic, Watches};
 
 /// A feature of the platform: its routes, its state and its background work.
@@ -57,9 +58,9 @@ pub trait Feature: Any + Send + Sync {
         Vec::new()
     }
 
-    /// Returns the names of the feature's record collections that a tenant's export includes. Leave out credentials,
-    /// indexes and the state of background work.
-    fn exported_collections(&self) -> Vec<&'static str> {
+    /// Returns every kind of item that the feature stores, and whom it is about. Erasure and exports work from this
+    /// list, and a test refuses a kind that is missing.
+    fn stored_kinds(&self) -> Vec<StoredKind> {
         Vec::new()
     }
 
@@ -75,10 +76,6 @@ pub trait Feature: Any + Send + Sync {
     /// [repeated the erasures](crate::repeated_erasures::pending), so no removal may depend on them.
     fn start(&self, _engine: &Engine, _state: &AppState, _workers: &Workers) {}
 }
-
-/// The [`Feature::exported_collections`] of all features. [`install_all`] installs it.
-#[derive(Clone)]
-pub struct ExportedCollections(pub Vec<&'static str>);
 
 /// A feature's requirement that another feature install shared state of a given type.
 pub struct Dependency {
@@ -99,8 +96,8 @@ impl Dependency {
 /// Installs `features` and returns their state, without checking their dependencies.
 pub fn install_unchecked(features: &[Arc<dyn Feature>]) -> Extensions {
     let mut extensions = Extensions::new();
-    let exported = features.iter().flat_map(|feature| feature.exported_collections());
-    extensions.insert(ExportedCollections(exported.collect()));
+    let kinds = features.iter().flat_map(|feature| feature.stored_kinds());
+    extensions.insert(Inventory(kinds.collect()));
     let history = features.iter().flat_map(|feature| feature.history_types());
     extensions.insert(FeatureEventTypes(history.map(|it| it.event_type()).collect()));
     extensions.insert(Watches::new(features.iter().flat_map(|feature| feature.topics())));

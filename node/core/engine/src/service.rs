@@ -43,6 +43,7 @@ pub mod request_key;
 pub mod resource_checks;
 pub mod scope;
 pub mod signed;
+pub mod subjects;
 pub mod tags;
 pub mod update;
 

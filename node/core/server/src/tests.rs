@@ -47,6 +47,7 @@ mod secrets;
 mod sessions;
 mod sso;
 mod sso_provider;
+mod stored_kinds;
 mod tags;
 mod tenant_lifecycle;
 mod transactions;

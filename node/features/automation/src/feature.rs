@@ -5,6 +5,7 @@ use std::sync::Arc;
 use axum::http::Extensions;
 use engine::actors::sink::Sink;
 use engine::service::classify::Labeler;
+use engine::service::subjects::{About, Export, StoredKind};
 use engine::{AppState, Feature};
 use utoipa::OpenApi;
 use utoipa_axum::router::OpenApiRouter;
@@ -36,11 +37,14 @@ impl Feature for AutomationFeature {
             .merge(crate::bots::ai_agent::admin_routes())
     }
 
-    fn exported_collections(&self) -> Vec<&'static str> {
+    fn stored_kinds(&self) -> Vec<StoredKind> {
+        let traces = About::Conversation(Export::Records(crate::bots::ai_agent::export_traces));
         vec![
-            crate::bots::builder::drafts::DRAFTS.name(),
-            recordings::RECORDINGS.name(),
-            recordings::AUDIO.name(),
+            StoredKind::records(crate::bots::builder::drafts::DRAFTS.name(), About::Staff),
+            StoredKind::records(recordings::RECORDINGS.name(), About::Nobody),
+            StoredKind::records(recordings::AUDIO.name(), About::Nobody),
+            // A stored trace can still have text that was redacted.
+            StoredKind::internal_records("ai_agent.traces", traces),
         ]
     }
 

@@ -6,10 +6,12 @@ use axum::http::Extensions;
 use engine::actors::sink::Sink;
 use engine::feature::Dependency;
 use engine::service::addresses::ChannelDrivers;
+use engine::service::subjects::{About, Export, Store, StoredKind};
 use engine::{AppState, Feature};
 use utoipa_axum::router::OpenApiRouter;
 
 use crate::integrations::Integrations;
+use crate::redact::third_party;
 use crate::surveys::scheduler::DelayedSurveys;
 use crate::{campaigns, conversions, export, redact, sidebar, surveys, transcript};
 
@@ -25,6 +27,15 @@ impl Feature for EngagementFeature {
     fn dependencies(&self) -> Vec<Dependency> {
         // The channels feature installs the drivers, and delivers the messages that this feature sends.
         vec![Dependency::on::<Arc<dyn ChannelDrivers>>()]
+    }
+
+    fn stored_kinds(&self) -> Vec<StoredKind> {
+        let requests = About::Conversation(Export::Withheld("only a count of the emailed transcripts"));
+        let messages = About::Mentioned(third_party::erase, Export::Records(third_party::export));
+        vec![
+            StoredKind::internal_records("transcripts.requests", requests),
+            StoredKind::new(Store::Part, third_party::MESSAGES, messages),
+        ]
     }
 
     fn public_routes(&self) -> OpenApiRouter<AppState> {

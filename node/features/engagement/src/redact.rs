@@ -4,6 +4,7 @@ mod emails;
 mod quotes;
 pub(crate) mod repeat;
 mod subject;
+pub(crate) mod third_party;
 
 use std::collections::BTreeMap;
 
@@ -21,7 +22,7 @@ use protocol::access::{Action, Identity};
 use protocol::audio_notes::transcript_of;
 use protocol::frames::Text;
 use protocol::messaging::ChatDetails;
-use routing::command::{Body, Command, RedactedKind, Redaction, Value};
+use routing::command::{Author, Body, Command, RedactedKind, Redaction, Value};
 use routing::conversation::channels::TRANSCRIPT_OF;
 use routing::conversation::files::ORIGINAL_EMAIL;
 use routing::event::{ConversationView, Entry, EntryKind};
@@ -79,57 +80,72 @@ pub async fn redact_entry(
     PathParams((conversation, seq)): PathParams<(ConversationId, Seq)>,
     JsonBody(RedactEntryRequest { substrings }): JsonBody<RedactEntryRequest>,
 ) -> Reply<ReceiptBody> {
-    let tenant = identity.tenant;
     let view = state.authorize(&identity, Action::Read, conversation).await?;
+    Box::pin(redact(&state, &identity, &view, seq, substrings.as_deref(), false)).await
+}
+
+/// Redacts an entry and its copies, without checking access. `removes_author` also removes a third party's address.
+async fn redact(
+    state: &AppState,
+    identity: &Identity,
+    view: &ConversationView,
+    seq: Seq,
+    substrings: Option<&[String]>,
+    removes_author: bool,
+) -> Reply<ReceiptBody> {
+    let (tenant, conversation) = (identity.tenant, view.conversation);
     let found = state.query(tenant, query::EntryVersion { conversation, seq }).await?;
     let unknown = || Problem::not_found("unknown_entry", format!("the conversation has no entry {seq}"));
     let (entry, slot) = found.ok_or_else(unknown)?;
-    let (mut command, removed) = redaction(&identity, &view, (&entry, slot), substrings.as_deref())?;
+    let (mut command, removed) = redaction(identity, view, (&entry, slot), substrings)?;
     // An emailed transcript contains only the entries that the customer can see.
     let is_public = entry.kind.for_customer();
     let mut copies = Vec::new();
-    for id in privacy::derived_from(&state, tenant, vec![conversation]).await? {
+    for id in privacy::derived_from(state, tenant, vec![conversation]).await? {
         copies.extend(state.query(tenant, query::Conversation(id)).await?);
     }
     let source = Value::Text(conversation.to_string());
     copies.retain(|copy| {
         is_public && copy.started_at_ms >= entry.at_ms && copy.attributes.get(TRANSCRIPT_OF) == Some(&source)
     });
-    let affected = copies.iter().chain([&view]);
+    let affected = copies.iter().chain([view]);
     let affected: Vec<_> = affected
         .map(|view| HoldTarget::Conversation(view.conversation))
         .collect();
-    privacy::must_not_be_held(&state, tenant, &affected).await?;
+    privacy::must_not_be_held(state, tenant, &affected).await?;
 
     let subject = match substrings {
-        None => subject::Subject::introduced_by(&crate::export::all_emails(&state, tenant, conversation).await?, seq),
+        None => subject::Subject::introduced_by(&crate::export::all_emails(state, tenant, conversation).await?, seq),
         Some(_) => None,
     };
-    let attributes = BTreeMap::from_iter(subject.as_ref().and_then(|subject| subject.attribute(&view)));
+    let attributes = BTreeMap::from_iter(subject.as_ref().and_then(|subject| subject.attribute(view)));
     if let Command::Redact(redaction) = &mut command {
         redaction.attributes.retain(|name, _| !attributes.contains_key(name));
+        if removes_author && let RedactedKind::Message(Author::ThirdParty { address }) = &mut redaction.kind {
+            PLACEHOLDER.clone_into(address);
+        }
     }
 
     // The entry itself comes last, so that an interrupted request can be retried.
     if let EntryKind::File { file, .. } = entry.kind {
-        delete_file(&state, &identity, file).await?;
+        delete_file(state, identity, file).await?;
     }
     let emails = emails::EmailRedaction {
-        state: &state,
-        identity: &identity,
+        state,
+        identity,
         target: &entry,
-        substrings: substrings.as_deref(),
+        substrings,
         removed: &removed,
         subject: subject.as_ref(),
         attributes: &attributes,
     };
     emails.apply(conversation).await?;
-    let remove_parts = |text: &mut String| *text = remove(text, substrings.as_deref().unwrap_or_default(), usize::MAX);
+    let remove_parts = |text: &mut String| *text = remove(text, substrings.unwrap_or_default(), usize::MAX);
     let removal = match substrings {
         Some(_) => Removal::Part(&remove_parts),
         None => Removal::Whole,
     };
-    redact_copies(&state, &identity, &entry, removal).await?;
+    redact_copies(state, identity, &entry, removal).await?;
     for copy in &copies {
         let conversation = copy.conversation;
         emails.apply(conversation).await?;
@@ -137,11 +153,11 @@ pub async fn redact_entry(
             .query(tenant, query::EntryVersion { conversation, seq: 1 })
             .await?
         {
-            let (command, _) = redaction(&identity, copy, (&entry, slot), None)?;
-            let _ = state.submit(&identity, RequestKey::own(), command).await?;
+            let (command, _) = redaction(identity, copy, (&entry, slot), None)?;
+            let _ = state.submit(identity, RequestKey::own(), command).await?;
         }
     }
-    state.submit(&identity, RequestKey::own(), command).await
+    state.submit(identity, RequestKey::own(), command).await
 }
 
 fn invalid(detail: &str) -> Problem {
@@ -187,7 +203,7 @@ fn content(identity: &Identity, entry: &Entry, substrings: Option<&[String]>) ->
         // What remains would not match the entry's schema, so it becomes plain text, like a file.
         EntryKind::Feature(stored) => {
             let kind = match entry.kind.for_customer() {
-                true => RedactedKind::Message(routing::command::Author::System),
+                true => RedactedKind::Message(Author::System),
                 false => RedactedKind::Note(identity.principal()),
             };
             let fields = serde_json::from_str(&stored.json).unwrap_or_default();

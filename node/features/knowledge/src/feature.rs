@@ -6,6 +6,7 @@ use std::sync::Arc;
 use axum::Router;
 use axum::http::Extensions;
 use engine::engine::Engine;
+use engine::service::subjects::{About, StoredKind};
 use engine::{AppState, Feature};
 use runtime::config::embeddings::EmbeddingSettings;
 use runtime::workers::Workers;
@@ -76,7 +77,12 @@ impl Feature for KnowledgeFeature {
         self.start_retrieval(workers, state);
     }
 
-    fn exported_collections(&self) -> Vec<&'static str> {
-        vec![drafts::DRAFTS.name(), images::IMAGES.name(), votes::VOTES.name()]
+    fn stored_kinds(&self) -> Vec<StoredKind> {
+        vec![
+            StoredKind::records(drafts::DRAFTS.name(), About::Staff),
+            StoredKind::records(images::IMAGES.name(), About::Nobody),
+            StoredKind::records(votes::VOTES.name(), About::Nobody),
+            StoredKind::internal_records(drafts::HEADERS.name(), About::Staff),
+        ]
     }
 }

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use engine::actors::sink::Sink;
+use engine::service::subjects::{About, Export, StoredKind};
 use engine::{AppState, Feature};
 use utoipa_axum::router::OpenApiRouter;
 
@@ -19,8 +20,15 @@ impl Feature for QualityFeature {
             .merge(calibrations::router())
     }
 
-    fn exported_collections(&self) -> Vec<&'static str> {
-        vec![reviews::store::REVIEWS.name(), calibrations::CALIBRATIONS.name()]
+    fn stored_kinds(&self) -> Vec<StoredKind> {
+        let assessment = About::Conversation(Export::Withheld("an assessment of an employee"));
+        vec![
+            StoredKind::records(reviews::store::REVIEWS.name(), assessment),
+            StoredKind::records(calibrations::CALIBRATIONS.name(), assessment),
+            StoredKind::internal_records("quality.review_index", assessment),
+            StoredKind::internal_records("quality.sampling_position", About::Nobody),
+            StoredKind::internal_records("quality.sampling_counts", About::Staff),
+        ]
     }
 
     fn sinks(&self, state: &AppState) -> Vec<Arc<dyn Sink>> {

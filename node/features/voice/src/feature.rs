@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use engine::feature::Dependency;
-use engine::service::privacy::ContactRecords;
+use engine::service::subjects::{About, Export, StoredKind};
 use engine::{AppState, Feature};
 use files::FileService;
 use utoipa_axum::router::OpenApiRouter;
@@ -20,8 +20,6 @@ pub struct VoiceFeature;
 impl Feature for VoiceFeature {
     fn install(&self, extensions: &mut axum::http::Extensions) {
         extensions.insert(ivr::prompts::SpeechCache::default());
-        let records: &mut Vec<Arc<dyn ContactRecords>> = extensions.get_or_insert_default();
-        records.push(Arc::new(outbound::ListEntries));
     }
 
     fn dependencies(&self) -> Vec<Dependency> {
@@ -38,8 +36,24 @@ impl Feature for VoiceFeature {
         ]
     }
 
-    fn exported_collections(&self) -> Vec<&'static str> {
-        vec![destinations::DO_NOT_CALL.name(), outbound::CONTACTS.name()]
+    fn stored_kinds(&self) -> Vec<StoredKind> {
+        let listed = About::Mentioned(outbound::erase_entries, Export::Records(outbound::export_entries));
+        let excluded = About::Mentioned(outbound::keep_exclusions, Export::Records(outbound::export_exclusions));
+        let call = About::Conversation(Export::Withheld("the name of the bridge that carries a call"));
+        vec![
+            StoredKind::records(outbound::CONTACTS.name(), listed),
+            StoredKind::records(destinations::DO_NOT_CALL.name(), excluded),
+            // A position is a key of a campaign's entry, and is deleted with it.
+            StoredKind::internal_records("voice.campaign_positions", About::Nobody),
+            StoredKind::internal_records("voice.calls", call),
+            // These are schedules of work. Recordings and their transcripts are files and entries of a conversation.
+            StoredKind::internal_records("voice.expiring_audio", About::Nobody),
+            StoredKind::internal_records("voice.transcriptions", About::Nobody),
+            StoredKind::internal_records("voice.transcription_progress", About::Nobody),
+            StoredKind::internal_records("voice.assignments", About::Nobody),
+            StoredKind::internal_records("voice.bridges", About::Nobody),
+            StoredKind::internal_records("voice.number_keys", About::Nobody),
+        ]
     }
 
     fn admin_routes(&self) -> OpenApiRouter<AppState> {

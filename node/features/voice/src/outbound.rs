@@ -15,7 +15,7 @@ use engine::AppState;
 use utoipa_axum::router::OpenApiRouter;
 
 pub(crate) use self::call_list::CONTACTS;
-pub(crate) use self::cleanup::{ListCleanup, ListEntries};
+pub(crate) use self::cleanup::{ListCleanup, erase_entries, export_entries, export_exclusions, keep_exclusions};
 
 pub(crate) fn routes() -> OpenApiRouter<AppState> {
     dial::routes()

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use axum::http::Extensions;
 use engine::actors::sink::Sink;
+use engine::service::subjects::{About, StoredKind};
 use engine::{AppState, Feature};
 use utoipa_axum::router::OpenApiRouter;
 
@@ -35,15 +36,19 @@ impl Feature for WorkforceFeature {
             .merge(adherence::routes())
     }
 
-    fn exported_collections(&self) -> Vec<&'static str> {
-        let mut names = vec![
-            settings::SETTINGS.name(),
-            settings::PROFILES.name(),
-            imported::INDEX.name(),
-            imported::OBSERVATIONS.name(),
-            adjustments::ADJUSTMENTS.name(),
-            PUBLISHED.name(),
-            requests::COLLECTION_NAME,
+    fn stored_kinds(&self) -> Vec<StoredKind> {
+        let mut kinds = vec![
+            StoredKind::records(settings::SETTINGS.name(), About::Nobody),
+            StoredKind::records(settings::PROFILES.name(), About::Staff),
+            StoredKind::records(imported::INDEX.name(), About::Nobody),
+            StoredKind::records(imported::OBSERVATIONS.name(), About::Nobody),
+            StoredKind::records(adjustments::ADJUSTMENTS.name(), About::Nobody),
+            StoredKind::records(PUBLISHED.name(), About::Staff),
+            StoredKind::records(requests::COLLECTION_NAME, About::Staff),
+            StoredKind::internal_records(calendar_feed::COLLECTION_NAME, About::Staff),
+            StoredKind::internal_records("workforce.time_off", About::Staff),
+            StoredKind::internal_records("workforce.jobs", About::Staff),
+            StoredKind::internal_records("workforce.tasks", About::Staff),
         ];
         for kind in [
             PlanKind::Forecast,
@@ -51,9 +56,10 @@ impl Feature for WorkforceFeature {
             PlanKind::Schedule,
             PlanKind::Prediction,
         ] {
-            names.extend([kind.summaries().name(), kind.contents::<()>().name()]);
+            let names = [kind.summaries().name(), kind.contents::<()>().name()];
+            kinds.extend(names.map(|name| StoredKind::records(name, About::Staff)));
         }
-        names
+        kinds
     }
 
     fn sinks(&self, state: &AppState) -> Vec<Arc<dyn Sink>> {

@@ -9,13 +9,13 @@ use axum::http::header;
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use engine::executor::list_resources;
-use engine::feature::ExportedCollections;
 use engine::http::caller::Administrator;
 use engine::http::input::{PathParams, unknown_tenant};
 use engine::http::stream_access::StreamAccess;
 use engine::query::{self, ConversationFilter, is_full};
 use engine::service::reads::visible_entries;
 use engine::service::records::{Collection, KeyRange};
+use engine::service::subjects::Inventory;
 use engine::{AppState, routes};
 use policy::resources::KINDS;
 use protocol::access::Identity;
@@ -251,7 +251,7 @@ impl Exporter {
     /// Reads one value at a time, because a plan can take many megabytes.
     async fn records(&mut self) -> Result<(), Problem> {
         let store = self.state.records(self.identity.tenant);
-        for name in self.state.extension::<ExportedCollections>().0.clone() {
+        for name in self.state.extension::<Inventory>().exported_collections() {
             let collection = Collection::<Value>::new(name);
             for (key, _) in store.keys(collection, KeyRange::all()).await? {
                 if let Some(record) = store.get(collection, &key).await? {

@@ -1,4 +1,4 @@
-//! Cleans up the saved views and block list entries that refer to a contact who is being erased.
+//! Cleans up the stored responses, saved views and block list entries that refer to a contact who is being erased.
 
 use std::collections::BTreeSet;
 
@@ -6,8 +6,11 @@ use engine::executor::list_resources;
 use engine::query::customers::Profile;
 use engine::service::addresses::{generated_customer_id, is_email};
 use engine::service::blocklist::PROPAGATION_MAX;
+use engine::service::privacy::Subject;
 use engine::service::request_key::RequestKey;
+use engine::service::subjects::{ErasureReceipt, KeptReason};
 use engine::{AppState, query};
+use futures::future::BoxFuture;
 use policy::resources::{BlocklistEntry, Resource};
 use protocol::access::Identity;
 use routing::command::Command;
@@ -18,6 +21,51 @@ use runtime::clock::now_ms;
 use runtime::problem::Problem;
 
 use crate::contact_blocking::add_entry;
+use crate::idempotency::erase_contact_responses;
+
+/// The name of saved views in the inventory and in a receipt.
+pub(crate) const VIEWS: &str = "views";
+/// The name of block list entries in the inventory and in a receipt.
+pub(crate) const BLOCKLIST: &str = BlocklistEntry::KIND;
+
+/// Deletes the stored responses that may describe the subject.
+pub(crate) fn erase_responses<'a>(
+    state: &'a AppState,
+    by: &'a Identity,
+    _subject: &'a Subject,
+    _receipt: &'a mut ErasureReceipt,
+) -> BoxFuture<'a, Result<(), Problem>> {
+    Box::pin(erase_contact_responses(state, by.tenant))
+}
+
+/// Deletes the views that filter by the subject.
+pub(crate) fn erase_views<'a>(
+    state: &'a AppState,
+    by: &'a Identity,
+    subject: &'a Subject,
+    receipt: &'a mut ErasureReceipt,
+) -> BoxFuture<'a, Result<(), Problem>> {
+    Box::pin(async move {
+        let count = delete_views(state, by, &subject.contact, &subject.customers).await?;
+        receipt.remove(VIEWS, count);
+        Ok(())
+    })
+}
+
+/// Deletes the subject's block list entries that have no effect, and keeps the others.
+pub(crate) fn erase_blocks<'a>(
+    state: &'a AppState,
+    by: &'a Identity,
+    subject: &'a Subject,
+    receipt: &'a mut ErasureReceipt,
+) -> BoxFuture<'a, Result<(), Problem>> {
+    Box::pin(async move {
+        for name in update_blocklist(state, by, &subject.contact, &subject.customers).await? {
+            receipt.keep(BLOCKLIST, KeptReason::Block, Some(name));
+        }
+        Ok(())
+    })
+}
 
 /// Returns the contact's addresses, including an email address that the customer provided.
 fn addresses(contact: &Profile) -> Vec<String> {
@@ -30,7 +78,7 @@ fn addresses(contact: &Profile) -> Vec<String> {
 }
 
 /// Deletes every agent's views that filter by the contact, and returns their number.
-pub(super) async fn delete_views(
+async fn delete_views(
     state: &AppState,
     by: &Identity,
     contact: &Profile,
@@ -96,7 +144,7 @@ fn standalone_entries(contact: &Profile, block: &BlocklistEntry) -> Vec<Blocklis
 /// An abusive customer must not lift a block by requesting erasure. The erasure removes the links from a blocked ID to
 /// the contact's other IDs and addresses, so those get entries of their own. Entries that can no longer block anyone
 /// are deleted. If the block depends on those links, this returns only when the new entries apply on every node.
-pub(super) async fn update_blocklist(
+async fn update_blocklist(
     state: &AppState,
     by: &Identity,
     contact: &Profile,

@@ -1,11 +1,9 @@
 //! Finds the data that an erasure, a legal hold or an export must cover.
 
-use std::collections::BTreeSet;
-use std::sync::Arc;
+use std::collections::{BTreeMap, BTreeSet};
 
-use futures::future::BoxFuture;
-use protocol::access::Identity;
 use protocol::limits::PAGE_MAX;
+use routing::conversation::channels::{SURVEY_OF, TRANSCRIPT_OF};
 use routing::event::ConversationView;
 use routing::ids::{ConversationId, CustomerId, TenantId};
 use routing::platform::holds::HoldTarget;
@@ -13,12 +11,31 @@ use routing::rejection::Rejection;
 use runtime::error::EngineError;
 use runtime::limits::MERGED_MAX;
 use runtime::problem::Problem;
-use serde::Serialize;
-use utoipa::ToSchema;
 
 use super::{AppState, addresses};
 use crate::query;
 use crate::query::customers::Profile;
+use crate::store::appearances::Appearance;
+
+/// The person whose data is erased or exported.
+pub struct Subject {
+    /// Their contact.
+    pub contact: Profile,
+    /// The customer IDs that the request covers.
+    pub customers: Vec<CustomerId>,
+    /// Their conversations, and those that derive from them.
+    pub conversations: Vec<ConversationView>,
+    /// The conversations of other customers in which they may have written or be a recipient.
+    pub shared: Vec<SharedConversation>,
+}
+
+/// Another customer's conversation in which a [`Subject`] may appear.
+pub struct SharedConversation {
+    /// The conversation.
+    pub view: ConversationView,
+    /// The addresses that count as the subject's in this conversation, in lowercase.
+    pub addresses: BTreeSet<String>,
+}
 
 /// Returns the customer IDs that an erasure or a legal hold of a contact covers: its own, followed by those of its
 /// [unverified claimants](addresses::unverified_claimants).
@@ -86,7 +103,7 @@ pub async fn conversation_ids_of(
 }
 
 /// Returns the conversations that copy or quote any of `sources`, directly or through one another. These are emailed
-/// transcripts, and replies that started a new conversation. The result excludes `sources`, and lists each conversation
+/// transcripts, survey invitations, and replies that started a new conversation. The result excludes `sources`, and lists each conversation
 /// after the one that it derives from. Some may be erased.
 ///
 /// # Errors
@@ -123,70 +140,94 @@ pub async fn must_not_be_held(state: &AppState, tenant: TenantId, targets: &[Hol
     Ok(())
 }
 
-/// A feature's records about contacts that belong to no conversation. A feature adds its implementation to the
-/// `Vec<Arc<dyn ContactRecords>>` in the node's extensions.
-pub trait ContactRecords: Send + Sync {
-    /// Erases the records about a contact.
-    ///
-    /// # Errors
-    /// Fails if the cluster is unavailable. The call can be repeated.
-    fn erase<'a>(
-        &'a self,
-        state: &'a AppState,
-        tenant: TenantId,
-        contact: &'a Profile,
-    ) -> BoxFuture<'a, Result<(), Problem>>;
-
-    /// Returns the records about a contact that `caller` may see.
-    ///
-    /// # Errors
-    /// Fails if the cluster is unavailable.
-    fn export<'a>(
-        &'a self,
-        state: &'a AppState,
-        caller: &'a Identity,
-        contact: &'a Profile,
-    ) -> BoxFuture<'a, Result<Vec<ExportedRecord>, Problem>>;
+/// Returns whether kaiwa itself made a conversation out of another one, as an emailed transcript or a survey invitation.
+pub fn is_copy(view: &ConversationView) -> bool {
+    view.attributes.contains_key(TRANSCRIPT_OF) || view.attributes.contains_key(SURVEY_OF)
 }
 
-/// A record in the export of a contact that belongs to no conversation.
-#[derive(Debug, Serialize, ToSchema)]
-pub struct ExportedRecord {
-    /// The kind of record, such as `call_campaign` or `do_not_call`.
-    pub kind: String,
-    /// The record. For `call_campaign`, it has the name in `campaign` and a `CallListContact` in `contact`. For
-    /// `do_not_call`, it has `number`, `reason` and `added_at_ms`.
-    pub data: serde_json::Value,
+/// Returns a contact's verified addresses, in lowercase.
+pub fn verified_addresses(contact: &Profile) -> BTreeSet<String> {
+    let verified = contact.addresses.iter().filter(|(_, source)| source.is_verified());
+    verified.map(|((_, address), _)| address.to_lowercase()).collect()
 }
 
-/// Returns a contact's [`ContactRecords`] in all features.
+/// Returns the conversations in which one of `addresses` appears in one of the `ways`. The index has nothing from
+/// before log version 2.
 ///
 /// # Errors
-/// Fails if the cluster is unavailable.
-pub async fn export_contact_records(
+/// Returns an error if a query fails.
+pub async fn appearances(
     state: &AppState,
-    caller: &Identity,
-    contact: &Profile,
-) -> Result<Vec<ExportedRecord>, Problem> {
-    let mut exported = Vec::new();
-    if let Some(features) = state.extensions.get::<Vec<Arc<dyn ContactRecords>>>() {
-        for records in features {
-            exported.extend(records.export(state, caller, contact).await?);
+    tenant: TenantId,
+    addresses: &BTreeSet<String>,
+    ways: &[Appearance],
+) -> Result<BTreeSet<ConversationId>, Problem> {
+    let mut found = BTreeSet::new();
+    for address in addresses {
+        for &how in ways {
+            let address = address.clone();
+            match state.query(tenant, query::Appearances { how, address }).await {
+                Err(problem) if problem.code == "feature_not_enabled" => return Ok(found),
+                ids => found.extend(ids?),
+            }
         }
     }
-    Ok(exported)
+    Ok(found)
 }
 
-/// Erases a contact's [`ContactRecords`] in all features.
+/// Returns the conversations, other than the contact's `own`, in which the contact may appear in one of the `ways`,
+/// each with the addresses that count as theirs.
+///
+/// Anybody can claim an address, so an unverified one counts only where a merge has passed the contact's replies on.
 ///
 /// # Errors
-/// Fails if the cluster is unavailable. The call can be repeated.
-pub async fn erase_contact_records(state: &AppState, tenant: TenantId, contact: &Profile) -> Result<(), Problem> {
-    let Some(features) = state.extensions.get::<Vec<Arc<dyn ContactRecords>>>() else {
-        return Ok(());
-    };
-    for records in features {
-        records.erase(state, tenant, contact).await?;
+/// Returns an error if a query fails.
+pub async fn shared_with(
+    state: &AppState,
+    tenant: TenantId,
+    contact: &Profile,
+    own: &[ConversationView],
+    ways: &[Appearance],
+) -> Result<BTreeMap<ConversationId, BTreeSet<String>>, Problem> {
+    let all: BTreeSet<String> = contact
+        .addresses
+        .keys()
+        .map(|(_, address)| address.to_lowercase())
+        .collect();
+    let mut shared = BTreeMap::new();
+    let mut targets: Vec<ConversationId> = own.iter().filter_map(|view| view.merged_into).collect();
+    while let Some(id) = targets.pop() {
+        if shared.insert(id, all.clone()).is_none() {
+            match state.query(tenant, query::Conversation(id)).await {
+                Err(problem) if problem.code == "archive_corrupt" => {}
+                target => targets.extend(target?.and_then(|view| view.merged_into)),
+            }
+        }
     }
-    Ok(())
+    let verified = verified_addresses(contact);
+    for id in appearances(state, tenant, &verified, ways).await? {
+        shared.entry(id).or_insert_with(|| verified.clone());
+    }
+    for view in own {
+        shared.remove(&view.conversation);
+    }
+    Ok(shared)
+}
+
+/// Returns what a legal hold on a contact with these `customers` covers: their conversations, those that derive from
+/// them, and those of other customers in which the contact wrote from a verified address. It never reads the archive.
+///
+/// # Errors
+/// Returns an error if a query fails.
+pub async fn conversations_to_hold(
+    state: &AppState,
+    tenant: TenantId,
+    contact: &Profile,
+    customers: &[CustomerId],
+) -> Result<Vec<ConversationId>, Problem> {
+    let own = conversation_ids_of(state, tenant, customers).await?;
+    let mut all = appearances(state, tenant, &verified_addresses(contact), &[Appearance::Author]).await?;
+    all.extend(derived_from(state, tenant, own.clone()).await?);
+    all.extend(own);
+    Ok(all.into_iter().collect())
 }

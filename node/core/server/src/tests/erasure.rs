@@ -23,7 +23,14 @@ async fn supervisors_can_erase_closed_conversations_and_contacts() {
     let finish = format!("{path}/wrap-up/finish");
     rig.post(&finish, &agent("aiko"), json!({ "epoch": epoch })).await;
     let forgotten = forget(&path, &supervisor()).await.ok();
-    assert_eq!(forgotten, json!({ "conversations": 1, "customers": [] }));
+    assert_eq!(
+        json!([forgotten["conversations"], forgotten["customers"]]),
+        json!([1, []])
+    );
+    assert_eq!(
+        forgotten["receipt"]["removed"][0],
+        json!({ "kind": "conversations", "count": 1 })
+    );
     assert_eq!(rig.get(&path, &supervisor()).await.status.as_u16(), 404);
     assert_eq!(forget(&path, &supervisor()).await.status.as_u16(), 404);
 
@@ -38,6 +45,13 @@ async fn supervisors_can_erase_closed_conversations_and_contacts() {
 
     // The contact remains until it is erased separately.
     let forgotten = forget("/v1/contacts/ann", &supervisor()).await.ok();
-    assert_eq!(forgotten, json!({ "conversations": 0, "customers": ["ann"] }));
+    assert_eq!(
+        json!([forgotten["conversations"], forgotten["customers"]]),
+        json!([0, ["ann"]])
+    );
+    assert_eq!(
+        forgotten["receipt"]["removed"][0],
+        json!({ "kind": "contacts", "count": 1 })
+    );
     assert_eq!(rig.get("/v1/contacts/ann", &supervisor()).await.status.as_u16(), 404);
 }

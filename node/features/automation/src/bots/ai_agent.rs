@@ -28,4 +28,4 @@ mod trace;
 
 pub(crate) use self::bench::routes as admin_routes;
 pub(super) use self::conversation::{release, take_turn};
-pub(crate) use self::routes::routes as public_routes;
+pub(crate) use self::routes::{export_traces, routes as public_routes};

@@ -6,8 +6,9 @@ use std::time::Duration;
 use engine::AppState;
 use engine::actors::sink::{Sink, Subscription};
 use engine::query::customers::Profile;
-use engine::service::privacy::{ContactRecords, ExportedRecord};
+use engine::service::privacy::Subject;
 use engine::service::records::{KeyRange, RecordStore, retry_on_conflict};
+use engine::service::subjects::{ErasureReceipt, ExportedRecord, KeptReason};
 use futures::future::BoxFuture;
 use policy::resources::{CallCampaign, Resource, VoiceLine};
 use protocol::access::Identity;
@@ -110,68 +111,98 @@ async fn remove_range(store: &RecordStore, mut range: KeyRange, revision: u64) -
     }
 }
 
-/// A contact's entries in campaigns and in the do-not-call list.
-pub(crate) struct ListEntries;
+/// Deletes the subject's entries in campaigns.
+pub(crate) fn erase_entries<'a>(
+    state: &'a AppState,
+    by: &'a Identity,
+    subject: &'a Subject,
+    receipt: &'a mut ErasureReceipt,
+) -> BoxFuture<'a, Result<(), Problem>> {
+    Box::pin(async move {
+        let (store, contact) = (state.records(by.tenant), &subject.contact);
+        if store.revision(CONTACTS).await? == 0 {
+            return Ok(());
+        }
+        let mut numbers: Vec<&str> = contact.addresses.keys().map(|(_, address)| address.as_str()).collect();
+        numbers.extend(contact.text("phone"));
+        numbers.extend(contact.provided.get("phone").map(|it| it.value.as_str()));
+        let mut count = 0;
+        for id in entry_ids(state, by.tenant, &numbers).await? {
+            for (position, _) in store.keys(POSITIONS, KeyRange::prefix(format!("{id}/"))).await? {
+                remove_at(&store, &position).await?;
+                count += 1;
+            }
+        }
+        receipt.remove(CONTACTS.name(), count);
+        Ok(())
+    })
+}
 
-impl ContactRecords for ListEntries {
-    /// The do-not-call list keeps the contact's numbers, or they could be called.
-    fn erase<'a>(
-        &'a self,
-        state: &'a AppState,
-        tenant: TenantId,
-        contact: &'a Profile,
-    ) -> BoxFuture<'a, Result<(), Problem>> {
-        Box::pin(async move {
-            let store = state.records(tenant);
-            if store.revision(CONTACTS).await? == 0 {
-                return Ok(());
-            }
-            let mut numbers: Vec<&str> = contact.addresses.keys().map(|(_, address)| address.as_str()).collect();
-            numbers.extend(contact.text("phone"));
-            numbers.extend(contact.provided.get("phone").map(|it| it.value.as_str()));
-            for id in entry_ids(state, tenant, &numbers).await? {
-                for (position, _) in store.keys(POSITIONS, KeyRange::prefix(format!("{id}/"))).await? {
-                    remove_at(&store, &position).await?;
-                }
-            }
-            Ok(())
-        })
-    }
-
-    fn export<'a>(
-        &'a self,
-        state: &'a AppState,
-        caller: &'a Identity,
-        contact: &'a Profile,
-    ) -> BoxFuture<'a, Result<Vec<ExportedRecord>, Problem>> {
-        Box::pin(async move {
-            let (store, mut exported) = (state.records(caller.tenant), Vec::new());
-            if store.revision(CONTACTS).await? == 0 && store.revision(DO_NOT_CALL).await? == 0 {
-                return Ok(exported);
-            }
-            let campaigns = resources::<CallCampaign>(state, caller.tenant).await?;
-            for id in entry_ids(state, caller.tenant, &verified_addresses(contact)).await? {
-                for (position, _) in store.keys(POSITIONS, KeyRange::prefix(format!("{id}/"))).await? {
-                    if let Some(entry) = find(&store, &position).await?.map(|record| record.value)
-                        && let Some(campaign) = campaigns.get(&entry.campaign)
-                        && caller.queues.contains(campaign.queue)
-                    {
-                        exported.push(ExportedRecord {
-                            kind: "call_campaign".to_owned(),
-                            data: json!({"campaign": entry.campaign, "contact": entry.contact}),
-                        });
-                    }
-                }
-                if let Some(record) = store.get(DO_NOT_CALL, &id).await? {
+/// Returns the subject's entries in the campaigns of the caller's queues.
+pub(crate) fn export_entries<'a>(
+    state: &'a AppState,
+    caller: &'a Identity,
+    subject: &'a Subject,
+) -> BoxFuture<'a, Result<Vec<ExportedRecord>, Problem>> {
+    Box::pin(async move {
+        let (store, mut exported) = (state.records(caller.tenant), Vec::new());
+        if store.revision(CONTACTS).await? == 0 {
+            return Ok(exported);
+        }
+        let campaigns = resources::<CallCampaign>(state, caller.tenant).await?;
+        for id in entry_ids(state, caller.tenant, &verified_addresses(&subject.contact)).await? {
+            for (position, _) in store.keys(POSITIONS, KeyRange::prefix(format!("{id}/"))).await? {
+                if let Some(entry) = find(&store, &position).await?.map(|record| record.value)
+                    && let Some(campaign) = campaigns.get(&entry.campaign)
+                    && caller.queues.contains(campaign.queue)
+                {
                     exported.push(ExportedRecord {
-                        kind: "do_not_call".to_owned(),
-                        data: json!(record.value),
+                        kind: "call_campaign".to_owned(),
+                        data: json!({"campaign": entry.campaign, "contact": entry.contact}),
                     });
                 }
             }
-            Ok(exported)
-        })
-    }
+        }
+        Ok(exported)
+    })
+}
+
+/// Reports the subject's entries in the do-not-call list. They stay, or the numbers could be called.
+pub(crate) fn keep_exclusions<'a>(
+    state: &'a AppState,
+    by: &'a Identity,
+    subject: &'a Subject,
+    receipt: &'a mut ErasureReceipt,
+) -> BoxFuture<'a, Result<(), Problem>> {
+    Box::pin(async move {
+        for _ in export_exclusions(state, by, subject).await? {
+            receipt.keep(DO_NOT_CALL.name(), KeptReason::DoNotCall, None);
+        }
+        Ok(())
+    })
+}
+
+/// Returns the subject's entries in the do-not-call list.
+pub(crate) fn export_exclusions<'a>(
+    state: &'a AppState,
+    caller: &'a Identity,
+    subject: &'a Subject,
+) -> BoxFuture<'a, Result<Vec<ExportedRecord>, Problem>> {
+    Box::pin(async move {
+        let (store, mut exported) = (state.records(caller.tenant), Vec::new());
+        if store.revision(DO_NOT_CALL).await? == 0 {
+            return Ok(exported);
+        }
+        for id in entry_ids(state, caller.tenant, &verified_addresses(&subject.contact)).await? {
+            if let Some(record) = store.get(DO_NOT_CALL, &id).await? {
+                exported.push(ExportedRecord {
+                    kind: "do_not_call".to_owned(),
+                    data: json!(record.value),
+                });
+            }
+        }
+        Ok(exported)
+    })
 }
 
 /// Returns the contact's addresses and `phone` field, except unverified ones, which may be someone else's.

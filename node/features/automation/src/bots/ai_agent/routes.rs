@@ -3,9 +3,12 @@
 use axum::extract::State;
 use engine::http::caller::Staff;
 use engine::http::input::{JsonBody, PathParams};
+use engine::service::privacy::Subject;
+use engine::service::subjects::ExportedRecord;
 use engine::{AppState, Reply, routes};
+use futures::future::BoxFuture;
 use policy::resources::AiToolApproval;
-use protocol::access::Action;
+use protocol::access::{Action, Identity};
 use routing::ids::ConversationId;
 use runtime::problem::Problem;
 use serde::Deserialize;
@@ -46,6 +49,31 @@ async fn read_ai_trace(
     trace.redact(&redactions(&state, identity.tenant, &view).await?);
     trace.actions.iter_mut().for_each(mark_if_abandoned);
     Ok(axum::Json(trace))
+}
+
+/// Returns the traces of the subject's conversations, without the turns that redactions hide.
+pub(crate) fn export_traces<'a>(
+    state: &'a AppState,
+    caller: &'a Identity,
+    subject: &'a Subject,
+) -> BoxFuture<'a, Result<Vec<ExportedRecord>, Problem>> {
+    Box::pin(async move {
+        let mut exported = Vec::new();
+        for view in &subject.conversations {
+            let store = TraceStore::new(state.records(caller.tenant), view.conversation);
+            let mut trace = store.load().await?;
+            if trace.turns.is_empty() && trace.actions.is_empty() {
+                continue;
+            }
+            trace.redact(&redactions(state, caller.tenant, view).await?);
+            trace.actions.iter_mut().for_each(mark_if_abandoned);
+            exported.push(ExportedRecord {
+                kind: "ai_trace".to_owned(),
+                data: serde_json::json!({"conversation": view.conversation, "trace": trace}),
+            });
+        }
+        Ok(exported)
+    })
 }
 
 /// An agent's decision on an action.

@@ -4,6 +4,7 @@ import { lazy, useState } from "react";
 import { exportContact, showError, withUndo } from "@/contacts/actions";
 import { ContactDialog } from "@/contacts/ContactDialog";
 import { contactName } from "@/contacts/display";
+import { keptData } from "@/contacts/erasure";
 import { MergeDialog } from "@/contacts/MergeDialog";
 import { type Contact, ofContact, resetContacts, setBlocked, useBlockStatus } from "@/contacts/queries";
 import { api, unwrap, useCan } from "@/data";
@@ -46,10 +47,11 @@ export function ContactActions({ contact }: { contact: Contact }) {
     withUndo(message, (isDone) => setBlocked(customer, isDone !== isBlocked)).catch(showError);
   }
   async function erase() {
-    const { conversations: count } = await unwrap(api.DELETE("/v1/contacts/{customer}", ofContact(customer)));
+    const erasure = await unwrap(api.DELETE("/v1/contacts/{customer}", ofContact(customer)));
     await navigate({ to: "/contacts", replace: true });
     resetContacts();
-    toast.success(t("contacts.erase.done", { count }));
+    toast.success(t("contacts.erase.done", { count: erasure.conversations }));
+    for (const { text, ids } of keptData(erasure)) toast([text, ...ids.slice(0, 3)].join(" "));
   }
 
   const items = [

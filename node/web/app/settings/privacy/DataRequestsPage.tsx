@@ -3,6 +3,7 @@ import { Download, Trash2 } from "lucide-react";
 import { useState } from "react";
 import { exportContact, saveFile, showError } from "@/contacts/actions";
 import { contactDetail, contactName } from "@/contacts/display";
+import { type Erasure, keptData } from "@/contacts/erasure";
 import { ofContact, resetContacts, useContact } from "@/contacts/queries";
 import { ApiError, api, keys, unwrap, useCan } from "@/data";
 import { Actions, Hint, inWorkspace, SettingsPage, useAction } from "@/forms";
@@ -10,8 +11,26 @@ import { t } from "@/i18n";
 import { Button, Card, toast } from "@/ui";
 import { ContactField } from "./references";
 
+/** Shows what an erasure kept, and offers the whole receipt as a file. */
+function Receipt({ erasure }: { erasure: Erasure }) {
+  const download = () => saveFile("erasure-receipt.json", new Blob([JSON.stringify(erasure, null, 2)]));
+  return (
+    <>
+      {keptData(erasure).map(({ text, ids }) => (
+        <Hint key={text}>{`${text} ${ids.join(", ")}`}</Hint>
+      ))}
+      <Actions>
+        <Button icon={Download} onPress={download}>
+          {t("contacts.erase.receipt")}
+        </Button>
+      </Actions>
+    </>
+  );
+}
+
 function ContactRequest() {
   const [customer, setCustomer] = useState("");
+  const [erased, setErased] = useState<Erasure>();
   const [dialog, run] = useAction();
   const canExport = useCan("data:export");
   const canErase = useCan("data:erase");
@@ -27,10 +46,11 @@ function ContactRequest() {
     .join(" · ");
 
   async function erase() {
-    const { conversations: count } = await unwrap(api.DELETE("/v1/contacts/{customer}", ofContact(customer)));
+    const erasure = await unwrap(api.DELETE("/v1/contacts/{customer}", ofContact(customer)));
+    setErased(erasure);
     setCustomer("");
     resetContacts();
-    toast.success(t("contacts.erase.done", { count }));
+    toast.success(t("contacts.erase.done", { count: erasure.conversations }));
   }
   const question = {
     title: t("contacts.erase.title", { name }),
@@ -58,6 +78,7 @@ function ContactRequest() {
           </Button>
         )}
       </Actions>
+      {erased && !customer && <Receipt erasure={erased} />}
       {dialog}
     </Card>
   );

@@ -1,0 +1,32 @@
+import type { Schemas } from "@kaiwa/sdk";
+import { t } from "@/i18n";
+
+export type Erasure = Schemas["ErasureResponse"];
+
+function reasonText(reason: Schemas["KeptReason"], count: number): string | undefined {
+  switch (reason) {
+    case "unproven":
+      return t("contacts.erase.kept.unproven", { count });
+    case "legal_hold":
+      return t("contacts.erase.kept.legalHold", { count });
+    case "outside_teams":
+      return t("contacts.erase.kept.outsideTeams", { count });
+    case "unreadable":
+      return t("contacts.erase.kept.unreadable", { count });
+    case "block":
+      return t("contacts.erase.kept.block", { count });
+    case "do_not_call":
+      return t("contacts.erase.kept.doNotCall", { count });
+    default:
+      return undefined;
+  }
+}
+
+/** Returns a sentence for each kind of personal data that an erasure kept, with the IDs of the items. */
+export function keptData({ receipt }: Erasure): { text: string; ids: string[] }[] {
+  return receipt.kept.flatMap(({ kind, reason, count, ids }) => {
+    const total = count ?? 0;
+    const text = kind === "contacts" ? t("contacts.erase.kept.contacts", { count: total }) : reasonText(reason, total);
+    return text ? [{ text, ids }] : [];
+  });
+}

@@ -40,7 +40,7 @@ def surveyed(tenant, token, address, **attributes):
 
 
 def ai_agent(server, approval, from_contact):
-    """Returns an AI agent with one tool, whose scripted model calls it with the customer's message as the argument `order`."""
+    """Returns an AI agent with one tool, which its scripted model calls with the customer's message."""
     respond = server.web.respond
 
     def scripted(path, query, body):
@@ -108,7 +108,7 @@ def test_a_legal_hold_keeps_the_contacts_fields(server):
 
 
 def test_erasure_reaches_survey_mail(server):
-    """Erasing a customer also erases the survey email, with their name and address, that kaiwa sent because of their chat."""
+    """Erasing a customer also erases the survey email, with their name and address, that followed their chat."""
     tenant = Tenant(server, SURVEY_BY_EMAIL)
     surveyed(
         tenant,

@@ -98,6 +98,10 @@ async fn redact(
     let unknown = || Problem::not_found("unknown_entry", format!("the conversation has no entry {seq}"));
     let (entry, slot) = found.ok_or_else(unknown)?;
     let (mut command, removed) = redaction(identity, view, (&entry, slot), substrings)?;
+    if !removes_author && matches!(&entry.kind, EntryKind::File { name, .. } if name == ORIGINAL_EMAIL) {
+        let detail = "redact the email's message instead, or delete this file";
+        return Err(Problem::unprocessable("invalid_value", detail));
+    }
     // An emailed transcript contains only the entries that the customer can see.
     let is_public = entry.kind.for_customer();
     let mut copies = Vec::new();
@@ -174,10 +178,9 @@ fn content(identity: &Identity, entry: &Entry, substrings: Option<&[String]>) ->
         EntryKind::File { .. } if substrings.is_some() => {
             return Err(invalid("a file can only be redacted as a whole"));
         }
-        // Its replacement would be visible to the customer, although the entry is not.
+        // A message in its place would be visible to the customer, although the entry is not.
         EntryKind::File { name, .. } if name == ORIGINAL_EMAIL => {
-            let detail = "redact the email's message instead, or delete this file";
-            return Err(Problem::unprocessable("invalid_value", detail));
+            (RedactedKind::Note(identity.principal()), Text::plain(name.as_str()))
         }
         EntryKind::File {
             name, private: true, ..

@@ -40,19 +40,12 @@ pub(crate) fn erase<'a>(
             let conversation = shared.view.conversation;
             let entries = stored_entries(state, by.tenant, conversation).await?;
             for entry in written_by(&entries, &shared.addresses) {
-                if let EntryKind::File { file, name, .. } = &entry.kind
-                    && name == ORIGINAL_EMAIL
-                {
-                    delete_file(state, by, *file).await?;
-                    replace_with_note(state, by, conversation, entry.seq).await?;
-                } else {
-                    // Each redaction can change the attributes.
-                    let view = state.view(by.tenant, conversation).await?;
-                    Box::pin(redact(state, by, &view, entry.seq, None, true))
-                        .await
-                        .map(drop)?;
-                    messages += 1;
-                }
+                // Each redaction can change the attributes.
+                let view = state.view(by.tenant, conversation).await?;
+                Box::pin(redact(state, by, &view, entry.seq, None, true))
+                    .await
+                    .map(drop)?;
+                messages += 1;
             }
             // The headers come last, because a retry finds some messages only through them.
             for entry in &entries {
@@ -152,25 +145,6 @@ fn written_by<'a>(entries: &'a [Entry], addresses: &BTreeSet<String>) -> Vec<&'a
         }
     }
     found
-}
-
-/// Replaces the entry of an email's original, which names its author, with a note that customers do not see either.
-async fn replace_with_note(
-    state: &AppState,
-    by: &Identity,
-    conversation: ConversationId,
-    seq: Seq,
-) -> Result<(), Problem> {
-    let Some((entry, expected)) = state
-        .query(by.tenant, query::EntryVersion { conversation, seq })
-        .await?
-    else {
-        return Ok(());
-    };
-    let (kind, body) = (RedactedKind::Note(by.principal()), Text::plain(PLACEHOLDER).into());
-    let redaction = Redaction::new(&entry, expected, kind, body, by.principal());
-    let command = Command::Redact(Box::new(redaction));
-    state.submit(by, RequestKey::own(), command).await.map(drop)
 }
 
 /// Removes the subject's addresses from the email entry `seq` and from the attributes, and deletes the original.

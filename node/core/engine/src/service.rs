@@ -45,6 +45,7 @@ pub mod resource_checks;
 pub mod scope;
 pub mod sign_in_policy;
 pub mod signed;
+pub mod subjects;
 pub mod tags;
 pub mod update;
 

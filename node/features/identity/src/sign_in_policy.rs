@@ -30,7 +30,7 @@ pub(crate) fn routes() -> OpenApiRouter<AppState> {
     get, path = "/v1/admin/tenants/{tenant}/sign-in-policy", tag = "tenants",
     params(("tenant" = String, Path, description = "The tenant ID (`ten_…`)")),
     responses((status = 200, body = SignInPolicy)),
-    extensions(("x-permission" = json!("security:write")))
+    extensions(("x-permission" = json!("security:write")), ("x-audit" = json!("none")))
 )]
 async fn get_sign_in_policy(
     State(state): State<AppState>,
@@ -57,7 +57,7 @@ async fn get_sign_in_policy(
     put, path = "/v1/admin/tenants/{tenant}/sign-in-policy", tag = "tenants", request_body = SignInPolicy,
     params(("tenant" = String, Path, description = "The tenant ID (`ten_…`)")),
     responses((status = 200, body = SignInPolicy)),
-    extensions(("x-permission" = json!("security:write")))
+    extensions(("x-permission" = json!("security:write")), ("x-audit" = json!("always: put_sign_in_policy")))
 )]
 async fn put_sign_in_policy(
     State(state): State<AppState>,

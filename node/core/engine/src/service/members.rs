@@ -13,10 +13,10 @@ use policy::resources::{CustomRole, Team};
 use protocol::access::{Identity, IdentityKind, Permission, Permissions, QueueScope, built_in_role};
 use routing::command::{Command, Value};
 use routing::ids::{AgentId, QueueId, TenantId};
+use routing::rejection::Rejection;
 use routing::settings::resources::{ResourceChange, ResourceId};
 use routing::settings::roles::{OWNER, ROLE_KIND, TEAM_KIND};
 use routing::settings::{ALL_QUEUES, AgentSettings};
-use routing::rejection::Rejection;
 use runtime::error::EngineError;
 use runtime::problem::Problem;
 

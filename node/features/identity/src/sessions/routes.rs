@@ -175,7 +175,7 @@ pub async fn issue_session_token(
 /// Returns 400 `session_required` if the caller's token does not belong to a session.
 #[utoipa::path(
     post, path = "/v1/session/activity", tag = "me", request_body = SessionActionRequest,
-    extensions(("x-permission" = json!("staff"))),
+    extensions(("x-permission" = json!("staff")), ("x-audit" = json!("none"))),
     responses((status = 204, description = "The activity was accepted."))
 )]
 pub async fn report_session_activity(

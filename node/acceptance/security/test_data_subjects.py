@@ -39,21 +39,21 @@ def surveyed(tenant, token, address, **attributes):
         return until("the survey is sent", lambda: tenant.server.smtp.text_to(address), 60)
 
 
-def ai_agent(server, approval, from_contact):
-    """Returns an AI agent with one tool, which its scripted model calls with the customer's message."""
-    respond = server.web.respond
+def ai_agent(web):
+    """Returns an AI agent whose scripted model calls its one tool with the customer's message."""
 
-    def scripted(path, query, body):
-        if not path.startswith("/scripted"):
-            return respond(path, query, body)
-        context = json.loads(json.loads(body)["messages"][1]["content"])
+    def scripted(request):
+        if request.path.startswith("/tool/"):
+            return {"status": "marker-from-the-tool"}
+        context = json.loads(request.json["messages"][1]["content"])
         step = {"action": "call", "name": "look", "with": {"order": context["conversation"][-1]["text"]}}
         for source in context.get("sources", []):
             step = {"action": "answer", "sources": [source["id"]], "text": "Done."}
-        return 200, {"choices": [{"message": {"content": json.dumps({"step": step})}}]}
+        return {"choices": [{"message": {"content": json.dumps({"step": step})}}]}
 
-    server.web.respond = scripted
-    return f"""
+    respond = web.respond
+    web.respond = lambda request: (scripted if request.path.startswith(("/scripted", "/tool/")) else respond)(request)
+    return """
 [[llm_provider]]
 name = "m"
 url = "$WEB/scripted"
@@ -61,10 +61,10 @@ model = "m"
 [[ai_tool]]
 name = "look"
 description = "Looks up an order."
-approval = "{approval}"
-confirmation = {{ en = "Go ahead with {{{{ order }}}}?" }}
-parameters = [{{ name = "order" }}, {{ name = "who", from_contact = "{from_contact}" }}]
-http = {{ url = "'$WEB/tool/' + arguments.order + '?who=' + arguments.who" }}
+approval = "read_only"
+confirmation = { en = "Go ahead with {{ order }}?" }
+parameters = [{ name = "order" }, { name = "who", from_contact = "id" }]
+http = { url = "'$WEB/tool/' + arguments.order + '?who=' + arguments.who" }
 [[ai_agent]]
 name = "robin"
 llm_provider = "m"
@@ -135,10 +135,7 @@ def test_erasure_reaches_replies_after_a_merge(server):
 
 def test_the_contact_export_has_ai_traces(server):
     """A contact's export has what an AI agent sent to other systems about them."""
-    tenant = Tenant(server, ai_agent(server, "read_only", "id"))
-    server.web.respond = lambda path, *more, respond=server.web.respond: (
-        (200, {"status": "marker-from-the-tool"}) if path == "/tool/teapot" else respond(path, *more)
-    )
+    tenant = Tenant(server, ai_agent(server.web))
     chat = tenant.start(tenant.customer("hana"), "teapot")
     until("the trace has the tool's result", lambda: "marker-from-the-tool" in tenant.get(chat, "/ai-trace").text, 60)
     assert "marker-from-the-tool" in server.call("GET", "/v1/contacts/hana/export", tenant.sue).require().text, (

@@ -148,7 +148,7 @@ struct PasswordResetConfirmation {
 /// `last_second_factor`. Without it, the password is set and the sign-in fails with 403 `passkey_required`.
 #[utoipa::path(
     post, path = "/v1/password-reset/confirm", tag = "accounts", request_body = PasswordResetConfirmation,
-    extensions(("x-permission" = json!("public")), ("x-audit" = json!("always: reset_password"))),
+    extensions(("x-permission" = json!("public")), ("x-audit" = json!("always: reset_password | remove_passkey"))),
     responses((status = 200, body = SignInOutcome))
 )]
 async fn confirm_password_reset(

@@ -194,3 +194,25 @@ def test_a_legal_hold_covers_a_reply_from_cc(server):
     tenant.close(thread)
     server.call("PUT", "/v1/contacts/email:okapi@example.org/hold", tenant.sue, {"reason": "Case 1"}).require()
     assert server.call("DELETE", f"/v1/conversations/{thread}", tenant.sue).status == 409
+
+
+def test_erasure_spares_the_emails_to_the_tenants_mailbox(server):
+    """Giving a contact the address of the tenant's mailbox does not extend their erasure to other customers' emails."""
+    tenant = Tenant(server)
+    tenant.email("ken@example.org", "Question", "hello", is_authentic=True, To=f"{tenant.mailbox}, ken@example.net")
+    tenant.close(tenant.start(tenant.customer("c7")))
+    change = {"add_addresses": [{"channel": "email", "address": tenant.mailbox}]}
+    server.call("PATCH", "/v1/contacts/c7", tenant.sue, change).require()
+    erased = server.call("DELETE", "/v1/contacts/c7", tenant.sue).require()
+    assert "email_headers" not in [removed["kind"] for removed in erased["receipt"]["removed"]]
+
+
+def test_an_export_omits_the_replies_to_a_copy(server):
+    """A customer who names somebody else's address gets the survey email, but not that person's reply."""
+    tenant = Tenant(server, SURVEY_BY_EMAIL)
+    surveyed(tenant, tenant.customer("c7", attributes={"email": "okapi@example.org"}), "okapi@example.org")
+    survey = tenant.conversations("email")[-1]
+    tenant.email("okapi@example.org", "Re: Survey", "okapi reply", to=tenant.reply_address(survey), is_authentic=True)
+    require("okapi reply" in tenant.transcript(survey), "the reply went elsewhere")
+    exported = server.call("GET", "/v1/contacts/c7/export", tenant.sue).require().text
+    assert "two questions" in exported and "okapi reply" not in exported

@@ -178,7 +178,14 @@ async fn export(state: &AppState, identity: &Identity, customer: String) -> Resu
     let (mut conversations, mut remaining) = (Vec::new(), TRANSCRIPTS_MAX_BYTES);
     for view in &views {
         commands::audit_view(&*state.backend, identity, view).await?;
-        conversations.push(export_conversation(state, identity, view, &mut remaining).await?);
+        let mut exported = export_conversation(state, identity, view, &mut remaining).await?;
+        if privacy::is_copy(view) && !customers.contains(&view.customer) {
+            // Only the copy is about the contact. Anybody can type an address, so the replies may be somebody else's.
+            exported.entries.truncate(1);
+            exported.files.clear();
+            exported.feedback.clear();
+        }
+        conversations.push(exported);
     }
     let events = export_events(state, identity.tenant, customers.clone(), &views, remaining).await?;
     let shared = shared_conversations(state, identity, &contact, &views).await?;

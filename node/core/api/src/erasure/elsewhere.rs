@@ -4,11 +4,13 @@
 
 use std::collections::BTreeSet;
 
+use engine::executor::list_resources;
 use engine::query::customers::Profile;
 use engine::service::privacy::{self, SharedConversation, Subject};
 use engine::service::subjects::{ErasureReceipt, KeptReason};
 use engine::store::appearances::Appearance;
 use engine::{AppState, query};
+use policy::resources::{ChannelAccount, Resource};
 use protocol::access::Identity;
 use routing::event::ConversationView;
 use routing::ids::{ConversationId, CustomerId};
@@ -33,7 +35,7 @@ pub(super) async fn shared_conversations(
     subject: &Subject,
     receipt: &mut ErasureReceipt,
 ) -> Result<Vec<SharedConversation>, Problem> {
-    let (tenant, contact) = (by.tenant, &subject.contact);
+    let (tenant, contact) = (by.tenant, &without_mailboxes(state, by, &subject.contact).await?);
     let ways = [Appearance::Author, Appearance::Header];
     let found = privacy::shared_with(state, tenant, contact, &subject.conversations, &ways).await?;
     let ways = [Appearance::Author, Appearance::Header, Appearance::Typed];
@@ -47,12 +49,11 @@ pub(super) async fn shared_conversations(
         let Some(view) = read(state, by, id, receipt).await? else {
             continue;
         };
-        let hold = query::IsHeld(vec![HoldTarget::Conversation(id)]);
         if is_customers_address(state, by, &view, &addresses).await? {
             unproven.insert(id);
         } else if !is_in_scope(by, &view) {
             receipt.keep(CONVERSATIONS, KeptReason::OutsideTeams, Some(id.to_string()));
-        } else if state.query(tenant, hold).await? {
+        } else if is_held(state, by, id).await? {
             receipt.keep(CONVERSATIONS, KeptReason::LegalHold, Some(id.to_string()));
         } else {
             shared.push(SharedConversation { view, addresses });
@@ -60,6 +61,29 @@ pub(super) async fn shared_conversations(
     }
     name_unproven(state, by, contact, unproven, receipt).await?;
     Ok(shared)
+}
+
+/// Returns `contact` without the addresses of the tenant's own mailboxes. Staff can give one to a contact, whose erasure
+/// would then delete the originals of other customers' emails.
+async fn without_mailboxes(state: &AppState, by: &Identity, contact: &Profile) -> Result<Profile, Problem> {
+    let mut contact = contact.clone();
+    for stored in list_resources(&*state.backend, by.tenant, ChannelAccount::KIND).await? {
+        let Some(body) = stored.body else { continue };
+        let account: ChannelAccount = serde_json::from_str(&body).map_err(|_| Problem::internal())?;
+        let Some(mailbox) = account.email else { continue };
+        let addresses = &mut contact.addresses;
+        addresses.retain(|(_, address), _| !address.eq_ignore_ascii_case(&mailbox.address));
+    }
+    Ok(contact)
+}
+
+/// Returns whether a conversation or one of its copies is under a legal hold. A redaction changes the copies too.
+async fn is_held(state: &AppState, by: &Identity, id: ConversationId) -> Result<bool, Problem> {
+    let mut targets = vec![HoldTarget::Conversation(id)];
+    for derived in state.query(by.tenant, query::DerivedConversations(id)).await? {
+        targets.push(HoldTarget::Conversation(derived));
+    }
+    state.query(by.tenant, query::IsHeld(targets)).await
 }
 
 /// Returns a contact's addresses, verified or not, and those that they provided, in lowercase.

@@ -112,6 +112,22 @@ def test_a_staff_token_ends_with_the_sessions(server, reason):
     assert not works(token), "a new token brought the old one back"
 
 
+def test_deleting_the_staff_key_revokes_all_issued_tokens(server):
+    """The keys of all staff are listed as one, and deleting it ends everyone's tokens, as it did in release 1.0."""
+    tenant = Tenant(server)
+    paths = [f"/agents/{tenant.agents[name]}/token" for name in ("sue", "ann")]
+    tokens = [tenant.admin("POST", path, {"hours": 1})["token"] for path in paths]
+
+    def working():
+        return [server.call("GET", "/v1/session", token).ok for token in tokens]
+
+    require(all(working()), "a token never worked")
+    listed = [key["kid"] for key in tenant.admin("GET", "/keys")["keys"]]
+    assert [kid for kid in listed if kid.startswith("staff")] == [f"staff.{tenant.id}"]
+    tenant.admin("DELETE", f"/keys/staff.{tenant.id}").require()
+    assert within(3, lambda: not any(working()))
+
+
 def test_images_of_internal_articles_need_a_sign_in(server):
     """An image that only an internal article shows is served to the tenant's staff, and to nobody else."""
     tenant, other = Tenant(server), Tenant(server)

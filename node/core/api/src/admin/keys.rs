@@ -1,12 +1,14 @@
 //! Admin routes that manage a tenant's token signing keys. Key material can be uploaded but is never returned.
 
+use std::collections::BTreeMap;
+
 use axum::extract::State;
 use axum::http::StatusCode;
 use engine::http::caller::{Administrator, token_permissions};
 use engine::http::input::{JsonBody, PathParams, unknown_tenant};
 use engine::{AppState, Reply, routes};
 use protocol::access::QueueScope;
-use protocol::token::{KeyAlgorithm, KeyError, Role, TenantKey, check_key};
+use protocol::token::{KeyAlgorithm, KeyError, Role, STAFF_KEY_PURPOSE, TenantKey, check_key, is_personal_key};
 use routing::ids::TenantId;
 use runtime::problem::Problem;
 use serde::{Deserialize, Serialize};
@@ -45,6 +47,15 @@ pub struct SigningKeyList {
     pub keys: Vec<SigningKeyInfo>,
 }
 
+/// Returns the ID under which the API shows and deletes `key`. The personal keys of all staff count as one key.
+fn listed_id(tenant: TenantId, key: &TenantKey) -> String {
+    if is_personal_key(&key.kid) {
+        format!("{STAFF_KEY_PURPOSE}.{tenant}")
+    } else {
+        key.kid.clone()
+    }
+}
+
 /// Lists a tenant's token signing keys.
 ///
 /// Key material is never returned. The list comes from this node's copy of the cluster metadata, which can lag
@@ -67,12 +78,12 @@ pub async fn list(
     if !directory.tenants.contains_key(&tenant) {
         return Err(unknown_tenant());
     }
-    // A personal key is managed through its owner's sessions.
-    let listed = directory
+    let listed: BTreeMap<String, &TenantKey> = directory
         .keys_of(tenant)
-        .filter(|key| !protocol::token::is_personal_key(&key.kid));
-    let keys = listed.map(|key| SigningKeyInfo {
-        kid: key.kid.clone(),
+        .map(|key| (listed_id(tenant, key), key))
+        .collect();
+    let keys = listed.into_iter().map(|(kid, key)| SigningKeyInfo {
+        kid,
         algorithm: match key.algorithm {
             KeyAlgorithm::Hs256 => SigningAlgorithm::Hs256,
             KeyAlgorithm::EdDsa => SigningAlgorithm::EdDsa,
@@ -142,7 +153,8 @@ pub async fn put(
 
 /// Deletes a token signing key.
 ///
-/// Tokens that were signed with the key are no longer accepted.
+/// Tokens that were signed with the key are no longer accepted. Deleting `staff.ten_…` revokes the tokens that were
+/// issued for all staff.
 ///
 /// # Errors
 /// Returns `unknown_key` if the tenant has no key with this ID.
@@ -157,14 +169,23 @@ pub async fn remove(
     admin: Administrator,
     PathParams((tenant, kid)): PathParams<(TenantId, String)>,
 ) -> Result<StatusCode, Problem> {
+    // Another node may have just created a personal key.
+    state.backend.refresh_metadata().await?;
     let directory = state.backend.metadata();
-    if !directory.has_key(tenant, &kid) {
+    let stored_ids: Vec<String> = directory
+        .keys_of(tenant)
+        .filter(|key| listed_id(tenant, key) == kid)
+        .map(|key| key.kid.clone())
+        .collect();
+    if stored_ids.is_empty() {
         return Err(Problem::not_found(
             "unknown_key",
             format!("signing key `{kid}` was not found"),
         ));
     }
     state.audit_change(&admin.within(tenant), "remove_key", &kid).await?;
-    state.backend.remove_key(tenant, kid).await?;
+    for stored_id in stored_ids {
+        state.backend.remove_key(tenant, stored_id).await?;
+    }
     Ok(StatusCode::NO_CONTENT)
 }

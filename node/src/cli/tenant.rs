@@ -25,7 +25,7 @@ use policy::settings::{AgentBody, PolicyBody};
 use policy::tenant_file::{Existing, Named, Plan, TenantFile};
 use protocol::token::KeyAlgorithm;
 use routing::settings::AgentSettings;
-use routing::settings::roles::{ROLE_KIND, TEAM_KIND};
+use routing::settings::roles::{OWNER, ROLE_KIND, TEAM_KIND};
 use runtime::clock;
 
 /// The number of rows to request per page of a list endpoint.
@@ -667,7 +667,10 @@ fn within(what: &str, error: CliError) -> CliError {
 fn calls(tenant: TenantId, plan: &Plan) -> Vec<(String, Value, String)> {
     let base = format!("/v1/admin/tenants/{tenant}");
     let mut calls: Vec<(String, Value, String)> = Vec::new();
-    calls.extend(plan.agents.iter().map(|(agent, settings)| {
+    // Owners come first, so that a file can appoint a new owner and demote the only one.
+    let mut agents: Vec<_> = plan.agents.iter().collect();
+    agents.sort_by_key(|(_, settings)| settings.role != OWNER);
+    calls.extend(agents.into_iter().map(|(agent, settings)| {
         (
             // `check_routable` has already checked the combined effect of all changes.
             format!("{base}/agents/{agent}?force=true"),

@@ -198,6 +198,16 @@ export function PersonEditor({ person }: { person?: Person }) {
             <RoleField {...form.field("role")} />
           </FieldRow>
           <TeamsField label={t("people.teams")} {...form.field("teams")} />
+          {person?.settings.attributes?.all_queues === false && (
+            <Checkbox
+              isSelected={form.value.attributes?.all_queues !== true}
+              isDisabled={!form.canEdit}
+              onChange={(isOn) => form.patch({ attributes: { ...form.value.attributes, all_queues: !isOn } })}
+              description={t("people.keepLimit.hint")}
+            >
+              {t("people.keepLimit")}
+            </Checkbox>
+          )}
         </Card>
         <Card title={t("people.routing")}>
           <QueuesField

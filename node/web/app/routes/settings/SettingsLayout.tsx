@@ -16,10 +16,13 @@ export function SettingsLayout(): ReactElement {
   const match = useMatch({ strict: false });
   const area = match.pathname.startsWith("/automation") ? "automation" : "settings";
   const [id, ...segments] = ((match.params as { _splat?: string })._splat ?? "").split("/").filter(Boolean);
-  const { permissions } = useSession();
+  const { permissions, all_queues } = useSession();
   const navigate = useNavigate();
   const isPhone = useIsPhone();
-  const allowed = PAGES[area].filter(({ needs }) => needs.some((permission) => permissions.includes(permission)));
+  const allowed = PAGES[area]
+    .filter(({ needs }) => needs.some((permission) => permissions.includes(permission)))
+    // The block list names customers of all queues.
+    .filter((page) => all_queues || page.id !== "blocklist");
   const page = PAGES[area].find((page) => page.id === id);
   const first = !id && !isPhone && allowed[0]?.id;
   useEffect(() => {

@@ -28,6 +28,9 @@ pub struct SendingLimits {
 }
 
 impl SendingLimits {
+    /// The log version from which an account can have limits. Release 1.0 cannot read an account that sets them.
+    pub const SINCE: u16 = 2;
+
     /// Returns whether nothing is set.
     pub fn is_default(&self) -> bool {
         *self == Self::default()

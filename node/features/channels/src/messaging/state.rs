@@ -8,6 +8,7 @@ use policy::resources::{ChannelAccount, id_of};
 use protocol::channel_health::ChannelHealth;
 use routing::ids::TenantId;
 use routing::settings::resources::{CheckpointSlot, ResourceId};
+use runtime::error::EngineError;
 use runtime::problem::Problem;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
@@ -76,6 +77,15 @@ impl AccountStore {
         let slot = CheckpointSlot::Connection;
         let (state, _) = counters::read_slot(&*self.app.backend, self.tenant, &self.account, slot).await?;
         Ok(state)
+    }
+
+    /// Returns whether the tenant's shard has enabled log version `version`.
+    pub(crate) async fn has_log_version(&self, version: u16) -> Result<bool, Problem> {
+        match self.app.backend.require_version(self.tenant, version).await {
+            Ok(()) => Ok(true),
+            Err(EngineError::NotSwitchedOn { .. }) => Ok(false),
+            Err(error) => Err(error.into()),
+        }
     }
 
     /// Reads the leader's own replica, which needs no round trip.

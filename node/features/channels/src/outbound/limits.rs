@@ -59,6 +59,11 @@ impl SendingGuard {
         parts: usize,
         has_written: bool,
     ) -> Result<(), SendResult> {
+        // The defaults wait until an administrator can change them.
+        let is_enabled = store.has_log_version(SendingLimits::SINCE).await;
+        if !is_enabled.map_err(|_| SendResult::Retry("the log version could not be read".to_owned(), 0))? {
+            return Ok(());
+        }
         let number: &str = &message.to.address;
         if self.limits.blocks(number) || !(has_written || self.may_write_first(number)) {
             metrics::rate_limited("message_destinations");
@@ -130,6 +135,34 @@ mod tests {
         }
         let listed = guard(json!({"allowed_destinations": ["+44"]}));
         assert!(listed.may_write_first("+447700900123") && !listed.may_write_first("+12025550123"));
+    }
+
+    #[tokio::test]
+    async fn limits_can_be_set_and_apply_only_from_log_version_2() {
+        let rig = crate::tests::rig().await;
+        rig.with_pigeons().await;
+        let store = AccountStore::new(&rig.state, OWN_TENANT, "pigeon");
+        let (default, abroad) = (guard(json!({})), OutboundMessage::example("+447700900123", "hello"));
+        let account = |limits: Value| {
+            json!({"channel": "web_chat", "sending_limits": limits, "http": {
+                "secrets": {"key": "key"}, "country": "81",
+                "signature": {"header": "?key", "algorithm": "secret", "secret": "key"},
+                "receive": {"id": "event.id", "from": "event.from", "text": "event.text"},
+                "send": {"url": "'http://127.0.0.1/'", "body": "{'to': to, 'text': text}"},
+            }})
+        };
+        let capped = account(json!({"messages_per_day": 3}));
+
+        *rig.node.older_version.lock() = Some(1);
+        let refused = rig.resource("channel", "pigeon", capped.clone()).await;
+        assert_eq!(refused.problem(), (409, "feature_not_enabled"));
+        rig.resource("channel", "pigeon", account(json!({}))).await.ok();
+        assert_eq!(default.admit(&store, &abroad, 1, false).await, Ok(()));
+
+        *rig.node.older_version.lock() = None;
+        rig.resource("channel", "pigeon", capped).await.ok();
+        let result = default.admit(&store, &abroad, 1, false).await;
+        assert!(matches!(result, Err(SendResult::Rejected(_))), "{result:?}");
     }
 
     #[tokio::test]

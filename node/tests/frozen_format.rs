@@ -88,7 +88,6 @@ const ADDED: &[(&str, &str)] = &[
     ),
     ("routing::EntryKind.feature", "only a transaction writes it"),
     ("routing::FeedItem.Feature", "only a transaction writes it"),
-    ("routing::Operation.UnverifiedUpdate", "`AutomationCommand::since`"),
     ("routing::Rejection.LastOwner", "`LAST_OWNER_SINCE`"),
     ("routing::SlaMetric.periodic_update", "`SlaPolicy::since`"),
     ("routing::SlaMetric.team_time", "`SlaPolicy::since`"),

@@ -160,8 +160,11 @@ async fn only_raster_images_are_stored() {
     };
     assert_eq!(upload("<svg/>").await.problem(), (422, "invalid_value"));
     let stored = upload("GIF89a").await.ok();
-    let path = stored["path"].as_str().unwrap().splitn(4, '/').last().unwrap();
-    assert_eq!(get(&site, path).await.header("content-type"), Some("image/gif"));
+    let (url, token) = (stored["path"].as_str().unwrap(), testing::agent("aiko"));
+    let as_staff = || TestNode::send(&site, TestNode::request("GET", url, Some(token.as_str()), None));
+    assert_eq!(as_staff().await.header("content-type"), Some("image/gif"));
+    let path = url.splitn(4, '/').last().unwrap();
+    assert_eq!(get(&site, path).await.status, 404, "no public article shows it");
     admin(&node, "DELETE", &format!("knowledge/{path}"), None).await.ok();
-    assert_eq!(get(&site, path).await.status, 404);
+    assert_eq!(as_staff().await.status, 404);
 }

@@ -88,7 +88,7 @@ async fn subscription(State(state): State<AppState>, Caller(identity): Caller) -
 #[utoipa::path(
     post, path = "/v1/workforce/me/calendar", tag = "workforce", request_body = NewShiftCalendar,
     responses((status = 200, body = ShiftCalendar)),
-    extensions(("x-permission" = json!("conversations:handle")), ("x-audit" = json!("request: create_calendar_link")))
+    extensions(("x-permission" = json!("conversations:handle")), ("x-audit" = json!("always: create_calendar_link")))
 )]
 async fn subscribe(
     State(state): State<AppState>,
@@ -96,6 +96,7 @@ async fn subscribe(
     JsonBody(body): JsonBody<NewShiftCalendar>,
 ) -> Reply<ShiftCalendar> {
     let (tenant, agent, secret) = (identity.tenant, own_agent(&identity)?, random_secret());
+    state.audit_change(&identity, "create_calendar_link", agent).await?;
     let stored = Subscription {
         secret_hash: hash_token(&secret),
         language: body.language,

@@ -61,7 +61,9 @@ fn operations(conversation: &str, epoch: u64) -> Vec<(String, String, Option<Val
             let body = (!operation["requestBody"].is_null()).then(|| body_for(path, epoch));
             found.push((
                 method.to_uppercase(),
-                path.replace("{conversation}", conversation).replace("{seq}", "1"),
+                path.replace("{conversation}", conversation)
+                    .replace("{seq}", "1")
+                    .replace("{agent}", &BERT.to_string()),
                 body,
             ));
         }

@@ -6,6 +6,8 @@ use engine::query;
 use protocol::access::Audit;
 use protocol::frames::ClientFrame;
 use protocol::limits::PAGE_MAX;
+use routing::command::{Command, PresenceChange};
+use routing::ids::AgentId;
 use serde_json::{Map, Value};
 use testing::{API_KEY, OWN_TENANT, TestNode};
 
@@ -138,6 +140,9 @@ async fn a_successful_frame_leaves_the_declared_action() {
     let mut proven = BTreeSet::new();
     for (person, (kind, declared)) in (1_000..).zip(ClientFrame::AUDITS) {
         let owner = add_person(rig, OWN_TENANT, person, "owner", None).await;
+        // Only someone who is signed in can join a conversation.
+        let (agent, presence) = (AgentId(person), PresenceChange::Available);
+        rig.run(OWN_TENANT, Command::SignIn { agent, presence });
         let mut connection = TestConnection::open(rig, &owner.bearer).await.unwrap();
         let last = last_record(rig).await;
         let exchange = connection.send(frame_for(kind, &subject.conversation, None)).await;

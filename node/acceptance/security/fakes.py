@@ -1,10 +1,20 @@
 """Fake external services that record what they receive."""
 
+import json
 import subprocess
 import threading
 from functools import cached_property
 
 from harness import FakeServer, Reply, base64url, jwt, run
+
+
+def scripted_step(request):
+    """Makes an AI agent call its tool `look` with the customer's last message as `order`, and then answer."""
+    context = json.loads(request.json["messages"][1]["content"])
+    step = {"action": "call", "name": "look", "with": {"order": context["conversation"][-1]["text"]}}
+    for source in context.get("sources", []):
+        step = {"action": "answer", "sources": [source["id"]], "text": "Done."}
+    return {"choices": [{"message": {"content": json.dumps({"step": step})}}]}
 
 
 class WebServices(FakeServer):
@@ -60,6 +70,10 @@ class WebServices(FakeServer):
                 return {"orders": [f"order of {request.query.get('email', '')}"]}
             case ["bot", *_]:
                 return {"say": ["The bot answers."]}
+            case ["tool", *_]:
+                return {"status": "marker-from-the-tool"}
+            case ["scripted", *_]:
+                return scripted_step(request)
             case [*_, "chat", "completions"]:
                 return {"choices": [{"message": {"content": '{"intent": "billing"}'}}]}
             case ["idp", ".well-known", "openid-configuration"]:

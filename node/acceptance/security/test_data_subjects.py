@@ -1,7 +1,5 @@
 """Whether erasure, legal holds and exports reach everything that is about a person."""
 
-import json
-
 from harness import require, until
 from security.server import Tenant
 
@@ -39,21 +37,7 @@ def surveyed(tenant, token, address, **attributes):
         return until("the survey is sent", lambda: tenant.server.smtp.text_to(address), 60)
 
 
-def ai_agent(web):
-    """Returns an AI agent whose scripted model calls its one tool with the customer's message."""
-
-    def scripted(request):
-        if request.path.startswith("/tool/"):
-            return {"status": "marker-from-the-tool"}
-        context = json.loads(request.json["messages"][1]["content"])
-        step = {"action": "call", "name": "look", "with": {"order": context["conversation"][-1]["text"]}}
-        for source in context.get("sources", []):
-            step = {"action": "answer", "sources": [source["id"]], "text": "Done."}
-        return {"choices": [{"message": {"content": json.dumps({"step": step})}}]}
-
-    respond = web.respond
-    web.respond = lambda request: (scripted if request.path.startswith(("/scripted", "/tool/")) else respond)(request)
-    return """
+AI_AGENT = """
 [[llm_provider]]
 name = "m"
 url = "$WEB/scripted"
@@ -135,7 +119,7 @@ def test_erasure_reaches_replies_after_a_merge(server):
 
 def test_the_contact_export_has_ai_traces(server):
     """A contact's export has what an AI agent sent to other systems about them."""
-    tenant = Tenant(server, ai_agent(server.web))
+    tenant = Tenant(server, AI_AGENT)
     chat = tenant.start(tenant.customer("hana"), "teapot")
     until("the trace has the tool's result", lambda: "marker-from-the-tool" in tenant.get(chat, "/ai-trace").text, 60)
     assert "marker-from-the-tool" in server.call("GET", "/v1/contacts/hana/export", tenant.sue).require().text, (

@@ -1,7 +1,5 @@
 """A value that a rule derives is as trusted as its weakest source."""
 
-import json
-
 import pytest
 
 from harness import until
@@ -36,24 +34,6 @@ actions = [{ type = "set_field", field = "account", value = "TEMPLATE" }]
 """
 
 
-@pytest.fixture
-def scripted_model(server, monkeypatch):
-    """Makes the model call the tool with the customer's last message as `order`, and then answer."""
-    respond = server.web.respond
-
-    def scripted(request):
-        if not request.path.startswith("/scripted"):
-            return respond(request)
-        context = json.loads(json.loads(request.body)["messages"][1]["content"])
-        step = {"action": "call", "name": "look", "with": {"order": context["conversation"][-1]["text"]}}
-        for source in context.get("sources", []):
-            step = {"action": "answer", "sources": [source["id"]], "text": "Done."}
-        return {"choices": [{"message": {"content": json.dumps({"step": step})}}]}
-
-    monkeypatch.setattr(server.web, "respond", scripted)
-
-
-@pytest.mark.usefixtures("scripted_model")
 @pytest.mark.parametrize(
     ("order", "template", "is_verified"),
     [

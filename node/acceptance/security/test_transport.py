@@ -11,7 +11,9 @@ from harness import CommandError, Node, request, responds, run, until
 def test_an_https_site_sends_hsts(server):
     """With an HTTPS `auth.public_url`, pages and errors tell browsers to use only HTTPS."""
     for path in ("/sign-in", "/v1/me", "/no/such/page"):
-        assert request("GET", server.api_url + path).headers["strict-transport-security"] == "max-age=31536000", path
+        assert request("GET", server.node.api_url + path).headers["strict-transport-security"] == "max-age=31536000", (
+            path
+        )
 
 
 def test_a_plain_site_sends_no_hsts(server):

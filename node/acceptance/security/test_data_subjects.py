@@ -140,7 +140,7 @@ def test_erasure_names_the_chats_with_a_typed_address(server):
 
 
 def test_erasing_a_visitor_spares_the_owner_of_a_typed_address(server):
-    """A visitor cannot have somebody's messages erased by typing their address."""
+    """A visitor cannot have someone's messages erased by typing their address."""
     tenant = Tenant(server)
     thread = thread_with_a_reply_from_cc(tenant)
     chat = tenant.start(tenant.visitor(), email="okapi@example.org")
@@ -192,7 +192,7 @@ def test_erasure_spares_the_emails_to_the_tenants_mailbox(server):
 
 
 def test_an_export_omits_the_replies_to_a_copy(server):
-    """A customer who names somebody else's address gets the survey email, but not that person's reply."""
+    """A customer who names someone else's address gets the survey email, but not that person's reply."""
     tenant = Tenant(server, SURVEY_BY_EMAIL)
     surveyed(tenant, tenant.customer("c7", attributes={"email": "okapi@example.org"}), "okapi@example.org")
     survey = tenant.conversations("email")[-1]

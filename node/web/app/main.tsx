@@ -4,7 +4,7 @@ import { RouterProvider } from "@tanstack/react-router";
 import { StrictMode } from "react";
 import * as Aria from "react-aria-components";
 import { createRoot } from "react-dom/client";
-import { authorizeArticleImages, queryClient } from "@/data";
+import { queryClient } from "@/data";
 import { language, locale } from "@/i18n";
 import { followLink, setRouter } from "@/navigation/links";
 import { watchPreferences } from "@/navigation/preferences";
@@ -13,7 +13,6 @@ import { router } from "./router";
 
 document.documentElement.lang = language;
 watchPreferences();
-authorizeArticleImages();
 setRouter(router);
 
 createRoot(document.getElementById("root") as HTMLElement).render(

@@ -19,14 +19,14 @@ export function CompaniesPage() {
   const canWrite = useCanInAllQueues("contacts:write");
   const isPhone = useIsPhone();
   const count = query.data?.pages[0]?.total;
-  const title = t("contacts.companies");
+  const title = t("directory.companies");
   usePageTitle(title);
   useCommands(
     [
       {
         id: "companies.new",
         group: title,
-        label: t("contacts.company.new"),
+        label: t("directory.company.new"),
         icon: Plus,
         shortcut: "n",
         run: () => setCreating(true),
@@ -45,31 +45,31 @@ export function CompaniesPage() {
             <Link to="/companies/$id" params={{ id: company }}>
               {name}
             </Link>
-            {isPhone && <p>{t("contacts.count", { count: contacts ?? 0 })}</p>}
+            {isPhone && <p>{t("directory.count", { count: contacts ?? 0 })}</p>}
           </div>
         </div>
       ),
     },
-    { label: t("contacts.company.domains"), cell: ({ domains }) => domains.join(", ") },
-    { label: t("contacts.title"), width: "104px", cell: ({ contacts }) => formatNumber(contacts ?? 0) },
+    { label: t("directory.company.domains"), cell: ({ domains }) => domains.join(", ") },
+    { label: t("directory.title"), width: "104px", cell: ({ contacts }) => formatNumber(contacts ?? 0) },
     { label: t("contacts.field.notes"), cell: ({ notes }) => notes },
-    { label: t("contacts.updated"), width: "144px", cell: ({ changed_at_ms }) => <RelativeTime at={changed_at_ms} /> },
+    { label: t("directory.updated"), width: "144px", cell: ({ changed_at_ms }) => <RelativeTime at={changed_at_ms} /> },
   ];
   return (
     <div className={styles.page}>
       <PageHeader title={title}>
         {canWrite && (
           <Button variant="primary" icon={Plus} onPress={() => setCreating(true)}>
-            {t("contacts.company.new")}
+            {t("directory.company.new")}
           </Button>
         )}
       </PageHeader>
       <ListToolbar
-        label={t("contacts.company.search")}
-        placeholder={t("contacts.company.searchHint")}
+        label={t("directory.company.search")}
+        placeholder={t("directory.company.searchHint")}
         text={text}
         onSearch={(q) => navigate({ to: "/companies", search: { q }, replace: true })}
-        count={count == null ? undefined : t("contacts.company.count", { count })}
+        count={count == null ? undefined : t("directory.company.count", { count })}
       />
       <VirtualTable
         label={title}
@@ -79,12 +79,12 @@ export function CompaniesPage() {
         columns={columns}
         empty={
           text ? (
-            <EmptyState icon={SearchX} title={t("contacts.noMatches", { text })} />
+            <EmptyState icon={SearchX} title={t("directory.noMatches", { text })} />
           ) : (
             <EmptyState
               icon={Building2}
-              title={t("contacts.company.empty")}
-              description={t("contacts.company.emptyHint")}
+              title={t("directory.company.empty")}
+              description={t("directory.company.emptyHint")}
             />
           )
         }

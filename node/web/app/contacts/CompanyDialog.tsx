@@ -38,7 +38,7 @@ export function CompanyDialog({ company, onSaved, onClose }: CompanyDialogProps)
 
   return (
     <FormDialog
-      title={t(company ? "contacts.company.edit" : "contacts.company.new")}
+      title={t(company ? "directory.company.edit" : "directory.company.new")}
       submitLabel={t(company ? "common.save" : "common.create")}
       onSubmit={save}
       onClose={onClose}
@@ -53,8 +53,8 @@ export function CompanyDialog({ company, onSaved, onClose }: CompanyDialogProps)
         autoComplete="off"
       />
       <TextField
-        label={t("contacts.company.domains")}
-        description={t("contacts.company.domainsHint")}
+        label={t("directory.company.domains")}
+        description={t("directory.company.domainsHint")}
         placeholder="example.com, example.org"
         value={domains ?? company?.domains.join(", ") ?? ""}
         onChange={setDomains}

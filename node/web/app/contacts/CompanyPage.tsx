@@ -47,7 +47,7 @@ export function CompanyPage() {
 
 /** Moves a contact to a company. An empty ID also keeps their email domain from choosing one. */
 function move(contact: Contact, company: string) {
-  const message = t(company ? "contacts.company.added" : "contacts.company.removed", { name: contactName(contact) });
+  const message = t(company ? "directory.company.added" : "directory.company.removed", { name: contactName(contact) });
   const before = contact.fields.company_id ?? null;
   return withUndo(message, (isDone) =>
     updateContact(contact.customer, { fields: { company_id: isDone ? company : before } }),
@@ -64,7 +64,7 @@ function Content({ company: { company, name, domains, notes } }: { company: Comp
     <IconButton
       icon={UserMinus}
       size="sm"
-      label={t("contacts.company.remove", { name: contactName(contact) })}
+      label={t("directory.company.remove", { name: contactName(contact) })}
       onPress={() => move(contact, "").catch(showError)}
     />
   );
@@ -76,10 +76,10 @@ function Content({ company: { company, name, domains, notes } }: { company: Comp
             <Avatar name={name} kind="company" size="lg" />
             <div className={styles.grow}>
               <h2 className={styles.name}>{name}</h2>
-              {count !== undefined && <p className={styles.muted}>{t("contacts.count", { count })}</p>}
+              {count !== undefined && <p className={styles.muted}>{t("directory.count", { count })}</p>}
             </div>
           </div>
-          <ul aria-label={t("contacts.company.domains")} className={styles.facts}>
+          <ul aria-label={t("directory.company.domains")} className={styles.facts}>
             {domains.map((domain) => (
               <li key={domain}>
                 <AtSign size={14} className={styles.icon} />
@@ -103,15 +103,15 @@ function Content({ company: { company, name, domains, notes } }: { company: Comp
         }
       >
         <TabList aria-label={name} className={styles.tabList}>
-          <Tab id="contacts">{t("contacts.title")}</Tab>
-          <Tab id="conversations">{t("contacts.conversations")}</Tab>
+          <Tab id="contacts">{t("directory.title")}</Tab>
+          <Tab id="conversations">{t("directory.conversations")}</Tab>
         </TabList>
         <TabPanel id="contacts" className={styles.tabs}>
           <ContactTable
             query={members}
             action={canWrite ? removeButton : undefined}
             empty={
-              <EmptyState icon={Users} title={t("contacts.empty")} description={t("contacts.company.noMembers")} />
+              <EmptyState icon={Users} title={t("directory.empty")} description={t("directory.company.noMembers")} />
             }
           />
         </TabPanel>
@@ -136,7 +136,7 @@ function Actions({ company }: { company: Company }) {
     await unwrap(api.DELETE("/v1/companies/{company}", { params: { path } }));
     await navigate({ to: "/companies", replace: true });
     resetContacts();
-    toast.success(t("contacts.company.deleted"));
+    toast.success(t("directory.company.deleted"));
   }
   return (
     <>
@@ -148,25 +148,25 @@ function Actions({ company }: { company: Company }) {
           <Button
             variant="primary"
             icon={UserPlus}
-            aria-label={t("contacts.company.add")}
+            aria-label={t("directory.company.add")}
             onPress={() => setDialog("add")}
           >
-            {!isPhone && t("contacts.company.add")}
+            {!isPhone && t("directory.company.add")}
           </Button>
         </>
       )}
       {(canExport || canDelete) && (
         <MenuTrigger>
-          <IconButton icon={Ellipsis} label={t("contacts.moreActions")} />
+          <IconButton icon={Ellipsis} label={t("directory.moreActions")} />
           <Menu placement="bottom end">
             {canExport && (
               <MenuItem icon={Download} onAction={() => exportContacts(path).catch(showError)}>
-                {t("contacts.company.export")}
+                {t("directory.company.export")}
               </MenuItem>
             )}
             {canDelete && (
               <MenuItem icon={Trash2} isDanger onAction={() => setDialog("delete")}>
-                {t("contacts.company.delete")}
+                {t("directory.company.delete")}
               </MenuItem>
             )}
           </Menu>
@@ -175,14 +175,14 @@ function Actions({ company }: { company: Company }) {
       {dialog === "edit" && <CompanyDialog company={company} onClose={close} />}
       {dialog === "add" && <AddMemberDialog company={company.company} onClose={close} />}
       <ConfirmDialog
-        title={t("contacts.company.deleteTitle", { name: company.name })}
+        title={t("directory.company.deleteTitle", { name: company.name })}
         confirmLabel={t("common.delete")}
         isDanger
         isOpen={dialog === "delete"}
         onOpenChange={close}
         onConfirm={remove}
       >
-        {t("contacts.company.deleteDescription")}
+        {t("directory.company.deleteDescription")}
       </ConfirmDialog>
     </>
   );
@@ -192,7 +192,7 @@ function AddMemberDialog({ company, onClose }: { company: string; onClose: () =>
   const [contact, setContact] = useState<Contact>();
   return (
     <FormDialog
-      title={t("contacts.company.add")}
+      title={t("directory.company.add")}
       submitLabel={t("common.add")}
       isDisabled={!contact}
       onSubmit={async () => contact && move(contact, company)}
@@ -200,7 +200,7 @@ function AddMemberDialog({ company, onClose }: { company: string; onClose: () =>
     >
       <ContactPicker label={t("contacts.contact")} value={contact} onChange={setContact} autoFocus />
       {contact?.company && contact.company.company !== company && (
-        <Banner tone="info">{t("contacts.company.moves", { name: contact.company.name })}</Banner>
+        <Banner tone="info">{t("directory.company.moves", { name: contact.company.name })}</Banner>
       )}
     </FormDialog>
   );

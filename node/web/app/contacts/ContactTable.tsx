@@ -66,11 +66,11 @@ export function ContactTable({ query, showsCompany, action, empty }: ContactTabl
     width: "144px",
     cell: ({ last_conversation_at_ms: at }) => at && <RelativeTime at={at} />,
   });
-  if (action) columns.push({ label: t("contacts.actions"), width: "80px", cell: action });
+  if (action) columns.push({ label: t("directory.actions"), width: "80px", cell: action });
   const rows = query.data?.pages.flatMap((page) => page.customers) ?? [];
   return (
     <VirtualTable
-      label={t("contacts.title")}
+      label={t("directory.title")}
       query={query}
       rows={rows}
       rowKey={({ customer }) => customer}

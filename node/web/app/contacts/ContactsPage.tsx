@@ -39,19 +39,19 @@ export function ContactsPage() {
   const isPhone = useIsPhone();
   const count = query.data?.pages[0]?.total;
 
-  const group = t("contacts.title");
+  const group = t("directory.title");
   const actions = [
     canImport && {
-      id: "contacts.import",
+      id: "directory.import",
       group,
-      label: t("contacts.import"),
+      label: t("directory.import"),
       icon: Upload,
       run: () => setDialog("import"),
     },
     canExport && {
-      id: "contacts.export",
+      id: "directory.export",
       group,
-      label: t(text ? "contacts.export.results" : "contacts.export"),
+      label: t(text ? "directory.export.results" : "directory.export"),
       icon: Download,
       run: () => exportContacts({ text: prefixQuery(text) }).catch(showError),
     },
@@ -66,14 +66,14 @@ export function ContactsPage() {
   const empty = text ? (
     <EmptyState
       icon={SearchX}
-      title={t("contacts.noMatches", { text })}
-      description={t(seesAll ? "contacts.noMatchesHint" : "contacts.scopeHint")}
+      title={t("directory.noMatches", { text })}
+      description={t(seesAll ? "directory.noMatchesHint" : "directory.scopeHint")}
     />
   ) : (
     <EmptyState
       icon={Users}
-      title={t("contacts.empty")}
-      description={t(seesAll ? "contacts.emptyHint" : "contacts.scopeHint")}
+      title={t("directory.empty")}
+      description={t(seesAll ? "directory.emptyHint" : "directory.scopeHint")}
       action={
         canImport && (
           <Button icon={Upload} onPress={() => setDialog("import")}>
@@ -88,7 +88,7 @@ export function ContactsPage() {
       <PageHeader title={group}>
         {isPhone && actions.length > 0 ? (
           <MenuTrigger>
-            <IconButton icon={Ellipsis} label={t("contacts.moreActions")} />
+            <IconButton icon={Ellipsis} label={t("directory.moreActions")} />
             <Menu>
               {actions.map(({ id, label, icon, run }) => (
                 <MenuItem key={id} id={id} icon={icon} onAction={run}>
@@ -111,11 +111,11 @@ export function ContactsPage() {
         )}
       </PageHeader>
       <ListToolbar
-        label={t("contacts.search")}
+        label={t("directory.search")}
         placeholder={t("contacts.searchHint")}
         text={text}
         onSearch={(q) => navigate({ to: "/contacts", search: { q }, replace: true })}
-        count={count === undefined ? undefined : t("contacts.count", { count })}
+        count={count === undefined ? undefined : t("directory.count", { count })}
       />
       <ContactTable query={query} showsCompany empty={empty} />
       {dialog === "new" && (

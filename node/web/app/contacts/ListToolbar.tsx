@@ -19,12 +19,12 @@ export function ListToolbar({ label, placeholder, text, onSearch, count }: ListT
   const [typed, setTyped] = useState<string>();
   return (
     <div className={styles.toolbar}>
-      <nav aria-label={t("contacts.lists")} className={styles.switch}>
+      <nav aria-label={t("directory.lists")} className={styles.switch}>
         <Link to="/contacts" activeOptions={{ includeSearch: false }}>
-          {t("contacts.people")}
+          {t("directory.people")}
         </Link>
         <Link to="/companies" activeOptions={{ includeSearch: false }}>
-          {t("contacts.companies")}
+          {t("directory.companies")}
         </Link>
       </nav>
       <SearchField

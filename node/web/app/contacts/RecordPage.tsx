@@ -30,7 +30,7 @@ export function RecordPage<Data>({ list, query, title, actions, children }: Reco
         <EmptyState
           icon={SearchX}
           title={t(`contacts.missing.${list}`)}
-          description={t("contacts.missingHint")}
+          description={t("directory.missingHint")}
           action={<LinkButton href={`/${list}`}>{back}</LinkButton>}
         />
       );

@@ -60,8 +60,8 @@ export function Timeline({ of }: { of: { customer: string } | { company: string 
     return (
       <EmptyState
         icon={MessagesSquare}
-        title={t("contacts.timeline.empty")}
-        description={t("contacts.timeline.emptyHint")}
+        title={t("directory.timeline.empty")}
+        description={t("directory.timeline.emptyHint")}
       />
     );
   }
@@ -97,7 +97,7 @@ function Item({ conversation, showsName }: { conversation: Conversation; showsNa
     `#${number}`,
     showsName && customerName(conversation),
     channelLabel(channel),
-    assignee_name && t("contacts.timeline.assignee", { name: assignee_name }),
+    assignee_name && t("directory.timeline.assignee", { name: assignee_name }),
   ];
   return (
     <li>
@@ -107,11 +107,13 @@ function Item({ conversation, showsName }: { conversation: Conversation; showsNa
       <Link href={`/conversations/${conversation.conversation}`} className={styles.item}>
         <span className={styles.title}>
           <span className="truncate">
-            {subject || describePreview(preview) || t("contacts.timeline.untitled", { channel: channelLabel(channel) })}
+            {subject ||
+              describePreview(preview) ||
+              t("directory.timeline.untitled", { channel: channelLabel(channel) })}
           </span>
           {status && <StatusBadge status={status} />}
         </span>
-        {isRestricted && t("contacts.timeline.restricted")}
+        {isRestricted && t("directory.timeline.restricted")}
         {subject && preview && <span className="truncate">{describePreview(preview)}</span>}
         <span className={styles.facts}>
           {facts.filter(Boolean).join(" · ")}

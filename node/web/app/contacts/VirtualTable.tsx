@@ -67,7 +67,7 @@ export function VirtualTable<Row>({ label, query, rows, rowKey, columns: allColu
     );
   return (
     <>
-      {first?.incomplete && <Banner tone="warning">{t("contacts.incomplete")}</Banner>}
+      {first?.incomplete && <Banner tone="warning">{t("directory.incomplete")}</Banner>}
       <div ref={scroller} className={styles.scroller}>
         {rows.length > 0 && (
           <table
@@ -111,7 +111,7 @@ export function VirtualTable<Row>({ label, query, rows, rowKey, columns: allColu
         )}
         {error && (
           <ErrorState
-            title={t("contacts.error.list")}
+            title={t("directory.error.list")}
             error={error}
             compact={rows.length > 0}
             onRetry={() => query.refetch()}

@@ -6,17 +6,17 @@ export type Erasure = Schemas["ErasureResponse"];
 function reasonText(reason: Schemas["KeptReason"], count: number): string | undefined {
   switch (reason) {
     case "unproven":
-      return t("contacts.erase.kept.unproven", { count });
+      return t("privacy.eraseContact.kept.unproven", { count });
     case "legal_hold":
-      return t("contacts.erase.kept.legalHold", { count });
+      return t("privacy.eraseContact.kept.legalHold", { count });
     case "outside_teams":
-      return t("contacts.erase.kept.outsideTeams", { count });
+      return t("privacy.eraseContact.kept.outsideTeams", { count });
     case "unreadable":
-      return t("contacts.erase.kept.unreadable", { count });
+      return t("privacy.eraseContact.kept.unreadable", { count });
     case "block":
-      return t("contacts.erase.kept.block", { count });
+      return t("privacy.eraseContact.kept.block", { count });
     case "do_not_call":
-      return t("contacts.erase.kept.doNotCall", { count });
+      return t("privacy.eraseContact.kept.doNotCall", { count });
     default:
       return undefined;
   }
@@ -26,7 +26,8 @@ function reasonText(reason: Schemas["KeptReason"], count: number): string | unde
 export function keptData({ receipt }: Erasure): { text: string; ids: string[] }[] {
   return receipt.kept.flatMap(({ kind, reason, count, ids }) => {
     const total = count ?? 0;
-    const text = kind === "contacts" ? t("contacts.erase.kept.contacts", { count: total }) : reasonText(reason, total);
+    const text =
+      kind === "contacts" ? t("privacy.eraseContact.kept.contacts", { count: total }) : reasonText(reason, total);
     return text ? [{ text, ids }] : [];
   });
 }

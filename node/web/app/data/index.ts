@@ -1,7 +1,6 @@
 export { ApiError, unwrap } from "@kaiwa/sdk";
 export { setTyping, useTyping, useViewers, type Viewer, type ViewerActivity } from "./activity";
 export { type AgentState, type Offer, onAgentFrame, useAgentState } from "./agent";
-export { authorizeArticleImages } from "./articleImages";
 export { api, apiFetch, apiUrl, postOnUnload, uploadFile } from "./client";
 export { command, findTargets, getConnection, onFrame, serverNow, useConnectionState } from "./connection";
 export {

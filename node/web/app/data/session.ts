@@ -56,6 +56,11 @@ async function connect(): Promise<void> {
   // A refusal is reported by `ended`, and `keepFresh` repeats the check after an outage.
   const verify = () => isLeaving || credential.renew().catch(() => {});
   credential.keepFresh();
+  // The module is left out of the first load. After another failure, an image keeps showing its alternative text.
+  const onError = ({ target }: Event) =>
+    target instanceof HTMLImageElement &&
+    import("./articleImages").then((module) => module.reloadWithToken(target)).catch(() => {});
+  addEventListener("error", onError, { capture: true });
   reportActivity();
   credential.ended.subscribe((error) => {
     refusal = error;

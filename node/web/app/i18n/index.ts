@@ -11,6 +11,7 @@ export const LAZY_CATALOGS = {
   account: { en: () => import("./en/account.json"), ja: () => import("./ja/account.json") },
   ai: { en: () => import("./en/ai.json"), ja: () => import("./ja/ai.json") },
   auth: { en: () => import("./en/auth.json"), ja: () => import("./ja/auth.json") },
+  directory: { en: () => import("./en/directory.json"), ja: () => import("./ja/directory.json") },
   dialer: { en: () => import("./en/dialer.json"), ja: () => import("./ja/dialer.json") },
   automation: { en: () => import("./en/automation.json"), ja: () => import("./ja/automation.json") },
   bots: { en: () => import("./en/bots.json"), ja: () => import("./ja/bots.json") },

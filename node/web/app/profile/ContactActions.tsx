@@ -43,20 +43,20 @@ export function ContactActions({ contact }: { contact: Contact }) {
   );
 
   function toggleBlock() {
-    const message = t(isBlocked ? "contacts.unblock.done" : "contacts.block.done", { name });
+    const message = t(isBlocked ? "directory.unblock.done" : "directory.block.done", { name });
     withUndo(message, (isDone) => setBlocked(customer, isDone !== isBlocked)).catch(showError);
   }
   async function erase() {
     const erasure = await unwrap(api.DELETE("/v1/contacts/{customer}", ofContact(customer)));
     await navigate({ to: "/contacts", replace: true });
     resetContacts();
-    toast.success(t("contacts.erase.done", { count: erasure.conversations }));
+    toast.success(t("privacy.eraseContact.done", { count: erasure.conversations }));
     for (const { text, ids } of keptData(erasure)) toast([text, ...ids.slice(0, 3)].join(" "));
   }
 
   const items = [
-    { isShown: canMessage && isPhone, label: t("contacts.message"), icon: SquarePen, run: () => setDialog("message") },
-    { isShown: useCan("contacts:merge"), label: t("contacts.merge"), icon: Merge, run: () => setDialog("merge") },
+    { isShown: canMessage && isPhone, label: t("directory.message"), icon: SquarePen, run: () => setDialog("message") },
+    { isShown: useCan("contacts:merge"), label: t("directory.merge"), icon: Merge, run: () => setDialog("merge") },
     {
       isShown: useCan("data:export"),
       label: t("contacts.export.one"),
@@ -65,13 +65,13 @@ export function ContactActions({ contact }: { contact: Contact }) {
     },
     {
       isShown: useCan("blocklist:write"),
-      label: t(isBlocked ? "contacts.unblock" : "contacts.block"),
+      label: t(isBlocked ? "directory.unblock" : "directory.block"),
       icon: Ban,
       run: toggleBlock,
     },
     {
       isShown: useCan("data:erase"),
-      label: t("contacts.erase"),
+      label: t("privacy.eraseContact"),
       icon: Trash2,
       isDanger: true,
       run: () => setDialog("erase"),
@@ -87,12 +87,12 @@ export function ContactActions({ contact }: { contact: Contact }) {
       )}
       {canMessage && !isPhone && (
         <Button variant="primary" icon={SquarePen} onPress={() => setDialog("message")}>
-          {t("contacts.message")}
+          {t("directory.message")}
         </Button>
       )}
       {items.length > 0 && (
         <MenuTrigger>
-          <IconButton icon={Ellipsis} label={t("contacts.moreActions")} />
+          <IconButton icon={Ellipsis} label={t("directory.moreActions")} />
           <Menu placement="bottom end">
             {items.map(({ label, icon, isDanger, run }) => (
               <MenuItem key={label} id={label} icon={icon} isDanger={isDanger} onAction={run}>
@@ -110,14 +110,14 @@ export function ContactActions({ contact }: { contact: Contact }) {
         </Isolated>
       )}
       <ConfirmDialog
-        title={t("contacts.erase.title", { name })}
-        confirmLabel={t("contacts.erase.confirm")}
+        title={t("privacy.eraseContact.title", { name })}
+        confirmLabel={t("privacy.eraseContact.confirm")}
         isDanger
         isOpen={dialog === "erase"}
         onOpenChange={close}
         onConfirm={erase}
       >
-        {t("contacts.erase.description")} {isBlocked && t("contacts.erase.blocked")}
+        {t("privacy.eraseContact.description")} {isBlocked && t("privacy.eraseContact.blocked")}
       </ConfirmDialog>
     </>
   );

@@ -48,14 +48,14 @@ export function ContactPage() {
                 </Property>
               )}
               {contact.changed_at_ms && (
-                <Property label={t("contacts.updated")}>
+                <Property label={t("directory.updated")}>
                   <RelativeTime at={contact.changed_at_ms} />
                 </Property>
               )}
             </Properties>
           </div>
-          <section aria-label={t("contacts.conversations")} className={styles.content}>
-            <h2>{t("contacts.conversations")}</h2>
+          <section aria-label={t("directory.conversations")} className={styles.content}>
+            <h2>{t("directory.conversations")}</h2>
             <Timeline of={{ customer: contact.customer }} />
           </section>
           {duplicate && (
@@ -73,26 +73,26 @@ function BlockNotice({ customer }: { customer: string }) {
   if (data?.blocked) {
     const action = canUnblock && (
       <Button size="sm" onPress={() => setBlocked(customer, false).catch(showError)}>
-        {t("contacts.unblock")}
+        {t("directory.unblock")}
       </Button>
     );
     return (
-      <Banner tone="danger" title={t("contacts.block.title")} action={action}>
-        {t("contacts.block.description")}
+      <Banner tone="danger" title={t("directory.block.title")} action={action}>
+        {t("directory.block.description")}
       </Banner>
     );
   }
   const addresses = data?.blocked_addresses.join(", ");
-  return addresses ? <Banner tone="warning">{t("contacts.block.addresses", { addresses })}</Banner> : null;
+  return addresses ? <Banner tone="warning">{t("directory.block.addresses", { addresses })}</Banner> : null;
 }
 
 function Merges({ contact }: { contact: Contact }) {
   const canMerge = useCan("contacts:merge");
   const unmerge = (other: string) =>
-    withUndo(t("contacts.unmerge.done"), (isDone) => setMerged(contact.customer, other, !isDone)).catch(showError);
+    withUndo(t("directory.unmerge.done"), (isDone) => setMerged(contact.customer, other, !isDone)).catch(showError);
   if (contact.merges.length === 0) return null;
   return (
-    <Section title={t("contacts.merge.list")}>
+    <Section title={t("directory.merge.list")}>
       <ul className={styles.merges}>
         {contact.merges.map(({ customer, name, address }) => (
           <li key={customer} className={styles.heading}>
@@ -102,7 +102,7 @@ function Merges({ contact }: { contact: Contact }) {
             </div>
             {canMerge && (
               <Button size="sm" onPress={() => unmerge(customer)}>
-                {t("contacts.unmerge")}
+                {t("directory.unmerge")}
               </Button>
             )}
           </li>

@@ -13,19 +13,25 @@ export const contactRoutes = [
     getParentRoute,
     path: "/contacts",
     validateSearch: listSearch,
-    component: lazyPage(() => withCatalogs(import("@/contacts/ContactsPage"), "contactImport"), "ContactsPage"),
+    component: lazyPage(
+      () => withCatalogs(import("@/contacts/ContactsPage"), "contactImport", "directory"),
+      "ContactsPage",
+    ),
   }),
   createRoute({
     getParentRoute,
     path: "/contacts/$id",
     remountDeps: ({ params }) => params,
-    component: lazyPage(() => withCatalogs(import("@/profile/ContactPage"), "insights"), "ContactPage"),
+    component: lazyPage(
+      () => withCatalogs(import("@/profile/ContactPage"), "insights", "privacy", "directory"),
+      "ContactPage",
+    ),
   }),
   createRoute({
     getParentRoute,
     path: "/companies",
     validateSearch: listSearch,
-    component: lazyPage(() => import("@/contacts/CompaniesPage"), "CompaniesPage"),
+    component: lazyPage(() => withCatalogs(import("@/contacts/CompaniesPage"), "directory"), "CompaniesPage"),
   }),
   createRoute({
     getParentRoute,
@@ -33,7 +39,7 @@ export const contactRoutes = [
     validateSearch: ({ tab }: Record<string, unknown>): { tab?: "conversations" } => ({
       tab: tab === "conversations" ? tab : undefined,
     }),
-    component: lazyPage(() => import("@/contacts/CompanyPage"), "CompanyPage"),
+    component: lazyPage(() => withCatalogs(import("@/contacts/CompanyPage"), "directory"), "CompanyPage"),
   }),
   createRoute({ getParentRoute, path: "/dialer", component: lazyPage(loadDialer, "DialerPage") }),
 ] as const;

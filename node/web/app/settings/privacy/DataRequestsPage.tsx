@@ -21,7 +21,7 @@ function Receipt({ erasure }: { erasure: Erasure }) {
       ))}
       <Actions>
         <Button icon={Download} onPress={download}>
-          {t("contacts.erase.receipt")}
+          {t("privacy.eraseContact.receipt")}
         </Button>
       </Actions>
     </>
@@ -50,17 +50,17 @@ function ContactRequest() {
     setErased(erasure);
     setCustomer("");
     resetContacts();
-    toast.success(t("contacts.erase.done", { count: erasure.conversations }));
+    toast.success(t("privacy.eraseContact.done", { count: erasure.conversations }));
   }
   const question = {
-    title: t("contacts.erase.title", { name }),
+    title: t("privacy.eraseContact.title", { name }),
     body: (
       <>
         <strong>{summary}</strong>
-        <p>{t("contacts.erase.description")}</p>
+        <p>{t("privacy.eraseContact.description")}</p>
       </>
     ),
-    confirmLabel: t("contacts.erase.confirm"),
+    confirmLabel: t("privacy.eraseContact.confirm"),
   };
   return (
     <Card title={t("privacy.request")} description={t("privacy.request.hint")}>
@@ -74,7 +74,7 @@ function ContactRequest() {
         )}
         {canErase && (
           <Button icon={Trash2} isDisabled={!customer} onPress={() => run(erase, { question })}>
-            {t("contacts.erase")}
+            {t("privacy.eraseContact")}
           </Button>
         )}
       </Actions>

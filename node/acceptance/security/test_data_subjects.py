@@ -195,7 +195,8 @@ def test_an_export_omits_the_replies_to_a_copy(server):
     """A customer who names someone else's address gets the survey email, but not that person's reply."""
     tenant = Tenant(server, SURVEY_BY_EMAIL)
     surveyed(tenant, tenant.customer("c7", attributes={"email": "okapi@example.org"}), "okapi@example.org")
-    survey = tenant.conversations("email")[-1]
+    before = server.call("GET", "/v1/contacts/c7/export", tenant.sue).require()["conversations"]
+    (survey,) = [one["conversation"]["conversation"] for one in before if one["conversation"]["channel"] == "email"]
     tenant.email("okapi@example.org", "Re: Survey", "okapi reply", to=tenant.reply_address(survey), is_authentic=True)
     require("okapi reply" in tenant.transcript(survey), "the reply went elsewhere")
     exported = server.call("GET", "/v1/contacts/c7/export", tenant.sue).require().text

@@ -1,13 +1,13 @@
 import react from "@vitejs/plugin-react";
 import { defineConfig } from "vite";
-import { addLicense, listChunks, omitUnusedLocales } from "./scripts/vite-plugins";
+import { addLicense, compileMessages, listChunks, omitUnusedLocales } from "./scripts/vite-plugins";
 
 /** The node that the development server forwards API requests to. */
 const node = process.env.KAIWA_URL ?? "http://127.0.0.1:7400";
 
 export default defineConfig({
   root: "app",
-  plugins: [react(), omitUnusedLocales(), listChunks(), addLicense("@radix-ui/colors")],
+  plugins: [react(), compileMessages(), omitUnusedLocales(), listChunks(), addLicense("@radix-ui/colors")],
   resolve: { tsconfigPaths: true },
   // The server replaces the placeholder in each response.
   html: { cspNonce: "__CSP_NONCE__" },

@@ -1,4 +1,5 @@
 import { readdirSync, readFileSync } from "node:fs";
+import { IntlMessageFormat } from "intl-messageformat";
 import type { Plugin } from "vite";
 
 const LANGUAGES = readdirSync(new URL("../app/i18n", import.meta.url)).filter((name) => /^[a-z]{2}$/.test(name));
@@ -7,6 +8,27 @@ const LANGUAGES = readdirSync(new URL("../app/i18n", import.meta.url)).filter((n
 export function omitUnusedLocales(): Plugin {
   const id = new RegExp(`/react-(aria|stately).*/intl/(.*/)?(?!${LANGUAGES.join("|")})[a-z]{2}-[A-Z]{2}\\.m?js$`);
   return { name: "omit-unused-locales", load: { filter: { id }, handler: () => "export default undefined" } };
+}
+
+/** Replaces each message that has arguments with its syntax tree, so that the bundle needs no ICU parser. */
+export function compileMessages(): Plugin {
+  const parser = "@formatjs/icu-messageformat-parser";
+  const compile = (_key: string, value: unknown) =>
+    typeof value === "string" && value.includes("{")
+      ? new IntlMessageFormat(value, "en", undefined, { ignoreTag: true }).getAst()
+      : value;
+  return {
+    name: "compile-messages",
+    apply: "build",
+    enforce: "pre",
+    config: () => ({
+      resolve: { alias: [{ find: new RegExp(`^${parser}$`), replacement: `${parser}/no-parser.js` }] },
+    }),
+    transform: {
+      filter: { id: /\/app\/i18n\/\w+\/\w+\.json$/ },
+      handler: (json) => ({ code: JSON.stringify(JSON.parse(json, compile)), map: null }),
+    },
+  };
 }
 
 /** Adds a package to `licenses.txt`. Vite omits those that only a style sheet imports. */

@@ -72,7 +72,8 @@ export const locale: string =
   browserLocales.find((tag) => languageOf(tag) === language && /^[a-z]{2}-[A-Z]{2}$/.test(tag)) ?? language;
 
 const { default: catalog } = await (language === "ja" ? import("./ja") : import("./en"));
-const messages = new Map<string, string>();
+/** The source of each message. A build replaces those that have arguments with their syntax tree. */
+const messages = new Map<string, ConstructorParameters<typeof IntlMessageFormat>[0]>();
 const formats = new Map<string, IntlMessageFormat>();
 
 function addMessages(area: string, entries: Record<string, string>): void {
@@ -97,9 +98,11 @@ export function isMessageKey(key: string): key is MessageKey {
 
 /** Formats an ICU message. Throws if `values` lacks one of its arguments. */
 export function t(key: MessageKey, values?: Record<string, PrimitiveType>): string {
+  const message = messages.get(key) ?? key;
+  if (typeof message === "string" && !message.includes("{")) return message;
   let format = formats.get(key);
   if (!format) {
-    format = new IntlMessageFormat(messages.get(key) ?? key, locale, undefined, { ignoreTag: true });
+    format = new IntlMessageFormat(message, locale, undefined, { ignoreTag: true });
     formats.set(key, format);
   }
   return format.format(values) as string;

@@ -88,6 +88,10 @@ fn root() -> PathBuf {
 }
 
 fn sources(under: &Path, found: &mut Vec<PathBuf>) {
+    files_with_extension("rs", under, found);
+}
+
+fn files_with_extension(wanted: &str, under: &Path, found: &mut Vec<PathBuf>) {
     for entry in fs::read_dir(under).into_iter().flatten().flatten() {
         let path = entry.path();
         if path.is_dir()
@@ -95,8 +99,8 @@ fn sources(under: &Path, found: &mut Vec<PathBuf>) {
                 .file_name()
                 .is_some_and(|name| name != "target" && name != "node_modules")
         {
-            sources(&path, found);
-        } else if path.extension().is_some_and(|extension| extension == "rs") {
+            files_with_extension(wanted, &path, found);
+        } else if path.extension().is_some_and(|extension| extension == wanted) {
             found.push(path);
         }
     }
@@ -383,6 +387,28 @@ fn every_crate_inherits_the_workspace_lints() {
             "{} lacks the shared lints",
             package.manifest_path
         );
+    }
+}
+
+/// Checks that each test that the threat model and the ASVS table name exists, so that a renamed or deleted test cannot
+/// leave a control without evidence.
+#[test]
+fn security_pages_name_existing_tests() {
+    let mut files = all_sources();
+    for part in ["node", "ops", "chaos-tests"] {
+        files_with_extension("py", &root().join(part), &mut files);
+    }
+    let code = String::from_iter(files.iter().map(|file| fs::read_to_string(file).unwrap()));
+    let definitions = ["fn ", "def "].into_iter().flat_map(|keyword| code.split(keyword));
+    let defined = BTreeSet::from_iter(definitions.filter_map(|rest| Some(rest.split_once('(')?.0)));
+    for page in ["threat-model", "asvs"] {
+        let text = fs::read_to_string(root().join(format!("docs/operators/{page}.md"))).expect("the page exists");
+        let cells = text.lines().filter_map(|row| row.strip_prefix('|')?.split('|').nth(2));
+        let mut named = Vec::from_iter(cells.flat_map(|cell| cell.split('`').skip(1).step_by(2)));
+        assert!(named.len() > 30, "the third column of {page} names no tests");
+        // A name with a dot is a setting.
+        named.retain(|name| !name.contains('.') && !defined.contains(name));
+        assert!(named.is_empty(), "{page} names missing tests: {named:?}");
     }
 }
 

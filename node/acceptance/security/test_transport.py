@@ -21,6 +21,13 @@ def test_a_plain_site_sends_no_hsts(server):
     assert "strict-transport-security" not in server.call("GET", "/sign-in").require().headers
 
 
+def test_responses_are_not_cached_or_sniffed_unless_their_route_allows_it(server):
+    """A route that sets no headers gets the safe ones, and the widget's script stays cacheable."""
+    headers = server.call("GET", "/openapi.json").require().headers
+    assert (headers["cache-control"], headers["x-content-type-options"]) == ("no-store", "nosniff")
+    assert "no-store" not in server.call("GET", "/widget.js").require().headers["cache-control"]
+
+
 def test_the_admin_port_serves_https(sandbox):
     """The command line reaches the admin port only over HTTPS, and only if it trusts the private authority."""
     authority, certificate, key = (sandbox.folder / name for name in ("ca.pem", "node.pem", "node.key"))

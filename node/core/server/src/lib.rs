@@ -180,7 +180,7 @@ pub fn run(config: NodeConfig, file: PathBuf, until: StopCondition) -> LocalBoxF
         });
         let shutdown = Shutdown::default();
         let [public, admin] = [public, admin].map(|router| router.layer(Extension(shutdown.clone())));
-        let public = with_hsts(public, &config.auth.public_url);
+        let public = with_security_headers(public, &config.auth.public_url);
         let api_listener = Listener::new(api_listener, https.clone()).on(&clients);
         let mut servers = [
             clients.requests().spawn(gateway::listener::serve(
@@ -407,19 +407,25 @@ fn routers(
     (state, public, admin)
 }
 
-/// Adds `Strict-Transport-Security` (RFC 6797) to every response if `public_url` is HTTPS. The URL decides, and not the
-/// listener, because a proxy may terminate TLS. Subdomains are left out, because they may belong to other services.
-fn with_hsts(router: Router, public_url: &str) -> Router {
-    if !public_url.starts_with("https://") {
-        return router;
-    }
-    router.layer(axum::middleware::map_response(|mut response: Response| async move {
-        let one_year = HeaderValue::from_static("max-age=31536000");
+/// Forbids caching and type sniffing of every response whose route does not decide otherwise.
+///
+/// Also adds `Strict-Transport-Security` (RFC 6797) if `public_url` is HTTPS. The URL decides, and not the listener,
+/// because a proxy may terminate TLS. Subdomains are left out, because they may belong to other services.
+fn with_security_headers(router: Router, public_url: &str) -> Router {
+    let is_https = public_url.starts_with("https://");
+    let add = move |mut response: Response| async move {
+        let mut default = |name: header::HeaderName, value| {
+            let headers = response.headers_mut();
+            headers.entry(name).or_insert(HeaderValue::from_static(value));
+        };
+        default(header::CACHE_CONTROL, "no-store");
+        default(header::X_CONTENT_TYPE_OPTIONS, "nosniff");
+        if is_https {
+            default(header::STRICT_TRANSPORT_SECURITY, "max-age=31536000");
+        }
         response
-            .headers_mut()
-            .insert(header::STRICT_TRANSPORT_SECURITY, one_year);
-        response
-    }))
+    };
+    router.layer(axum::middleware::map_response(add))
 }
 
 /// Opens a listening socket with a backlog large enough for many clients to reconnect at once.

@@ -23,6 +23,7 @@ use cluster::state_machine::{Applied, Batch, ShardId, SnapshotWriter, StateMachi
 use cluster::status::ClusterId;
 use parking_lot::RwLock;
 use protocol::access::RightsVersion;
+use protocol::login::SamlSettings;
 use protocol::token::{TenantKey, reserved_key};
 use routing::ids::{AgentId, TenantId};
 use routing::rejection::Rejection;
@@ -82,7 +83,7 @@ pub struct ClusterMetadata {
     pub nodes: BTreeMap<u64, String>,
     /// The IDs of draining nodes. Clients are not redirected to them.
     pub draining: BTreeSet<u64>,
-    /// The OpenID Connect settings of each tenant whose staff use single sign-on.
+    /// The settings of each tenant whose staff use single sign-on. A snapshot appends their SAML parts last, if there are any.
     pub logins: Logins,
     /// The provisioning data of agents: whether each is disabled, and the agent's ID in the identity provider. Agents
     /// with neither are omitted.
@@ -310,6 +311,20 @@ pub fn recovery_command(ended: Timeline, version: u16, at_ms: u64) -> Option<Byt
 }
 
 impl MetadataCommand {
+    /// Returns the command that stores a tenant's single sign-on settings. SAML needs log version 2.
+    pub fn put_login(tenant: TenantId, mut login: SsoConfig) -> Self {
+        match login.settings.saml.take() {
+            Some(saml) => Self::SignIn {
+                tenant,
+                command: SignInCommand::PutSamlLogin { login, saml },
+            },
+            None => Self::PutLogin {
+                tenant,
+                login: Some(login),
+            },
+        }
+    }
+
     fn decode(bytes: &[u8]) -> Result<Self, CodecError> {
         codec::decode(bytes, REQUEST_MAX_BYTES)
     }
@@ -736,7 +751,15 @@ impl StateMachine for MetadataStateMachine {
 
     fn snapshot(&mut self) -> SnapshotWriter {
         let (state, digest) = (self.own.clone(), self.digest);
+        let logins = state.logins.iter();
+        let saml: BTreeMap<TenantId, SamlSettings> = logins
+            .filter_map(|(tenant, login)| Some((*tenant, login.settings.saml.clone()?)))
+            .collect();
         Box::new(move |to| match state.restores == Restores::default() {
+            _ if !saml.is_empty() => {
+                let whole = (digest, &*state, &state.restores, &state.sign_in_policies, &saml);
+                to.write_all(&codec::encode(&whole))
+            }
             _ if !state.sign_in_policies.is_empty() => {
                 let whole = (digest, &*state, &state.restores, &state.sign_in_policies);
                 to.write_all(&codec::encode(&whole))
@@ -752,10 +775,18 @@ impl StateMachine for MetadataStateMachine {
         let decoded: Result<(u64, ClusterMetadata, Restores), _> = codec::decode(&bytes, usize::MAX >> 1)
             .map(|(digest, state): (u64, ClusterMetadata)| (digest, state, Restores::default()))
             .or_else(|_| codec::decode(&bytes, usize::MAX >> 1));
-        let (digest, state, restores, sign_in_policies) = decoded
+        let (digest, mut state, restores, sign_in_policies, saml) = decoded
             .map(|(digest, state, restores)| (digest, state, restores, BTreeMap::new()))
             .or_else(|_| codec::decode(&bytes, usize::MAX >> 1))
+            .map(|(digest, state, restores, policies)| {
+                let saml = BTreeMap::<TenantId, SamlSettings>::new();
+                (digest, state, restores, policies, saml)
+            })
+            .or_else(|_| codec::decode(&bytes, usize::MAX >> 1))
             .map_err(io::Error::other)?;
+        for (tenant, login) in &mut state.logins {
+            login.settings.saml = saml.get(tenant).cloned();
+        }
         self.digest = digest;
         self.show(ClusterMetadata {
             restores,

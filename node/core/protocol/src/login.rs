@@ -1,4 +1,4 @@
-//! Single sign-on (SSO) settings for a tenant's staff, using OpenID Connect.
+//! Single sign-on (SSO) settings for a tenant's staff, using OpenID Connect or SAML 2.0.
 
 use std::fmt;
 
@@ -12,18 +12,17 @@ pub const LOGIN_TEXT_MAX_BYTES: usize = 2_048;
 /// The maximum number of identity provider groups in the `agents` or `roles` list of the single sign-on settings.
 pub const GROUPS_MAX: usize = 100;
 
-/// A tenant's single sign-on (SSO) settings: the OpenID Connect provider and the groups that may sign in.
+/// A tenant's single sign-on (SSO) settings: the OpenID Connect or SAML provider and the groups that may sign in.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Login {
-    /// The provider's issuer URL, as it appears in ID tokens. It must serve `/.well-known/openid-configuration`.
-    #[schema(
-        max_length = 2048,
-        pattern = r"^(https://|http://(127\.0\.0\.1|localhost|\[::1\]):)",
-        example = "https://login.example"
-    )]
+    /// The provider's issuer URL, as it appears in ID tokens. It must serve `/.well-known/openid-configuration`,
+    /// over HTTPS unless it is on localhost. With `saml`, this is the provider's entity ID, and an empty string takes it
+    /// from the metadata.
+    #[schema(max_length = 2048, example = "https://login.example")]
     pub issuer: String,
-    /// The OAuth client ID under which kaiwa is registered with the provider.
+    /// The OAuth client ID under which kaiwa is registered with the provider. With `saml`, this is kaiwa's entity ID,
+    /// which assertions must name as their audience.
     #[schema(min_length = 1, max_length = 2048, example = "kaiwa")]
     pub client_id: String,
     /// The OAuth client secret. Omit it for a public client. It is never returned by the API.
@@ -68,6 +67,47 @@ pub struct Login {
     #[serde(default = "a_shift")]
     #[schema(minimum = 1, maximum = 168, default = 10)]
     pub session_hours: u16,
+    /// The settings of a SAML 2.0 provider, whose attributes then serve as claims. Omit it for OpenID Connect.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub saml: Option<SamlSettings>,
+}
+
+/// Where the metadata of a SAML 2.0 identity provider comes from. Set exactly one of `metadata_url` and `metadata_xml`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(default, deny_unknown_fields)]
+pub struct SamlSettings {
+    /// The HTTPS URL of the provider's metadata. It is read again regularly, so new certificates need no change here.
+    #[schema(min_length = 1, max_length = 2048)]
+    pub metadata_url: Option<String>,
+    /// The provider's metadata. Only its entity ID, sign-in URL and signing certificates are kept.
+    #[schema(min_length = 1, max_length = 262144)]
+    pub metadata_xml: Option<String>,
+    /// The text between groups, for a provider that sends all of them in one value.
+    #[schema(min_length = 1, max_length = 8, example = ",")]
+    pub groups_separator: Option<String>,
+    /// Identifies the certificates to which accounts are linked. kaiwa sets it, and ignores it in requests.
+    #[schema(max_length = 64)]
+    pub trust_id: Option<String>,
+}
+
+/// The released binary encoding of [`Login`], for `#[serde(with)]`. It cannot gain a field, so `saml` is stored apart.
+#[derive(Serialize, Deserialize)]
+#[serde(remote = "Login", rename = "Login")]
+pub struct StoredLogin {
+    issuer: String,
+    client_id: String,
+    client_secret: Option<String>,
+    agent_claim: String,
+    external_id_claim: Option<String>,
+    groups_claim: String,
+    agents: Vec<String>,
+    roles: Vec<GroupRole>,
+    default_role: String,
+    required: bool,
+    scim_token: Option<String>,
+    session_hours: u16,
+    #[serde(skip)]
+    saml: Option<SamlSettings>,
 }
 
 /// A role that the members of one of the identity provider's groups receive.
@@ -98,6 +138,12 @@ fn a_shift() -> u16 {
     10
 }
 
+/// Returns whether `url` uses HTTPS, or HTTP on the loopback interface.
+pub fn is_secure_url(url: &str) -> bool {
+    let prefixes = ["https://", "http://127.0.0.1:", "http://localhost:", "http://[::1]:"];
+    prefixes.iter().any(|prefix| url.starts_with(prefix))
+}
+
 impl fmt::Debug for Login {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "Login({} at {}, redacted)", self.client_id, self.issuer)
@@ -115,18 +161,49 @@ impl Login {
         !self.agents.is_empty() || !self.roles.is_empty()
     }
 
+    /// Returns the issuer that an account's link names. Anyone can write any entity ID into SAML metadata, so there it
+    /// includes the trust ID.
+    pub fn link_issuer(&self) -> String {
+        match &self.saml {
+            Some(saml) => format!("saml:{}:{}", saml.trust_id.as_deref().unwrap_or_default(), self.issuer),
+            None => self.issuer.clone(),
+        }
+    }
+
+    /// Returns whether `link_issuer` names this SAML provider, whichever certificates it had at the time.
+    pub fn is_same_saml_entity(&self, link_issuer: &str) -> bool {
+        let parts = link_issuer.strip_prefix("saml:").and_then(|rest| rest.split_once(':'));
+        self.saml.is_some() && parts.is_some_and(|(_, entity)| entity == self.issuer)
+    }
+
+    fn provider_error(&self) -> Option<(&'static str, &'static str)> {
+        let Some(saml) = &self.saml else {
+            let why = "the issuer must start with https:// (http:// is allowed only for localhost)";
+            return (!is_secure_url(&self.issuer)).then_some(("issuer", why));
+        };
+        if self.client_secret.is_some() {
+            Some(("client_secret", "SAML does not use a client secret"))
+        } else if saml.metadata_url.is_some() == saml.metadata_xml.is_some() {
+            Some(("saml", "SAML needs exactly one of `metadata_url` and `metadata_xml`"))
+        } else if saml.metadata_url.as_deref().is_some_and(|url| !is_secure_url(url)) {
+            Some(("saml", "the SAML metadata URL must start with https://"))
+        } else {
+            None
+        }
+    }
+
     /// Validates the settings. Returns the name of the first invalid field and an error message, or `None` if all are
     /// valid.
     pub fn validation_error(&self) -> Option<(&'static str, String)> {
-        let is_here = ["http://127.0.0.1:", "http://localhost:", "http://[::1]:"];
-        let is_safe = self.issuer.starts_with("https://") || is_here.iter().any(|here| self.issuer.starts_with(here));
         let mut texts = vec![
-            ("issuer", &self.issuer),
             ("client_id", &self.client_id),
             ("agent_claim", &self.agent_claim),
             ("groups_claim", &self.groups_claim),
             ("default_role", &self.default_role),
         ];
+        if self.saml.is_none() || !self.issuer.is_empty() {
+            texts.insert(0, ("issuer", &self.issuer));
+        }
         texts.extend(self.external_id_claim.iter().map(|claim| ("external_id_claim", claim)));
         texts.extend(self.agents.iter().map(|group| ("agents", group)));
         for mapping in &self.roles {
@@ -147,14 +224,7 @@ impl Login {
             .iter()
             .find_map(text)
             .or_else(|| too_many.map(|(field, _)| (*field, format!("`{field}` can list at most {GROUPS_MAX} groups"))))
-            .or_else(|| {
-                (!is_safe).then(|| {
-                    (
-                        "issuer",
-                        "the issuer must start with https:// (http:// is allowed only for localhost)".to_owned(),
-                    )
-                })
-            })
+            .or_else(|| self.provider_error().map(|(field, why)| (field, why.to_owned())))
             .or_else(|| {
                 let fits = |key: &String| (SECRET_MIN_BYTES..=LOGIN_TEXT_MAX_BYTES).contains(&key.len());
                 let wrong = self.scim_token.as_ref().is_some_and(|key| !fits(key));

@@ -2,6 +2,8 @@
 
 use axum::Router;
 use axum::http::Extensions;
+use engine::engine::disk_reserve::SAML_ATTEMPTS_COLLECTION;
+use engine::service::subjects::{About, StoredKind};
 use engine::{AppState, Feature};
 use utoipa_axum::router::OpenApiRouter;
 
@@ -19,6 +21,10 @@ impl Feature for IdentityFeature {
         extensions.insert(self.sso.clone());
     }
 
+    fn stored_kinds(&self) -> Vec<StoredKind> {
+        vec![StoredKind::internal_records(SAML_ATTEMPTS_COLLECTION, About::Nobody)]
+    }
+
     fn public_routes(&self) -> OpenApiRouter<AppState> {
         sso::routes().merge(crate::sessions::routes::public_routes())
     }
@@ -32,6 +38,8 @@ impl Feature for IdentityFeature {
     }
 
     fn protocol_routes(&self, state: &AppState) -> Router {
-        scim::router(state.clone()).merge(crate::oauth::router(state.clone()))
+        scim::router(state.clone())
+            .merge(crate::oauth::router(state.clone()))
+            .merge(sso::saml_router(state.clone()))
     }
 }

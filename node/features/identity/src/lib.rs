@@ -1,4 +1,4 @@
-//! Staff identity: single sign-on (SSO) with OpenID Connect, provisioning with SCIM, OAuth client credentials and staff tokens.
+//! Staff identity: single sign-on (SSO) with OpenID Connect or SAML, provisioning with SCIM, OAuth client credentials and staff tokens.
 //!
 //! [`IdentityFeature`] installs their routes on a node, and [`accounts::AccountsFeature`] adds built-in accounts.
 //!
@@ -17,8 +17,7 @@
 //!
 //! # Out of scope
 //!
-//! This crate does not support SAML. The `engine` crate verifies the
-//! tokens of API requests, and `protocol` defines the access rules.
+//! The `engine` crate verifies the tokens of API requests, and `protocol` defines the access rules.
 
 pub mod accounts;
 pub mod api_keys;

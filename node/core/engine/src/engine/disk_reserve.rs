@@ -18,6 +18,8 @@ use crate::metadata::MetadataCommand;
 /// The collection in which a request with an `Idempotency-Key` keeps its lease and response. It may use the reserve,
 /// because the request could not start otherwise.
 pub const REQUESTS_COLLECTION: &str = "api.requests";
+/// The collection of finished SAML sign-ins, which detects replays. Nobody could sign in with SAML without it.
+pub const SAML_ATTEMPTS_COLLECTION: &str = "sso.saml_attempts";
 
 /// Returns whether a tenant's command is accepted on a nearly full disk.
 pub(super) fn admits(command: &Command) -> bool {
@@ -92,7 +94,10 @@ fn only_removes(update: &ContactUpdate) -> bool {
 
 fn admits_records(write: &RecordWrite) -> bool {
     let mut changes = write.changes.iter();
-    write.feedback.is_empty() && changes.all(|(id, value)| value.is_none() || id.collection == REQUESTS_COLLECTION)
+    write.feedback.is_empty()
+        && changes.all(|(id, value)| {
+            value.is_none() || id.collection == REQUESTS_COLLECTION || id.collection == SAML_ATTEMPTS_COLLECTION
+        })
 }
 
 /// Returns whether a change to the cluster metadata is accepted on a nearly full disk. The metadata is small, and holds

@@ -7,12 +7,14 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use ipnet::IpNet;
+use protocol::login::SamlSettings;
 use routing::ids::{Millis, SessionId, TenantId};
 use routing::rejection::Rejection;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use super::accounts::{Session, SignInMethod};
+use super::sso::SsoConfig;
 use super::{ClusterMetadata, MetadataReply};
 
 /// The log version that introduced [`SignInCommand`].
@@ -84,7 +86,8 @@ impl SignInPolicy {
     }
 }
 
-/// An idempotent change to a tenant's [`SignInPolicy`], or to what a session has proved. Times are in Unix milliseconds.
+/// An idempotent change to a tenant's [`SignInPolicy`] or SAML provider, or to what a session has proved. Times are in
+/// Unix milliseconds.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum SignInCommand {
     /// Replaces the policy, and shortens the sessions that exceed it.
@@ -109,6 +112,13 @@ pub enum SignInCommand {
         id: SessionId,
         /// The session's method from now on.
         method: SignInMethod,
+    },
+    /// Replaces the single sign-on settings with those of a SAML provider.
+    PutSamlLogin {
+        /// The new settings.
+        login: SsoConfig,
+        /// The part of them that the encoding of `login` leaves out.
+        saml: SamlSettings,
     },
 }
 
@@ -152,6 +162,10 @@ impl ClusterMetadata {
                     self.accounts.replace_session(tenant, session);
                 }
             }
+            SignInCommand::PutSamlLogin { mut login, saml } => {
+                login.settings.saml = Some(saml);
+                self.logins.insert(tenant, login);
+            }
         }
         MetadataReply::Done
     }
@@ -162,12 +176,12 @@ mod tests {
     use std::collections::BTreeSet;
 
     use cluster::state_machine::StateMachine;
-    use protocol::access::RightsVersion;
+    use protocol::access::{Permissions, RightsVersion};
     use routing::ids::AgentId;
 
     use super::*;
     use crate::metadata::accounts::{AccountCommand, TokenHash};
-    use crate::metadata::{MetadataCommand, MetadataStateMachine, SharedMetadata, read_state};
+    use crate::metadata::{Author, MetadataCommand, MetadataStateMachine, SharedMetadata, read_state};
 
     const TENANT: TenantId = TenantId(1);
     const ID: SessionId = SessionId(1);
@@ -264,6 +278,28 @@ mod tests {
             }
         }
         assert_eq!((session(&metadata).expires_at_ms, writes), (60 * MINUTE, 10));
+    }
+
+    #[test]
+    fn saml_settings_survive_the_log_and_a_snapshot() {
+        let mut metadata = limited(true);
+        metadata.sign_in_policies.clear();
+        let saml = r#"{"issuer": "urn:idp", "client_id": "kaiwa", "saml": {"metadata_url": "https://login.example"}}"#;
+        let oidc = r#"{"issuer": "https://login.example", "client_id": "kaiwa"}"#;
+        for (json, since) in [(saml, 2), (oidc, 1)] {
+            let login = SsoConfig::new(serde_json::from_str(json).unwrap(), Author::Operator, Permissions::ALL);
+            let bytes = cluster::codec::encode(&MetadataCommand::put_login(TENANT, login.clone()));
+            let command = MetadataCommand::decode(&bytes).unwrap();
+            assert_eq!(command.since(), since);
+            metadata.apply(command);
+            assert_eq!(metadata.logins[&TENANT], login);
+
+            let mut host = MetadataStateMachine::new(SharedMetadata::default(), RightsVersion::default());
+            host.show(metadata.clone());
+            let mut bytes = Vec::new();
+            host.snapshot()(&mut bytes).unwrap();
+            assert_eq!(*read_state(&mut &bytes[..]).unwrap(), metadata);
+        }
     }
 
     #[test]

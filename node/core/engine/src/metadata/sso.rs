@@ -1,7 +1,7 @@
 //! A tenant's stored single sign-on configuration.
 
 use protocol::access::{Identity, IdentityKind, Permission, Permissions};
-use protocol::login::Login;
+use protocol::login::{Login, StoredLogin};
 use routing::ids::TenantId;
 use serde::{Deserialize, Serialize};
 
@@ -10,7 +10,9 @@ use super::author::Author;
 /// A tenant's single sign-on settings, and the permissions that their author had when saving them.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SsoConfig {
-    /// The settings, with the client secret sealed and the SCIM token hashed.
+    /// The settings, with the client secret sealed and the SCIM token hashed. The encoding leaves out `saml`, which
+    /// commands and snapshots carry separately.
+    #[serde(with = "StoredLogin")]
     pub settings: Login,
     /// Who saved the settings.
     pub author: Author,

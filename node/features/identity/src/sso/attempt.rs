@@ -22,6 +22,7 @@ const RETURN_TO_MAX_BYTES: usize = 1_024;
 #[derive(Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Attempt {
+    /// The `state` of OpenID Connect, or the ID of the SAML request.
     pub(super) state: String,
     pub(super) nonce: String,
     pub(super) verifier: String,
@@ -30,7 +31,7 @@ pub(super) struct Attempt {
     pub(super) link: Option<SessionId>,
     /// Identifies the provider, so that a code is never sent to one that was configured in the meantime.
     provider: String,
-    expires_at_ms: Millis,
+    pub(super) expires_at_ms: Millis,
 }
 
 impl Attempt {
@@ -70,7 +71,7 @@ impl Attempt {
 }
 
 fn fingerprint(login: &Login) -> String {
-    hash_token(&format!("{}\n{}", login.issuer, login.client_id))
+    hash_token(&format!("{}\n{}", login.link_issuer(), login.client_id))
 }
 
 /// Browsers treat a backslash as a slash and drop tabs and line breaks, so those could also lead to another site.

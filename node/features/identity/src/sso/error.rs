@@ -13,8 +13,14 @@ pub(super) enum SsoError {
     Denied,
     #[error("a request to the identity provider failed: {0}")]
     Provider(String),
-    #[error("the ID token is invalid: {0}")]
+    #[error("the ID token or SAML response is invalid: {0}")]
     InvalidToken(String),
+    #[error("the SAML response is encrypted; turn off encryption at the identity provider")]
+    Encrypted,
+    #[error("the SAML name ID is transient; choose a persistent one at the identity provider")]
+    TransientNameId,
+    #[error("the SAML response was already used")]
+    Replayed,
     #[error("the identity provider has not verified the email address")]
     EmailUnverified,
     #[error("the user is not an enabled member, or is in no permitted group")]
@@ -38,6 +44,9 @@ impl SsoError {
             Self::Denied => "sso_denied",
             Self::Provider(_) => "sso_provider_error",
             Self::InvalidToken(_) => "sso_invalid_token",
+            Self::Encrypted => "sso_encrypted_assertion",
+            Self::TransientNameId => "sso_transient_name_id",
+            Self::Replayed => "sso_replayed",
             Self::EmailUnverified => "sso_email_unverified",
             Self::NoAccess => "sso_no_access",
             Self::LinkRequired => "sso_link_required",

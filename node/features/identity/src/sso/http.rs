@@ -1,4 +1,4 @@
-//! Sends the requests of the OpenID Connect library through the egress client.
+//! Sends the requests to an identity provider through the egress client.
 
 use std::pin::Pin;
 use std::time::Duration;
@@ -22,6 +22,13 @@ impl HttpClient {
             egress: egress.clone(),
             requires_https: issuer.starts_with("https://"),
         }
+    }
+
+    /// Fetches a document. Redirects are not followed.
+    pub(super) async fn get(&self, url: &str) -> Result<HttpResponse, EgressError> {
+        let request = axum::http::Request::get(url).body(Vec::new());
+        let request = request.map_err(|error| EgressError::Invalid(error.to_string()))?;
+        self.send(request).await
     }
 
     async fn send(&self, request: HttpRequest) -> Result<HttpResponse, EgressError> {

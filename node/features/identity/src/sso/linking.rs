@@ -51,7 +51,7 @@ impl<'a> Admission<'a> {
             delegate,
             user,
             binding: SsoBinding {
-                issuer: login.issuer.clone(),
+                issuer: login.link_issuer(),
                 subject: user.subject.clone(),
             },
             needs_external_id,
@@ -108,7 +108,14 @@ impl<'a> Admission<'a> {
     }
 
     fn record(&self, agent: AgentId) -> String {
-        format!("{agent} as {} at {}", self.binding.subject, self.binding.issuer)
+        format!("{agent} as {} at {}", self.binding.subject, self.login.issuer)
+    }
+
+    /// Returns whether a link names this user. One from before a change of SAML certificates signs nobody in, but may be
+    /// renewed under the rules for a first sign-in.
+    fn is_same_user(&self, link: &SsoBinding) -> bool {
+        link.subject == self.binding.subject
+            && (link.issuer == self.binding.issuer || self.login.is_same_saml_entity(&link.issuer))
     }
 
     async fn link_by_claim(&self) -> Result<AgentId, SsoError> {
@@ -167,7 +174,7 @@ impl<'a> Admission<'a> {
         let overrides_credentials = self.login.required && self.delegate.has(Permission::MembersWrite);
         let update = self.state.update_account(self.tenant, agent, |account| {
             let has_credentials = account.password_hash.is_some() || !account.passkeys.is_empty();
-            Ok(if account.sso.as_ref().is_some_and(|own| *own != self.binding) {
+            Ok(if account.sso.as_ref().is_some_and(|own| !self.is_same_user(own)) {
                 Err(SsoError::AlreadyLinked)
             } else if !is_within_reach || (has_credentials && !overrides_credentials) {
                 Err(SsoError::LinkRequired)

@@ -1,6 +1,6 @@
 //! The OpenID Connect exchange with a tenant's identity provider.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
@@ -19,18 +19,13 @@ use protocol::login::Login;
 use runtime::metrics;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
-use tokio::sync::{Mutex, Semaphore, SemaphorePermit};
+use tokio::sync::{Semaphore, SemaphorePermit};
 
 use super::attempt::Attempt;
+use super::discovery::Discovery;
 use super::error::SsoError;
 use super::http::HttpClient;
 
-/// How long the discovery document and the signing keys are cached.
-const DISCOVERY_TTL: Duration = Duration::from_secs(900);
-/// How long a failed discovery is cached.
-const FAILURE_TTL: Duration = Duration::from_secs(5);
-/// The minimum time between two fetches that an unknown key ID causes.
-const REFETCH_INTERVAL: Duration = Duration::from_secs(30);
 /// The maximum number of a tenant's sign-ins that use its provider at once, and how long others wait for their turn.
 const CONCURRENT_MAX: usize = 32;
 const QUEUE_TIMEOUT: Duration = Duration::from_secs(5);
@@ -55,24 +50,16 @@ pub(super) struct User {
     pub(super) claims: Claims,
 }
 
-struct Discovery {
-    issuer: String,
-    result: Result<CoreProviderMetadata, SsoError>,
-    expires_at: Instant,
-    /// The earliest time at which an unknown key ID causes another fetch.
-    refetch_at: Instant,
-}
-
 /// One tenant's connection to its provider.
 pub(super) struct Provider {
-    discovery: Mutex<Option<Discovery>>,
+    discovery: Discovery<CoreProviderMetadata>,
     permits: Semaphore,
 }
 
 impl Default for Provider {
     fn default() -> Self {
         Self {
-            discovery: Mutex::default(),
+            discovery: Discovery::default(),
             permits: Semaphore::new(CONCURRENT_MAX),
         }
     }
@@ -157,7 +144,8 @@ impl Provider {
         Ok(User { subject, claims })
     }
 
-    async fn permit(&self) -> Result<SemaphorePermit<'_>, SsoError> {
+    /// Waits for one of the tenant's turns to use its provider.
+    pub(super) async fn permit(&self) -> Result<SemaphorePermit<'_>, SsoError> {
         let permit = tokio::time::timeout(QUEUE_TIMEOUT, self.permits.acquire()).await;
         permit.ok().and_then(Result::ok).ok_or_else(|| {
             metrics::rate_limited("sso");
@@ -172,26 +160,8 @@ impl Provider {
         issuer: &str,
         is_key_unknown: bool,
     ) -> Result<CoreProviderMetadata, SsoError> {
-        let mut cached = self.discovery.lock().await;
-        let now = Instant::now();
-        let current = cached.as_mut();
-        if let Some(known) = current.filter(|known| known.issuer == issuer && now < known.expires_at) {
-            if is_key_unknown && known.refetch_at <= now {
-                known.refetch_at = now + REFETCH_INTERVAL;
-                // A failure leaves the known keys in place.
-                let fetched = discover(http, issuer).await?;
-                known.result = Ok(fetched);
-            }
-            return known.result.clone();
-        }
-        let result = discover(http, issuer).await;
-        *cached = Some(Discovery {
-            issuer: issuer.to_owned(),
-            expires_at: Instant::now() + if result.is_ok() { DISCOVERY_TTL } else { FAILURE_TTL },
-            refetch_at: now,
-            result: result.clone(),
-        });
-        result
+        let fetch = Box::pin(discover(http, issuer));
+        self.discovery.get(issuer, is_key_unknown, fetch).await
     }
 }
 

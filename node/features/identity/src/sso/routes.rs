@@ -21,11 +21,12 @@ use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::router::OpenApiRouter;
 
-use super::Sso;
 use super::attempt::{Attempt, clear_cookie, read_cookie};
 use super::error::SsoError;
 use super::linking::Admission;
+use super::provider::User;
 use super::settings::not_configured;
+use super::{Sso, saml};
 use crate::sessions::{self, SignInMethod};
 
 /// How recently a person must have signed in to link their account. A stolen session must not become permanent access.
@@ -82,7 +83,7 @@ fn find_tenant(state: &AppState, workspace: &str) -> Option<TenantId> {
 }
 
 /// Returns the tenant's settings, and counts the request against its budgets.
-fn admit(state: &AppState, tenant: TenantId, parts: &Parts) -> Result<SsoConfig, SsoError> {
+pub(super) fn admit(state: &AppState, tenant: TenantId, parts: &Parts) -> Result<SsoConfig, SsoError> {
     let config = state.backend.metadata().logins.get(&tenant).cloned();
     let config = config.ok_or(SsoError::NotConfigured)?;
     let ClientAddress(address) = ClientAddress::of(&parts.extensions);
@@ -92,7 +93,7 @@ fn admit(state: &AppState, tenant: TenantId, parts: &Parts) -> Result<SsoConfig,
 }
 
 /// Returns the provider's authorization URL and the cookie that holds the attempt.
-async fn start_attempt(
+pub(super) async fn start_attempt(
     state: &AppState,
     tenant: TenantId,
     parts: &Parts,
@@ -100,9 +101,17 @@ async fn start_attempt(
     session: Option<SessionId>,
 ) -> Result<(String, HeaderValue), SsoError> {
     let login = admit(state, tenant, parts)?.settings;
-    let attempt = Attempt::new(&login, return_to, session);
+    let mut attempt = Attempt::new(&login, return_to, session);
     let provider = state.extension::<Sso>().provider(tenant);
-    let url = provider.authorization_url(state, &login, &attempt).await?;
+    let url = if login.saml.is_some() {
+        let _permit = provider.permit().await?;
+        let metadata = saml::current_metadata(state, tenant, &login, false).await?;
+        let (url, id) = saml::ServiceProvider::new(state, tenant, &login.client_id)?.request(&metadata)?;
+        attempt.state = id;
+        url
+    } else {
+        provider.authorization_url(state, &login, &attempt).await?
+    };
     Ok((url, attempt.seal(state, tenant).await?))
 }
 
@@ -152,7 +161,8 @@ async fn finish(
     let config = admit(state, tenant, parts)?;
     let login = &config.settings;
     let attempt = Attempt::unseal(state, tenant, sealed).ok_or(SsoError::InvalidState)?;
-    if !attempt.matches(login, &params.state) || params.iss.is_some_and(|issuer| issuer != login.issuer) {
+    let is_other_provider = login.saml.is_some() || params.iss.is_some_and(|issuer| issuer != login.issuer);
+    if is_other_provider || !attempt.matches(login, &params.state) {
         return Err(SsoError::InvalidState);
     }
     if params.error.is_some() {
@@ -164,8 +174,21 @@ async fn finish(
     let user = provider
         .authenticate(state, (login, secret), &attempt, params.code)
         .await?;
-    let delegate = crate::author::delegate(state, tenant, &config, "sso").await?;
-    let admission = Admission::new(state, login, delegate, &user)?;
+    conclude(state, tenant, &config, &attempt, &user, parts).await
+}
+
+/// Signs in or links a user whom the provider has authenticated, with either protocol.
+pub(super) async fn conclude(
+    state: &AppState,
+    tenant: TenantId,
+    config: &SsoConfig,
+    attempt: &Attempt,
+    user: &User,
+    parts: &Parts,
+) -> Result<Response, SsoError> {
+    let login = &config.settings;
+    let delegate = crate::author::delegate(state, tenant, config, "sso").await?;
+    let admission = Admission::new(state, login, delegate, user)?;
     let mut cookies = vec![clear_cookie(state)?];
     if let Some(session) = attempt.link {
         let agent = linking_agent(state, tenant, session, parts).await;
@@ -235,7 +258,7 @@ async fn link(
     Ok(([(header::SET_COOKIE, cookie)], Json(LinkSsoResponse { url })).into_response())
 }
 
-fn redirect(to: &str, cookies: Vec<HeaderValue>) -> Response {
+pub(super) fn redirect(to: &str, cookies: Vec<HeaderValue>) -> Response {
     let headers = [
         (header::LOCATION, to),
         (header::CACHE_CONTROL, "no-store"),
@@ -246,7 +269,7 @@ fn redirect(to: &str, cookies: Vec<HeaderValue>) -> Response {
 }
 
 /// Sets no cookie, because any site can send a browser here and must not be able to disturb a sign-in or a session.
-fn failure(tenant: Option<TenantId>, error: &SsoError) -> Response {
+pub(super) fn failure(tenant: Option<TenantId>, error: &SsoError) -> Response {
     metrics::auth_failure(error.code());
     let tenant = tenant.map(tracing::field::display);
     match error {

@@ -11,12 +11,14 @@ use engine::{AppState, Reply, routes};
 use policy::resources::CustomRole;
 use protocol::access::{Identity, Permission, built_in_role};
 use protocol::login::Login;
-use routing::ids::{AgentId, TenantId};
+use routing::ids::{AgentId, Millis, TenantId};
 use runtime::problem::Problem;
 use runtime::secrets::hash_token;
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::router::OpenApiRouter;
+
+use super::saml;
 
 /// Returns the admin routes that get, set and remove a tenant's single sign-on configuration.
 pub(crate) fn routes() -> OpenApiRouter<AppState> {
@@ -76,6 +78,45 @@ struct SsoStatus {
     has_client_secret: bool,
     /// Whether a SCIM token is stored.
     has_scim_token: bool,
+    /// What a SAML provider needs, and the state of its certificates.
+    saml: SamlStatus,
+}
+
+/// The values to register with a SAML provider, and the state of its signing certificates.
+#[derive(Serialize, ToSchema)]
+struct SamlStatus {
+    /// kaiwa's entity ID: the `client_id` of the SAML settings, or a suggestion if there are none.
+    entity_id: String,
+    /// The assertion consumer service (ACS), to which the provider posts its response.
+    acs_url: String,
+    /// The URL of kaiwa's own metadata.
+    metadata_url: String,
+    /// When the provider's last certificate expires, in Unix milliseconds, or `null` if none is known.
+    certificate_expires_at_ms: Option<Millis>,
+    /// Whether that time is less than 30 days away, or has passed.
+    certificate_expires_soon: bool,
+    /// Why the provider's metadata cannot be read, which prevents signing in.
+    metadata_error: Option<String>,
+}
+
+impl SamlStatus {
+    async fn of(state: &AppState, tenant: TenantId, login: Option<&Login>) -> Self {
+        let (metadata, metadata_error) = match login.filter(|login| login.saml.is_some()) {
+            Some(login) => match saml::current_metadata(state, tenant, login, false).await {
+                Ok(metadata) => (Some(metadata), None),
+                Err(error) => (None, Some(error.to_string())),
+            },
+            None => (None, None),
+        };
+        Self {
+            entity_id: saml::entity_id(state, tenant, login),
+            acs_url: saml::url(state, tenant, "acs"),
+            metadata_url: saml::url(state, tenant, "metadata"),
+            certificate_expires_at_ms: metadata.as_ref().map(|metadata| metadata.expires_at_ms),
+            certificate_expires_soon: metadata.is_some_and(|metadata| metadata.expires_soon()),
+            metadata_error,
+        }
+    }
 }
 
 /// Returns the addresses that an identity provider needs, and which secrets are stored.
@@ -99,6 +140,7 @@ async fn get_login_status(
         return Err(unknown_tenant());
     }
     let login = metadata.logins.get(&tenant).map(|config| &config.settings);
+    let saml = SamlStatus::of(&state, tenant, login).await;
     let base = &state.public_url;
     Ok(axum::Json(SsoStatus {
         redirect_uri: format!("{base}/v1/login/callback"),
@@ -107,6 +149,7 @@ async fn get_login_status(
         configured: login.is_some(),
         has_client_secret: login.is_some_and(|login| login.client_secret.is_some()),
         has_scim_token: login.is_some_and(|login| login.scim_token.is_some()),
+        saml,
     }))
 }
 
@@ -131,7 +174,8 @@ impl KeptSecrets {
         login: &mut Login,
     ) -> Result<(), Problem> {
         let stored = &previous.settings;
-        if self.keep_client_secret && login.client_secret.is_none() && stored.client_secret.is_some() {
+        let keeps_client_secret = self.keep_client_secret && login.saml.is_none();
+        if keeps_client_secret && login.client_secret.is_none() && stored.client_secret.is_some() {
             // The secret is sent to the issuer, so a new issuer could be used to read it.
             if stored.issuer != login.issuer {
                 let detail = "enter the client secret again when you change the issuer";
@@ -156,15 +200,19 @@ impl KeptSecrets {
     }
 }
 
-/// Configures single sign-on (SSO) with an OpenID Connect provider.
+/// Configures single sign-on (SSO) with an OpenID Connect or SAML 2.0 provider.
 ///
 /// Staff then sign in at `/v1/login?workspace=…`. Register `/v1/login/callback` under `auth.public_url` as the redirect
 /// URI with the provider. The provider and the SCIM token are limited to the caller's current permissions, and never
 /// act on owners. Changing the issuer ends all sessions that began with single sign-on.
 ///
+/// For SAML, register the addresses from `GET …/login/status` instead. If someone other than an owner adds a certificate
+/// or changes the metadata URL, accounts must be linked again.
+///
 /// # Errors
 /// Returns 403 `forbidden` if the settings would grant more than the caller has, 404 `unknown_tenant` if the tenant
-/// does not exist, and 422 `invalid` if a setting is invalid.
+/// does not exist, 409 `feature_not_enabled` for SAML before log version 2, and 422 `invalid` if a setting is invalid or
+/// the SAML metadata cannot be read.
 #[utoipa::path(
     put, path = "/v1/admin/tenants/{tenant}/login", tag = "tenants", request_body = Login,
     params(("tenant" = String, Path, description = "The tenant ID (`ten_…`)"), KeptSecrets),
@@ -193,21 +241,18 @@ async fn put(
     }
     login.scim_token = login.scim_token.as_deref().map(hash_token);
     let previous = directory.logins.get(&tenant);
+    let stored = previous.map(|previous| &previous.settings);
+    saml::prepare_settings(&state, &author, stored, &mut login).await?;
     if let Some(previous) = previous {
         kept.apply(&state, &author, previous, &mut login).await?;
     }
     check_grants(&state, &author, &login).await?;
     state.audit_change(&author, "put_login", &login.issuer).await?;
-    let is_new_issuer = previous.is_some_and(|previous| previous.settings.issuer != login.issuer);
-    let login = Some(SsoConfig::new(
-        login,
-        crate::author::of(&state, &author)?,
-        author.permissions,
-    ));
-    state
-        .backend
-        .update_metadata(MetadataCommand::PutLogin { tenant, login })
-        .await?;
+    let is_new_issuer =
+        stored.is_some_and(|stored| stored.issuer != login.issuer || stored.saml.is_some() != login.saml.is_some());
+    let login = SsoConfig::new(login, crate::author::of(&state, &author)?, author.permissions);
+    let command = MetadataCommand::put_login(tenant, login);
+    state.backend.update_metadata(command).await?;
     if is_new_issuer {
         end_sessions(&state, tenant).await?;
     }

@@ -175,11 +175,11 @@ pub enum TokenPurpose {
     PasskeyCeremony,
 }
 
-/// A person's identity at an OpenID Connect provider.
+/// A person's identity at a single sign-on provider.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SsoBinding {
-    /// The provider's issuer identifier (`iss`).
+    /// The provider's issuer identifier (`iss`), or what [`protocol::login::Login::link_issuer`] returns for SAML.
     pub issuer: String,
-    /// The person's ID at the provider (`sub`).
+    /// The person's ID at the provider (`sub` or `NameID`).
     pub subject: String,
 }

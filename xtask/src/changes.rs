@@ -56,7 +56,7 @@ fn declared(suite: Suite) -> (&'static str, &'static str) {
         ),
         Suite::Browser => (
             "analytics automation channels demo engagement files identity import knowledge quality reports streams voice web webhooks workforce",
-            "docs/developers/interactive-messages.md docs/getting-started ops/bots ops/channels ops/nginx ops/practice.toml",
+            "docs/developers/interactive-messages.md docs/getting-started node/acceptance/security/simplesamlphp ops/bots ops/channels ops/nginx ops/practice.toml",
         ),
         Suite::Channels => (
             "automation channels engagement mcp",

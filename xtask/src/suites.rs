@@ -17,6 +17,7 @@ const CURL: Prerequisite = Debian("curl", "curl");
 const FAKETIME: Prerequisite = Debian("faketime", "faketime");
 const NODE: Prerequisite = Program("node", "Node.js 20.19 or later");
 const OPENSSL: Prerequisite = Debian("openssl", "openssl");
+const SIMPLESAMLPHP: Prerequisite = Debian("php", "php-cli php-xml php-mbstring simplesamlphp");
 const PYTHON: Prerequisite = Program("python3", "Python 3.11 or later");
 /// pytest, and the packages that `node/acceptance/harness` imports.
 const PYTEST: &[Prerequisite] = &[PYTHON, PyPi("--requirement node/acceptance/requirements.txt")];
@@ -464,6 +465,7 @@ impl Suites<'_> {
             match name.as_str() {
                 "calls" => check.needs(&[FULL_CHROMIUM, Debian("turnserver", "coturn")]),
                 "failover" => check.load(Load::Exclusive),
+                "saml" => check.needs(&[OPENSSL, SIMPLESAMLPHP]),
                 "transports" => check.needs(&[Debian("nginx", "nginx")]),
                 "away" | "install" | "widget/push" | "widget/voice" => check.needs(&[FULL_CHROMIUM]),
                 "yesterday" | "simulation" => check.needs(&[FAKETIME]),
@@ -737,7 +739,11 @@ impl Suites<'_> {
         let topics = "privacy visitors identity integrations isolation staff sign_in credentials \
                       access audit budgets data_subjects derived_values transport";
         let checks = topics.split(' ').map(topic);
-        checks.chain([self.playwright("pages", "e2e/security/")]).collect()
+        let saml = self.acceptance("saml", "security/test_saml.py");
+        let saml = saml.needs(&[OPENSSL, FAKETIME, SIMPLESAMLPHP]);
+        checks
+            .chain([saml, self.playwright("pages", "e2e/security/")])
+            .collect()
     }
 
     fn ops(&self) -> Vec<Check> {

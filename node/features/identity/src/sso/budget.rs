@@ -12,7 +12,7 @@ use runtime::metrics;
 
 use super::error::SsoError;
 
-/// A sign-in takes two requests, and a whole shift may share one address.
+/// A sign-in takes two or three requests, and a whole shift may share one address.
 const PER_ADDRESS: Quota = Quota::per_minute(NonZeroU32::new(300).unwrap());
 const PER_TENANT: Quota = Quota::per_minute(NonZeroU32::new(6_000).unwrap());
 /// The time after which an unused budget is full again and can be forgotten.

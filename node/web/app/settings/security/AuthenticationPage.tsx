@@ -1,4 +1,3 @@
-import type { Schemas } from "@kaiwa/sdk";
 import { Plus, Trash2 } from "lucide-react";
 import { api, unwrap } from "@/data";
 import {
@@ -19,13 +18,12 @@ import {
   useForm,
 } from "@/forms";
 import { t } from "@/i18n";
-import { Badge, Button, Card, Checkbox, IconButton, TextField } from "@/ui";
+import { Badge, Button, Card, Checkbox, IconButton, Radio, RadioGroup, TextField } from "@/ui";
 import { RoleField } from "../people/access";
 import { AuditHistory } from "../privacy/AuditHistory";
+import { SamlFields, SamlWarning } from "./SamlFields";
 import styles from "./Security.module.css";
-import { LOGIN, type Sso, saveSso, useSso } from "./sso";
-
-type Draft = Schemas["Login"] & { removesSecret?: boolean };
+import { type Draft, LOGIN, type Sso, saveSso, useSso } from "./sso";
 
 const ACTIONS = ["put_login", "remove_login"];
 const EMPTY: Draft = { issuer: "", client_id: "" };
@@ -57,6 +55,31 @@ function GroupRoles({ form }: { form: Scope<Draft> }) {
   );
 }
 
+function OidcFields({ form, sso }: { form: Scope<Draft>; sso: Sso }) {
+  return (
+    <>
+      <CopyField label={t("security.redirect")} description={t("security.redirect.hint")} value={sso.redirect_uri} />
+      <TextField
+        label={t("security.issuer")}
+        type="url"
+        placeholder="https://accounts.google.com"
+        isRequired
+        {...form.text("issuer")}
+      />
+      <FieldRow>
+        <TextField label={t("security.clientId")} autoComplete="off" isRequired {...form.text("client_id")} />
+        <TextField
+          label={t("security.clientSecret")}
+          type="password"
+          autoComplete="new-password"
+          placeholder={sso.has_client_secret ? t("security.clientSecret.stored") : undefined}
+          {...form.text("client_secret")}
+        />
+      </FieldRow>
+    </>
+  );
+}
+
 function SsoForm({ sso }: { sso: Sso }) {
   const [dialog, ask] = useConfirm();
   const { login } = sso;
@@ -70,35 +93,34 @@ function SsoForm({ sso }: { sso: Sso }) {
       ].filter(Boolean);
       const question = { title: t("security.confirm"), body: effects.join(" "), confirmLabel: t("common.confirm") };
       if (effects.length && !(await ask(question))) return false;
-      await saveSso(body, removesSecret ? "client_secret" : undefined);
+      await saveSso({ ...body, issuer: body.issuer ?? "" }, removesSecret ? "client_secret" : undefined);
       return refreshSettings();
     },
   });
+  const { saml } = form.value;
+  function chooseProtocol(isSaml: boolean) {
+    const blank: Draft = isSaml ? { issuer: "", client_id: sso.saml.entity_id, saml: {} } : EMPTY;
+    const next = login && Boolean(login.saml) === isSaml ? login : blank;
+    form.patch({ issuer: next.issuer, client_id: next.client_id, client_secret: next.client_secret, saml: next.saml });
+  }
   return (
     <SettingsForm form={form}>
+      <SamlWarning status={sso.saml} />
       <Card
         title={t("security.provider")}
         description={t("security.provider.hint")}
         action={<Badge tone={login && "success"}>{login ? t("security.on") : t("security.off")}</Badge>}
       >
-        <CopyField label={t("security.redirect")} description={t("security.redirect.hint")} value={sso.redirect_uri} />
-        <TextField
-          label={t("security.issuer")}
-          type="url"
-          placeholder="https://accounts.google.com"
-          isRequired
-          {...form.text("issuer")}
-        />
-        <FieldRow>
-          <TextField label={t("security.clientId")} autoComplete="off" isRequired {...form.text("client_id")} />
-          <TextField
-            label={t("security.clientSecret")}
-            type="password"
-            autoComplete="new-password"
-            placeholder={sso.has_client_secret ? t("security.clientSecret.stored") : undefined}
-            {...form.text("client_secret")}
-          />
-        </FieldRow>
+        <RadioGroup
+          orientation="horizontal"
+          label={t("security.protocol")}
+          value={saml ? "saml" : "oidc"}
+          onChange={(protocol) => chooseProtocol(protocol === "saml")}
+        >
+          <Radio value="oidc">OpenID Connect</Radio>
+          <Radio value="saml">SAML 2.0</Radio>
+        </RadioGroup>
+        {saml ? <SamlFields form={form} status={sso.saml} /> : <OidcFields form={form} sso={sso} />}
         {login && (
           <CopyField
             label={t("security.signInUrl")}
@@ -134,7 +156,14 @@ function SsoForm({ sso }: { sso: Sso }) {
           {...form.text("external_id_claim")}
         />
         <TextField label={t("security.groupsClaim")} placeholder="groups" {...form.text("groups_claim")} />
-        {sso.has_client_secret && (
+        {saml && (
+          <TextField
+            label={t("security.saml.separator")}
+            description={t("security.saml.separator.hint")}
+            {...form.at("saml").text("groups_separator")}
+          />
+        )}
+        {!saml && sso.has_client_secret && (
           <Checkbox {...form.flag("removesSecret")}>{t("security.clientSecret.remove")}</Checkbox>
         )}
       </Advanced>

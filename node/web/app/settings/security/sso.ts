@@ -7,6 +7,8 @@ export const LOGIN = "/v1/admin/tenants/{tenant}/login";
 
 export type Sso = Schemas["SsoStatus"] & { login?: Schemas["Login"] };
 
+export type Draft = Schemas["Login"] & { removesSecret?: boolean };
+
 export async function fetchSso(): Promise<Sso> {
   const status = await unwrap(api.GET(`${LOGIN}/status`, inWorkspace()));
   return { ...status, login: status.configured ? await unwrap(api.GET(LOGIN, inWorkspace())) : undefined };

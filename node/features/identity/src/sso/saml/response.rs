@@ -35,8 +35,9 @@ impl UnverifiedResponse {
             return Err(invalid(&format!("it has more than {most} `{name}` elements")));
         }
         // The library refuses other transforms, such as XPath, only after it has run them.
-        for transform in xml::find_all(&root, "Transform") {
-            if !matches!(transform.attr("Algorithm"), Some(ENVELOPED_SIGNATURE | EXC_C14N)) {
+        let transforms = xml::find_all(&root, "Transform");
+        for (name, value) in transforms.into_iter().flat_map(|transform| &transform.attrs) {
+            if name == "Algorithm" && !matches!(value.as_str(), ENVELOPED_SIGNATURE | EXC_C14N) {
                 return Err(invalid("its signature uses an unsupported transform"));
             }
         }

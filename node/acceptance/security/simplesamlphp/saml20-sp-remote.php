@@ -1,0 +1,2 @@
+<?php
+$metadata = json_decode(file_get_contents(getenv('IDP_FOLDER') . '/idp.json'), true)['applications'];

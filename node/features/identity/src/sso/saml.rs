@@ -213,7 +213,7 @@ async fn load(state: &AppState, settings: &SamlSettings, issuer: &str) -> Result
 /// Reads the metadata of settings that are about to replace `stored`, and sets their issuer and trust ID. Does nothing
 /// for OpenID Connect.
 ///
-/// Whoever adds a certificate can sign in as any user of the provider. Unless an owner does so, the trust ID therefore
+/// A person who adds a certificate can sign in as any user of the provider. Unless an owner does so, the trust ID therefore
 /// changes, and existing links stop working. Otherwise an administrator could take over an owner's account.
 pub(super) async fn prepare_settings(
     state: &AppState,

@@ -404,6 +404,27 @@ async fn restore_separates_merged_contacts_of_which_only_one_was_erased() {
     }
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn restore_keeps_the_address_index() {
+    let mut nodes = Nodes::with_tenant(1, PLAIN).await;
+    let backup = nodes.dir().join("backup").display().to_string();
+    let (ann, boss) = (token("k", Role::Customer, "ann"), token("k", Role::Supervisor, "boss"));
+    let typed = json!({ "attributes": { "email": "okapi@example.org" } });
+    let started = request(&nodes, Method::POST, "conversations", &ann, typed).await;
+    let address = json!({ "add_addresses": [{ "channel": "email", "address": "okapi@example.org" }] });
+    request(&nodes, Method::PATCH, "contacts/okapi", &boss, address).await;
+    backup_command(&nodes, "create", &backup).await;
+
+    restored(&mut nodes, &backup, &[1], &[]).await;
+    let erased = nodes.admin(Method::DELETE, "contacts/okapi", None).await;
+    let mut kept = erased["receipt"]["kept"].as_array().unwrap().iter();
+    let ids = json!([started["receipt"]["conversation"]]);
+    assert!(
+        kept.any(|kept| kept["reason"] == "unproven" && kept["ids"] == ids),
+        "{erased}"
+    );
+}
+
 /// Takes a backup before and after erasing the contact `ann`. Returns the location and the time of the first backup.
 async fn back_up_around_erasure(nodes: &Nodes) -> (String, String) {
     let backup = nodes.dir().join("backup").display().to_string();

@@ -52,6 +52,10 @@ const ADDED: &[(&str, &str)] = &[
     ("engine::WireOutput.Appearances", "answers a query that `since` gates"),
     ("engine::WireOutput.LogVersion", "answers a query that `since` gates"),
     (
+        "engine::WireOutput.OutlivingCopies",
+        "answers a query that `since` gates",
+    ),
+    (
         "engine::WireOutput.QueuePositions",
         "answers a query that `since` gates",
     ),
@@ -66,6 +70,7 @@ const ADDED: &[(&str, &str)] = &[
     ("engine::WireQuery.Activity", "`AnyQuery::since`"),
     ("engine::WireQuery.Appearances", "`AnyQuery::since`"),
     ("engine::WireQuery.LogVersion", "`AnyQuery::since`"),
+    ("engine::WireQuery.OutlivingCopies", "`AnyQuery::since`"),
     ("engine::WireQuery.QueuePositions", "`AnyQuery::since`"),
     ("engine::WireQuery.RecordsOf", "`AnyQuery::since`"),
     ("engine::WireQuery.ResponsesSince", "`AnyQuery::since`"),
@@ -82,6 +87,7 @@ const ADDED: &[(&str, &str)] = &[
     ),
     ("root engine::IndexCall", "only `rpc::INDEX` carries it"),
     ("root engine::ListenCallV2", "`LISTEN_V2_SINCE`"),
+    ("row key 20", "`APPEARANCES_SINCE`"),
     (
         "routing::ClockState.Extended",
         "needs a target that `SlaPolicy::since` gates",

@@ -13,6 +13,7 @@ use crate::helpdesk::{Editor, Update};
 use crate::ids::{
     AgentId, CalendarId, Channel, ConversationId, CustomerId, Epoch, FileId, Millis, QueueId, Seq, SkillName, TenantId,
 };
+use crate::platform::appearances::APPEARANCES_SINCE;
 use crate::platform::automation::{STATE_RULES_SINCE, has_new_rule_field};
 use crate::platform::contacts::ContactUpdate;
 use crate::platform::holds::HoldTarget;
@@ -25,6 +26,7 @@ use crate::settings::{
 
 pub use self::email::{RecordEmail, SendEmail};
 pub use self::import::{Import, ImportSummary, ImportedConversation, ImportedEntry, OpenImport};
+pub use self::privacy::PrivacyCommand;
 pub use self::redaction::{RedactedKind, Redaction};
 pub use self::timer::{Due, Timer};
 pub use self::transaction::Transaction;
@@ -33,6 +35,7 @@ pub use crate::payload::{Author, Body, Principal, Schedule, ScheduleUntil, Value
 mod email;
 pub mod factor;
 mod import;
+mod privacy;
 mod redaction;
 mod timer;
 mod transaction;
@@ -57,7 +60,7 @@ pub const FORMAT: u16 = 15;
 /// | Version | Release | Adds |
 /// |---|---|---|
 /// | 1 | 1.0 | |
-/// | 2 | 1.1 | [`Transaction`], with the records of conversations and the entries and events of features; [`Command::CustomerConnected`]; [`Command::RevokeMention`]; a compact encoding of messages and read receipts |
+/// | 2 | 1.1 | [`Transaction`], with the records of conversations and the entries and events of features; [`Command::CustomerConnected`]; [`Command::RevokeMention`]; [`Command::Privacy`]; a compact encoding of messages and read receipts |
 pub const VERSION: u16 = 2;
 
 /// The log version that introduced [`Transaction`].
@@ -1149,6 +1152,8 @@ pub enum Command {
         /// The mentioned agent.
         agent: AgentId,
     },
+    /// Maintains the indexes and legal holds on which erasure depends.
+    Privacy(PrivacyCommand),
 }
 
 impl Command {
@@ -1166,6 +1171,11 @@ impl Command {
             }
             Self::CustomerConnected { .. } | Self::RevokeMention { .. } => 2,
             Self::Automation(command) => command.since(),
+            Self::Privacy(_) => APPEARANCES_SINCE,
+            Self::Redact(redaction) => match redaction.kind {
+                RedactedKind::Undelivered { .. } | RedactedKind::ExternalParticipant { .. } => APPEARANCES_SINCE,
+                _ => 1,
+            },
             Self::Fire {
                 timer: Timer::RuleHold { .. },
             } => STATE_RULES_SINCE,

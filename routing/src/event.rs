@@ -1,6 +1,7 @@
 //! The events that are emitted when a command is applied. They drive transcripts, client notifications, metrics and the
 //! queue manager.
 
+mod addresses;
 pub mod audit;
 mod change;
 pub mod feed;
@@ -19,6 +20,7 @@ use crate::helpdesk::{ConversationStatus, FIELD_ATTRIBUTES, FieldChange, MergeDi
 use crate::ids::{
     AgentId, CalendarId, Channel, ConversationId, CustomerId, Epoch, FileId, Millis, QueueId, Seq, TenantId,
 };
+use crate::platform::appearances::Appearance;
 use crate::platform::contacts::ContactUpdateRecord;
 use crate::platform::feature_history::{Audience, FeatureEntry, FeatureEvent};
 use crate::platform::keys::{CustomerNumber, Slot};
@@ -420,6 +422,15 @@ pub enum Event {
     },
     /// A feature published an event.
     Feature(Arc<FeatureEvent>),
+    /// An address was found in a conversation from before log version 2.
+    Appeared {
+        /// The conversation.
+        conversation: ConversationId,
+        /// How the address appears in it.
+        how: Appearance,
+        /// An email address or an international phone number.
+        address: String,
+    },
 }
 
 /// An entry in a conversation's transcript, such as a message, a note or a status change.
@@ -729,6 +740,11 @@ impl EntryKind {
         )
     }
 
+    /// Returns whether this entry can name a third party, and is therefore redactable from log version 2.
+    pub fn names_third_party(&self) -> bool {
+        matches!(self, Self::Undelivered { .. } | Self::ExternalParticipant { .. })
+    }
+
     /// Returns what [`EntryKind::Redacted`] reports if this entry replaces a redacted one: its text, the subject of
     /// an email, or the [`PLACEHOLDER`] for a channel event.
     pub fn replacement_body(&self) -> Option<Body> {
@@ -736,6 +752,10 @@ impl EntryKind {
             Self::Message { body, .. } | Self::Note { body, .. } | Self::Whisper { body, .. } => Some(body.clone()),
             Self::Email { email, .. } => Some(Body {
                 text: email.subject.clone(),
+                media_type: "text/plain".to_owned(),
+            }),
+            Self::Undelivered { why: text, .. } | Self::ExternalParticipant { name: text, .. } => Some(Body {
+                text: text.clone(),
                 media_type: "text/plain".to_owned(),
             }),
             // The report cannot be redacted, so it must not repeat what is left of the event's text.

@@ -3,6 +3,7 @@
 //!
 //! These are types and pure checks. The commands that use them are handled in [`crate::state`].
 
+pub mod appearances;
 pub mod archive;
 pub mod automation;
 pub mod contacts;

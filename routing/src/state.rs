@@ -759,6 +759,7 @@ fn execute(d: &mut Draft<'_>, command: &Command) -> Result<Receipt, Rejection> {
         } => mentions::mention(d, *conversation, *agent, (body, recipients)),
         Command::PutView { agent, view, saved } => platform::saved_views::put(d, *agent, *view, saved.as_ref()),
         Command::RevokeMention { conversation, agent } => mentions::revoke(d, *conversation, *agent),
+        Command::Privacy(command) => platform::privacy::apply(d, command),
         Command::MarkMentionsSeen { agent, until } => mentions::seen(d, *agent, *until),
         Command::RequestHuman { conversation } => handoff::request(d, *conversation),
         Command::ReceiveMessage {

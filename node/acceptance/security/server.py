@@ -64,6 +64,31 @@ cards = "{cards}"
 """
 
 
+def ai_agent(detail):
+    """Returns a bot with a scripted model, whose tool receives a `detail` of the contact."""
+    return """
+[[llm_provider]]
+name = "m"
+url = "$WEB/scripted"
+model = "m"
+[[ai_tool]]
+name = "look"
+description = "Looks up an order."
+approval = "read_only"
+confirmation = { en = "Go ahead with {{ order }}?" }
+parameters = [{ name = "order" }, { name = "who", from_contact = "DETAIL" }]
+http = { url = "'$WEB/tool/' + arguments.order + '?who=' + arguments.who" }
+[[ai_agent]]
+name = "robin"
+llm_provider = "m"
+tools = ["look"]
+[[bot]]
+name = "robin"
+ai_agent = "robin"
+queues = ["general"]
+""".replace("DETAIL", detail)
+
+
 def slack(secret=SLACK_SECRET):
     return f"""
 [[secret]]

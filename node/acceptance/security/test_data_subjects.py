@@ -1,7 +1,7 @@
 """Whether erasure, legal holds and exports reach everything that is about a person."""
 
 from harness import require, until
-from security.server import Tenant
+from security.server import Tenant, ai_agent
 
 SURVEY_BY_EMAIL = """
 [[campaign]]
@@ -37,33 +37,23 @@ def surveyed(tenant, token, address, **attributes):
         return until("the survey is sent", lambda: tenant.server.smtp.text_to(address), 60)
 
 
-AI_AGENT = """
-[[llm_provider]]
-name = "m"
-url = "$WEB/scripted"
-model = "m"
-[[ai_tool]]
-name = "look"
-description = "Looks up an order."
-approval = "read_only"
-confirmation = { en = "Go ahead with {{ order }}?" }
-parameters = [{ name = "order" }, { name = "who", from_contact = "id" }]
-http = { url = "'$WEB/tool/' + arguments.order + '?who=' + arguments.who" }
-[[ai_agent]]
-name = "robin"
-llm_provider = "m"
-tools = ["look"]
-[[bot]]
-name = "robin"
-ai_agent = "robin"
-queues = ["general"]
-"""
-
-
 def kept(erased, kind, reason):
     """Returns the IDs that an erasure's receipt lists for a kind and a reason."""
     items = erased["receipt"]["kept"]
     return [name for item in items if (item["kind"], item["reason"]) == (kind, reason) for name in item["ids"]]
+
+
+def emails(tenant, conversation):
+    """Returns the contents of a conversation's `email` entries."""
+    contents = [entry["content"] for entry in tenant.get(conversation, "/entries")["entries"]]
+    return [content for content in contents if content["kind"] == "email"]
+
+
+def survey_of(tenant, customer):
+    """Returns the survey invitation that followed a customer's chat, and its recipient's customer ID."""
+    exported = tenant.call("GET", f"/v1/contacts/{customer}/export", tenant.sue).require()["conversations"]
+    (survey,) = [one["conversation"] for one in exported if one["conversation"]["channel"] == "email"]
+    return survey["conversation"], survey["customer"]
 
 
 def thread_with_a_reply_from_cc(tenant):
@@ -119,12 +109,13 @@ def test_erasure_reaches_replies_after_a_merge(server):
 
 def test_the_contact_export_has_ai_traces(server):
     """A contact's export has what an AI agent sent to other systems about them."""
-    tenant = Tenant(server, AI_AGENT)
+    tenant = Tenant(server, ai_agent("id"))
     chat = tenant.start(tenant.customer("hana"), "teapot")
     until("the trace has the tool's result", lambda: "marker-from-the-tool" in tenant.get(chat, "/ai-trace").text, 60)
     assert "marker-from-the-tool" in server.call("GET", "/v1/contacts/hana/export", tenant.sue).require().text, (
         "kaiwa stores it, but the export omits it"
     )
+    assert "marker-from-the-tool" in tenant.admin("GET", "/export").require().text, "the tenant's export omits it"
 
 
 def test_erasure_names_the_chats_with_a_typed_address(server):
@@ -195,9 +186,89 @@ def test_an_export_omits_the_replies_to_a_copy(server):
     """A customer who names someone else's address gets the survey email, but not that person's reply."""
     tenant = Tenant(server, SURVEY_BY_EMAIL)
     surveyed(tenant, tenant.customer("c7", attributes={"email": "okapi@example.org"}), "okapi@example.org")
-    before = server.call("GET", "/v1/contacts/c7/export", tenant.sue).require()["conversations"]
-    (survey,) = [one["conversation"]["conversation"] for one in before if one["conversation"]["channel"] == "email"]
+    survey, _ = survey_of(tenant, "c7")
     tenant.email("okapi@example.org", "Re: Survey", "okapi reply", to=tenant.reply_address(survey), is_authentic=True)
     require("okapi reply" in tenant.transcript(survey), "the reply went elsewhere")
     exported = server.call("GET", "/v1/contacts/c7/export", tenant.sue).require().text
     assert "two questions" in exported and "okapi reply" not in exported
+
+
+def test_erasing_a_relay_spares_the_emails_that_it_relayed(server):
+    """A web form's address can be a contact. Erasing it keeps the conversations and originals of the form's users."""
+    tenant = Tenant(server)
+    tenant.close(one_email(tenant, "form@example.net"))
+    relayed = one_email(tenant, "form@example.net", "hana asks", Reply_To="hana@example.org")
+    original = until("the original is stored", lambda: emails(tenant, relayed)[0]["original"])
+    erased = server.call("DELETE", "/v1/contacts/email:form@example.net", tenant.sue).require()
+    assert kept(erased, "conversations", "relayed") == [relayed]
+    assert "hana asks" in tenant.transcript(relayed)
+    assert emails(tenant, relayed)[0]["original"] == original
+
+
+def test_erasure_reaches_an_emails_only_to_address(server):
+    """An email can be addressed to one person, with the mailbox in Cc."""
+    tenant = Tenant(server)
+    tenant.close(one_email(tenant, "okapi@example.org"))
+    thread = one_email(tenant, "hana@example.org", To="okapi@example.org", Cc=tenant.mailbox)
+    server.call("DELETE", "/v1/contacts/email:okapi@example.org", tenant.sue).require()
+    assert "okapi" not in tenant.transcript(thread)
+
+
+def test_erasure_reaches_an_external_participant(server):
+    """A contact who was added to another customer's conversation leaves it with their name and address."""
+    tenant = Tenant(server)
+    tenant.close(one_email(tenant, "okapi@example.org"))
+    chat = tenant.start(tenant.customer("hana"))
+    tenant.assign(chat)
+    courier = {"name": "Okapi Express", "at": {"account": "mail", "address": "okapi@example.org"}}
+    tenant.post(chat, "/external-participants", tenant.ann, courier).require()
+    server.call("DELETE", "/v1/contacts/email:okapi@example.org", tenant.sue).require()
+    assert "okapi" not in (tenant.transcript(chat) + tenant.get(chat).text).lower()
+
+
+def test_erasing_a_conversation_erases_the_recipient_of_its_survey(server):
+    """A contact that exists only because of a survey invitation goes with the invitation."""
+    tenant = Tenant(server, SURVEY_BY_EMAIL)
+    surveyed(tenant, tenant.customer("c7", attributes={"email": "tapir@example.org"}), "tapir@example.org")
+    _, recipient = survey_of(tenant, "c7")
+    chat = server.call("GET", "/v1/contacts/c7/export", tenant.sue)["conversations"][0]["conversation"]["conversation"]
+    erased = server.call("DELETE", f"/v1/conversations/{chat}", tenant.sue).require()
+    assert erased["customers"] == [recipient]
+    assert server.call("GET", "/v1/contacts/c7", tenant.sue).status == 200
+
+
+def test_a_reopened_survey_invitation_does_not_block_an_erasure(server):
+    """The invitation loses its text, and the receipt names it. The reply is its writer's own, and stays."""
+    tenant = Tenant(server, SURVEY_BY_EMAIL)
+    surveyed(tenant, tenant.customer("c7", attributes={"email": "gnu@example.org"}), "gnu@example.org")
+    survey, _ = survey_of(tenant, "c7")
+    tenant.email("gnu@example.org", "Re: Survey", "gnu reply", to=tenant.reply_address(survey), is_authentic=True)
+    require("gnu reply" in tenant.transcript(survey), "the reply went elsewhere")
+    erased = server.call("DELETE", "/v1/contacts/c7", tenant.sue).require()
+    assert kept(erased, "conversations", "open") == [survey]
+    assert "gnu reply" in tenant.transcript(survey) and "two questions" not in tenant.transcript(survey)
+
+
+def test_a_legal_hold_covers_what_is_written_later(server):
+    """A held contact's later reply in another customer's thread, and a later survey invitation, are held too."""
+    tenant = Tenant(server, SURVEY_BY_EMAIL)
+    tenant.close(one_email(tenant, "ibex@example.org"))
+    server.call("PATCH", "/v1/contacts/c7", tenant.sue, {"fields": {"notes": "a claim"}}).require()
+    for contact in ("email:ibex@example.org", "c7"):
+        server.call("PUT", f"/v1/contacts/{contact}/hold", tenant.sue, {"reason": "Case 1"}).require()
+    thread = one_email(tenant, "hana@example.org", Cc="ibex@example.org")
+    tenant.close(thread)
+    surveyed(tenant, tenant.customer("c7", attributes={"email": "kudu@example.org"}), "kudu@example.org")
+    for conversation in (thread, survey_of(tenant, "c7")[0]):
+        assert server.call("DELETE", f"/v1/conversations/{conversation}", tenant.sue).json["code"] == "legal_hold"
+
+
+def test_the_address_index_survives_a_move(server):
+    """After its tenant has moved to another shard, an erasure still finds a reply from Cc."""
+    tenant = Tenant(server)
+    thread, path = thread_with_a_reply_from_cc(tenant), f"{tenant.path}/move"
+    shard = tenant.admin("GET", "").require()["shard"]
+    server.node.ask("POST", path, {"shard": shard % 2 + 1})
+    until("the move completes", lambda: server.node.ask("GET", path)["phase"] == "completed", 90)
+    server.call("DELETE", "/v1/contacts/email:okapi@example.org", tenant.sue).require()
+    assert "okapi" not in tenant.transcript(thread)

@@ -3,27 +3,9 @@
 import pytest
 
 from harness import until
-from security.server import Tenant
+from security.server import Tenant, ai_agent
 
-SETTINGS = """
-[[llm_provider]]
-name = "m"
-url = "$WEB/scripted"
-model = "m"
-[[ai_tool]]
-name = "look"
-description = "Looks up an order."
-approval = "read_only"
-parameters = [{ name = "order" }, { name = "who", from_contact = "attributes.field.account" }]
-http = { url = "'$WEB/tool/' + arguments.order + '?who=' + arguments.who" }
-[[ai_agent]]
-name = "robin"
-llm_provider = "m"
-tools = ["look"]
-[[bot]]
-name = "robin"
-ai_agent = "robin"
-queues = ["general"]
+RULE = """
 [[conversation_field]]
 name = "account"
 [[automation_rule]]
@@ -45,7 +27,7 @@ actions = [{ type = "set_field", field = "account", value = "TEMPLATE" }]
 )
 def test_a_rule_does_not_verify_typed_text(server, order, template, is_verified):
     """A field that a rule filled reaches an AI tool as a verified detail only if the rule read nothing unverified."""
-    tenant = Tenant(server, SETTINGS.replace("TEMPLATE", template))
+    tenant = Tenant(server, ai_agent("attributes.field.account") + RULE.replace("TEMPLATE", template))
     customer = tenant.customer("hana")
     chat = server.call("POST", "/v1/conversations", customer, {"attributes": {"subject": "typed"}})["id"]
 

@@ -8,12 +8,13 @@ use engine::metadata::ClusterMetadata;
 use engine::metadata::MetadataReply;
 use engine::rpc;
 use engine::store::report_rows::PackedRow;
-use engine::store::tables;
+use engine::store::{appearances, tables};
 use routing::command::{COMMAND_SCHEMA, Command, Envelope};
 use routing::conversation::files::FileHead;
 use routing::event::feed::FeedItem;
 use routing::event::{ClosedConversation, Entry, Receipt};
 use routing::ids::{AgentId, Channel, ConversationId, FileId, TenantId};
+use routing::platform::appearances::Appearance;
 use routing::platform::contacts::{ContactUpdateRecord, Feedback};
 use routing::platform::keys::{CustomerNumber, KeyPath};
 use routing::rejection::Rejection;
@@ -169,6 +170,8 @@ fn add_row_keys(all: &mut Description<'_>) {
         kind: "macro".to_owned(),
         name: "hello".to_owned(),
     };
+    let author = (Appearance::Author, "hana@example.org");
+    let appearance = appearances::key(TENANT, &Default::default(), author, conversation);
     let keys = [
         (
             tables::ADDRESSES,
@@ -207,6 +210,7 @@ fn add_row_keys(all: &mut Description<'_>) {
             tables::conversation_key(TENANT, conversation),
         ),
         (tables::RECORD_PARTS, tables::record_part_key(TENANT, 3, 4)),
+        (tables::APPEARANCES, appearance.unwrap()),
     ];
     for (position, (table, key)) in keys.into_iter().enumerate() {
         let key = bytes::Bytes::from(key);

@@ -43,6 +43,8 @@ function append(entries: TranscriptEntry[], entry: TranscriptEntry): TranscriptE
     if (content.kind === "redacted" && content.of === of) return { ...old, content: entry.content };
     if (old.seq !== of) return old;
     if (content.kind === "email") return { ...old, content: { ...content, subject: body.text } };
+    if (content.kind === "undelivered") return { ...old, content: { ...content, why: body.text } };
+    if (content.kind === "external_participant") return { ...old, content: { ...content, name: body.text } };
     if (content.kind === "channel_event")
       return { ...old, content: { ...content, action: withoutContent(content.action), abridged: true } };
     if (content.kind !== "file") return "body" in content ? { ...old, content: { ...content, body } } : old;

@@ -58,4 +58,15 @@ pub enum RedactedKind {
         /// Whether to cancel the downloads of its files that have not finished.
         cancels_downloads: bool,
     },
+    /// A delivery failure, whose reason becomes the text of the redaction's `body`.
+    Undelivered {
+        /// The sequence number of the message that was not delivered.
+        of: Seq,
+    },
+    /// The announcement of an external participant, whose name becomes the text of the redaction's `body`. If the
+    /// participant joined with this entry and still takes part, they are removed together with their address.
+    ExternalParticipant {
+        /// Whether the participant joined or left.
+        joined: bool,
+    },
 }

@@ -20,7 +20,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use sha2::{Digest, Sha256};
 
-use crate::command::{Command, Envelope, Override, Principal};
+use crate::command::{Command, Envelope, Override, Principal, PrivacyCommand};
 use crate::event::feed::FeedCount;
 use crate::event::{AuditRecord, Event};
 use crate::helpdesk::Update;
@@ -123,7 +123,7 @@ pub(crate) fn actions<'a>(command: &'a Command, emitted: &[Event]) -> Vec<AuditA
             .on("seq", redaction.seq),
         Command::PlaceHold { target, .. } => hold("place_hold", target),
         Command::ReleaseHold { target, .. } => hold("release_hold", target),
-        Command::Erase { customers, .. } => {
+        Command::Erase { customers, .. } | Command::Privacy(PrivacyCommand::EraseContacts { customers, .. }) => {
             // Record only the number of customers, because their IDs are erased too.
             let count = (!customers.is_empty()).then(|| AuditAction::new("erase").on("customers", customers.len()));
             return count.into_iter().chain(emitted.iter().filter_map(erased)).collect();
@@ -226,6 +226,7 @@ fn actor_json(envelope: &Envelope) -> Value {
         | Command::ReleaseHold { by, .. }
         | Command::ChangeResources { by, .. }
         | Command::Erase { by, .. }
+        | Command::Privacy(PrivacyCommand::EraseContacts { by, .. })
         | Command::OverrideConversation { by, .. }
         | Command::AssignManually { by, .. }
         | Command::RecordView { by, .. }

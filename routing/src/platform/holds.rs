@@ -26,7 +26,7 @@ pub struct Hold {
     /// The time at which the hold was placed, in Unix milliseconds.
     pub at_ms: Millis,
     /// The protected customer IDs. Their conversations are protected too, and are added to `conversations` when they
-    /// are archived.
+    /// are archived. It also has the [alias](super::appearances::hold_alias) of each of their verified addresses.
     pub customers: BTreeSet<CustomerId>,
     /// The protected conversations.
     pub conversations: BTreeSet<ConversationId>,

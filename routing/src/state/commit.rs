@@ -150,6 +150,7 @@ impl Tenant {
             self.stored.visitor_files_bytes = bytes;
         }
         self.update_holds(changes.hold, &events, changes.at_ms);
+        self.spread_holds(&events, changes.version);
         if let Some((add, remove)) = changes.archive {
             self.update_archive(add, &remove);
         }

@@ -56,6 +56,8 @@ pub(crate) struct Draft<'a> {
 #[derive(Default)]
 pub(crate) struct Changes {
     pub at_ms: Millis,
+    /// The log version under which the command runs.
+    pub(super) version: u16,
     pub conversations: BTreeMap<ConversationId, Option<Arc<Conversation>>>,
     pub agents: BTreeMap<AgentId, Option<Arc<Agent>>>,
     pub queues: BTreeMap<QueueId, Option<Arc<Queue>>>,
@@ -122,6 +124,7 @@ impl<'a> Draft<'a> {
         let LogPosition { index, at_ms, version } = moment;
         let changes = Changes {
             at_ms,
+            version,
             arrivals: base.stored.arrivals,
             last_number: base.stored.last_number,
             events: room,

@@ -21,6 +21,7 @@ pub(super) mod inbound;
 pub(super) mod mentions;
 pub(super) mod outbound;
 pub(super) mod outbox;
+pub(super) mod privacy;
 pub(super) mod quarantine;
 pub(super) mod records;
 pub(super) mod redaction;

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use engine::service::companies::visible_company;
-use engine::service::privacy::{conversations_of, must_not_be_held};
+use engine::service::privacy::{check_held_fields, conversations_of, must_not_be_held};
 use engine::service::scope::{check_contact, served_queues};
 use engine::{AppState, query};
 use protocol::access::Identity;
@@ -21,7 +21,8 @@ pub(crate) async fn authorize(
 ) -> Result<(), Problem> {
     check_visibility(state, identity, updates).await?;
     check_companies(state, identity, updates).await?;
-    check_held_fields(state, identity, updates).await?;
+    // The submission checks this too, but by then the change is audited.
+    check_held_fields(state, identity.tenant, updates).await?;
     let mut restructured = BTreeSet::new();
     for (customer, update) in updates {
         match update {
@@ -51,46 +52,6 @@ pub(crate) async fn authorize(
     }
     let targets: Vec<HoldTarget> = ids.into_iter().map(HoldTarget::Contact).collect();
     must_not_be_held(state, identity.tenant, &targets).await
-}
-
-/// Checks that no update destroys the value of a field of a contact under a legal hold.
-async fn check_held_fields(
-    state: &AppState,
-    identity: &Identity,
-    updates: &[(CustomerId, ContactUpdate)],
-) -> Result<(), Problem> {
-    let mut changes = Vec::new();
-    for (customer, update) in updates {
-        if let ContactUpdate::Fields(fields) = update {
-            changes.push((HoldTarget::Contact(customer.clone()), customer, fields));
-        }
-    }
-    // Holds are rare, so one query usually clears a whole batch.
-    let targets: Vec<HoldTarget> = changes.iter().map(|change| change.0.clone()).collect();
-    match must_not_be_held(state, identity.tenant, &targets).await {
-        Err(problem) if problem.code == "legal_hold" => {}
-        result => return result,
-    }
-    for (target, customer, fields) in changes {
-        let Some(contact) = state.query(identity.tenant, query::Contact(customer.clone())).await? else {
-            continue;
-        };
-        let mut stored = contact.fields.iter();
-        if stored.any(|(name, old)| fields.get(name).is_some_and(|new| destroys(old, new.as_ref()))) {
-            must_not_be_held(state, identity.tenant, &[target]).await?;
-        }
-    }
-    Ok(())
-}
-
-/// Returns whether replacing a field's value loses information that a legal hold must keep.
-fn destroys(old: &Value, new: Option<&Value>) -> bool {
-    match (old, new) {
-        (Value::Text(old), Some(Value::Text(new))) => !new.contains(old.as_str()),
-        // A held customer can still give and withdraw consent.
-        (Value::Bool(_), Some(Value::Bool(_))) => false,
-        _ => new != Some(old),
-    }
 }
 
 /// Checks that no update changes a company, and that contacts join only companies that the caller sees.

@@ -10,25 +10,22 @@ use engine::http::tenant_routes::PathId;
 use engine::query::customers::Profile;
 use engine::service::privacy::{SharedConversation, Subject};
 use engine::service::reads::visible_entries;
-use engine::service::subjects::{ExportedRecord, Inventory};
-use engine::service::{commands, privacy};
-use engine::store::appearances::Appearance;
+use engine::service::subjects::{ExportBudget, ExportedRecord, Inventory};
+use engine::service::{address_index, commands, privacy};
 use engine::{AppState, query, routes};
 use protocol::access::Identity;
 use protocol::conversation::{Conversation, EntryContent, TranscriptEntry};
 use routing::event::ConversationView;
 use routing::ids::{ConversationId, CustomerId, FileId, Millis, TenantId};
+use routing::platform::appearances::Appearance;
 use routing::platform::contacts::FeedbackKind;
-use runtime::limits::{ENTRIES_PAGE_MAX, EXPORT_MAX_BYTES};
+use runtime::limits::ENTRIES_PAGE_MAX;
 use runtime::problem::Problem;
 use serde::Serialize;
 use utoipa::ToSchema;
 use utoipa_axum::router::OpenApiRouter;
 
 use crate::customers::{Contact, profile};
-
-/// The maximum size of the transcripts and events in one export, in bytes. An export is built in memory.
-const TRANSCRIPTS_MAX_BYTES: usize = 4 * EXPORT_MAX_BYTES;
 
 /// Returns the route that exports a contact.
 pub fn routes() -> OpenApiRouter<AppState> {
@@ -48,6 +45,9 @@ pub struct ContactExport {
     /// The traces of AI agents, the contact's messages in other customers' conversations, and the entries for their
     /// verified phone numbers in call campaigns and the do-not-call list.
     pub records: Vec<ExportedRecord>,
+    /// Whether all conversations were in the address index. If not, survey invitations and messages in other customers'
+    /// conversations from before log version 2 can be missing.
+    pub is_index_complete: bool,
 }
 
 /// An event from another system in the export of a contact.
@@ -113,7 +113,7 @@ pub enum ExportedFeedback {
 
 impl ExportedFeedback {
     /// Returns `None` for a quality review, which assesses an employee and must not reach the customer.
-    fn of(feedback: FeedbackKind) -> Option<Self> {
+    pub(crate) fn of(feedback: FeedbackKind) -> Option<Self> {
         Some(match feedback {
             FeedbackKind::Survey {
                 survey,
@@ -148,7 +148,7 @@ impl ExportedFeedback {
 /// The export is recorded in the audit log.
 ///
 /// # Errors
-/// Returns `unknown_customer` if the contact does not exist, and `too_large` if the transcripts and events exceed 64 MiB.
+/// Returns `unknown_customer` if the contact does not exist, and `too_large` if the export exceeds 64 MiB.
 #[utoipa::path(
     get, path = "/v1/contacts/{customer}/export", tag = "contacts",
     params(("customer" = String, Path, description = "The customer ID of the contact.")),
@@ -165,6 +165,7 @@ pub async fn export_contact(
 
 async fn export(state: &AppState, identity: &Identity, customer: String) -> Result<Response, Problem> {
     let contact = profile(state, identity, customer).await?;
+    let is_index_complete = address_index::is_complete(state, identity.tenant).await?;
     let ids = query::ContactIds(contact.customer.clone());
     let customers = state.query(identity.tenant, ids).await?;
     let mut views = privacy::conversations_of(state, identity.tenant, &customers).await?;
@@ -175,19 +176,19 @@ async fn export(state: &AppState, identity: &Identity, customer: String) -> Resu
         .audit_change(identity, "export_contact", newest.unwrap_or_default())
         .await?;
     add_copies(state, identity, &mut views).await?;
-    let (mut conversations, mut remaining) = (Vec::new(), TRANSCRIPTS_MAX_BYTES);
+    let (mut conversations, mut budget) = (Vec::new(), ExportBudget::default());
     for view in &views {
         commands::audit_view(&*state.backend, identity, view).await?;
-        let mut exported = export_conversation(state, identity, view, &mut remaining).await?;
+        let mut exported = export_conversation(state, identity, view, &mut budget).await?;
         if privacy::is_copy(view) && !customers.contains(&view.customer) {
-            // Only the copy is about the contact. Anybody can type an address, so the replies may be somebody else's.
+            // Only the copy is about the contact. Anybody can type an address, so the replies may be another person's.
             exported.entries.truncate(1);
             exported.files.clear();
             exported.feedback.clear();
         }
         conversations.push(exported);
     }
-    let events = export_events(state, identity.tenant, customers.clone(), &views, remaining).await?;
+    let events = export_events(state, identity.tenant, customers.clone(), &views, &mut budget).await?;
     let shared = shared_conversations(state, identity, &contact, &views).await?;
     let subject = Subject {
         contact,
@@ -195,7 +196,8 @@ async fn export(state: &AppState, identity: &Identity, customer: String) -> Resu
         conversations: views,
         shared,
     };
-    let records = state.extension::<Inventory>().export(state, identity, &subject).await?;
+    let inventory = state.extension::<Inventory>();
+    let records = inventory.export(state, identity, &subject, &mut budget).await?;
     let headers = [
         (header::CONTENT_DISPOSITION, "attachment; filename=\"contact.json\""),
         (header::CACHE_CONTROL, "no-store"),
@@ -208,6 +210,7 @@ async fn export(state: &AppState, identity: &Identity, customer: String) -> Resu
             conversations,
             events,
             records,
+            is_index_complete,
         }),
     )
         .into_response())
@@ -237,7 +240,7 @@ async fn shared_conversations(
         let view = state.query(identity.tenant, query::Conversation(id)).await?;
         if let Some(view) = view.filter(|view| identity.may_see(view)) {
             commands::audit_view(&*state.backend, identity, &view).await?;
-            // What came from an unverified address may be somebody else's, and must not be handed over.
+            // What came from an unverified address may be another person's, and must not be disclosed.
             let addresses = privacy::verified_addresses(contact);
             shared.push(SharedConversation { view, addresses });
         }
@@ -245,13 +248,13 @@ async fn shared_conversations(
     Ok(shared)
 }
 
-/// Reads the events about a contact and its conversations. Fails if they exceed `remaining` bytes.
+/// Reads the events about a contact and its conversations. Fails if they exceed `budget`.
 async fn export_events(
     state: &AppState,
     tenant: TenantId,
     customers: Vec<CustomerId>,
     views: &[ConversationView],
-    mut remaining: usize,
+    budget: &mut ExportBudget,
 ) -> Result<Vec<ExportedEvent>, Problem> {
     let (mut events, mut next) = (Vec::new(), Some(0));
     while let Some(after) = next {
@@ -262,36 +265,30 @@ async fn export_events(
         };
         let page = state.query(tenant, request).await?;
         for (received_at_ms, event) in page.events {
-            remaining = remaining.checked_sub(event.json.len()).ok_or_else(|| {
-                let detail = "the contact's events exceed the export limit; read them from the event feed";
-                Problem::unprocessable("too_large", detail)
-            })?;
-            events.push(ExportedEvent {
+            let exported = ExportedEvent {
                 received_at_ms,
                 conversation: event.conversation,
                 event: serde_json::from_str(&event.json).map_err(|_| Problem::internal())?,
-            });
+            };
+            budget.charge(&exported)?;
+            events.push(exported);
         }
         next = page.next;
     }
     Ok(events)
 }
 
-/// Reads one conversation, and subtracts the size of its transcript from `remaining`.
+/// Reads one conversation, and subtracts the size of its transcript from `budget`.
 async fn export_conversation(
     state: &AppState,
     identity: &Identity,
     view: &ConversationView,
-    remaining: &mut usize,
+    budget: &mut ExportBudget,
 ) -> Result<ExportedConversation, Problem> {
     let (mut entries, mut after) = (Vec::new(), Some(0));
     while let Some(from) = after {
         let (page, next) = visible_entries(state, identity, view.conversation, from, ENTRIES_PAGE_MAX).await?;
-        let bytes = serde_json::to_vec(&page).map_err(|_| Problem::internal())?.len();
-        *remaining = remaining.checked_sub(bytes).ok_or_else(|| {
-            let detail = "the contact's transcripts exceed the export limit; export the conversations one by one";
-            Problem::unprocessable("too_large", detail)
-        })?;
+        budget.charge(&page)?;
         entries.extend(page);
         after = next;
     }

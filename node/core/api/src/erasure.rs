@@ -1,7 +1,10 @@
 //! Routes that permanently erase a conversation or all of a customer's data, for example to fulfill a GDPR request.
 
+mod copies;
 mod elsewhere;
+pub mod receipts;
 pub(crate) mod references;
+pub mod upkeep;
 
 use axum::extract::State;
 use axum::http::StatusCode;
@@ -11,23 +14,27 @@ use engine::http::input::PathParams;
 use engine::http::tenant_routes::PathId;
 use engine::query::customers::Profile;
 use engine::repeated_erasures::pending::{self, CONTACTS, PendingContact};
+use engine::service::address_index;
 use engine::service::privacy::{self, Subject};
 use engine::service::request_key::RequestKey;
-use engine::service::subjects::{ErasureReceipt, Inventory};
+use engine::service::subjects::{ErasureReceipt, Inventory, KeptReason};
 use engine::{AppState, Reply, query, routes};
 use futures::future::BoxFuture;
 use protocol::access::{Action, Identity, Permission};
-use routing::command::Command;
+use routing::command::{Command, PrivacyCommand};
 use routing::event::{ConversationView, Phase};
 use routing::ids::{ConversationId, CustomerId};
 use routing::limits::ERASE_BATCH_MAX;
 use routing::platform::holds::HoldTarget;
 use runtime::limits::MERGED_MAX;
+use runtime::metrics;
 use runtime::problem::Problem;
 use serde::Serialize;
 use utoipa::ToSchema;
 use utoipa_axum::router::OpenApiRouter;
 
+use self::copies::Scope;
+use self::receipts::ErasureTarget;
 use crate::customers::profile;
 
 /// Returns the routes that erase contacts and conversations.
@@ -35,6 +42,8 @@ pub fn routes() -> OpenApiRouter<AppState> {
     OpenApiRouter::new()
         .routes(routes!(erase_customer))
         .routes(routes!(erase_conversation))
+        .routes(routes!(receipts::list_erasures))
+        .routes(routes!(receipts::get_erasure))
 }
 
 /// A summary of the data that was erased.
@@ -42,7 +51,8 @@ pub fn routes() -> OpenApiRouter<AppState> {
 pub struct ErasureResponse {
     /// The number of conversations that were erased, including those that copy or quote another one.
     pub conversations: usize,
-    /// The customer IDs that were erased, including merged IDs. Empty if only a conversation was erased.
+    /// The customer IDs that were erased, including merged IDs, and contacts that existed only as the recipients of an
+    /// erased survey invitation or transcript.
     pub customers: Vec<String>,
     /// The number of saved views that were deleted because they filter by the contact. Absent if there were none.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -51,8 +61,11 @@ pub struct ErasureResponse {
     /// those that the erasure added for a blocked contact's other IDs and addresses. Absent if there are none.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub kept_blocklist_entries: Vec<String>,
-    /// What was removed, and what was kept and why. kaiwa does not store the receipt.
+    /// What was removed, and what was kept and why.
     pub receipt: ErasureReceipt,
+    /// The number under which `GET /v1/erasures/{number}` returns the receipt without its personal data, or `null` if
+    /// storing it failed.
+    pub number: Option<u64>,
 }
 
 /// Whether an erasure is requested now, or repeated after a restore.
@@ -69,7 +82,7 @@ enum Occasion {
 /// unreadable immediately. The guide "Privacy, retention and GDPR" describes the effect on disks and backups.
 ///
 /// It also removes the contact's messages and verified addresses from other customers' conversations. Conversations in
-/// which somebody merely typed or claimed one of the addresses are kept, and the receipt names them.
+/// which one of the addresses was merely typed or claimed are kept, and the receipt names them.
 ///
 /// # Errors
 /// Returns `forbidden` if the caller is not a supervisor. Returns `unknown_customer` if the contact does not exist.
@@ -89,7 +102,9 @@ pub async fn erase_customer(
     identity.require(Permission::DataErase)?;
     let known = profile(&state, &identity, customer).await?;
     let customers = privacy::covered_ids(&state, identity.tenant, &known).await?;
-    erase_contact(&state, &identity, &customers, Some(&known), Occasion::Requested).await
+    let mut erased = erase_contact(&state, &identity, &customers, Some(&known), Occasion::Requested).await?;
+    erased.number = receipts::store(&state, &identity, ErasureTarget::Contact, &erased.receipt).await;
+    Ok(erased)
 }
 
 /// Erases a contact's `customers`, their conversations and everything else that refers to the contact.
@@ -141,6 +156,7 @@ impl Sink for RepeatedErasure {
 /// Permanently erases a closed conversation's transcript and files.
 ///
 /// Emailed copies of the transcript, survey invitations, and replies that started a new conversation, are erased too.
+/// An invitation that a reply has reopened, or taken outside your teams, is redacted instead, and the receipt names it.
 ///
 /// # Errors
 /// Returns `forbidden` if the caller is not a supervisor. Returns `unknown_conversation` if the conversation does not
@@ -157,20 +173,15 @@ pub async fn erase_conversation(
     PathParams(conversation): PathParams<ConversationId>,
 ) -> Reply<ErasureResponse> {
     identity.require(Permission::DataErase)?;
-    match state.authorize(&identity, Action::Read, conversation).await {
-        Err(problem) if !may_erase_unread(&identity, &problem) => Err(problem),
-        _ => {
-            Box::pin(erase_all(
-                &state,
-                &identity,
-                vec![conversation],
-                &[],
-                None,
-                Occasion::Requested,
-            ))
-            .await
-        }
+    if let Err(problem) = state.authorize(&identity, Action::Read, conversation).await
+        && !may_erase_unread(&identity, &problem)
+    {
+        return Err(problem);
     }
+    let erasing = erase_all(&state, &identity, vec![conversation], &[], None, Occasion::Requested);
+    let mut erased = Box::pin(erasing).await?;
+    erased.number = receipts::store(&state, &identity, ErasureTarget::Conversation, &erased.receipt).await;
+    Ok(erased)
 }
 
 /// Returns whether the caller may erase a conversation although reading it failed with `problem`.
@@ -195,7 +206,7 @@ fn closed(view: &ConversationView) -> Result<(), Problem> {
 }
 
 /// Erases `sources`, the conversations derived from them, and `customers`. Nothing is erased if any of them is
-/// held, open or outside the caller's teams.
+/// held, open or outside the caller's teams, except for the survey invitations that [`copies::scope`] spares.
 async fn erase_all(
     state: &AppState,
     identity: &Identity,
@@ -204,30 +215,40 @@ async fn erase_all(
     contact: Option<&Profile>,
     occasion: Occasion,
 ) -> Reply<ErasureResponse> {
-    let derived = privacy::derived_from(state, identity.tenant, sources.clone()).await?;
-    let (mut ids, mut conversations) = (Vec::new(), Vec::new());
-    for id in sources.into_iter().chain(derived) {
-        match state.query(identity.tenant, query::Conversation(id)).await {
-            Ok(None) => continue,
-            Ok(Some(view)) => conversations.push(view),
-            Err(problem) if may_erase_unread(identity, &problem) => {}
-            Err(problem) => return Err(problem),
+    // This comes first, because the index could be completed after it was searched.
+    let is_indexed = address_index::is_complete(state, identity.tenant).await?;
+    let mut owners = customers.to_vec();
+    let Scope {
+        ids,
+        conversations,
+        spared,
+    } = copies::scope(state, identity, &sources, customers).await?;
+    let mut targets: Vec<_> = customers.iter().cloned().map(HoldTarget::Contact).collect();
+    targets.extend(ids.iter().copied().map(HoldTarget::Conversation));
+    targets.extend(
+        spared
+            .iter()
+            .map(|(view, _)| HoldTarget::Conversation(view.conversation)),
+    );
+    for view in &conversations {
+        // A hold lists the archived conversations of a newly merged customer only after a moment.
+        targets.push(HoldTarget::Contact(view.customer.clone()));
+        if customers.is_empty() && sources.contains(&view.conversation) && !privacy::is_copy(view) {
+            owners.push(view.customer.clone());
         }
-        ids.push(id);
     }
-    if !conversations.iter().all(|view| elsewhere::is_in_scope(identity, view)) {
-        return Err(Problem::forbidden(
-            "the erasure includes conversations outside the queues of your teams",
-        ));
-    }
-    let contacts = customers.iter().cloned().map(HoldTarget::Contact);
-    let targets: Vec<_> = contacts
-        .chain(ids.iter().copied().map(HoldTarget::Conversation))
-        .collect();
     privacy::must_not_be_held(state, identity.tenant, &targets).await?;
     conversations.iter().try_for_each(closed)?;
     let inventory = state.extension::<Inventory>();
     let (mut receipt, mut recipients) = (ErasureReceipt::default(), Vec::new());
+    let is_repeated = occasion == Occasion::Repeated;
+    if !is_repeated {
+        recipients = elsewhere::recipients_of_copies(state, identity, &conversations, &owners, &mut receipt).await?;
+        for (view, reason) in &spared {
+            copies::redact_copy(state, identity, view).await?;
+            receipt.keep("conversations", *reason, Some(view.conversation.to_string()));
+        }
+    }
     if let Some(contact) = contact {
         let mut subject = Subject {
             contact: contact.clone(),
@@ -235,10 +256,9 @@ async fn erase_all(
             conversations,
             shared: Vec::new(),
         };
-        if occasion == Occasion::Requested {
+        if !is_repeated {
             let shared = elsewhere::shared_conversations(state, identity, &subject, &mut receipt).await?;
             subject.shared = shared;
-            recipients = elsewhere::recipients_of_copies(state, identity, &subject, &mut receipt).await?;
         }
         inventory
             .erase_mentions(state, identity, &subject, &mut receipt)
@@ -253,9 +273,25 @@ async fn erase_all(
         erase(state, identity, some.to_vec(), Vec::new()).await?;
     }
     for some in customers.rchunks(MERGED_MAX) {
-        erase(state, identity, Vec::new(), some.to_vec()).await?;
+        if is_repeated {
+            // In the restored state, a visitor's conversations can still have the ID of a contact that they later left.
+            let (customers, by) = (some.to_vec(), identity.principal());
+            let command = Command::Privacy(PrivacyCommand::EraseContacts { customers, by });
+            state.submit(identity, RequestKey::own(), command).await.map(drop)?;
+        } else {
+            erase(state, identity, Vec::new(), some.to_vec()).await?;
+        }
     }
     inventory.account_for(ids.len(), customers.len() + recipients.len(), &mut receipt);
+    if !is_indexed {
+        receipt.keep_uncounted("conversations", KeptReason::Unindexed);
+    }
+    let target = if customers.is_empty() {
+        "conversation"
+    } else {
+        "contact"
+    };
+    metrics::erasure(target, receipt.is_complete());
     Ok(axum::Json(ErasureResponse {
         conversations: ids.len(),
         deleted_views: receipt.removed_count(references::VIEWS),
@@ -266,6 +302,7 @@ async fn erase_all(
             .map(|customer| customer.0.clone())
             .collect(),
         receipt,
+        number: None,
     }))
 }
 

@@ -8,7 +8,8 @@ use engine::feature::Dependency;
 use engine::service::addresses::ChannelDrivers;
 use engine::service::subjects::StoredKind;
 use engine::watch::Topic;
-use engine::{AppState, Feature, routes};
+use engine::{AppState, Engine, Feature, routes};
+use runtime::workers::Workers;
 use utoipa_axum::router::OpenApiRouter;
 
 use crate::health::{self, NodeControl};
@@ -64,6 +65,12 @@ impl Feature for ApiFeature {
             Arc::new(ResponseExpiry(state.clone())),
             Arc::new(erasure::RepeatedErasure(state.clone())),
         ]
+    }
+
+    fn start(&self, engine: &Engine, state: &AppState, workers: &Workers) {
+        workers.spawn_with("privacy", (engine.clone(), state.clone()), |(engine, state)| {
+            erasure::upkeep::run(engine, state)
+        });
     }
 
     fn public_routes(&self) -> OpenApiRouter<AppState> {

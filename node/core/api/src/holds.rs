@@ -123,8 +123,8 @@ async fn require_scope(state: &AppState, identity: &Identity, target: &HoldTarge
 ///
 /// The contact and their past and future conversations cannot be erased, redacted or purged by a retention rule until
 /// the hold is released. The hold includes the unverified contacts that claim one of the contact's verified addresses,
-/// the existing copies of their conversations, and other customers' conversations in which they have written.
-/// Repeating the request updates the reason, and adds the contacts that were merged or made such a claim since.
+/// other customers' conversations in which they have written or are a recipient, and all that derives from these
+/// conversations. From log version 2, it also follows what is added later. Repeating the request updates the reason.
 ///
 /// # Errors
 /// Returns `unknown_customer` if the contact does not exist, and `invalid` if the reason is empty.
@@ -143,8 +143,7 @@ pub async fn hold_contact(
     let known = profile(&state, &identity, customer).await?;
     let target = HoldTarget::Contact(known.customer.clone());
     require_scope(&state, &identity, &target).await?;
-    let customers = privacy::covered_ids(&state, identity.tenant, &known).await?;
-    let conversations = privacy::conversations_to_hold(&state, identity.tenant, &known, &customers).await?;
+    let (customers, conversations) = privacy::data_to_hold(&state, identity.tenant, &known).await?;
     let (mut customers, mut conversations) = (customers.chunks(MERGED_MAX), conversations.chunks(ERASE_BATCH_MAX));
     loop {
         let command = Command::PlaceHold {

@@ -2,7 +2,7 @@
 
 use engine::service::subjects::{About, Export, Store, StoredKind};
 
-use crate::erasure::references;
+use crate::erasure::{receipts, references};
 
 /// The kinds of resources that hold only settings.
 const SETTINGS: &[&str] = &[
@@ -72,9 +72,9 @@ pub(crate) fn all() -> Vec<StoredKind> {
         ("resources", About::Nobody),
         ("record_parts", About::Nobody),
     ];
-    let responses = About::Mentioned(references::erase_responses, Export::Withheld("copies of exported data"));
-    let views = About::Mentioned(references::erase_views, Export::Withheld("the searches of staff"));
-    let blocks = About::Mentioned(references::erase_blocks, Export::Withheld("a defense against abuse"));
+    let responses = About::Mentioned(references::ERASE_RESPONSES, Export::Withheld("copies of exported data"));
+    let views = About::Mentioned(references::ERASE_VIEWS, Export::Withheld("the searches of staff"));
+    let blocks = About::Mentioned(references::ERASE_BLOCKS, Export::Withheld("a defense against abuse"));
     let mut kinds = vec![
         StoredKind::new(Store::Index, "conversation_documents", conversation),
         StoredKind::new(Store::Index, "contact_documents", contact),
@@ -83,6 +83,8 @@ pub(crate) fn all() -> Vec<StoredKind> {
         StoredKind::internal_records("restore.contacts", About::Nobody),
         StoredKind::internal_records("restore.redactions", About::Nobody),
         StoredKind::internal_records("api.requests", responses),
+        StoredKind::internal_records("privacy.index_progress", About::Nobody),
+        StoredKind::records(receipts::RECEIPTS.name(), About::Pseudonyms),
         StoredKind::new(Store::Part, references::VIEWS, views),
         StoredKind::new(Store::Resource, references::BLOCKLIST, blocks),
     ];

@@ -527,12 +527,18 @@ impl Engine {
     /// Returns the tenants of the shards that this node leads, each with a reference to its encryption keys. The
     /// reference points elsewhere after every erasure or purge.
     pub fn led_tenant_keys(&self) -> Vec<(TenantId, std::sync::Weak<routing::platform::keys::Keys>)> {
+        self.read_led_tenants(|_, tenant| Arc::downgrade(tenant.keys()))
+    }
+
+    /// Calls `read` with the log version and the state of each tenant whose shard this node leads. It runs under the
+    /// state's lock, so it must be quick.
+    pub fn read_led_tenants<T>(&self, read: impl Fn(u16, &routing::state::Tenant) -> T) -> Vec<(TenantId, T)> {
         let mut found = Vec::new();
         for (shard, state) in self.inner.replicas.states() {
             let leadership = self.inner.shards.leadership(shard);
             if leadership.is_some_and(|leadership| leadership.borrow().ready) {
                 let state = state.read();
-                found.extend(state.tenants().map(|(id, tenant)| (id, Arc::downgrade(tenant.keys()))));
+                found.extend(state.tenants().map(|(id, tenant)| (id, read(state.version(), tenant))));
             }
         }
         found

@@ -13,6 +13,7 @@ use crate::engine::Engine;
 pub use crate::feature_history::{Audience, EntryType, EventType, HistoryType};
 use crate::feed::FeatureEventTypes;
 use crate::service::AppState;
+use crate::service::records::DerivedCollections;
 use crate::service::subjects::{Inventory, StoredKind};
 use crate::watch::{Topic, Watches};
 
@@ -97,7 +98,9 @@ impl Dependency {
 pub fn install_unchecked(features: &[Arc<dyn Feature>]) -> Extensions {
     let mut extensions = Extensions::new();
     let kinds = features.iter().flat_map(|feature| feature.stored_kinds());
-    extensions.insert(Inventory(kinds.collect()));
+    let inventory = Inventory(kinds.collect());
+    extensions.insert(DerivedCollections(Arc::new(inventory.derived_collections())));
+    extensions.insert(inventory);
     let history = features.iter().flat_map(|feature| feature.history_types());
     extensions.insert(FeatureEventTypes(history.map(|it| it.event_type()).collect()));
     extensions.insert(Watches::new(features.iter().flat_map(|feature| feature.topics())));

@@ -144,7 +144,9 @@ impl AnyQuery {
             | WireQuery::LogVersion(_)
             | WireQuery::Versions(_)
             | WireQuery::Activity(_) => routing::command::TRANSACTIONS_VERSION,
-            WireQuery::Appearances(_) => crate::store::appearances::APPEARANCES_SINCE,
+            WireQuery::Appearances(_) | WireQuery::OutlivingCopies(_) => {
+                routing::platform::appearances::APPEARANCES_SINCE
+            }
             WireQuery::ResponsesSince(_) => routing::response::RESPONSES_SINCE,
             WireQuery::MeasureConversations(request) => {
                 let versions = request.measures.iter().map(|measure| measure.metric.since());
@@ -446,6 +448,7 @@ queries! {
         ResponsesSince: Plain -> Option<Millis>,
         RuleBacklog: Plain -> RuleBacklogPage,
         Appearances: Scan -> Vec<ConversationId>,
+        OutlivingCopies: Scan -> OutlivingCopiesPage,
     }
     leader {
         Explain -> RoutingExplanation,

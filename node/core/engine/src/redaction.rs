@@ -369,6 +369,7 @@ pub(crate) fn user_text(command: &mut Command) -> Vec<UserText<'_>> {
         | Command::InitializeKeys { .. }
         | Command::Erase { .. }
         | Command::PurgeBefore { .. }
+        | Command::Privacy(_)
         | Command::Redact(_)
         | Command::ReleaseHold { .. }
         | Command::Restore { .. }

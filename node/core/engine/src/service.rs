@@ -19,6 +19,7 @@
 
 pub mod abuse;
 mod accounts;
+pub mod address_index;
 pub mod addresses;
 pub mod approvals;
 pub mod auth;
@@ -274,7 +275,8 @@ impl AppState {
 
     /// Returns the store of a tenant's records.
     pub fn records(&self, tenant: TenantId) -> records::RecordStore {
-        records::RecordStore::new(self.backend.clone(), tenant)
+        let derived = self.extensions.get::<records::DerivedCollections>().cloned();
+        records::RecordStore::new(self.backend.clone(), tenant, derived.unwrap_or_default())
     }
 
     /// Returns the quotas that are in effect for a tenant.
@@ -552,6 +554,9 @@ impl AppState {
                 changes
                     .iter_mut()
                     .try_for_each(|change| seal_change(&data_key, change))?;
+            }
+            if let Command::UpdateContacts { updates, .. } = &command {
+                Box::pin(privacy::check_held_fields(self, identity.tenant, updates)).await?;
             }
             Box::pin(members::check_command(self, identity, &mut command)).await?;
             references::check_command(self, identity, &mut command).await?;

@@ -646,6 +646,18 @@ pub fn effect_panicked(kind: &'static str) {
     counter!("kaiwa_effect_panics_total", "kind" => kind).increment(1);
 }
 
+/// Counts an erasure of a `contact`, a `conversation` or an `expired_copy`. It is incomplete if it kept data that staff
+/// may have to remove.
+pub fn erasure(target: &'static str, is_complete: bool) {
+    let outcome = if is_complete { "complete" } else { "incomplete" };
+    counter!("kaiwa_erasures_total", "target" => target, "outcome" => outcome).increment(1);
+}
+
+/// Counts a conversation from before log version 2 that was `indexed` by its addresses, or was `unreadable`.
+pub fn address_index_backfilled(outcome: &'static str) {
+    counter!("kaiwa_address_index_backfilled_total", "outcome" => outcome).increment(1);
+}
+
 /// Counts a side effect, such as sending a survey, that failed and will not be retried.
 pub fn effect_skipped(kind: &'static str) {
     counter!("kaiwa_effects_skipped_total", "kind" => kind).increment(1);

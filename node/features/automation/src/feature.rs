@@ -38,7 +38,7 @@ impl Feature for AutomationFeature {
     }
 
     fn stored_kinds(&self) -> Vec<StoredKind> {
-        let traces = About::Conversation(Export::Records(crate::bots::ai_agent::export_traces));
+        let traces = About::Conversation(Export::Derived(crate::bots::ai_agent::export_traces));
         vec![
             StoredKind::records(crate::bots::builder::drafts::DRAFTS.name(), About::Staff),
             StoredKind::records(recordings::RECORDINGS.name(), About::Nobody),

@@ -27,6 +27,7 @@ use protocol::frames::Text;
 use routing::command::{Command, Value};
 use routing::conversation::channels::{CAMPAIGN, ChannelAddress, SUBJECT};
 use routing::ids::{Channel, TenantId};
+use routing::platform::keys::RuleNumber;
 use runtime::clock::now_ms;
 use runtime::problem::Problem;
 use serde::Deserialize;
@@ -175,6 +176,12 @@ pub(crate) async fn send_to_recipient(
         .collect();
     let mut start = Start::new(identity, customer, channel, attributes, None)?;
     start.attributes.insert(CAMPAIGN.to_owned(), Value::Text(name));
+    let rule = match survey {
+        // An invitation expires under the retention rule of its source.
+        Some((_, about)) => RuleNumber::of(about),
+        None => engine::service::classify::retention_rule(state, tenant, campaign.queue, &start.channel).await?,
+    };
+    start.conversation = rule.tag_id(start.conversation);
     if let Some((survey, about)) = survey {
         start
             .attributes

@@ -6,6 +6,7 @@ use axum::http::Extensions;
 use engine::actors::sink::Sink;
 use engine::feature::Dependency;
 use engine::service::addresses::ChannelDrivers;
+use engine::service::privacy::EntryRedactor;
 use engine::service::subjects::{About, Export, Store, StoredKind};
 use engine::{AppState, Feature};
 use utoipa_axum::router::OpenApiRouter;
@@ -22,6 +23,7 @@ pub struct EngagementFeature;
 impl Feature for EngagementFeature {
     fn install(&self, extensions: &mut Extensions) {
         extensions.insert(Integrations::default());
+        extensions.insert(EntryRedactor(redact::redact_whole));
     }
 
     fn dependencies(&self) -> Vec<Dependency> {

@@ -18,6 +18,7 @@ use engine::service::privacy;
 use engine::service::receipt::ReceiptBody;
 use engine::service::request_key::RequestKey;
 use engine::{AppState, Reply, routes};
+use futures::future::BoxFuture;
 use protocol::access::{Action, Identity};
 use protocol::audio_notes::transcript_of;
 use protocol::frames::Text;
@@ -67,7 +68,8 @@ pub struct RedactEntryRequest {
 /// - 404 `unknown_conversation` if the conversation does not exist or is not visible to the caller.
 /// - 404 `unknown_entry` if the conversation has no such entry.
 /// - 409 `legal_hold` if the conversation is under a legal hold.
-/// - 422 `invalid_value` if the entry is not a message, note, file, email or channel event, or does not contain one of the substrings.
+/// - 422 `invalid_value` if the entry is not a message, note, file, email, channel event, delivery failure or
+///   announcement of an external participant, or does not contain one of the substrings.
 #[utoipa::path(
     post, path = "/v1/conversations/{conversation}/entries/{seq}/redact", tag = "messages", request_body = RedactEntryRequest,
     params(("conversation" = String, Path, description = "`conv_…`"), ("seq" = u64, Path, description = "The sequence number of the entry.")),
@@ -84,7 +86,18 @@ pub async fn redact_entry(
     Box::pin(redact(&state, &identity, &view, seq, substrings.as_deref(), false)).await
 }
 
-/// Redacts an entry and its copies, without checking access. `removes_author` also removes a third party's address.
+/// Implements [`privacy::EntryRedactor`].
+pub(crate) fn redact_whole<'a>(
+    state: &'a AppState,
+    by: &'a Identity,
+    view: &'a ConversationView,
+    seq: Seq,
+) -> BoxFuture<'a, Result<(), Problem>> {
+    Box::pin(async move { redact(state, by, view, seq, None, false).await.map(drop) })
+}
+
+/// Redacts an entry and its copies, without checking access. `removes_author` also removes a third party's address or
+/// name.
 async fn redact(
     state: &AppState,
     identity: &Identity,
@@ -113,9 +126,10 @@ async fn redact(
         is_public && copy.started_at_ms >= entry.at_ms && copy.attributes.get(TRANSCRIPT_OF) == Some(&source)
     });
     let affected = copies.iter().chain([view]);
-    let affected: Vec<_> = affected
+    let mut affected: Vec<_> = affected
         .map(|view| HoldTarget::Conversation(view.conversation))
         .collect();
+    affected.push(HoldTarget::Contact(view.customer.clone()));
     privacy::must_not_be_held(state, tenant, &affected).await?;
 
     let subject = match substrings {
@@ -125,8 +139,11 @@ async fn redact(
     let attributes = BTreeMap::from_iter(subject.as_ref().and_then(|subject| subject.attribute(view)));
     if let Command::Redact(redaction) = &mut command {
         redaction.attributes.retain(|name, _| !attributes.contains_key(name));
-        if removes_author && let RedactedKind::Message(Author::ThirdParty { address }) = &mut redaction.kind {
-            PLACEHOLDER.clone_into(address);
+        if removes_author
+            && let RedactedKind::Message(Author::ThirdParty { address: name } | Author::External { name }) =
+                &mut redaction.kind
+        {
+            PLACEHOLDER.clone_into(name);
         }
     }
 
@@ -203,6 +220,11 @@ fn content(identity: &Identity, entry: &Entry, substrings: Option<&[String]>) ->
             };
             (kind, Text::plain(ChatDetails::decode(&event.details).all_text()))
         }
+        EntryKind::Undelivered { of, why } => (RedactedKind::Undelivered { of: *of }, Text::plain(why.as_str())),
+        EntryKind::ExternalParticipant { name, joined } => (
+            RedactedKind::ExternalParticipant { joined: *joined },
+            Text::plain(name.as_str()),
+        ),
         // What remains would not match the entry's schema, so it becomes plain text, like a file.
         EntryKind::Feature(stored) => {
             let kind = match entry.kind.for_customer() {
@@ -213,7 +235,7 @@ fn content(identity: &Identity, entry: &Entry, substrings: Option<&[String]>) ->
             (kind, Text::plain(strings_in(&fields).join("\n")))
         }
         _ => {
-            let detail = "only messages, notes, email subjects, channel events and attachments can be redacted";
+            let detail = "this entry has no text that can be redacted";
             return Err(Problem::unprocessable("invalid_value", detail));
         }
     })

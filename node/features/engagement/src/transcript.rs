@@ -26,6 +26,7 @@ use routing::conversation::channels::{ChannelAddress, SUBJECT, TRANSCRIPT_OF};
 use routing::conversation::email::{Email, RequesterReason};
 use routing::event::ConversationView;
 use routing::ids::{AgentId, Channel, ConversationId, Seq, TenantId};
+use routing::platform::keys::RuleNumber;
 use runtime::budgets::Budget;
 use runtime::problem::Problem;
 use serde::{Deserialize, Serialize};
@@ -295,6 +296,8 @@ async fn email_transcript(
         Default::default(),
         None,
     )?;
+    // The copy expires under the retention rule of its source.
+    start.conversation = RuleNumber::of(conversation).tag_id(start.conversation);
     if !is_staff {
         let request = EmailRequest {
             fingerprint: key.digest(xxhash_rust::xxh3::xxh3_128(address.as_bytes())) as u64,

@@ -17,13 +17,19 @@ function reasonText(reason: Schemas["KeptReason"], count: number): string | unde
       return t("privacy.eraseContact.kept.block", { count });
     case "do_not_call":
       return t("privacy.eraseContact.kept.doNotCall", { count });
+    case "relayed":
+      return t("privacy.eraseContact.kept.relayed", { count });
+    case "open":
+      return t("privacy.eraseContact.kept.open", { count });
+    case "unindexed":
+      return t("privacy.eraseContact.kept.unindexed");
     default:
       return undefined;
   }
 }
 
 /** Returns a sentence for each kind of personal data that an erasure kept, with the IDs of the items. */
-export function keptData({ receipt }: Erasure): { text: string; ids: string[] }[] {
+export function keptData({ receipt }: Pick<Erasure, "receipt">): { text: string; ids: string[] }[] {
   return receipt.kept.flatMap(({ kind, reason, count, ids }) => {
     const total = count ?? 0;
     const text =

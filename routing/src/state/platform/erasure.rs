@@ -49,6 +49,25 @@ pub(crate) fn erase_listed(
     customers: &[CustomerId],
     by: &Principal,
 ) -> Result<Receipt, Rejection> {
+    erase(d, conversations, customers, by, true)
+}
+
+/// Like [`erase_listed`], but leaves the conversations of `customers`.
+pub(super) fn erase_contacts(
+    d: &mut Draft<'_>,
+    customers: &[CustomerId],
+    by: &Principal,
+) -> Result<Receipt, Rejection> {
+    erase(d, &[], customers, by, false)
+}
+
+fn erase(
+    d: &mut Draft<'_>,
+    conversations: &[ConversationId],
+    customers: &[CustomerId],
+    by: &Principal,
+    cascades: bool,
+) -> Result<Receipt, Rejection> {
     validate::staff(d, by)?;
     has_keys(d)?;
     let most = limits::ERASE_BATCH_MAX;
@@ -60,8 +79,10 @@ pub(crate) fn erase_listed(
         if d.base().is_customer_held(customer) {
             return Err(Rejection::LegalHold);
         }
-        all.extend(d.base().conversations_of_customer(customer));
-        all.extend(d.base().tombstones_of(customer, d.at_ms).into_iter().map(|(id, _)| id));
+        if cascades {
+            all.extend(d.base().conversations_of_customer(customer));
+            all.extend(d.base().tombstones_of(customer, d.at_ms).into_iter().map(|(id, _)| id));
+        }
     }
     all.iter().try_for_each(|id| holds::must_not_be_held(d, *id))?;
     files::cancel_all(d, |upload| {

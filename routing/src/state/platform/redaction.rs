@@ -51,6 +51,14 @@ pub(crate) fn redact(d: &mut Draft<'_>, request: &Redaction) -> Result<Receipt, 
             }
             EntryKind::ChannelEvent(event)
         }
+        RedactedKind::Undelivered { of } => EntryKind::Undelivered { of, why: body.text },
+        RedactedKind::ExternalParticipant { joined } => {
+            features::update(d, id, |state| {
+                state.external_participants.retain(|one| one.since != seq);
+            })?;
+            let name = body.text;
+            EntryKind::ExternalParticipant { name, joined }
+        }
     };
     remove_copies(d, id, request)?;
     let notice = EntryKind::Redacted {

@@ -13,6 +13,7 @@ use utoipa::ToSchema;
 use utoipa_axum::router::OpenApiRouter;
 
 use crate::customers::{self, ContactUpdateRequest, ContactValidator, commit_updates};
+use crate::erasure::receipts;
 use crate::{contact_export, erasure};
 
 /// Returns the admin routes that manage contacts.
@@ -23,6 +24,8 @@ pub fn routes() -> OpenApiRouter<AppState> {
         .routes(routes!(update_batch))
         .routes(shared(routes!(customers::get), "contacts:read"))
         .routes(shared(routes!(erasure::erase_customer), "data:erase"))
+        .routes(shared(routes!(receipts::list_erasures), "data:erase"))
+        .routes(shared(routes!(receipts::get_erasure), "data:erase"))
         .routes(shared(routes!(contact_export::export_contact), "data:export"))
 }
 

@@ -15,7 +15,7 @@ use engine::http::stream_access::StreamAccess;
 use engine::query::{self, ConversationFilter, is_full};
 use engine::service::reads::visible_entries;
 use engine::service::records::{Collection, KeyRange};
-use engine::service::subjects::Inventory;
+use engine::service::subjects::{ExportedRecord, Inventory};
 use engine::{AppState, routes};
 use policy::resources::KINDS;
 use protocol::access::Identity;
@@ -32,6 +32,7 @@ use utoipa_axum::router::OpenApiRouter;
 
 use super::resources::AnyResourceVersion;
 use crate::companies::Company;
+use crate::contact_export::ExportedFeedback;
 use crate::customers::Contact;
 use crate::model::agent::Agent;
 use crate::policy_versions::current_policy;
@@ -47,10 +48,11 @@ pub fn routes() -> OpenApiRouter<AppState> {
 /// Exports a tenant's data.
 ///
 /// Each line is an object with `type` and `data`. The types are, in order: `tenant`, `policy`, `resource`, `agent` and `view`,
-/// `contact` and `company`, `conversation` followed by each `entry` of its transcript, `record`, `audit` and `end`. Secrets are omitted, and
+/// `contact` and `company`, `conversation` followed by each `entry` of its transcript and each `derived` item, `record`, `audit` and `end`. Secrets are omitted, and
 /// files appear as references in entries. The export is complete only if its last record is `end`, which holds the
 /// number of records of each type and the SHA-256 hash of all earlier lines. Changes during the export may be missing.
-/// A `record` has a `collection`, `key` and `value`, and holds workforce or quality data.
+/// A `record` has a `collection`, `key` and `value`, and holds the data of a feature, such as workforce or quality data.
+/// A `derived` item has a `conversation`, a `kind` such as `feedback` or `ai_trace`, and its `data`.
 ///
 /// # Errors
 /// Returns `unknown_tenant` if the tenant does not exist.
@@ -244,6 +246,18 @@ impl Exporter {
                 self.write("entry", json!(entry)).await?;
             }
             next = cursor;
+        }
+        let (state, identity, id) = (&self.state, &self.identity, view.conversation);
+        let inventory = state.extension::<Inventory>();
+        let mut derived = inventory.export_derived(state, identity, view).await?;
+        let feedback = engine::feedback::of(state, identity.tenant, id).await?;
+        for one in feedback.into_iter().filter_map(ExportedFeedback::of) {
+            let (kind, data) = ("feedback".to_owned(), json!(one));
+            derived.push(ExportedRecord { kind, data });
+        }
+        for ExportedRecord { kind, data } in derived {
+            let line = json!({ "conversation": id, "kind": kind, "data": data });
+            self.write("derived", line).await?;
         }
         Ok(())
     }

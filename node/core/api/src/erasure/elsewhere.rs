@@ -4,16 +4,14 @@
 
 use std::collections::BTreeSet;
 
-use engine::executor::list_resources;
 use engine::query::customers::Profile;
-use engine::service::privacy::{self, SharedConversation, Subject};
+use engine::service::privacy::{self, OwnMailboxes, PROVEN_WAYS, SharedConversation, Subject};
 use engine::service::subjects::{ErasureReceipt, KeptReason};
-use engine::store::appearances::Appearance;
 use engine::{AppState, query};
-use policy::resources::{ChannelAccount, Resource};
 use protocol::access::Identity;
 use routing::event::ConversationView;
 use routing::ids::{ConversationId, CustomerId};
+use routing::platform::appearances::Appearance;
 use routing::platform::holds::HoldTarget;
 use runtime::problem::Problem;
 
@@ -35,9 +33,9 @@ pub(super) async fn shared_conversations(
     subject: &Subject,
     receipt: &mut ErasureReceipt,
 ) -> Result<Vec<SharedConversation>, Problem> {
-    let (tenant, contact) = (by.tenant, &without_mailboxes(state, by, &subject.contact).await?);
-    let ways = [Appearance::Author, Appearance::Header];
-    let found = privacy::shared_with(state, tenant, contact, &subject.conversations, &ways).await?;
+    let tenant = by.tenant;
+    let contact = &OwnMailboxes::load(state, tenant).await?.remove_from(&subject.contact);
+    let found = privacy::shared_with(state, tenant, contact, &subject.conversations, &PROVEN_WAYS).await?;
     let ways = [Appearance::Author, Appearance::Header, Appearance::Typed];
     let mut unproven = privacy::appearances(state, tenant, &claimed_addresses(contact), &ways).await?;
     for view in &subject.conversations {
@@ -53,7 +51,7 @@ pub(super) async fn shared_conversations(
             unproven.insert(id);
         } else if !is_in_scope(by, &view) {
             receipt.keep(CONVERSATIONS, KeptReason::OutsideTeams, Some(id.to_string()));
-        } else if is_held(state, by, id).await? {
+        } else if is_held(state, by, &view).await? {
             receipt.keep(CONVERSATIONS, KeptReason::LegalHold, Some(id.to_string()));
         } else {
             shared.push(SharedConversation { view, addresses });
@@ -63,23 +61,10 @@ pub(super) async fn shared_conversations(
     Ok(shared)
 }
 
-/// Returns `contact` without the addresses of the tenant's own mailboxes. Staff can give one to a contact, whose erasure
-/// would then delete the originals of other customers' emails.
-async fn without_mailboxes(state: &AppState, by: &Identity, contact: &Profile) -> Result<Profile, Problem> {
-    let mut contact = contact.clone();
-    for stored in list_resources(&*state.backend, by.tenant, ChannelAccount::KIND).await? {
-        let Some(body) = stored.body else { continue };
-        let account: ChannelAccount = serde_json::from_str(&body).map_err(|_| Problem::internal())?;
-        let Some(mailbox) = account.email else { continue };
-        let addresses = &mut contact.addresses;
-        addresses.retain(|(_, address), _| !address.eq_ignore_ascii_case(&mailbox.address));
-    }
-    Ok(contact)
-}
-
 /// Returns whether a conversation or one of its copies is under a legal hold. A redaction changes the copies too.
-async fn is_held(state: &AppState, by: &Identity, id: ConversationId) -> Result<bool, Problem> {
-    let mut targets = vec![HoldTarget::Conversation(id)];
+async fn is_held(state: &AppState, by: &Identity, view: &ConversationView) -> Result<bool, Problem> {
+    let id = view.conversation;
+    let mut targets = vec![HoldTarget::Conversation(id), HoldTarget::Contact(view.customer.clone())];
     for derived in state.query(by.tenant, query::DerivedConversations(id)).await? {
         targets.push(HoldTarget::Conversation(derived));
     }
@@ -152,20 +137,21 @@ async fn read(
     }
 }
 
-/// Returns the contacts that exist only because kaiwa sent a copy of the subject's conversations to their address. Adds
-/// the other recipients of such copies to the receipt.
+/// Returns the contacts that exist only because kaiwa sent one of the `conversations` to their address as a copy. Adds
+/// the other recipients of such copies to the receipt, except for `owners`, whom the copies are about.
 pub(super) async fn recipients_of_copies(
     state: &AppState,
     by: &Identity,
-    subject: &Subject,
+    conversations: &[ConversationView],
+    owners: &[CustomerId],
     receipt: &mut ErasureReceipt,
 ) -> Result<Vec<CustomerId>, Problem> {
-    let copies = subject.conversations.iter().filter(|view| privacy::is_copy(view));
+    let copies = conversations.iter().filter(|view| privacy::is_copy(view));
     let recipients: BTreeSet<CustomerId> = copies.map(|view| view.customer.clone()).collect();
-    let erased: BTreeSet<ConversationId> = subject.conversations.iter().map(|view| view.conversation).collect();
+    let erased: BTreeSet<ConversationId> = conversations.iter().map(|view| view.conversation).collect();
     let mut found = Vec::new();
     for customer in recipients {
-        if subject.customers.contains(&customer) {
+        if owners.contains(&customer) {
             continue;
         }
         let Some(contact) = state.query(by.tenant, query::Contact(customer.clone())).await? else {

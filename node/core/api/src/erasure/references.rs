@@ -8,9 +8,8 @@ use engine::service::addresses::{generated_customer_id, is_email};
 use engine::service::blocklist::PROPAGATION_MAX;
 use engine::service::privacy::Subject;
 use engine::service::request_key::RequestKey;
-use engine::service::subjects::{ErasureReceipt, KeptReason};
+use engine::service::subjects::{Erase, ErasureReceipt, KeptReason};
 use engine::{AppState, query};
-use futures::future::BoxFuture;
 use policy::resources::{BlocklistEntry, Resource};
 use protocol::access::Identity;
 use routing::command::Command;
@@ -29,43 +28,12 @@ pub(crate) const VIEWS: &str = "views";
 pub(crate) const BLOCKLIST: &str = BlocklistEntry::KIND;
 
 /// Deletes the stored responses that may describe the subject.
-pub(crate) fn erase_responses<'a>(
-    state: &'a AppState,
-    by: &'a Identity,
-    _subject: &'a Subject,
-    _receipt: &'a mut ErasureReceipt,
-) -> BoxFuture<'a, Result<(), Problem>> {
-    Box::pin(erase_contact_responses(state, by.tenant))
-}
-
+pub(crate) const ERASE_RESPONSES: Erase = |state, by, _, _| Box::pin(erase_contact_responses(state, by.tenant));
 /// Deletes the views that filter by the subject.
-pub(crate) fn erase_views<'a>(
-    state: &'a AppState,
-    by: &'a Identity,
-    subject: &'a Subject,
-    receipt: &'a mut ErasureReceipt,
-) -> BoxFuture<'a, Result<(), Problem>> {
-    Box::pin(async move {
-        let count = delete_views(state, by, &subject.contact, &subject.customers).await?;
-        receipt.remove(VIEWS, count);
-        Ok(())
-    })
-}
-
+pub(crate) const ERASE_VIEWS: Erase = |state, by, subject, receipt| Box::pin(delete_views(state, by, subject, receipt));
 /// Deletes the subject's block list entries that have no effect, and keeps the others.
-pub(crate) fn erase_blocks<'a>(
-    state: &'a AppState,
-    by: &'a Identity,
-    subject: &'a Subject,
-    receipt: &'a mut ErasureReceipt,
-) -> BoxFuture<'a, Result<(), Problem>> {
-    Box::pin(async move {
-        for name in update_blocklist(state, by, &subject.contact, &subject.customers).await? {
-            receipt.keep(BLOCKLIST, KeptReason::Block, Some(name));
-        }
-        Ok(())
-    })
-}
+pub(crate) const ERASE_BLOCKS: Erase =
+    |state, by, subject, receipt| Box::pin(update_blocklist(state, by, subject, receipt));
 
 /// Returns the contact's addresses, including an email address that the customer provided.
 fn addresses(contact: &Profile) -> Vec<String> {
@@ -77,18 +45,19 @@ fn addresses(contact: &Profile) -> Vec<String> {
         .collect()
 }
 
-/// Deletes every agent's views that filter by the contact, and returns their number.
+/// Deletes every agent's views that filter by the contact.
 async fn delete_views(
     state: &AppState,
     by: &Identity,
-    contact: &Profile,
-    ids: &[CustomerId],
-) -> Result<usize, Problem> {
+    subject: &Subject,
+    receipt: &mut ErasureReceipt,
+) -> Result<(), Problem> {
+    let contact = &subject.contact;
     let mut terms = addresses(contact);
     // A single word, such as "Bill", would match unrelated views.
     let full_name = contact.name().filter(|name| name.trim().contains(char::is_whitespace));
     terms.extend(full_name.map(str::to_owned));
-    let customers = ids.to_vec();
+    let customers = subject.customers.clone();
     let views = state
         .query(by.tenant, query::ViewsOfContact { customers, terms })
         .await?;
@@ -100,7 +69,8 @@ async fn delete_views(
         };
         state.submit(by, RequestKey::own(), command).await.map(drop)?;
     }
-    Ok(views.len())
+    receipt.remove(VIEWS, views.len());
+    Ok(())
 }
 
 /// Returns entries that block the same senders as `block`, an entry for the contact, without the contact's record. There
@@ -139,7 +109,7 @@ fn standalone_entries(contact: &Profile, block: &BlocklistEntry) -> Vec<Blocklis
     entries
 }
 
-/// Updates the block list for a contact's erasure, and returns the names of the contact's entries that remain.
+/// Updates the block list for a contact's erasure, and adds the contact's entries that remain to the receipt.
 ///
 /// An abusive customer must not lift a block by requesting erasure. The erasure removes the links from a blocked ID to
 /// the contact's other IDs and addresses, so those get entries of their own. Entries that can no longer block anyone
@@ -147,10 +117,10 @@ fn standalone_entries(contact: &Profile, block: &BlocklistEntry) -> Vec<Blocklis
 async fn update_blocklist(
     state: &AppState,
     by: &Identity,
-    contact: &Profile,
-    ids: &[CustomerId],
-) -> Result<Vec<String>, Problem> {
-    let (known, mut kept, mut deletions) = (addresses(contact), Vec::new(), Vec::new());
+    Subject { contact, customers, .. }: &Subject,
+    receipt: &mut ErasureReceipt,
+) -> Result<(), Problem> {
+    let (known, mut deletions) = (addresses(contact), Vec::new());
     let generated: Vec<CustomerId> = (contact.addresses.keys())
         .map(|(channel, address)| generated_customer_id(&channel.0, address))
         .collect();
@@ -158,7 +128,7 @@ async fn update_blocklist(
     for stored in list_resources(&*state.backend, by.tenant, BlocklistEntry::KIND).await? {
         let Some(body) = stored.body else { continue };
         let entry: BlocklistEntry = serde_json::from_str(&body).map_err(|_| Problem::internal())?;
-        let id = (ids.iter().chain(&generated)).find(|id| entry.contact.as_ref() == Some(&id.0));
+        let id = (customers.iter().chain(&generated)).find(|id| entry.contact.as_ref() == Some(&id.0));
         let address = entry.email.as_deref().or(entry.phone.as_deref()).unwrap_or_default();
         if id.is_none() && !known.iter().any(|own| own.eq_ignore_ascii_case(address)) {
             continue;
@@ -172,7 +142,7 @@ async fn update_blocklist(
                 content: None,
             });
         } else {
-            kept.push(stored.resource.name);
+            receipt.keep(BLOCKLIST, KeptReason::Block, Some(stored.resource.name));
         }
         if !has_expired {
             active.push(entry);
@@ -193,7 +163,7 @@ async fn update_blocklist(
         });
         if !is_covered {
             let change = add_entry(&entry)?;
-            kept.push(change.resource.name.clone());
+            receipt.keep(BLOCKLIST, KeptReason::Block, Some(change.resource.name.clone()));
             changes.push(change);
             active.push(entry);
         }
@@ -212,5 +182,5 @@ async fn update_blocklist(
     if depends_on_links {
         tokio::time::sleep(PROPAGATION_MAX).await;
     }
-    Ok(kept)
+    Ok(())
 }

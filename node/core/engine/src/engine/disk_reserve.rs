@@ -8,7 +8,7 @@
 //! one before their side effect, so the refusal pauses them.
 
 use policy::resources::{Resource as _, RetentionRule};
-use routing::command::{Command, Reader};
+use routing::command::{Command, PrivacyCommand, Reader};
 use routing::helpdesk::{StatusChange, Update};
 use routing::platform::contacts::ContactUpdate;
 use routing::platform::records::RecordWrite;
@@ -18,6 +18,8 @@ use crate::metadata::MetadataCommand;
 /// The collection in which a request with an `Idempotency-Key` keeps its lease and response. It may use the reserve,
 /// because the request could not start otherwise.
 pub const REQUESTS_COLLECTION: &str = "api.requests";
+/// The collection of the receipts of erasures. It may use the reserve, as the erasures do.
+pub const RECEIPTS_COLLECTION: &str = "privacy.receipts";
 
 /// Returns whether a tenant's command is accepted on a nearly full disk.
 pub(super) fn admits(command: &Command) -> bool {
@@ -36,6 +38,7 @@ pub(super) fn admits(command: &Command) -> bool {
         | Command::Redact(_)
         | Command::Close { .. }
         | Command::FinishWrapUp { .. }
+        | Command::Privacy(PrivacyCommand::ExtendHold { .. } | PrivacyCommand::EraseContacts { .. })
         | Command::PlaceHold { .. }
         | Command::ReleaseHold { .. } => true,
         Command::UpdateConversation { update, .. } => only_resolves(update),
@@ -92,7 +95,8 @@ fn only_removes(update: &ContactUpdate) -> bool {
 
 fn admits_records(write: &RecordWrite) -> bool {
     let mut changes = write.changes.iter();
-    write.feedback.is_empty() && changes.all(|(id, value)| value.is_none() || id.collection == REQUESTS_COLLECTION)
+    let may_grow = |collection: &str| matches!(collection, REQUESTS_COLLECTION | RECEIPTS_COLLECTION);
+    write.feedback.is_empty() && changes.all(|(id, value)| value.is_none() || may_grow(&id.collection))
 }
 
 /// Returns whether a change to the cluster metadata is accepted on a nearly full disk. The metadata is small, and holds

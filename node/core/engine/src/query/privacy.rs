@@ -5,17 +5,20 @@ use routing::conversation::files::StoredFile;
 use routing::event::Entry;
 use routing::ids::{ConversationId, CustomerId, Millis, Seq};
 use routing::limits::RELEASE_BATCH_MAX;
+use routing::platform::appearances::Appearance;
 use routing::platform::holds::HoldTarget;
 use routing::platform::keys::{Seed, Slot};
 use runtime::error::EngineError;
 use serde::{Deserialize, Serialize};
 
 use super::replica::{Replica, internal};
-use crate::store::appearances::{self, Appearance};
+use crate::store::appearances;
 use crate::store::tables::{APPEARANCES, DERIVED, STORED_FILES, child_key, read_plain};
 
 /// The maximum number of files that one [`ErasedFiles`] query examines.
 const FILES_SCAN_MAX: usize = 4_096;
+/// The maximum number of derived conversations that one [`OutlivingCopies`] query examines.
+const DERIVED_SCAN_MAX: usize = 4_096;
 
 /// Returns all customer IDs of a contact, given its primary ID. The primary ID comes first, and every other ID comes
 /// after the one that it was merged into.
@@ -60,6 +63,45 @@ impl DerivedConversations {
     pub(super) fn execute(self, replica: &Replica<'_>) -> Result<Vec<ConversationId>, EngineError> {
         let [from, until] = [0, u128::MAX].map(|child| child_key(replica.tenant, self.0, child));
         conversations_between(replica, DERIVED, from, &until)
+    }
+}
+
+/// Returns the next conversations that remain although the one that they derive from is erased or has expired.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct OutlivingCopies {
+    /// The `next` value of the previous page, or `None` for the first page.
+    pub after: Option<(ConversationId, ConversationId)>,
+}
+
+/// The output of [`OutlivingCopies`].
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct OutlivingCopiesPage {
+    /// The derived conversations. The list can be empty even if more follow.
+    pub conversations: Vec<ConversationId>,
+    /// The last source and derived conversation that were examined, or `None` at the end.
+    pub next: Option<(ConversationId, ConversationId)>,
+}
+
+impl OutlivingCopies {
+    pub(super) fn execute(self, replica: &Replica<'_>) -> Result<OutlivingCopiesPage, EngineError> {
+        let (source, derived) = self.after.unwrap_or((ConversationId(0), ConversationId(0)));
+        let mut from = child_key(replica.tenant, source, derived.0);
+        from.push(0);
+        let until = child_key(replica.tenant, ConversationId(u128::MAX), u128::MAX);
+        let mut page = OutlivingCopiesPage::default();
+        for (key, row) in replica.scan(DERIVED, &from, &until, DERIVED_SCAN_MAX)? {
+            // The source follows the tenant's ID.
+            let Some(source) = key.get(16..).and_then(|rest| rest.first_chunk::<16>()) else {
+                continue;
+            };
+            let source = ConversationId(u128::from_be_bytes(*source));
+            let derived: ConversationId = read_plain(&row).map_err(internal)?;
+            page.next = Some((source, derived));
+            if replica.keys().is_erased(source) && !replica.keys().is_erased(derived) {
+                page.conversations.push(derived);
+            }
+        }
+        Ok(page)
     }
 }
 

@@ -8,6 +8,7 @@ use policy::resources::ChannelAccount;
 use protocol::access::Identity;
 use protocol::messaging::FilledTemplate;
 use routing::conversation::channels::ChannelAddress;
+use routing::conversation::verification::VerificationSource;
 use routing::ids::{Channel, CustomerId, TenantId};
 use routing::limits::ADDRESS_MAX_BYTES;
 use runtime::problem::Problem;
@@ -126,6 +127,14 @@ fn is_only_a_claim(profile: &Profile) -> bool {
     profile.customer.is_unverified() && profile.others.is_empty() && !has_verified_address
 }
 
+/// Returns whether `sender` only passed on the emails of `claimant`, as a web form or a mailing list does for many people.
+fn is_relayed_by(claimant: &Profile, sender: &Profile) -> bool {
+    let mut addresses = claimant.addresses.iter();
+    addresses.any(|(address, source)| {
+        *source == VerificationSource::ReplyTo && !sender.addresses.get(address).is_some_and(|own| own.is_verified())
+    })
+}
+
 /// Returns the unverified contacts that claim one of the verified addresses of `profile`. What they hold is probably
 /// the same person's data, so erasure and legal holds include them.
 ///
@@ -147,7 +156,12 @@ pub async fn unverified_claimants(
             let all = state
                 .query(tenant, query::ContactsByAnyAddress { channel, address })
                 .await?;
-            found.extend(all.into_iter().filter(is_only_a_claim).map(|one| one.customer));
+            let claims = all.into_iter().filter(is_only_a_claim);
+            found.extend(
+                claims
+                    .filter(|one| !is_relayed_by(one, profile))
+                    .map(|one| one.customer),
+            );
         }
     }
     Ok(found.into_iter().collect())

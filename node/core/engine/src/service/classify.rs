@@ -3,10 +3,10 @@
 use std::sync::Arc;
 
 use futures::future::BoxFuture;
-use policy::resources::{Bot, RetentionRule};
+use policy::resources::{Bot, Resource as _, RetentionRule};
 use policy::rules::{Classified, ClassifyError, RoutingOverrides, split_draw};
 use routing::conversation::channels::AUTOMATIC;
-use routing::ids::{AgentId, TenantId};
+use routing::ids::{AgentId, Channel, QueueId, TenantId};
 use routing::platform::keys::RuleNumber;
 use routing::settings::resources::ResourceVersion;
 use routing::settings::{Classification, Preference, Selector};
@@ -15,6 +15,7 @@ use runtime::problem::Problem;
 
 use super::commands::{Start, log_failed_rules};
 use super::{AppState, churn_risk};
+use crate::executor::list_resources;
 use crate::metadata::ClusterMetadata;
 use crate::query;
 
@@ -100,14 +101,33 @@ pub async fn classify(
         classification.preferred_agent = bot_reservation(&bots, start, &classification);
     }
     // The conversation's ID permanently records its retention rule.
-    let queue = classification.queues.first();
-    let kept_by = retention.iter().find_map(|rule| {
+    let kept_by = matching_rule(&retention, classification.queues.first(), &start.channel);
+    start.conversation = kept_by.tag_id(start.conversation);
+    Ok(classification)
+}
+
+/// Returns the retention rule of a conversation that starts in `queue` without [`classify`]. Its ID must record the rule,
+/// or it would never expire.
+///
+/// # Errors
+/// Fails if the cluster is unavailable.
+pub async fn retention_rule(
+    state: &AppState,
+    tenant: TenantId,
+    queue: QueueId,
+    channel: &Channel,
+) -> Result<RuleNumber, Problem> {
+    let rules = list_resources(&*state.backend, tenant, RetentionRule::KIND).await?;
+    Ok(matching_rule(&rules, Some(&queue), channel))
+}
+
+fn matching_rule(rules: &[ResourceVersion], queue: Option<&QueueId>, channel: &Channel) -> RuleNumber {
+    let found = rules.iter().find_map(|rule| {
         let parsed: RetentionRule = serde_json::from_str(rule.body.as_deref()?).ok()?;
         let number = parsed.number(&rule.resource.name);
-        (number != RuleNumber::default() && parsed.fits(queue, &start.channel)).then_some(number)
+        (number != RuleNumber::default() && parsed.fits(queue, channel)).then_some(number)
     });
-    start.conversation = kept_by.unwrap_or_default().tag_id(start.conversation);
-    Ok(classification)
+    found.unwrap_or_default()
 }
 
 /// Returns a reservation for the bot that answers first in the conversation's queue, if there is one.

@@ -33,6 +33,7 @@ use routing::command::{Command, IdempotencyKey, TRANSACTIONS_VERSION};
 use routing::conversation::files::parts;
 use routing::ids::{ConversationId, TenantId};
 use routing::limits::FILE_PART_MAX_BYTES;
+use routing::platform::holds::HoldTarget;
 pub use routing::platform::records::KeyRange;
 use routing::platform::records::{RecordHead, RecordWrite};
 use runtime::error::EngineError;
@@ -43,7 +44,7 @@ use serde::de::DeserializeOwned;
 pub use self::batch::{Batch, Collection};
 pub use self::transaction::{ConversationCollection, Transaction};
 use crate::executor::CommandExecutor;
-use crate::query::{RecordHeads, RecordParts, RecordsOf};
+use crate::query::{IsHeld, RecordHeads, RecordParts, RecordsOf};
 
 /// The number of keys that one query reads under the state's lock.
 const PAGE_RECORDS: usize = 256;
@@ -80,12 +81,33 @@ pub struct Record<T> {
 pub struct RecordStore {
     executor: Arc<dyn CommandExecutor>,
     tenant: TenantId,
+    derived: DerivedCollections,
 }
+
+/// The names of the collections that the inventory declares as deriving from conversations.
+#[derive(Clone, Default)]
+pub(crate) struct DerivedCollections(pub Arc<Vec<&'static str>>);
 
 impl RecordStore {
     /// Returns the store of `tenant`.
-    pub fn new(executor: Arc<dyn CommandExecutor>, tenant: TenantId) -> Self {
-        Self { executor, tenant }
+    pub(super) fn new(executor: Arc<dyn CommandExecutor>, tenant: TenantId, derived: DerivedCollections) -> Self {
+        Self {
+            executor,
+            tenant,
+            derived,
+        }
+    }
+
+    /// Refuses a record that would outlive the conversation from which it derives.
+    fn check_owners(&self, batch: &Batch) -> Result<(), EngineError> {
+        let mut unowned = batch.unowned_collections();
+        let derived: &[&str] = &self.derived.0;
+        match unowned.find(|name| derived.contains(name)) {
+            Some(name) => Err(EngineError::Internal(format!(
+                "`{name}` derives from conversations, so it must be written with `Batch::put_for_conversation`"
+            ))),
+            None => Ok(()),
+        }
     }
 
     /// Returns a record, or `None` if it does not exist.
@@ -161,6 +183,36 @@ impl RecordStore {
         let packed = Box::pin(self.list_packed(collection.name(), range, limit)).await?;
         let decode = move |record| decode(collection.name(), record);
         blocking(move || packed.into_iter().map(decode).collect()).await
+    }
+
+    /// Like [`Self::list`], but skips the records of conversations under a legal hold. Use it to find the records that a
+    /// feature's own retention period may delete. `limit` should be small, because each record takes a few queries.
+    ///
+    /// # Errors
+    /// See [`Self::list`].
+    pub async fn list_unheld<T: DeserializeOwned + Send + 'static>(
+        &self,
+        collection: Collection<T>,
+        mut range: KeyRange,
+        limit: usize,
+    ) -> Result<Vec<Record<T>>, Problem> {
+        let mut found = Vec::new();
+        while found.len() < limit {
+            let wanted = PAGE_RECORDS.min(limit - found.len());
+            let (_, heads) = self.heads(collection.name(), range.clone(), wanted).await?;
+            let is_last = heads.len() < wanted;
+            for (key, head) in heads {
+                let owner = Vec::from_iter(head.value.conversation.map(HoldTarget::Conversation));
+                if !self.executor.query(self.tenant, IsHeld(owner)).await? {
+                    found.extend(self.get(collection, &key).await?);
+                }
+                range = range.after(key);
+            }
+            if is_last {
+                break;
+            }
+        }
+        Ok(found)
     }
 
     /// Returns a conversation's record, or `None` if it has none.
@@ -263,6 +315,7 @@ impl RecordStore {
     /// # Errors
     /// See [`Self::commit`]. Returns `key_reused` (409) if the key belongs to a different request.
     pub async fn commit_once(&self, batch: Batch, key: Option<IdempotencyKey>) -> Result<u64, Problem> {
+        self.check_owners(&batch)?;
         let (staging, last) = blocking(move || batch.into_writes(0)).await?;
         self.stage(staging).await?;
         let command = Command::WriteRecords(Box::new(last));
@@ -291,6 +344,7 @@ impl RecordStore {
     /// if the cluster is unavailable.
     pub async fn prepare(&self, transaction: Transaction) -> Result<Command, Problem> {
         self.executor.require_version(self.tenant, TRANSACTIONS_VERSION).await?;
+        self.check_owners(&transaction.records)?;
         let (staging, command) = blocking(move || transaction.into_commands()).await?;
         self.stage(staging).await?;
         Ok(command)

@@ -205,6 +205,7 @@ pub fn named(command: &Command) -> Option<ConversationId> {
         | Command::DeleteTenant
         | Command::Erase { .. }
         | Command::PurgeBefore { .. }
+        | Command::Privacy(_)
         | Command::RecordChange { .. }
         | Command::MarkMentionsSeen { .. }
         | Command::PutView { .. }

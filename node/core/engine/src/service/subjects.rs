@@ -5,8 +5,10 @@
 
 use futures::future::BoxFuture;
 use protocol::access::Identity;
+use routing::event::ConversationView;
+use runtime::limits::EXPORT_MAX_BYTES;
 use runtime::problem::Problem;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use super::AppState;
@@ -20,6 +22,34 @@ pub type Erase =
 pub type Collect =
     for<'a> fn(&'a AppState, &'a Identity, &'a Subject) -> BoxFuture<'a, Result<Vec<ExportedRecord>, Problem>>;
 
+/// Returns what a kind holds that derives from a conversation, which the caller may see.
+pub type CollectDerived =
+    for<'a> fn(&'a AppState, &'a Identity, &'a ConversationView) -> BoxFuture<'a, Result<Vec<ExportedRecord>, Problem>>;
+
+/// The bytes that the export of a contact may still take. It is built in memory, and can have 64 MiB.
+pub struct ExportBudget(usize);
+
+impl Default for ExportBudget {
+    fn default() -> Self {
+        Self(4 * EXPORT_MAX_BYTES)
+    }
+}
+
+impl ExportBudget {
+    /// Subtracts the size of `part` as JSON.
+    ///
+    /// # Errors
+    /// Returns `too_large` (422) if less is left.
+    pub fn charge(&mut self, part: &impl Serialize) -> Result<(), Problem> {
+        let bytes = serde_json::to_vec(part).map_err(|_| Problem::internal())?.len();
+        self.0 = self.0.checked_sub(bytes).ok_or_else(|| {
+            let detail = "the contact's data exceeds the export limit; export the conversations one by one";
+            Problem::unprocessable("too_large", detail)
+        })?;
+        Ok(())
+    }
+}
+
 /// Whom the items of a kind are about, and what they derive from.
 #[derive(Clone, Copy)]
 pub enum About {
@@ -29,8 +59,8 @@ pub enum About {
     Staff,
     /// Customers, but only by the IDs of conversations or by keyed hashes. An erasure keeps the items, and says so.
     Pseudonyms,
-    /// The people in one conversation. An item is erased, held and expired with that conversation, so write a record
-    /// with [`super::records::Batch::put_for_conversation`].
+    /// The people in one conversation. An item is erased, held and expired with that conversation. The record store
+    /// therefore refuses a record that is not written with [`super::records::Batch::put_for_conversation`].
     Conversation(Export),
     /// One contact. An item is erased and held with that contact.
     Contact(Export),
@@ -45,6 +75,8 @@ pub enum Export {
     Included,
     /// The function returns them, for the export's `records`.
     Records(Collect),
+    /// The function returns those of one conversation, for the export's `records` and for the export of the tenant.
+    Derived(CollectDerived),
     /// They are left out, for this reason.
     Withheld(&'static str),
 }
@@ -117,6 +149,13 @@ impl Inventory {
         exported.map(|kind| kind.name).collect()
     }
 
+    /// Returns the names of the collections whose records derive from conversations.
+    pub fn derived_collections(&self) -> Vec<&'static str> {
+        let collections = self.0.iter().filter(|kind| kind.store == Store::Records);
+        let derived = collections.filter(|kind| matches!(kind.about, About::Conversation(_)));
+        derived.map(|kind| kind.name).collect()
+    }
+
     /// Removes `subject` from every kind that mentions people.
     ///
     /// # Errors
@@ -145,12 +184,7 @@ impl Inventory {
                 About::Conversation(_) => conversations,
                 About::Contact(_) => contacts,
                 About::Pseudonyms => {
-                    receipt.kept.push(KeptData {
-                        kind: kind.name.to_owned(),
-                        reason: KeptReason::Pseudonymous,
-                        count: None,
-                        ids: Vec::new(),
-                    });
+                    receipt.keep_uncounted(kind.name, KeptReason::Pseudonymous);
                     continue;
                 }
                 About::Nobody | About::Staff | About::Mentioned(..) => continue,
@@ -165,22 +199,49 @@ impl Inventory {
         }
     }
 
-    /// Returns the records about `subject` that `caller` may see.
+    /// Returns the records that derive from a conversation.
     ///
     /// # Errors
     /// Fails if the cluster is unavailable.
+    pub async fn export_derived(
+        &self,
+        state: &AppState,
+        caller: &Identity,
+        view: &ConversationView,
+    ) -> Result<Vec<ExportedRecord>, Problem> {
+        let mut records = Vec::new();
+        for kind in &self.0 {
+            if let About::Conversation(Export::Derived(collect)) = kind.about {
+                records.extend(collect(state, caller, view).await?);
+            }
+        }
+        Ok(records)
+    }
+
+    /// Returns the records about `subject` that `caller` may see.
+    ///
+    /// # Errors
+    /// Returns `too_large` (422) if they exceed `budget`. Also fails if the cluster is unavailable.
     pub async fn export(
         &self,
         state: &AppState,
         caller: &Identity,
         subject: &Subject,
+        budget: &mut ExportBudget,
     ) -> Result<Vec<ExportedRecord>, Problem> {
         let mut records = Vec::new();
+        for view in &subject.conversations {
+            let found = self.export_derived(state, caller, view).await?;
+            budget.charge(&found)?;
+            records.extend(found);
+        }
         for kind in &self.0 {
             if let About::Conversation(export) | About::Contact(export) | About::Mentioned(_, export) = kind.about
                 && let Export::Records(collect) = export
             {
-                records.extend(collect(state, caller, subject).await?);
+                let found = collect(state, caller, subject).await?;
+                budget.charge(&found)?;
+                records.extend(found);
             }
         }
         Ok(records)
@@ -199,7 +260,7 @@ pub struct ExportedRecord {
 }
 
 /// What an erasure removed and what it kept.
-#[derive(Debug, Default, Serialize, ToSchema)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
 pub struct ErasureReceipt {
     /// The kinds of data that were removed.
     pub removed: Vec<RemovedData>,
@@ -208,7 +269,7 @@ pub struct ErasureReceipt {
 }
 
 /// One kind of data that an erasure removed.
-#[derive(Debug, Serialize, ToSchema)]
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct RemovedData {
     /// The kind, such as `conversations`, `third_party_messages` or `ai_agent.traces`.
     pub kind: String,
@@ -217,7 +278,7 @@ pub struct RemovedData {
 }
 
 /// One kind of data that an erasure kept for one reason.
-#[derive(Debug, Serialize, ToSchema)]
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct KeptData {
     /// The kind, such as `conversations`, `contacts` or `blocklist`.
     pub kind: String,
@@ -230,7 +291,7 @@ pub struct KeptData {
 }
 
 /// Why an erasure kept data.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, ToSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum KeptReason {
     /// It has one of the contact's addresses, but nothing proves that it is about the same person.
@@ -247,6 +308,14 @@ pub enum KeptReason {
     DoNotCall,
     /// It has only the IDs of conversations or keyed hashes, and no name, address or message.
     Pseudonymous,
+    /// It is another customer's email that the contact's address passed on, as a web form or a mailing list does. The
+    /// address was removed from the headers, but the original email has it.
+    Relayed,
+    /// It is a survey invitation that a reply has reopened. The invitation's text was redacted.
+    Open,
+    /// Conversations from before log version 2 are not all indexed yet, so the erasure may have missed some that name the
+    /// contact or derive from theirs.
+    Unindexed,
 }
 
 impl ErasureReceipt {
@@ -260,6 +329,22 @@ impl ErasureReceipt {
         }
     }
 
+    /// Records that an unknown number of items of `kind` were kept.
+    pub fn keep_uncounted(&mut self, kind: &str, reason: KeptReason) {
+        self.kept.push(KeptData {
+            kind: kind.to_owned(),
+            reason,
+            count: None,
+            ids: Vec::new(),
+        });
+    }
+
+    /// Returns whether nothing was kept that staff may still have to remove.
+    pub fn is_complete(&self) -> bool {
+        let deliberate = [KeptReason::Block, KeptReason::DoNotCall, KeptReason::Pseudonymous];
+        self.kept.iter().all(|kept| deliberate.contains(&kept.reason))
+    }
+
     /// Records that one item of `kind` was kept. An `id` that is already listed is not counted again.
     pub fn keep(&mut self, kind: &str, reason: KeptReason, id: Option<String>) {
         let found = self
@@ -268,12 +353,7 @@ impl ErasureReceipt {
             .position(|kept| kept.kind == kind && kept.reason == reason);
         let position = found.unwrap_or(self.kept.len());
         if found.is_none() {
-            self.kept.push(KeptData {
-                kind: kind.to_owned(),
-                reason,
-                count: None,
-                ids: Vec::new(),
-            });
+            self.keep_uncounted(kind, reason);
         }
         let kept = &mut self.kept[position];
         if id.as_ref().is_none_or(|id| !kept.ids.contains(id)) {
@@ -297,6 +377,13 @@ impl ErasureReceipt {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_budget_refuses_the_part_that_exceeds_it() {
+        let mut budget = ExportBudget(10);
+        assert!(budget.charge(&"four").is_ok());
+        assert_eq!(budget.charge(&"four").unwrap_err().code, "too_large");
+    }
 
     #[test]
     fn a_receipt_counts_each_kept_item_once() {

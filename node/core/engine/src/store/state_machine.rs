@@ -21,6 +21,7 @@ use routing::event::{
     Receipt, TenantEvent,
 };
 use routing::ids::{ConversationId, Millis, TenantId};
+use routing::platform::appearances::{APPEARANCES_SINCE, Appearance};
 use routing::platform::contacts::{ContactUpdate, Feedback, FeedbackKind};
 use routing::platform::keys::{CustomerNumber, KeyPath};
 use routing::platform::records::RecordEvent;
@@ -32,7 +33,7 @@ use serde::Serialize;
 use smallvec::SmallVec;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-use super::appearances::{self, APPEARANCES_SINCE, Appearance};
+use super::appearances;
 use super::applied_events::EventFeed;
 use super::journal::{Journals, Record};
 use super::log_codec;
@@ -468,6 +469,11 @@ impl RowWriter<'_> {
                     let key = child_key(tenant, *source, conversation.0);
                     self.put(DERIVED, key, Some(plain(conversation)));
                 }
+                Event::Appeared {
+                    conversation,
+                    how,
+                    address,
+                } => self.appearance(tenant, (*how, address.as_str()), *conversation),
                 Event::FileDeleted(stored) => {
                     self.put(
                         STORED_FILES,
@@ -561,7 +567,8 @@ impl RowWriter<'_> {
     }
 
     fn entry(&mut self, tenant: TenantId, entry: &Entry, content: Option<(&[u8], EncryptedContent<'_>)>) {
-        let place = match entry.kind.is_redactable() {
+        let names_third_party = entry.kind.names_third_party() && self.state.version() >= APPEARANCES_SINCE;
+        let place = match entry.kind.is_redactable() || names_third_party {
             true => KeyPath::message(entry.conversation, entry.seq),
             false => KeyPath::conversation(entry.conversation),
         };
@@ -576,7 +583,10 @@ impl RowWriter<'_> {
         // Run tables do not support deleting single rows.
         if sealed.is_some() {
             self.put(ENTRIES, entry_key(tenant, entry.conversation, entry.seq), sealed);
-            for address in appearances::in_entry(&entry.kind) {
+            let of = names_third_party.then(|| self.state.tenant(tenant)).flatten();
+            let view = of.and_then(|of| of.conversation(entry.conversation));
+            let participants = view.as_ref().map(|view| view.features.external_participants.as_slice());
+            for address in entry.kind.addresses(participants.unwrap_or_default()) {
                 self.appearance(tenant, address, entry.conversation);
             }
         }

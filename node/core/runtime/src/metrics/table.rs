@@ -518,7 +518,15 @@ pub const METRICS: &[Metric] = &[
     ),
     counter(
         "kaiwa_effects_skipped_total",
-        "Side effects that failed and are not retried, by kind: assistant, survey.",
+        "Side effects that failed and are not retried, by kind: assistant, erasure_receipt, survey.",
+    ),
+    counter(
+        "kaiwa_erasures_total",
+        "Erasures, by target (contact, conversation, expired_copy) and outcome: complete, or incomplete if data was kept that staff may have to remove.",
+    ),
+    counter(
+        "kaiwa_address_index_backfilled_total",
+        "Conversations from before log version 2 that were read for the address index, by outcome: indexed, unreadable.",
     ),
     counter(
         "kaiwa_worker_restarts_total",
@@ -1033,6 +1041,7 @@ pub const INITIAL_COUNTERS: &[(&str, &[(&str, &str)])] = &[
         &[("actor_type", "queue_manager"), ("reason", "behind")],
     ),
     ("kaiwa_effects_skipped_total", &[("kind", "assistant")]),
+    ("kaiwa_effects_skipped_total", &[("kind", "erasure_receipt")]),
     ("kaiwa_effects_skipped_total", &[("kind", "report_schedule")]),
     ("kaiwa_effects_skipped_total", &[("kind", "survey")]),
     ("kaiwa_effects_skipped_total", &[("kind", "transcription")]),

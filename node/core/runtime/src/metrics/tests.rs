@@ -46,6 +46,8 @@ fn report_everything() {
     effects_pending("bot", 1.0);
     effect_panicked("bot");
     effect_skipped("survey");
+    erasure("contact", true);
+    address_index_backfilled("indexed");
     worker_restarts("announce", 1);
     workers_running("announce", 1.0);
     workers_failing("announce", 1.0);

@@ -235,7 +235,7 @@ const CODES: &[(&str, &[u16], Retry, &str)] = &[
     ("unknown_parameter", &[400], No, "The request has a query parameter that is not defined."),
     ("unknown_passkey", &[404], No, "The caller has no passkey with this ID."),
     ("unknown_queue", &[404], No, "The queue does not exist."),
-    ("unknown_record", &[404], No, "The plan, job, request, calendar or review does not exist."),
+    ("unknown_record", &[404], No, "The plan, job, request, calendar, review or erasure does not exist."),
     ("unknown_resource", &[404], No, "The resource does not exist."),
     ("unknown_route", &[404], No, "This listener has no route at the path."),
     ("unknown_session", &[404], No, "The session has ended or belongs to someone else."),

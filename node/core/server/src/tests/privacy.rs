@@ -2,6 +2,7 @@
 
 mod chat_events;
 mod email;
+mod inventory;
 
 use std::sync::atomic::Ordering;
 

@@ -12,6 +12,7 @@ use protocol::access::{Identity, IdentityKind};
 use routing::command::Command;
 use routing::conversation::channels::SUBJECT;
 use routing::platform::contacts::ContactUpdate;
+use routing::platform::holds::HoldTarget;
 use routing::settings::Classification;
 use runtime::problem::Problem;
 
@@ -100,9 +101,19 @@ pub(crate) async fn opt_out(state: &AppState, customer: &Identity, account: &str
     if fields.is_empty() {
         return Ok(false);
     }
+    let contact = state.query(tenant, query::Contact(known.clone())).await?;
+    let stored = contact.map(|contact| contact.fields).unwrap_or_default();
+    let held = query::IsHeld(vec![HoldTarget::Contact(known.clone())]);
+    let is_held = state.query(tenant, held).await?;
+    // A legal hold keeps a value of another type, which is no consent in any case.
+    let is_kept = |field: &String| {
+        let value = stored.get(field);
+        is_held && value.is_some_and(|value| !matches!(value, routing::command::Value::Bool(_)))
+    };
     let fields = fields
         .into_iter()
         .flatten()
+        .filter(|field| !is_kept(field))
         .map(|field| (field, Some(routing::command::Value::Bool(false))));
     let command = Command::UpdateContacts {
         updates: vec![(known.clone(), ContactUpdate::Fields(fields.collect()))],

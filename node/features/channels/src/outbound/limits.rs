@@ -1,5 +1,5 @@
 //! The allowed destinations and the daily cap of an account that sends to phone numbers. Every message passes
-//! [`SendingGuard::admit`] just before it is sent, whoever wrote it.
+//! [`SendingGuard::admit`] just before it is sent, regardless of its author.
 
 use std::collections::HashSet;
 
@@ -182,8 +182,8 @@ mod tests {
         let mut reply = to("+447700900123");
         reply.is_unsolicited = false;
         assert_eq!(new.admit(&store, &reply, 2, true).await, Ok(()));
-        let stranger = new.admit(&store, &reply, 1, false).await;
-        assert!(matches!(stranger, Err(SendResult::Rejected(_))), "{stranger:?}");
+        let unsolicited = new.admit(&store, &reply, 1, false).await;
+        assert!(matches!(unsolicited, Err(SendResult::Rejected(_))), "{unsolicited:?}");
         let blocked = new.admit(&store, &to("+449098790000"), 1, true).await;
         assert!(matches!(blocked, Err(SendResult::Rejected(_))), "{blocked:?}");
     }

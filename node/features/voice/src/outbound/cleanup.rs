@@ -6,8 +6,8 @@ use std::time::Duration;
 use engine::AppState;
 use engine::actors::sink::{Sink, Subscription};
 use engine::query::customers::Profile;
-use engine::service::privacy::Subject;
-use engine::service::records::{KeyRange, RecordStore, retry_on_conflict};
+use engine::service::privacy::{Subject, is_address_held};
+use engine::service::records::{KeyRange, retry_on_conflict};
 use engine::service::subjects::{ErasureReceipt, ExportedRecord, KeptReason};
 use futures::future::BoxFuture;
 use policy::resources::{CallCampaign, Resource, VoiceLine};
@@ -85,11 +85,11 @@ async fn clean(state: &AppState, tenant: TenantId) -> Result<(), Problem> {
                     CallListStatus::Unreachable,
                     CallListStatus::Excluded,
                 ] {
-                    remove_range(&store, status.before(&name, until_ms), revision).await?;
+                    remove_range(state, tenant, status.before(&name, until_ms), revision).await?;
                 }
             }
             Err(problem) if problem.code == "unknown_campaign" => {
-                remove_range(&store, KeyRange::prefix(prefix_of(&name)), revision).await?;
+                remove_range(state, tenant, KeyRange::prefix(prefix_of(&name)), revision).await?;
             }
             Err(problem) => return Err(problem),
         }
@@ -98,15 +98,28 @@ async fn clean(state: &AppState, tenant: TenantId) -> Result<(), Problem> {
     Ok(())
 }
 
-/// Deletes the contacts in `range` up to `revision`. Newer ones may belong to a new campaign with the same name.
-async fn remove_range(store: &RecordStore, mut range: KeyRange, revision: u64) -> Result<(), Problem> {
+/// Deletes the contacts in `range` up to `revision`. Newer ones may belong to a new campaign with the same name. A
+/// finished contact under a legal hold stays.
+async fn remove_range(state: &AppState, tenant: TenantId, mut range: KeyRange, revision: u64) -> Result<(), Problem> {
+    let store = state.records(tenant);
     loop {
-        let mut records = store.list(CONTACTS, range.clone(), BATCH_CONTACTS).await?;
+        let records = store.list(CONTACTS, range.clone(), BATCH_CONTACTS).await?;
         let Some(last) = records.last() else { return Ok(()) };
         range = range.after(&last.key);
-        records.retain(|record| record.version <= revision);
-        if !records.is_empty() {
-            remove(store, &records).await?;
+        let mut due = Vec::new();
+        for record in records {
+            let contact = &record.value.contact;
+            // A new campaign with the same name would call an unfinished one.
+            let is_finished = matches!(
+                contact.status,
+                CallListStatus::Completed | CallListStatus::Unreachable | CallListStatus::Excluded
+            );
+            if record.version <= revision && !(is_finished && is_address_held(state, tenant, &contact.number).await?) {
+                due.push(record);
+            }
+        }
+        if !due.is_empty() {
+            remove(&store, &due).await?;
         }
     }
 }
@@ -129,6 +142,13 @@ pub(crate) fn erase_entries<'a>(
         let mut count = 0;
         for id in entry_ids(state, by.tenant, &numbers).await? {
             for (position, _) in store.keys(POSITIONS, KeyRange::prefix(format!("{id}/"))).await? {
+                // The number may be one that the subject only typed, and that belongs to a held contact.
+                if let Some(entry) = find(&store, &position).await?
+                    && is_address_held(state, by.tenant, &entry.value.contact.number).await?
+                {
+                    receipt.keep(CONTACTS.name(), KeptReason::LegalHold, None);
+                    continue;
+                }
                 remove_at(&store, &position).await?;
                 count += 1;
             }

@@ -1,26 +1,27 @@
-import { useMutation, useQuery } from "@tanstack/react-query";
+import { useInfiniteQuery, useMutation, useQuery } from "@tanstack/react-query";
 import { Download, Trash2 } from "lucide-react";
 import { useState } from "react";
 import { exportContact, saveFile, showError } from "@/contacts/actions";
 import { contactDetail, contactName } from "@/contacts/display";
 import { type Erasure, keptData } from "@/contacts/erasure";
 import { ofContact, resetContacts, useContact } from "@/contacts/queries";
-import { ApiError, api, keys, unwrap, useCan } from "@/data";
-import { Actions, Hint, inWorkspace, SettingsPage, useAction } from "@/forms";
+import { ApiError, api, keys, unwrap, useCan, useNames } from "@/data";
+import { Actions, Hint, ItemTable, inWorkspace, Loaded, refreshSettings, SettingsPage, useAction } from "@/forms";
 import { t } from "@/i18n";
-import { Button, Card, toast } from "@/ui";
+import { Button, Card, formatDate, toast } from "@/ui";
 import { ContactField } from "./references";
+
+const saveReceipt = (receipt: object) => saveFile("erasure-receipt.json", new Blob([JSON.stringify(receipt, null, 2)]));
 
 /** Shows what an erasure kept, and offers the whole receipt as a file. */
 function Receipt({ erasure }: { erasure: Erasure }) {
-  const download = () => saveFile("erasure-receipt.json", new Blob([JSON.stringify(erasure, null, 2)]));
   return (
     <>
       {keptData(erasure).map(({ text, ids }) => (
         <Hint key={text}>{`${text} ${ids.join(", ")}`}</Hint>
       ))}
       <Actions>
-        <Button icon={Download} onPress={download}>
+        <Button icon={Download} onPress={() => saveReceipt(erasure)}>
           {t("privacy.eraseContact.receipt")}
         </Button>
       </Actions>
@@ -50,6 +51,7 @@ function ContactRequest() {
     setErased(erasure);
     setCustomer("");
     resetContacts();
+    void refreshSettings();
     toast.success(t("privacy.eraseContact.done", { count: erasure.conversations }));
   }
   const question = {
@@ -84,6 +86,61 @@ function ContactRequest() {
   );
 }
 
+/** Lists the stored receipts, which do not say whose data was erased. */
+function PastErasures() {
+  const { agentName } = useNames();
+  const query = useInfiniteQuery({
+    queryKey: [...keys.settings, "erasures"],
+    queryFn: ({ pageParam: before }) => unwrap(api.GET("/v1/erasures", { params: { query: { before } } })),
+    initialPageParam: undefined as number | undefined,
+    getNextPageParam: ({ next }) => next ?? undefined,
+    staleTime: 0,
+  });
+  return (
+    <Card title={t("privacy.erasures")} description={t("privacy.erasures.hint")}>
+      <Loaded query={query}>
+        {({ pages }) => (
+          <>
+            {pages[0]?.is_index_complete === false && <Hint>{t("privacy.erasures.indexing")}</Hint>}
+            <ItemTable
+              label={t("privacy.erasures")}
+              items={pages.flatMap(({ erasures }) => erasures)}
+              rowKey={({ number }) => number}
+              empty={t("privacy.erasures.none")}
+              columns={[
+                {
+                  label: t("privacy.erasures.erased"),
+                  cell: ({ target, number }) => t("privacy.erasures.target", { target, number: String(number) }),
+                },
+                {
+                  label: t("privacy.erasures.by"),
+                  cell: ({ erased_by: by, erased_at_ms: at }) =>
+                    `${by.startsWith("agt_") ? agentName(by) : by} · ${formatDate(at)}`,
+                },
+                {
+                  label: t("privacy.erasures.kept"),
+                  cell: (erasure) => keptData(erasure).map(({ text }) => <Hint key={text}>{text}</Hint>),
+                  isSecondary: true,
+                },
+                {
+                  label: "",
+                  cell: (erasure) => (
+                    <Button size="sm" onPress={() => saveReceipt(erasure)}>
+                      {t("privacy.eraseContact.receipt")}
+                    </Button>
+                  ),
+                  isCompact: true,
+                },
+              ]}
+            />
+          </>
+        )}
+      </Loaded>
+      {query.hasNextPage && <Button onPress={() => query.fetchNextPage()}>{t("common.loadMore")}</Button>}
+    </Card>
+  );
+}
+
 async function exportWorkspace() {
   const file = await unwrap(api.GET("/v1/admin/tenants/{tenant}/export", { ...inWorkspace(), parseAs: "blob" }));
   // Only the `end` record proves that the stream was not cut short.
@@ -94,10 +151,12 @@ async function exportWorkspace() {
 
 export function DataRequestsPage() {
   const isOwner = useCan("workspace:own");
+  const canErase = useCan("data:erase");
   const download = useMutation({ mutationFn: exportWorkspace, onError: showError });
   return (
     <SettingsPage>
       <ContactRequest />
+      {canErase && <PastErasures />}
       {isOwner && (
         <Card title={t("privacy.workspace")} description={t("privacy.workspace.hint")}>
           <Actions>

@@ -127,6 +127,13 @@ impl Batch {
         self
     }
 
+    /// Returns the collection of each record that is stored without a conversation.
+    pub(super) fn unowned_collections(&self) -> impl Iterator<Item = &str> {
+        let changes = self.changes.iter();
+        let unowned = changes.filter(|(_, put)| put.as_ref().is_some_and(|put| put.conversation.is_none()));
+        unowned.map(|(id, _)| id.collection.as_str())
+    }
+
     /// Compresses the values and returns the writes that only stage parts, and the one that then changes the records.
     /// The latter leaves room for `other_bytes` in its command.
     pub(super) fn into_writes(self, other_bytes: usize) -> Result<(Vec<RecordWrite>, RecordWrite), Problem> {

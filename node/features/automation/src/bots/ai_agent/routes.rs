@@ -3,12 +3,12 @@
 use axum::extract::State;
 use engine::http::caller::Staff;
 use engine::http::input::{JsonBody, PathParams};
-use engine::service::privacy::Subject;
 use engine::service::subjects::ExportedRecord;
 use engine::{AppState, Reply, routes};
 use futures::future::BoxFuture;
 use policy::resources::AiToolApproval;
 use protocol::access::{Action, Identity};
+use routing::event::ConversationView;
 use routing::ids::ConversationId;
 use runtime::problem::Problem;
 use serde::Deserialize;
@@ -54,28 +54,24 @@ async fn read_ai_trace(
     Ok(axum::Json(trace))
 }
 
-/// Returns the traces of the subject's conversations, without the turns that redactions hide.
+/// Returns a conversation's trace for an export, if it has one.
 pub(crate) fn export_traces<'a>(
     state: &'a AppState,
     caller: &'a Identity,
-    subject: &'a Subject,
+    view: &'a ConversationView,
 ) -> BoxFuture<'a, Result<Vec<ExportedRecord>, Problem>> {
     Box::pin(async move {
-        let mut exported = Vec::new();
-        for view in &subject.conversations {
-            let store = TraceStore::new(state.records(caller.tenant), view.conversation);
-            let mut trace = store.load().await?;
-            if trace.turns.is_empty() && trace.actions.is_empty() {
-                continue;
-            }
-            trace.redact(&redactions(state, caller.tenant, view).await?);
-            trace.actions.iter_mut().for_each(mark_if_abandoned);
-            exported.push(ExportedRecord {
-                kind: "ai_trace".to_owned(),
-                data: serde_json::json!({"conversation": view.conversation, "trace": trace}),
-            });
+        let store = TraceStore::new(state.records(caller.tenant), view.conversation);
+        let mut trace = store.load().await?;
+        if trace.turns.is_empty() && trace.actions.is_empty() {
+            return Ok(Vec::new());
         }
-        Ok(exported)
+        trace.redact(&redactions(state, caller.tenant, view).await?);
+        trace.actions.iter_mut().for_each(mark_if_abandoned);
+        Ok(vec![ExportedRecord {
+            kind: "ai_trace".to_owned(),
+            data: serde_json::json!({"conversation": view.conversation, "trace": trace}),
+        }])
     })
 }
 

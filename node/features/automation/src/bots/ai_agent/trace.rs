@@ -264,7 +264,7 @@ impl TraceStore {
     async fn sweep(&self, batch: &mut Batch) -> Result<(), Problem> {
         let cutoff_ms = now_ms().saturating_sub(RETENTION_MS);
         let old = KeyRange::between("", ConversationId(u128::from(cutoff_ms) << 80).to_string());
-        for record in self.records.list(TRACES, old, SWEEP_RECORDS).await? {
+        for record in self.records.list_unheld(TRACES, old, SWEEP_RECORDS).await? {
             if record.value.turns.iter().all(|turn| turn.at_ms < cutoff_ms) {
                 batch.delete(TRACES, &record.key);
             }

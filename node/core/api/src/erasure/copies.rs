@@ -1,0 +1,133 @@
+//! Decides what happens to the conversations that derive from an erased or expired one.
+//!
+//! kaiwa makes copies, such as emailed transcripts and survey invitations. Once a copy has been answered, it is also its
+//! recipient's own conversation, so it can lose the copied text instead of being erased.
+
+use std::collections::{BTreeSet, VecDeque};
+
+use engine::service::privacy::{self, EntryRedactor};
+use engine::service::subjects::KeptReason;
+use engine::{AppState, query};
+use protocol::access::Identity;
+use routing::command::Author;
+use routing::conversation::channels::SURVEY_OF;
+use routing::event::{ConversationView, EntryKind, PLACEHOLDER, Phase};
+use routing::ids::{ConversationId, CustomerId, Seq};
+use runtime::metrics;
+use runtime::problem::Problem;
+
+use super::elsewhere::is_in_scope;
+use super::{erase, may_erase_unread};
+
+/// The entry that holds the text of a copy.
+const COPIED_SEQ: Seq = 1;
+
+/// The conversations that an erasure covers.
+#[derive(Default)]
+pub(super) struct Scope {
+    /// The conversations to erase, each after the one that it derives from.
+    pub ids: Vec<ConversationId>,
+    /// Those of them that can be read.
+    pub conversations: Vec<ConversationView>,
+    /// The survey invitations that stay without their text, each with the reason.
+    pub spared: Vec<(ConversationView, KeptReason)>,
+}
+
+/// Finds `sources` and the conversations that derive from them. A survey invitation that is not one of the `customers`'
+/// own is spared if it would block the erasure.
+///
+/// Fails with `forbidden` if another conversation is outside the caller's teams.
+pub(super) async fn scope(
+    state: &AppState,
+    by: &Identity,
+    sources: &[ConversationId],
+    customers: &[CustomerId],
+) -> Result<Scope, Problem> {
+    let requested: BTreeSet<ConversationId> = sources.iter().copied().collect();
+    let mut pending: VecDeque<ConversationId> = sources.iter().copied().collect();
+    let (mut scope, mut seen) = (Scope::default(), requested.clone());
+    while let Some(id) = pending.pop_front() {
+        match state.query(by.tenant, query::Conversation(id)).await {
+            Ok(None) => {}
+            Ok(Some(view)) => {
+                let is_invitation = view.attributes.contains_key(SURVEY_OF);
+                // A campaign chooses the queue of an invitation, which holds nothing of that team's until it is answered.
+                let is_allowed = is_in_scope(by, &view) || (is_invitation && !is_answered(state, by, id).await?);
+                let may_spare = is_invitation && !requested.contains(&id) && !customers.contains(&view.customer);
+                if may_spare && (!is_allowed || view.phase != Phase::Closed) {
+                    let reason = match is_allowed {
+                        true => KeptReason::Open,
+                        false => KeptReason::OutsideTeams,
+                    };
+                    scope.spared.push((view, reason));
+                    continue;
+                }
+                if !is_allowed {
+                    return Err(Problem::forbidden(
+                        "the erasure includes conversations outside the queues of your teams",
+                    ));
+                }
+                scope.ids.push(id);
+                scope.conversations.push(view);
+            }
+            Err(problem) if may_erase_unread(by, &problem) => scope.ids.push(id),
+            Err(problem) => return Err(problem),
+        }
+        let derived = state.query(by.tenant, query::DerivedConversations(id)).await?;
+        pending.extend(derived.into_iter().filter(|id| seen.insert(*id)));
+    }
+    Ok(scope)
+}
+
+/// Returns whether a person has written in a copy.
+async fn is_answered(state: &AppState, by: &Identity, id: ConversationId) -> Result<bool, Problem> {
+    let entries = privacy::entries(state, by.tenant, id).await?;
+    let mut kinds = entries.iter().map(|entry| &entry.kind);
+    Ok(kinds.any(|kind| matches!(kind, EntryKind::Message { author, .. } if *author != Author::System)))
+}
+
+/// Redacts the text of a copy and its quotations. Returns `false` if that was done before.
+pub(super) async fn redact_copy(state: &AppState, by: &Identity, view: &ConversationView) -> Result<bool, Problem> {
+    let (conversation, seq) = (view.conversation, COPIED_SEQ);
+    let found = state
+        .query(by.tenant, query::EntryVersion { conversation, seq })
+        .await?;
+    let body = found.and_then(|(entry, _)| entry.kind.replacement_body());
+    let has_text = body.is_some_and(|body| body.text != PLACEHOLDER);
+    match state.extensions.get::<EntryRedactor>().copied() {
+        Some(EntryRedactor(redact)) if has_text => redact(state, by, view, seq).await.map(|()| true),
+        _ => Ok(false),
+    }
+}
+
+/// Removes the copies of conversations that have expired. One under a legal hold stays until a call after the release.
+pub(super) async fn remove_outliving(state: &AppState, by: &Identity) -> Result<(), Problem> {
+    let mut after = None;
+    loop {
+        let page = state.query(by.tenant, query::OutlivingCopies { after }).await?;
+        for id in page.conversations {
+            match remove(state, by, id).await {
+                Ok(true) => metrics::erasure("expired_copy", true),
+                Ok(false) => {}
+                Err(problem) if matches!(problem.code, "legal_hold" | "archive_corrupt") => {}
+                Err(problem) => return Err(problem),
+            }
+        }
+        after = page.next;
+        if after.is_none() {
+            return Ok(());
+        }
+    }
+}
+
+async fn remove(state: &AppState, by: &Identity, id: ConversationId) -> Result<bool, Problem> {
+    let found = state.query(by.tenant, query::Conversation(id)).await?;
+    // A reply that quotes an expired conversation is the customer's own, and has its own retention period.
+    let Some(view) = found.filter(privacy::is_copy) else {
+        return Ok(false);
+    };
+    if view.phase != Phase::Closed || is_answered(state, by, id).await? {
+        return redact_copy(state, by, &view).await;
+    }
+    erase(state, by, vec![id], Vec::new()).await.map(|()| true)
+}

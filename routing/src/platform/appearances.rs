@@ -38,7 +38,7 @@ pub fn hold_alias(address: &str) -> Option<CustomerId> {
     Some(CustomerId::of_address("legal-hold", &comparable(address)?))
 }
 
-/// Returns the email addresses and international phone numbers in a text, such as a mail server's error message.
+/// Returns the email addresses and international phone numbers in a text, such as an SMTP error message.
 pub fn addresses_in(text: &str) -> Vec<&str> {
     let words = text.split(|c: char| c.is_whitespace() || "<>()[],;:\"`".contains(c));
     let words = words.map(|word| word.trim_matches(['.', '\'']));

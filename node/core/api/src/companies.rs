@@ -231,7 +231,8 @@ pub async fn patch(
 /// Permanently deletes a company. Its contacts and their conversations are kept.
 ///
 /// # Errors
-/// Returns `unknown_company` if you cannot see the company, and `forbidden` if your teams limit your queues.
+/// Returns `unknown_company` if you cannot see the company, and `forbidden` if your teams limit your queues. Returns
+/// `legal_hold` if one of its contacts is under a legal hold.
 #[utoipa::path(
     delete, path = "/v1/companies/{company}", tag = "contacts",
     params(("company" = String, Path, description = "The ID of the company.")),

@@ -241,8 +241,7 @@ async fn erase_all(
     conversations.iter().try_for_each(closed)?;
     let inventory = state.extension::<Inventory>();
     let (mut receipt, mut recipients) = (ErasureReceipt::default(), Vec::new());
-    let is_repeated = occasion == Occasion::Repeated;
-    if !is_repeated {
+    if occasion == Occasion::Requested {
         recipients = elsewhere::recipients_of_copies(state, identity, &conversations, &owners, &mut receipt).await?;
         for (view, reason) in &spared {
             copies::redact_copy(state, identity, view).await?;
@@ -256,7 +255,7 @@ async fn erase_all(
             conversations,
             shared: Vec::new(),
         };
-        if !is_repeated {
+        if occasion == Occasion::Requested {
             let shared = elsewhere::shared_conversations(state, identity, &subject, &mut receipt).await?;
             subject.shared = shared;
         }
@@ -273,7 +272,7 @@ async fn erase_all(
         erase(state, identity, some.to_vec(), Vec::new()).await?;
     }
     for some in customers.rchunks(MERGED_MAX) {
-        if is_repeated {
+        if occasion == Occasion::Repeated {
             // In the restored state, a visitor's conversations can still have the ID of a contact that they later left.
             let (customers, by) = (some.to_vec(), identity.principal());
             let command = Command::Privacy(PrivacyCommand::EraseContacts { customers, by });

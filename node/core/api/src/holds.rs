@@ -143,7 +143,15 @@ pub async fn hold_contact(
     let known = profile(&state, &identity, customer).await?;
     let target = HoldTarget::Contact(known.customer.clone());
     require_scope(&state, &identity, &target).await?;
-    let (customers, conversations) = privacy::data_to_hold(&state, identity.tenant, &known).await?;
+    let (customers, conversations) = match privacy::data_to_hold(&state, identity.tenant, &known).await {
+        // Retention goes on without the archive, so a hold must too. The leader adds the rest once it is back.
+        Err(problem) if problem.code == "archive_unavailable" => {
+            let customers = privacy::covered_ids(&state, identity.tenant, &known).await?;
+            let own = privacy::conversation_ids_of(&state, identity.tenant, &customers).await?;
+            (customers, own)
+        }
+        found => found?,
+    };
     let (mut customers, mut conversations) = (customers.chunks(MERGED_MAX), conversations.chunks(ERASE_BATCH_MAX));
     loop {
         let command = Command::PlaceHold {

@@ -11,7 +11,7 @@ use routing::ids::{ConversationId, CustomerId};
 use routing::platform::keys::RuleNumber;
 use runtime::clock::now_ms;
 use serde_json::{Value, json};
-use testing::{OWN_TENANT, TestNode, customer, supervisor};
+use testing::{OWN_TENANT, TestNode, agent, customer, supervisor};
 
 use super::{HELD, archive, close, start, tenant_text};
 
@@ -112,7 +112,7 @@ async fn a_hold_on_a_contact_covers_a_later_address_and_its_earlier_appearances(
     let path = format!("/v1/conversations/{id}");
     let courier = json!({ "name": "courier", "at": { "account": "mail", "address": ADDRESS } });
     let participants = format!("{path}/external-participants");
-    rig.post(&participants, &supervisor(), courier).await.ok();
+    rig.post(&participants, &agent("aiko"), courier).await.ok();
     let call = async |method: &str, path: &str, body: Value| rig.call(method, path, &supervisor(), body).await;
     let name = json!({ "fields": { "name": "Okapi" } });
     call("PATCH", "/v1/contacts/okapi", name).await.ok();

@@ -144,7 +144,7 @@ pub async fn hold_contact(
     let target = HoldTarget::Contact(known.customer.clone());
     require_scope(&state, &identity, &target).await?;
     let (customers, conversations) = match privacy::data_to_hold(&state, identity.tenant, &known).await {
-        // Retention goes on without the archive, so a hold must too. The leader adds the rest once it is back.
+        // Retention works without the archive, so a hold must too. The leader adds the rest once it is back.
         Err(problem) if problem.code == "archive_unavailable" => {
             let customers = privacy::covered_ids(&state, identity.tenant, &known).await?;
             let own = privacy::conversation_ids_of(&state, identity.tenant, &customers).await?;

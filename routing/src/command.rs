@@ -13,7 +13,7 @@ use crate::helpdesk::{Editor, Update};
 use crate::ids::{
     AgentId, CalendarId, Channel, ConversationId, CustomerId, Epoch, FileId, Millis, QueueId, Seq, SkillName, TenantId,
 };
-use crate::platform::automation::{STATE_RULES_SINCE, has_new_rule_field};
+use crate::platform::automation::STATE_RULES_SINCE;
 use crate::platform::contacts::ContactUpdate;
 use crate::platform::holds::HoldTarget;
 use crate::platform::keys::{RuleNumber, Seed};
@@ -1169,14 +1169,14 @@ impl Command {
             Self::Fire {
                 timer: Timer::RuleHold { .. },
             } => STATE_RULES_SINCE,
-            Self::ChangeResources { changes, .. } if changes.iter().any(has_new_rule_field) => STATE_RULES_SINCE,
             Self::ChangeResources { changes, .. } => {
                 let contents = changes.iter().filter_map(|change| change.content.as_ref());
                 let mut needs = contents.flat_map(|content| &content.needs);
-                match needs.all(|needed| needed.is_in_version_1()) {
+                let of_references = match needs.all(|needed| needed.is_in_version_1()) {
                     true => 1,
                     false => TYPED_REFERENCES_SINCE,
-                }
+                };
+                changes.iter().map(ResourceChange::since).fold(of_references, u16::max)
             }
             Self::PutQueue { settings, .. } => settings.since(),
             Self::ActivatePolicy { policy, .. } => policy.since(),

@@ -15,7 +15,6 @@ use crate::conversation::channels::ChannelAddress;
 use crate::helpdesk::{Editor, Update};
 use crate::ids::{Channel, ConversationId, CustomerId, Millis, QueueId};
 use crate::payload::{Body, Principal};
-use crate::settings::resources::ResourceChange;
 
 /// The kind of the resources that define automation rules. The state reads only `enabled` and the [`RuleTraits`] in their bodies.
 pub const RULE_KIND: &str = "automation_rule";
@@ -118,14 +117,6 @@ impl RuleTraits {
             handled_before_ms,
         }
     }
-}
-
-/// Returns whether `change` saves a rule with a field that release 1.0 cannot read.
-pub(crate) fn has_new_rule_field(change: &ResourceChange) -> bool {
-    let has_field = |body: &str| {
-        serde_json::from_str::<serde_json::Value>(body).is_ok_and(|rule| rule.get("ignore_before_ms").is_some())
-    };
-    change.resource.kind == RULE_KIND && change.content.as_ref().is_some_and(|content| has_field(&content.body))
 }
 
 /// A position in both sources of triggers: the feed and the clock.

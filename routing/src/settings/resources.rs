@@ -113,6 +113,27 @@ pub struct ResourceChange {
     pub content: Option<ResourceContent>,
 }
 
+/// The kinds of resources, and their top-level fields, that an earlier release cannot read. Each has the log version
+/// that introduced it. A row without a field applies to the whole kind.
+const ADDED: &[(&str, Option<&str>, u16)] = &[
+    ("automation_rule", Some("ignore_before_ms"), 2),
+    ("channel", Some("sending_limits"), 2),
+];
+
+impl ResourceChange {
+    /// Returns the log version that the resource's kind and the fields of its body need.
+    pub(crate) fn since(&self) -> u16 {
+        let Some(content) = &self.content else { return 1 };
+        let has_field = |field: &str| {
+            serde_json::from_str::<serde_json::Value>(&content.body).is_ok_and(|body| body.get(field).is_some())
+        };
+        let used = ADDED
+            .iter()
+            .filter(|(kind, field, _)| *kind == self.resource.kind && field.is_none_or(has_field));
+        used.map(|(_, _, version)| *version).max().unwrap_or(1)
+    }
+}
+
 /// The saved progress of a consumer of the event feed, such as a webhook. It is stored with the consumer's
 /// configuration resource.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

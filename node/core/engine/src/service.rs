@@ -53,7 +53,7 @@ use std::sync::Arc;
 
 use axum::http::Extensions;
 use futures::future::BoxFuture;
-use policy::resources::{Resource, id_of, required_log_version};
+use policy::resources::{Resource, id_of};
 use policy::rules::{Classifier, RoutingOverrides};
 use protocol::access::{Action, Identity};
 use protocol::frames::{ClientFrame, Conversation};
@@ -538,13 +538,6 @@ impl AppState {
         mut command: Command,
     ) -> BoxFuture<'a, Reply<ReceiptBody>> {
         Box::pin(async move {
-            let version = match &command {
-                Command::ChangeResources { changes, .. } => changes.iter().filter_map(required_log_version).max(),
-                _ => None,
-            };
-            if let Some(version) = version {
-                self.backend.require_version(identity.tenant, version).await?;
-            }
             if let Command::ChangeResources { changes, .. } = &mut command
                 && changes.iter().any(|change| !hidden_fields(change).is_empty())
             {

@@ -6,7 +6,7 @@
 use std::borrow::Cow;
 
 use protocol::access::{Permission, Requirement};
-use routing::settings::resources::{Needed, ResourceChange, ResourceContent, ResourceId};
+use routing::settings::resources::{Needed, ResourceContent, ResourceId};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
@@ -231,16 +231,6 @@ pub fn id_of<T: Resource>(name: &str) -> ResourceId {
         kind: T::KIND.to_owned(),
         name: name.to_owned(),
     }
-}
-
-/// Returns the log version that a change needs because of a field that older releases refuse to read, if it sets one.
-/// The fields that the state machine interprets are gated by `Command::since` instead.
-pub fn required_log_version(change: &ResourceChange) -> Option<u16> {
-    if change.resource.kind != ChannelAccount::KIND {
-        return None;
-    }
-    let body: Value = serde_json::from_str(&change.content.as_ref()?.body).ok()?;
-    body.get("sending_limits").map(|_| SendingLimits::SINCE)
 }
 
 /// Returns whether the resource is a custom role or a team, and therefore affects permissions.

@@ -30,7 +30,7 @@ use routing::command::Command;
 use routing::conversation::files::{Blob, FileHead, FileRole, Upload, clean_name, parts};
 use routing::event::EntryKind;
 use routing::ids::{ConversationId, FileId, TenantId};
-use routing::limits::{FILE_MAX_BYTES, FILE_PART_MAX_BYTES};
+use routing::limits::FILE_PART_MAX_BYTES;
 use routing::platform::holds::HoldTarget;
 use runtime::budgets::Budget;
 use runtime::clock;
@@ -287,47 +287,6 @@ async fn posted_file(state: &AppState, identity: &Identity, receipt: &ReceiptBod
         Some(EntryKind::File { file, .. }) => Ok(Some(file)),
         _ => Err(unknown()),
     }
-}
-
-/// Stores `content` as a file named `name`, and posts it to the conversation on behalf of `identity`.
-///
-/// # Errors
-///
-/// Returns `too_large` if `content` is empty or exceeds 10 MiB, `file_infected` if the virus scanner detects malware,
-/// `scanner_unavailable` if the file cannot be scanned, or `file_store_unavailable` if the tenant has no room for it.
-/// Also fails if the cluster rejects the file or is unavailable.
-pub async fn store_attachment(
-    state: &AppState,
-    identity: &Identity,
-    conversation: ConversationId,
-    name: &str,
-    content: Bytes,
-) -> Result<(), Problem> {
-    let (file, bytes) = (FileId(clock::new_id()), content.len() as u64);
-    if !(1..=FILE_MAX_BYTES).contains(&bytes) {
-        return Err(Problem::unprocessable(
-            "too_large",
-            format!("the file size must be between 1 and {FILE_MAX_BYTES} bytes"),
-        ));
-    }
-    let command = Command::BeginFile {
-        file,
-        conversation,
-        by: identity.principal(),
-        name: clean_name(name),
-        bytes,
-        role: FileRole::Message,
-    };
-    let begun = state.submit(identity, RequestKey::own(), command).await;
-    let _ = begun.map_err(retry_if_full)?;
-    let sent = match append_body(state, identity, (file, bytes, 0), Body::from(content)).await {
-        Ok(_) => finish(state, identity, file).await,
-        Err(problem) => Err(problem),
-    };
-    if sent.is_err() {
-        abort_upload(state, identity, file).await;
-    }
-    sent.map(drop)
 }
 
 /// Makes the rejection of a new file retryable if the tenant has no room for it. Check the file's own size first.

@@ -28,7 +28,7 @@ pub struct SendingLimits {
 }
 
 impl SendingLimits {
-    /// The log version from which an account can have limits. Release 1.0 cannot read an account that sets them.
+    /// The log version from which an account can have limits. `Command::since` refuses them earlier.
     pub const SINCE: u16 = 2;
 
     /// Returns whether nothing is set.

@@ -50,6 +50,10 @@ const ADDED: &[(&str, &str)] = &[
     ("engine::ReportMetric.wrap_up_time", "`ReportMetric::since`"),
     ("engine::WireOutput.Activity", "answers a query that `since` gates"),
     ("engine::WireOutput.Appearances", "answers a query that `since` gates"),
+    (
+        "engine::WireOutput.InactiveContacts",
+        "answers a query that `since` gates",
+    ),
     ("engine::WireOutput.LogVersion", "answers a query that `since` gates"),
     (
         "engine::WireOutput.QueuePositions",
@@ -65,6 +69,7 @@ const ADDED: &[(&str, &str)] = &[
     ("engine::WirePushKind.SignalTo", "`LISTEN_V2_SINCE`"),
     ("engine::WireQuery.Activity", "`AnyQuery::since`"),
     ("engine::WireQuery.Appearances", "`AnyQuery::since`"),
+    ("engine::WireQuery.InactiveContacts", "`AnyQuery::since`"),
     ("engine::WireQuery.LogVersion", "`AnyQuery::since`"),
     ("engine::WireQuery.QueuePositions", "`AnyQuery::since`"),
     ("engine::WireQuery.RecordsOf", "`AnyQuery::since`"),

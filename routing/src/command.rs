@@ -57,7 +57,7 @@ pub const FORMAT: u16 = 15;
 /// | Version | Release | Adds |
 /// |---|---|---|
 /// | 1 | 1.0 | |
-/// | 2 | 1.1 | [`Transaction`], with the records of conversations and the entries and events of features; [`Command::CustomerConnected`]; [`Command::RevokeMention`]; a compact encoding of messages and read receipts |
+/// | 2 | 1.1 | [`Transaction`], with the records of conversations and the entries and events of features; [`Command::CustomerConnected`]; [`Command::RevokeMention`]; [`Command::ExpireContact`]; a compact encoding of messages and read receipts |
 pub const VERSION: u16 = 2;
 
 /// The log version that introduced [`Transaction`].
@@ -1149,6 +1149,16 @@ pub enum Command {
         /// The mentioned agent.
         agent: AgentId,
     },
+    /// Erases an inactive contact like [`Self::Erase`], but never a conversation. It is rejected if the contact has been
+    /// active since it was marked in [`crate::platform::contacts::EXPIRING_COLLECTION`].
+    ExpireContact {
+        /// The contact's customer IDs.
+        customers: Vec<CustomerId>,
+        /// The revision of that collection after the IDs were marked.
+        revision: u64,
+        /// The name under which the audit log records the erasure.
+        by: Principal,
+    },
 }
 
 impl Command {
@@ -1164,7 +1174,7 @@ impl Command {
             Self::WriteRecords(write) if write.changes.iter().any(|(id, _)| id.is_of_conversation()) => {
                 TRANSACTIONS_VERSION
             }
-            Self::CustomerConnected { .. } | Self::RevokeMention { .. } => 2,
+            Self::CustomerConnected { .. } | Self::RevokeMention { .. } | Self::ExpireContact { .. } => 2,
             Self::Automation(command) => command.since(),
             Self::Fire {
                 timer: Timer::RuleHold { .. },

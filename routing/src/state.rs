@@ -748,6 +748,11 @@ fn execute(d: &mut Draft<'_>, command: &Command) -> Result<Receipt, Rejection> {
             customers,
             by,
         } => erasure::erase_listed(d, conversations, customers, by),
+        Command::ExpireContact {
+            customers,
+            revision,
+            by,
+        } => platform::contact_expiry::expire(d, customers, *revision, by),
         Command::PurgeBefore { rule, before_ms } => erasure::purge_older_than(d, *rule, *before_ms),
         Command::RecordView { conversation, by } => participants::record_view(d, *conversation, by),
         Command::RecordChange { did, to, by } => put::note_change(d, did, to, by),

@@ -78,7 +78,7 @@ impl Command {
             Self::Transaction(_) | Self::WriteRecords(_)
             // These create or destroy the keys that the other parts are checked against.
             | Self::PutTenant { .. } | Self::DeleteTenant | Self::InitializeKeys { .. }
-            | Self::Erase { .. } | Self::PurgeBefore { .. } | Self::UpdateArchive { .. }
+            | Self::Erase { .. } | Self::ExpireContact { .. } | Self::PurgeBefore { .. } | Self::UpdateArchive { .. }
             // The engine proposes these, or acts on them outside the state.
             | Self::Offer { .. } | Self::OfferToMany { .. } | Self::Fire { .. }
             | Self::Restore { .. } | Self::SkipRestore { .. } | Self::UpdateDelivery { .. } | Self::RemoveAgent { .. }

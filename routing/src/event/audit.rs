@@ -123,7 +123,7 @@ pub(crate) fn actions<'a>(command: &'a Command, emitted: &[Event]) -> Vec<AuditA
             .on("seq", redaction.seq),
         Command::PlaceHold { target, .. } => hold("place_hold", target),
         Command::ReleaseHold { target, .. } => hold("release_hold", target),
-        Command::Erase { customers, .. } => {
+        Command::Erase { customers, .. } | Command::ExpireContact { customers, .. } => {
             // Record only the number of customers, because their IDs are erased too.
             let count = (!customers.is_empty()).then(|| AuditAction::new("erase").on("customers", customers.len()));
             return count.into_iter().chain(emitted.iter().filter_map(erased)).collect();
@@ -226,6 +226,7 @@ fn actor_json(envelope: &Envelope) -> Value {
         | Command::ReleaseHold { by, .. }
         | Command::ChangeResources { by, .. }
         | Command::Erase { by, .. }
+        | Command::ExpireContact { by, .. }
         | Command::OverrideConversation { by, .. }
         | Command::AssignManually { by, .. }
         | Command::RecordView { by, .. }

@@ -13,6 +13,7 @@ use serde::{Deserialize, Serialize};
 use crate::conversation::verification::VerificationSource;
 use crate::ids::{AgentId, Channel, ConversationId, CustomerId, Millis};
 use crate::payload::{Principal, Value};
+use crate::platform::keys::CustomerNumber;
 
 /// The built-in field for the name of a contact or company.
 pub const NAME: &str = "name";
@@ -26,6 +27,15 @@ pub const NOTES: &str = "notes";
 pub const COMPANY_ID: &str = "company_id";
 /// The text fields that every contact can have without a definition.
 pub const BUILT_IN_FIELDS: [&str; 5] = [NAME, JOB_TITLE, LOCATION, NOTES, COMPANY_ID];
+
+/// The collection of records that marks the customer IDs which retention is about to erase. An update of a marked ID,
+/// or a conversation of it, deletes its record, so that [`crate::command::Command::ExpireContact`] fails.
+pub const EXPIRING_COLLECTION: &str = "retention.expiring";
+
+/// Returns the key of a customer ID in [`EXPIRING_COLLECTION`].
+pub fn expiring_key(customer: CustomerNumber) -> String {
+    format!("{:032x}", customer.0)
+}
 
 /// Returns the maximum size of the text in a contact field, in bytes.
 pub fn field_max_bytes(name: &str) -> usize {

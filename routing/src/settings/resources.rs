@@ -113,11 +113,17 @@ pub struct ResourceChange {
     pub content: Option<ResourceContent>,
 }
 
+/// The kind of the resource that sets how long contacts and report data are kept.
+pub const RETENTION_POLICY_KIND: &str = "retention_policy";
+/// The name of a tenant's only resource of [`RETENTION_POLICY_KIND`].
+pub const RETENTION_POLICY_NAME: &str = "default";
+
 /// The kinds of resources, and their top-level fields, that an earlier release cannot read. Each has the log version
 /// that introduced it. A row without a field applies to the whole kind.
 const ADDED: &[(&str, Option<&str>, u16)] = &[
     ("automation_rule", Some("ignore_before_ms"), 2),
     ("channel", Some("sending_limits"), 2),
+    (RETENTION_POLICY_KIND, None, 2),
 ];
 
 impl ResourceChange {
@@ -174,4 +180,32 @@ pub struct ResourceVersion {
     pub note: String,
     /// The resource's definition as JSON, or `None` if this version deleted the resource.
     pub body: Option<Arc<str>>,
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_new_kind_or_field_needs_its_log_version() {
+        let since = |kind: &str, body: Option<&str>| {
+            let change = ResourceChange {
+                resource: ResourceId {
+                    kind: kind.to_owned(),
+                    name: "default".to_owned(),
+                },
+                expected: None,
+                content: body.map(|body| ResourceContent {
+                    body: body.into(),
+                    needs: Vec::new(),
+                }),
+            };
+            change.since()
+        };
+        assert_eq!(since("channel", Some(r#"{"channel":"sms"}"#)), 1);
+        assert_eq!(since("channel", Some(r#"{"sending_limits":{}}"#)), 2);
+        assert_eq!(since("webhook", Some(r#"{"sending_limits":{}}"#)), 1);
+        assert_eq!(since(RETENTION_POLICY_KIND, Some("{}")), 2);
+        assert_eq!(since(RETENTION_POLICY_KIND, None), 1);
+    }
 }

@@ -8,7 +8,7 @@ use super::conversation::{
     asynchronous, escalate, eviction, ownership, response, resume, sla, start, transfer_exclusion,
 };
 use super::draft::{Changes, Draft};
-use super::platform::{automation, downloads, outbox, records};
+use super::platform::{automation, contact_expiry, downloads, outbox, records};
 use super::presence;
 use super::rows::agent::Agent;
 use crate::ids::{AgentId, QueueId};
@@ -44,6 +44,7 @@ pub(crate) fn follow(mut draft: Draft<'_>) -> Result<Changes, Rejection> {
     response::follow(d)?;
     sla::follow(d)?;
     release_records(d)?;
+    contact_expiry::unmark_active(d)?;
     mark_updated(d);
     eviction::schedule(d);
     policy::note_version(d);

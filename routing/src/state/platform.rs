@@ -7,6 +7,7 @@ pub(super) mod automation;
 pub(super) mod bot_turn;
 pub(super) mod channel_change;
 pub(super) mod chat;
+pub(super) mod contact_expiry;
 pub(super) mod contacts;
 pub(super) mod delivery_status;
 pub(super) mod downloads;

@@ -55,12 +55,16 @@ pub struct ErasureResponse {
     pub receipt: ErasureReceipt,
 }
 
-/// Whether an erasure is requested now, or repeated after a restore.
+/// Whether an erasure is requested now, repeated after a restore, or due to retention.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Occasion {
     Requested,
     /// The restore also repeats what the request removed from other customers' data, so nothing more is searched.
     Repeated,
+    /// The contact's retention period has ended. No conversation is changed. See [`Command::ExpireContact`].
+    Expired {
+        revision: u64,
+    },
 }
 
 /// Permanently erases a contact and their conversations.
@@ -102,6 +106,18 @@ async fn erase_contact(
 ) -> Reply<ErasureResponse> {
     let own = privacy::conversation_ids_of(state, identity.tenant, customers).await?;
     Box::pin(erase_all(state, identity, own, customers, contact, occasion)).await
+}
+
+/// Erases a contact that has no conversations, unless it has been active since it was marked at `revision`.
+pub(crate) async fn erase_expired(
+    state: &AppState,
+    identity: &Identity,
+    contact: &query::ExpiredContact,
+    revision: u64,
+) -> Result<(), Problem> {
+    let (profile, occasion) = (Some(&contact.profile), Occasion::Expired { revision });
+    let erasing = erase_all(state, identity, Vec::new(), &contact.customers, profile, occasion);
+    Box::pin(erasing).await.map(drop)
 }
 
 /// Erases the contacts that a restore has brought back.
@@ -253,7 +269,17 @@ async fn erase_all(
         erase(state, identity, some.to_vec(), Vec::new()).await?;
     }
     for some in customers.rchunks(MERGED_MAX) {
-        erase(state, identity, Vec::new(), some.to_vec()).await?;
+        if let Occasion::Expired { revision } = occasion {
+            let (customers, by) = (some.to_vec(), identity.principal());
+            let command = Command::ExpireContact {
+                customers,
+                revision,
+                by,
+            };
+            state.submit(identity, RequestKey::own(), command).await.map(drop)?;
+        } else {
+            erase(state, identity, Vec::new(), some.to_vec()).await?;
+        }
     }
     inventory.account_for(ids.len(), customers.len() + recipients.len(), &mut receipt);
     Ok(axum::Json(ErasureResponse {

@@ -63,6 +63,7 @@ impl Feature for ApiFeature {
         vec![
             Arc::new(ResponseExpiry(state.clone())),
             Arc::new(erasure::RepeatedErasure(state.clone())),
+            Arc::new(crate::retention::RetentionSink(state.clone())),
         ]
     }
 

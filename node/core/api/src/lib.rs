@@ -62,6 +62,7 @@ pub mod openapi;
 pub mod participants;
 pub mod policy_versions;
 pub mod resources;
+pub mod retention;
 pub mod router;
 pub mod search;
 pub mod snooze;

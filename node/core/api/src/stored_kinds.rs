@@ -1,6 +1,6 @@
-//! Declares whom the core's tables, collections, resources and index documents are about.
+//! Declares whom the core's tables, collections, resources and index documents are about, and how long they are kept.
 
-use engine::service::subjects::{About, Export, Store, StoredKind};
+use engine::service::subjects::{About, Export, Retention, Store, StoredKind};
 
 use crate::erasure::references;
 
@@ -30,6 +30,7 @@ const SETTINGS: &[&str] = &[
     "mcp_server",
     "redaction_rule",
     "report_schedule",
+    "retention_policy",
     "retention_rule",
     "role",
     "sampling_rule",
@@ -78,15 +79,28 @@ pub(crate) fn all() -> Vec<StoredKind> {
     let mut kinds = vec![
         StoredKind::new(Store::Index, "conversation_documents", conversation),
         StoredKind::new(Store::Index, "contact_documents", contact),
-        StoredKind::internal_records("agents.profiles", About::Staff),
+        StoredKind::internal_records("agents.profiles", About::Staff).kept_for(Retention::UNTIL_DELETED),
+        // These hold only times and keyed hashes.
+        StoredKind::internal_records("retention.contact_pass", About::Nobody),
+        StoredKind::internal_records("retention.expiring", About::Nobody),
+        StoredKind::internal_records("retention.report_cutoff", About::Nobody),
         // These exist only until a restored cluster has repeated its removals.
         StoredKind::internal_records("restore.contacts", About::Nobody),
         StoredKind::internal_records("restore.redactions", About::Nobody),
-        StoredKind::internal_records("api.requests", responses),
-        StoredKind::new(Store::Part, references::VIEWS, views),
-        StoredKind::new(Store::Resource, references::BLOCKLIST, blocks),
+        StoredKind::internal_records("api.requests", responses).kept_for(Retention::Other("One day")),
+        StoredKind::new(Store::Part, references::VIEWS, views).kept_for(Retention::UNTIL_DELETED),
+        StoredKind::new(Store::Resource, references::BLOCKLIST, blocks).kept_for(Retention::UNTIL_DELETED),
     ];
-    kinds.extend(tables.map(|(name, about)| StoredKind::new(Store::Table, name, about)));
+    kinds.extend(tables.map(|(name, about)| {
+        let table = StoredKind::new(Store::Table, name, about);
+        match name {
+            "appearances" | "marks" => table.kept_for(Retention::Conversation),
+            "feedback" | "presences" | "reports" => table.kept_for(Retention::ReportData(None)),
+            "feed" => table.kept_for(Retention::Other("Seven days")),
+            "audit" => table.kept_for(Retention::Other("Two years")),
+            _ => table,
+        }
+    }));
     kinds.extend(
         SETTINGS
             .iter()

@@ -28,6 +28,7 @@ mod feed_changes;
 pub mod feedback;
 mod files;
 mod import;
+mod inactive_contacts;
 mod inbox;
 mod index_source;
 mod insights;
@@ -42,6 +43,7 @@ mod privacy;
 mod records;
 mod repeats;
 mod replica;
+mod report_cutoff;
 mod reports;
 mod request_result;
 mod resources;
@@ -84,6 +86,7 @@ pub use crate::query::facts::*;
 pub(crate) use crate::query::feed_changes::FeedChange;
 pub use crate::query::files::*;
 pub use crate::query::import::*;
+pub use crate::query::inactive_contacts::*;
 pub use crate::query::inbox::*;
 pub use crate::query::insights::*;
 pub use crate::query::intake::*;
@@ -97,6 +100,7 @@ pub use crate::query::privacy::*;
 pub use crate::query::records::*;
 pub use crate::query::repeats::*;
 pub use crate::query::replica::*;
+pub use crate::query::report_cutoff::*;
 pub use crate::query::reports::*;
 pub use crate::query::request_result::*;
 pub use crate::query::resources::*;
@@ -145,6 +149,7 @@ impl AnyQuery {
             | WireQuery::Versions(_)
             | WireQuery::Activity(_) => routing::command::TRANSACTIONS_VERSION,
             WireQuery::Appearances(_) => crate::store::appearances::APPEARANCES_SINCE,
+            WireQuery::InactiveContacts(_) => 2,
             WireQuery::ResponsesSince(_) => routing::response::RESPONSES_SINCE,
             WireQuery::MeasureConversations(request) => {
                 let versions = request.measures.iter().map(|measure| measure.metric.since());
@@ -446,6 +451,7 @@ queries! {
         ResponsesSince: Plain -> Option<Millis>,
         RuleBacklog: Plain -> RuleBacklogPage,
         Appearances: Scan -> Vec<ConversationId>,
+        InactiveContacts: Scan -> InactiveContactPage,
     }
     leader {
         Explain -> RoutingExplanation,

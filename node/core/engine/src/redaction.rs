@@ -368,6 +368,7 @@ pub(crate) fn user_text(command: &mut Command) -> Vec<UserText<'_>> {
         | Command::ReleaseFiles { .. }
         | Command::InitializeKeys { .. }
         | Command::Erase { .. }
+        | Command::ExpireContact { .. }
         | Command::PurgeBefore { .. }
         | Command::Redact(_)
         | Command::ReleaseHold { .. }

@@ -8,6 +8,7 @@
 //! until that entry's rows are in the row store (`query/kpis.rs`).
 
 mod builder;
+pub(crate) mod expiry;
 pub mod intraday;
 pub(crate) mod presence;
 mod request;

@@ -40,6 +40,7 @@ pub mod receipt;
 pub mod records;
 pub mod redact_errors;
 pub mod references;
+pub mod report_cutoff;
 pub mod request_key;
 pub mod resource_checks;
 pub mod scope;

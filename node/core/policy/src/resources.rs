@@ -45,6 +45,7 @@ mod push;
 mod redaction_rule;
 pub mod references;
 mod report_schedule;
+mod retention_policy;
 mod retention_rule;
 mod role;
 mod sampling_rule;
@@ -99,6 +100,7 @@ pub use oauth_client::{OAuthClient, OAuthClientAuthMethod};
 pub use push::{ApnsSettings, FcmSettings, PushService};
 pub use redaction_rule::{RedactionRule, Redactor};
 pub use report_schedule::{ReportDimension, ReportFrequency, ReportKind, ReportLanguage, ReportSchedule};
+pub use retention_policy::RetentionPolicy;
 pub use retention_rule::RetentionRule;
 pub use role::CustomRole;
 pub use sampling_rule::SamplingRule;
@@ -121,7 +123,7 @@ pub use widget::{
 };
 
 /// All configuration resource kinds, in dependency order: each kind refers only to kinds earlier in the list.
-pub const KINDS: [Kind; 40] = [
+pub const KINDS: [Kind; 41] = [
     Kind::of::<CustomRole>(),
     Kind::of::<Team>(),
     Kind::of::<CannedResponse>(),
@@ -132,6 +134,7 @@ pub const KINDS: [Kind; 40] = [
     Kind::of::<AgentStatus>(),
     Kind::of::<RedactionRule>(),
     Kind::of::<RetentionRule>(),
+    Kind::of::<RetentionPolicy>(),
     Kind::of::<Secret>(),
     Kind::of::<LlmProvider>(),
     Kind::of::<Webhook>(),

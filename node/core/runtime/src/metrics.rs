@@ -12,6 +12,7 @@ mod expiring;
 pub mod inbox;
 pub mod log_archive;
 pub mod process;
+pub mod retention;
 pub mod retrieval;
 pub mod signals;
 pub mod sockets;

@@ -6,7 +6,9 @@ use axum::http::header::CONTENT_TYPE;
 use axum::response::{IntoResponse, Response};
 use engine::http::caller::Administrator;
 use engine::http::input::{PathParams, QueryParams};
+use engine::service::report_cutoff;
 use engine::service::scope::require_all_queues;
+use engine::store::report_rows::DAY_MS;
 use engine::{AppState, Reply, routes};
 use futures::{StreamExt, TryStreamExt, stream};
 use routing::ids::TenantId;
@@ -78,7 +80,8 @@ struct TableParams {
 /// # Errors
 ///
 /// Returns 404 `unknown_tenant` if the tenant does not exist, 400 `bad_parameter` if `day` is missing or invalid, 403
-/// `forbidden` if the caller is limited to some queues, or 503 `archive_unavailable` if the archive cannot be read.
+/// `forbidden` if the caller is limited to some queues, 410 `report_data_expired` if the retention policy has removed the
+/// day, or 503 `archive_unavailable` if the archive cannot be read.
 #[utoipa::path(
     get, path = "/v1/admin/tenants/{tenant}/analytics/tables/{table}", tag = "reports",
     params(
@@ -107,6 +110,9 @@ async fn download_analytics_table(
             ));
         }
     };
+    if AnalyticsTable::FACTS.contains(&table) {
+        report_cutoff::require_from(&state, tenant, u64::from(day) * DAY_MS).await?;
+    }
     state.audit_change(&identity, "export_analytics", target).await?;
     let mut content = Exporter { state, tenant }.file(table, day)?;
     // An error in the first row group can still become a problem response.

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use axum::http::Extensions;
 use engine::actors::sink::Sink;
 use engine::service::classify::Labeler;
-use engine::service::subjects::{About, Export, StoredKind};
+use engine::service::subjects::{About, Export, Retention, StoredKind};
 use engine::{AppState, Feature};
 use utoipa::OpenApi;
 use utoipa_axum::router::OpenApiRouter;
@@ -40,7 +40,8 @@ impl Feature for AutomationFeature {
     fn stored_kinds(&self) -> Vec<StoredKind> {
         let traces = About::Conversation(Export::Records(crate::bots::ai_agent::export_traces));
         vec![
-            StoredKind::records(crate::bots::builder::drafts::DRAFTS.name(), About::Staff),
+            StoredKind::records(crate::bots::builder::drafts::DRAFTS.name(), About::Staff)
+                .kept_for(Retention::UNTIL_DELETED),
             StoredKind::records(recordings::RECORDINGS.name(), About::Nobody),
             StoredKind::records(recordings::AUDIO.name(), About::Nobody),
             // A stored trace can still have text that was redacted.

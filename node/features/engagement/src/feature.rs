@@ -6,7 +6,7 @@ use axum::http::Extensions;
 use engine::actors::sink::Sink;
 use engine::feature::Dependency;
 use engine::service::addresses::ChannelDrivers;
-use engine::service::subjects::{About, Export, Store, StoredKind};
+use engine::service::subjects::{About, Export, Retention, Store, StoredKind};
 use engine::{AppState, Feature};
 use utoipa_axum::router::OpenApiRouter;
 
@@ -34,7 +34,7 @@ impl Feature for EngagementFeature {
         let messages = About::Mentioned(third_party::erase, Export::Records(third_party::export));
         vec![
             StoredKind::internal_records("transcripts.requests", requests),
-            StoredKind::new(Store::Part, third_party::MESSAGES, messages),
+            StoredKind::new(Store::Part, third_party::MESSAGES, messages).kept_for(Retention::Conversation),
         ]
     }
 

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use axum::Router;
 use axum::http::Extensions;
 use engine::engine::Engine;
-use engine::service::subjects::{About, StoredKind};
+use engine::service::subjects::{About, Retention, StoredKind};
 use engine::{AppState, Feature};
 use runtime::config::embeddings::EmbeddingSettings;
 use runtime::workers::Workers;
@@ -79,10 +79,10 @@ impl Feature for KnowledgeFeature {
 
     fn stored_kinds(&self) -> Vec<StoredKind> {
         vec![
-            StoredKind::records(drafts::DRAFTS.name(), About::Staff),
+            StoredKind::records(drafts::DRAFTS.name(), About::Staff).kept_for(Retention::UNTIL_DELETED),
             StoredKind::records(images::IMAGES.name(), About::Nobody),
             StoredKind::records(votes::VOTES.name(), About::Nobody),
-            StoredKind::internal_records(drafts::HEADERS.name(), About::Staff),
+            StoredKind::internal_records(drafts::HEADERS.name(), About::Staff).kept_for(Retention::UNTIL_DELETED),
         ]
     }
 }

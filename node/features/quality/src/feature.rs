@@ -3,12 +3,12 @@
 use std::sync::Arc;
 
 use engine::actors::sink::Sink;
-use engine::service::subjects::{About, Export, StoredKind};
+use engine::service::subjects::{About, Export, Retention, StoredKind};
 use engine::{AppState, Feature};
 use utoipa_axum::router::OpenApiRouter;
 
 use crate::sampler::SamplingSink;
-use crate::{calibrations, reviews, scorecards};
+use crate::{calibrations, retention, reviews, scorecards};
 
 /// The node feature that provides quality reviews.
 pub struct QualityFeature;
@@ -22,12 +22,15 @@ impl Feature for QualityFeature {
 
     fn stored_kinds(&self) -> Vec<StoredKind> {
         let assessment = About::Conversation(Export::Withheld("an assessment of an employee"));
+        let with_reviews = Retention::ReportData(Some(retention::expire_reviews));
+        let with_calibrations = Retention::ReportData(Some(retention::expire_calibrations));
         vec![
-            StoredKind::records(reviews::store::REVIEWS.name(), assessment),
-            StoredKind::records(calibrations::CALIBRATIONS.name(), assessment),
-            StoredKind::internal_records("quality.review_index", assessment),
+            StoredKind::records(reviews::store::REVIEWS.name(), assessment).kept_for(with_reviews),
+            StoredKind::records(calibrations::CALIBRATIONS.name(), assessment).kept_for(with_calibrations),
+            StoredKind::internal_records("quality.review_index", assessment).kept_for(with_reviews),
             StoredKind::internal_records("quality.sampling_position", About::Nobody),
-            StoredKind::internal_records("quality.sampling_counts", About::Staff),
+            StoredKind::internal_records("quality.sampling_counts", About::Staff)
+                .kept_for(Retention::Other("Until the next week's sampling")),
         ]
     }
 

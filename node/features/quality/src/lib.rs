@@ -17,6 +17,7 @@ mod calibrations;
 mod evaluation;
 mod feature;
 mod listing;
+mod retention;
 mod reviews;
 mod sampler;
 mod scorecards;

@@ -19,6 +19,7 @@ use engine::http::input::{JsonBody, QueryParams, moment};
 use engine::http::tenant_routes::for_tenant;
 use engine::reports::spreadsheet::escape_formula;
 use engine::reports::{Grouping, Intervals, ReportLine, ReportQuery};
+use engine::service::report_cutoff;
 use engine::{AppState, Feature, Reply, query, routes};
 use jiff::tz::TimeZone;
 use protocol::access::{Identity, Permission, QueueScope};
@@ -247,6 +248,7 @@ pub fn to_csv(rows: &[ReportRow]) -> Result<Vec<u8>, csv::Error> {
 /// Returns `forbidden` if the caller is not a supervisor and `agent` is not their own ID. Returns `bad_parameter` if
 /// the time range is empty, `by`, `time_zone` or `format` is invalid, or the request combines agents with queues or
 /// tags. Returns `unknown_resource` if the team does not exist, and `too_large` if the report exceeds its row limit.
+/// Returns `report_data_expired` if the retention policy has removed the whole range or, for CSV, a part of it.
 #[utoipa::path(
     get, path = "/v1/reports", tag = "reports", params(ReportParams),
     responses((status = 200, description = "The report as JSON, or as CSV with the field names as column headers.",
@@ -269,6 +271,13 @@ async fn report(
     if params.agent.is_none() || params.agent != identity.agent() {
         question.scope = identity.queues.clone();
     }
+    let cutoff_ms = report_cutoff::get(&state, identity.tenant).await?;
+    let expired_before_ms = (question.from_ms < cutoff_ms).then_some(cutoff_ms);
+    // A file has no place to say that it starts later than requested.
+    if expired_before_ms.is_some() && (csv || question.until_ms <= cutoff_ms) {
+        return Err(report_cutoff::expired(cutoff_ms));
+    }
+    question.from_ms = question.from_ms.max(cutoff_ms);
     let (from_ms, until_ms) = (quarter_hour_of(question.from_ms), question.until_ms);
     let is_of_tags = question.is_of_tags();
     let lines = state.query(identity.tenant, query::Report(question)).await?;
@@ -291,6 +300,7 @@ async fn report(
             from_ms,
             until_ms: (until_ms.div_ceil(QUARTER_HOUR_MS) * QUARTER_HOUR_MS).min(JSON_WHOLE_MAX),
             rows,
+            expired_before_ms,
         };
         return Ok(axum::Json(report).into_response());
     }

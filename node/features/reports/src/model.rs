@@ -30,10 +30,13 @@ pub(crate) struct ReportSummary {
     pub rows: Vec<ReportGroup>,
     /// The requested period.
     pub current: ReportPeriod,
-    /// The comparison period, unless `compare` is `none`.
+    /// The comparison period, unless `compare` is `none` or its data has expired.
     pub previous: Option<ReportPeriod>,
     /// Whether conversations may be missing, because the search index is being rebuilt or cannot read some of them.
     pub incomplete: bool,
+    /// The time before which the retention policy has removed report data, in Unix milliseconds, if that affects this
+    /// report. `current` then leaves out the days that begin earlier, and `previous` is `null` if it would have one.
+    pub expired_before_ms: Option<u64>,
     /// The time of the upgrade from release 1.0, in Unix milliseconds, if either period begins before it. Earlier results
     /// keep the definitions of that release, in which a bot's reply counts as an answer.
     pub definitions_changed_at_ms: Option<u64>,

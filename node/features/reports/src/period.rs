@@ -1,5 +1,6 @@
 //! Periods of whole local days, and the periods that they are compared with.
 
+use engine::service::report_cutoff;
 use engine::{AppState, query};
 use jiff::ToSpan;
 use jiff::civil::Date;
@@ -36,6 +37,10 @@ pub(crate) struct Period {
     pub from_ms: Millis,
     /// The exclusive end. It is before the end of `last` if the period is running, or is compared with one that is.
     pub until_ms: Millis,
+    /// The time before which the tenant's report data has expired, or 0.
+    cutoff_ms: Millis,
+    /// Whether days were left out, because their report data has expired.
+    is_shortened: bool,
 }
 
 fn midnight(date: Date, zone: &TimeZone) -> Millis {
@@ -57,10 +62,13 @@ impl Period {
             last,
             from_ms: midnight(first, zone),
             until_ms: midnight(day_after(last), zone),
+            cutoff_ms: 0,
+            is_shortened: false,
         }
     }
 
-    /// Parses a request's period in the time zone `zone`, or else in the workspace's.
+    /// Parses a request's period in the time zone `zone`, or else in the workspace's. It leaves out the days whose
+    /// report data has expired, and fails with `report_data_expired` if no day remains.
     pub(crate) async fn load(
         state: &AppState,
         tenant: TenantId,
@@ -73,7 +81,31 @@ impl Period {
             None => state.query(tenant, query::TimeZone).await?,
         };
         let zone = calendar::time_zone(Some(zone.as_str()).filter(|name| !name.is_empty()))?;
-        Self::parse(from, to, &zone, runtime::clock::now_ms())
+        let period = Self::parse(from, to, &zone, runtime::clock::now_ms())?;
+        period.without_days_before(report_cutoff::get(state, tenant).await?)
+    }
+
+    /// Leaves out each day that begins before `cutoff_ms`.
+    fn without_days_before(mut self, cutoff_ms: Millis) -> Result<Self, Problem> {
+        self.cutoff_ms = cutoff_ms;
+        while self.from_ms < cutoff_ms {
+            if self.first == self.last {
+                return Err(report_cutoff::expired(cutoff_ms));
+            }
+            self.first = day_after(self.first);
+            self.from_ms = midnight(self.first, &self.zone);
+            self.is_shortened = true;
+        }
+        Ok(self)
+    }
+
+    /// Returns the period to compare with, unless some of its data has expired. The second value is the cutoff, if that has
+    /// shortened this period or removed the other.
+    pub(crate) fn unexpired_comparison(&self, comparison: ReportComparison) -> (Option<Self>, Option<Millis>) {
+        match self.comparison(comparison) {
+            Some(earlier) if earlier.from_ms < self.cutoff_ms => (None, Some(self.cutoff_ms)),
+            earlier => (earlier, self.is_shortened.then_some(self.cutoff_ms)),
+        }
     }
 
     /// Parses two inclusive dates. A running period ends with the current quarter hour.
@@ -209,6 +241,28 @@ mod tests {
             23
         );
         assert_eq!(period("2024-02-01", "2024-04-15", 0).months(), 2.5);
+    }
+
+    #[test]
+    fn expired_days_are_left_out_and_not_compared_with() {
+        // In Berlin, the day of the cutoff has begun an hour before it.
+        let cutoff_ms = period("2024-03-05", "2024-03-05", 0).from_ms + HOUR_MS;
+        let kept = |from: &str, to: &str| period(from, to, 0).without_days_before(cutoff_ms);
+        assert_eq!(
+            kept("2024-03-01", "2024-03-05").unwrap_err().code,
+            "report_data_expired"
+        );
+        for (from, first, has_comparison) in [
+            ("2024-03-01", "2024-03-06", false),
+            ("2024-03-10", "2024-03-10", false),
+            ("2024-03-19", "2024-03-19", true),
+        ] {
+            let period = kept(from, "2024-03-20").unwrap();
+            let (earlier, expired_before_ms) = period.unexpired_comparison(ReportComparison::Previous);
+            assert_eq!(period.first.to_string(), first);
+            assert_eq!(earlier.is_some(), has_comparison, "{from}");
+            assert_eq!(expired_before_ms, (!has_comparison).then_some(cutoff_ms), "{from}");
+        }
     }
 
     #[test]

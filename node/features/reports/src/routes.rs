@@ -44,7 +44,8 @@ pub(crate) fn admin() -> OpenApiRouter<AppState> {
 ///
 /// # Errors
 /// Returns `bad_parameter` if a date or the time zone is invalid, and `too_large` for more than 10,000 rows or intervals.
-/// Returns `search_unavailable` if the search index is down or, for CSV, incomplete.
+/// Returns `search_unavailable` if the search index is down or, for CSV, incomplete. Returns `report_data_expired` if the
+/// retention policy has removed the whole period.
 #[utoipa::path(
     get, path = "/v1/reports/summary", tag = "reports", params(SummaryParams),
     responses((status = 200, description = "The report as JSON or CSV.",

@@ -33,6 +33,8 @@ pub(crate) struct Report<'a> {
     kind: ReportKind,
     period: Period,
     previous: Option<Period>,
+    /// See [`ReportSummary::expired_before_ms`].
+    expired_before_ms: Option<u64>,
     interval: CalendarInterval,
     by: ReportDimension,
     filters: Vec<(ReportDimension, String)>,
@@ -65,12 +67,14 @@ impl<'a> Report<'a> {
             // A tenant that has had no command since the upgrade has only earlier results.
             since_ms => Some(since_ms?.unwrap_or_else(now_ms)),
         };
+        let (previous, expired_before_ms) = period.unexpired_comparison(request.compare);
         Ok(Self {
             responses_since_ms,
             state,
             identity,
             kind: request.report,
-            previous: period.comparison(request.compare),
+            previous,
+            expired_before_ms,
             interval: request.interval.unwrap_or(period.default_interval()),
             period,
             by: request.by.unwrap_or(layout::default_dimension(request.report)),
@@ -262,6 +266,7 @@ impl<'a> Report<'a> {
             current,
             incomplete: measured.incomplete || previous.as_ref().is_some_and(|(_, earlier)| earlier.incomplete),
             previous: previous.map(|(period, _)| period),
+            expired_before_ms: self.expired_before_ms,
             definitions_changed_at_ms: self.responses_since_ms.filter(|since_ms| {
                 self.kind != ReportKind::Workload && self.previous.as_ref().unwrap_or(&self.period).from_ms < *since_ms
             }),

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use engine::feature::Dependency;
-use engine::service::subjects::{About, Export, StoredKind};
+use engine::service::subjects::{About, Export, Retention, StoredKind};
 use engine::{AppState, Feature};
 use files::FileService;
 use utoipa_axum::router::OpenApiRouter;
@@ -41,8 +41,9 @@ impl Feature for VoiceFeature {
         let excluded = About::Mentioned(outbound::keep_exclusions, Export::Records(outbound::export_exclusions));
         let call = About::Conversation(Export::Withheld("the name of the bridge that carries a call"));
         vec![
-            StoredKind::records(outbound::CONTACTS.name(), listed),
-            StoredKind::records(destinations::DO_NOT_CALL.name(), excluded),
+            StoredKind::records(outbound::CONTACTS.name(), listed)
+                .kept_for(Retention::Other("The campaign's `retention_days`")),
+            StoredKind::records(destinations::DO_NOT_CALL.name(), excluded).kept_for(Retention::UNTIL_DELETED),
             // A position is a key of a campaign's entry, and is deleted with it.
             StoredKind::internal_records("voice.campaign_positions", About::Nobody),
             StoredKind::internal_records("voice.calls", call),

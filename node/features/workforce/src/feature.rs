@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use axum::http::Extensions;
 use engine::actors::sink::Sink;
-use engine::service::subjects::{About, StoredKind};
+use engine::service::subjects::{About, Retention, StoredKind};
 use engine::{AppState, Feature};
 use utoipa_axum::router::OpenApiRouter;
 
@@ -37,18 +37,21 @@ impl Feature for WorkforceFeature {
     }
 
     fn stored_kinds(&self) -> Vec<StoredKind> {
+        let one_year = Retention::Other("One year after the period");
+        let newest_jobs = Retention::Other("Until 50 newer jobs have finished");
         let mut kinds = vec![
             StoredKind::records(settings::SETTINGS.name(), About::Nobody),
-            StoredKind::records(settings::PROFILES.name(), About::Staff),
+            StoredKind::records(settings::PROFILES.name(), About::Staff).kept_for(Retention::UNTIL_DELETED),
             StoredKind::records(imported::INDEX.name(), About::Nobody),
             StoredKind::records(imported::OBSERVATIONS.name(), About::Nobody),
             StoredKind::records(adjustments::ADJUSTMENTS.name(), About::Nobody),
-            StoredKind::records(PUBLISHED.name(), About::Staff),
-            StoredKind::records(requests::COLLECTION_NAME, About::Staff),
-            StoredKind::internal_records(calendar_feed::COLLECTION_NAME, About::Staff),
-            StoredKind::internal_records("workforce.time_off", About::Staff),
-            StoredKind::internal_records("workforce.jobs", About::Staff),
-            StoredKind::internal_records("workforce.tasks", About::Staff),
+            StoredKind::records(PUBLISHED.name(), About::Staff).kept_for(Retention::UNTIL_DELETED),
+            StoredKind::records(requests::COLLECTION_NAME, About::Staff).kept_for(one_year),
+            StoredKind::internal_records(calendar_feed::COLLECTION_NAME, About::Staff)
+                .kept_for(Retention::UNTIL_DELETED),
+            StoredKind::internal_records("workforce.time_off", About::Staff).kept_for(one_year),
+            StoredKind::internal_records("workforce.jobs", About::Staff).kept_for(newest_jobs),
+            StoredKind::internal_records("workforce.tasks", About::Staff).kept_for(newest_jobs),
         ];
         for kind in [
             PlanKind::Forecast,
@@ -57,7 +60,7 @@ impl Feature for WorkforceFeature {
             PlanKind::Prediction,
         ] {
             let names = [kind.summaries().name(), kind.contents::<()>().name()];
-            kinds.extend(names.map(|name| StoredKind::records(name, About::Staff)));
+            kinds.extend(names.map(|name| StoredKind::records(name, About::Staff).kept_for(Retention::UNTIL_DELETED)));
         }
         kinds
     }

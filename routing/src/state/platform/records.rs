@@ -75,14 +75,19 @@ pub(crate) fn release_conversation(d: &mut Draft<'_>, conversation: Conversation
     let from = (Bound::Included(CONVERSATION_COLLECTIONS), Bound::Unbounded);
     let collections = rows.totals.revisions.range::<str, _>(from).map(|(name, _)| name);
     for collection in collections.take_while(|name| name.starts_with(CONVERSATION_COLLECTIONS)) {
-        let id = RecordId::of_conversation(collection.clone(), conversation);
-        if rows.heads.get(&id).is_some() {
-            let mut changes = take_changes(d);
-            changes.totals.version = d.stored().version_after(changes.totals.version, d.at_ms);
-            d.emit(Event::Records(RecordEvent::Committed));
-            change(d, &mut changes, &id, None)?;
-            d.changes.records = Some(Box::new(changes));
-        }
+        delete(d, &RecordId::of_conversation(collection.clone(), conversation))?;
+    }
+    Ok(())
+}
+
+/// Deletes a record if it existed before the command.
+pub(super) fn delete(d: &mut Draft<'_>, id: &RecordId) -> Result<(), Rejection> {
+    if d.stored().records.heads.get(id).is_some() {
+        let mut changes = take_changes(d);
+        changes.totals.version = d.stored().version_after(changes.totals.version, d.at_ms);
+        d.emit(Event::Records(RecordEvent::Committed));
+        change(d, &mut changes, id, None)?;
+        d.changes.records = Some(Box::new(changes));
     }
     Ok(())
 }
@@ -96,7 +101,7 @@ fn take_changes(d: &mut Draft<'_>) -> RecordChanges {
     d.changes.records.take().map_or(unchanged, |changes| *changes)
 }
 
-fn check(tenant: &Tenant, condition: &RecordCondition) -> Result<(), Rejection> {
+pub(super) fn check(tenant: &Tenant, condition: &RecordCondition) -> Result<(), Rejection> {
     let (resource, expected, current) = match condition {
         RecordCondition::Version(id, expected) => {
             let head = tenant.record(id);

@@ -12,8 +12,8 @@ use crate::limits;
 use crate::platform::automation::{RULE_KIND, RULES_MAX};
 use crate::rejection::Rejection;
 use crate::settings::resources::{
-    BOT_KIND, Checkpoint, CheckpointSlot, Needed, ResourceChange, ResourceContent, ResourceId, ResourceVersion,
-    SECRET_KIND, TAG_KIND,
+    BOT_KIND, Checkpoint, CheckpointSlot, Needed, RETENTION_POLICY_KIND, RETENTION_POLICY_NAME, ResourceChange,
+    ResourceContent, ResourceId, ResourceVersion, SECRET_KIND, TAG_KIND,
 };
 use crate::settings::roles;
 use crate::state::config::references;
@@ -57,6 +57,10 @@ pub(crate) fn change(
         }
         if resource.kind == CONVERSATION_FIELD_KIND && content.is_some() {
             validate::length("conversation field name", resource.name.len(), FIELD_NAME_MAX_BYTES)?;
+        }
+        if resource.kind == RETENTION_POLICY_KIND && content.is_some() && resource.name != RETENTION_POLICY_NAME {
+            let why = format!("the retention policy must be named `{RETENTION_POLICY_NAME}`");
+            return Err(validate::invalid("name", why));
         }
         if d.changes.resources.contains_key(resource) {
             return Err(validate::invalid(

@@ -1,14 +1,16 @@
-//! Shows what a change to a retention rule would erase, before it is saved.
+//! Shows what a change to a retention rule or to the retention policy would erase, before it is saved.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use axum::extract::State;
 use engine::http::caller::Administrator;
 use engine::http::input::{JsonBody, PathParams};
 use engine::query::{self, RetentionCounts};
 use engine::service::scope::require_all_queues;
+use engine::store::report_rows::DAY_MS;
 use engine::{AppState, Reply, routes};
-use policy::resources::RetentionRule;
+use policy::resources::{RetentionPolicy, RetentionRule};
+use protocol::limits::PAGE_MAX;
 use routing::ids::{Millis, TenantId};
 use routing::platform::keys::RuleNumber;
 use runtime::clock::now_ms;
@@ -17,9 +19,11 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 use utoipa_axum::router::OpenApiRouter;
 
-/// Returns the admin route that previews a retention rule.
+/// Returns the admin routes that preview a retention rule and the retention policy.
 pub fn routes() -> OpenApiRouter<AppState> {
-    OpenApiRouter::new().routes(routes!(preview_retention))
+    OpenApiRouter::new()
+        .routes(routes!(preview_retention))
+        .routes(routes!(preview_retention_policy))
 }
 
 /// A proposed change to a retention rule.
@@ -145,4 +149,91 @@ async fn count(
             return Ok(progress);
         }
     }
+}
+
+/// The effect of a retention policy on the existing data.
+#[derive(Debug, Default, Serialize, ToSchema)]
+pub struct RetentionPolicyPreview {
+    /// The time before which a contact's last activity would have to be, in Unix milliseconds, or `null` without a period.
+    pub contact_cutoff_ms: Option<u64>,
+    /// The number of contacts that would be permanently erased now.
+    pub contacts_erased_now: u64,
+    /// The number of inactive contacts that a legal hold protects until it is released.
+    pub contacts_held: u64,
+    /// The number of inactive contacts that would be erased only after their conversations.
+    pub contacts_with_conversations: u64,
+    /// The time before which report data would be removed, in Unix milliseconds, or `null` without a period.
+    pub report_cutoff_ms: Option<u64>,
+    /// The number of UTC days whose report data would be permanently removed now.
+    pub report_days_removed: u64,
+}
+
+/// Counts the contacts and the days of report data that saving a retention policy would remove.
+///
+/// This changes nothing. It reads all contacts, so it takes longer in a large workspace.
+///
+/// # Errors
+/// Returns `invalid` if a period is out of range, and `forbidden` if your teams limit you to some queues. Returns
+/// `feature_not_enabled` for a period of contacts before log version 2.
+#[utoipa::path(
+    post, path = "/v1/admin/tenants/{tenant}/retention/policy-preview", tag = "settings", request_body = RetentionPolicy,
+    params(("tenant" = String, Path, description = "The ID of the tenant.")),
+    responses((status = 200, body = RetentionPolicyPreview)),
+    extensions(("x-permission" = json!("data:erase")), ("x-audit" = json!("none")))
+)]
+pub async fn preview_retention_policy(
+    State(state): State<AppState>,
+    admin: Administrator,
+    PathParams(tenant): PathParams<TenantId>,
+    JsonBody(policy): JsonBody<RetentionPolicy>,
+) -> Reply<RetentionPolicyPreview> {
+    require_all_queues(&admin.within(tenant))?;
+    for (pointer, days) in [
+        ("/contact_days", policy.contact_days),
+        ("/report_days", policy.report_days),
+    ] {
+        if days.is_some_and(|days| !(1..=36_500).contains(&days)) {
+            return Err(Problem::invalid(
+                "invalid",
+                pointer,
+                "the period must be from 1 to 36500 days",
+            ));
+        }
+    }
+    let mut preview = RetentionPolicyPreview {
+        contact_cutoff_ms: policy.contact_cutoff_ms(now_ms()),
+        report_cutoff_ms: policy.report_cutoff_ms(now_ms()),
+        ..RetentionPolicyPreview::default()
+    };
+    if let Some(before_ms) = preview.contact_cutoff_ms {
+        let mut after = None;
+        loop {
+            let limit = PAGE_MAX;
+            let page = state
+                .query(
+                    tenant,
+                    query::InactiveContacts {
+                        before_ms,
+                        after,
+                        limit,
+                    },
+                )
+                .await?;
+            preview.contacts_erased_now += page.expired.len() as u64;
+            preview.contacts_held += page.held;
+            preview.contacts_with_conversations += page.with_conversations;
+            after = page.last;
+            if after.is_none() {
+                break;
+            }
+        }
+    }
+    if let Some(cutoff_ms) = preview.report_cutoff_ms {
+        let stored = *state.query(tenant, query::StoredDays { since_index: 0 }).await?;
+        let mut days: BTreeSet<u32> = stored.reports.into_keys().collect();
+        days.extend(stored.conversations.into_iter().chain(stored.presence));
+        days.retain(|day| u64::from(*day) * DAY_MS < cutoff_ms);
+        preview.report_days_removed = days.len() as u64;
+    }
+    Ok(axum::Json(preview))
 }

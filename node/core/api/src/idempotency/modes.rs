@@ -48,6 +48,7 @@ const IGNORED: &[&str] = &[
     "~/messaging-accounts/{name}/check",
     "~/policy/lint",
     "~/policy/unroutable",
+    "~/retention/policy-preview",
     "~/retention/preview",
     // They are steps of a person's sign-in, or change that person's credentials.
     "/v1/logout",

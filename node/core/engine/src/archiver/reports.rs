@@ -1,5 +1,5 @@
 //! The worker that moves report rows and presence changes to the archive. The leader seals them, and each replica
-//! removes its own rows afterward.
+//! removes its own rows afterward. It also removes those whose retention period has ended.
 
 use std::time::Duration;
 
@@ -15,6 +15,7 @@ use super::survey::internal;
 use crate::engine::Engine;
 use crate::engine::local_tenants::LocalTenant;
 use crate::query::Replica;
+use crate::reports::expiry;
 use crate::reports::sealing::{self, Sealed};
 
 const INTERVAL: Duration = Duration::from_secs(30);
@@ -36,8 +37,9 @@ pub(super) async fn run(engine: Engine) {
     }
 }
 
-/// Seals the days that are due, and brings their summaries up to date.
+/// Removes the objects that have expired, seals the days that are due, and brings their summaries up to date.
 pub(super) async fn seal(engine: &Engine, tenant: &LocalTenant) -> Result<(), EngineError> {
+    remove_expired_objects(engine, tenant).await?;
     // An entry reaches the state before its rows reach the store.
     let applied = engine.shards().wait_until_applied(tenant.shard, tenant.index).await;
     let (index, at_ms) = (
@@ -47,7 +49,9 @@ pub(super) async fn seal(engine: &Engine, tenant: &LocalTenant) -> Result<(), En
     let now_ms = runtime::clock::now_ms();
     let due = move |replica: &Replica<'_>| sealing::due_days(replica, index, now_ms);
     let mut damaged = None;
-    for day_ms in engine.read_local(tenant.id, due).await? {
+    let mut days = engine.read_local(tenant.id, due).await?;
+    days.retain(|day_ms| *day_ms >= tenant.report_cutoff_ms);
+    for day_ms in days {
         let day = move |replica: &Replica<'_>| sealing::day(replica, day_ms, index);
         match publish(engine, tenant, day).await {
             Ok(_) => {}
@@ -68,6 +72,17 @@ pub(super) async fn seal(engine: &Engine, tenant: &LocalTenant) -> Result<(), En
         engine.command(tenant.id, None, update).await?;
     }
     damaged.map_or(Ok(()), Err)
+}
+
+async fn remove_expired_objects(engine: &Engine, tenant: &LocalTenant) -> Result<(), EngineError> {
+    let remove = expiry::objects(&tenant.catalog, tenant.report_cutoff_ms);
+    if !remove.is_empty() {
+        let (count, add, rekeyed) = (remove.len(), Vec::new(), Vec::new());
+        let update = Command::UpdateArchive { add, remove, rekeyed };
+        engine.command(tenant.id, None, update).await?;
+        metrics::retention::removed("report_objects", count);
+    }
+    Ok(())
 }
 
 /// Builds an object and enters it into the catalog. Returns `false` if `build` has nothing to seal.
@@ -111,16 +126,15 @@ fn into_container(mut sealed: Sealed) -> (Sealed, Bytes) {
     (sealed, writer.finish(&[]))
 }
 
-/// Removes the rows that objects have replaced, unless a backup runs or the object has yet to reach this node.
+/// Removes the rows that have expired or that objects have replaced, unless a backup runs or the object has yet to reach this node.
 async fn remove_rows(engine: &Engine, tenant: &LocalTenant) -> Result<(), EngineError> {
-    let (archive, id) = (engine.archive().clone(), tenant.id);
+    let (archive, id, cutoff_ms) = (engine.archive().clone(), tenant.id, tenant.report_cutoff_ms);
     let remove = move |replica: &Replica<'_>| -> Result<(), EngineError> {
         loop {
             let replaced = sealing::replaced_rows(replica)?.into_iter();
             let is_stored = |object: ObjectId| archive.is_stored(id, object);
-            let evictions: Vec<_> = replaced
-                .filter_map(|(object, rows)| is_stored(object).then_some(rows))
-                .collect();
+            let mut evictions = expiry::rows(replica, cutoff_ms)?;
+            evictions.extend(replaced.filter_map(|(object, rows)| is_stored(object).then_some(rows)));
             if evictions.is_empty() || archive.is_held() {
                 return Ok(());
             }

@@ -1,4 +1,4 @@
-//! Replaces segments: to drop erased and expired conversations and redacted text, and to merge small segments.
+//! Replaces segments: to drop erased and expired conversations, redacted text and expired feedback, and to merge small segments.
 
 use std::collections::BTreeMap;
 
@@ -14,7 +14,7 @@ use super::survey::{covering, each_page, end_of, internal};
 use crate::engine::Engine;
 use crate::engine::local_tenants::LocalTenant;
 use crate::query::Replica;
-use crate::store::block::ArchivedConversation;
+use crate::store::block::{ArchivedConversation, SegmentSummary};
 use crate::store::tables::{CLOSED, ENTRIES, FEEDBACK, REPLACEMENTS, conversation_key};
 
 /// The size below which a segment is merged with others.
@@ -151,6 +151,34 @@ async fn purge_segment(engine: &Engine, tenant: &LocalTenant, candidate: Candida
     Ok(())
 }
 
+/// Rewrites a segment if it has expired feedback. Returns `false` if it stays with feedback that must be kept for now.
+pub(super) async fn remove_expired_feedback(
+    engine: &Engine,
+    tenant: &LocalTenant,
+    object: ArchiveObject,
+) -> Result<bool, EngineError> {
+    let examined = object.clone();
+    let examine = move |replica: &Replica<'_>| -> Result<(bool, bool), EngineError> {
+        let footer = replica.archive_footer(&examined)?;
+        let summary = SegmentSummary::decode(footer.metadata());
+        let (mut has_expired, mut has_kept) = (false, false);
+        for (position, key) in footer.keys().iter().enumerate() {
+            if summary.as_ref().is_none_or(|summary| summary.has_feedback(position)) {
+                let is_expired = replica.is_feedback_expired(ConversationId(*key))?;
+                has_expired |= is_expired;
+                has_kept |= !is_expired;
+            }
+        }
+        Ok((has_expired, has_kept))
+    };
+    let (has_expired, has_kept) = engine.read_local(tenant.id, examine).await?;
+    if has_expired {
+        rewrite(engine, tenant, vec![object]).await?;
+        metrics::archive::segment_changed("rewritten");
+    }
+    Ok(has_expired || !has_kept)
+}
+
 /// Replaces segments of one partition with a single one that holds what is still needed of them.
 ///
 /// The new segment gets a current log index, so it must also take in the rows that were written since the old ones.
@@ -192,7 +220,9 @@ pub(super) async fn rewrite(
                     continue;
                 }
                 let is_redacted = keys.block_slot(id) > BLOCK_SLOTS.start;
-                if is_redacted || ArchivedConversation::is_outdated(keys, id, &block) || has_rows(id)? {
+                let loses_feedback = ArchivedConversation::has_feedback(&block) && replica.is_feedback_expired(id)?;
+                if is_redacted || loses_feedback || ArchivedConversation::is_outdated(keys, id, &block) || has_rows(id)?
+                {
                     builder.encode(replica, id)?;
                     continue;
                 }

@@ -20,7 +20,7 @@ use crate::engine::local_tenants::LocalTenant;
 use crate::query::Replica;
 use crate::store::tables::{
     APPEARANCES, CLOSED, CONTACT_VISIBILITY, CUSTOMERS, DERIVED, ENTRIES, FEEDBACK, MARKS, REPLACEMENTS,
-    conversation_key, customer_number, mark_id, visit_key,
+    conversation_key, customer_key, customer_number, detail_key, mark_id, visit_key,
 };
 
 /// The tables that a segment replaces. [`CLOSED`] is last, because its rows lead the next run to the others.
@@ -191,10 +191,26 @@ impl RowRemoval<'_> {
         let Some(id) = visited.filter(|id| keys.is_erased(*id) && key == visit_key(self.tenant, customer, *id)) else {
             return Ok(false);
         };
+        let has_rows = |table: u8, from: &[u8], until: &[u8]| -> Result<bool, EngineError> {
+            Ok(!self
+                .replica
+                .rows
+                .scan(table, from, until, 1)
+                .map_err(internal)?
+                .is_empty())
+        };
+        // A contact that outlasts its conversations keeps the newest, from which its own retention period counts.
+        let first = customer_key(self.tenant, customer);
+        let visits = visit_key(self.tenant, customer, ConversationId(u128::MAX));
+        let details = detail_key(self.tenant, customer, "", false);
+        if !has_rows(CUSTOMERS, &visits, key)?
+            && (has_rows(CUSTOMERS, &first, &visits)? || has_rows(CUSTOMERS, &details, &end_of(&first))?)
+        {
+            return Ok(false);
+        }
         // Erasing the contact must still find the conversations that quote this one.
         let prefix = conversation_key(self.tenant, id);
-        let copies = self.replica.rows.scan(DERIVED, &prefix, &end_of(&prefix), 1);
-        Ok(copies.map_err(internal)?.is_empty())
+        Ok(!has_rows(DERIVED, &prefix, &end_of(&prefix))?)
     }
 
     /// Removes the tenant's rows in `table` whose keys `is_unused` accepts.

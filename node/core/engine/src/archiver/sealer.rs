@@ -7,18 +7,19 @@ use std::time::{Duration, Instant};
 use cluster::state_machine::ShardId;
 use futures::StreamExt;
 use routing::ids::{ConversationId, Millis, TenantId};
-use routing::platform::archive::partition_of;
+use routing::platform::archive::{ObjectId, partition_of};
 use routing::platform::keys::Keys;
 use runtime::error::EngineError;
 use runtime::metrics;
 
-use super::rewrite::{CleanSegments, next_merge, purge, rewrite};
+use super::rewrite::{CleanSegments, next_merge, purge, remove_expired_feedback, rewrite};
 use super::segment::{SegmentBuilder, commit, covered_index};
 use super::survey::{covering, each_page, internal, is_in_memory};
 use super::{RETRY_DELAY, Settings, TICK, report_failure};
 use crate::engine::Engine;
 use crate::engine::local_tenants::LocalTenant;
 use crate::query::Replica;
+use crate::store::report_rows::DAY_MS;
 use crate::store::tables::{CLOSED, ENTRIES, FEEDBACK, conversation_key};
 
 /// The number of conversations that one round seals. It bounds the memory for their IDs.
@@ -46,6 +47,8 @@ struct Progress {
     /// The keys at the last thorough search for erased data, and the earliest time for the next.
     purged_with: (Weak<Keys>, Instant),
     clean: CleanSegments,
+    /// The segments that were searched for expired feedback, each with the time to search it again, if that is needed.
+    searched_for_feedback: BTreeMap<ObjectId, Option<Instant>>,
     rewrite_after: Instant,
 }
 
@@ -109,6 +112,7 @@ impl Progress {
             expired_with: Weak::new(),
             purged_with: (Weak::new(), now + settings.first_pass()),
             clean: CleanSegments::new(),
+            searched_for_feedback: BTreeMap::new(),
             rewrite_after: now,
         }
     }
@@ -209,7 +213,8 @@ impl Progress {
         Ok(has_more)
     }
 
-    /// Removes erased data if that is due, or else merges some segments. Returns whether it merged.
+    /// Removes erased data or expired feedback if that is due, or else merges some segments. Returns whether more may
+    /// be waiting.
     async fn rewrite(
         &mut self,
         engine: &Engine,
@@ -236,7 +241,30 @@ impl Progress {
             }
             return Ok(false);
         }
-        self.merge(engine, tenant, settings).await
+        let has_searched = self.expire_feedback(engine, tenant, settings).await?;
+        Ok(has_searched || self.merge(engine, tenant, settings).await?)
+    }
+
+    /// Searches one segment from before the report cutoff for expired feedback, and returns whether one was due.
+    async fn expire_feedback(
+        &mut self,
+        engine: &Engine,
+        tenant: &LocalTenant,
+        settings: Settings,
+    ) -> Result<bool, EngineError> {
+        let (now, searched) = (Instant::now(), &mut self.searched_for_feedback);
+        searched.retain(|id, again_at| tenant.catalog.get(*id).is_some() && again_at.is_none_or(|at| now < at));
+        let due = tenant.catalog.iter().find(|object| {
+            let day_ms = object.partition().map(|(_, day)| u64::from(day) * DAY_MS);
+            day_ms.is_some_and(|day_ms| day_ms < tenant.report_cutoff_ms) && !searched.contains_key(&object.id)
+        });
+        let Some(object) = due else { return Ok(false) };
+        // A segment that fails must not hold up the others.
+        searched.insert(object.id, Some(now + settings.erasure_interval));
+        if remove_expired_feedback(engine, tenant, object.clone()).await? {
+            searched.insert(object.id, None);
+        }
+        Ok(true)
     }
 
     /// Merges some small segments, and returns whether there were any.

@@ -7,7 +7,7 @@
 //! Checkpoints are left out on purpose. Deliveries propose theirs as decisions. Model calls and scheduled reports write
 //! one before their side effect, so the refusal pauses them.
 
-use policy::resources::{Resource as _, RetentionRule};
+use policy::resources::{Resource as _, RetentionPolicy, RetentionRule};
 use routing::command::{Command, Reader};
 use routing::helpdesk::{StatusChange, Update};
 use routing::platform::contacts::ContactUpdate;
@@ -50,6 +50,7 @@ pub(super) fn admits(command: &Command) -> bool {
         | Command::RemoveCalendar { .. }
         | Command::PutView { saved: None, .. }
         | Command::PurgeBefore { .. }
+        | Command::ExpireContact { .. }
         | Command::UpdateArchive { .. }
         | Command::SetQuotas { .. } => true,
         // A bot has already called other systems when it proposes a turn, and would repeat that after each refusal. A
@@ -57,9 +58,9 @@ pub(super) fn admits(command: &Command) -> bool {
         Command::ApplyTurn(_) => true,
         // These follow only a command that was accepted, and found its conversation evicted.
         Command::Restore { .. } | Command::SkipRestore { .. } => true,
-        Command::ChangeResources { changes, .. } => changes
-            .iter()
-            .all(|change| change.content.is_none() || change.resource.kind == RetentionRule::KIND),
+        Command::ChangeResources { changes, .. } => changes.iter().all(|change| {
+            change.content.is_none() || [RetentionRule::KIND, RetentionPolicy::KIND].contains(&&*change.resource.kind)
+        }),
         Command::UpdateContacts { updates, .. } => updates.iter().all(|(_, update)| only_removes(update)),
         // A write without changes stages a large value.
         Command::WriteRecords(write) => !write.changes.is_empty() && admits_records(write),
@@ -91,8 +92,9 @@ fn only_removes(update: &ContactUpdate) -> bool {
 }
 
 fn admits_records(write: &RecordWrite) -> bool {
+    let is_admitted = |collection: &str| collection == REQUESTS_COLLECTION || collection.starts_with("retention.");
     let mut changes = write.changes.iter();
-    write.feedback.is_empty() && changes.all(|(id, value)| value.is_none() || id.collection == REQUESTS_COLLECTION)
+    write.feedback.is_empty() && changes.all(|(id, value)| value.is_none() || is_admitted(&id.collection))
 }
 
 /// Returns whether a change to the cluster metadata is accepted on a nearly full disk. The metadata is small, and holds

@@ -27,6 +27,8 @@ pub(crate) struct LocalTenant {
     pub catalog: Arc<Catalog>,
     /// It points elsewhere after every erasure, and does not keep erased seeds in memory.
     pub keys: Weak<Keys>,
+    /// The time before which report data has expired, or 0.
+    pub report_cutoff_ms: Millis,
 }
 
 impl Engine {
@@ -49,6 +51,7 @@ impl Engine {
                 at_ms: state.at_ms(),
                 catalog: tenant.archive().clone(),
                 keys: Arc::downgrade(tenant.keys()),
+                report_cutoff_ms: crate::query::report_cutoff_ms(tenant),
             }));
         }
         // Reads go to the shard that the metadata names, so they would not match any other copy of a moving tenant.

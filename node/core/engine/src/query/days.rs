@@ -11,6 +11,7 @@ use serde::{Deserialize, Serialize};
 
 use super::conversations::dated_from;
 use super::replica::{Replica, internal};
+use super::report_cutoff::report_cutoff_ms;
 use crate::reports::{changed_days, presence};
 use crate::store::report_rows::DAY_MS;
 use crate::store::tables::{
@@ -28,7 +29,7 @@ fn start_of(day: u32) -> Millis {
     u64::from(day) * DAY_MS
 }
 
-/// Returns the days that have data.
+/// Returns the days that have data, except those whose report data has expired.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct StoredDays {
     /// The [`DayList::index`] of an earlier output.
@@ -93,6 +94,10 @@ impl StoredDays {
                 ObjectKind::Reports { .. } => {}
             }
         }
+        let first_day = day_at(replica.with_tenant(report_cutoff_ms)?);
+        list.conversations.retain(|day| *day >= first_day);
+        list.presence.retain(|day| *day >= first_day);
+        list.reports.retain(|day, _| *day >= first_day);
         for expiry in replica.keys().expiries() {
             list.expired_before_ms.insert(expiry.rule.0, expiry.before_ms);
             for at_ms in expiry.kept_ms {

@@ -229,6 +229,10 @@ impl Replica<'_> {
         id: ConversationId,
         may_be_archived: bool,
     ) -> Result<Vec<(u64, Feedback)>, EngineError> {
+        // Sealing reads through here too, so a new block leaves expired feedback out.
+        if self.is_feedback_expired(id)? {
+            return Ok(Vec::new());
+        }
         let [from, until] = [0, u64::MAX].map(|number| feedback_key(self.tenant, (id, number)));
         let mut all = BTreeMap::new();
         for (key, row) in self.scan(FEEDBACK, &from, &until, usize::MAX)? {

@@ -355,7 +355,11 @@ pub(crate) fn summarize(source: &dyn Source, rollups: &Rollups, from_ms: Millis)
 }
 
 /// Returns the days before `until_ms` on which a family has rows in the table, each with its lowest log index.
-fn stored_days(source: &dyn Source, family: Family, until_ms: Millis) -> Result<Vec<(Millis, u64)>, EngineError> {
+pub(super) fn stored_days(
+    source: &dyn Source,
+    family: Family,
+    until_ms: Millis,
+) -> Result<Vec<(Millis, u64)>, EngineError> {
     let prefix = |day_ms| report_prefix(source.tenant(), family as u8, day_ms);
     let (mut days, mut from_ms) = (Vec::new(), 0);
     while let Some((first, _)) = source.rows(REPORTS, &prefix(from_ms), &prefix(until_ms), 1)?.pop() {

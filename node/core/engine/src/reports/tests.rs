@@ -386,3 +386,37 @@ fn presence_changes_read_the_same_after_sealing() {
     let last = presence::last_changes(&storage, START_MS + 3 * DAY_MS).unwrap();
     assert_eq!(last.iter().collect::<Vec<_>>(), [&changes[0], &changes[2]]);
 }
+
+#[test]
+fn expiry_removes_old_days_from_the_table_the_rollups_and_their_summary() {
+    let (mut storage, cutoff_ms) = (Storage::default(), START_MS + DAY_MS);
+    let row = |quarter_ms: Millis| {
+        let (agent, channel) = (AgentId(1), Arc::new(Channel("chat".to_owned())));
+        let subject = Subject::Agent { agent, channel };
+        (RowKey { quarter_ms, subject }, Metrics::default())
+    };
+    storage.write(&[row(START_MS), row(cutoff_ms)]);
+    storage.seal(START_MS + 3 * DAY_MS);
+    storage.summarize();
+    assert_eq!((storage.objects.len(), storage.rows.len()), (3, 2));
+    assert_eq!(
+        super::expiry::objects(&storage.current_catalog().unwrap(), START_MS),
+        []
+    );
+
+    let expired = super::expiry::objects(&storage.current_catalog().unwrap(), cutoff_ms);
+    storage.objects.retain(|object| !expired.contains(&object.id));
+    for rows in super::expiry::rows(&storage, cutoff_ms).unwrap() {
+        storage.rows.retain(|(_, key), _| !key.starts_with(&rows.prefix));
+    }
+    assert_eq!((storage.objects.len(), storage.rows.len()), (1, 1));
+    let days = super::changed_days(&storage, 0).unwrap();
+    assert_eq!(Vec::from_iter(days.into_keys()), [cutoff_ms]);
+
+    storage.summarize();
+    assert_eq!(storage.objects.len(), 2);
+    assert_eq!(
+        super::expiry::objects(&storage.current_catalog().unwrap(), cutoff_ms),
+        []
+    );
+}

@@ -204,6 +204,7 @@ pub fn named(command: &Command) -> Option<ConversationId> {
         | Command::SetQuotas { .. }
         | Command::DeleteTenant
         | Command::Erase { .. }
+        | Command::ExpireContact { .. }
         | Command::PurgeBefore { .. }
         | Command::RecordChange { .. }
         | Command::MarkMentionsSeen { .. }

@@ -3,12 +3,15 @@
 //! Every feature lists its kinds in [`crate::Feature::stored_kinds`]. A test in the server crate refuses a table, a
 //! collection, an entry or event type, a resource kind or an index document that is not listed.
 
+mod retention;
+
 use futures::future::BoxFuture;
 use protocol::access::Identity;
 use runtime::problem::Problem;
 use serde::Serialize;
 use utoipa::ToSchema;
 
+pub use self::retention::{Expire, Retention};
 use super::AppState;
 use super::privacy::Subject;
 
@@ -77,6 +80,8 @@ pub struct StoredKind {
     pub about: About,
     /// Whether a tenant's export has each record of this collection as it is stored.
     pub is_exported_as_stored: bool,
+    /// What [`Self::kept_for`] has declared.
+    pub declared_retention: Option<Retention>,
 }
 
 impl StoredKind {
@@ -87,6 +92,7 @@ impl StoredKind {
             name,
             about,
             is_exported_as_stored: false,
+            declared_retention: None,
         }
     }
 
@@ -97,6 +103,7 @@ impl StoredKind {
             name,
             about,
             is_exported_as_stored: true,
+            declared_retention: None,
         }
     }
 

@@ -129,6 +129,11 @@ impl ArchivedConversation {
         }))
     }
 
+    /// Returns whether a block has feedback. Reads only the header.
+    pub(crate) fn has_feedback(block: &[u8]) -> bool {
+        block.first() == Some(&WITH_FEEDBACK)
+    }
+
     /// Returns whether a block must be dropped or rewritten, because its conversation was erased or redacted since it
     /// was written. Reads only the header.
     pub fn is_outdated(keys: &Keys, id: ConversationId, block: &[u8]) -> bool {

@@ -377,6 +377,14 @@ pub const METRICS: &[Metric] = &[
         "CloudEvents that other systems posted, by outcome: accepted, duplicate.",
     ),
     counter(
+        "kaiwa_retention_removed_total",
+        "Items that the retention policy removed, by data: contacts, report_objects, quality_records.",
+    ),
+    counter(
+        "kaiwa_retention_contacts_skipped_total",
+        "Expired contacts that were not erased, by reason: active (changed or held at that moment), failed.",
+    ),
+    counter(
         "kaiwa_analytics_exports_total",
         "Updates of a tenant's continuous analytics export, by outcome: ok, failed.",
     ),

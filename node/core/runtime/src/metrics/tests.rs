@@ -107,6 +107,8 @@ fn report_everything() {
     archive::object_deleted();
     archive::failed("seal");
     backup_finished(true, 1_900_000_000_000);
+    retention::removed("contacts", 1);
+    retention::contact_skipped("active");
     analytics::lag(ms);
     analytics::exported(true);
     log_archive::progress(1, ms, 0);

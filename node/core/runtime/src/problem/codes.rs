@@ -162,6 +162,7 @@ const CODES: &[(&str, &[u16], Retry, &str)] = &[
     ("rate_limited", &[429], Yes, "The caller exceeded a rate limit, or the node is busy with another replay."),
     ("registration_failed", &[422], Later, "The messaging service did not register the webhook URL."),
     ("replay_failed", &[422], No, "The recorded traffic could not be simulated under the given policy."),
+    ("report_data_expired", &[410], No, "The retention policy has removed the report data of the requested period."),
     ("reservation_expired", &[409], No, "The campaign contact is no longer reserved for the agent."),
     ("reserved_attribute", &[403], No, "The request changes a [reserved attribute](reserved-attributes.md) that the caller may not write."),
     ("scanner_unavailable", &[503], Yes, "The virus scanner could not check the file."),

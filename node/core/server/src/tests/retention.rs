@@ -1,10 +1,16 @@
-//! Tests of the retention preview.
+//! Tests of the retention preview, and of the retention of contacts and report data.
 
+use api::retention::{expire_contacts, expire_report_data};
+use engine::query;
+use engine::service::records::Collection;
 use protocol::access::Permission;
-use routing::command::Command;
+use routing::command::{Command, Principal};
+use routing::ids::CustomerId;
+use routing::platform::contacts::{EXPIRING_COLLECTION, expiring_key};
 use routing::platform::keys::RuleNumber;
+use runtime::clock::now_ms;
 use serde_json::{Value, json};
-use testing::{OWN_TENANT, TestNode, supervisor};
+use testing::{OWN_TENANT, TestNode, customer, supervisor};
 
 use super::import::{DAY_MS, id_of, import, line, rig};
 
@@ -80,4 +86,142 @@ async fn a_conversation_stays_under_the_rule_that_it_started_with() {
     assert_eq!(counts(&preview(&rig, "chats", Value::Null).await), [0, 0, 0, 0, 2]);
     let second_default = preview(&rig, "longer", json!({"retention_days": 900})).await;
     assert_eq!(second_default["retention_days"], 90);
+}
+
+async fn set_policy(rig: &TestNode, policy: Value) {
+    rig.resource("retention_policy", "default", policy).await.ok();
+}
+
+fn expire_conversations(rig: &TestNode, before_ms: u64) {
+    let rule = RuleNumber::default();
+    rig.run(OWN_TENANT, Command::PurgeBefore { rule, before_ms });
+}
+
+async fn run_pass(rig: &TestNode, at_ms: u64) {
+    while expire_contacts(&rig.state, OWN_TENANT, at_ms).await.unwrap() {}
+}
+
+async fn exists(rig: &TestNode, name: &str) -> bool {
+    let contact = query::Contact(CustomerId(name.to_owned()));
+    rig.state.query(OWN_TENANT, contact).await.unwrap().is_some()
+}
+
+#[tokio::test]
+async fn an_inactive_contact_is_erased_after_its_conversations_unless_it_is_held() {
+    let (rig, day_ms) = rig().await;
+    let lines = [
+        line("ann", day_ms),
+        line("held", day_ms),
+        line("bob", day_ms + 5 * DAY_MS),
+    ];
+    let imported = import(&rig, &lines).await;
+    expire_conversations(&rig, day_ms + DAY_MS);
+    let key = rig.api_key(&Permission::ALL[..]).await;
+    let reason = json!({"reason": "Case 1"});
+    rig.call("PUT", "/v1/contacts/held/hold", &key, reason).await.ok();
+    let company = rig.post("/v1/companies", &key, json!({"name": "Acme"})).await.ok();
+    set_policy(&rig, json!({"contact_days": 10})).await;
+
+    // The period of an imported contact counts from the import.
+    run_pass(&rig, now_ms()).await;
+    assert!(exists(&rig, "ann").await);
+
+    let later_ms = now_ms() + 11 * DAY_MS;
+    run_pass(&rig, later_ms).await;
+    assert!(!exists(&rig, "ann").await);
+    for name in ["held", "bob", company["company"].as_str().unwrap()] {
+        assert!(exists(&rig, name).await, "{name}");
+    }
+    let kept = query::Conversation(id_of(&imported[2]));
+    assert!(rig.state.query(OWN_TENANT, kept).await.unwrap().is_some());
+    let audit = format!("/v1/admin/tenants/{OWN_TENANT}/audit");
+    assert!(rig.admin("GET", &audit, None).await.text.contains("admin retention"));
+
+    // A day has one pass.
+    rig.call("DELETE", "/v1/contacts/held/hold", &key, Value::Null)
+        .await
+        .ok();
+    run_pass(&rig, later_ms).await;
+    assert!(exists(&rig, "held").await);
+    run_pass(&rig, later_ms + DAY_MS).await;
+    assert!(!exists(&rig, "held").await);
+}
+
+#[tokio::test]
+async fn activity_after_the_mark_prevents_the_erasure() {
+    const MARKS: Collection<bool> = Collection::new(EXPIRING_COLLECTION);
+    let (rig, day_ms) = rig().await;
+    let names = ["edited", "returned", "inactive"];
+    import(&rig, &names.map(|name| line(name, day_ms))).await;
+    expire_conversations(&rig, day_ms + DAY_MS);
+    let key = rig.api_key(&Permission::ALL[..]).await;
+    for name in names {
+        let id = CustomerId(name.to_owned());
+        let number = rig.node.state.read().tenant(OWN_TENANT).unwrap().keys().customer(&id);
+        let records = rig.state.records(OWN_TENANT);
+        let revision = records.put(MARKS, &expiring_key(number), &true).await.unwrap();
+        if name == "edited" {
+            let fields = json!({"fields": {"notes": "Called back"}});
+            rig.call("PATCH", "/v1/contacts/edited", &key, fields).await.ok();
+        } else if name == "returned" {
+            rig.post("/v1/conversations", &customer(name), json!({"channel": "web_chat"}))
+                .await
+                .ok();
+        }
+        let expire = Command::ExpireContact {
+            customers: vec![id],
+            revision,
+            by: Principal::Admin("retention".to_owned()),
+        };
+        let is_erased = rig.state.backend.command(OWN_TENANT, None, expire).await.is_ok();
+        assert_eq!(is_erased, name == "inactive", "{name}");
+        assert_eq!(exists(&rig, name).await, !is_erased, "{name}");
+        let is_marked = records.version(MARKS, &expiring_key(number)).await.unwrap() > 0;
+        assert_eq!(is_marked, is_erased, "{name}");
+    }
+}
+
+#[tokio::test]
+async fn reports_say_that_their_data_has_expired_even_after_the_period_is_raised() {
+    let (rig, day_ms) = rig().await;
+    let recent_ms = day_ms + 25 * DAY_MS;
+    let tenant = format!("/v1/admin/tenants/{OWN_TENANT}");
+    let (policy, path) = (json!({"report_days": 10}), format!("{tenant}/retention/policy-preview"));
+    let days_removed = async || {
+        let preview = rig.admin("POST", &path, Some(policy.clone())).await.ok();
+        preview["report_days_removed"].as_u64().unwrap()
+    };
+    let before = days_removed().await;
+    let imported = import(&rig, &[line("ann", day_ms), line("bob", recent_ms)]).await;
+    assert_eq!(days_removed().await, before + 1);
+
+    let (at_ms, cutoff_ms) = (day_ms + 30 * DAY_MS, day_ms + 20 * DAY_MS);
+    for policy in [policy.clone(), json!({"report_days": 100})] {
+        set_policy(&rig, policy).await;
+        expire_report_data(&rig.state, OWN_TENANT, at_ms).await.unwrap();
+        let path = format!("{tenant}/reports?from_ms={day_ms}&until_ms={cutoff_ms}");
+        let removed = rig.admin("GET", &path, None).await;
+        assert_eq!(removed.problem(), (410, "report_data_expired"));
+        let path = format!("{tenant}/reports?from_ms={day_ms}&until_ms={at_ms}");
+        let shortened = rig.admin("GET", &path, None).await.ok();
+        assert_eq!(shortened["expired_before_ms"], cutoff_ms);
+        assert_eq!(shortened["from_ms"], cutoff_ms);
+    }
+    let days = rig
+        .state
+        .query(OWN_TENANT, query::StoredDays { since_index: 0 })
+        .await
+        .unwrap();
+    assert_eq!(days.conversations.first(), Some(&((recent_ms / DAY_MS) as u32)));
+    let expired = query::Conversation(id_of(&imported[0]));
+    assert!(rig.state.query(OWN_TENANT, expired).await.unwrap().is_some());
+}
+
+#[tokio::test]
+async fn a_policy_with_another_name_is_refused() {
+    let (rig, _) = rig().await;
+    let response = rig
+        .resource("retention_policy", "main", json!({"contact_days": 10}))
+        .await;
+    assert_eq!(response.status, 422);
 }

@@ -1,10 +1,10 @@
-//! Checks that every kind of stored item declares whom it is about.
+//! Checks that every kind of stored item declares whom it is about, and how long it is kept.
 
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use engine::service::subjects::{Inventory, Store};
+use engine::service::subjects::{Inventory, Retention, Store};
 use regex::Regex;
 
 use super::{features, rig};
@@ -88,4 +88,34 @@ async fn every_kind_of_stored_item_declares_whom_it_is_about() {
         stale.is_empty(),
         "these are declared, but were not found in the code: {stale:?}"
     );
+}
+
+#[tokio::test]
+async fn every_kind_has_a_retention_period_and_the_guide_lists_the_declared_ones() {
+    let guide = fs::read_to_string(node_directory().join("../docs/administrators/privacy.md")).unwrap();
+    let rig = rig().await;
+    for kind in &rig.state.extension::<Inventory>().0 {
+        let name = kind.name;
+        let period = match kind.retention() {
+            None => panic!("say how long `{name}` is kept, with `StoredKind::kept_for`"),
+            Some(Retention::Conversation) => "The conversation's retention rule",
+            Some(Retention::Contact) => "`contact_days`",
+            Some(Retention::ReportData(expire)) => {
+                assert!(
+                    expire.is_some() || kind.store == Store::Table,
+                    "nothing removes `{name}`"
+                );
+                "`report_days`"
+            }
+            Some(Retention::Other(period)) => period,
+        };
+        let (start, quoted) = (format!("| {period} |"), format!("`{name}`"));
+        let is_listed = guide
+            .lines()
+            .any(|line| line.starts_with(&start) && line.contains(&quoted));
+        assert!(
+            is_listed || kind.declared_retention.is_none(),
+            "add {quoted} to the row `{start}` of \"What is kept how long\" in privacy.md"
+        );
+    }
 }

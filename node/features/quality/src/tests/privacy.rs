@@ -1,5 +1,6 @@
 //! Reviews share their conversation's erasure and legal holds, and stay hidden from customers.
 
+use engine::service::subjects::Inventory;
 use protocol::access::Permission;
 use routing::command::Command;
 use routing::platform::keys::RuleNumber;
@@ -124,4 +125,35 @@ async fn the_tenant_export_has_reviews_but_not_their_index() {
     assert_eq!(records.len(), 1, "{export}");
     assert_eq!(records[0]["data"]["collection"], "quality.reviews");
     assert_eq!(records[0]["data"]["value"]["conversation"]["id"], json!(id));
+}
+
+#[tokio::test]
+async fn reviews_expire_with_report_data_unless_they_are_held() {
+    let f = Fixture::new().await;
+    let owner = f.rig.session_with_role("owner").await.bearer;
+    let mut ids = Vec::new();
+    for contact in ["expired", "held"] {
+        let id = f.resolved(contact, "aiko").await;
+        f.submit(&id, &f.rita, json!([1, 2, 5])).await.ok();
+        f.calibrate(&id, &[RITA, RAJ]).await.ok();
+        ids.push(id);
+    }
+    let reason = json!({"reason": "Case 1"});
+    f.rig.call("PUT", "/v1/contacts/held/hold", &owner, reason).await.ok();
+    let (state, inventory) = (&f.rig.state, f.rig.state.extension::<Inventory>());
+
+    inventory
+        .expire_report_data(state, OWN_TENANT, f.day_ms - DAY_MS)
+        .await
+        .unwrap();
+    assert_eq!(f.list(&f.rita, "reviews").await.len(), 2);
+
+    inventory
+        .expire_report_data(state, OWN_TENANT, f.day_ms + DAY_MS)
+        .await
+        .unwrap();
+    for list in ["reviews", "calibrations"] {
+        assert_eq!(f.list(&f.rita, list).await, ids[1..], "{list}");
+    }
+    assert_eq!(f.list(&agent("aiko"), "reviews").await, ids[1..]);
 }

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use engine::AppState;
 use engine::query::{self, Query, dated_from, is_full};
 use engine::reports::within;
+use engine::service::report_cutoff;
 use protocol::limits::PAGE_MAX;
 use routing::event::ConversationView;
 use routing::ids::{AgentId, ConversationId, Millis, TenantId};
@@ -22,7 +23,7 @@ pub(super) struct HistoryRange<'a> {
 
 impl<'a> HistoryRange<'a> {
     /// Creates a range, or returns `bad_parameter` if it is empty or longer than `hours_max`.
-    pub(super) fn new(
+    pub(super) async fn new(
         state: &'a AppState,
         tenant: TenantId,
         (from_ms, until_ms): (Millis, Millis),
@@ -33,6 +34,7 @@ impl<'a> HistoryRange<'a> {
                 format!("`from_ms` must be before `until_ms`, and the time range must not exceed {hours_max} hours");
             return Err(Problem::bad_request("bad_parameter", why));
         }
+        report_cutoff::require_from(state, tenant, from_ms).await?;
         Ok(Self {
             state,
             tenant,

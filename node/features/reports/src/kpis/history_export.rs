@@ -159,6 +159,7 @@ async fn presences(
     let identity = admin.within(tenant);
     engine::service::scope::require_all_queues(&identity)?;
     let limit = page_limit(moments.limit, PAGE_MAX)?;
+    engine::service::report_cutoff::require_from(&state, tenant, moments.from_ms).await?;
     let question = query::PresenceChanges {
         from_ms: moments.from_ms,
         until_ms: moments.until_ms,

@@ -89,7 +89,7 @@ pub(super) async fn build_report(
     identity: &Identity,
     params: IntradayParams,
 ) -> Reply<IntradayReport> {
-    let range = HistoryRange::new(state, identity.tenant, (params.from_ms, params.until_ms), DAY_HOURS_MAX)?;
+    let range = HistoryRange::new(state, identity.tenant, (params.from_ms, params.until_ms), DAY_HOURS_MAX).await?;
     let intraday = query::Intraday {
         from_ms: range.from_ms,
         until_ms: range.until_ms,

@@ -370,6 +370,10 @@ pub struct Report {
     pub until_ms: u64,
     /// The rows, ordered by interval, team, tag, queue, agent and channel.
     pub rows: Vec<ReportRow>,
+    /// The time before which the retention policy has removed report data, in Unix milliseconds. It is present only if the
+    /// requested range begins earlier. The report then starts at this time.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub expired_before_ms: Option<u64>,
 }
 
 /// Statistics for the conversations that are waiting in a queue at one priority level.

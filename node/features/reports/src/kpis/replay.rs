@@ -145,7 +145,7 @@ impl ReplayRun {
 }
 
 pub(super) async fn run_replay(state: &AppState, tenant: TenantId, request: ReplayRequest) -> Reply<ReplayResponse> {
-    let past = HistoryRange::new(state, tenant, (request.from_ms, request.until_ms), REPLAY_HOURS_MAX)?;
+    let past = HistoryRange::new(state, tenant, (request.from_ms, request.until_ms), REPLAY_HOURS_MAX).await?;
     let mut policies = Vec::new();
     for (at, one) in request.policies.into_iter().enumerate() {
         let found = match one.policy {

@@ -10,6 +10,7 @@ use axum::response::{IntoResponse, Response};
 use engine::http::caller::Caller;
 use engine::http::input::QueryParams;
 use engine::reports::spreadsheet::escape_formula;
+use engine::service::report_cutoff;
 use engine::{AppState, query};
 use planning::LocalDate;
 use planning::schedule::Shift;
@@ -109,6 +110,8 @@ async fn elapsed_days(
     };
     let (period, now_ms) = (Period::between(params.from, params.to, DAYS_MAX, zone)?, now_ms());
     let start_of = |date| midnight_ms(date, &period.zone).min(now_ms);
+    // Without its status history, an agent would seem to have missed every shift.
+    report_cutoff::require_from(state, identity.tenant, start_of(params.from)).await?;
     let dates = (0..i32::from(period.days)).map(|day| params.from.plus_days(day));
     Ok(dates
         .map(|date| (date, start_of(date)..start_of(date.plus_days(1))))

@@ -1,0 +1,197 @@
+//! Applies a tenant's [`RetentionPolicy`] on its shard's leader.
+//!
+//! Contacts are examined once a day, and when the policy is saved. Each step takes one page and stores its position, so a
+//! new leader continues the pass. An expired contact is erased by the code of the API.
+//!
+//! For report data, this module only advances the [cutoff](report_cutoff) and calls the features. The archive's workers
+//! remove KPIs, presence changes and feedback.
+
+use std::time::Duration;
+
+use engine::actors::sink::{Sink, Subscription};
+use engine::query::{ExpiredContact, InactiveContacts};
+use engine::service::records::{Batch, Collection, KeyRange, RecordStore};
+use engine::service::report_cutoff;
+use engine::service::subjects::Inventory;
+use engine::store::report_rows::DAY_MS;
+use engine::{AppState, query};
+use futures::future::BoxFuture;
+use policy::resources::{Resource, RetentionPolicy, id_of};
+use protocol::access::Identity;
+use routing::ids::{Millis, TenantId};
+use routing::platform::contacts::{EXPIRING_COLLECTION, expiring_key};
+use routing::platform::keys::CustomerNumber;
+use runtime::clock::{now_ms, written};
+use runtime::metrics;
+use runtime::problem::Problem;
+use serde::{Deserialize, Serialize};
+
+use crate::erasure::erase_expired;
+
+/// The name under which the audit log records what the policy removes.
+const ACTOR: &str = "retention";
+/// The number of contacts that one step examines, and of marks that one command writes.
+const PAGE_CONTACTS: usize = 200;
+/// The pause between the steps of a pass.
+const STEP_PAUSE: Duration = Duration::from_millis(200);
+/// The interval at which the sink checks whether a new day has begun.
+const IDLE_PAUSE: Duration = Duration::from_secs(600);
+
+const EXPIRING: Collection<bool> = Collection::new(EXPIRING_COLLECTION);
+const PASS: Collection<Pass> = Collection::new("retention.contact_pass");
+/// The key of the only record in [`PASS`].
+const PASS_KEY: &str = "current";
+
+/// The progress of the latest pass over the contacts.
+#[derive(Default, Serialize, Deserialize)]
+struct Pass {
+    /// The version of the policy that it applies.
+    policy_version: u64,
+    /// The UTC day on which it began, in days since the Unix epoch.
+    day: u64,
+    /// The hash of the last contact that it has examined, or `None` if it is complete.
+    after: Option<[u8; 16]>,
+}
+
+/// The sink that applies the policy.
+pub(crate) struct RetentionSink(pub AppState);
+
+impl Sink for RetentionSink {
+    fn kind(&self) -> &'static str {
+        RetentionPolicy::KIND
+    }
+
+    fn run<'a>(&'a self, subscription: &'a mut Subscription) -> BoxFuture<'a, anyhow::Result<()>> {
+        let failed = |problem: Problem| anyhow::anyhow!(problem.detail);
+        Box::pin(async move {
+            let (state, tenant, mut reports_day) = (&self.0, subscription.tenant, 0);
+            loop {
+                let at_ms = now_ms();
+                if reports_day != at_ms / DAY_MS {
+                    expire_report_data(state, tenant, at_ms).await.map_err(failed)?;
+                    reports_day = at_ms / DAY_MS;
+                }
+                let has_more = expire_contacts(state, tenant, at_ms).await.map_err(failed)?;
+                if !subscription.sleep(if has_more { STEP_PAUSE } else { IDLE_PAUSE }).await {
+                    return Ok(());
+                }
+            }
+        })
+    }
+}
+
+/// Returns the policy and its version. A tenant without one has the default, which removes nothing.
+async fn load_policy(state: &AppState, tenant: TenantId) -> Result<(RetentionPolicy, u64), Problem> {
+    let id = id_of::<RetentionPolicy>(RetentionPolicy::NAME);
+    let stored = state.query(tenant, query::Resource { id, version: None }).await?;
+    let Some((body, version)) = stored.and_then(|stored| stored.body.zip(Some(stored.version))) else {
+        return Ok((RetentionPolicy::default(), 0));
+    };
+    let policy = serde_json::from_str(&body).map_err(|_| Problem::internal())?;
+    Ok((policy, version))
+}
+
+/// Expires the report data that the policy no longer keeps at `at_ms`.
+///
+/// # Errors
+/// Fails if the cluster is unavailable. The call can be repeated.
+pub async fn expire_report_data(state: &AppState, tenant: TenantId, at_ms: Millis) -> Result<(), Problem> {
+    let (policy, _) = load_policy(state, tenant).await?;
+    let mut cutoff_ms = report_cutoff::get(state, tenant).await?;
+    if let Some(due_ms) = policy.report_cutoff_ms(at_ms).filter(|due_ms| *due_ms > cutoff_ms) {
+        let identity = Identity::operator(tenant, ACTOR);
+        state
+            .audit_change(&identity, "expire_report_data", written(due_ms))
+            .await?;
+        report_cutoff::advance(state, tenant, due_ms).await?;
+        cutoff_ms = due_ms;
+    }
+    if cutoff_ms == 0 {
+        return Ok(());
+    }
+    let inventory = state.extension::<Inventory>();
+    inventory.expire_report_data(state, tenant, cutoff_ms).await
+}
+
+/// Takes the next step of the pass over the contacts that is due at `at_ms`, if any. Returns whether another follows.
+///
+/// # Errors
+/// Fails if the cluster is unavailable. The call can be repeated.
+pub async fn expire_contacts(state: &AppState, tenant: TenantId, at_ms: Millis) -> Result<bool, Problem> {
+    let (policy, policy_version) = load_policy(state, tenant).await?;
+    let Some(before_ms) = policy.contact_cutoff_ms(at_ms) else {
+        return Ok(false);
+    };
+    let (store, day) = (state.records(tenant), at_ms / DAY_MS);
+    let stored = store.get(PASS, PASS_KEY).await?;
+    let mut pass = stored.map(|record| record.value).unwrap_or_default();
+    if pass.policy_version != policy_version || (pass.after.is_none() && pass.day < day) {
+        pass = Pass {
+            policy_version,
+            day,
+            after: None,
+        };
+    } else if pass.after.is_none() {
+        return Ok(false);
+    }
+    let next = InactiveContacts {
+        before_ms,
+        after: pass.after.map(|hash| CustomerNumber(u128::from_be_bytes(hash))),
+        limit: PAGE_CONTACTS,
+    };
+    let page = state.query(tenant, next).await?;
+    for contact in &page.expired {
+        match Box::pin(expire_contact(state, tenant, contact, before_ms)).await {
+            Ok(true) => metrics::retention::removed("contacts", 1),
+            Ok(false) => metrics::retention::contact_skipped("active"),
+            Err(problem) if problem.status >= 500 || problem.status == 429 => return Err(problem),
+            // One contact must not hold up the others.
+            Err(problem) => {
+                metrics::retention::contact_skipped("failed");
+                tracing::warn!(%tenant, code = problem.code, "failed to erase an expired contact; the next pass retries");
+            }
+        }
+    }
+    // The marks of a contact that was erased or kept are no longer needed, including those of an interrupted step.
+    remove_marks(&store).await?;
+    pass.after = page.last.map(|last| last.0.to_be_bytes());
+    store.put(PASS, PASS_KEY, &pass).await?;
+    Ok(pass.after.is_some())
+}
+
+/// Erases a contact. Returns `false` if it has been changed or held, or the customer has returned, since it was read.
+async fn expire_contact(
+    state: &AppState,
+    tenant: TenantId,
+    contact: &ExpiredContact,
+    before_ms: Millis,
+) -> Result<bool, Problem> {
+    let (store, mut revision) = (state.records(tenant), 0);
+    for numbers in contact.numbers.chunks(PAGE_CONTACTS) {
+        let mut batch = Batch::default();
+        for number in numbers {
+            batch.put(EXPIRING, &expiring_key(*number), &true);
+        }
+        revision = store.commit(batch).await?;
+    }
+    let current = state.query(tenant, InactiveContacts::only(contact, before_ms)).await?;
+    if current.expired.first() != Some(contact) {
+        return Ok(false);
+    }
+    match erase_expired(state, &Identity::operator(tenant, ACTOR), contact, revision).await {
+        Err(problem) if matches!(problem.code, "stale_version" | "legal_hold") => Ok(false),
+        erased => erased.map(|()| true),
+    }
+}
+
+async fn remove_marks(store: &RecordStore) -> Result<(), Problem> {
+    let marks = store.keys(EXPIRING, KeyRange::all()).await?;
+    for some in marks.chunks(PAGE_CONTACTS) {
+        let mut batch = Batch::default();
+        for (key, _) in some {
+            batch.delete(EXPIRING, key);
+        }
+        store.commit(batch).await?;
+    }
+    Ok(())
+}

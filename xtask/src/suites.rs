@@ -737,7 +737,12 @@ impl Suites<'_> {
         let topics = "privacy visitors identity integrations isolation staff sign_in credentials \
                       access audit budgets data_subjects derived_values transport";
         let checks = topics.split(' ').map(topic);
-        checks.chain([self.playwright("pages", "e2e/security/")]).collect()
+        let retention = self
+            .acceptance("retention", "security/test_retention.py")
+            .needs(&[OPENSSL, FAKETIME]);
+        checks
+            .chain([retention, self.playwright("pages", "e2e/security/")])
+            .collect()
     }
 
     fn ops(&self) -> Vec<Check> {

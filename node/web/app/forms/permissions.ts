@@ -22,6 +22,7 @@ const WRITE_PERMISSIONS: Partial<Record<Kind, Permission[]>> = {
   macro: ["content:write"],
   mcp_server: WITH_DESTINATION,
   report_schedule: ["settings:write", "reports:read"],
+  retention_policy: ["data:erase"],
   retention_rule: ["data:erase"],
   role: ["members:write"],
   sampling_rule: ["quality:manage"],

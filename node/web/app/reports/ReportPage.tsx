@@ -1,6 +1,6 @@
 import { Loaded, SettingsPage, useCanWrite } from "@/forms";
 import { t } from "@/i18n";
-import { Banner, LinkButton, Spinner } from "@/ui";
+import { Banner, formatDate, LinkButton, Spinner } from "@/ui";
 import { Breakdown } from "./Breakdown";
 import { Comments } from "./Comments";
 import { HandoffReasons } from "./insights/HandoffReasons";
@@ -34,6 +34,9 @@ export function ReportPage() {
         {(summary) => (
           <>
             {summary.incomplete && <Banner tone="warning">{t("reports.incomplete")}</Banner>}
+            {summary.expired_before_ms != null && (
+              <Banner tone="info">{t("reports.expired", { date: formatDate(summary.expired_before_ms) })}</Banner>
+            )}
             <SetupHint summary={summary} />
             {isTableFirst && <Breakdown summary={summary} />}
             <Trend summary={summary} />

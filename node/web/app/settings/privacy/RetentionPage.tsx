@@ -15,6 +15,7 @@ import {
 import { t } from "@/i18n";
 import { Banner, Card, channelLabel, formatDate, formatDateTime } from "@/ui";
 import styles from "./Privacy.module.css";
+import { RetentionPolicyForm } from "./RetentionPolicyForm";
 
 type Rule = Schemas["RetentionRule"];
 
@@ -77,6 +78,7 @@ export function RetentionPage() {
       initial={{}}
       confirm={confirmChange}
       emptyHint={t("privacy.retention.none")}
+      below={<RetentionPolicyForm />}
       columns={[
         { label: t("privacy.retention.period"), cell: ({ resource }) => periodOf(resource) },
         { label: t("privacy.retention.scope"), cell: ({ resource }) => <Excerpt>{scopeOf(resource)}</Excerpt> },

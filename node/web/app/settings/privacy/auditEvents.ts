@@ -20,6 +20,7 @@ const PAGE_OF_KIND: Record<string, string> = {
   customer_field: "contact-fields",
   llm_provider: "ai-providers",
   redaction_rule: "redaction",
+  retention_policy: "retention",
   retention_rule: "retention",
   secret: "credentials",
   transcription_rule: "transcription",

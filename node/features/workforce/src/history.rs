@@ -78,6 +78,7 @@ pub(crate) async fn load(
         recorded.entry(key.clone()).or_default();
     }
     let (tenant, workspace) = (workspace.tenant, workspace.clone());
+    let cutoff_ms = engine::service::report_cutoff::get(&workspace.state, tenant).await?;
     let combine = move |(key, observations): ((QueueId, Channel), _)| {
         let history = VolumeHistory {
             queue: workspace.queue_name(key.0)?.clone(),
@@ -88,7 +89,11 @@ pub(crate) async fn load(
         };
         let mut series = Series { queue: key.0, history };
         if let Some((coverage, observations)) = imports.remove(&key) {
-            series.overlay(&coverage, observations);
+            // Expired days between an import and the recorded history would read as days without contacts.
+            let ends_early = coverage.periods.last().is_some_and(|last| last.end < cutoff_ms);
+            if !ends_early || series.history.observations.is_empty() {
+                series.overlay(&coverage, observations);
+            }
         }
         Some(series)
     };

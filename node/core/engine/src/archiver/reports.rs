@@ -126,7 +126,8 @@ fn into_container(mut sealed: Sealed) -> (Sealed, Bytes) {
     (sealed, writer.finish(&[]))
 }
 
-/// Removes the rows that have expired or that objects have replaced, unless a backup runs or the object has yet to reach this node.
+/// Removes the rows that have expired or that objects have replaced, unless a backup runs or the object has yet to
+/// reach this node.
 async fn remove_rows(engine: &Engine, tenant: &LocalTenant) -> Result<(), EngineError> {
     let (archive, id, cutoff_ms) = (engine.archive().clone(), tenant.id, tenant.report_cutoff_ms);
     let remove = move |replica: &Replica<'_>| -> Result<(), EngineError> {

@@ -1,4 +1,5 @@
-//! Replaces segments: to drop erased and expired conversations, redacted text and expired feedback, and to merge small segments.
+//! Replaces segments: to drop erased and expired conversations, redacted text and expired feedback, and to merge small
+//! segments.
 
 use std::collections::BTreeMap;
 

@@ -741,8 +741,11 @@ impl Suites<'_> {
         let checks = topics.split(' ').map(topic);
         let saml = self.acceptance("saml", "security/test_saml.py");
         let saml = saml.needs(&[OPENSSL, FAKETIME, SIMPLESAMLPHP]);
+        let retention = self
+            .acceptance("retention", "security/test_retention.py")
+            .needs(&[OPENSSL, FAKETIME]);
         checks
-            .chain([saml, self.playwright("pages", "e2e/security/")])
+            .chain([saml, retention, self.playwright("pages", "e2e/security/")])
             .collect()
     }
 

@@ -30,6 +30,9 @@ pub enum PrivacyCommand {
     EraseContacts {
         /// The customer IDs to erase.
         customers: Vec<CustomerId>,
+        /// For contacts that have expired, the revision of [`crate::platform::contacts::EXPIRING_COLLECTION`] after
+        /// they were marked in it. The command is then rejected if one has been active since.
+        marked_at: Option<u64>,
         /// The author for the audit log.
         by: Principal,
     },

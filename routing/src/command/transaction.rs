@@ -79,6 +79,7 @@ impl Command {
             // These create or destroy the keys that the other parts are checked against.
             | Self::PutTenant { .. } | Self::DeleteTenant | Self::InitializeKeys { .. }
             | Self::Erase { .. } | Self::PurgeBefore { .. } | Self::UpdateArchive { .. }
+            | Self::Privacy(super::PrivacyCommand::EraseContacts { .. })
             // The engine proposes these, or acts on them outside the state.
             | Self::Offer { .. } | Self::OfferToMany { .. } | Self::Fire { .. }
             | Self::Restore { .. } | Self::SkipRestore { .. } | Self::UpdateDelivery { .. } | Self::RemoveAgent { .. }

@@ -28,6 +28,7 @@ mod feed_changes;
 pub mod feedback;
 mod files;
 mod import;
+mod inactive_contacts;
 mod inbox;
 mod index_source;
 mod insights;
@@ -42,6 +43,7 @@ mod privacy;
 mod records;
 mod repeats;
 mod replica;
+mod report_cutoff;
 mod reports;
 mod request_result;
 mod resources;
@@ -84,6 +86,7 @@ pub use crate::query::facts::*;
 pub(crate) use crate::query::feed_changes::FeedChange;
 pub use crate::query::files::*;
 pub use crate::query::import::*;
+pub use crate::query::inactive_contacts::*;
 pub use crate::query::inbox::*;
 pub use crate::query::insights::*;
 pub use crate::query::intake::*;
@@ -97,6 +100,7 @@ pub use crate::query::privacy::*;
 pub use crate::query::records::*;
 pub use crate::query::repeats::*;
 pub use crate::query::replica::*;
+pub use crate::query::report_cutoff::*;
 pub use crate::query::reports::*;
 pub use crate::query::request_result::*;
 pub use crate::query::resources::*;
@@ -144,7 +148,7 @@ impl AnyQuery {
             | WireQuery::LogVersion(_)
             | WireQuery::Versions(_)
             | WireQuery::Activity(_) => routing::command::TRANSACTIONS_VERSION,
-            WireQuery::Appearances(_) | WireQuery::OutlivingCopies(_) => {
+            WireQuery::Appearances(_) | WireQuery::OutlivingCopies(_) | WireQuery::InactiveContacts(_) => {
                 routing::platform::appearances::APPEARANCES_SINCE
             }
             WireQuery::ResponsesSince(_) => routing::response::RESPONSES_SINCE,
@@ -449,6 +453,7 @@ queries! {
         RuleBacklog: Plain -> RuleBacklogPage,
         Appearances: Scan -> Vec<ConversationId>,
         OutlivingCopies: Scan -> OutlivingCopiesPage,
+        InactiveContacts: Scan -> InactiveContactPage,
     }
     leader {
         Explain -> RoutingExplanation,

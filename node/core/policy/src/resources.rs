@@ -6,7 +6,7 @@
 use std::borrow::Cow;
 
 use protocol::access::{Permission, Requirement};
-use routing::settings::resources::{Needed, ResourceChange, ResourceContent, ResourceId};
+use routing::settings::resources::{Needed, ResourceContent, ResourceId};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
@@ -45,6 +45,7 @@ mod push;
 mod redaction_rule;
 pub mod references;
 mod report_schedule;
+mod retention_policy;
 mod retention_rule;
 mod role;
 mod sampling_rule;
@@ -99,6 +100,7 @@ pub use oauth_client::{OAuthClient, OAuthClientAuthMethod};
 pub use push::{ApnsSettings, FcmSettings, PushService};
 pub use redaction_rule::{RedactionRule, Redactor};
 pub use report_schedule::{ReportDimension, ReportFrequency, ReportKind, ReportLanguage, ReportSchedule};
+pub use retention_policy::RetentionPolicy;
 pub use retention_rule::RetentionRule;
 pub use role::CustomRole;
 pub use sampling_rule::SamplingRule;
@@ -121,7 +123,7 @@ pub use widget::{
 };
 
 /// All configuration resource kinds, in dependency order: each kind refers only to kinds earlier in the list.
-pub const KINDS: [Kind; 40] = [
+pub const KINDS: [Kind; 41] = [
     Kind::of::<CustomRole>(),
     Kind::of::<Team>(),
     Kind::of::<CannedResponse>(),
@@ -132,6 +134,7 @@ pub const KINDS: [Kind; 40] = [
     Kind::of::<AgentStatus>(),
     Kind::of::<RedactionRule>(),
     Kind::of::<RetentionRule>(),
+    Kind::of::<RetentionPolicy>(),
     Kind::of::<Secret>(),
     Kind::of::<LlmProvider>(),
     Kind::of::<Webhook>(),
@@ -231,16 +234,6 @@ pub fn id_of<T: Resource>(name: &str) -> ResourceId {
         kind: T::KIND.to_owned(),
         name: name.to_owned(),
     }
-}
-
-/// Returns the log version that a change needs because of a field that older releases refuse to read, if it sets one.
-/// The fields that the state machine interprets are gated by `Command::since` instead.
-pub fn required_log_version(change: &ResourceChange) -> Option<u16> {
-    if change.resource.kind != ChannelAccount::KIND {
-        return None;
-    }
-    let body: Value = serde_json::from_str(&change.content.as_ref()?.body).ok()?;
-    body.get("sending_limits").map(|_| SendingLimits::SINCE)
 }
 
 /// Returns whether the resource is a custom role or a team, and therefore affects permissions.

@@ -1,6 +1,6 @@
 //! Applies a [`PrivacyCommand`].
 
-use super::{erasure, holds};
+use super::{contact_expiry, erasure, holds};
 use crate::command::PrivacyCommand;
 use crate::event::{Event, Receipt};
 use crate::limits::ERASE_BATCH_MAX;
@@ -30,6 +30,15 @@ pub(crate) fn apply(d: &mut Draft<'_>, command: &PrivacyCommand) -> Result<Recei
             customers,
             conversations,
         } => holds::extend(d, contact, (customers.as_slice(), conversations.as_slice())),
-        PrivacyCommand::EraseContacts { customers, by } => erasure::erase_contacts(d, customers, by),
+        PrivacyCommand::EraseContacts {
+            customers,
+            marked_at,
+            by,
+        } => {
+            if let Some(revision) = marked_at {
+                contact_expiry::check_inactive(d, customers, *revision)?;
+            }
+            erasure::erase_contacts(d, customers, by)
+        }
     }
 }

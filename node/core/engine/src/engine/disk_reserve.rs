@@ -7,7 +7,7 @@
 //! Checkpoints are left out on purpose. Deliveries propose theirs as decisions. Model calls and scheduled reports write
 //! one before their side effect, so the refusal pauses them.
 
-use policy::resources::{Resource as _, RetentionRule};
+use policy::resources::{Resource as _, RetentionPolicy, RetentionRule};
 use routing::command::{Command, PrivacyCommand, Reader};
 use routing::helpdesk::{StatusChange, Update};
 use routing::platform::contacts::ContactUpdate;
@@ -62,9 +62,9 @@ pub(super) fn admits(command: &Command) -> bool {
         Command::ApplyTurn(_) => true,
         // These follow only a command that was accepted, and found its conversation evicted.
         Command::Restore { .. } | Command::SkipRestore { .. } => true,
-        Command::ChangeResources { changes, .. } => changes
-            .iter()
-            .all(|change| change.content.is_none() || change.resource.kind == RetentionRule::KIND),
+        Command::ChangeResources { changes, .. } => changes.iter().all(|change| {
+            change.content.is_none() || [RetentionRule::KIND, RetentionPolicy::KIND].contains(&&*change.resource.kind)
+        }),
         Command::UpdateContacts { updates, .. } => updates.iter().all(|(_, update)| only_removes(update)),
         // A write without changes stages a large value.
         Command::WriteRecords(write) => !write.changes.is_empty() && admits_records(write),
@@ -96,9 +96,14 @@ fn only_removes(update: &ContactUpdate) -> bool {
 }
 
 fn admits_records(write: &RecordWrite) -> bool {
+    let is_admitted = |collection: &str| {
+        matches!(
+            collection,
+            REQUESTS_COLLECTION | RECEIPTS_COLLECTION | SAML_ATTEMPTS_COLLECTION
+        ) || collection.starts_with("retention.")
+    };
     let mut changes = write.changes.iter();
-    let may_grow = |collection: &str| matches!(collection, REQUESTS_COLLECTION | RECEIPTS_COLLECTION | SAML_ATTEMPTS_COLLECTION);
-    write.feedback.is_empty() && changes.all(|(id, value)| value.is_none() || may_grow(&id.collection))
+    write.feedback.is_empty() && changes.all(|(id, value)| value.is_none() || is_admitted(&id.collection))
 }
 
 /// Returns whether a change to the cluster metadata is accepted on a nearly full disk. The metadata is small, and holds

@@ -159,6 +159,7 @@ async fn a_repeated_erasure_leaves_the_conversations_that_the_restore_did_not_er
     let ann = CustomerId("ann".to_owned());
     let command = PrivacyCommand::EraseContacts {
         customers: vec![ann.clone()],
+        marked_at: None,
         by: Principal::Admin("restore".to_owned()),
     };
     rig.run(OWN_TENANT, Command::Privacy(command));

@@ -15,6 +15,7 @@ use crate::ids::{
 };
 use crate::platform::automation::{STATE_RULES_SINCE, has_new_rule_field};
 use crate::platform::contacts::ContactUpdate;
+use crate::platform::grants::Grantee;
 use crate::platform::holds::HoldTarget;
 use crate::platform::keys::{RuleNumber, Seed};
 use crate::settings::references::TYPED_REFERENCES_SINCE;
@@ -57,7 +58,7 @@ pub const FORMAT: u16 = 15;
 /// | Version | Release | Adds |
 /// |---|---|---|
 /// | 1 | 1.0 | |
-/// | 2 | 1.1 | [`Transaction`], with the records of conversations and the entries and events of features; [`Command::CustomerConnected`]; [`Command::RevokeMention`]; a compact encoding of messages and read receipts |
+/// | 2 | 1.1 | [`Transaction`], with the records of conversations and the entries and events of features; [`Command::CustomerConnected`]; [`Command::ChangeGrant`]; a compact encoding of messages and read receipts |
 pub const VERSION: u16 = 2;
 
 /// The log version that introduced [`Transaction`].
@@ -1142,12 +1143,15 @@ pub enum Command {
         /// The conversation whose customer connected.
         conversation: ConversationId,
     },
-    /// Ends the access that a mention gave an agent. It does nothing if the agent is not mentioned.
-    RevokeMention {
+    /// Sets the expiry time of a [grant](crate::platform::grants), and ends the grant if that time has come. It does
+    /// nothing if the grant has ended.
+    ChangeGrant {
         /// The conversation, which may be closed.
         conversation: ConversationId,
-        /// The mentioned agent.
-        agent: AgentId,
+        /// The holder of the grant.
+        grantee: Grantee,
+        /// The new expiry time in Unix milliseconds, or `None` to keep it.
+        expires_at_ms: Option<Millis>,
     },
 }
 
@@ -1164,7 +1168,7 @@ impl Command {
             Self::WriteRecords(write) if write.changes.iter().any(|(id, _)| id.is_of_conversation()) => {
                 TRANSACTIONS_VERSION
             }
-            Self::CustomerConnected { .. } | Self::RevokeMention { .. } => 2,
+            Self::CustomerConnected { .. } | Self::ChangeGrant { .. } => 2,
             Self::Automation(command) => command.since(),
             Self::Fire {
                 timer: Timer::RuleHold { .. },

@@ -7,6 +7,7 @@ pub mod archive;
 pub mod automation;
 pub mod contacts;
 pub mod feature_history;
+pub mod grants;
 pub mod holds;
 pub mod keys;
 pub mod quotas;

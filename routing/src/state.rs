@@ -758,7 +758,11 @@ fn execute(d: &mut Draft<'_>, command: &Command) -> Result<Receipt, Rejection> {
             recipients,
         } => mentions::mention(d, *conversation, *agent, (body, recipients)),
         Command::PutView { agent, view, saved } => platform::saved_views::put(d, *agent, *view, saved.as_ref()),
-        Command::RevokeMention { conversation, agent } => mentions::revoke(d, *conversation, *agent),
+        Command::ChangeGrant {
+            conversation,
+            grantee,
+            expires_at_ms,
+        } => features::change_grant(d, *conversation, *grantee, *expires_at_ms),
         Command::MarkMentionsSeen { agent, until } => mentions::seen(d, *agent, *until),
         Command::RequestHuman { conversation } => handoff::request(d, *conversation),
         Command::ReceiveMessage {

@@ -160,5 +160,5 @@ def test_a_mention_can_be_revoked(server):
     tenant.assign(chat, "bob")
     tenant.note(chat, tenant.bob, "Please look.", mentions=[ann]).require()
     assert tenant.get(chat, token=tenant.ann)["mentioned"] == [ann]
-    server.call("DELETE", f"/v1/conversations/{chat}/mentions/{ann}", tenant.bob).require()
+    server.call("DELETE", f"/v1/conversations/{chat}/grants/{ann}", tenant.bob).require()
     assert tenant.get(chat, "/entries", tenant.ann).status == 404

@@ -14,6 +14,7 @@ pub(super) mod email_threads;
 pub(super) mod erasure;
 pub(super) mod features;
 pub(super) mod files;
+pub(super) mod grants;
 pub(super) mod handoff;
 pub(super) mod holds;
 pub(super) mod import;

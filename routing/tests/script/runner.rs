@@ -194,6 +194,10 @@ impl Runner {
             if matches!(event, Event::ReportClosed { key, .. } if !has_counters(key)) {
                 continue;
             }
+            // These only keep the expiry times of grants, and only from log version 2.
+            if matches!(event, Event::Records(_)) {
+                continue;
+            }
             let row = matches!(event, Event::ReportClosed { .. });
             rows_left += usize::from(row && shown);
             if shown && (self.reports || !row) {

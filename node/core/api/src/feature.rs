@@ -11,6 +11,7 @@ use engine::watch::Topic;
 use engine::{AppState, Feature, routes};
 use utoipa_axum::router::OpenApiRouter;
 
+use crate::grant_expiry::GrantExpiry;
 use crate::health::{self, NodeControl};
 use crate::idempotency::ResponseExpiry;
 use crate::{
@@ -62,6 +63,7 @@ impl Feature for ApiFeature {
     fn sinks(&self, state: &AppState) -> Vec<Arc<dyn Sink>> {
         vec![
             Arc::new(ResponseExpiry(state.clone())),
+            Arc::new(GrantExpiry(state.clone())),
             Arc::new(erasure::RepeatedErasure(state.clone())),
         ]
     }

@@ -50,6 +50,7 @@ pub mod directory;
 pub mod drain;
 pub mod erasure;
 mod feature;
+mod grant_expiry;
 pub mod handling;
 pub mod health;
 pub mod holds;

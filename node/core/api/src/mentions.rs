@@ -2,28 +2,25 @@
 
 use axum::extract::State;
 use engine::http::caller::Caller;
-use engine::http::input::{JsonBody, PathParams};
+use engine::http::input::JsonBody;
 use engine::service::reads::visible_entries;
 use engine::service::receipt::ReceiptBody;
 use engine::service::request_key::RequestKey;
 use engine::{AppState, Reply, query, routes};
 use futures::future::try_join_all;
-use protocol::access::{Action, Identity};
+use protocol::access::Identity;
 use protocol::conversation::{Conversation, EntryContent, TranscriptEntry};
 use routing::command::Command;
-use routing::ids::{AgentId, ConversationId, Millis};
+use routing::ids::{AgentId, Millis};
 use routing::view::Mention;
 use runtime::problem::Problem;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 use utoipa_axum::router::OpenApiRouter;
 
-/// Returns the routes that list mentions, mark them as seen and revoke them.
+/// Returns the routes that list mentions and mark them as seen.
 pub fn routes() -> OpenApiRouter<AppState> {
-    OpenApiRouter::new()
-        .routes(routes!(list))
-        .routes(routes!(mark_seen))
-        .routes(routes!(revoke))
+    OpenApiRouter::new().routes(routes!(list)).routes(routes!(mark_seen))
 }
 
 /// A notification to an agent that a note mentions them, or that a message in one of their conversations could not be
@@ -133,33 +130,4 @@ pub async fn mark_seen(
     state
         .submit(&identity, key, Command::MarkMentionsSeen { agent, until })
         .await
-}
-
-/// Revokes the access that a mention gave an agent.
-///
-/// The conversation's `mentioned` field lists the agents who have such access. Anyone who may update the conversation
-/// can revoke it. The note stays, and another mention grants access again.
-///
-/// # Errors
-/// Returns `forbidden` if the caller may not update the conversation, and `feature_not_enabled` before log version 2.
-#[utoipa::path(
-    delete, path = "/v1/conversations/{conversation}/mentions/{agent}", tag = "messages",
-    params(
-        ("conversation" = String, Path, description = "The ID of the conversation."),
-        ("agent" = String, Path, description = "The ID of the mentioned agent.")
-    ),
-    responses((status = 200, body = ReceiptBody)),
-    extensions(("x-permission" = json!("conversations:handle | conversations:manage")), ("x-audit" = json!("always: revoke_mention")))
-)]
-pub async fn revoke(
-    State(state): State<AppState>,
-    Caller(identity): Caller,
-    PathParams((conversation, agent)): PathParams<(ConversationId, AgentId)>,
-    key: RequestKey,
-) -> Reply<ReceiptBody> {
-    state.authorize(&identity, Action::Update, conversation).await?;
-    let target = format!("{conversation} {agent}");
-    state.audit_change(&identity, "revoke_mention", target).await?;
-    let command = Command::RevokeMention { conversation, agent };
-    state.submit(&identity, key, command).await
 }

@@ -75,10 +75,13 @@ pub(crate) fn all() -> Vec<StoredKind> {
     let responses = About::Mentioned(references::erase_responses, Export::Withheld("copies of exported data"));
     let views = About::Mentioned(references::erase_views, Export::Withheld("the searches of staff"));
     let blocks = About::Mentioned(references::erase_blocks, Export::Withheld("a defense against abuse"));
+    let expiries = About::Conversation(Export::Withheld("the times at which shared access ends"));
     let mut kinds = vec![
         StoredKind::new(Store::Index, "conversation_documents", conversation),
         StoredKind::new(Store::Index, "contact_documents", contact),
         StoredKind::internal_records("agents.profiles", About::Staff),
+        StoredKind::internal_records("grants.expiries", expiries),
+        StoredKind::internal_records("grants.due", expiries),
         // These exist only until a restored cluster has repeated its removals.
         StoredKind::internal_records("restore.contacts", About::Nobody),
         StoredKind::internal_records("restore.redactions", About::Nobody),

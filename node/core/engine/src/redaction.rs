@@ -382,7 +382,7 @@ pub(crate) fn user_text(command: &mut Command) -> Vec<UserText<'_>> {
         | Command::RecordView { .. }
         | Command::RecordChange { .. }
         | Command::MarkMentionsSeen { .. }
-        | Command::RevokeMention { .. }
+        | Command::ChangeGrant { .. }
         | Command::PutView { .. }
         | Command::RequestHuman { .. }
         | Command::Reroute { .. }

@@ -32,6 +32,7 @@ pub mod commands;
 pub mod companies;
 pub mod cpu_slots;
 pub mod credentials;
+pub mod grants;
 pub mod members;
 pub mod privacy;
 pub mod profiles;

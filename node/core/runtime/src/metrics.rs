@@ -364,6 +364,11 @@ pub fn oauth_grant(outcome: &'static str) {
     counter!("kaiwa_oauth_grants_total", "outcome" => outcome).increment(1);
 }
 
+/// Counts an attempt to end an expired grant: `ended` or `failed`.
+pub fn grant_expiry(outcome: &'static str) {
+    counter!("kaiwa_grant_expiries_total", "outcome" => outcome).increment(1);
+}
+
 /// Counts a tool call on the MCP endpoint, by the status of its REST request.
 pub fn mcp_tool_call(tool: &'static str, status: StatusCode) {
     let outcome = match status.as_u16() {

@@ -5,6 +5,7 @@ mod brand;
 mod channel;
 pub(crate) mod compose;
 mod connection;
+mod copies;
 mod credentials;
 mod cursor;
 mod dkim;

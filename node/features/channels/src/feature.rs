@@ -62,6 +62,7 @@ impl Feature for ChannelsFeature {
             .merge(widget::routes())
             .merge(crate::push::router())
             .merge(continuation::routes())
+            .merge(crate::grants::routes())
             .merge(templates::routes())
             .merge(crate::email::routes::routes())
             .merge(setup::sign_in::public_routes())

@@ -96,6 +96,7 @@ mod continuation;
 pub mod delivery;
 pub mod email;
 mod feature;
+mod grants;
 pub mod http_provider;
 pub mod inbound;
 mod media;

@@ -4,7 +4,7 @@ import { useState } from "react";
 import { accessTo } from "@/conversation/access";
 import { applyUpdate } from "@/conversation/operations";
 import { AssigneePicker, TagPicker } from "@/conversation/pickers";
-import { api, errorMessage, unwrap, useCan, useDirectory, useNames, useResources, useSession } from "@/data";
+import { errorMessage, useCan, useDirectory, useNames, useResources, useSession } from "@/data";
 import { t } from "@/i18n";
 import { useCommands } from "@/navigation/commands";
 import {
@@ -29,11 +29,11 @@ import { NO_VALUE, ValueButton } from "./ValueButton";
 
 /** The conversation's properties, each of which is saved as soon as it changes. */
 export function Details({ conversation }: { conversation: Conversation }) {
-  const { assignee, assignee_name, team, queue, disposition, rating, tags = [], mentioned = [] } = conversation;
+  const { assignee, assignee_name, team, queue, disposition, rating, tags = [] } = conversation;
   const priority = conversation.priority ?? 5;
   const { teams = [], queues = [] } = useDirectory().data ?? {};
   const fields = useResources("conversation_field").data ?? [];
-  const { agentName, queueName } = useNames();
+  const { queueName } = useNames();
   const canEdit = accessTo(conversation, useSession()).canUpdate;
   const canDescribe = useCan("conversations:write") || canEdit;
   const [isTagging, setTagging] = useState(false);
@@ -58,15 +58,6 @@ export function Details({ conversation }: { conversation: Conversation }) {
     } catch (error) {
       toast.error(t("panel.notSaved"), { description: errorMessage(error) });
       return false;
-    }
-  }
-
-  async function revokeMention(agent: string) {
-    const params = { path: { conversation: conversation.conversation, agent } };
-    try {
-      await unwrap(api.DELETE("/v1/conversations/{conversation}/mentions/{agent}", { params }));
-    } catch (error) {
-      toast.error(t("panel.notSaved"), { description: errorMessage(error) });
     }
   }
 
@@ -142,17 +133,6 @@ export function Details({ conversation }: { conversation: Conversation }) {
             />
           </Picker>
         </Property>
-        {mentioned.length > 0 && (
-          <Property label={t("panel.mentioned")}>
-            <div className={styles.tags}>
-              {mentioned.map((agent) => (
-                <Tag key={agent} onRemove={canEdit ? () => revokeMention(agent) : undefined}>
-                  {agentName(agent)}
-                </Tag>
-              ))}
-            </div>
-          </Property>
-        )}
         <Property label={t("panel.attribute.tags")}>
           <div className={styles.tags}>
             {tags.map((tag) => (

@@ -12,6 +12,7 @@ import { Details } from "./Details";
 import { History } from "./History";
 import { Integration } from "./Integration";
 import { Routing } from "./Routing";
+import { SharedWith } from "./SharedWith";
 import { Sla } from "./Sla";
 
 /** Lets the transcript load first, and spares external systems while an agent skims through a list. */
@@ -34,6 +35,7 @@ export function SidePanel({ conversation, onInsert }: { conversation: Conversati
     canReadContacts && (
       <RiskSection key="risk" hidesLow customer={conversation.customer} caching={BESIDE_CONVERSATION} />
     ),
+    <SharedWith key="shared" conversation={conversation} />,
     <Context key="context" conversation={conversation} />,
     ...integrations.map(({ name }) => (
       <Integration key={`integration ${name}`} name={name} conversation={conversation} />

@@ -2,11 +2,13 @@
 
 use std::collections::BTreeSet;
 
+use super::grants;
 use crate::conversation::channels::ChannelAddress;
 use crate::conversation::features::{BotState, ExternalParticipant, FeatureState, Features, PushChange, PushTransport};
 use crate::event::{EntryKind, Receipt};
-use crate::ids::{ConversationId, CustomerId};
+use crate::ids::{ConversationId, CustomerId, Millis};
 use crate::limits;
+use crate::platform::grants::Grantee;
 use crate::rejection::Rejection;
 use crate::state::draft::Draft;
 use crate::state::rows::conversation::Conversation;
@@ -21,7 +23,7 @@ impl Conversation {
 }
 
 /// Applies `change` to a conversation's feature state, such as tags and mentions, whether it is open or closed. Rejects
-/// the change if the result exceeds a limit.
+/// the change if the result exceeds a limit. Every grant that it adds gets an expiry time.
 pub(crate) fn update(
     d: &mut Draft<'_>,
     id: ConversationId,
@@ -32,11 +34,50 @@ pub(crate) fn update(
     change(&mut state);
     if state != *before {
         check(&state)?;
+        let (old, new) = (Grantee::all_in(before), Grantee::all_in(&state));
         let row = d.conversation_mut(id)?;
         row.extras_mut().features = state.into();
         row.compact();
+        for grantee in old.iter().filter(|grantee| !new.contains(grantee)) {
+            grants::set_expiry(d, id, *grantee, None);
+        }
+        for grantee in new.iter().filter(|grantee| !old.contains(grantee)) {
+            grants::renew(d, id, *grantee);
+        }
     }
     Ok(())
+}
+
+/// Sets a grant's expiry time if one is given, and ends the grant if it has expired.
+pub(crate) fn change_grant(
+    d: &mut Draft<'_>,
+    id: ConversationId,
+    grantee: Grantee,
+    expires_at_ms: Option<Millis>,
+) -> Result<Receipt, Rejection> {
+    let row = d.conversation(id)?;
+    let (features, is_open) = (row.features().clone(), validate::editable(row).is_ok());
+    let Some(at_ms) = expires_at_ms.or_else(|| Some(grants::expiry(d, id, grantee)?.at_ms)) else {
+        return Ok(d.receipt_for(id));
+    };
+    let (at_ms, has_expired) = (at_ms.max(d.at_ms), at_ms <= d.at_ms);
+    match grantee {
+        Grantee::Copy(..) => grants::set_expiry(d, id, grantee, Some(at_ms)),
+        _ if !Grantee::all_in(&features).contains(&grantee) => grants::set_expiry(d, id, grantee, None),
+        _ if !has_expired => grants::set_expiry(d, id, grantee, Some(at_ms)),
+        Grantee::Agent(agent) => update(d, id, |state| _ = state.mentioned.remove(&agent))?,
+        Grantee::External(since) => {
+            let leaving = features.external_participants.iter().find(|one| one.since == since);
+            match leaving.filter(|_| is_open) {
+                Some(one) => return set_external_participant(d, id, &one.name, None),
+                // An announcement would look like new activity to the customer of a closed conversation.
+                None => update(d, id, |state| {
+                    state.external_participants.retain(|one| one.since != since)
+                })?,
+            }
+        }
+    }
+    Ok(d.receipt_for(id))
 }
 
 pub(crate) fn change_tags(

@@ -2,11 +2,12 @@
 
 use std::sync::Arc;
 
-use super::features;
+use super::{features, grants};
 use crate::command::{Body, Principal};
 use crate::event::{AgentItemKind, Receipt};
 use crate::ids::{AgentId, ConversationId, Seq};
 use crate::limits;
+use crate::platform::grants::Grantee;
 use crate::rejection::Rejection;
 use crate::state::conversation::message;
 use crate::state::draft::Draft;
@@ -42,15 +43,10 @@ pub(crate) fn mention(
         }
         d.agent(*agent)?;
         add(d, *agent, (id, seq), by)?;
+        grants::renew(d, id, Grantee::Agent(*agent));
     }
     features::update(d, id, |state| state.mentioned.extend(recipients))?;
     Ok(receipt)
-}
-
-/// Ends the read access that a mention gave `agent`.
-pub(crate) fn revoke(d: &mut Draft<'_>, id: ConversationId, agent: AgentId) -> Result<Receipt, Rejection> {
-    features::update(d, id, |state| _ = state.mentioned.remove(&agent))?;
-    Ok(d.receipt_for(id))
 }
 
 /// Adds a message delivery failure to an agent's list of unread mentions. Like a mention, this lets the agent read the

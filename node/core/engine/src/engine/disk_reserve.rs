@@ -27,6 +27,7 @@ pub(super) fn admits(command: &Command) -> bool {
         Command::MarkRead { reader, .. } => matches!(reader, Reader::Agent(_)),
         // Access. Single sign-on may create an agent or change their role.
         Command::SignIn { .. }
+        | Command::ChangeGrant { .. }
         | Command::SignOut { .. }
         | Command::SetPresence { .. }
         | Command::PutAgent { .. }

@@ -144,7 +144,7 @@ pub fn named(command: &Command) -> Option<ConversationId> {
         | Command::BeginFile { conversation, .. }
         | Command::RecordView { conversation, .. }
         | Command::Mention { conversation, .. }
-        | Command::RevokeMention { conversation, .. }
+        | Command::ChangeGrant { conversation, .. }
         | Command::RequestHuman { conversation }
         | Command::ReceiveMessage { conversation, .. }
         | Command::FailDownload { conversation, .. }

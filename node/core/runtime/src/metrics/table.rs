@@ -185,6 +185,10 @@ pub const METRICS: &[Metric] = &[
         "Requests to `/oauth/token`, by outcome: issued, or the OAuth error code.",
     ),
     counter(
+        "kaiwa_grant_expiries_total",
+        "Attempts to end a mention or an external participant that has expired, by outcome: ended or failed.",
+    ),
+    counter(
         "kaiwa_mcp_tool_calls_total",
         "Tool calls on `/mcp`, by tool and outcome: succeeded, rejected (4xx), failed (5xx).",
     ),
@@ -1058,6 +1062,7 @@ pub const INITIAL_COUNTERS: &[(&str, &[(&str, &str)])] = &[
     ("kaiwa_oauth_token_fetches_total", &[("outcome", "ok")]),
     ("kaiwa_oauth_token_fetches_total", &[("outcome", "failed")]),
     ("kaiwa_oauth_grants_total", &[("outcome", "issued")]),
+    ("kaiwa_grant_expiries_total", &[("outcome", "failed")]),
     (
         "kaiwa_mcp_tool_calls_total",
         &[("tool", "find_conversations"), ("outcome", "succeeded")],

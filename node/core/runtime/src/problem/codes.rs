@@ -224,6 +224,7 @@ const CODES: &[(&str, &[u16], Retry, &str)] = &[
     ("unknown_entry", &[404], No, "The conversation has no entry with this sequence number."),
     ("unknown_field", &[422], No, "The request body has a field that is not defined."),
     ("unknown_file", &[404, 409], No, "The file does not exist, or its upload is no longer in progress."),
+    ("unknown_grant", &[404], No, "The conversation has no such grant. It may have expired or been revoked."),
     ("unknown_integration", &[404], No, "The integration does not exist."),
     ("unknown_invitation", &[404], No, "The agent has no pending invitation."),
     ("unknown_key", &[404], No, "The tenant has no signing key with this ID."),

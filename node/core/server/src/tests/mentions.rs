@@ -1,7 +1,12 @@
 //! Tests of mentioning agents in internal notes.
 
+use std::sync::atomic::Ordering;
+
+use engine::service::records::{Collection, KeyRange};
+use routing::command::Command;
+use routing::platform::grants::{DUE_COLLECTION, GRANT_LIFETIME_MS, Grantee};
 use serde_json::json;
-use testing::{AIKO, BERT, agent, customer};
+use testing::{AIKO, BERT, OWN_TENANT, agent, customer};
 
 #[tokio::test]
 async fn mentioned_offline_agent_is_notified_and_can_read_and_add_notes() {
@@ -9,7 +14,7 @@ async fn mentioned_offline_agent_is_notified_and_can_read_and_add_notes() {
     let (id, _) = rig.assigned_conversation().await;
     let path = format!("/v1/conversations/{id}");
     let bert = agent("bert");
-    rig.run(testing::OWN_TENANT, routing::command::Command::SignOut { agent: BERT });
+    rig.run(OWN_TENANT, Command::SignOut { agent: BERT });
     assert_eq!(rig.get(&path, &bert).await.problem().0, 404, "only Aiko has access");
 
     let note = json!({ "body": { "text": "@bert do we have it in blue?" }, "mentions": [BERT] });
@@ -46,9 +51,38 @@ async fn mentioned_offline_agent_is_notified_and_can_read_and_add_notes() {
     rig.post("/v1/me/mentions/seen", &bert, until).await.ok();
     assert_eq!(rig.get("/v1/me/mentions", &bert).await.ok()["mentions"], json!([]));
 
-    let grant = format!("{path}/mentions/{BERT}");
+    let grant = format!("{path}/grants/{BERT}");
     let refused = rig.call("DELETE", &grant, &bert, json!({})).await;
     assert_eq!(refused.problem().0, 403);
     rig.call("DELETE", &grant, &agent("aiko"), json!({})).await.ok();
     assert_eq!(rig.get(&path, &bert).await.problem().0, 404);
+}
+
+#[tokio::test]
+async fn a_mention_ends_when_it_is_due_and_another_one_renews_it() {
+    let rig = crate::tests::rig().await;
+    let (id, _) = rig.assigned_conversation().await;
+    let path = format!("/v1/conversations/{id}");
+    let note = json!({ "body": { "text": "Please look." }, "mentions": [BERT] });
+    let expire_after = |elapsed_ms: u64| {
+        rig.node.began_ms.fetch_add(elapsed_ms, Ordering::Relaxed);
+        let command = Command::ChangeGrant {
+            conversation: id.parse().unwrap(),
+            grantee: Grantee::Agent(BERT),
+            expires_at_ms: None,
+        };
+        rig.run(OWN_TENANT, command);
+    };
+    for _ in 0..2 {
+        rig.post(&format!("{path}/notes"), &agent("aiko"), note.clone())
+            .await
+            .ok();
+        expire_after(GRANT_LIFETIME_MS - 60_000);
+        rig.get(&path, &agent("bert")).await.ok();
+    }
+    expire_after(60_000);
+    assert_eq!(rig.get(&path, &agent("bert")).await.problem().0, 404);
+    let due = Collection::<()>::new(DUE_COLLECTION);
+    let left = rig.state.records(OWN_TENANT).keys(due, KeyRange::all()).await;
+    assert!(left.unwrap().is_empty());
 }

@@ -1,13 +1,19 @@
 //! The default recipients, subject, references and quotes of an outbound email.
 
+use engine::service::grants::Expiries;
 use mail::subject::strip_prefixes;
 use routing::conversation::email::{Email, Mailbox, RequesterReason};
 use routing::conversation::outbound_email::{Composition, RECIPIENTS_MAX};
-use routing::ids::Seq;
+use routing::ids::{Millis, Seq};
+use runtime::clock::now_ms;
 
 use super::addresses::{SendingAccount, SendingAccounts, contains, smtp_address};
+use super::copies::CopyGrants;
 use super::history::{History, PastEmail};
 use super::ids::{parse_message_id, split_plus_address};
+
+/// How much earlier a grant counts as expired, so that a node whose clock lags still honors a revocation.
+const CLOCK_MARGIN_MS: Millis = 1_000;
 
 /// The defaults of one email.
 #[derive(Default)]
@@ -20,6 +26,8 @@ pub(super) struct Draft {
     pub suggested: Vec<Mailbox>,
     /// The default recipients for whom only an unverified reply vouches.
     pub unverified: Vec<Mailbox>,
+    /// The grants of the recipients other than the customer.
+    pub grants: CopyGrants,
     pub subject: String,
     pub references: Vec<String>,
     pub side: Option<Seq>,
@@ -61,6 +69,8 @@ pub(super) struct Drafter<'a> {
     pub account: &'a SendingAccount,
     /// The conversation's subject, unless an anonymous visitor chose it.
     pub topic: Option<&'a str>,
+    /// The stored expiry times of the conversation's grants, or `None` while grants do not expire.
+    pub expiries: Option<&'a Expiries>,
 }
 
 impl Drafter<'_> {
@@ -173,10 +183,14 @@ impl Drafter<'_> {
         let mut outsiders: Vec<Mailbox> = sides.flat_map(|past| past.email.mailboxes().cloned()).collect();
         for past in thread {
             let email = past.email;
+            outsiders.extend(Self::drop_expired(&mut draft, &requester, past.entry.at_ms));
             let current = [draft.to.as_slice(), draft.cc.as_slice()].concat();
             draft.suggested.extend(visible_recipients(email));
             if past.is_composed() {
                 let kept: Vec<_> = visible_recipients(email).collect();
+                for added in kept.iter().filter(|mailbox| !contains(&current, mailbox)) {
+                    self.grant(&mut draft, added, &requester, *past);
+                }
                 outsiders.extend(current.into_iter().filter(|mailbox| !contains(&kept, mailbox)));
                 (draft.to, draft.cc, draft.unverified) = (email.to.clone(), email.cc.clone(), Vec::new());
             } else if past.is_from_customer() {
@@ -185,9 +199,13 @@ impl Drafter<'_> {
                 let is_plausible = self.account.settings.authserv_id.is_none() && knows_thread(*past, thread);
                 (draft.to, draft.cc) = (vec![requester.clone()], Vec::new());
                 for mailbox in self.copied(*past) {
-                    if is_trusted || contains(&current, &mailbox) {
+                    if is_trusted {
+                        self.grant(&mut draft, &mailbox, &requester, *past);
+                        draft.cc.push(mailbox);
+                    } else if contains(&current, &mailbox) {
                         draft.cc.push(mailbox);
                     } else if is_plausible && !contains(&outsiders, &mailbox) {
+                        self.grant(&mut draft, &mailbox, &requester, *past);
                         draft.unverified.push(mailbox.clone());
                         draft.cc.push(mailbox);
                     }
@@ -197,8 +215,28 @@ impl Drafter<'_> {
                 draft.suggested.push(email.from.clone());
             }
         }
+        Self::drop_expired(&mut draft, &requester, now_ms() + CLOCK_MARGIN_MS);
         draft.suggested.push(requester);
         self.tidy(draft)
+    }
+
+    /// Starts the grant of a recipient whom the email `past` adds.
+    fn grant(&self, draft: &mut Draft, added: &Mailbox, requester: &Mailbox, past: PastEmail<'_>) {
+        if let Some(expiries) = self.expiries
+            && !added.address.eq_ignore_ascii_case(&requester.address)
+        {
+            draft.grants.begin(added, past.entry, expiries);
+        }
+    }
+
+    /// Removes and returns the recipients whose grant ended before `at_ms`. They remain suggestions.
+    fn drop_expired(draft: &mut Draft, requester: &Mailbox, at_ms: Millis) -> Vec<Mailbox> {
+        let mut expired = draft.grants.take_expired(&mut draft.to, at_ms);
+        if draft.to.is_empty() && !expired.is_empty() {
+            draft.to.push(requester.clone());
+        }
+        expired.extend(draft.grants.take_expired(&mut draft.cc, at_ms));
+        expired
     }
 
     /// Returns the people whom the customer included in an email.

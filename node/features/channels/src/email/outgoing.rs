@@ -5,6 +5,7 @@
 
 use std::time::{Duration, Instant};
 
+use engine::service::grants::{self, Expiries};
 use engine::{AppState, query};
 use messaging::outbound::{ContentSupport, Part, PartContent};
 use routing::command::{Author, Command, Principal, RecordEmail};
@@ -184,13 +185,14 @@ impl Outgoing<'_> {
     }
 
     /// Returns the email for an ordinary message. Only staff reply to all, quote and sign.
-    fn derive(&self, history: &History, entry: &Entry) -> Email {
+    fn derive(&self, history: &History, entry: &Entry, expiries: Option<&Expiries>) -> Email {
         let message = self.message;
         let drafter = Drafter {
             history,
             accounts: self.accounts,
             account: self.account,
             topic: message.attributes.get(SUBJECT).map(String::as_str),
+            expiries,
         };
         let mut draft = match message.external {
             Some(_) => drafter.side(entry.seq - 1),
@@ -227,9 +229,10 @@ impl Outgoing<'_> {
     /// Records the email of a bundle. Returns it unless it belongs to a later entry, which is then sent in its turn.
     async fn record(&self, history: &History, entry: &Entry, mut bundle: Bundle) -> Result<Option<Email>, Problem> {
         let of = bundle.entries.pop().unwrap_or(entry.seq);
+        let expiries = grants::expiries(&*self.state.backend, self.tenant, entry.conversation).await?;
         let email = Email {
             attachments: bundle.attachments,
-            ..self.derive(history, entry)
+            ..self.derive(history, entry, expiries.as_ref())
         }
         .fit();
         let request = RecordEmail {
@@ -277,7 +280,7 @@ impl Outgoing<'_> {
             |entry| matches!(&entry.kind, EntryKind::ExternalParticipant { name, joined: true } if name == participant),
         );
         let side = added.map_or(entry.seq, |added| added.seq);
-        let mut email = self.derive(history, entry);
+        let mut email = self.derive(history, entry, None);
         email.side = Some(side);
         email.references = vec![message_id(entry.conversation, side, email.side, 0, &email.from.address)];
         email.attachments.extend(attachment(entry));

@@ -9,11 +9,12 @@ use engine::http::action::ActionRequest;
 use engine::http::caller::Caller;
 use engine::http::input::{PathParams, QueryParams};
 use engine::service::receipt::ReceiptBody;
-use engine::{AppState, Reply, routes};
+use engine::{AppState, Reply, query, routes};
 use protocol::access::{Action, Identity, permit};
 use routing::command::{Author, Command, SendEmail};
 use routing::event::ConversationView;
-use routing::ids::{ConversationId, Epoch};
+use routing::ids::{ConversationId, Epoch, Millis, TenantId};
+use routing::platform::grants::Grantee;
 use runtime::problem::Problem;
 use utoipa_axum::router::OpenApiRouter;
 
@@ -27,6 +28,31 @@ pub(crate) fn routes() -> OpenApiRouter<AppState> {
         .routes(routes!(send_email))
         .routes(routes!(email_draft))
         .routes(routes!(email_senders))
+}
+
+/// Returns the people other than the customer who get the next reply to all, as their grant, address and expiry time.
+pub(crate) async fn copies(
+    state: &AppState,
+    tenant: TenantId,
+    view: &ConversationView,
+) -> Result<Vec<(Grantee, String, Millis)>, Problem> {
+    let Some(reach) = state.query(tenant, query::ReplyAddress(view.conversation)).await? else {
+        return Ok(Vec::new());
+    };
+    if SendingAccounts::load(state, tenant)
+        .await?
+        .named(&reach.account)
+        .is_none()
+    {
+        return Ok(Vec::new());
+    }
+    let context = DraftContext::load(state, tenant, view.clone(), None).await?;
+    let (_, draft) = context.draft(DraftMode::ReplyAll, None)?;
+    let copies = draft.to.iter().chain(&draft.cc).filter_map(|mailbox| {
+        let (grantee, expires_at_ms) = draft.grants.of(mailbox)?;
+        Some((grantee, mailbox.address.clone(), expires_at_ms))
+    });
+    Ok(copies.collect())
 }
 
 /// Sends an email.

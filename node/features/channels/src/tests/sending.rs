@@ -174,6 +174,42 @@ async fn a_side_conversation_never_reaches_the_customer() {
 }
 
 #[tokio::test]
+async fn a_revoked_copy_stops_until_staff_add_it_again() {
+    let thread = Thread::new(json!({})).await;
+    let listed = thread.rig.get(&thread.path("grants"), &agent("aiko")).await.ok();
+    let grant = &listed["grants"][0];
+    assert_eq!((&grant["kind"], &grant["name"]), (&json!("copy"), &json!(MAX)));
+    let path = thread.path(&format!("grants/{}", grant["id"].as_str().unwrap()));
+    thread.rig.call("DELETE", &path, &agent("aiko"), json!({})).await.ok();
+
+    let seq = thread.post("messages", json!({"body": {"text": "Soon."}})).await;
+    let sent = thread.send(seq).await.unwrap();
+    assert_eq!(envelope(&sent), [HANA]);
+    // Max knows the thread, and could forge this email.
+    let forged = format!("In-Reply-To: {}\r\nCc: {MAX}\r\n", parse(&sent).message_id.unwrap());
+    thread.receive(HANA, &forged, "Hello").await;
+    assert_eq!(thread.draft("mode=reply_all").await["cc"], json!([]));
+
+    let mut again = email_to(HANA, "With Max.");
+    again["cc"] = json!([{"address": MAX}]);
+    thread.post("emails", again).await;
+    assert_eq!(addresses(&thread.draft("mode=reply_all").await["cc"]), [MAX]);
+}
+
+#[tokio::test]
+async fn a_copy_expires_and_is_then_only_suggested() {
+    let begun_ms = runtime::clock::now_ms() - routing::platform::grants::GRANT_LIFETIME_MS - 60_000;
+    let thread = Thread::begun_at(begun_ms, json!({})).await;
+    let draft = thread.draft("mode=reply_all").await;
+    assert_eq!(
+        (addresses(&draft["cc"]), addresses(&draft["suggested"])),
+        (vec![], vec![MAX])
+    );
+    let seq = thread.post("messages", json!({"body": {"text": "Soon."}})).await;
+    assert_eq!(envelope(&thread.send(seq).await.unwrap()), [HANA]);
+}
+
+#[tokio::test]
 async fn a_stranger_is_only_suggested() {
     for (settings, cc) in [
         (json!({}), vec![MAX, "new@example.org"]),

@@ -1,5 +1,6 @@
 //! Chooses the mailbox and the draft for a request.
 
+use engine::service::grants::{self, Expiries};
 use engine::{AppState, query};
 use protocol::attribute::origin::for_rules;
 use routing::command::{Author, Value};
@@ -19,6 +20,7 @@ pub(super) struct DraftContext {
     pub view: ConversationView,
     pub history: History,
     pub accounts: SendingAccounts,
+    pub expiries: Option<Expiries>,
     reach: Option<ChannelAddress>,
     in_reply_to: Option<Seq>,
 }
@@ -46,6 +48,7 @@ impl DraftContext {
         Ok(Self {
             accounts: SendingAccounts::load(state, tenant).await?,
             reach: state.query(tenant, query::ReplyAddress(view.conversation)).await?,
+            expiries: grants::expiries(&*state.backend, tenant, view.conversation).await?,
             view,
             history,
             in_reply_to,
@@ -105,6 +108,7 @@ impl DraftContext {
             accounts: &self.accounts,
             account,
             topic,
+            expiries: self.expiries.as_ref(),
         };
         let last = self.view.last_seq;
         let draft = match (mode, side_parent) {

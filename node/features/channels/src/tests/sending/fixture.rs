@@ -25,7 +25,14 @@ pub(super) struct Thread {
 
 impl Thread {
     pub(super) async fn new(settings: Value) -> Self {
-        Self::on(crate::tests::rig().await, settings).await
+        Self::begun_at(runtime::clock::now_ms(), settings).await
+    }
+
+    /// Starts the thread at `at_ms`. Copies expire by the real clock.
+    pub(super) async fn begun_at(at_ms: u64, settings: Value) -> Self {
+        let rig = crate::tests::rig().await;
+        rig.node.began_ms.store(at_ms, std::sync::atomic::Ordering::Relaxed);
+        Self::on(rig, settings).await
     }
 
     pub(super) async fn on(rig: TestNode, mut settings: Value) -> Self {

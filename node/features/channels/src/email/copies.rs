@@ -1,0 +1,42 @@
+//! The grants of the people who get copies of the replies in an email thread.
+//!
+//! A grant begins with the email in which staff add a recipient, and begins again with each verified email in which the
+//! customer copies them. A reply that merely keeps a recipient does not renew it.
+
+use std::collections::BTreeMap;
+
+use engine::service::grants::Expiries;
+use routing::conversation::email::Mailbox;
+use routing::event::Entry;
+use routing::ids::Millis;
+use routing::platform::grants::{GRANT_LIFETIME_MS, Grantee};
+use sha2::{Digest, Sha256};
+
+/// The latest grant of each address in a thread, with its expiry time in Unix milliseconds.
+#[derive(Default)]
+pub(super) struct CopyGrants(BTreeMap<String, (Grantee, Millis)>);
+
+impl CopyGrants {
+    /// Starts a grant at `entry`. `changed` has the expiry times that staff have set.
+    pub(super) fn begin(&mut self, mailbox: &Mailbox, entry: &Entry, changed: &Expiries) {
+        let address = mailbox.address.to_lowercase();
+        let hash = Sha256::digest(address.as_bytes());
+        let grantee = Grantee::Copy(entry.seq, hash.first_chunk().copied().map_or(0, u32::from_be_bytes));
+        let default_ms = entry.at_ms.saturating_add(GRANT_LIFETIME_MS);
+        let expires_at_ms = changed.get(&grantee).copied().unwrap_or(default_ms);
+        self.0.insert(address, (grantee, expires_at_ms));
+    }
+
+    /// Returns the grant of a recipient. The customer has none.
+    pub(super) fn of(&self, mailbox: &Mailbox) -> Option<(Grantee, Millis)> {
+        self.0.get(&mailbox.address.to_lowercase()).copied()
+    }
+
+    /// Removes and returns the recipients whose grant ended before `at_ms`.
+    pub(super) fn take_expired(&self, recipients: &mut Vec<Mailbox>, at_ms: Millis) -> Vec<Mailbox> {
+        let has_expired = |mailbox: &Mailbox| self.of(mailbox).is_some_and(|(_, end_ms)| end_ms < at_ms);
+        let (expired, kept): (Vec<_>, Vec<_>) = std::mem::take(recipients).into_iter().partition(has_expired);
+        *recipients = kept;
+        expired
+    }
+}

@@ -1,0 +1,78 @@
+import type { Conversation } from "@kaiwa/sdk";
+import { keepPreviousData, useQuery } from "@tanstack/react-query";
+import { RefreshCw, X } from "lucide-react";
+import { accessTo } from "@/conversation/access";
+import { api, errorMessage, unwrap, useSession } from "@/data";
+import { t } from "@/i18n";
+import { formatDateTime, IconButton, Section, toast } from "@/ui";
+import styles from "./Panel.module.css";
+
+const GRANT = "/v1/conversations/{conversation}/grants/{grant}";
+
+/** The mentioned agents, external participants and recipients of copies, and when the access of each ends. */
+export function SharedWith({ conversation }: { conversation: Conversation }) {
+  const { conversation: id, mentioned = [], external_participants = [] } = conversation;
+  const session = useSession();
+  const canEdit = accessTo(conversation, session).canUpdate;
+  const isEmail = conversation.channel === "email";
+  const isShared = isEmail || mentioned.length + external_participants.length > 0;
+  const query = useQuery({
+    // Any email can change who gets copies.
+    queryKey: ["grants", id, mentioned, external_participants, isEmail && conversation.last_seq],
+    queryFn: () =>
+      unwrap(api.GET("/v1/conversations/{conversation}/grants", { params: { path: { conversation: id } } })),
+    enabled: isShared,
+    placeholderData: keepPreviousData,
+    staleTime: 0,
+  });
+  const grants = (isShared && query.data?.grants) || [];
+  if (!grants.length) return null;
+
+  async function change(grant: string, isRenewal: boolean) {
+    const params = { path: { conversation: id, grant } };
+    try {
+      await unwrap(isRenewal ? api.PATCH(GRANT, { params, body: {} }) : api.DELETE(GRANT, { params }));
+    } catch (error) {
+      toast.error(t("panel.notSaved"), { description: errorMessage(error) });
+    }
+    await query.refetch();
+  }
+
+  return (
+    <Section title={t("explanation.sharing.title")}>
+      <div className={styles.stack}>
+        {grants.map(({ id: grant, kind, name, expires_at_ms }) => {
+          const label = t(`explanation.sharing.kind.${kind}`);
+          return (
+            <div key={grant} className={styles.grant}>
+              <div className={styles.text}>
+                {name}
+                <p className={styles.muted}>
+                  {expires_at_ms
+                    ? t("explanation.sharing.until", { kind: label, date: formatDateTime(expires_at_ms) })
+                    : label}
+                </p>
+              </div>
+              {canEdit && grant !== session.agent && (
+                <IconButton
+                  icon={RefreshCw}
+                  size="sm"
+                  label={t("explanation.sharing.renew", { name })}
+                  onPress={() => change(grant, true)}
+                />
+              )}
+              {canEdit && (
+                <IconButton
+                  icon={X}
+                  size="sm"
+                  label={t("explanation.sharing.revoke", { name })}
+                  onPress={() => change(grant, false)}
+                />
+              )}
+            </div>
+          );
+        })}
+      </div>
+    </Section>
+  );
+}

@@ -230,6 +230,7 @@ authserv_id = "mx.example.org"
             "role": role,
             "sub": sub,
             "aud": "kaiwa",
+            "iat": time.time(),
             "exp": int(time.time()) + seconds,
             **more,
         }

@@ -108,6 +108,9 @@ pub struct ClusterMetadata {
     /// The sign-in policy of each tenant that has ever set one. A snapshot appends them after `restores` if there are any.
     #[serde(skip)]
     pub sign_in_policies: BTreeMap<TenantId, Arc<SignInPolicy>>,
+    /// When each person's sessions were last ended, in Unix microseconds. A snapshot stores them after the policies.
+    #[serde(skip)]
+    pub token_cutoffs: Arc<BTreeMap<(TenantId, AgentId), u64>>,
 }
 
 /// The settings that determine which nodes hold replicas of tenant shards.
@@ -577,6 +580,7 @@ impl ClusterMetadata {
         self.data_keys.retain(|id, _| keep(*id));
         self.logins.retain(|id, _| keep(*id));
         self.sign_in_policies.retain(|id, _| keep(*id));
+        Arc::make_mut(&mut self.token_cutoffs).retain(|(id, _), _| keep(*id));
         self.staff.make_mut().retain(|(id, _), _| keep(*id));
         self.accounts.retain_tenants(keep);
     }
@@ -688,6 +692,7 @@ impl MetadataStateMachine {
     fn show(&mut self, next: ClusterMetadata) {
         let same_rights =
             next.keys == self.own.keys && next.deleted.len() == self.own.deleted.len() && next.staff == self.own.staff;
+        let same_rights = same_rights && next.token_cutoffs == self.own.token_cutoffs;
         let has_revocations = next.accounts.revocations() != self.own.accounts.revocations();
         self.own = Arc::new(next);
         *self.state.write() = self.own.clone();
@@ -737,8 +742,9 @@ impl StateMachine for MetadataStateMachine {
     fn snapshot(&mut self) -> SnapshotWriter {
         let (state, digest) = (self.own.clone(), self.digest);
         Box::new(move |to| match state.restores == Restores::default() {
-            _ if !state.sign_in_policies.is_empty() => {
-                let whole = (digest, &*state, &state.restores, &state.sign_in_policies);
+            _ if !state.sign_in_policies.is_empty() || !state.token_cutoffs.is_empty() => {
+                let sign_in = (&state.sign_in_policies, &*state.token_cutoffs);
+                let whole = (digest, &*state, &state.restores, sign_in);
                 to.write_all(&codec::encode(&whole))
             }
             true => to.write_all(&codec::encode(&(digest, &*state))),
@@ -752,14 +758,15 @@ impl StateMachine for MetadataStateMachine {
         let decoded: Result<(u64, ClusterMetadata, Restores), _> = codec::decode(&bytes, usize::MAX >> 1)
             .map(|(digest, state): (u64, ClusterMetadata)| (digest, state, Restores::default()))
             .or_else(|_| codec::decode(&bytes, usize::MAX >> 1));
-        let (digest, state, restores, sign_in_policies) = decoded
-            .map(|(digest, state, restores)| (digest, state, restores, BTreeMap::new()))
+        let (digest, state, restores, (sign_in_policies, token_cutoffs)) = decoded
+            .map(|(digest, state, restores)| (digest, state, restores, (BTreeMap::new(), BTreeMap::new())))
             .or_else(|_| codec::decode(&bytes, usize::MAX >> 1))
             .map_err(io::Error::other)?;
         self.digest = digest;
         self.show(ClusterMetadata {
             restores,
             sign_in_policies,
+            token_cutoffs: Arc::new(token_cutoffs),
             ..state
         });
         Ok(())

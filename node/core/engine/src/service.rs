@@ -506,15 +506,7 @@ impl AppState {
             .await?;
         // An agent who is added later under the same ID must not bring these tokens and keys back.
         self.end_tokens(by.tenant, agent).await?;
-        let metadata = self.backend.metadata();
-        let keys = metadata.accounts.api_keys(by.tenant);
-        let created = Vec::from_iter(keys.filter(|key| key.creator() == Some(agent)).cloned());
-        for key in created {
-            self.audit_change(by, "revoke_api_key", format!("{} ({})", key.id, key.name))
-                .await?;
-            self.change_accounts(by.tenant, AccountCommand::RevokeApiKey(key.id))
-                .await?;
-        }
+        self.revoke_keys_of(by, agent, 0).await?;
         let (records, profile) = (self.records(by.tenant), agent.to_string());
         if records.version(profiles::PROFILES, &profile).await? > 0 {
             records.delete(profiles::PROFILES, &profile).await?;

@@ -262,6 +262,10 @@ pub fn issue_token(kid: &str, key: &SigningKey, grant: &Grant) -> Result<String,
         "nbf": grant.not_before_s,
         "exp": grant.expires_at_s,
     });
+    if grant.role != Role::Customer {
+        // The fraction (RFC 7519, section 2) tells this token from one that a sign-out ended in the same second.
+        claims["iat"] = (unix_now_us() as f64 / 1e6).into();
+    }
     if let Some(issuer) = &grant.issuer {
         claims["iss"] = issuer.clone().into();
     }
@@ -272,6 +276,12 @@ pub fn issue_token(kid: &str, key: &SigningKey, grant: &Grant) -> Result<String,
         claims["attributes"] = serde_json::json!(grant.attributes);
     }
     jsonwebtoken::encode(&header, &claims, &signing).map_err(|error| KeyError::Signing(error.to_string()))
+}
+
+/// Returns the system time in microseconds since the Unix epoch, or 0 if the clock is set before 1970.
+pub fn unix_now_us() -> u64 {
+    let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+    u64::try_from(since.as_micros()).unwrap_or(u64::MAX)
 }
 
 /// Returns the system time in seconds since the Unix epoch, or 0 if the clock is set before 1970.

@@ -2,6 +2,8 @@
 //!
 //! Every API key is a client: its ID is the client ID, and its secret is the client secret.
 
+use std::net::IpAddr;
+
 use axum::extract::{FromRequest, Request, State};
 use axum::http::{HeaderMap, HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
@@ -16,6 +18,7 @@ use engine::http::client_address::ClientAddress;
 use engine::http::input::whole;
 use engine::service::abuse::Client;
 use engine::service::credentials::{ACCESS_TOKEN_PREFIX, issue_access_token, verify_api_key};
+use engine::service::sign_in_policy::check_network;
 use percent_encoding::percent_decode_str;
 use protocol::access::{Permission, Permissions};
 use runtime::budgets::Budget;
@@ -160,7 +163,7 @@ async fn token(
     headers: HeaderMap,
     request: Request,
 ) -> Response {
-    let mut result = grant(&state, &headers, request).await;
+    let mut result = grant(&state, address, &headers, request).await;
     if matches!(&result, Err(error) if error.status == StatusCode::UNAUTHORIZED)
         && let Err(problem) = Client::new(state.budgets.clone(), address).charge_address(None, Budget::AuthFailures)
     {
@@ -181,7 +184,12 @@ async fn read_form(request: Request) -> Result<TokenRequest, OAuthError> {
         .map_err(|_| OAuthError::new("invalid_request", description))
 }
 
-async fn grant(state: &AppState, headers: &HeaderMap, request: Request) -> Result<TokenResponse, OAuthError> {
+async fn grant(
+    state: &AppState,
+    address: IpAddr,
+    headers: &HeaderMap,
+    request: Request,
+) -> Result<TokenResponse, OAuthError> {
     let request = read_form(request).await?;
     if request.grant_type != GRANT_TYPE {
         return Err(OAuthError::new(
@@ -197,6 +205,7 @@ async fn grant(state: &AppState, headers: &HeaderMap, request: Request) -> Resul
         return Err(OAuthError::invalid_client());
     }
     let identity = api_key_identity(backend, &verified).await?;
+    check_network(backend, &identity, address)?;
     check_rate_limit(state, &identity)?;
     let scopes = granted_scopes(&request.scope, identity.permissions)?;
     let (access_token, expires_in) = issue_access_token(backend, &verified, &secret, scopes, now_ms).await?;

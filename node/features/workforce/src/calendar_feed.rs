@@ -67,6 +67,14 @@ pub(crate) fn routes() -> OpenApiRouter<AppState> {
         .routes(routes!(feed))
 }
 
+/// Returns an agent's subscription, unless it has ended with their sessions.
+async fn load(state: &AppState, tenant: TenantId, agent: AgentId) -> Result<Option<Subscription>, Problem> {
+    let stored = state.records(tenant).get(SUBSCRIPTIONS, &agent.to_string()).await?;
+    let metadata = state.backend.metadata();
+    let is_valid = |stored: &Subscription| !metadata.has_signed_out_since(tenant, agent, stored.created_at_ms * 1_000);
+    Ok(stored.map(|record| record.value).filter(is_valid))
+}
+
 /// Returns whether you have a calendar subscription.
 #[utoipa::path(
     get, path = "/v1/workforce/me/calendar", tag = "workforce",
@@ -74,17 +82,16 @@ pub(crate) fn routes() -> OpenApiRouter<AppState> {
     extensions(("x-permission" = json!("conversations:handle")), ("x-audit" = json!("none")))
 )]
 async fn subscription(State(state): State<AppState>, Caller(identity): Caller) -> Reply<ShiftCalendar> {
-    let key = own_agent(&identity)?.to_string();
-    let stored = state.records(identity.tenant).get(SUBSCRIPTIONS, &key).await?;
+    let stored = load(&state, identity.tenant, own_agent(&identity)?).await?;
     Ok(Json(ShiftCalendar {
-        created_at_ms: stored.map(|record| record.value.created_at_ms),
+        created_at_ms: stored.map(|stored| stored.created_at_ms),
         url: None,
     }))
 }
 
 /// Creates a secret iCalendar URL for your schedule.
 ///
-/// Your previous URL stops working.
+/// Your previous URL stops working. So does this one when all of your sessions are ended or your password changes.
 #[utoipa::path(
     post, path = "/v1/workforce/me/calendar", tag = "workforce", request_body = NewShiftCalendar,
     responses((status = 200, body = ShiftCalendar)),
@@ -157,13 +164,9 @@ async fn feed(State(state): State<AppState>, PathParams(token): PathParams<Strin
         }
     };
     let (tenant, agent, secret) = parse_token(&token).ok_or_else(unknown)?;
-    let stored = state
-        .records(tenant)
-        .get(SUBSCRIPTIONS, &agent.to_string())
-        .await
-        .map_err(conceal)?;
-    let stored = stored.filter(|record| is_same_secret(&hash_token(secret), &record.value.secret_hash));
-    let language = stored.ok_or_else(unknown)?.value.language;
+    let stored = load(&state, tenant, agent).await.map_err(conceal)?;
+    let stored = stored.filter(|stored| is_same_secret(&hash_token(secret), &stored.secret_hash));
+    let language = stored.ok_or_else(unknown)?.language;
     let identity = staff_identity(&*state.backend, tenant, agent).await.map_err(conceal)?;
     if !identity.has(Permission::ConversationsHandle) {
         return Err(unknown());

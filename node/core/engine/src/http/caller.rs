@@ -165,6 +165,7 @@ pub fn identify(backend: &dyn Backend, verified: VerifiedToken) -> BoxFuture<'_,
             subject,
             agent,
             attributes,
+            signed_by,
             ..
         } = verified;
         let signed = Arc::new(attributes_in(attributes));
@@ -174,6 +175,12 @@ pub fn identify(backend: &dyn Backend, verified: VerifiedToken) -> BoxFuture<'_,
         }
         let person = agent.map_or(query::Access::ByName(subject), query::Access::ById);
         let identity = resolve(backend, tenant, person).await?;
+        if (identity.agent()).is_some_and(|agent| signed_by.has_ended(&backend.metadata(), tenant, agent)) {
+            metrics::auth_failure("expired");
+            let detail =
+                "the agent's sessions were ended after this token was issued; sign a new one with an `iat` claim";
+            return Err(Problem::unauthenticated("token_invalid", detail));
+        }
         if role == Role::Supervisor && token_role(identity.permissions) != Role::Supervisor {
             return Err(Problem::forbidden(
                 "the token has the supervisor role, but the agent is not a supervisor: change `role` in the agent's settings",

@@ -7,7 +7,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use ipnet::IpNet;
-use routing::ids::{Millis, SessionId, TenantId};
+use routing::ids::{AgentId, Millis, SessionId, TenantId};
 use routing::rejection::Rejection;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
@@ -84,7 +84,8 @@ impl SignInPolicy {
     }
 }
 
-/// An idempotent change to a tenant's [`SignInPolicy`], or to what a session has proved. Times are in Unix milliseconds.
+/// An idempotent change to a tenant's [`SignInPolicy`], or to what a session has proved. Times are in Unix milliseconds,
+/// unless their name says otherwise.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum SignInCommand {
     /// Replaces the policy, and shortens the sessions that exceed it.
@@ -110,9 +111,23 @@ pub enum SignInCommand {
         /// The session's method from now on.
         method: SignInMethod,
     },
+    /// Ends the tokens and links that a person got until now.
+    EndTokens {
+        /// The person.
+        agent: AgentId,
+        /// The current time, in Unix microseconds.
+        at_us: u64,
+    },
 }
 
 impl ClusterMetadata {
+    /// Returns whether a person's sessions were ended after `issued_at_us`, in Unix microseconds. A credential that they
+    /// got at that time must then be refused.
+    pub fn has_signed_out_since(&self, tenant: TenantId, agent: AgentId, issued_at_us: u64) -> bool {
+        let cutoff_us = self.token_cutoffs.get(&(tenant, agent));
+        cutoff_us.is_some_and(|cutoff_us| issued_at_us < *cutoff_us)
+    }
+
     /// Returns a tenant's sign-in policy. It restricts nothing unless the tenant has set one.
     pub fn sign_in_policy(&self, tenant: TenantId) -> &SignInPolicy {
         static UNRESTRICTED: SignInPolicy = SignInPolicy {
@@ -143,6 +158,12 @@ impl ClusterMetadata {
                     session.expires_at_ms = session.expires_at_ms.max(end_ms);
                     self.accounts.replace_session(tenant, session);
                 }
+            }
+            SignInCommand::EndTokens { agent, at_us } => {
+                let cutoff_us = Arc::make_mut(&mut self.token_cutoffs)
+                    .entry((tenant, agent))
+                    .or_default();
+                *cutoff_us = at_us.max(*cutoff_us);
             }
             SignInCommand::ProveSecondFactor { id, method } => {
                 let stored = self.accounts.session(tenant, id);

@@ -3,8 +3,9 @@
 use axum::http::StatusCode;
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use protocol::token::{STAFF_KEY_PURPOSE, TenantKey};
-use routing::ids::{AgentId, SessionId, TenantId};
+use protocol::access::Identity;
+use protocol::token::{STAFF_KEY_PURPOSE, TenantKey, unix_now_us};
+use routing::ids::{AgentId, Millis, SessionId, TenantId};
 use routing::rejection::Rejection;
 use runtime::error::EngineError;
 use runtime::problem::Problem;
@@ -12,6 +13,7 @@ use runtime::problem::Problem;
 use super::AppState;
 use crate::metadata::MetadataCommand;
 use crate::metadata::accounts::{Account, AccountCommand};
+use crate::metadata::sign_in::SignInCommand;
 use crate::query;
 
 /// How many times an update of an account is attempted while concurrent updates win.
@@ -97,8 +99,21 @@ impl AppState {
         self.signing_key(tenant, kid).await
     }
 
-    /// Ends the tokens that were signed with a person's own key, and the connections that use them.
+    /// Ends a person's tokens and calendar links, and the connections that use them. Needs log version 2.
     pub(super) async fn end_tokens(&self, tenant: TenantId, agent: AgentId) -> Result<(), Problem> {
+        let mut ended = self.backend.require_version(tenant, PERSONAL_KEYS_SINCE).await;
+        if ended.is_ok() {
+            let at_us = unix_now_us();
+            let command = SignInCommand::EndTokens { agent, at_us };
+            ended = self
+                .backend
+                .update_metadata(MetadataCommand::SignIn { tenant, command })
+                .await;
+        }
+        match ended {
+            Ok(()) | Err(EngineError::NotSwitchedOn { .. }) => {}
+            Err(error) => return Err(error.into()),
+        }
         let kid = personal_key_id(tenant, agent);
         self.backend.refresh_metadata().await?;
         if !self.backend.metadata().has_key(tenant, &kid) {
@@ -111,7 +126,25 @@ impl AppState {
         }
     }
 
-    /// Ends all sessions of a person, apart from `except`, and the tokens that were issued for them.
+    /// Revokes the API keys that a person created at or after `since_ms`.
+    pub(super) async fn revoke_keys_of(&self, by: &Identity, agent: AgentId, since_ms: Millis) -> Result<(), Problem> {
+        let metadata = self.backend.metadata();
+        let keys = metadata.accounts.api_keys(by.tenant);
+        let keys = keys.filter(|key| key.creator() == Some(agent) && key.created_at_ms >= since_ms);
+        let created = Vec::from_iter(keys.cloned());
+        for key in created {
+            self.audit_change(by, "revoke_api_key", format!("{} ({})", key.id, key.name))
+                .await?;
+            self.change_accounts(by.tenant, AccountCommand::RevokeApiKey(key.id))
+                .await?;
+        }
+        Ok(())
+    }
+
+    /// Ends all sessions of a person, apart from `except`, and their tokens and calendar links.
+    ///
+    /// Without `except`, it also revokes the API keys that these sessions can have created. Older keys serve the
+    /// workspace's integrations, so the access review lists them instead.
     ///
     /// # Errors
     /// Returns an error if the cluster is unavailable.
@@ -121,9 +154,23 @@ impl AppState {
         agent: AgentId,
         except: Option<SessionId>,
     ) -> Result<(), Problem> {
+        self.backend.refresh_metadata().await?;
+        let metadata = self.backend.metadata();
+        let began_ms = metadata
+            .accounts
+            .sessions(tenant, agent, 0)
+            .map(|one| one.created_at_ms)
+            .min();
         let command = AccountCommand::EndSessions { agent, except };
         self.change_accounts(tenant, command).await?;
-        self.end_tokens(tenant, agent).await
+        self.end_tokens(tenant, agent).await?;
+        match began_ms.filter(|_| except.is_none()) {
+            Some(since_ms) => {
+                let by = Identity::operator(tenant, "sign-out");
+                self.revoke_keys_of(&by, agent, since_ms).await
+            }
+            None => Ok(()),
+        }
     }
 }
 

@@ -22,13 +22,14 @@ use jsonwebtoken::errors::ErrorKind;
 use jsonwebtoken::{Algorithm, Validation};
 use parking_lot::RwLock;
 use protocol::attribute::{Attributes, without_nulls};
-use protocol::token::{KID_MAX_BYTES, KeyAlgorithm, Role, TenantKey, may_sign, verifying_key};
+use protocol::token::{KID_MAX_BYTES, KeyAlgorithm, Role, TenantKey, is_personal_key, may_sign, verifying_key};
 use routing::ids::{AgentId, TenantId};
 use runtime::config::{AdminKey, AuthSettings};
 use serde::Deserialize;
 use sha2::{Digest, Sha256};
 use subtle::ConstantTimeEq;
 
+use crate::metadata::ClusterMetadata;
 use crate::secrets::Unsealer;
 
 /// The maximum length of a token, in bytes.
@@ -64,6 +65,8 @@ pub struct SignedBy {
     pub kid: String,
     /// A fingerprint of the key. It reveals that a key was replaced under the same ID, without storing the secret.
     mark: u64,
+    /// The `iat` claim of a staff token, or else its `nbf` claim, in Unix microseconds. It is 0 without either.
+    issued_at_us: u64,
 }
 
 impl SignedBy {
@@ -73,12 +76,18 @@ impl SignedBy {
         Self {
             kid: key.kid.clone(),
             mark: hasher.finish(),
+            issued_at_us: 0,
         }
     }
 
     /// Returns whether `key` has the same ID, algorithm and material as the key that verified the token.
     pub fn is(&self, key: &TenantKey) -> bool {
-        *self == Self::key(key)
+        self.kid == key.kid && self.mark == Self::key(key).mark
+    }
+
+    /// Returns whether the token has ended with the sessions of `agent`. A personal key is removed instead.
+    pub fn has_ended(&self, metadata: &ClusterMetadata, tenant: TenantId, agent: AgentId) -> bool {
+        !is_personal_key(&self.kid) && metadata.has_signed_out_since(tenant, agent, self.issued_at_us)
     }
 }
 
@@ -282,7 +291,7 @@ impl Verifier {
         validation
     }
 
-    fn verified(&self, tenant: TenantId, signed_by: SignedBy, claims: &Claims) -> Result<VerifiedToken, AuthError> {
+    fn verified(&self, tenant: TenantId, mut signed_by: SignedBy, claims: &Claims) -> Result<VerifiedToken, AuthError> {
         let role: Role = text(claims, "role")?
             .parse()
             .map_err(|_| AuthError::ClaimInvalid("role"))?;
@@ -304,6 +313,13 @@ impl Verifier {
         let expires_at_s = claims
             .get("exp")
             .and_then(|exp| exp.as_u64().or(exp.as_f64().map(|s| s as u64)));
+        if role != Role::Customer {
+            let issued_at_s = claims
+                .get("iat")
+                .or(claims.get("nbf"))
+                .and_then(serde_json::Value::as_f64);
+            signed_by.issued_at_us = (issued_at_s.unwrap_or_default() * 1e6).round() as u64;
+        }
         let agent = if role == Role::Customer {
             None
         } else {

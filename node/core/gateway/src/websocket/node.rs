@@ -265,7 +265,8 @@ impl GatewayBackend for NodeBackend {
         let agent_is = match &identity.who {
             IdentityKind::Agent { agent, settings } => {
                 let now = self.engine.local_agent_settings(identity.tenant, *agent);
-                let may = !directory.is_disabled(identity.tenant, *agent);
+                let has_ended = identity.session.is_none() && signed_by.has_ended(&directory, identity.tenant, *agent);
+                let may = !has_ended && !directory.is_disabled(identity.tenant, *agent);
                 may && now.is_some_and(|now| Arc::ptr_eq(&now, settings) || now == *settings)
                     && self.engine.local_access_fingerprint(identity.tenant, settings) == identity.fingerprint
             }

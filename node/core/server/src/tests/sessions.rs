@@ -157,6 +157,29 @@ async fn disabling_or_removing_an_agent_ends_their_sessions_for_good() {
 }
 
 #[tokio::test]
+async fn a_token_that_the_tenant_signed_ends_with_the_sessions() {
+    let rig = rig().await;
+    let (old, other) = (testing::agent("aiko"), testing::agent("bert"));
+    rig.get("/v1/session", &old).await.ok();
+    rig.state.end_sessions(OWN_TENANT, AIKO, None).await.unwrap();
+    assert_eq!(rig.get("/v1/session", &old).await.problem(), (401, "token_invalid"));
+    rig.get("/v1/session", &other).await.ok();
+    rig.get("/v1/session", &testing::agent("aiko")).await.ok();
+}
+
+#[tokio::test]
+async fn an_api_key_ends_with_the_session_that_created_it() {
+    let rig = rig().await;
+    let owner = rig.session_with_role("owner").await;
+    let path = format!("/v1/admin/tenants/{OWN_TENANT}/api-keys");
+    let request = serde_json::json!({"name": "copy", "scopes": ["contacts:read"]});
+    assert!(rig.post(&path, &owner.bearer, request).await.status.is_success());
+    rig.state.end_sessions(OWN_TENANT, owner.agent, None).await.unwrap();
+    let metadata = rig.state.backend.metadata();
+    assert!(metadata.accounts.api_key_named(OWN_TENANT, "copy").is_none());
+}
+
+#[tokio::test]
 async fn an_unavailable_cluster_does_not_report_a_session_as_ended() {
     let rig = rig().await;
     let (known, unknown) = (rig.session(AIKO).await, rig.session(BERT).await);

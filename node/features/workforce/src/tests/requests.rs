@@ -350,15 +350,17 @@ async fn calendar_url_works_until_it_is_replaced_revoked_or_its_agent_is_disable
     ] {
         assert_eq!(fetch(&wrong).await.problem(), (404, "unknown_record"));
     }
-    for (disabled, status) in [(true, 404), (false, 200)] {
+    week.me("aiko", "DELETE", "calendar", json!({})).await.ok();
+    assert_eq!(fetch(&path).await.status, 404);
+    let path = subscribe().await;
+    assert_eq!(fetch(&path).await.status, 200);
+    for disabled in [true, false] {
         node.state
             .update_member((OWN_TENANT, AIKO), Some(disabled), None)
             .await
             .unwrap();
-        assert_eq!(fetch(&path).await.status, status);
+        assert_eq!(fetch(&path).await.status, 404);
     }
-    week.me("aiko", "DELETE", "calendar", json!({})).await.ok();
-    assert_eq!(fetch(&path).await.status, 404);
 }
 
 #[tokio::test]

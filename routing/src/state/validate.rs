@@ -9,7 +9,7 @@ use crate::conversation::rich::{Origin, RichMessage};
 use crate::ids::{AgentId, CalendarId, Channel, ConversationId, CustomerId, Epoch, QueueId, SkillName};
 use crate::limits;
 use crate::rejection::Rejection;
-use crate::settings::{Classification, Requirement, Selector, SelectorTest};
+use crate::settings::{ALL_QUEUES, Classification, Requirement, Selector, SelectorTest};
 use crate::util::known_bugs;
 
 /// Existence checks for the skills, queues and calendars referenced by settings.
@@ -343,9 +343,11 @@ pub(crate) fn attribute(key: &str, value: Option<&Value>) -> Result<(), Rejectio
     }
 }
 
-/// Checks the number and size of an agent's attributes.
-pub(crate) fn agent_attributes(attributes: &BTreeMap<String, Value>) -> Result<(), Rejection> {
-    at_most("number of attributes", attributes.len(), limits::AGENT_ATTRIBUTES_MAX)?;
+/// Checks the number and size of an agent's attributes. From log version 2, [`ALL_QUEUES`] does not count, because any
+/// agent must be able to get it when they leave their last team.
+pub(crate) fn agent_attributes(attributes: &BTreeMap<String, Value>, version: u16) -> Result<(), Rejection> {
+    let count = attributes.len() - usize::from(version >= 2 && attributes.contains_key(ALL_QUEUES));
+    at_most("number of attributes", count, limits::AGENT_ATTRIBUTES_MAX)?;
     attributes
         .iter()
         .try_for_each(|(key, value)| attribute(key, Some(value)))

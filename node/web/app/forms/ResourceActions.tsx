@@ -43,7 +43,7 @@ function useRestore<K extends Kind>({ kind, confirm, review }: ResourceOptions<K
     toast.success(t("settings.restored"));
     return true;
   }
-  return { dialog, restore, canRestore: useCanWrite(kind) && isRestorable(kind) };
+  return { dialog, restore, canRestore: useCanWrite(kind, saved?.resource) && isRestorable(kind) };
 }
 
 export function ResourceHistory<K extends Kind>(

@@ -70,7 +70,7 @@ function Editor<K extends Kind>(props: ResourceEditorProps<K> & { items: Item<K>
   const { kind, items, saved, initial, titleOf } = props;
   const { base, search } = usePageLocation();
   const navigate = useNavigate();
-  const canEdit = useCanWrite(kind);
+  const canEdit = useCanWrite(kind, saved?.resource);
   const [dialog, ask] = useConfirm();
   const [secrets] = useState<StagedSecrets>(() => new Map());
   const createdName = useRef("");

@@ -33,7 +33,26 @@ const WRITE_PERMISSIONS: Partial<Record<Kind, Permission[]>> = {
   webhook: WITH_DESTINATION,
 };
 
-export function useCanWrite(kind: Kind): boolean {
-  const { permissions } = useSession();
-  return (WRITE_PERMISSIONS[kind] ?? ["settings:write"]).every((permission) => permissions.includes(permission));
+/** The kinds that a member whom teams limit can change. Every other kind acts on all queues. */
+const OPEN_TO_TEAMS: Kind[] = [
+  "agent_status",
+  "article",
+  "article_category",
+  "canned_response",
+  "disposition",
+  "macro",
+  "role",
+  "scorecard",
+  "tag",
+  "team",
+];
+
+/** Returns whether the user can save resources of a kind, or the `saved` one if it is given. */
+export function useCanWrite(kind: Kind, saved?: unknown): boolean {
+  const { permissions, all_queues, queues: own } = useSession();
+  const hasQueuesField = kind === "canned_response" || kind === "disposition";
+  const listed = (hasQueuesField && (saved as { queues?: string[] } | undefined)?.queues) || [];
+  const isInScope = all_queues || (OPEN_TO_TEAMS.includes(kind) && listed.every((queue) => own?.includes(queue)));
+  const needed = WRITE_PERMISSIONS[kind] ?? ["settings:write"];
+  return isInScope && needed.every((permission) => permissions.includes(permission));
 }

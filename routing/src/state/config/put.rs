@@ -239,7 +239,7 @@ fn agent_settings(d: &Draft<'_>, id: AgentId, s: &AgentSettings) -> Result<(), R
     if let Some(missing) = s.resources().find(|resource| d.resource(resource).is_none()) {
         return Err(Rejection::UnknownResource(missing.to_string()));
     }
-    validate::agent_attributes(&s.attributes)?;
+    validate::agent_attributes(&s.attributes, d.version)?;
     validate::at_most("number of channels", s.capacity.channels.len(), limits::CHANNELS_MAX)?;
     for (channel, limits) in &s.capacity.channels {
         validate::channel(channel)?;

@@ -119,8 +119,12 @@ fn is_operator(by: &Identity) -> bool {
 pub(super) async fn check_command(state: &AppState, by: &Identity, command: &mut Command) -> Result<(), Problem> {
     match command {
         Command::PutAgent { agent, settings } => {
-            keep_limit(state, by.tenant, *agent, settings).await?;
-            check_agent_change(state, by, *agent, settings).await
+            let lifts_limit = keep_limit(state, by.tenant, *agent, settings).await?;
+            check_agent_change(state, by, *agent, settings).await?;
+            match lifts_limit {
+                true => state.audit_change(by, "lift_queue_limit", *agent).await,
+                false => Ok(()),
+            }
         }
         Command::RemoveAgent { agent } => check_can_disable(state, by, *agent).await,
         Command::ChangeResources { changes, .. } => {
@@ -132,24 +136,26 @@ pub(super) async fn check_command(state: &AppState, by: &Identity, command: &mut
 }
 
 /// Amends an agent's new settings so that a limited agent stays limited, unless they set [`ALL_QUEUES`] to `true`.
+/// Returns whether they lift a limit.
 async fn keep_limit(
     state: &AppState,
     tenant: TenantId,
     agent: AgentId,
     after: &mut AgentSettings,
-) -> Result<(), Problem> {
-    if after.attributes.get(ALL_QUEUES) == Some(&Value::Bool(true)) {
+) -> Result<bool, Problem> {
+    let is_explicit = after.attributes.get(ALL_QUEUES) == Some(&Value::Bool(true));
+    if is_explicit {
         // A stored `true` would be copied by a later change, and lift a limit that was set in between.
         after.attributes.remove(ALL_QUEUES);
-        return Ok(());
     }
     let Some(before) = state.query(tenant, query::Access::ById(agent)).await? else {
-        return Ok(());
+        return Ok(false);
     };
-    if before.queues.is_some() && !Definitions::load(state, tenant).await?.limits(after) {
+    let widens = before.queues.is_some() && !Definitions::load(state, tenant).await?.limits(after);
+    if widens && !is_explicit {
         after.attributes.insert(ALL_QUEUES.to_owned(), Value::Bool(false));
     }
-    Ok(())
+    Ok(widens && is_explicit)
 }
 
 /// Sets [`ALL_QUEUES`] to `false` for the members who would lose their limit because a team stops listing queues. This

@@ -282,6 +282,14 @@ impl QueueScope {
         self.is_all() || settings.queues.keys().any(|queue| self.contains(*queue))
     }
 
+    /// Returns the queues of a limited scope, or `None` if it has all.
+    pub fn limit(&self) -> Option<Vec<QueueId>> {
+        match self {
+            Self::All => None,
+            Self::Only(queues) => Some(queues.iter().copied().collect()),
+        }
+    }
+
     /// Returns whether `queue` is in scope.
     pub fn contains(&self, queue: QueueId) -> bool {
         match self {

@@ -183,6 +183,7 @@ pub(super) async fn start_session(
         role: settings.role.clone(),
         permissions: identity.permissions.iter().filter(|_| !must_enroll).collect(),
         all_queues: identity.queues.is_all(),
+        queues: identity.queues.limit(),
         csrf_token: Some(verified.csrf_token()),
         must_enroll,
         has_idle_timeout,

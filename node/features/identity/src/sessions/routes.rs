@@ -79,6 +79,8 @@ pub struct CurrentSession {
     pub permissions: Vec<Permission>,
     /// Whether the permissions apply to all queues. It is `false` if the person's teams limit them to some.
     pub all_queues: bool,
+    /// The queues to which the person is limited, or `null` if they have all queues.
+    pub queues: Option<Vec<routing::ids::QueueId>>,
     /// The value to send in `X-CSRF-Token` along with the session cookie, or `null` if the caller has no session.
     pub csrf_token: Option<String>,
     /// Whether the person must enroll a second factor. Until then, the session can do nothing else.
@@ -117,6 +119,7 @@ pub async fn current_session(State(state): State<AppState>, Caller(identity): Ca
         role: settings.role.clone(),
         permissions: identity.permissions.iter().collect(),
         all_queues: identity.queues.is_all(),
+        queues: identity.queues.limit(),
         csrf_token: session.map(|session| session.csrf_token()),
         must_enroll: status == Some(SecondFactorStatus::MustEnroll),
         has_idle_timeout: metadata.sign_in_policy(tenant).idle_timeout_minutes.is_some(),

@@ -1,4 +1,4 @@
-//! The routes of the do-not-call list.
+//! The routes of the do-not-call list. It names customers of all queues, so a member whom teams limit cannot use them.
 
 use std::collections::BTreeSet;
 
@@ -7,6 +7,7 @@ use axum::http::StatusCode;
 use engine::http::caller::Staff;
 use engine::http::input::{JsonBody, QueryParams, page_limit};
 use engine::service::records::{Batch, KeyRange};
+use engine::service::scope::require_all_queues;
 use engine::{AppState, Reply, routes};
 use futures::future::try_join_all;
 use policy::resources::VoiceLine;
@@ -143,6 +144,7 @@ async fn list_do_not_call(
     Staff(identity): Staff,
     QueryParams(params): QueryParams<DoNotCallParams>,
 ) -> Reply<DoNotCallPage> {
+    require_all_queues(&identity)?;
     let (store, limit) = (state.records(identity.tenant), page_limit(params.limit, PAGE_MAX)?);
     let mut range = KeyRange::all();
     if let Some(typed) = &params.number {
@@ -171,6 +173,7 @@ async fn add_do_not_call(
     Staff(identity): Staff,
     JsonBody(body): JsonBody<DoNotCallAddition>,
 ) -> Reply<DoNotCallAdded> {
+    require_all_queues(&identity)?;
     let country = only_country(&state, identity.tenant).await?;
     let (mut numbers, mut invalid) = (BTreeSet::new(), Vec::new());
     for typed in body.numbers {
@@ -197,6 +200,7 @@ async fn remove_do_not_call(
     Staff(identity): Staff,
     JsonBody(body): JsonBody<DoNotCallRemoval>,
 ) -> Result<StatusCode, Problem> {
+    require_all_queues(&identity)?;
     let number = parse(only_country(&state, identity.tenant).await?.as_deref(), &body.number)?;
     let store = state.records(identity.tenant);
     // The audit log cannot be erased, so it does not get the whole number.

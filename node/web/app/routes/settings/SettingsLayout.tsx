@@ -21,8 +21,8 @@ export function SettingsLayout(): ReactElement {
   const isPhone = useIsPhone();
   const allowed = PAGES[area]
     .filter(({ needs }) => needs.some((permission) => permissions.includes(permission)))
-    // The block list names customers of all queues.
-    .filter((page) => all_queues || page.id !== "blocklist");
+    // These lists name customers of all queues.
+    .filter((page) => all_queues || (page.id !== "blocklist" && page.id !== "do-not-call"));
   const page = PAGES[area].find((page) => page.id === id);
   const first = !id && !isPhone && allowed[0]?.id;
   useEffect(() => {

@@ -9,6 +9,7 @@ const ACTIONS = new Set([
   "enable_agent",
   "change_role",
   "change_teams",
+  "lift_queue_limit",
   "change_email",
   "invite",
   "accept_invitation",

@@ -1,6 +1,7 @@
 //! The admin API, which manages the cluster and the configuration of tenants. The operator calls it on the admin
 //! port. The routes that administer one workspace are also served on the public port.
 
+mod access_review;
 pub mod agents;
 pub mod archive;
 pub mod audit;
@@ -69,6 +70,7 @@ pub fn routes() -> OpenApiRouter<AppState> {
         .merge(skills::routes())
         .merge(agents::routes())
         .merge(roles::routes())
+        .merge(access_review::routes())
         .merge(rules::routes())
         .merge(rule_tester::routes())
         .merge(calendars::routes())

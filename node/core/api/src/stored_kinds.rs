@@ -80,6 +80,7 @@ pub(crate) fn all() -> Vec<StoredKind> {
         StoredKind::new(Store::Index, "conversation_documents", conversation),
         StoredKind::new(Store::Index, "contact_documents", contact),
         StoredKind::internal_records("agents.profiles", About::Staff),
+        StoredKind::internal_records("access.confirmations", About::Staff),
         StoredKind::internal_records("grants.expiries", expiries),
         StoredKind::internal_records("grants.due", expiries),
         // These exist only until a restored cluster has repeated its removals.

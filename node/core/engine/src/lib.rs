@@ -56,6 +56,7 @@ pub mod access_log;
 pub mod actors;
 pub mod archive;
 pub mod archiver;
+pub mod authorship;
 pub mod counters;
 pub mod engine;
 pub mod executor;

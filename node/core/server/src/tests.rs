@@ -2,6 +2,7 @@
 
 mod abuse;
 mod access_matrix;
+mod access_review;
 mod admin;
 mod api_contract;
 mod api_keys;

@@ -11,14 +11,14 @@ use std::time::Duration;
 use channels::channel::SendResult;
 use channels::email::notification::Notification;
 use engine::actors::sink::{Sink, Subscription};
-use engine::http::caller::author_identity;
+use engine::authorship::require_responsible;
 use engine::{AppState, query};
 use futures::future::BoxFuture;
 use policy::resources::{ReportSchedule, Resource, id_of};
-use protocol::access::{Identity, Permission};
-use routing::command::{Command, Principal};
+use protocol::access::Identity;
+use routing::command::Command;
 use routing::ids::{Millis, TenantId};
-use routing::settings::resources::CheckpointSlot;
+use routing::settings::resources::{CheckpointSlot, ResourceVersion};
 use runtime::problem::Problem;
 use runtime::{clock, metrics};
 use serde::{Deserialize, Serialize};
@@ -104,7 +104,7 @@ pub(crate) struct Schedule<'a> {
     name: &'a str,
     settings: ReportSchedule,
     saved_at_ms: Millis,
-    saved_by: Principal,
+    stored: ResourceVersion,
     revision: u64,
     pub last: Option<ReportDelivery>,
 }
@@ -116,8 +116,8 @@ impl<'a> Schedule<'a> {
             .query(tenant, query::Checkpoint(id.clone(), CheckpointSlot::Progress))
             .await?;
         let stored = state.query(tenant, query::Resource { id, version: None }).await?;
-        let Some(((saved_at_ms, saved_by, body), checkpoint)) = stored
-            .and_then(|stored| Some((stored.at_ms, stored.by, stored.body?)))
+        let Some(((saved_at_ms, body, stored), checkpoint)) = stored
+            .and_then(|stored| Some((stored.at_ms, stored.body.clone()?, stored)))
             .zip(checkpoint)
         else {
             return Err(Problem::not_found(
@@ -131,7 +131,7 @@ impl<'a> Schedule<'a> {
             name,
             settings: serde_json::from_str(&body).map_err(|_| Problem::internal())?,
             saved_at_ms,
-            saved_by,
+            stored,
             revision: checkpoint.revision,
             last: serde_json::from_str(&checkpoint.content).ok(),
         })
@@ -182,12 +182,7 @@ impl<'a> Schedule<'a> {
     }
 
     async fn compose(&self, due_ms: Millis) -> Result<Notification, Problem> {
-        let author = author_identity(&*self.state.backend, self.tenant, &self.saved_by).await?;
-        if !author.is_some_and(|author| author.has(Permission::ReportsRead) && author.queues.is_all()) {
-            return Err(Problem::forbidden(
-                "the schedule's author can no longer read the reports of all queues; save the schedule again",
-            ));
-        }
+        Box::pin(require_responsible(self.state, self.tenant, &self.stored)).await?;
         let settings = &self.settings;
         let (first, last) = timing::covered_days(settings, due_ms).ok_or_else(Problem::internal)?;
         let request = ReportRequest {

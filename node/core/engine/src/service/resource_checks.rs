@@ -15,7 +15,7 @@ use policy::resources::{
 use protocol::access::{Identity, IdentityKind, Permission};
 use protocol::weak_secret::{WeakSecret, check_inbound_secret};
 use routing::ids::{QueueId, TenantId};
-use routing::settings::resources::ResourceChange;
+use routing::settings::resources::{ResourceChange, ResourceContent, ResourceVersion};
 use runtime::problem::Problem;
 use serde_json::Value;
 
@@ -70,6 +70,22 @@ pub fn check<'a>(
         check_inbound_secrets(state, by.tenant, changes).await?;
         check_mailboxes(state, by, changes).await
     })
+}
+
+/// Returns whether `by` has the access that saving this version of a resource requires.
+pub(crate) fn could_save(by: &Identity, kind: &Kind, stored: &ResourceVersion) -> bool {
+    let changes = [ResourceChange {
+        resource: stored.resource.clone(),
+        expected: None,
+        content: stored.body.clone().map(|body| ResourceContent {
+            body,
+            needs: Vec::new(),
+        }),
+    }];
+    by.has(kind.write_permission)
+        && (by.queues.is_all() || kind.scope == ResourceScope::Shared)
+        && check_access(by, &changes).is_ok()
+        && check_automation(by, &changes).is_ok()
 }
 
 /// Checks that the caller may read resources of `kind`, given the queues that their teams limit them to.

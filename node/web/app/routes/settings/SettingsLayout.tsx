@@ -6,7 +6,8 @@ import { t } from "@/i18n";
 import styles from "@/navigation/AreaLayout.module.css";
 import { PageContext } from "@/navigation/location";
 import { LoadingPage, NotFoundPage } from "@/navigation/StatusPages";
-import { EmptyState, ErrorBoundary, useIsPhone } from "@/ui";
+import { useAccessReview } from "@/settings/security/accessReview";
+import { Banner, Button, EmptyState, ErrorBoundary, useIsPhone } from "@/ui";
 import { Navigation } from "./Navigation";
 import { PAGES } from "./pages";
 
@@ -19,6 +20,7 @@ export function SettingsLayout(): ReactElement {
   const { permissions, all_queues } = useSession();
   const navigate = useNavigate();
   const isPhone = useIsPhone();
+  const toReview = useAccessReview().data?.items.length ?? 0;
   const allowed = PAGES[area]
     .filter(({ needs }) => needs.some((permission) => permissions.includes(permission)))
     // These lists name customers of all queues.
@@ -56,7 +58,21 @@ export function SettingsLayout(): ReactElement {
   return (
     <div data-toasts="end" className={styles.layout}>
       {allowed.length > 0 && !(isPhone && id) && <Navigation key={area} area={area} pages={allowed} current={page} />}
-      <div className={styles.content}>{content()}</div>
+      <div className={styles.content}>
+        {toReview > 0 && id && id !== "access-review" && (
+          <Banner
+            tone="warning"
+            action={
+              <Button size="sm" onPress={() => navigate({ href: "/settings/access-review" })}>
+                {t("settings.review.open")}
+              </Button>
+            }
+          >
+            {t("settings.review.notice", { count: toReview })}
+          </Banner>
+        )}
+        {content()}
+      </div>
     </div>
   );
 }

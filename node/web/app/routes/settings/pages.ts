@@ -105,6 +105,7 @@ export const PAGES = {
       page("roles", ShieldCheck, MEMBERS, lazy(() => import("@/settings/people/RolesPage"), "RolesPage", "people")),
       page("authentication", LockKeyhole, SECURITY, lazy(() => import("@/settings/security/AuthenticationPage"), "AuthenticationPage", "security", "people", "audit")),
       page("sign-in-policy", ShieldUser, SECURITY, lazy(() => import("@/settings/security/SignInPolicyPage"), "SignInPolicyPage", "security", "audit")),
+      page("access-review", ListChecks, SECURITY, lazy(() => import("@/settings/security/AccessReviewPage"), "AccessReviewPage")),
       page("provisioning", UserCog, SECURITY, lazy(() => import("@/settings/security/ProvisioningPage"), "ProvisioningPage", "security")),
     ]),
     ...group("channels", [

@@ -44,6 +44,7 @@ pub trait Feature: Any + Send + Sync {
     }
 
     /// Returns public routes that follow another protocol, such as SCIM. They get no OpenAPI entry, CORS headers or problem responses.
+    /// Each declares its audit action with [`crate::http::audit::audited`].
     fn protocol_routes(&self, _state: &AppState) -> Router {
         Router::new()
     }

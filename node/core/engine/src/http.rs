@@ -2,6 +2,7 @@
 
 pub mod action;
 pub mod api_key;
+pub mod audit;
 pub mod body_budget;
 pub mod caller;
 pub mod client;

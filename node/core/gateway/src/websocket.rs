@@ -41,6 +41,7 @@ use axum::extract::{FromRequestParts, Request, State};
 use axum::http::{HeaderMap, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
+use engine::http::audit::audited;
 use engine::http::client_address::ClientAddress;
 use engine::service::abuse::Client;
 use futures::future::Either;
@@ -162,7 +163,7 @@ impl Gateway {
 pub fn router(backend: Arc<dyn GatewayBackend>, settings: GatewaySettings) -> Router {
     let gateway = Gateway::new(backend, settings);
     let upgrades: Router = Router::new()
-        .route("/v1/ws", get(upgrade))
+        .route("/v1/ws", audited("none", get(upgrade)))
         .with_state(Arc::clone(&gateway));
     upgrades.merge(fallback::router(gateway))
 }

@@ -8,6 +8,7 @@ use axum::response::{IntoResponse, Response};
 use axum::routing::{any, get};
 use axum::{Json, Router};
 use engine::AppState;
+use engine::http::audit::audited;
 use engine::http::caller::{Caller, Staff, bearer};
 use engine::http::client::scope_client;
 use engine::http::client_address::ClientAddress;
@@ -42,7 +43,7 @@ struct Options {
     allow_send: bool,
 }
 
-/// Returns the MCP endpoint and its metadata. `rest` is the router of the public API.
+/// Returns the MCP endpoint and its metadata. `rest` is the router of the public API, whose routes audit each tool.
 pub(crate) fn router(state: &AppState, rest: Router, origins: AllowedOrigins) -> Router {
     let headers = [
         "authorization",
@@ -56,8 +57,8 @@ pub(crate) fn router(state: &AppState, rest: Router, origins: AllowedOrigins) ->
         .allow_headers(headers.map(HeaderName::from_static))
         .expose_headers([header::RETRY_AFTER, header::WWW_AUTHENTICATE]);
     Router::new()
-        .route(PATH, any(handle))
-        .route(METADATA_PATH, get(metadata))
+        .route(PATH, audited("none", any(handle)))
+        .route(METADATA_PATH, audited("none", get(metadata)))
         .route_layer(from_fn_with_state(state.budgets.clone(), scope_client))
         .route_layer(cors)
         .with_state(Endpoint {

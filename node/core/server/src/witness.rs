@@ -8,6 +8,7 @@ use axum::http::header::CONTENT_TYPE;
 use axum::routing::get;
 use cluster::descriptors::Descriptors;
 use cluster::sites::witness::WitnessServer;
+use engine::http::audit::audited;
 use futures::future::LocalBoxFuture;
 use gateway::listener::{ListenerLimits, serve};
 use routing::command::FORMAT;
@@ -68,6 +69,6 @@ pub fn run(config: NodeConfig) -> LocalBoxFuture<'static, Result<()>> {
 fn admin_router() -> Router {
     let render = || async { ([(CONTENT_TYPE, metrics::CONTENT_TYPE)], metrics::render()) };
     Router::new()
-        .route("/metrics", get(render))
-        .route("/livez", get(|| async { "ok" }))
+        .route("/metrics", audited("none", get(render)))
+        .route("/livez", audited("none", get(|| async { "ok" })))
 }

@@ -170,6 +170,8 @@ pub struct InMemoryBackend {
     known_elsewhere: Mutex<BTreeMap<(TenantId, String), TenantKey>>,
     /// An error to inject. While it is set, commands, queries and metadata refreshes fail with it.
     pub fails_with: Mutex<Option<EngineError>>,
+    /// An error with which only commands fail.
+    pub refuses_commands: Mutex<Option<EngineError>>,
     /// Set this to simulate losing the Raft leader right after the next command. Later requests then fail with
     /// `NoLeader`.
     pub last_command: AtomicBool,
@@ -194,6 +196,9 @@ impl InMemoryBackend {
 
     fn apply(&self, tenant: TenantId, key: Option<IdempotencyKey>, command: Command) -> Result<Receipt, EngineError> {
         if let Some(error) = self.fails_with.lock().clone() {
+            return Err(error);
+        }
+        if let Some(error) = self.refuses_commands.lock().clone() {
             return Err(error);
         }
         encoded(tenant, key.clone(), command.clone(), self.log_version())?;
@@ -735,6 +740,7 @@ impl TestNode {
             fails_with: Mutex::new(None),
             last_command: AtomicBool::new(false),
             began_ms: AtomicU64::new(1_000),
+            refuses_commands: Mutex::default(),
             older_version: Mutex::new(Some(1)),
             overtaking_command: Mutex::default(),
             access_log_dedup: AccessLogDedup::default(),

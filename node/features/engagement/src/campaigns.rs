@@ -92,7 +92,7 @@ fn unknown(name: &str) -> Problem {
     post, path = "/v1/admin/tenants/{tenant}/campaigns/{campaign}/messages", tag = "channels", request_body = CampaignRecipient,
     params(("tenant" = String, Path, description = "`ten_…`"), ("campaign" = String, Path, description = "The name of the campaign")),
     responses((status = 200, body = ReceiptBody)),
-    extensions(("x-permission" = json!("campaigns:send")), ("x-audit" = json!("request: send_campaign")))
+    extensions(("x-permission" = json!("campaigns:send")), ("x-audit" = json!("batch: send_campaign")))
 )]
 pub async fn send(
     State(state): State<AppState>,

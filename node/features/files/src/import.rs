@@ -53,7 +53,7 @@ struct ImportFileParams {
     params(("tenant" = String, Path, description = "The ID of the tenant."), ImportFileParams),
     request_body(content = Vec<u8>, content_type = "application/octet-stream", description = "The file's content."),
     responses((status = 200, description = "The stored file.", body = ImportedFile)),
-    extensions(("x-permission" = json!("workspace:own")), ("x-audit" = json!("request: import_file")))
+    extensions(("x-permission" = json!("workspace:own")), ("x-audit" = json!("batch: import_file")))
 )]
 async fn import_file(
     State(state): State<AppState>,

@@ -13,6 +13,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use engine::AppState;
 use engine::http::api_key::{api_key_identity, record_use};
+use engine::http::audit::audited;
 use engine::http::caller::check_rate_limit;
 use engine::http::client_address::ClientAddress;
 use engine::http::input::whole;
@@ -33,12 +34,16 @@ const AUTHORIZATION_PATH: &str = "/oauth/authorize";
 const GRANT_TYPE: &str = "client_credentials";
 const REQUEST_MAX_BYTES: usize = 8 * 1024;
 
-/// Returns the token endpoint and the server's metadata.
+/// Returns the token endpoint and the server's metadata. An access token adds nothing to its API key, so issuing one is
+/// not audited.
 pub(crate) fn router(state: AppState) -> Router {
     Router::new()
-        .route("/.well-known/oauth-authorization-server", get(metadata))
-        .route(AUTHORIZATION_PATH, get(authorize))
-        .route(TOKEN_PATH, post(token))
+        .route(
+            "/.well-known/oauth-authorization-server",
+            audited("none", get(metadata)),
+        )
+        .route(AUTHORIZATION_PATH, audited("none", get(authorize)))
+        .route(TOKEN_PATH, audited("none", post(token)))
         .with_state(state)
 }
 

@@ -19,9 +19,10 @@ use axum::extract::{DefaultBodyLimit, Path, Request, State};
 use axum::http::StatusCode;
 use axum::middleware::{Next, from_fn_with_state};
 use axum::response::{IntoResponse, Response};
-use axum::routing::{get, post};
+use axum::routing::{get, post, put};
 use axum::{Extension, Router};
 use engine::AppState;
+use engine::http::audit::{AuditedCaller, audited};
 use engine::http::caller::{bearer, ensure_revocations_known};
 use engine::metadata::SsoConfig;
 use protocol::access::Permission;
@@ -42,27 +43,37 @@ type WriteLocks = Cache<TenantId, Arc<Mutex<()>>>;
 /// Returns the router that serves the SCIM API at `/scim/v2/{tenant}` on the public listener.
 pub fn router(state: AppState) -> Router {
     let locks: WriteLocks = Cache::builder().time_to_idle(Duration::from_secs(3_600)).build();
-    let user = get(users::show)
-        .put(users::replace)
-        .patch(users::patch)
-        .delete(users::remove);
-    let group = get(groups::show)
-        .put(groups::replace)
-        .patch(groups::patch)
-        .delete(groups::remove);
+    let change_user = put(users::replace).patch(users::patch).delete(users::remove);
+    let change_group = put(groups::replace).patch(groups::patch).delete(groups::remove);
     let routes = Router::new()
-        .route("/ServiceProviderConfig", get(discovery::service_provider_config))
-        .route("/ResourceTypes", get(discovery::resource_types))
-        .route("/ResourceTypes/{id}", get(discovery::resource_type))
-        .route("/Schemas", get(discovery::schemas))
-        .route("/Schemas/{id}", get(discovery::schema))
-        .route("/.search", post(search))
-        .route("/Users", get(users::list).post(users::create))
-        .route("/Users/.search", post(users::search))
-        .route("/Users/{id}", user)
-        .route("/Groups", get(groups::list).post(groups::create))
-        .route("/Groups/.search", post(groups::search))
-        .route("/Groups/{id}", group)
+        .route(
+            "/ServiceProviderConfig",
+            audited("none", get(discovery::service_provider_config)),
+        )
+        .route("/ResourceTypes", audited("none", get(discovery::resource_types)))
+        .route("/ResourceTypes/{id}", audited("none", get(discovery::resource_type)))
+        .route("/Schemas", audited("none", get(discovery::schemas)))
+        .route("/Schemas/{id}", audited("none", get(discovery::schema)))
+        .route("/.search", audited("read: read_directory", post(search)))
+        .route("/Users", audited("read: read_directory", get(users::list)))
+        .route("/Users", audited("always: put_agent", post(users::create)))
+        .route("/Users/.search", audited("read: read_directory", post(users::search)))
+        .route("/Users/{id}", audited("read: read_directory", get(users::show)))
+        .route(
+            "/Users/{id}",
+            audited(
+                "sometimes: put_agent | change_email | disable_agent | enable_agent | remove_agent",
+                change_user,
+            ),
+        )
+        .route("/Groups", audited("read: read_directory", get(groups::list)))
+        .route("/Groups", audited("always: change_resources", post(groups::create)))
+        .route("/Groups/.search", audited("read: read_directory", post(groups::search)))
+        .route("/Groups/{id}", audited("read: read_directory", get(groups::show)))
+        .route(
+            "/Groups/{id}",
+            audited("sometimes: change_resources | put_agent", change_group),
+        )
         .fallback(not_found)
         .layer(from_fn_with_state((state, locks), authenticate))
         .layer(DefaultBodyLimit::max(REQUEST_MAX_BYTES));
@@ -109,6 +120,9 @@ async fn authenticate(
     }
     let (lock, is_safe) = (locks.get_with(who.tenant, Arc::default), request.method().is_safe());
     let _guard = if is_safe { None } else { Some(lock.lock().await) };
+    request
+        .extensions_mut()
+        .insert(AuditedCaller(state.clone(), who.clone()));
     request.extensions_mut().insert(Context { state, who });
     next.run(request).await
 }

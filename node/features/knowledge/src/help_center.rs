@@ -18,6 +18,7 @@ use axum::middleware::{Next, from_fn, from_fn_with_state};
 use axum::response::{Html, IntoResponse, Redirect, Response};
 use axum::routing::get;
 use engine::AppState;
+use engine::http::audit::audited;
 use engine::http::caller::authenticate;
 use engine::http::client::scope_client;
 use engine::http::client_address::ClientAddress;
@@ -61,9 +62,9 @@ impl Default for RecentVotes {
 
 pub(crate) fn router(state: &AppState) -> Router {
     Router::new()
-        .route("/help/{tenant}", get(add_slash))
-        .route("/help/{tenant}/", get(show))
-        .route("/help/{tenant}/{*path}", get(show).post(vote))
+        .route("/help/{tenant}", audited("none", get(add_slash)))
+        .route("/help/{tenant}/", audited("none", get(show)))
+        .route("/help/{tenant}/{*path}", audited("none", get(show).post(vote)))
         .route_layer(from_fn_with_state(state.budgets.clone(), scope_client))
         .route_layer(from_fn(finish))
         .with_state(state.clone())

@@ -1,4 +1,4 @@
-//! Writes the audit records of the routes whose `x-audit` is `read` or `request`.
+//! Writes the audit records of the routes whose `x-audit` is `read`, `request` or `batch`.
 
 use axum::body::Body;
 use axum::extract::{FromRequestParts, RawPathParams, Request};
@@ -6,6 +6,7 @@ use axum::http::request::Parts;
 use axum::middleware::Next;
 use axum::response::Response;
 use engine::AppState;
+use engine::http::audit::record;
 use engine::http::caller::{Administrator, Caller};
 use engine::http::routes::AUDIT_EXTENSION;
 use protocol::access::{Audit, Identity};
@@ -33,20 +34,14 @@ pub(super) async fn run(
     next: Next,
 ) -> Result<Response, Problem> {
     let (identity, target) = describe(&mut parts, state, route).await?;
-    if let Audit::Request(action) = audit
-        && identity.customer().is_none()
-    {
-        state.audit_change(&identity, action, target.clone()).await?;
-    }
-    let response = next.run(Request::from_parts(parts, body)).await;
-    // Not only a 2xx response sends data: the feed also streams after a WebSocket upgrade.
-    let has_failed = response.status().is_client_error() || response.status().is_server_error();
-    if let Audit::Read(action) = audit
-        && !has_failed
-    {
-        state.audit_read(&identity, action, target).await?;
-    }
-    Ok(response)
+    record(
+        state,
+        audit,
+        (&identity, target),
+        Request::from_parts(parts, body),
+        next,
+    )
+    .await
 }
 
 /// Returns the caller, and the record's `to` field, such as `GET /v1/changes/resources/tag`.

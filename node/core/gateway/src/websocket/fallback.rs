@@ -17,6 +17,7 @@ use axum::middleware::map_response;
 use axum::response::sse::{Event, Sse};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{get, post};
+use engine::http::audit::audited;
 use engine::http::client_address::ClientAddress;
 use engine::http::input::whole;
 use engine::service::abuse::Client;
@@ -80,9 +81,9 @@ pub(super) fn router(gateway: Arc<Gateway>) -> Router {
         .allow_methods([Method::GET, Method::POST])
         .allow_headers([header::CONTENT_TYPE]);
     Router::new()
-        .route("/v1/connections", get(check).post(open))
-        .route("/v1/connections/send", post(send))
-        .route("/v1/connections/receive", post(receive))
+        .route("/v1/connections", audited("none", get(check).post(open)))
+        .route("/v1/connections/send", audited("none", post(send)))
+        .route("/v1/connections/receive", audited("none", post(receive)))
         .route_layer(map_response(forbid_caching))
         .route_layer(cors)
         .with_state(Arc::new(Fallback { gateway, registry }))

@@ -13,6 +13,9 @@ pub enum Audit {
     /// `request: ACTION`: the access layer records every permitted request before the handler runs, so a request that
     /// then fails has a record too.
     Request(String),
+    /// `batch: ACTION`: like [`Self::Request`], for an operation that is called once per item of a larger job. The access
+    /// layer records repeated requests once, like reads.
+    Batch(String),
     /// `always: ACTION | ACTION`: the handler or the state machine records at least one of the actions for every
     /// request that takes effect.
     Always(Vec<String>),
@@ -36,6 +39,7 @@ impl Audit {
         match (mode, actions.len()) {
             ("read", 1) => Some(Self::Read(list.to_owned())),
             ("request", 1) => Some(Self::Request(list.to_owned())),
+            ("batch", 1) => Some(Self::Batch(list.to_owned())),
             ("always", _) => Some(Self::Always(actions)),
             ("sometimes", _) => Some(Self::Sometimes(actions)),
             _ => None,
@@ -46,14 +50,14 @@ impl Audit {
     pub fn actions(&self) -> &[String] {
         match self {
             Self::None => &[],
-            Self::Read(action) | Self::Request(action) => std::slice::from_ref(action),
+            Self::Read(action) | Self::Request(action) | Self::Batch(action) => std::slice::from_ref(action),
             Self::Always(actions) | Self::Sometimes(actions) => actions,
         }
     }
 
     /// Returns whether the access layer writes the record, rather than the handler or the state machine.
     pub fn is_written_by_layer(&self) -> bool {
-        matches!(self, Self::Read(_) | Self::Request(_))
+        matches!(self, Self::Read(_) | Self::Request(_) | Self::Batch(_))
     }
 }
 

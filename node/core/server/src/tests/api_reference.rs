@@ -226,6 +226,7 @@ fn audit_of(definition: &Value) -> String {
         Audit::None => " No audit action.".to_owned(),
         Audit::Read(_) => format!(" Audit action: `{actions}`, once for repeated reads."),
         Audit::Request(_) => format!(" Audit action: `{actions}`, even if the request fails."),
+        Audit::Batch(_) => format!(" Audit action: `{actions}`, once for repeated requests."),
         Audit::Always(_) => format!(" Audit action: `{actions}`."),
         Audit::Sometimes(_) => format!(" Audit action: `{actions}`, depending on the request."),
     }

@@ -45,7 +45,7 @@ function detailOf({ action, from, to }: AuditRecord): string | undefined {
   if (action === "change_teams")
     return [from, to].map((teams) => [teams].flat().join(", ") || t("common.none")).join(" → ");
   // Several routes share an action, so the record names the request.
-  if (typeof to === "string" && /^[A-Z]+ \/v1\//.test(to)) return to.replace("/v1/admin/tenants/{tenant}", "…");
+  if (typeof to === "string" && /^[A-Z]+ \//.test(to)) return to.replace("/v1/admin/tenants/{tenant}", "…");
   return action.startsWith("sign_in") ? / from (\S+)$/.exec(String(to))?.[1] : undefined;
 }
 

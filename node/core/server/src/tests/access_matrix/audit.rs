@@ -1,11 +1,13 @@
 //! Checks that every operation and frame declares its audit action, and that a successful sample call leaves it.
 
 use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
 
 use engine::query;
 use protocol::access::Audit;
 use protocol::frames::ClientFrame;
 use protocol::limits::PAGE_MAX;
+use regex::Regex;
 use routing::command::{Command, PresenceChange};
 use routing::ids::AgentId;
 use serde_json::{Map, Value};
@@ -56,6 +58,86 @@ fn every_operation_and_frame_declares_its_audit_action() {
     assert!(flaws.is_empty(), "{}", flaws.join("\n"));
 }
 
+/// Returns each Rust file of the core crates, the features and the state machine, without its comments and tests.
+fn sources() -> Vec<(PathBuf, String)> {
+    let node = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
+    let mut paths = Vec::from(["core", "features", "../routing/src"].map(|folder| node.join(folder)));
+    let mut found = Vec::new();
+    while let Some(path) = paths.pop() {
+        if path
+            .file_stem()
+            .is_some_and(|stem| stem == "tests" || stem == "testing")
+        {
+            continue;
+        }
+        if path.is_dir() {
+            paths.extend(path.read_dir().unwrap().map(|entry| entry.unwrap().path()));
+        } else if path.extension().is_some_and(|extension| extension == "rs") {
+            let text = std::fs::read_to_string(&path).unwrap();
+            let lines = text.lines().take_while(|line| *line != "mod tests {");
+            let code = Vec::from_iter(lines.filter(|line| !line.trim_start().starts_with("//")));
+            found.push((path, code.join("\n")));
+        }
+    }
+    found
+}
+
+/// The web application's own router serves only its files, and cannot reach the engine.
+#[test]
+fn every_route_outside_the_api_description_declares_its_audit_action() {
+    let catalog: Map<String, Value> = serde_json::from_str(CATALOG).unwrap();
+    let described: BTreeSet<&str> = catalog.keys().filter_map(|key| Some(key.split_once('.')?.1)).collect();
+    let route =
+        Regex::new(r#"\.(?:route|route_service|nest_service)\(\s*([^,]*),\s*(?:audited\(\s*"([^"]*)")?"#).unwrap();
+    let (mut flaws, mut count) = (Vec::new(), 0);
+    for (path, code) in sources()
+        .iter()
+        .filter(|(_, code)| code.contains("axum::routing") || code.contains("routing::get"))
+    {
+        for found in route.captures_iter(code) {
+            let audit = found.get(2).and_then(|declared| Audit::parse(declared.as_str()));
+            let flaw = flaw(audit, true, &described);
+            flaws.extend(flaw.map(|flaw| format!("{} in {} {flaw}", &found[1], path.display())));
+            count += 1;
+        }
+    }
+    assert!(flaws.is_empty(), "wrap the handler in `audited`:\n{}", flaws.join("\n"));
+    assert!(count >= 25, "only {count} routes were found");
+}
+
+/// This also covers the operations whose sample call fails.
+#[test]
+fn some_code_writes_each_action_that_is_left_to_a_handler() {
+    let code = String::from_iter(sources().into_iter().map(|(_, code)| code));
+    for operation in Operation::all() {
+        let Some(audit) = operation.audit().filter(|audit| !audit.is_written_by_layer()) else {
+            continue;
+        };
+        for action in audit.actions() {
+            let is_written = code.contains(&format!("\"{action}\""));
+            assert!(
+                is_written,
+                "{} declares `{action}`, which no code writes",
+                operation.name()
+            );
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_read_that_cannot_be_recorded_sends_no_data() {
+    let rig = crate::tests::rig().await;
+    let owner = rig.session_with_role("owner").await;
+    // A frozen tenant, and a standby site without its leader, answer queries at most.
+    *rig.node.refuses_commands.lock() = Some(runtime::error::EngineError::NoLeader);
+    rig.get("/v1/session", &owner.bearer).await.ok();
+    assert_eq!(rig.get("/v1/changes/contacts", &owner.bearer).await.status, 503);
+    *rig.node.refuses_commands.lock() = None;
+    let last = last_record(&rig).await;
+    rig.get("/v1/changes/contacts", &owner.bearer).await.ok();
+    assert_eq!(actions_after(&rig, last).await, ["sync_contacts"]);
+}
+
 async fn last_record(rig: &TestNode) -> u64 {
     rig.state.query(OWN_TENANT, query::AuditRange).await.unwrap().1
 }
@@ -76,7 +158,7 @@ fn is_kept(audit: &Audit, recorded: &[String], had_effect: bool) -> bool {
     let has_only_views = recorded.iter().all(|action| action == "view");
     match audit {
         Audit::None => has_only_views,
-        Audit::Read(_) | Audit::Request(_) => has_declared,
+        Audit::Read(_) | Audit::Request(_) | Audit::Batch(_) => has_declared,
         Audit::Always(_) => has_declared || !had_effect,
         Audit::Sometimes(_) => has_declared || has_only_views,
     }

@@ -735,7 +735,7 @@ impl Suites<'_> {
                 .needs(&[OPENSSL])
         };
         let topics = "privacy visitors identity integrations isolation staff sign_in credentials \
-                      access audit budgets data_subjects derived_values transport";
+                      access grants audit budgets data_subjects derived_values transport";
         let checks = topics.split(' ').map(topic);
         checks.chain([self.playwright("pages", "e2e/security/")]).collect()
     }

@@ -20,7 +20,7 @@ async fn a_webhook_is_listed_while_nobody_with_access_is_responsible() {
     rig.resource(
         "secret",
         "signing",
-        json!({"value": "whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw"}),
+        json!({"value": "whsec_b25seSB0aGUgcmV2aWV3IHRlc3Qgc2lnbnMgd2l0aCBpdA=="}),
     )
     .await
     .ok();

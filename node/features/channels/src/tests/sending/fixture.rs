@@ -25,7 +25,8 @@ pub(super) struct Thread {
 
 impl Thread {
     pub(super) async fn new(settings: Value) -> Self {
-        Self::begun_at(runtime::clock::now_ms(), settings).await
+        // An hour ago, so that no email waits for more files.
+        Self::begun_at(runtime::clock::now_ms() - 3_600_000, settings).await
     }
 
     /// Starts the thread at `at_ms`. Copies expire by the real clock.

@@ -1,4 +1,4 @@
-import { useDirectory, useResources } from "@/data";
+import { useDirectory, useResources, useSession } from "@/data";
 import { Avatar } from "@/ui";
 import { ChoiceField, ChoicesField, type ManyProps, type OneProps } from "./ChoiceField";
 import { type Kind, useResourceList } from "./resources";
@@ -16,11 +16,17 @@ function useAgents() {
 }
 
 export const QueueField = (props: OneProps) => <ChoiceField {...props} items={useQueues()} />;
-export const QueuesField = (props: ManyProps) => <ChoicesField {...props} items={useQueues()} />;
 export const AgentField = (props: OneProps) => <ChoiceField {...props} items={useAgents()} />;
 export const AgentsField = (props: ManyProps) => <ChoicesField {...props} items={useAgents()} />;
 export const TeamField = (props: OneProps) => <ChoiceField {...props} items={useTeams()} />;
 export const TeamsField = (props: ManyProps) => <ChoicesField {...props} items={useTeams()} />;
+
+/** Offers a member whom teams limit only the queues that they can save. */
+export function QueuesField(props: ManyProps) {
+  const { queues: own } = useSession();
+  const items = useQueues().filter(({ id }) => !own || own.includes(id) || props.value?.includes(id));
+  return <ChoicesField {...props} items={items} />;
+}
 
 export function TagsField(props: ManyProps & { allowsCustom?: boolean }) {
   const tags = useResources("tag").data?.filter(({ resource }) => !resource.archived);

@@ -177,6 +177,18 @@ async fn request_token(rig: &TestNode, key: &Value, secret: &str, scope: &str) -
 }
 
 #[tokio::test]
+async fn the_token_endpoint_respects_the_allowed_networks() {
+    let rig = super::rig_with_protocols().await;
+    let key = create(&rig, json!({"name": "crm", "scopes": ["events:read"]})).await;
+    assert!(request_token(&rig, &key, secret(&key), "").await["access_token"].is_string());
+    let path = format!("/v1/admin/tenants/{OWN_TENANT}/sign-in-policy");
+    let policy = json!({"allowed_networks": ["203.0.113.0/24"]});
+    rig.admin("PUT", &path, Some(policy)).await.ok();
+    let refused = request_token(&rig, &key, secret(&key), "").await;
+    assert_eq!(refused["error"], "unauthorized_client");
+}
+
+#[tokio::test]
 async fn an_access_token_cannot_gain_scopes_or_time() {
     let rig = super::rig_with_protocols().await;
     let key = create(

@@ -184,6 +184,9 @@ async fn campaign_requires_consent_and_honors_opt_out() {
         json!({"fields": {"offers": true}, "add_addresses": [{"channel": "web_chat", "address": "+819011112222"}]});
     rig.call("PATCH", "/v1/contacts/hana", &supervisor(), known).await.ok();
     let sent = send(hana.clone()).await.ok();
+    let audit = format!("/v1/admin/tenants/{OWN_TENANT}/audit");
+    let audit = rig.admin("GET", &audit, None).await.text;
+    assert_eq!(audit.matches("send_campaign").count(), 1, "{audit}");
     let conversation = format!("/v1/conversations/{}", sent["conversation"].as_str().unwrap());
 
     let shown = rig.get(&conversation, &supervisor()).await.ok();

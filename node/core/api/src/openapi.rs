@@ -51,7 +51,7 @@ const API_OVERVIEW: &str = "kaiwa is a contact center routing service. Use this 
     `staff` (a signed-in member), `authenticated` (any credential), `operator` (the admin key, on the admin port) or `public`.\n\n\
     **Audit log.** Each operation states in `x-audit` what it leaves in the tenant's audit log: `none`, or its actions after \
     `always` (each request that takes effect), `sometimes` (depending on the request), `request` (each permitted request, even if \
-    it then fails) or `read` (repeated reads are recorded once in ten minutes). Customers' requests are not audited.\n\n\
+    it then fails), `read` or `batch` (repeated requests are recorded once in ten minutes). Customers' requests are not audited.\n\n\
     **Errors.** Every error is a problem details object (RFC 9457) with a stable `code`. Each operation lists its most important \
     codes. Operations can also fail with status 401 (missing or invalid credentials), 400 or 422 (invalid request), 429 (too many \
     requests) or 503 (temporarily unavailable). A failed request changes nothing but the audit log, unless the code is `outcome_unknown`. Cluster \

@@ -737,7 +737,7 @@ impl Suites<'_> {
                 .needs(&[OPENSSL])
         };
         let topics = "privacy visitors identity integrations isolation staff sign_in credentials \
-                      access audit budgets data_subjects derived_values transport";
+                      access grants audit budgets data_subjects derived_values transport";
         let checks = topics.split(' ').map(topic);
         let saml = self.acceptance("saml", "security/test_saml.py");
         let saml = saml.needs(&[OPENSSL, FAKETIME, SIMPLESAMLPHP]);

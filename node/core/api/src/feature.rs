@@ -12,6 +12,7 @@ use engine::{AppState, Engine, Feature, routes};
 use runtime::workers::Workers;
 use utoipa_axum::router::OpenApiRouter;
 
+use crate::grant_expiry::GrantExpiry;
 use crate::health::{self, NodeControl};
 use crate::idempotency::ResponseExpiry;
 use crate::{
@@ -63,6 +64,7 @@ impl Feature for ApiFeature {
     fn sinks(&self, state: &AppState) -> Vec<Arc<dyn Sink>> {
         vec![
             Arc::new(ResponseExpiry(state.clone())),
+            Arc::new(GrantExpiry(state.clone())),
             Arc::new(erasure::RepeatedErasure(state.clone())),
             Arc::new(crate::retention::RetentionSink(state.clone())),
         ]

@@ -76,10 +76,14 @@ pub(crate) fn all() -> Vec<StoredKind> {
     let responses = About::Mentioned(references::ERASE_RESPONSES, Export::Withheld("copies of exported data"));
     let views = About::Mentioned(references::ERASE_VIEWS, Export::Withheld("the searches of staff"));
     let blocks = About::Mentioned(references::ERASE_BLOCKS, Export::Withheld("a defense against abuse"));
+    let expiries = About::Conversation(Export::Withheld("the times at which shared access ends"));
     let mut kinds = vec![
         StoredKind::new(Store::Index, "conversation_documents", conversation),
         StoredKind::new(Store::Index, "contact_documents", contact),
         StoredKind::internal_records("agents.profiles", About::Staff).kept_for(Retention::UNTIL_DELETED),
+        StoredKind::internal_records("access.confirmations", About::Staff).kept_for(Retention::UNTIL_DELETED),
+        StoredKind::internal_records("grants.expiries", expiries),
+        StoredKind::internal_records("grants.due", expiries),
         // These hold only times and keyed hashes.
         StoredKind::internal_records("retention.contact_pass", About::Nobody),
         StoredKind::internal_records("retention.expiring", About::Nobody),

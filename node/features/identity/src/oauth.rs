@@ -2,6 +2,8 @@
 //!
 //! Every API key is a client: its ID is the client ID, and its secret is the client secret.
 
+use std::net::IpAddr;
+
 use axum::extract::{FromRequest, Request, State};
 use axum::http::{HeaderMap, HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
@@ -11,11 +13,13 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use engine::AppState;
 use engine::http::api_key::{api_key_identity, record_use};
+use engine::http::audit::audited;
 use engine::http::caller::check_rate_limit;
 use engine::http::client_address::ClientAddress;
 use engine::http::input::whole;
 use engine::service::abuse::Client;
 use engine::service::credentials::{ACCESS_TOKEN_PREFIX, issue_access_token, verify_api_key};
+use engine::service::sign_in_policy::check_network;
 use percent_encoding::percent_decode_str;
 use protocol::access::{Permission, Permissions};
 use runtime::budgets::Budget;
@@ -30,12 +34,16 @@ const AUTHORIZATION_PATH: &str = "/oauth/authorize";
 const GRANT_TYPE: &str = "client_credentials";
 const REQUEST_MAX_BYTES: usize = 8 * 1024;
 
-/// Returns the token endpoint and the server's metadata.
+/// Returns the token endpoint and the server's metadata. An access token adds nothing to its API key, so issuing one is
+/// not audited.
 pub(crate) fn router(state: AppState) -> Router {
     Router::new()
-        .route("/.well-known/oauth-authorization-server", get(metadata))
-        .route(AUTHORIZATION_PATH, get(authorize))
-        .route(TOKEN_PATH, post(token))
+        .route(
+            "/.well-known/oauth-authorization-server",
+            audited("none", get(metadata)),
+        )
+        .route(AUTHORIZATION_PATH, audited("none", get(authorize)))
+        .route(TOKEN_PATH, audited("none", post(token)))
         .with_state(state)
 }
 
@@ -160,7 +168,7 @@ async fn token(
     headers: HeaderMap,
     request: Request,
 ) -> Response {
-    let mut result = grant(&state, &headers, request).await;
+    let mut result = grant(&state, address, &headers, request).await;
     if matches!(&result, Err(error) if error.status == StatusCode::UNAUTHORIZED)
         && let Err(problem) = Client::new(state.budgets.clone(), address).charge_address(None, Budget::AuthFailures)
     {
@@ -181,7 +189,12 @@ async fn read_form(request: Request) -> Result<TokenRequest, OAuthError> {
         .map_err(|_| OAuthError::new("invalid_request", description))
 }
 
-async fn grant(state: &AppState, headers: &HeaderMap, request: Request) -> Result<TokenResponse, OAuthError> {
+async fn grant(
+    state: &AppState,
+    address: IpAddr,
+    headers: &HeaderMap,
+    request: Request,
+) -> Result<TokenResponse, OAuthError> {
     let request = read_form(request).await?;
     if request.grant_type != GRANT_TYPE {
         return Err(OAuthError::new(
@@ -197,6 +210,7 @@ async fn grant(state: &AppState, headers: &HeaderMap, request: Request) -> Resul
         return Err(OAuthError::invalid_client());
     }
     let identity = api_key_identity(backend, &verified).await?;
+    check_network(backend, &identity, address)?;
     check_rate_limit(state, &identity)?;
     let scopes = granted_scopes(&request.scope, identity.permissions)?;
     let (access_token, expires_in) = issue_access_token(backend, &verified, &secret, scopes, now_ms).await?;

@@ -10,6 +10,7 @@ use axum::{Form, Router};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use engine::AppState;
+use engine::http::audit::audited;
 use engine::http::input::{PathParams, unknown_tenant, whole};
 use routing::ids::TenantId;
 use runtime::limits::BODY_DEADLINE;
@@ -31,9 +32,12 @@ const SUBMIT_SCRIPT: &str = "document.forms[0].submit()";
 /// Returns kaiwa's metadata and its assertion consumer service (ACS).
 pub(crate) fn router(state: AppState) -> Router {
     Router::new()
-        .route("/v1/login/saml/{tenant}/metadata", get(metadata))
-        .route("/v1/login/saml/{tenant}/acs", post(acs))
-        .route("/v1/login/saml/{tenant}/finish", post(finish))
+        .route("/v1/login/saml/{tenant}/metadata", audited("none", get(metadata)))
+        .route("/v1/login/saml/{tenant}/acs", audited("none", post(acs)))
+        .route(
+            "/v1/login/saml/{tenant}/finish",
+            audited("sometimes: sign_in | link_sso | refuse_sso", post(finish)),
+        )
         .with_state(state)
 }
 

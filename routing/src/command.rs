@@ -29,6 +29,7 @@ pub use self::redaction::{RedactedKind, Redaction};
 pub use self::timer::{Due, Timer};
 pub use self::transaction::Transaction;
 pub use crate::payload::{Author, Body, Principal, Schedule, ScheduleUntil, Value};
+pub use crate::trust::STAFF_ATTRIBUTES;
 
 mod email;
 pub mod factor;
@@ -65,8 +66,6 @@ pub const TRANSACTIONS_VERSION: u16 = 2;
 
 /// The name prefix of conversation attributes that come from the customer's signed token instead of from the request.
 pub const TOKEN_ATTRIBUTES: &str = "token.";
-/// The name prefix of conversation attributes that customers can neither see nor set.
-pub const STAFF_ATTRIBUTES: &str = "staff.";
 
 /// A command together with its tenant and idempotency key, as stored in the replicated log.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -1003,6 +1003,7 @@ impl ConversationView {
             team: self.team.as_deref(),
             tags: Some(&self.features.tags),
             attributes: Some(&self.attributes),
+            trust: Some(&self.features.automated_attributes),
             rating: self.rating,
             sla: self.sla.as_ref().and_then(|sla| sla.condition_value()),
             ..crate::conditions::Facts::default()

@@ -90,5 +90,6 @@ pub mod settings;
 pub mod simulation;
 pub mod sla;
 pub mod state;
+pub mod trust;
 pub mod util;
 pub mod view;

@@ -53,6 +53,7 @@ play.en = "goodbye"
 url = "'SHOP/pay?card=' + sensitive.card"
 body = "{'account': attributes.account, 'card': sensitive.card}"
 set = { tier = "answer.tier", echo = "answer.card", number = "answer.number" }
+vouch = true
 [[flow.steps]]
 handoff = {}
 [[flow.steps]]
@@ -380,6 +381,7 @@ def test_sensitive_digits(stack):
     call = stack.queued(HANA)
     assert json.loads(stack.services.received(f"/pay?card={CARD}")[0][1]) == {"account": ACCOUNT, "card": CARD}
     assert stack.queue_of(call) == "sales", f"a routing rule reads the result of the lookup: {call}"
+    assert call["attribute_verification"]["staff.tier"]["verified"], "the flow vouches for the result"
     assert [call["attributes"].get(name) for name in ("account", "card", "staff.echo", "staff.number")] == [
         ACCOUNT,
         None,

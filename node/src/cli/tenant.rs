@@ -19,7 +19,7 @@ use serde_json::{Value, json};
 use super::admin::{Admin, AdminArgs, KeyArg, read};
 use super::{CliError, block_on, counted, print_json, print_line, read_file, sharding, tenant_lifecycle};
 use policy::diff::Change;
-use policy::lint::{FindingBody, Severity, lint, lint_channels};
+use policy::lint::{FindingBody, Severity, lint, lint_channels, lint_trust};
 use policy::resources::{KINDS, references};
 use policy::settings::{AgentBody, PolicyBody};
 use policy::tenant_file::{Existing, Named, Plan, TenantFile};
@@ -901,9 +901,10 @@ async fn show(tenant: Option<&str>, args: &AdminArgs) -> Result<(), CliError> {
 /// number of errors.
 pub(super) fn lint_file(file: &TenantFile, mut report: impl FnMut(FindingBody)) -> usize {
     let plan = file.standalone_plan();
-    let accounts = plan.channel_accounts();
+    let (accounts, flows) = (plan.channel_accounts(), plan.flows());
     let agents: BTreeMap<AgentId, AgentSettings> = plan.agents.into_iter().collect();
     let mut findings = lint(&plan.policy, &agents, clock::now_ms());
+    findings.extend(lint_trust(&plan.policy, &flows));
     if !agents.is_empty() {
         findings.extend(lint_channels(&plan.policy, &agents, &accounts));
     }

@@ -39,7 +39,7 @@ test.use({
       { name = "Sue Okafor", role = "supervisor" },
       { name = "Ada Novak", role = "administrator" },
     ]
-    rule = [{ name = "labels", when = "trusted.language == 'ja' && attributes.intent == 'billing'", queues = ["front"] }]
+    rule = [{ name = "labels", when = "attributes.language == 'ja' && attributes.intent == 'billing'", queues = ["front"] }]
     fallback = { queues = ["unstaffed"] }
     bot = [{ name = "robo", flow = "answers", handoff_queue = "people" }]
     widget = [{ name = "shop", origins = ["*"], articles = true }]

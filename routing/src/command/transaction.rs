@@ -8,6 +8,7 @@ use super::Command;
 use crate::ids::ConversationId;
 use crate::platform::feature_history::{FeatureEntry, FeatureEvent};
 use crate::platform::records::{RecordPart, RecordWrite};
+use crate::trust::Trust;
 
 /// Changes that take effect together or not at all. Every part is optional.
 ///
@@ -20,6 +21,8 @@ use crate::platform::records::{RecordPart, RecordWrite};
 pub struct Transaction {
     /// A command for which [`Command::is_transactional`] holds.
     pub command: Option<Command>,
+    /// The trust in `staff.` attributes of the conversation of `command`, by stored name. Other names are ignored.
+    pub trust: BTreeMap<String, Trust>,
     /// The records to check, store and delete.
     pub records: RecordWrite,
     /// The entries to append, at most [`crate::limits::TRANSACTION_ITEMS_MAX`].
@@ -48,6 +51,7 @@ impl Transaction {
     pub(crate) fn parts_without(&self, conversation: ConversationId) -> Self {
         let mut rest = Self {
             command: None,
+            trust: BTreeMap::new(),
             ..self.clone()
         };
         let is_dropped = |part: &mut RecordPart| part.value.conversation == Some(conversation);

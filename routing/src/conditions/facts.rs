@@ -12,6 +12,7 @@ use crate::helpdesk::ConversationStatus;
 use crate::ids::{AgentId, Channel, CustomerId, IdBuffer, QueueId};
 use crate::limits::ATTRIBUTE_KEY_MAX_BYTES;
 use crate::payload::Value;
+use crate::trust::{AttributeTrust, Trust};
 
 /// The conversation attribute that holds the ID of the company that the customer belonged to at the start.
 pub const COMPANY: &str = "staff.contact_company";
@@ -40,6 +41,8 @@ pub struct Facts<'a> {
     pub tags: Option<&'a BTreeSet<String>>,
     /// The attributes under their stored names. They include the subject, the company and the custom fields.
     pub attributes: Option<&'a BTreeMap<String, Value>>,
+    /// The trust in `attributes`. Without it, [`Field::Trusted`] finds only the attributes of a token.
+    pub trust: Option<&'a AttributeTrust>,
     /// See [`Field::Message`].
     pub message: Option<&'a str>,
     /// See [`Field::Rating`].
@@ -113,10 +116,18 @@ impl<'a> Facts<'a> {
             Field::Sla => self.sla.map(Fact::Id),
             Field::Custom(name) => self.attribute(&[crate::helpdesk::FIELD_ATTRIBUTES], name),
             Field::Attribute(name) => self.attribute(&ORIGINS, name),
-            Field::Trusted(name) => self.attribute(&ORIGINS[..2], name),
+            Field::Trusted(name) if self.trusts_staff_attribute(name) => self.attribute(&ORIGINS[..2], name),
+            Field::Trusted(name) => self.attribute(&ORIGINS[1..2], name),
             Field::Event(path) => return self.event.is_some_and(|event| any_at(event, path, &mut test)),
         };
         fact.is_some_and(test)
+    }
+
+    fn trusts_staff_attribute(&self, name: &str) -> bool {
+        let is_excluded = |(stored, trust): (&str, Trust)| {
+            trust == Trust::Unverified && stored.strip_prefix(ORIGINS[0]) == Some(name)
+        };
+        self.trust.is_some_and(|all| !all.iter().any(is_excluded))
     }
 
     /// Returns the attribute `name` under the first of `prefixes` that has it.

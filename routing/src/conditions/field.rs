@@ -42,7 +42,7 @@ pub enum Field {
     Custom(String),
     /// `attribute.NAME`: an attribute set by staff, a signed token or the customer, in that order of precedence.
     Attribute(String),
-    /// `trusted.NAME`: an attribute set by staff or a signed token.
+    /// `trusted.NAME`: an attribute from staff or a signed token that does not derive from a customer's input.
     Trusted(String),
     /// `event.PATH`: a value in a custom event, such as `event.data.total`. In an array, every element is tested.
     Event(String),

@@ -29,6 +29,7 @@ fn operators_test_each_kind_of_field() {
     let event = json!({"data": {"total": 99.9, "price": "10.50", "items": [{"sku": "a"}, {"sku": "b"}], "note": null}});
     let facts = Facts {
         attributes: Some(&attributes),
+        trust: Some(&Default::default()),
         tags: Some(&tags),
         customer: Some(&customer),
         queue: Some(QueueId(1)),

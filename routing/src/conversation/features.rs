@@ -13,6 +13,7 @@ use utoipa::ToSchema;
 
 use crate::conversation::channels::ChannelAddress;
 use crate::ids::{AgentId, CustomerId, Seq};
+use crate::trust::AttributeTrust;
 
 /// A conversation's data for optional features, such as tags, mentions and a bot's progress. It is hidden from
 /// customers.
@@ -31,8 +32,8 @@ pub struct FeatureState {
     /// The customer's browsers and devices, oldest first. At most [`crate::limits::PUSH_SUBSCRIPTIONS_MAX`]. They are
     /// never sent to clients.
     pub push_subscriptions: Vec<PushSubscription>,
-    /// The names of the `staff.` attributes that a bot or an LLM set last. Their values may be the customer's own words.
-    pub automated_attributes: BTreeSet<String>,
+    /// The trust in the `staff.` attributes. Automation may have filled them with the customer's own words.
+    pub automated_attributes: AttributeTrust,
 }
 
 impl FeatureState {
@@ -42,8 +43,14 @@ impl FeatureState {
         let external = self.external_participants.iter();
         let external = external.map(|one| one.name.len() + one.reach.address.len() + one.customer.0.len());
         let push = self.push_subscriptions.iter().map(|push| push.address.len());
-        let names = self.tags.iter().chain(&self.automated_attributes);
-        names.map(String::len).chain(external).chain(push).sum()
+        let automated = self.automated_attributes.iter().map(|(name, _)| name.len());
+        self.tags
+            .iter()
+            .map(String::len)
+            .chain(automated)
+            .chain(external)
+            .chain(push)
+            .sum()
     }
 }
 
@@ -58,7 +65,7 @@ static EMPTY: FeatureState = FeatureState {
     external_participants: Vec::new(),
     bot: None,
     push_subscriptions: Vec::new(),
-    automated_attributes: BTreeSet::new(),
+    automated_attributes: AttributeTrust::new(),
 };
 
 impl Features {

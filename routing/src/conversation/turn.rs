@@ -27,6 +27,8 @@ pub const CHURN_RISK: &str = "staff.churn_risk";
 /// The attributes that a node may add when it classifies a new conversation. Idempotency checks ignore them, because a
 /// retry may produce different values.
 pub const LABELS: [&str; 6] = [INTENT, SENTIMENT, LANGUAGE, LABELED, RAISED, CHURN_RISK];
+/// The labels that a node infers from what the customer wrote, which are therefore unverified.
+pub const INFERRED_LABELS: [&str; 3] = [INTENT, SENTIMENT, LANGUAGE];
 /// The maximum number of messages that a bot can send in one turn.
 pub const MESSAGES_MAX: usize = 16;
 
@@ -38,7 +40,8 @@ pub struct Turn {
     /// The sequence number of the transcript entry that the turn responds to. If it is no longer the last entry, the
     /// turn is rejected with `stale_version`. `None` skips the check.
     pub after: Option<Seq>,
-    /// The attributes to set, even if the conversation is closed. A value of `None` removes the attribute.
+    /// The attributes to set, even if the conversation is closed. A value of `None` removes the attribute. They are
+    /// unverified, unless [`crate::command::Transaction::trust`] states otherwise.
     pub attributes: BTreeMap<String, Option<Value>>,
     /// The tags to add, even if the conversation is closed.
     pub tags: BTreeSet<String>,

@@ -34,7 +34,7 @@ pub enum VerificationSource {
     ReplyTo,
     /// Unverified: the caller ID of a phone call.
     CallerId,
-    /// Unverified: a bot or an LLM, which may repeat what the customer wrote.
+    /// Unverified: a bot, a rule, an LLM or an import, which may repeat what the customer wrote.
     Automation,
 }
 

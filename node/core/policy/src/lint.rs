@@ -15,6 +15,7 @@ mod queues;
 mod rules;
 mod slas;
 mod starvation;
+mod trust;
 mod unroutable;
 
 use std::collections::BTreeMap;
@@ -27,6 +28,7 @@ use serde::Serialize;
 use utoipa::ToSchema;
 
 pub use channels::{Account, lint_channels};
+pub use trust::lint_trust;
 pub use unroutable::{RoutingSetup, find_unroutable, reduces_eligibility};
 
 use crate::tenant_file::LineIndex;

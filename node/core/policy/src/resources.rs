@@ -236,6 +236,10 @@ pub fn id_of<T: Resource>(name: &str) -> ResourceId {
 /// Returns the log version that a change needs because of a field that older releases refuse to read, if it sets one.
 /// The fields that the state machine interprets are gated by `Command::since` instead.
 pub fn required_log_version(change: &ResourceChange) -> Option<u16> {
+    if change.resource.kind == Flow::KIND {
+        let flow: Flow = serde_json::from_str(&change.content.as_ref()?.body).ok()?;
+        return flow.vouches().then_some(routing::trust::TRUST_SINCE);
+    }
     if change.resource.kind != ChannelAccount::KIND {
         return None;
     }

@@ -31,6 +31,7 @@ use routing::conditions::Facts;
 use routing::ids::{Channel, ConversationId, CustomerId, QueueId};
 use routing::limits::{ADMISSION_QUEUES_MAX, PRIORITY_DEFAULT, REQUIREMENTS_MAX};
 use routing::settings::{Classification, Policy, Preference, Requirement, Rule};
+use routing::trust::AttributeTrust;
 use routing::util::random::SplitMix64;
 
 use protocol::attribute::float;
@@ -48,6 +49,8 @@ const PROGRAM_CACHE_CAPACITY: u64 = 4_096;
 pub struct RuleContext<'a> {
     /// The conversation's attributes.
     pub attributes: &'a BTreeMap<String, Value>,
+    /// The trust in `attributes`, which decides the ones that are also in `trusted`.
+    pub trust: &'a AttributeTrust,
     /// The conversation's tags. Rules see each as the trusted attribute `tag.NAME`.
     pub tags: &'a BTreeSet<String>,
     /// The conversation's channel, which rules see as the string `channel`.
@@ -137,6 +140,21 @@ pub fn fallback(
     explicit.cloned().or_else(only)
 }
 
+/// Returns whether the text of a CEL expression names the attribute `name` of the variable `trusted`. It serves warnings,
+/// and misses a name that is computed.
+pub(crate) fn reads_trusted(source: &str, name: &str) -> bool {
+    let continues = |rest: &str| rest.starts_with(|c: char| c.is_alphanumeric() || c == '_');
+    let spellings = [
+        format!("trusted.{name}"),
+        format!("trusted['{name}']"),
+        format!("trusted[\"{name}\"]"),
+        format!("'{name}' in trusted"),
+    ];
+    spellings
+        .iter()
+        .any(|spelling| source.split(spelling.as_str()).skip(1).any(|rest| !continues(rest)))
+}
+
 /// Returns a policy's classification for conversations that match no rule. See [`fallback`].
 pub fn fallback_of(policy: &Policy) -> Option<Classification> {
     fallback(&policy.rules, policy.fallback.as_ref(), policy.queues.keys().copied())
@@ -167,6 +185,7 @@ impl Classifier {
             customer: Some(situation.customer),
             tags: Some(situation.tags),
             attributes: Some(situation.attributes),
+            trust: Some(situation.trust),
             message: situation.message,
             ..Facts::default()
         };
@@ -225,7 +244,7 @@ impl Classifier {
 /// Returns a context with the variables for which `is_used` holds. Each variable is a copy of its data.
 fn rule_context<'v>(situation: RuleContext<'_>, is_used: impl Fn(&str) -> bool) -> Context<'static, 'v> {
     let mut context = empty_context();
-    let (attributes, trusted) = for_rules(situation.attributes);
+    let (attributes, trusted) = for_rules(situation.attributes, situation.trust);
     for (name, values) in [("attributes", attributes), ("trusted", trusted)] {
         if !is_used(name) {
             continue;

@@ -621,6 +621,9 @@ pub struct Conversation {
     /// Whether each attribute is verified, and by what, under the same names as in `attributes`. Visible only to staff.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub attribute_verification: BTreeMap<String, Verification>,
+    /// Whether each of `fields` is verified, and by what. Visible only to staff.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub field_verification: BTreeMap<String, Verification>,
     /// The conversation's tags. Visible only to staff.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub tags: Vec<String>,
@@ -806,6 +809,13 @@ impl Conversation {
             attributes: without_fields(attributes_out(&view.attributes)),
             attribute_verification: match staff {
                 true => without_fields(verification_of(&view.attributes, &view.features.automated_attributes)),
+                false => BTreeMap::new(),
+            },
+            field_verification: match staff && view.fields().next().is_some() {
+                true => verification_of(&view.attributes, &view.features.automated_attributes)
+                    .into_iter()
+                    .filter_map(|(name, one)| Some((name.strip_prefix(FIELD_ATTRIBUTES)?.to_owned(), one)))
+                    .collect(),
                 false => BTreeMap::new(),
             },
             tags: view.features.tags.iter().cloned().collect(),

@@ -653,7 +653,10 @@ fn unreadable(_: Problem) -> SendResult {
 
 /// Returns a text attribute that staff or a signed token set.
 fn verified_word(view: &ConversationView, name: &str) -> Option<String> {
-    match for_rules(&view.attributes).1.get(name) {
+    match for_rules(&view.attributes, &view.features.automated_attributes)
+        .1
+        .get(name)
+    {
         Some(Value::Text(text)) => Some(text.clone()),
         _ => None,
     }

@@ -15,7 +15,7 @@ use engine::{AppState, query};
 use futures::future::BoxFuture;
 use policy::resources::{ChannelAccount, Resource};
 use protocol::access::Identity;
-use protocol::attribute::origin::for_rules;
+use protocol::attribute::origin::unprefixed;
 use protocol::frames::web_chat;
 use protocol::messaging::FilledTemplate;
 use routing::command::{Command, Value};
@@ -175,7 +175,7 @@ impl ChannelDrivers for RegisteredDrivers {
                 let detail = "this address belongs to another customer: start the conversation for that customer, or merge the two";
                 return Err(Problem::new(StatusCode::CONFLICT, "address_in_use", detail).at("/to/address"));
             }
-            let subject = for_rules(&start.attributes).0.get(SUBJECT).copied().cloned();
+            let subject = unprefixed(&start.attributes).get(SUBJECT).copied().cloned();
             if let Some(subject) = subject.filter(|_| capabilities.threaded) {
                 start.attributes.insert(SUBJECT.to_owned(), subject);
             }
@@ -303,7 +303,7 @@ pub(crate) fn known_address(start: &Start, kind: AddressKind, profile: Option<&P
         Some(Value::Text(text)) if !text.trim().is_empty() => Some(text.clone()),
         _ => None,
     };
-    let (attributes, _) = for_rules(&start.attributes);
+    let attributes = unprefixed(&start.attributes);
     if let Some(address) = field.and_then(|field| text(attributes.get(field).copied())) {
         return Ok(address);
     }

@@ -134,7 +134,7 @@ pub(crate) async fn customer(
         AttributeValue::Bool(truth) => json!(truth),
         AttributeValue::Decimal(decimal) => json!(decimal.to_string()),
     };
-    let (attributes, trusted) = for_rules(&view.attributes);
+    let (attributes, trusted) = for_rules(&view.attributes, &Default::default());
     let fields: BTreeMap<_, _> = found.iter().flat_map(|known| &known.fields).collect();
     let addresses_where = |is_verified: bool| {
         let all = found.iter().flat_map(|known| known.reply_addresses());
@@ -176,7 +176,9 @@ pub(crate) async fn customer(
     let is_claimed = view.customer.is_unverified() || (view.customer.is_visitor() && is_linked);
     // A bot that asks for an address stores whatever the customer answers.
     let automated = &view.features.automated_attributes;
-    let is_repeated = automated.contains("staff.email") || automated.contains("staff.phone");
+    let is_repeated = automated
+        .iter()
+        .any(|(name, _)| matches!(name, "staff.email" | "staff.phone"));
     let is_unverified_field = ["email", "phone"].into_iter().any(|name| {
         let source = found.as_ref().and_then(|known| known.field_sources.get(name));
         !trusted.contains_key(name) && source.is_some_and(|source| !source.is_verified())

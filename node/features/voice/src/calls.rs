@@ -361,15 +361,15 @@ impl AuthenticatedLine {
             .attributes
             .insert(crate::bridges::OWNER.to_owned(), Value::Text(report.bridge.clone()));
         start.attributes.extend(caller_id::attributes(report, &self.settings));
-        start.attributes.extend(ivr::attributes(report));
+        ivr::add_attributes(report, &mut start);
         Ok(start)
     }
 
     async fn begin(&self, report: &CallReport) -> Result<ConversationId, Problem> {
         let (identity, mut start) = (self.identity(&report.call), self.new_call(report).await?);
         let classification = self.route(report, &mut start).await?;
-        let (key, owner) = (Some(identity.key(0, 1)), (start.conversation, report.bridge.as_str()));
-        let command = ownership::with_owner(&self.state, self.tenant, owner, start.command(classification)).await?;
+        let (key, owner) = (Some(identity.key(0, 1)), report.bridge.as_str());
+        let command = self.start_command(start, classification, Some(owner)).await?;
         let receipt = self.state.backend.command(self.tenant, key, command).await?;
         receipt.conversation.ok_or_else(Problem::internal)
     }

@@ -203,6 +203,7 @@ fn classification(
     let situation = RuleContext {
         message: None,
         attributes: &of.attributes,
+        trust: &Default::default(),
         tags: &of.tags,
         channel: &of.channel,
         customer: &customer,

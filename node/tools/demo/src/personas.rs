@@ -178,6 +178,7 @@ mod tests {
             let situation = policy::rules::RuleContext {
                 message: None,
                 attributes: &Default::default(),
+                trust: &Default::default(),
                 tags: &Default::default(),
                 channel: &protocol::frames::web_chat(),
                 customer: &routing::ids::CustomerId(customer.to_owned()),

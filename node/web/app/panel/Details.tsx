@@ -1,6 +1,7 @@
 import type { Conversation, ConversationUpdate } from "@kaiwa/sdk";
 import { CircleDashed, Layers, Plus, TagIcon, UsersRound } from "lucide-react";
 import { useState } from "react";
+import { VerificationMark } from "@/contacts/VerificationMark";
 import { accessTo } from "@/conversation/access";
 import { applyUpdate } from "@/conversation/operations";
 import { AssigneePicker, TagPicker } from "@/conversation/pickers";
@@ -177,7 +178,15 @@ export function Details({ conversation }: { conversation: Conversation }) {
           </div>
         </Property>
         {fields.map(({ name, resource }) => (
-          <Property key={name} label={<span title={resource.description}>{humanize(name)}</span>}>
+          <Property
+            key={name}
+            label={
+              <>
+                <span title={resource.description}>{humanize(name)}</span>
+                <VerificationMark compact warningOnly verification={conversation.field_verification?.[name]} />
+              </>
+            }
+          >
             <CustomField
               label={humanize(name)}
               field={resource}

@@ -16,6 +16,7 @@ use crate::settings::AbsentAssignee;
 use crate::state::draft::Draft;
 use crate::state::rows::conversation::{Alarm, Stage};
 use crate::state::validate;
+use crate::trust::{TRUST_SINCE, Trust};
 
 pub(crate) fn message(
     d: &mut Draft<'_>,
@@ -310,13 +311,14 @@ pub(crate) fn attributes(
     Ok(d.receipt_for(id))
 }
 
-/// The origin of a change to a conversation's attributes, which determines the size limits that apply.
+/// The origin of a change to a conversation's attributes, which determines their trust and the size limits that apply.
 #[derive(Clone, Copy)]
 pub(crate) enum AttributeSource {
     /// The change comes from a client or an inbound message. The size limits for customer-supplied attributes apply,
     /// except to attributes whose names mark them as staff-only.
     Client,
-    /// A bot or an LLM. The size limits for customer-supplied attributes do not apply.
+    /// A bot, a rule or an LLM. The values are unverified, unless a transaction states otherwise. The size limits for
+    /// customer-supplied attributes do not apply.
     Automation,
 }
 
@@ -341,24 +343,26 @@ pub(crate) fn update_attributes(
     if attributes != *d.conversation(id)?.attributes {
         d.conversation_mut(id)?.attributes = Arc::new(attributes);
     }
-    record_source(d, id, changes, source)
+    let trust = match source {
+        AttributeSource::Client => Trust::Verified,
+        AttributeSource::Automation if d.version >= TRUST_SINCE => Trust::Unverified,
+        AttributeSource::Automation => Trust::Unstated,
+    };
+    record_trust(d, id, changes.keys().map(|name| (name.as_str(), trust)))
 }
 
-/// Records which `staff.` attributes were last set by automation, because those are not verified.
-fn record_source(
+/// Records the trust in `staff.` attributes by their stored names. An attribute that does not exist loses its record.
+pub(crate) fn record_trust<'a>(
     d: &mut Draft<'_>,
     id: ConversationId,
-    changes: &BTreeMap<String, Option<Value>>,
-    source: AttributeSource,
+    stated: impl Iterator<Item = (&'a str, Trust)>,
 ) -> Result<(), Rejection> {
-    let before: &crate::conversation::features::FeatureState = d.conversation(id)?.features();
+    let row = d.conversation(id)?;
+    let before: &crate::conversation::features::FeatureState = row.features();
     let mut names = before.automated_attributes.clone();
-    for (name, value) in changes {
-        let is_automated = matches!(source, AttributeSource::Automation) && value.is_some();
-        match is_automated && name.starts_with(crate::command::STAFF_ATTRIBUTES) {
-            true => _ = names.insert(name.clone()),
-            false => _ = names.remove(name),
-        }
+    for (name, trust) in stated {
+        let exists = row.attributes.contains_key(name);
+        names.set(name, if exists { trust } else { Trust::Verified });
     }
     if names != before.automated_attributes {
         let mut state = before.clone();

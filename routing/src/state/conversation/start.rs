@@ -8,7 +8,9 @@ use thin_vec::ThinVec;
 use super::admission::{self, Admission};
 use super::{close, deferred_admission, escalate, message, offer, participants, relax, response, resume, snooze};
 use crate::command::{Author, Body, Principal, Schedule, ScheduleUntil, Value};
+use crate::conditions::{COMPANY, SENDER};
 use crate::conversation::channels::{ChannelAddress, IVR_OUTCOME};
+use crate::conversation::turn::{INFERRED_LABELS, LABELED};
 use crate::event::{AgentItemKind, CloseOutcome, EntryKind, Event, OfferOutcome, Phase, Receipt, UnassignReason};
 use crate::ids::{AgentId, Channel, ConversationId, CustomerId, Epoch, QueueId};
 use crate::limits;
@@ -22,6 +24,7 @@ use crate::state::rows::agent::Agent;
 use crate::state::rows::conversation::{Alarm, Conversation, RoutingRequirements, STILL_CONNECTED, Stage, Tracking};
 use crate::state::rows::sparse_box::SparseBox;
 use crate::state::validate;
+use crate::trust::{TRUST_SINCE, Trust};
 use crate::util::known_bugs;
 use crate::view::Presence;
 
@@ -76,6 +79,20 @@ pub(crate) fn start(d: &mut Draft<'_>, who: NewConversation<'_>, message: Option
         }
         _ => begin(d, who, message),
     }
+}
+
+/// Marks the attributes that a node inferred from the customer's first message as unverified.
+fn distrust_inferred(d: &mut Draft<'_>, who: &NewConversation<'_>) -> Result<(), Rejection> {
+    if d.version < TRUST_SINCE {
+        return Ok(());
+    }
+    // Staff can supply labels too. A model leaves a record of its work.
+    let is_labeled = matches!(d.by(), None | Some(Principal::Customer(_))) || who.attributes.contains_key(LABELED);
+    let labels = INFERRED_LABELS.into_iter().filter(|_| is_labeled);
+    let names = labels
+        .chain([SENDER])
+        .chain(who.customer.is_unverified().then_some(COMPANY));
+    message::record_trust(d, who.id, names.map(|name| (name, Trust::Unverified)))
 }
 
 /// Creates the closed conversation of a phone call that ended in the IVR.
@@ -151,6 +168,7 @@ pub(crate) fn begin(d: &mut Draft<'_>, who: NewConversation<'_>, message: Option
     let is_outbound =
         who.recipient.is_some() || (row.is_outbound_call() && matches!(d.by(), Some(Principal::Agent(_))));
     d.put_conversation(row);
+    distrust_inferred(d, &who)?;
     if is_outbound {
         response::apply(d, id, (Effect::None, Action::OutboundStart), None)?;
     }

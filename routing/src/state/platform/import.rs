@@ -10,6 +10,7 @@ use crate::command::{
 };
 use crate::conversation::features::FeatureState;
 use crate::event::{AgentItemKind, CloseOutcome, Entry, EntryKind, Event, Receipt};
+use crate::helpdesk::FIELD_ATTRIBUTES;
 use crate::ids::{CustomerId, Epoch, Millis, Seq};
 use crate::limits;
 use crate::platform::contacts::{ContactUpdate, ContactUpdateRecord, Feedback, FeedbackKind};
@@ -23,6 +24,7 @@ use crate::state::draft::Draft;
 use crate::state::rows::conversation::{Conversation, Stage};
 use crate::state::rows::tenant::Tenant;
 use crate::state::{report, validate};
+use crate::trust::{TRUST_SINCE, Trust};
 
 impl Tenant {
     /// Returns the number of [`Import`] batches that have been applied.
@@ -274,7 +276,18 @@ fn past_row(d: &mut Draft<'_>, transcript: &Transcript<'_>, summary: &ImportSumm
         // The outbox regards a tracked message as delivered unless it lists it.
         row.update_delivery(|delivery| (delivery.reach, delivery.outbox.tracked_from) = (Some(reach.clone()), Some(1)));
     }
-    row.extras_mut().features = tagged(summary).into();
+    let mut imported = tagged(summary);
+    if d.version >= TRUST_SINCE {
+        // Other help desks let customers fill in fields, and do not record who did.
+        for name in summary
+            .attributes
+            .keys()
+            .filter(|name| name.starts_with(FIELD_ATTRIBUTES))
+        {
+            imported.automated_attributes.set(name, Trust::Unverified);
+        }
+    }
+    row.extras_mut().features = imported.into();
     row
 }
 

@@ -23,6 +23,7 @@ use crate::state::conversation::{eviction, merge, message, reopening};
 use crate::state::draft::Draft;
 use crate::state::rows::conversation::{Conversation, NO_ENTRY};
 use crate::state::validate;
+use crate::trust::Trust;
 
 /// An inbound message from a channel provider.
 pub(crate) struct Received<'a> {
@@ -567,7 +568,7 @@ fn is_from_customer(row: &Conversation, customer: &CustomerId, inbound: &Receive
     let owner = inbound.claim.and_then(|claim| claim.owner.as_ref());
     let is_verified_as = |prefix: &str| {
         let name = format!("{prefix}{EMAIL}");
-        holds_address(row, &name, inbound) && !row.features().automated_attributes.contains(&name)
+        holds_address(row, &name, inbound) && row.features().automated_attributes.of(&name) == Trust::Verified
     };
     *row.customer == *customer
         || owner == Some(&*row.customer)

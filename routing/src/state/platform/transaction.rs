@@ -7,6 +7,7 @@ use crate::command::{Command, Transaction};
 use crate::event::{EntryKind, Event, Receipt};
 use crate::limits::{BODY_MAX_BYTES, TRANSACTION_ITEMS_MAX};
 use crate::rejection::Rejection;
+use crate::state::conversation::message;
 use crate::state::draft::Draft;
 use crate::state::validate;
 
@@ -34,6 +35,10 @@ pub(crate) fn apply(
     let unused = transaction.new_conversation().filter(|id| Some(*id) != used);
     let reduced = unused.map(|id| transaction.parts_without(id));
     let transaction = reduced.as_ref().unwrap_or(transaction);
+    if let Some(id) = used.filter(|_| !transaction.trust.is_empty()) {
+        let stated = transaction.trust.iter().map(|(name, trust)| (name.as_str(), *trust));
+        message::record_trust(d, id, stated)?;
+    }
     let write = &transaction.records;
     let mut receipt = match write.parts.is_empty() && write.changes.is_empty() && write.feedback.is_empty() {
         true => d.receipt(),

@@ -9,7 +9,7 @@ use engine::http::caller::Administrator;
 use engine::http::input::{JsonBody, PathParams, QueryParams, if_match};
 use engine::http::tenant_routes::for_tenant;
 use engine::service::cpu_slots::lint;
-use engine::service::reads::{channel_findings, routing_config};
+use engine::service::reads::{channel_findings, routing_config, trust_findings};
 use engine::service::references;
 use engine::service::request_key::RequestKey;
 use engine::{AppState, Reply, routes};
@@ -109,7 +109,7 @@ pub struct PolicyDiffParams {
     pub since: Option<u64>,
 }
 
-/// Lints `policy` and checks it against the tenant's channel accounts. Returns the findings of both checks.
+/// Lints `policy` and checks it against the tenant's channel accounts and flows. Returns all findings.
 async fn all_findings(
     state: &AppState,
     tenant: TenantId,
@@ -118,6 +118,7 @@ async fn all_findings(
 ) -> Result<Vec<Finding>, Problem> {
     let mut findings = lint(tenant, policy, agents, now_ms()).await?;
     findings.extend(channel_findings(state, tenant, policy, agents).await?);
+    findings.extend(trust_findings(state, tenant, policy).await?);
     Ok(findings)
 }
 

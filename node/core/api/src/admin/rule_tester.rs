@@ -123,6 +123,7 @@ pub async fn test_rules(
     let situation = RuleContext {
         message: request.message.as_deref(),
         attributes: &attributes,
+        trust: &Default::default(),
         tags: &request.tags,
         channel: &request.channel,
         customer: &customer,

@@ -1,6 +1,6 @@
 //! Derives a conversation's facts for reports. Its results are those that the state recorded and counted in the KPIs.
 
-use protocol::attribute::origin::for_rules;
+use protocol::attribute::origin::unprefixed;
 use protocol::attribute::reserved::{HANDOFF_REASON, HUMAN_REQUESTED, UNANSWERED, UNHELPFUL_ARTICLE};
 use routing::command::{Author, Value};
 use routing::event::{ConversationView, Entry, EntryKind, Phase, UnassignReason};
@@ -218,7 +218,7 @@ impl FactsBuilder {
         })?;
         let feedback = replica.combined_feedback(view.conversation)?;
         let results = self.results(&summary.results, view, agent, &feedback);
-        let (attributes, _) = for_rules(&view.attributes);
+        let attributes = unprefixed(&view.attributes);
         let tags: Vec<String> = view.features.tags.iter().cloned().collect();
         let topic: Option<String> = match attributes.get(TOPIC) {
             Some(Value::Text(topic)) => Some(topic.chars().take(TOPIC_CHARS).collect()),

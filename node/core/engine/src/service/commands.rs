@@ -21,6 +21,7 @@ use routing::ids::{Channel, ConversationId, CustomerId, Epoch, TenantId};
 use routing::limits::CUSTOMER_MAX_BYTES;
 use routing::rejection::Rejection;
 use routing::settings::Classification;
+use routing::trust::{AttributeTrust, Trust};
 use runtime::clock;
 use runtime::error::EngineError;
 
@@ -55,6 +56,9 @@ pub struct Start {
     pub channel: Channel,
     /// The conversation's initial attributes, which routing rules can test.
     pub attributes: std::collections::BTreeMap<String, routing::command::Value>,
+    /// The trust in `attributes`, for the routing rules. The state derives the same for the labels, the sender and the
+    /// company. Anything else is stored only by [`super::records::Transaction::state_trust`].
+    pub trust: AttributeTrust,
     /// The conversation's initial tags.
     pub tags: std::collections::BTreeSet<String>,
     /// The conversation's first message, if any.
@@ -96,6 +100,7 @@ impl Start {
             customer,
             channel,
             attributes: identity.attributes(attributes_in(attributes))?,
+            trust: AttributeTrust::new(),
             tags: Default::default(),
             message: None,
             schedule,
@@ -119,6 +124,9 @@ impl Start {
     /// Records the answer to [`Self::company_query`] for conditions to test, unless staff chose a company.
     pub fn set_company(&mut self, company: Option<CustomerId>) {
         if let Some(company) = company {
+            if self.customer.is_unverified() {
+                self.trust.set(routing::conditions::COMPANY, Trust::Unverified);
+            }
             let attribute = self.attributes.entry(routing::conditions::COMPANY.to_owned());
             attribute.or_insert(routing::command::Value::Text(company.0));
         }
@@ -129,6 +137,7 @@ impl Start {
         RuleContext {
             message: self.message.as_ref().map(|message| message.text.as_str()),
             attributes: &self.attributes,
+            trust: &self.trust,
             tags: &self.tags,
             channel: &self.channel,
             customer: &self.customer,

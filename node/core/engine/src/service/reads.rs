@@ -3,8 +3,8 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use policy::lint::{Agents, Finding, lint_channels};
-use policy::resources::{ChannelAccount, OAuthClient, Resource, Secret};
+use policy::lint::{Agents, Finding, lint_channels, lint_trust};
+use policy::resources::{ChannelAccount, Flow, OAuthClient, Resource, Secret};
 use protocol::access::Identity;
 use protocol::conversation::TranscriptEntry;
 use routing::event::{ConversationView, Entry, EntryKind};
@@ -110,6 +110,19 @@ pub async fn channel_findings(
     LINTING
         .run(tenant, move || lint_channels(&policy, &agents, &accounts))
         .await
+}
+
+/// Returns the warnings about rules and SLA policies that expect an unverified attribute among the trusted ones.
+///
+/// # Errors
+/// Returns an error if the flows cannot be listed.
+pub async fn trust_findings(state: &AppState, tenant: TenantId, policy: &Policy) -> Result<Vec<Finding>, Problem> {
+    let resources = list_resources(&*state.backend, tenant, Flow::KIND).await?;
+    let flows: Vec<(String, Flow)> = (resources.into_iter())
+        .filter_map(|one| Some((one.resource.name, serde_json::from_str(one.body.as_deref()?).ok()?)))
+        .collect();
+    let policy = policy.clone();
+    LINTING.run(tenant, move || lint_trust(&policy, &flows)).await
 }
 
 /// Returns a page of transcript entries, starting after `after` and omitting entries that the caller may not see. Also

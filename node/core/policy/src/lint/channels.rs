@@ -26,6 +26,7 @@ pub fn lint_channels(policy: &Policy, agents: &Agents, accounts: &[Account]) -> 
         let situation = RuleContext {
             message: None,
             attributes: &BTreeMap::new(),
+            trust: &Default::default(),
             tags: &Default::default(),
             channel: &channel,
             customer: &CustomerId(String::new()),

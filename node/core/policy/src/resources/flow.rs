@@ -1,3 +1,4 @@
+mod trust;
 mod validation;
 mod voice;
 
@@ -47,9 +48,12 @@ pub struct FlowStep {
     #[schema(max_length = 2048, example = "!open")]
     pub when: Option<String>,
     /// The conversation attributes to set, as a map from attribute name to CEL expression. They are visible only to
-    /// staff.
+    /// staff. A value is unverified if its expression reads `attributes`, `text` or `greets`.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub set: BTreeMap<String, String>,
+    /// Whether the values in `set` are verified whatever they read, because an earlier step has checked them.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub vouch: bool,
     /// The message or question to send, by language code.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub say: BTreeMap<String, String>,
@@ -241,9 +245,14 @@ pub struct FlowHttpRequest {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub oauth: Option<OAuthClient>,
     /// The conversation attributes to set from the response, as a map from attribute name to expression. They are
-    /// visible only to staff. The expressions can use `answer` (the response) but not `secrets`.
+    /// visible only to staff. The expressions can use `answer` (the response) but not `secrets`. The response is
+    /// unverified if the request reads `attributes`, `text`, `greets` or `sensitive`.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub set: BTreeMap<String, String>,
+    /// Whether the values in `set` are verified whatever they read, because the request succeeds only after a check such
+    /// as that of a PIN.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub vouch: bool,
     /// The name of the step to run if the request fails. If omitted, the conversation is handed off to human agents.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub on_failure: Option<String>,

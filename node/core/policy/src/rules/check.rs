@@ -175,6 +175,7 @@ pub(crate) fn check_expression(when: &str) -> Result<(), RuleError> {
     let situation = RuleContext {
         message: None,
         attributes: &attributes,
+        trust: &Default::default(),
         tags: &Default::default(),
         channel: &channel,
         customer: &customer,

@@ -49,6 +49,7 @@ fn classify(
     let situation = RuleContext {
         message: None,
         attributes: &attributes,
+        trust: &Default::default(),
         tags: &Default::default(),
         channel: &channel,
         customer: &customer,

@@ -12,7 +12,7 @@ use routing::settings::{
 use serde_json::Value;
 
 use super::TenantFile;
-use crate::resources::{self, ChannelAccount, Resource};
+use crate::resources::{self, ChannelAccount, Flow, Resource};
 use crate::schema_reader::{Kind, Names};
 use protocol::login::Login;
 use protocol::token::TenantKey;
@@ -52,6 +52,14 @@ impl Plan {
     pub fn channel_accounts(&self) -> Vec<(String, ChannelAccount)> {
         let accounts = self.resources.iter().filter(|(id, _)| id.kind == ChannelAccount::KIND);
         accounts
+            .filter_map(|(id, body)| Some((id.name.clone(), serde_json::from_value(body.clone()).ok()?)))
+            .collect()
+    }
+
+    /// Returns the flows among the resources, each after its name.
+    pub fn flows(&self) -> Vec<(String, Flow)> {
+        let flows = self.resources.iter().filter(|(id, _)| id.kind == Flow::KIND);
+        flows
             .filter_map(|(id, body)| Some((id.name.clone(), serde_json::from_value(body.clone()).ok()?)))
             .collect()
     }

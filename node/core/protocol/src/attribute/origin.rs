@@ -7,16 +7,18 @@
 //! | `staff.fraud_suspected` | Agents, supervisors, administrators | Staff | Staff |
 //!
 //! Routing rules see all attributes, without prefixes, in the variable `attributes`. Staff values take precedence over
-//! token values, and token values over customer values. The variable `trusted` contains only staff and token values.
+//! token values, and token values over customer values. The variable `trusted` contains only staff and token values,
+//! and none that derives from a customer's input ([`routing::trust`]).
 //!
 //! The [`reserved`] names are further restricted.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use routing::command::{TOKEN_ATTRIBUTES as TOKEN, Value};
 use routing::conversation::channels::TELEPHONE_LINE;
 use routing::conversation::turn::LABELS;
 use routing::conversation::verification::VerificationSource;
+use routing::trust::{AttributeTrust, Trust};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -45,16 +47,16 @@ impl From<VerificationSource> for Verification {
     }
 }
 
-/// Returns the verification of each of a conversation's attributes, which follows from the prefix of its name.
-/// `automated` has the names of those that a bot or an LLM set.
-pub fn verification_of(all: &BTreeMap<String, Value>, automated: &BTreeSet<String>) -> BTreeMap<String, Verification> {
+/// Returns the verification of each of a conversation's attributes, which follows from the prefix of its name and
+/// from `trust`.
+pub fn verification_of(all: &BTreeMap<String, Value>, trust: &AttributeTrust) -> BTreeMap<String, Verification> {
     let source = |name: &str| match name {
         TELEPHONE_LINE => VerificationSource::Provider,
         // Both can derive from an email that was not authenticated.
         routing::conditions::COMPANY | routing::conditions::SENDER => VerificationSource::FromHeader,
         "phone" if all.contains_key(TELEPHONE_LINE) => VerificationSource::CallerId,
         _ if name.starts_with(TOKEN) => VerificationSource::Token,
-        _ if automated.contains(name) || LABELS.contains(&name) => VerificationSource::Automation,
+        _ if trust.of(name) != Trust::Verified || LABELS.contains(&name) => VerificationSource::Automation,
         _ if name.starts_with(STAFF) => VerificationSource::Staff,
         _ => VerificationSource::Customer,
     };
@@ -63,17 +65,13 @@ pub fn verification_of(all: &BTreeMap<String, Value>, automated: &BTreeSet<Strin
 
 /// Returns the verification of a callback number, which is that of the most trusted `phone` attribute with the same
 /// value. Without one, the number is only the customer's word.
-pub fn callback_verification(
-    callback: &str,
-    all: &BTreeMap<String, Value>,
-    automated: &BTreeSet<String>,
-) -> Verification {
+pub fn callback_verification(callback: &str, all: &BTreeMap<String, Value>, trust: &AttributeTrust) -> Verification {
     let holds_it = |name: &String| matches!(all.get(name), Some(Value::Text(number)) if number == callback);
     let name = [TOKEN, STAFF, ""]
         .map(|prefix| format!("{prefix}phone"))
         .into_iter()
         .find(holds_it);
-    let found = name.and_then(|name| verification_of(all, automated).remove(&name));
+    let found = name.and_then(|name| verification_of(all, trust).remove(&name));
     found.unwrap_or(VerificationSource::Customer.into())
 }
 
@@ -89,21 +87,35 @@ fn is_renamed(name: &str) -> bool {
 /// Builds the `attributes` and `trusted` variables for routing rules, with the `staff.` and `token.` prefixes removed
 /// from the names. A renamed claim has its own name again, as it had in 1.0.
 ///
-/// The first map contains all attributes. The second contains only those set by staff or by a signed token.
-pub fn for_rules(all: &BTreeMap<String, Value>) -> (BTreeMap<&str, &Value>, BTreeMap<&str, &Value>) {
+/// The first map contains all attributes. The second contains only those set by staff or by a signed token, except
+/// the ones that are [`Trust::Unverified`].
+pub fn for_rules<'a>(
+    all: &'a BTreeMap<String, Value>,
+    trust: &AttributeTrust,
+) -> (BTreeMap<&'a str, &'a Value>, BTreeMap<&'a str, &'a Value>) {
     let of = |begin: &'static str| {
         all.iter()
             .filter_map(move |(name, value)| Some((name.strip_prefix(begin)?, value)))
     };
     let renamed = of(reserved::RENAMED_CLAIMS).filter(|(name, _)| is_renamed(name));
     let signed = of(TOKEN).filter(|(name, _)| !name.strip_prefix(RENAMED).is_some_and(is_renamed));
-    let trusted: BTreeMap<_, _> = renamed.chain(signed).chain(of(STAFF)).collect();
+    let of_staff = all
+        .iter()
+        .filter(|(name, _)| trust.of(name) != Trust::Unverified)
+        .filter_map(|(name, value)| Some((name.strip_prefix(STAFF)?, value)));
+    let trusted: BTreeMap<_, _> = renamed.chain(signed).chain(of_staff).collect();
     let customers = all
         .iter()
         .filter(|(name, _)| !name.starts_with(TOKEN) && !name.starts_with(STAFF));
     let mut merged: BTreeMap<_, _> = customers.map(|(name, value)| (name.as_str(), value)).collect();
     merged.extend(&trusted);
+    merged.extend(of(STAFF));
     (merged, trusted)
+}
+
+/// Returns all attributes under the names that rules use, whatever their source.
+pub fn unprefixed(all: &BTreeMap<String, Value>) -> BTreeMap<&str, &Value> {
+    for_rules(all, &AttributeTrust::new()).0
 }
 
 impl From<ReservedError> for Denied {
@@ -231,10 +243,33 @@ mod tests {
         ];
         assert_eq!(stored, attributes(expected));
         let claims = BTreeMap::from_iter(claims.iter().map(|(name, value)| (name.as_str(), value)));
-        assert_eq!(for_rules(&stored), (claims.clone(), claims));
+        assert_eq!(for_rules(&stored, &AttributeTrust::new()), (claims.clone(), claims));
 
         stored.insert(reserved::RECORDING.to_owned(), Value::Number(4));
-        assert_eq!(for_rules(&stored).1["recording"], &Value::Number(4), "the owner wins");
+        assert_eq!(
+            for_rules(&stored, &AttributeTrust::new()).1["recording"],
+            &Value::Number(4),
+            "the owner wins"
+        );
+    }
+
+    #[test]
+    fn an_unverified_staff_attribute_is_not_trusted_and_hides_no_claim() {
+        let stored = attributes([
+            ("staff.plan", 1),
+            ("token.plan", 2),
+            ("staff.tier", 3),
+            ("staff.old", 4),
+        ]);
+        let mut trust = AttributeTrust::new();
+        trust.set("staff.plan", Trust::Unverified);
+        trust.set("staff.tier", Trust::Unverified);
+        trust.set("staff.old", Trust::Unstated);
+        let (all, trusted) = for_rules(&stored, &trust);
+        assert_eq!((all["plan"], all["tier"]), (&Value::Number(1), &Value::Number(3)));
+        let expected = [("old", &Value::Number(4)), ("plan", &Value::Number(2))];
+        assert_eq!(trusted, BTreeMap::from(expected));
+        assert!(!verification_of(&stored, &trust)["staff.old"].verified);
     }
 
     #[test]
@@ -251,7 +286,7 @@ mod tests {
 
         let begun = customer.attributes(attributes([("vip", 9), ("topic", 2)])).unwrap();
         assert_eq!(begun, attributes([("vip", 9), ("topic", 2), ("token.vip", 1)]));
-        let (all, trusted) = for_rules(&begun);
+        let (all, trusted) = for_rules(&begun, &AttributeTrust::new());
         assert_eq!((all["vip"], all["topic"]), (&Value::Number(1), &Value::Number(2)));
         assert_eq!(trusted, BTreeMap::from([("vip", &Value::Number(1))]));
 

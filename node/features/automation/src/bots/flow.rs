@@ -24,6 +24,7 @@ use protocol::attribute::reserved::{UNANSWERED, UNHELPFUL_ARTICLE};
 use routing::command::Body;
 use routing::conversation::features::FlowState;
 use routing::conversation::turn::{BotOutcome, MESSAGES_MAX};
+use routing::trust::Trust;
 use runtime::http_client::{Request, expression};
 use runtime::problem::Problem;
 use runtime::template_secrets::TemplateSecrets;
@@ -274,10 +275,17 @@ impl<'a> FlowRun<'a> {
             .map_err(|why| format!("`{text}`: {why}"))
     }
 
-    fn set(&mut self, all: &BTreeMap<String, String>, answer: &Value) -> Result<(), String> {
+    /// Sets the attributes in `all`. `trust_in` returns the trust in an expression, given that in the variable `trusted`.
+    fn set(
+        &mut self,
+        all: &BTreeMap<String, String>,
+        answer: &Value,
+        trust_in: impl Fn(&str, Trust) -> Trust,
+    ) -> Result<(), String> {
         for (name, text) in all {
             let value = self.value(text, answer)?;
-            self.turn.set_trusted(name, value)?;
+            let trust = trust_in(text, self.turn.trust.all.of_trusted());
+            self.turn.set_for_staff(name, value, trust)?;
         }
         Ok(())
     }
@@ -303,7 +311,9 @@ impl<'a> FlowRun<'a> {
             return Ok(self.to(None));
         }
         self.path.push(self.progress.step);
-        self.set(&step.set, &Value::Null)?;
+        self.set(&step.set, &Value::Null, |source, trusted| {
+            step.trust_in(source, trusted)
+        })?;
         let next = self.to(step.next.as_ref());
         if let Some(ask) = step.ask.as_ref().filter(|ask| ask.skip_if_known) {
             let [attributes, trusted] = self.turn.known();
@@ -540,7 +550,12 @@ impl<'a> FlowRun<'a> {
             .values()
             .for_each(|digits| call::redact(&mut answer.body, digits));
         match answer.status {
-            200..300 => Ok(self.set(&call.set, &answer.body)?),
+            200..300 => {
+                let trust = call.trust_in_answer(self.turn.trust.all.of_trusted());
+                Ok(self.set(&call.set, &answer.body, |source, trusted| {
+                    call.trust_in(source, trusted, trust)
+                })?)
+            }
             status => Err(format!("the HTTP request returned status {status}").into()),
         }
     }

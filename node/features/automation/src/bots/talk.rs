@@ -13,6 +13,7 @@ use routing::conversation::turn::{BotActions, BotOutcome, MESSAGES_MAX};
 use routing::event::{Entry, EntryKind};
 use routing::ids::{QueueId, TenantId};
 use routing::limits::ATTRIBUTE_VALUE_MAX_BYTES;
+use routing::trust::{AttributeTrust, Trust};
 use serde_json::{Value, json};
 
 use super::notices::Notice;
@@ -28,11 +29,32 @@ pub(crate) struct BotTurn {
     pub messages: Vec<String>,
     /// The conversation attributes, including this turn's changes.
     pub attributes: BTreeMap<String, AttributeValue>,
+    pub trust: TurnTrust,
     pub moves: BotActions,
     /// The names of the reserved attributes that the bot tried to change.
     pub skipped: BTreeSet<String>,
     /// The name of an article that the customer voted on, and whether they found it helpful.
     pub vote: Option<(String, bool)>,
+}
+
+/// The trust in the attributes of a [`BotTurn`].
+pub(crate) struct TurnTrust {
+    /// The trust in all `staff.` attributes, including this turn's changes.
+    pub all: AttributeTrust,
+    /// The trust that this turn's writes have stated, by stored name. Any other change is stored as unverified.
+    pub stated: BTreeMap<String, Trust>,
+    /// Whether the log version can store `stated`. Until it can, bots work as in release 1.0.
+    pub is_recorded: bool,
+}
+
+impl TurnTrust {
+    pub(crate) fn new(all: AttributeTrust, is_recorded: bool) -> Self {
+        Self {
+            all,
+            stated: BTreeMap::new(),
+            is_recorded,
+        }
+    }
 }
 
 impl BotTurn {
@@ -43,17 +65,31 @@ impl BotTurn {
     /// Returns two JSON objects: all conversation attributes, and only the trusted ones. Both use the same format as
     /// the input to routing rules.
     pub(crate) fn known(&self) -> [Value; 2] {
-        <[_; 2]>::from(for_rules(&self.attributes)).map(|all| {
+        <[_; 2]>::from(for_rules(&self.attributes, &self.trust.all)).map(|all| {
             all.into_iter()
                 .map(|(name, value)| (name, json!(Attribute::from(value))))
                 .collect()
         })
     }
 
-    /// Sets the attribute `name`, or removes it if `value` is `null`.
+    /// Sets the attribute `name` to a value that the customer provided, or removes it if `value` is `null`.
     pub(crate) fn set(&mut self, name: String, value: Value) -> Result<(), String> {
+        self.write(name, value, Trust::Unverified)
+    }
+
+    fn write(&mut self, name: String, value: Value, trust: Trust) -> Result<(), String> {
         let value: Option<Attribute> = serde_json::from_value(value)
             .map_err(|_| format!("attribute `{name}` must be a string, a number or a boolean"))?;
+        if name.starts_with(STAFF_ATTRIBUTES) {
+            let trust = match value {
+                // A removed attribute must not weaken the others.
+                None => Trust::Verified,
+                Some(_) if self.trust.is_recorded => trust,
+                Some(_) => Trust::Unstated,
+            };
+            self.trust.all.set(&name, trust);
+            self.trust.stated.insert(name.clone(), trust);
+        }
         match value.map(AttributeValue::from) {
             Some(AttributeValue::Text(text)) => self.attributes.insert(name, attribute(&text)),
             Some(other) => self.attributes.insert(name, other),
@@ -62,14 +98,15 @@ impl BotTurn {
         Ok(())
     }
 
-    /// Like [`Self::set`], for a trusted attribute whose `name`, without the prefix, the bot's author chose.
+    /// Like [`Self::set`], for a `staff.` attribute whose `name`, without the prefix, the bot's author chose. `trust` is
+    /// that of the weakest source of `value`.
     ///
     /// A change to a reserved attribute is recorded in [`Self::skipped`]. The turn continues, because a bot from before
     /// the name was reserved must still serve its customers.
-    pub(crate) fn set_trusted(&mut self, name: &str, value: Value) -> Result<(), String> {
+    pub(crate) fn set_for_staff(&mut self, name: &str, value: Value, trust: Trust) -> Result<(), String> {
         let name = format!("{STAFF_ATTRIBUTES}{name}");
         let Err(error) = reserved::check(Writer::Bot, &name) else {
-            return self.set(name, value);
+            return self.write(name, value, trust);
         };
         if json!(self.attributes.get(&name).map(Attribute::from)) != value {
             tracing::warn!(tenant = %self.tenant, %error, "a bot tried to set a reserved attribute");
@@ -190,16 +227,19 @@ mod tests {
             people: QueueId(1),
             messages: Vec::new(),
             attributes: [labeled.clone()].into(),
+            trust: TurnTrust::new(AttributeTrust::new(), true),
             moves: BotActions::default(),
             skipped: BTreeSet::new(),
             vote: None,
         };
-        turn.set_trusted("language", json!("ja")).unwrap();
-        turn.set_trusted("labelled", json!("by a model")).unwrap();
+        turn.set_for_staff("language", json!("ja"), Trust::Verified).unwrap();
+        turn.set_for_staff("labelled", json!("by a model"), Trust::Verified)
+            .unwrap();
         assert!(turn.skipped.is_empty(), "an unchanged value is not reported");
 
-        turn.set_trusted("transcript_of", json!("conv_1")).unwrap();
-        turn.set_trusted("labelled", Value::Null).unwrap();
+        turn.set_for_staff("transcript_of", json!("conv_1"), Trust::Verified)
+            .unwrap();
+        turn.set_for_staff("labelled", Value::Null, Trust::Verified).unwrap();
         let language = (reserved::LANGUAGE.to_owned(), attribute("ja"));
         assert_eq!(turn.attributes, BTreeMap::from([labeled, language]));
         turn.hand_off_with_error("step 2 failed");

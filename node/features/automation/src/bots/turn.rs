@@ -7,10 +7,11 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use engine::executor::CommandExecutor;
+use engine::service::records::Transaction;
 use engine::{AppState, query};
 use policy::language::is_code;
 use policy::resources::{Bot, Flow, id_of};
-use protocol::attribute::origin::for_rules;
+use protocol::attribute::origin::unprefixed;
 use protocol::attribute::reserved::HANDOFF_REASON;
 use routing::command::{Author, Command, Value as AttributeValue};
 use routing::conversation::features::{BotState, RunningFlow};
@@ -25,7 +26,7 @@ use runtime::metrics;
 use runtime::problem::Problem;
 
 use super::notices::Notice;
-use super::talk::{BotTurn, message_text};
+use super::talk::{BotTurn, TurnTrust, message_text};
 use super::{ai_agent, flow, webhook};
 
 /// The maximum number of recent transcript entries that a bot or language model receives.
@@ -33,7 +34,7 @@ const RECENT_ENTRIES_MAX: usize = 60;
 
 /// Returns the language code in the conversation's `language` attribute, or `en` if it is missing or invalid.
 pub(crate) fn language_of(attributes: &BTreeMap<String, AttributeValue>) -> &str {
-    match for_rules(attributes).0.get("language").copied() {
+    match unprefixed(attributes).get("language").copied() {
         Some(AttributeValue::Text(code)) if is_code(code) => code,
         _ => "en",
     }
@@ -161,6 +162,7 @@ async fn answer(
             flow: None,
         },
     };
+    let records_trust = state.records(tenant).supports_transactions().await?;
     let mut talk = BotTurn {
         tenant,
         channel: view.channel.0.clone(),
@@ -168,6 +170,7 @@ async fn answer(
         people: bot.handoff_queue.or(view.queue).ok_or_else(Problem::internal)?,
         messages: texts,
         attributes: (*view.attributes).clone(),
+        trust: TurnTrust::new(view.features.automated_attributes.clone(), records_trust),
         moves: BotActions::default(),
         skipped: Default::default(),
         vote: None,
@@ -303,7 +306,7 @@ async fn propose(
     failed: bool,
 ) -> Result<(), Problem> {
     let (tenant, conversation) = (talk.tenant, view.conversation);
-    let take = |after, attributes, moves| {
+    let command = |after, attributes, moves| {
         let owner = Some((agent, view.epoch, moves));
         let turn = Turn {
             conversation,
@@ -313,8 +316,9 @@ async fn propose(
             priority: None,
             owner,
         };
-        state.backend.command(tenant, None, Command::ApplyTurn(Box::new(turn)))
+        Command::ApplyTurn(Box::new(turn))
     };
+    let take = |command| state.backend.command(tenant, None, command);
     let mut outcome = match talk.moves.then {
         _ if failed => "failed",
         BotOutcome::Wait => "answered",
@@ -329,23 +333,26 @@ async fn propose(
         .collect();
     // A failed turn skips the check for new messages. Otherwise a customer who keeps writing would delay their own
     // handoff.
-    match take(
-        (!failed).then_some(view.last_seq),
-        changes,
-        std::mem::take(&mut talk.moves),
-    )
-    .await
-    {
+    let after = (!failed).then_some(view.last_seq);
+    let mut whole = command(after, changes, std::mem::take(&mut talk.moves));
+    if talk.trust.is_recorded && !talk.trust.stated.is_empty() {
+        let mut transaction = Transaction::with_command(whole);
+        for (name, trust) in &talk.trust.stated {
+            transaction.state_trust(name, *trust);
+        }
+        whole = state.records(tenant).prepare(transaction).await?;
+    }
+    match take(whole).await {
         // New messages arrived in the meantime. The next turn answers all of them together.
         Err(EngineError::Rejected(Rejection::StaleVersion { .. })) => return Ok(()),
         Err(EngineError::Rejected(why)) => {
             talk.hand_off_with_error(&format!("the bot's response was rejected: {why}"));
             let reason = BTreeMap::from([(HANDOFF_REASON.to_owned(), talk.attributes.remove(HANDOFF_REASON))]);
-            match take(None, reason, talk.moves.clone()).await {
+            match take(command(None, reason, talk.moves.clone())).await {
                 // The conversation may have no room for another attribute or message.
                 Err(EngineError::Rejected(_)) => {
                     talk.moves.messages.clear();
-                    take(None, BTreeMap::new(), talk.moves).await?
+                    take(command(None, BTreeMap::new(), talk.moves)).await?
                 }
                 taken => taken?,
             };

@@ -17,6 +17,7 @@ use routing::conversation::rich::{RICH, RichAnswer, RichMessage};
 use routing::conversation::turn::BotOutcome;
 use routing::event::{ConversationView, Entry};
 use routing::ids::ConversationId;
+use routing::trust::Trust;
 use runtime::egress::{Egress, EgressError};
 use runtime::http_client::read_limited;
 use runtime::problem::Problem;
@@ -89,6 +90,9 @@ struct BotResponse {
     #[serde(default)]
     #[schema(value_type = BTreeMap<String, AttributeOrNull>)]
     set: BTreeMap<String, Value>,
+    /// Whether the bot vouches for the values in `set`. If `true`, they are verified, and AI tools receive them. If
+    /// `false`, they derive from the customer's input and are not trusted. If omitted, they are trusted but not verified.
+    vouch: Option<bool>,
     /// Attributes that the customer has provided, which are stored as untrusted. `null` removes one.
     #[serde(default)]
     #[schema(value_type = BTreeMap<String, AttributeOrNull>)]
@@ -161,10 +165,15 @@ pub(super) async fn request_turn(
         talk.moves.messages.clear();
         return Ok(Err(why));
     }
-    for (is_trusted, all) in [(true, reply.set), (false, reply.heard)] {
+    let trust = match reply.vouch {
+        Some(true) => Trust::Verified,
+        Some(false) => Trust::Unverified,
+        None => Trust::Unstated,
+    };
+    for (is_for_staff, all) in [(true, reply.set), (false, reply.heard)] {
         for (name, value) in all {
-            let stored = Flow::may_set(&name).and_then(|()| match is_trusted {
-                true => talk.set_trusted(&name, value),
+            let stored = Flow::may_set(&name).and_then(|()| match is_for_staff {
+                true => talk.set_for_staff(&name, value, trust),
                 false => talk.set(name, value),
             });
             if let Err(why) = stored {

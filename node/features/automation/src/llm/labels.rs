@@ -10,12 +10,13 @@ use engine::service::commands::{ContinueTarget, Start};
 use futures::future::BoxFuture;
 use knowledge::intents;
 use protocol::attribute::origin::for_rules;
-use routing::conversation::turn::{INTENT, LABELED, LABELS, LANGUAGE, RAISED, SENTIMENT};
+use routing::conversation::turn::{INFERRED_LABELS, INTENT, LABELED, LABELS, LANGUAGE, RAISED, SENTIMENT};
 use routing::event::ConversationView;
 use routing::ids::{CustomerId, TenantId};
 use routing::limits::ALL_ATTRIBUTES_MAX;
 use routing::settings::Classification;
 use routing::settings::resources::ResourceVersion;
+use routing::trust::{AttributeTrust, Trust};
 use runtime::metrics;
 use runtime::problem::Problem;
 use serde_json::{Value, json};
@@ -100,14 +101,17 @@ impl LlmClient<'_> {
     /// A message that continues an open conversation reuses that conversation's labels. This saves a model call, and
     /// the routing rules see the same labels as for the first message.
     pub(crate) async fn label(&self, state: &AppState, start: &mut Start) -> Result<(), Problem> {
+        let is_missing = |name: &&str| !start.attributes.contains_key(*name);
+        let missing = Vec::from_iter(INFERRED_LABELS.into_iter().filter(is_missing));
         match self.under_way(start).await? {
             Some(view) => {
                 let label = |name: &str| Some((name.to_owned(), view.attributes.get(name)?.clone()));
-                start
-                    .attributes
-                    .extend([LANGUAGE, INTENT, SENTIMENT].into_iter().filter_map(label));
+                start.attributes.extend(INFERRED_LABELS.into_iter().filter_map(label));
             }
             None => self.relabel(state, start).await,
+        }
+        for name in missing {
+            start.trust.set(name, Trust::Unverified);
         }
         Ok(())
     }
@@ -139,7 +143,11 @@ impl LlmClient<'_> {
         else {
             return;
         };
-        let is_open = |start: &Start, name: &str| !for_rules(&start.attributes).1.contains_key(name);
+        let is_open = |start: &Start, name: &str| {
+            !for_rules(&start.attributes, &AttributeTrust::new())
+                .1
+                .contains_key(name)
+        };
         if self.settings.detect_language
             && is_open(start, "language")
             && let Some(language) = detect_language(&text).await

@@ -8,9 +8,7 @@ pub(crate) mod prompts;
 
 use std::time::Duration;
 
-use automation::bots::flow::call::{
-    Call, CallAction, CallAttributes, CallPrompt, CallState, CallerInput, selected_language,
-};
+use automation::bots::flow::call::{Call, CallAction, CallPrompt, CallState, CallerInput, selected_language};
 use axum::Json;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -91,11 +89,12 @@ impl Session {
     }
 }
 
-/// Returns the attributes that the IVR adds to a call's conversation.
-pub(super) fn attributes(report: &CallReport) -> CallAttributes {
+/// Adds the attributes that the IVR has set to a call's conversation, together with the trust in them.
+pub(super) fn add_attributes(report: &CallReport, start: &mut Start) {
     let Some(Session { mut call, .. }) = report.ivr.as_ref().map(Session::finished) else {
-        return CallAttributes::new();
+        return;
     };
+    start.trust = call.trust();
     for (name, mut text) in [(PATH, call.visited.join(" › ")), (ERROR, call.problems())] {
         text.truncate(text.floor_char_boundary(ATTRIBUTE_VALUE_MAX_BYTES));
         if !text.is_empty() {
@@ -103,7 +102,7 @@ pub(super) fn attributes(report: &CallReport) -> CallAttributes {
                 .insert(name.to_owned(), Value::Text(text.replace(char::is_control, " ")));
         }
     }
-    call.attributes
+    start.attributes.append(&mut call.attributes);
 }
 
 fn is_transient(problem: &Problem) -> bool {

@@ -8,10 +8,12 @@
 //! a call that began before log version 2 was enabled. Until then, a report is checked only when it arrives.
 
 use engine::AppState;
+use engine::service::commands::Start;
 use engine::service::records::{ConversationCollection, Transaction};
 use routing::command::Command;
 use routing::event::ConversationView;
 use routing::ids::{ConversationId, TenantId};
+use routing::settings::Classification;
 use runtime::problem::Problem;
 use serde::{Deserialize, Serialize};
 
@@ -50,6 +52,29 @@ pub(crate) async fn with_owner(
 }
 
 impl AuthenticatedLine {
+    /// Returns the command that starts a call or a voicemail, and stores the trust in its attributes. A call also gets
+    /// the bridge `owner`.
+    pub(super) async fn start_command(
+        &self,
+        start: Start,
+        classification: Classification,
+        owner: Option<&str>,
+    ) -> Result<Command, Problem> {
+        let (records, conversation, trust) = (self.state.records(self.tenant), start.conversation, start.trust.clone());
+        let command = start.command(classification);
+        if !records.supports_transactions().await? {
+            return Ok(command);
+        }
+        let mut transaction = Transaction::with_command(command);
+        for (name, trust) in trust.iter() {
+            transaction.state_trust(name, trust);
+        }
+        if let Some(bridge) = owner.map(str::to_owned) {
+            transaction.put(CALLS, conversation, &Call { bridge });
+        }
+        records.prepare(transaction).await
+    }
+
     /// Returns whether `bridge` may report on the call. If so, [`Self::fenced`] holds later commands to that answer.
     pub(super) async fn check_owner(&mut self, view: &ConversationView, bridge: &str) -> Result<bool, Problem> {
         let (records, conversation, mut call) = (self.state.records(self.tenant), view.conversation, None);

@@ -150,7 +150,10 @@ impl AuthenticatedLine {
         let mut start = self.new_call(call).await?;
         if let Some(conversation) = call.conversation {
             match self.call(conversation).await {
-                Ok(view) => (start.customer, start.attributes) = (view.customer, (*view.attributes).clone()),
+                Ok(view) => {
+                    start.trust.clone_from(&view.features.automated_attributes);
+                    (start.customer, start.attributes) = (view.customer, (*view.attributes).clone());
+                }
                 Err(problem) if problem.status == 404 => {}
                 Err(problem) => return Err(problem),
             }
@@ -168,7 +171,8 @@ impl AuthenticatedLine {
         start
             .attributes
             .insert(VOICEMAIL_LINE.to_owned(), Value::Text(self.name.clone()));
-        let (key, command) = (Some(identity.key(0, 1)), start.command(classification));
+        let key = Some(identity.key(0, 1));
+        let command = self.start_command(start, classification, None).await?;
         let receipt = state.backend.command(self.tenant, key, command).await?;
         if !receipt.repeated {
             runtime::metrics::voice::event("voicemail_left");

@@ -82,6 +82,7 @@ async fn classify(
     let situation = RuleContext {
         message: None,
         attributes: &view.attributes,
+        trust: &view.features.automated_attributes,
         tags: &view.features.tags,
         channel: &view.channel,
         customer: &view.customer,

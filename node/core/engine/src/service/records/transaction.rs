@@ -6,6 +6,7 @@ use routing::command::{self, Command};
 use routing::ids::ConversationId;
 use routing::platform::feature_history::{FeatureEntry, FeatureEvent};
 use routing::platform::records::{CONVERSATION_COLLECTIONS, RecordId, RecordWrite};
+use routing::trust::Trust;
 use runtime::error::EngineError;
 use runtime::problem::Problem;
 use serde::Serialize;
@@ -60,6 +61,12 @@ impl Transaction {
         let mut transaction = Self::default();
         transaction.rest.command = Some(command);
         transaction
+    }
+
+    /// States the trust in a `staff.` attribute of the conversation that the transaction's command starts or changes.
+    pub fn state_trust(&mut self, name: &str, trust: Trust) -> &mut Self {
+        self.rest.trust.insert(name.to_owned(), trust);
+        self
     }
 
     /// Requires that a conversation's record has `version`. 0 requires that it does not exist.

@@ -52,11 +52,11 @@ impl VerifiedContact {
                 }
             }
         }
-        // Rules also trust what a bot stored, but a bot may have stored whatever the customer typed.
+        // Rules also trust a value whose source a bot did not state, but that may be what the customer typed.
         let sources = verification_of(&view.attributes, &view.features.automated_attributes);
         let mut attributes = (*view.attributes).clone();
         attributes.retain(|name, _| sources.get(name).is_some_and(|source| source.verified));
-        for (name, value) in for_rules(&attributes).1 {
+        for (name, value) in for_rules(&attributes, &view.features.automated_attributes).1 {
             details.insert(format!("attributes.{name}"), json!(Attribute::from(value)));
         }
         Ok(Self::new(details))

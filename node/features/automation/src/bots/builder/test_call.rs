@@ -12,6 +12,7 @@ use futures::future::BoxFuture;
 use policy::resources::{Flow, FlowInput, FlowSendMessage};
 use protocol::attribute::{Attribute, attributes_in, attributes_out};
 use routing::ids::{QueueId, TenantId};
+use routing::trust::AttributeTrust;
 use runtime::problem::Problem;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
@@ -84,6 +85,7 @@ impl CallHost for SimulatedLine {
     fn queue_status<'a>(
         &'a self,
         _: &'a CallAttributes,
+        _: &'a AttributeTrust,
         _: Option<QueueId>,
     ) -> BoxFuture<'a, Result<QueueStatus, Problem>> {
         Box::pin(async move {
@@ -194,6 +196,26 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+
+    #[tokio::test]
+    async fn a_value_from_the_caller_id_is_unverified() {
+        let rig = crate::tests::rig().await;
+        let steps = json!([{ "set": { "caller": "attributes.phone", "plan": "'gold'" } }, { "voicemail": {} }]);
+        let call = Call {
+            tenant: testing::OWN_TENANT,
+            flow: &serde_json::from_value(json!({ "voice": true, "steps": steps })).unwrap(),
+            host: &SimulatedLine {
+                open: true,
+                message: OnceLock::new(),
+            },
+            attributes: &[("phone".to_owned(), crate::bots::talk::attribute("+819012345678"))].into(),
+            language: "en",
+        };
+        let turn = call.turn(&rig.state, CallState::default(), CallerInput::Silence);
+        let trust = turn.await.unwrap().state.trust();
+        let unverified = routing::trust::Trust::Unverified;
+        assert_eq!(Vec::from_iter(trust.iter()), [("staff.caller", unverified)]);
+    }
 
     /// The endpoint refuses such a flow, so only one that was saved under 1.0 gets this far.
     #[tokio::test]

@@ -17,12 +17,13 @@ use protocol::frames::{Text, web_chat};
 use routing::conversation::features::FlowState;
 use routing::conversation::turn::{BotActions, BotOutcome};
 use routing::ids::{QueueId, TenantId};
+use routing::trust::{AttributeTrust, Trust};
 use runtime::problem::Problem;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use crate::bots::flow::{self, Environment};
-use crate::bots::talk::{BotTurn, attribute};
+use crate::bots::talk::{BotTurn, TurnTrust, attribute};
 use crate::bots::turn::{language_of, reply_language};
 
 /// The total time that a flow's HTTP requests may take in one turn.
@@ -43,6 +44,10 @@ pub(crate) struct FlowTestRequest {
     /// The conversation attributes. To continue a test, pass the `attributes` of the previous response.
     #[serde(default)]
     attributes: BTreeMap<String, Attribute>,
+    /// The names of the `staff.` attributes that are unverified. To continue a test, pass those of the previous response.
+    #[serde(default)]
+    #[schema(max_items = 200)]
+    unverified: Vec<String>,
     /// If `true`, the test behaves as if the queue for handoffs to human agents is closed and has no agents.
     #[serde(default)]
     closed: bool,
@@ -72,6 +77,8 @@ pub(crate) struct FlowTestResponse {
     flow_state: Option<FlowState>,
     /// The conversation attributes after the turn.
     attributes: BTreeMap<String, Attribute>,
+    /// The names of the `staff.` attributes that derive from the customer's input.
+    unverified: Vec<String>,
 }
 
 /// An article that a tested flow sent.
@@ -123,6 +130,10 @@ pub(crate) async fn test_flow(
         let language = reply_language(&trial.text, &attributes).await;
         attributes.insert("language".to_owned(), attribute(&language));
     }
+    let mut trust = AttributeTrust::new();
+    for name in &trial.unverified {
+        trust.set(name, Trust::Unverified);
+    }
     let mut turn = BotTurn {
         tenant,
         channel: web_chat().0,
@@ -130,6 +141,7 @@ pub(crate) async fn test_flow(
         people: QueueId(0),
         messages: vec![trial.text],
         attributes,
+        trust: TurnTrust::new(trust, true),
         moves: BotActions::default(),
         skipped: Default::default(),
         vote: None,
@@ -171,5 +183,6 @@ pub(crate) async fn test_flow(
         }),
         flow_state: outcome.state.ok().filter(|_| turn.moves.then == BotOutcome::Wait),
         attributes: attributes_out(&turn.attributes),
+        unverified: turn.trust.all.iter().map(|(name, _)| name.to_owned()).collect(),
     }))
 }

@@ -132,6 +132,18 @@ fn check(mut source: Value) -> (Option<Flow>, Vec<FlowProblem>) {
             )
         });
     }
+    for flow in flow.as_slice() {
+        for (step, field, name) in flow.unverified_attributes() {
+            if flow.reads_trusted(name) {
+                let detail =
+                    format!("the flow reads `trusted.{name}`, but this value derives from the customer's input");
+                problems.push(FlowProblem {
+                    severity: FlowProblemSeverity::Warning,
+                    ..FlowProblem::error(format!("/steps/{step}/{field}/{name}"), "unverified_attribute", detail)
+                });
+            }
+        }
+    }
     let flow = flow.or_else(|| {
         // Placeholders for the malformed steps let the others be checked.
         for index in problems.iter().filter_map(|problem| problem.step) {

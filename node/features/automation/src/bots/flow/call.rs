@@ -15,6 +15,7 @@ use routing::command::Value as AttributeValue;
 use routing::conversation::features::FlowState;
 use routing::conversation::turn::{BotActions, BotOutcome};
 use routing::ids::{AgentId, QueueId, TenantId};
+use routing::trust::{AttributeTrust, Trust};
 use runtime::problem::Problem;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -23,7 +24,7 @@ use utoipa::ToSchema;
 
 use super::{Environment, FlowRun, FlowStop, answers, written};
 use crate::bots::notices::Notice;
-use crate::bots::talk::{BotTurn, skipped_notice};
+use crate::bots::talk::{BotTurn, TurnTrust, skipped_notice};
 
 /// The time limit for one HTTP request.
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(8);
@@ -44,6 +45,9 @@ pub type CallAttributes = BTreeMap<String, AttributeValue>;
 pub struct CallState {
     /// The attributes that the flow has set.
     pub attributes: CallAttributes,
+    /// The trust that the flow has stated for its `staff.` attributes. A state from release 1.0 has none.
+    #[serde(default)]
+    stated: BTreeMap<String, Trust>,
     /// The queue that the flow has chosen. If it is `None`, the routing rules choose.
     pub queue: Option<QueueId>,
     /// The names of the most recent named steps, in order.
@@ -62,6 +66,15 @@ pub struct CallState {
 }
 
 impl CallState {
+    /// Returns the trust in [`Self::attributes`].
+    pub fn trust(&self) -> AttributeTrust {
+        let mut all = AttributeTrust::new();
+        for name in self.attributes.keys() {
+            all.set(name, self.stated.get(name).copied().unwrap_or(Trust::Unstated));
+        }
+        all
+    }
+
     /// Describes the failure and the skipped attributes for staff. Returns an empty string if there are neither.
     pub fn problems(&self) -> String {
         Vec::from_iter(self.error.clone().into_iter().chain(skipped_notice(&self.skipped))).join(". ")
@@ -91,6 +104,7 @@ pub trait CallHost: Send + Sync {
     fn queue_status<'a>(
         &'a self,
         attributes: &'a CallAttributes,
+        trust: &'a AttributeTrust,
         queue: Option<QueueId>,
     ) -> BoxFuture<'a, Result<QueueStatus, Problem>>;
 
@@ -241,9 +255,10 @@ impl Call<'_> {
     /// # Errors
     /// Returns an error if the cluster is unavailable. The turn can be retried.
     pub async fn turn(&self, app: &AppState, mut state: CallState, input: CallerInput) -> Result<CallTurn, Problem> {
-        let mut attributes = self.attributes.clone();
+        let (mut attributes, trust) = (self.attributes.clone(), state.trust());
         attributes.append(&mut state.attributes);
-        let status = self.host.queue_status(&attributes, state.queue).await?;
+        let status = self.host.queue_status(&attributes, &trust, state.queue).await?;
+        let records_trust = app.records(self.tenant).supports_transactions().await?;
         let can_call_back = self.host.callback_number(None).await?.is_some();
         let mut turn = BotTurn {
             tenant: self.tenant,
@@ -255,6 +270,7 @@ impl Call<'_> {
                 _ => Vec::new(),
             },
             attributes,
+            trust: TurnTrust::new(trust, records_trust),
             moves: BotActions::default(),
             skipped: std::mem::take(&mut state.skipped),
             vote: None,
@@ -300,6 +316,7 @@ impl Call<'_> {
             (Ok(progress), BotOutcome::Wait) => state.progress = Some(progress),
         }
         state.skipped = turn.skipped;
+        state.stated.extend(turn.trust.stated);
         if !matches!(result.action, CallAction::Continue | CallAction::Collect(_)) {
             state.sensitive.clear();
         }
@@ -393,7 +410,9 @@ impl<'a> FlowRun<'a> {
         let call = self.in_call()?;
         let (host, queue) = (call.host, queue.or(call.result.state.queue));
         call.result.state.queue = queue;
-        let status = host.queue_status(&self.turn.attributes, queue).await?;
+        let status = host
+            .queue_status(&self.turn.attributes, &self.turn.trust.all, queue)
+            .await?;
         (self.environment.open, self.environment.staffed) = (status.open, status.staffed);
         self.in_call()?.status = status;
         Ok(status)

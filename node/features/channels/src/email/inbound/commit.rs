@@ -13,6 +13,7 @@ use routing::conversation::quarantine::QuarantineReason;
 use routing::event::Receipt;
 use routing::ids::{Channel, CustomerId, TenantId};
 use routing::limits::{ATTRIBUTE_VALUE_MAX_BYTES, BODY_MAX_BYTES};
+use routing::trust::Trust;
 use runtime::problem::Problem;
 
 use super::sender::Sender;
@@ -69,6 +70,7 @@ pub(super) async fn commit(
     if customer.email_address() != Some(author) {
         let author = routing::command::Value::Text(truncate(author, ATTRIBUTE_VALUE_MAX_BYTES).to_owned());
         start.attributes.insert(routing::conditions::SENDER.to_owned(), author);
+        start.trust.set(routing::conditions::SENDER, Trust::Unverified);
     }
     // Quarantined email must not use up the budget for labeling by an LLM.
     if message.claim.as_ref().is_none_or(|claim| claim.quarantine.is_none()) {

@@ -95,7 +95,7 @@ impl DraftContext {
             let detail = "the mailbox does not exist, or the customer is not reached through it";
             Problem::unprocessable("no_channel_account", detail)
         })?;
-        let (_, verified) = for_rules(&self.view.attributes);
+        let (_, verified) = for_rules(&self.view.attributes, &self.view.features.automated_attributes);
         let topic = match verified.get(SUBJECT) {
             Some(Value::Text(subject)) => Some(subject.as_str()),
             _ => self.view.subject().filter(|_| !self.view.customer.is_visitor()),

@@ -11,6 +11,7 @@ use policy::resources::{ChannelAccount, FlowSendMessage};
 use protocol::frames::Text;
 use routing::command::Command;
 use routing::ids::{Channel, QueueId};
+use routing::trust::AttributeTrust;
 use runtime::problem::Problem;
 
 use super::is_transient;
@@ -97,6 +98,7 @@ impl CallHost for LineHost<'_> {
     fn queue_status<'a>(
         &'a self,
         attributes: &'a CallAttributes,
+        trust: &'a AttributeTrust,
         queue: Option<QueueId>,
     ) -> BoxFuture<'a, Result<QueueStatus, Problem>> {
         Box::pin(async move {
@@ -110,6 +112,7 @@ impl CallHost for LineHost<'_> {
                 None,
             )?;
             start.attributes.clone_from(attributes);
+            start.trust.clone_from(trust);
             let classification = match line.classify(&mut start, queue, self.fallback).await {
                 // The rules may depend on an answer that the caller has not given yet.
                 Err(problem) if problem.code == "no_queue" => return Ok(QueueStatus::default()),

@@ -33,7 +33,8 @@ async function takeTurn(
   const { text, closed, language } = input;
   const chat = previous?.last.flow_state ? previous : undefined;
   const attributes = chat?.last.attributes ?? { language };
-  const body = { flow: toResource(flow), text, closed, flow_state: chat?.last.flow_state, attributes };
+  const { flow_state, unverified } = chat?.last ?? {};
+  const body = { flow: toResource(flow), text, closed, flow_state, attributes, unverified };
   const last = await unwrap(api.POST("/v1/admin/tenants/{tenant}/flows/try", { ...inWorkspace(), body }));
   const messages = [...(chat?.messages ?? [])];
   const add = (from: Sender, text?: string | null) => text && messages.push({ id: messages.length, from, text });

@@ -4,7 +4,7 @@ import { useState } from "react";
 import { errorMessage } from "@/data";
 import { changeResources, errorsBelow, FieldGroup, fetchResourceList, ResourceField, uniqueName } from "@/forms";
 import { t } from "@/i18n";
-import { Button, Dialog, IconButton, Select, TextField } from "@/ui";
+import { Button, Checkbox, Dialog, IconButton, Select, TextField } from "@/ui";
 import { useEditor } from "../builder/store";
 import { mapExpression, parseMap } from "../flow/expressions";
 import { secretAliases, unusedIdentifier } from "../flow/model";
@@ -158,6 +158,7 @@ export function RequestFields({ form }: StepProps) {
         notation={RESPONSE_PATH}
         form={request.at("set")}
       />
+      {request.value.set && <Checkbox {...request.flag("vouch")}>{t("bots.request.vouch")}</Checkbox>}
       <TargetField form={form} pointer="/next" />
       <TargetField form={form} pointer="/http_request/on_failure" />
     </>

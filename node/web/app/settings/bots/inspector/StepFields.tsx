@@ -34,12 +34,15 @@ function OptionalMessage({ form }: StepProps) {
 
 function Variables({ form }: StepProps) {
   return (
-    <ExpressionMap
-      label={t("bots.kind.set")}
-      description={t("bots.set.hint")}
-      addLabel={t("bots.variable.add")}
-      form={form.at("set")}
-    />
+    <>
+      <ExpressionMap
+        label={t("bots.kind.set")}
+        description={t("bots.set.hint")}
+        addLabel={t("bots.variable.add")}
+        form={form.at("set")}
+      />
+      {form.value.set && <Checkbox {...form.flag("vouch")}>{t("bots.set.vouch")}</Checkbox>}
+    </>
   );
 }
 

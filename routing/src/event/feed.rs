@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 use crate::event::{AgentItem, AgentItemKind, ConversationChange, Entry, EntryKind, Event};
 use crate::ids::{AgentId, Channel, ConversationId, CustomerId, Millis, Seq};
 use crate::limits;
+use crate::payload::Principal;
 use crate::platform::contacts::{ContactUpdate, FeedbackKind};
 use crate::platform::keys::CustomerNumber;
 use crate::settings::resources::ResourceId;
@@ -202,7 +203,11 @@ impl FeedItem {
             Event::ImportedOpen { conversation, .. } => Self::Imported {
                 conversation: *conversation,
             },
-            Event::ContactImported(record) if matches!(record.update, ContactUpdate::Fields(_)) => {
+            // The unverified fields of an imported contact are a second record.
+            Event::ContactImported(record)
+                if matches!(record.update, ContactUpdate::Fields(_))
+                    && !matches!(record.by, Principal::Customer(_)) =>
+            {
                 Self::CustomerImported {
                     customer: record.customer.clone(),
                 }

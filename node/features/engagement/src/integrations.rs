@@ -134,6 +134,7 @@ pub(crate) async fn customer(
         AttributeValue::Bool(truth) => json!(truth),
         AttributeValue::Decimal(decimal) => json!(decimal.to_string()),
     };
+    // An unverified address from a bot is still looked up. `is_repeated` marks the result.
     let (attributes, trusted) = for_rules(&view.attributes, &Default::default());
     let fields: BTreeMap<_, _> = found.iter().flat_map(|known| &known.fields).collect();
     let addresses_where = |is_verified: bool| {

@@ -1,19 +1,20 @@
 //! Imports contacts and conversations. Closed conversations are only emitted for storage. Open ones enter the state
 //! without a transcript entry or event that a channel, bot, rule or webhook would react to.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use super::{contacts, email_threads, erasure, features};
 use crate::command::{
     Import, ImportSummary, ImportedConversation, ImportedEntry, OpenImport, Principal, Reader, TOKEN_ATTRIBUTES,
 };
+use crate::conversation::channels::EMAIL;
 use crate::conversation::features::FeatureState;
 use crate::event::{AgentItemKind, CloseOutcome, Entry, EntryKind, Event, Receipt};
 use crate::helpdesk::FIELD_ATTRIBUTES;
 use crate::ids::{CustomerId, Epoch, Millis, Seq};
 use crate::limits;
-use crate::platform::contacts::{ContactUpdate, ContactUpdateRecord, Feedback, FeedbackKind};
+use crate::platform::contacts::{BUILT_IN_FIELDS, ContactUpdate, ContactUpdateRecord, Feedback, FeedbackKind};
 use crate::rejection::Rejection;
 use crate::response::{Effect, RESPONSES_SINCE};
 use crate::settings::{Classification, Selector};
@@ -102,13 +103,26 @@ pub(crate) fn import(d: &mut Draft<'_>, batch: &Import) -> Result<Receipt, Rejec
     Ok(d.receipt())
 }
 
+/// Records an imported change to a contact. Its custom fields count as the customer's own word, because other help desks
+/// let customers fill them in, and do not record who did.
 fn emit_contact(d: &mut Draft<'_>, by: &Principal, customer: &CustomerId, update: &ContactUpdate) {
-    d.emit(Event::ContactImported(Arc::new(ContactUpdateRecord {
-        customer: customer.clone(),
-        at_ms: d.at_ms,
-        by: by.clone(),
-        update: update.clone(),
-    })));
+    let (mut update, mut custom) = (update.clone(), BTreeMap::new());
+    if let ContactUpdate::Fields(fields) = &mut update
+        && d.version >= TRUST_SINCE
+        && !customer.is_company()
+    {
+        let is_standard = |name: &str| BUILT_IN_FIELDS.contains(&name) || name == EMAIL || name == "phone";
+        custom.extend(fields.extract_if(.., |name, _| !is_standard(name)));
+    }
+    let claimed = (!custom.is_empty()).then(|| (Principal::Customer(customer.clone()), ContactUpdate::Fields(custom)));
+    for (by, update) in claimed.into_iter().chain([(by.clone(), update)]) {
+        d.emit(Event::ContactImported(Arc::new(ContactUpdateRecord {
+            customer: customer.clone(),
+            at_ms: d.at_ms,
+            by,
+            update,
+        })));
+    }
 }
 
 /// Gives an open conversation to its assignee, or else to its queue, regardless of capacity and business hours.

@@ -16,13 +16,8 @@ def test_an_https_site_sends_hsts(server):
         )
 
 
-def test_a_plain_site_sends_no_hsts(server):
-    """A site without HTTPS does not ask for it."""
-    assert "strict-transport-security" not in server.call("GET", "/sign-in").require().headers
-
-
-def test_the_admin_port_serves_https(sandbox):
-    """The command line reaches the admin port only over HTTPS, and only if it trusts the private authority."""
+def admin_tls(sandbox):
+    """Returns the file of a private authority, and the settings for HTTPS on the admin port."""
     authority, certificate, key = (sandbox.folder / name for name in ("ca.pem", "node.pem", "node.key"))
     create = ["openssl", "req", "-x509", "-newkey", "rsa:2048", "-nodes"]
     run(*create, "-subj", "/CN=authority", "-out", authority, "-keyout", sandbox.folder / "ca.key")
@@ -32,8 +27,18 @@ def test_the_admin_port_serves_https(sandbox):
         *("-CA", authority, "-CAkey", sandbox.folder / "ca.key"),
         *("-addext", "subjectAltName=IP:127.0.0.1", "-addext", "basicConstraints=CA:FALSE"),
     )
-    files = f'api_tls_cert_file = "{certificate}"\napi_tls_key_file = "{key}"'
-    node = Node(sandbox, config=f"[node]\nadmin_tls = true\n{files}").start(wait=False)
+    return authority, f'[node]\nadmin_tls = true\napi_tls_cert_file = "{certificate}"\napi_tls_key_file = "{key}"'
+
+
+def test_a_plain_site_sends_no_hsts(server):
+    """A site without HTTPS does not ask for it."""
+    assert "strict-transport-security" not in server.call("GET", "/sign-in").require().headers
+
+
+def test_the_admin_port_serves_https(sandbox):
+    """The command line reaches the admin port only over HTTPS, and only if it trusts the private authority."""
+    authority, config = admin_tls(sandbox)
+    node = Node(sandbox, config=config).start(wait=False)
     url = node.admin_url.replace("http:", "https:")
     trust = ssl.create_default_context(cafile=authority)
     until("the admin port serves HTTPS", lambda: responds(f"{url}/livez", tls=trust), 120)
@@ -41,3 +46,12 @@ def test_the_admin_port_serves_https(sandbox):
     with pytest.raises(CommandError):
         node.run("cluster", "status", KAIWA_ADMIN_URL=url)
     assert not responds(f"{node.admin_url}/livez")
+
+
+def test_a_witness_serves_https(sandbox):
+    """A witness serves its metrics only over HTTPS."""
+    authority, config = admin_tls(sandbox)
+    witness = Node(sandbox, config=config, subcommand="witness").start(wait=False)
+    url, trust = witness.admin_url.replace("http:", "https:"), ssl.create_default_context(cafile=authority)
+    until("the admin port serves HTTPS", lambda: responds(f"{url}/metrics", tls=trust), 120)
+    assert not responds(f"{witness.admin_url}/metrics")

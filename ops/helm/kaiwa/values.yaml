@@ -40,6 +40,11 @@ ca:
   # A secret with the CA for traffic between nodes: tls.crt, and tls.key in PKCS #8 format.
   existingSecret: ""
 
+https:
+  # A secret with tls.crt, tls.key and the issuer's ca.crt. With it, the admin and API ports serve HTTPS. The certificate must name
+  # *.NAME-nodes.NAMESPACE.svc, where NAME is that of the StatefulSet.
+  existingSecret: ""
+
 # Kubernetes does not allow changes to these values after the installation.
 persistence:
   size: 20Gi

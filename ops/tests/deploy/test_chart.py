@@ -25,6 +25,7 @@ EVERYTHING = {
     "extraEnvFrom": [{"secretRef": {"name": "settings"}}],
     "keys": {"existingSecret": "keys"},
     "ca": {"existingSecret": "ca"},
+    "https": {"existingSecret": "https"},
     "persistence": {"storageClass": "ssd"},
     "antiAffinity": "preferred",
     "nodeSelector": {"disk": "ssd"},
@@ -91,6 +92,29 @@ def test_restore_receives_extra_arguments():
     (container,) = (one for one in nodes["spec"]["template"]["spec"]["initContainers"] if one["name"] == "restore")
     script, _name, *arguments = container["args"]
     assert '"$@"' in script and arguments == restore["extraArgs"]
+
+
+def test_every_client_of_the_admin_port_uses_https():
+    resources = {
+        one["kind"]: one["spec"] for one in render(EVERYTHING | {"serviceMonitor": {"enabled": True}}) if "spec" in one
+    }
+    nodes, doctor = resources["StatefulSet"]["template"]["spec"], resources["Pod"]
+    backup = resources["CronJob"]["jobTemplate"]["spec"]["template"]["spec"]
+    for pod in (nodes, backup, doctor):
+        (container,) = pod["containers"]
+        variables = {one["name"]: one.get("value") for one in container["env"]}
+        (mount,) = (one["mountPath"] for one in container["volumeMounts"] if one["name"] == "https")
+        (secret,) = (one["secret"] for one in pod["volumes"] if one["name"] == "https")
+        assert variables["KAIWA_ADMIN_CA"] == f"{mount}/ca.crt"
+        assert "https://" in str(container) and "http://" not in str(pod)
+        assert pod is nodes or [item["key"] for item in secret["items"]] == ["ca.crt"], "only nodes get the key"
+    probes = (nodes["containers"][0][f"{name}Probe"] for name in ("startup", "liveness", "readiness"))
+    assert {probe["httpGet"]["scheme"] for probe in probes} == {"HTTPS"}
+    (endpoint,) = resources["ServiceMonitor"]["endpoints"]
+    assert (endpoint["scheme"], endpoint["tlsConfig"]["serverName"]) == (
+        "https",
+        "chat-kaiwa-1.chat-kaiwa-nodes.support.svc",
+    )
 
 
 def test_numeric_namespace_stays_a_string():

@@ -7,7 +7,7 @@ fi
 
 # If only this pod lost its volume, a restore would start a second cluster with old data.
 for host in $OTHER_SEEDS; do
-  until status=$(kaiwa cluster status --json --admin "http://$host:9000"); do
+  until status=$(kaiwa cluster status --json --admin "$ADMIN_SCHEME://$host:9000"); do
     sleep 2
   done
   case "$status" in

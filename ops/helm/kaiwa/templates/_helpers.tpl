@@ -41,9 +41,30 @@ helm.sh/chart: kaiwa-{{ .Chart.Version | replace "+" "_" }}
 {{- end }}
 {{- end }}
 
+{{/* The URL scheme of the admin and API ports. */}}
+{{- define "kaiwa.scheme" -}}
+{{ if .Values.https.existingSecret }}https{{ else }}http{{ end }}
+{{- end }}
+
+{{/* The volume with which a client of the admin port verifies it. It leaves out the private key. */}}
+{{- define "kaiwa.adminCaVolume" -}}
+- name: https
+  secret:
+    secretName: {{ .Values.https.existingSecret }}
+    items: [{ key: ca.crt, path: ca.crt }]
+{{- end }}
+
+{{- define "kaiwa.httpsMount" -}}
+- { name: https, mountPath: /run/kaiwa-https, readOnly: true }
+{{- end }}
+
+{{- define "kaiwa.adminCaEnv" -}}
+- { name: KAIWA_ADMIN_CA, value: /run/kaiwa-https/ca.crt }
+{{- end }}
+
 {{- define "kaiwa.adminUrls" -}}
 {{- range $index := int .Values.replicas | until -}}
-{{ if $index }},{{ end }}http://{{ include "kaiwa.fullname" $ }}-{{ add1 $index }}.{{ include "kaiwa.domain" $ }}:9000
+{{ if $index }},{{ end }}{{ include "kaiwa.scheme" $ }}://{{ include "kaiwa.fullname" $ }}-{{ add1 $index }}.{{ include "kaiwa.domain" $ }}:9000
 {{- end }}
 {{- end }}
 
@@ -82,6 +103,15 @@ KAIWA_{{ upper $section }}__{{ upper $key }}: {{ join "," $items | quote }}
       fieldPath: metadata.name
 - name: KAIWA_NODE__CLUSTER_ADVERTISE
   value: $(POD_NAME).{{ include "kaiwa.domain" . }}:7000
+{{- if .Values.https.existingSecret }}
+- { name: KAIWA_NODE__ADMIN_TLS, value: "true" }
+- { name: KAIWA_NODE__API_TLS_CERT_FILE, value: /run/kaiwa-https/tls.crt }
+- { name: KAIWA_NODE__API_TLS_KEY_FILE, value: /run/kaiwa-https/tls.key }
+# The certificate does not name the loopback address, which the drain hook and `kubectl exec` would use.
+- name: KAIWA_ADMIN_URL
+  value: https://$(POD_NAME).{{ include "kaiwa.domain" . }}:9000
+{{ include "kaiwa.adminCaEnv" . }}
+{{- end }}
 {{ include "kaiwa.keyEnv" (list . "admin") }}
 {{ include "kaiwa.keyEnv" (list . "encryption") }}
 {{- if dig "log_archive" "url" "" .Values.config }}
@@ -108,6 +138,9 @@ KAIWA_{{ upper $section }}__{{ upper $key }}: {{ join "," $items | quote }}
 - { name: data, mountPath: /var/lib/kaiwa }
 - { name: identity, mountPath: /etc/kaiwa }
 - { name: tmp, mountPath: /tmp }
+{{- if .Values.https.existingSecret }}
+{{ include "kaiwa.httpsMount" . }}
+{{- end }}
 {{- with .Values.extraVolumeMounts }}
 {{ toYaml . }}
 {{- end }}

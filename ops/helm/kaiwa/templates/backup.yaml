@@ -38,6 +38,9 @@ spec:
                   value: {{ include "kaiwa.adminUrls" . }}
                 {{- include "kaiwa.keyEnv" (list . "admin") | nindent 16 }}
                 {{- include "kaiwa.keyEnv" (list . "backup") | nindent 16 }}
+                {{- if .Values.https.existingSecret }}
+                {{- include "kaiwa.adminCaEnv" . | nindent 16 }}
+                {{- end }}
               {{- with .Values.backup.existingSecret }}
               envFrom:
                 - secretRef:
@@ -46,12 +49,18 @@ spec:
               resources: {{- toYaml .Values.backup.resources | nindent 16 }}
               volumeMounts:
                 - { name: tmp, mountPath: /tmp }
+                {{- if .Values.https.existingSecret }}
+                {{- include "kaiwa.httpsMount" . | nindent 16 }}
+                {{- end }}
                 {{- if .Values.backup.existingClaim }}
                 - { name: backups, mountPath: /var/backups/kaiwa }
                 {{- end }}
           volumes:
             - name: tmp
               emptyDir: {}
+            {{- if .Values.https.existingSecret }}
+            {{- include "kaiwa.adminCaVolume" . | nindent 12 }}
+            {{- end }}
             {{- with .Values.backup.existingClaim }}
             - name: backups
               persistentVolumeClaim:

@@ -3,6 +3,10 @@
 {{- fail (printf "config.node.%s is set by the chart" $key) }}
 {{- end }}
 
+{{- if and .Values.https.existingSecret (dig "node" "api_tls_cert_file" "" .Values.config) }}
+{{- fail "https.existingSecret provides the certificate, so remove config.node.api_tls_cert_file" }}
+{{- end }}
+
 {{- range $key, $_ := include "kaiwa.nodeLabels" . | fromYaml }}
 {{- if hasKey ($.Values.podLabels | default dict) $key }}
 {{- fail (printf "podLabels must not contain %s, because the chart selects its pods by that label" $key) }}

@@ -17,6 +17,14 @@ spec:
   endpoints:
     - port: admin
       path: /metrics
+      {{- with .Values.https.existingSecret }}
+      scheme: https
+      tlsConfig:
+        ca:
+          secret: { name: {{ . }}, key: ca.crt }
+        # Prometheus connects to IP addresses, and all pods have the same certificate.
+        serverName: {{ include "kaiwa.fullname" $ }}-1.{{ include "kaiwa.domain" $ }}
+      {{- end }}
       interval: {{ .Values.serviceMonitor.interval }}
       # Some of kaiwa's metrics have their own `service` label.
       honorLabels: true

@@ -12,7 +12,7 @@ spec:
   type: {{ .Values.service.type }}
   selector: {{- include "kaiwa.nodeLabels" . | nindent 4 }}
   ports:
-    - { name: api, port: {{ .Values.service.port }}, targetPort: api }
+    - { name: api, port: {{ .Values.service.port }}, targetPort: api{{ if .Values.https.existingSecret }}, appProtocol: https{{ end }} }
 ---
 apiVersion: v1
 kind: Service

@@ -86,6 +86,8 @@ spec:
               value: {{ quote .Values.restore.location }}
             - name: RESTORE_TIME
               value: {{ quote .Values.restore.time }}
+            - name: ADMIN_SCHEME
+              value: {{ include "kaiwa.scheme" . }}
             - name: OTHER_SEEDS
               value: {{ include "kaiwa.seeds" . | splitList "," | rest | join " " | quote }}
           envFrom:
@@ -112,17 +114,17 @@ spec:
             - { name: admin, containerPort: 9000 }
           # The node opens its replicas before it responds, which can take a while with a large data directory.
           startupProbe:
-            httpGet: { path: /livez, port: admin }
+            httpGet: { path: /livez, port: admin, scheme: {{ include "kaiwa.scheme" . | upper }} }
             periodSeconds: 5
             timeoutSeconds: 5
             failureThreshold: 120
           livenessProbe:
-            httpGet: { path: /livez, port: admin }
+            httpGet: { path: /livez, port: admin, scheme: {{ include "kaiwa.scheme" . | upper }} }
             periodSeconds: 10
             timeoutSeconds: 5
             failureThreshold: 6
           readinessProbe:
-            httpGet: { path: /readyz, port: admin }
+            httpGet: { path: /readyz, port: admin, scheme: {{ include "kaiwa.scheme" . | upper }} }
             periodSeconds: 3
             timeoutSeconds: 3
           {{- if ge (int .Values.replicas) 3 }}
@@ -138,6 +140,12 @@ spec:
           secret:
             secretName: {{ include "kaiwa.caSecret" . }}
             defaultMode: 0440
+        {{- with .Values.https.existingSecret }}
+        - name: https
+          secret:
+            secretName: {{ . }}
+            defaultMode: 0440
+        {{- end }}
         - name: identity
           emptyDir: { medium: Memory }
         - name: tmp

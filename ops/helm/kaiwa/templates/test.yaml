@@ -18,7 +18,15 @@ spec:
         - doctor
         - --remote
         - --admin={{ include "kaiwa.adminUrls" . }}
-      env: {{- include "kaiwa.keyEnv" (list . "admin") | nindent 8 }}
+      env:
+        {{- include "kaiwa.keyEnv" (list . "admin") | nindent 8 }}
+        {{- if .Values.https.existingSecret }}
+        {{- include "kaiwa.adminCaEnv" . | nindent 8 }}
+      volumeMounts: {{- include "kaiwa.httpsMount" . | nindent 8 }}
+        {{- end }}
       resources:
         requests: { cpu: 10m, memory: 64Mi }
         limits: { memory: 512Mi }
+  {{- if .Values.https.existingSecret }}
+  volumes: {{- include "kaiwa.adminCaVolume" . | nindent 4 }}
+  {{- end }}

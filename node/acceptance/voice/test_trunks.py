@@ -118,7 +118,7 @@ def certificate(stack, name):
     """Returns a file with a self-signed certificate and its key."""
     file = stack.folder / f"{name}.pem"
     if not file.exists():
-        names = f"subjectAltName=IP:{EDGE},DNS:{name}.example"
+        names = "subjectAltName=" + (f"IP:{EDGE}" if name == "edge" else getattr(stack, "names", "IP:127.0.0.1"))
         command = f"openssl req -x509 -newkey rsa:2048 -nodes -subj /CN={name} -addext {names} -keyout -"
         file.write_text(run(*command.split()))
     return file
@@ -157,13 +157,46 @@ def test_trunk_over_tls(stack):
 
 
 class NamedCarrier(OverTls):
-    site = property(lambda self: OverTls.site.fget(self) + '#!define CARRIER_TLS_NAME "carrier.example"\n')
+    site = property(lambda self: OverTls.site.fget(self) + f'#!define CARRIER_TLS_NAME "{DOMAIN}"\n')
 
 
-@pytest.mark.stack(kind=NamedCarrier)
-def test_trunk_with_the_expected_name(stack):
-    """Calls work in both directions if the carrier's certificate has the name in `CARRIER_TLS_NAME`."""
+def carrier_with(names, kind=NamedCarrier):
+    """Returns the mark for a carrier whose certificate has the alternative `names`."""
+    return pytest.mark.stack(kind=type("Carrier", (kind,), {"names": names}))
+
+
+@pytest.mark.parametrize(
+    "_case",
+    [
+        pytest.param("second_name", marks=carrier_with(f"DNS:other.example,DNS:{DOMAIN.upper()}")),
+        pytest.param("sip_uri", marks=carrier_with(f"DNS:other.example,URI:sip:{DOMAIN}")),
+    ],
+)
+def test_trunk_with_the_expected_name(stack, _case):
+    """Calls work in both directions if any of the certificate's names is the carrier's."""
     calls_in_both_directions(stack)
+
+
+@pytest.mark.parametrize(
+    "_case",
+    [
+        pytest.param("default_name", marks=carrier_with("DNS:other.example,IP:127.0.0.10", OverTls)),
+        pytest.param("wildcard", marks=carrier_with("DNS:*.carrier.example")),
+        pytest.param("other_sip_uri", marks=carrier_with(f"DNS:{DOMAIN},URI:sip:other.example")),
+    ],
+)
+def test_trunk_with_a_wrong_name(stack, _case):
+    """A peer with a trusted certificate for another name gets no call, and cannot place one."""
+    call = stack.waiting()
+    call.key("1")
+    call.gets_callback()
+    stack.answering()
+    stack.reaches(call.conversation, "scheduled")
+    assert not any(message.method == "INVITE" for message in stack.trunk.inbox)
+    assert "does not name the carrier" in stack.processes["kamailio"].output()
+    stack.trunk.tls[1].load_cert_chain(certificate(stack, "carrier"))
+    del stack.trunk.connection
+    assert Call(stack).dial() == 403
 
 
 class Encrypted(Stack):

@@ -240,6 +240,10 @@ pub fn required_log_version(change: &ResourceChange) -> Option<u16> {
         let flow: Flow = serde_json::from_str(&change.content.as_ref()?.body).ok()?;
         return flow.vouches().then_some(routing::trust::TRUST_SINCE);
     }
+    if change.resource.kind == VoiceLine::KIND {
+        let line: VoiceLine = serde_json::from_str(&change.content.as_ref()?.body).ok()?;
+        return line.trunk?.certificate_name.map(|_| SipTrunk::CERTIFICATE_NAME_SINCE);
+    }
     if change.resource.kind != ChannelAccount::KIND {
         return None;
     }

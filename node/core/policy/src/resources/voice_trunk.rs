@@ -51,6 +51,11 @@ pub struct SipTrunk {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(max_length = 255)]
     pub domain: Option<String>,
+    /// The name that the carrier's TLS certificate must have. Defaults to the host in `carrier`, or `domain`. A wildcard
+    /// matches only a certificate with the same wildcard.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(max_length = 255, example = "*.carrier.example")]
+    pub certificate_name: Option<String>,
     /// Whether Kamailio registers with the carrier. Requires `username` and `domain`.
     #[serde(default)]
     pub register: bool,
@@ -80,6 +85,9 @@ fn is_token(text: &str, punctuation: &str) -> bool {
 }
 
 impl SipTrunk {
+    /// The log version that introduces `certificate_name`.
+    pub const CERTIFICATE_NAME_SINCE: u16 = 2;
+
     /// Returns the first invalid field and the reason. Valid values need no escaping in configuration files.
     pub fn validation_error(&self) -> Option<(&'static str, String)> {
         let (host, port) = self.carrier.split_once(':').unwrap_or((&self.carrier, "5060"));
@@ -117,6 +125,11 @@ impl SipTrunk {
                 "trunk/domain",
                 self.domain.iter().all(|domain| is_token(domain, "-.")),
                 "use a domain name, such as sip.carrier.example",
+            ),
+            (
+                "trunk/certificate_name",
+                self.certificate_name.iter().all(|name| is_token(name, "-.*")),
+                "use a name from the carrier's certificate, such as *.carrier.example",
             ),
             (
                 "trunk/register",

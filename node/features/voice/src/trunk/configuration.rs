@@ -86,10 +86,10 @@ pub(super) fn generate(tenant: TenantId, name: &str, line: &VoiceLine, node_url:
         include_str!("../../../../../ops/telephone/sounds.sh"),
     ));
     files.push(file(scripts, "install.sh", include_str!("install.sh")));
-    let tls = (trunk.transport == SipTransport::Tls).then_some("kamailio-tls-modules");
+    let tls = (trunk.transport == SipTransport::Tls).then_some(["kamailio-tls-modules", "openssl"]);
     let packages = ["kamailio", "rtpengine-daemon", "espeak-ng", "sox"]
         .into_iter()
-        .chain(tls);
+        .chain(tls.into_iter().flatten());
     Some(VoiceConfiguration {
         packages: packages.map(str::to_owned).collect(),
         files,
@@ -162,6 +162,12 @@ fn site(trunk: &SipTrunk, address: SocketAddrV4) -> String {
             define("TLS_KEY", "/etc/kamailio/key.pem"),
             define("TLS_CA", "/etc/kamailio/carrier-ca.pem"),
         ]);
+        lines.extend(
+            trunk
+                .certificate_name
+                .iter()
+                .map(|name| define("CARRIER_TLS_NAME", name)),
+        );
     }
     lines.extend(trunk.srtp.then(|| "#!define CARRIER_SRTP".to_owned()));
     lines.join("\n") + "\n"

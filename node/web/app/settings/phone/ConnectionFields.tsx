@@ -105,6 +105,14 @@ export function CarrierFields({ form }: LineProps) {
             description={t("phoneLines.networks.hint")}
             {...trunk.field("carrier_networks")}
           />
+          {trunk.value.transport === "tls" && (
+            <TextField
+              label={t("phoneLines.certificateName")}
+              description={t("phoneLines.certificateName.hint")}
+              placeholder={t("common.optional")}
+              {...trunk.text("certificate_name")}
+            />
+          )}
           <AuthenticationFields trunk={trunk} />
           <Checkbox
             description={trunk.value.srtp && trunk.value.transport !== "tls" && t("phoneLines.srtp.hint")}

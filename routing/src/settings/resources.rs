@@ -118,24 +118,34 @@ pub const RETENTION_POLICY_KIND: &str = "retention_policy";
 /// The name of a tenant's only resource of [`RETENTION_POLICY_KIND`].
 pub const RETENTION_POLICY_NAME: &str = "default";
 
-/// The kinds of resources, and their top-level fields, that an earlier release cannot read. Each has the log version
-/// that introduced it. A row without a field applies to the whole kind.
-const ADDED: &[(&str, Option<&str>, u16)] = &[
-    ("automation_rule", Some("ignore_before_ms"), 2),
-    ("channel", Some("sending_limits"), 2),
-    (RETENTION_POLICY_KIND, None, 2),
+/// The kinds of resources, and their fields, that an earlier release cannot read. Each has the log version that
+/// introduced it. A field is given by its path, which passes through arrays. An empty path stands for the whole kind.
+const ADDED: &[(&str, &[&str], u16)] = &[
+    ("automation_rule", &["ignore_before_ms"], 2),
+    ("channel", &["sending_limits"], 2),
+    ("flow", &["steps", "vouch"], 2),
+    ("flow", &["steps", "http_request", "vouch"], 2),
+    (RETENTION_POLICY_KIND, &[], 2),
+    ("voice_line", &["trunk", "certificate_name"], 2),
 ];
+
+fn has_path(value: &serde_json::Value, path: &[&str]) -> bool {
+    match (path.split_first(), value.as_array()) {
+        (None, _) => true,
+        (Some(_), Some(items)) => items.iter().any(|item| has_path(item, path)),
+        (Some((name, rest)), None) => value.get(name).is_some_and(|field| has_path(field, rest)),
+    }
+}
 
 impl ResourceChange {
     /// Returns the log version that the resource's kind and the fields of its body need.
     pub(crate) fn since(&self) -> u16 {
         let Some(content) = &self.content else { return 1 };
-        let has_field = |field: &str| {
-            serde_json::from_str::<serde_json::Value>(&content.body).is_ok_and(|body| body.get(field).is_some())
-        };
+        let body =
+            std::cell::LazyCell::new(|| serde_json::from_str::<serde_json::Value>(&content.body).unwrap_or_default());
         let used = ADDED
             .iter()
-            .filter(|(kind, field, _)| *kind == self.resource.kind && field.is_none_or(has_field));
+            .filter(|(kind, path, _)| *kind == self.resource.kind && has_path(&body, path));
         used.map(|(_, _, version)| *version).max().unwrap_or(1)
     }
 }
@@ -205,6 +215,8 @@ mod tests {
         assert_eq!(since("channel", Some(r#"{"channel":"sms"}"#)), 1);
         assert_eq!(since("channel", Some(r#"{"sending_limits":{}}"#)), 2);
         assert_eq!(since("webhook", Some(r#"{"sending_limits":{}}"#)), 1);
+        assert_eq!(since("flow", Some(r#"{"steps":[{},{"vouch":true}]}"#)), 2);
+        assert_eq!(since("flow", Some(r#"{"steps":[{"set":{"vouch":"1"}}]}"#)), 1);
         assert_eq!(since(RETENTION_POLICY_KIND, Some("{}")), 2);
         assert_eq!(since(RETENTION_POLICY_KIND, None), 1);
     }

@@ -51,6 +51,11 @@ pub struct SipTrunk {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(max_length = 255)]
     pub domain: Option<String>,
+    /// The name that the carrier's TLS certificate must have. Defaults to the host in `carrier`, or `domain`. A wildcard
+    /// matches only a certificate with the same wildcard.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(max_length = 255, example = "*.carrier.example")]
+    pub certificate_name: Option<String>,
     /// Whether Kamailio registers with the carrier. Requires `username` and `domain`.
     #[serde(default)]
     pub register: bool,
@@ -117,6 +122,11 @@ impl SipTrunk {
                 "trunk/domain",
                 self.domain.iter().all(|domain| is_token(domain, "-.")),
                 "use a domain name, such as sip.carrier.example",
+            ),
+            (
+                "trunk/certificate_name",
+                self.certificate_name.iter().all(|name| is_token(name, "-.*")),
+                "use a name from the carrier's certificate, such as *.carrier.example",
             ),
             (
                 "trunk/register",

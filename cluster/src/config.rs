@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use crate::storage::encryption::StorageKey;
 use crate::transport::tls::TlsFiles;
 use crate::transport::{NodeId, PeerAddress};
 use crate::version::Versions;
@@ -57,6 +58,8 @@ pub struct Config {
     pub node: NodeId,
     /// The directory for Raft logs, snapshots and the row store.
     pub data_dir: PathBuf,
+    /// The key that [encrypts](crate::storage::encryption) them. A directory that was opened with one always needs it.
+    pub storage_key: Option<StorageKey>,
     /// The local address on which to accept connections from other nodes.
     pub listen: SocketAddr,
     /// The address at which other nodes reach this one. If it differs from the address in the cluster's membership, the

@@ -47,6 +47,7 @@
 //! | Failover | `shards/failover.rs`, `shards/maintenance/failure_detector.rs`, `raft.rs` |
 //! | Snapshots and catch-up | `storage/snapshot.rs`, `raft/network/transfer.rs`, `raft/followers.rs`, `log_retention.rs` |
 //! | Failed writes and missing files | `storage.rs` |
+//! | Encryption at rest | `storage/encryption.rs` |
 //! | Repair of damaged replicas | `shards/maintenance/repair.rs`, `raft/abstention.rs`, `shards/maintenance/scrub.rs` |
 //! | Diverged replicas | `shards/maintenance/consistency_check.rs`, `shards/maintenance/resync.rs` |
 //! | Placement of replicas | `shards/maintenance/placement.rs` |

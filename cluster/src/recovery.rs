@@ -33,6 +33,7 @@ use crate::sites::state::{Phase, SiteState};
 use crate::state_machine::ShardId;
 use crate::status::ClusterId;
 use crate::storage::durable_file::sync_dir;
+use crate::storage::encryption::key_files;
 use crate::storage::rows::SledRows;
 use crate::storage::{LogLoss, LogPosition, flushed, instruments};
 use crate::transport::{NodeId, PeerAddress};
@@ -370,7 +371,9 @@ pub fn set_aside_diverged(data_dir: &Path, also: &[&str]) -> io::Result<Option<P
         fs::create_dir_all(&aside)?;
         sync_dir(data_dir)?;
         // Either file of a pair may be missing or damaged.
-        for name in ["format", "format.copy", "identity", "identity.copy"] {
+        let of_key = key_files::names(data_dir)?;
+        let pairs = ["format", "format.copy", "identity", "identity.copy"];
+        for name in pairs.into_iter().chain(of_key.iter().map(String::as_str)) {
             if data_dir.join(name).try_exists()? {
                 fs::copy(data_dir.join(name), aside.join(name))?;
                 fs::File::open(aside.join(name))?.sync_all()?;

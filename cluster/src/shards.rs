@@ -180,6 +180,7 @@ pub trait CatchUp: Send + Sync {
 ///     site: None,
 ///     non_voting: false,
 ///     log_archive_hold_bytes: None,
+///     storage_key: None,
 /// };
 /// let shards = Shards::start(config, Arc::new(|_| Box::new(Counter::default())), Arc::new(Nothing)).await?;
 /// shards.init(BTreeMap::from([(NodeId(1), free.into())]), 1).await?;

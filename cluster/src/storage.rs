@@ -47,6 +47,7 @@
 //! evidence, because they are fetched or rebuilt.
 
 pub(crate) mod durable_file;
+pub mod encryption;
 pub(crate) mod flush_times;
 pub(crate) mod instruments;
 pub mod log;
@@ -301,6 +302,10 @@ pub trait LogEngine: Send + Sync + 'static {
     }
     /// Returns the log's size on disk, in bytes.
     fn bytes(&self) -> u64;
+    /// Returns whether the log has a storage key, but starts with entries that were written without it.
+    fn awaits_encryption(&self) -> bool {
+        false
+    }
 }
 
 /// The key of a row and the log index that wrote it.

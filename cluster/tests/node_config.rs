@@ -29,5 +29,6 @@ pub(crate) fn config(node: u64, data: &Path, address: SocketAddr) -> Config {
         site: None,
         non_voting: false,
         log_archive_hold_bytes: None,
+        storage_key: None,
     }
 }

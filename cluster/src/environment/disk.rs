@@ -4,6 +4,7 @@
 //!   <data>/format                the data format, written first
 //!   <data>/identity              the cluster ID, the shards that have a log, and the local replicas
 //!   <data>/*.copy                a second copy of each of those two
+//!   <data>/storage-key           the wrapped key of an encrypted directory (`storage/encryption/key_files.rs`)
 //!   <data>/shards/<n>/log        the Raft log and vote (raft-log), kept after the replica has moved away
 //!   <data>/shards/<n>/snapshots
 //!   <data>/shards/<n>/refill     the scope of a pending resync, if any
@@ -13,6 +14,7 @@
 //!   <data>/storage-failed        why the node stopped, until the next start logs it (`node/core/server/src/lib.rs`)
 //! ```
 
+mod encrypted_log;
 mod identity_copy;
 
 use std::fs::{self, File};
@@ -27,6 +29,7 @@ use futures::FutureExt;
 use futures::future::BoxFuture;
 use rand::Rng;
 
+use self::encrypted_log::EncryptedLog;
 use self::identity_copy::IdentityCopy;
 use super::{Blocking, Environment, IdentityFile, Links, Resync, SnapshotFiles, Spool};
 use crate::config::Config;
@@ -36,6 +39,7 @@ use crate::scheduling::block_in_place;
 use crate::state_machine::{ShardId, SnapshotWriter};
 use crate::status::ClusterId;
 use crate::storage::durable_file::{replace, retry_on_fd_exhaustion, sync_dir};
+use crate::storage::encryption::{self, StorageKey};
 use crate::storage::instruments::{self, Part};
 use crate::storage::log::{WalLog, loss};
 use crate::storage::rows::{ReopenedRows, RowsOpened, SledRows};
@@ -55,18 +59,30 @@ const RESYNC_STATE: &str = "state";
 const RESYNC_ALL: &str = "state and rows";
 /// Snapshots retained per shard: the newest, and a fallback in case the newest is damaged.
 const SNAPSHOTS_RETAINED: usize = 2;
+/// The context in which snapshots and their temporary copies are encrypted.
+const SNAPSHOT_CONTEXT: &[u8] = b"snapshot";
 
 impl Environment {
     /// Opens a data directory whose format has been checked. `has_peers` says whether it can be repaired from other nodes.
     pub(crate) fn on_disk(config: &Config, has_peers: bool) -> Result<Self, StartError> {
         let data = config.data_dir.clone();
-        let rows = open_rows(&data, config.node, has_peers)?;
+        let rows = open_rows(&data, config.node, has_peers, config.storage_key.as_ref())?;
+        let (log_key, snapshot_key) = (config.storage_key.clone(), config.storage_key.clone());
         let (log_data, snapshot_data) = (data.clone(), data.clone());
         let (node, format, listen, tls) = (config.node, config.format, config.listen, config.tls.clone());
         Ok(Self {
-            open_log: Arc::new(move |shard| Ok(Arc::new(open_log(&log_data, shard, node)?) as Arc<dyn LogEngine>)),
+            open_log: Arc::new(move |shard| {
+                let log = open_log(&log_data, shard, node)?;
+                Ok(match log_key.clone() {
+                    Some(key) => Arc::new(EncryptedLog { log, key }) as Arc<dyn LogEngine>,
+                    None => Arc::new(log) as Arc<dyn LogEngine>,
+                })
+            }),
             open_snapshots: Arc::new(move |shard| {
-                Ok(Arc::new(DirSnapshots::open(&snapshot_data, shard)?) as Arc<dyn SnapshotFiles>)
+                Ok(
+                    Arc::new(DirSnapshots::open(&snapshot_data, shard, snapshot_key.as_ref())?)
+                        as Arc<dyn SnapshotFiles>,
+                )
             }),
             rows,
             identity: Arc::new(IdentityOnDisk { folder: data }),
@@ -155,9 +171,16 @@ pub(crate) fn check_snapshot_dir(data: &Path, shard: ShardId) -> io::Result<()> 
 /// If the store is damaged or missing, it is moved aside together with the snapshots that depend on it. Its data is then
 /// rebuilt by replaying the Raft logs. A shard whose log lacks entries that the replay needs is marked for a resync, which
 /// fails on a single node.
-fn open_rows(data: &Path, node: NodeId, has_peers: bool) -> Result<Arc<dyn RowStore>, StartError> {
+///
+/// With a `key`, rows and snapshots that were written without one are encrypted first.
+fn open_rows(
+    data: &Path,
+    node: NodeId,
+    has_peers: bool,
+    key: Option<&StorageKey>,
+) -> Result<Arc<dyn RowStore>, StartError> {
     let existed = data.join("rows").try_exists()?;
-    let (rows, is_lost) = match SledRows::open(&data.join("rows")).map_err(io::Error::from)? {
+    let (rows, is_lost) = match SledRows::open_with_key(&data.join("rows"), key.cloned()).map_err(io::Error::from)? {
         RowsOpened::Ready(rows) => (rows, false),
         RowsOpened::Resync {
             rows,
@@ -176,7 +199,8 @@ fn open_rows(data: &Path, node: NodeId, has_peers: bool) -> Result<Arc<dyn RowSt
     }
     let mut is_repaired = is_lost;
     for shard in shards_with(data, "snapshots")? {
-        let snapshots = DirSnapshots::open(data, shard)?;
+        let snapshots = DirSnapshots::open(data, shard, key)?;
+        snapshots.encrypt_newest()?;
         let newest = snapshots.newest()?.map_or(0, |newest| newest.index);
         if rows.durable_index(shard)? >= newest {
             continue;
@@ -240,13 +264,33 @@ fn bytes_in(dir: &Path) -> u64 {
 struct DirSnapshots {
     store: SnapshotStore,
     folder: PathBuf,
+    key: Option<StorageKey>,
 }
 
 impl DirSnapshots {
-    fn open(data: &Path, shard: ShardId) -> io::Result<Self> {
+    fn open(data: &Path, shard: ShardId, key: Option<&StorageKey>) -> io::Result<Self> {
         let folder = shard_dir(data, shard).join("snapshots");
         let store = SnapshotStore::open(&folder, shard)?;
-        Ok(Self { store, folder })
+        let key = key.cloned();
+        Ok(Self { store, folder, key })
+    }
+
+    /// Replaces snapshots from before the storage key with an encrypted copy of the newest.
+    fn encrypt_newest(&self) -> io::Result<()> {
+        let Some(newest) = self.store.latest().filter(|_| self.key.is_some()) else {
+            return Ok(());
+        };
+        let (mut start, position) = (Vec::new(), newest.meta.position);
+        let content = self.store.open_reader(position)?;
+        content.take(encryption::MAGIC_BYTES as u64).read_to_end(&mut start)?;
+        if encryption::is_encrypted(&start) {
+            return Ok(());
+        }
+        // The older ones go first, because nothing looks at them once the newest is encrypted.
+        self.store.prune(1)?;
+        let mut content = self.store.open_reader(position)?;
+        let copy: SnapshotWriter = Box::new(move |out| io::copy(&mut content, out).map(drop));
+        self.publish(position, newest.meta.digest, copy)
     }
 
     fn resync_marker(&self) -> PathBuf {
@@ -260,6 +304,12 @@ fn sync_parent_dir(file: &Path) -> io::Result<()> {
 
 impl SnapshotFiles for DirSnapshots {
     fn publish(&self, position: LogPosition, digest: u64, write: SnapshotWriter) -> io::Result<()> {
+        let key = self.key.clone();
+        let write: SnapshotWriter = Box::new(move |out| {
+            let mut out = encryption::Writer::new(key.as_ref(), SNAPSHOT_CONTEXT, out)?;
+            write(&mut out)?;
+            out.finish()
+        });
         self.store.publish(
             SnapshotMeta {
                 position,
@@ -296,7 +346,11 @@ impl SnapshotFiles for DirSnapshots {
     }
 
     fn open(&self, position: LogPosition) -> io::Result<Box<dyn Read + Send>> {
-        Ok(Box::new(self.store.open_reader(position)?))
+        let content = self.store.open_reader(position)?;
+        match &self.key {
+            Some(key) => Ok(Box::new(encryption::Reader::new(key, SNAPSHOT_CONTEXT, content)?)),
+            None => Ok(Box::new(content)),
+        }
     }
 
     fn mark_resync_pending(&self, what: Resync) -> io::Result<()> {
@@ -341,26 +395,38 @@ impl SnapshotFiles for DirSnapshots {
         options.read(true).write(true).create_new(true);
         let file = retry_on_fd_exhaustion(|| options.open(&path))?;
         fs::remove_file(&path)?;
-        Ok(Box::new(FileSpool(file)))
+        Ok(Box::new(FileSpool {
+            file: encryption::Writer::new(self.key.as_ref(), SNAPSHOT_CONTEXT, file)?,
+            key: self.key.clone(),
+        }))
     }
 }
 
-struct FileSpool(File);
+struct FileSpool {
+    file: encryption::Writer<File>,
+    key: Option<StorageKey>,
+}
 
 impl Write for FileSpool {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        self.0.write(bytes)
+        self.file.write(bytes)
     }
 
     fn flush(&mut self) -> io::Result<()> {
-        self.0.flush()
+        self.file.flush()
     }
 }
 
 impl Spool for FileSpool {
     fn read(&mut self) -> io::Result<Box<dyn Read + '_>> {
-        self.0.seek(SeekFrom::Start(0))?;
-        Ok(Box::new(io::BufReader::with_capacity(256 << 10, &mut self.0)))
+        self.file.finish()?;
+        let file = self.file.get_mut();
+        file.seek(SeekFrom::Start(0))?;
+        let content = io::BufReader::with_capacity(256 << 10, file);
+        match &self.key {
+            Some(key) => Ok(Box::new(encryption::Reader::new(key, SNAPSHOT_CONTEXT, content)?)),
+            None => Ok(Box::new(content)),
+        }
     }
 }
 

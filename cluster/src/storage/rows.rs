@@ -19,12 +19,17 @@
 //!
 //! Compaction moves the content of sled and the tree to a compressed base file, so that they hold only the recent
 //! changes. Rows from a snapshot or a backup bypass both where they can.
+//!
+//! sled cannot encrypt keys and keep them in order. With a storage key, the tree therefore takes all tables at any log
+//! version, and sled holds no row. The journal's records and the files' blocks and indexes are encrypted.
 
 mod base;
 mod block;
 mod cache;
 mod compaction;
 mod database;
+#[cfg(test)]
+mod encryption_tests;
 mod evict;
 mod import;
 mod lsm;
@@ -53,6 +58,7 @@ use self::database::{Change, Database, prefix_end, run_sled};
 pub(crate) use self::reopen::ReopenedRows;
 use self::write_batch::WriteBatch;
 use super::durable_file::FailStop;
+use super::encryption::StorageKey;
 use super::pin::{Pins, RowPin};
 use super::rows_codec::{self, ExportPage};
 use super::{Eviction, RowStore, RowVersion, instruments};
@@ -93,6 +99,8 @@ pub enum RowsOpened {
 
 struct Shared {
     folder: PathBuf,
+    /// The key that encrypts new generations.
+    storage_key: Option<StorageKey>,
     /// The current generation. It is replaced only while `writing` is held.
     database: RwLock<Arc<Database>>,
     queue: Mutex<Queue>,
@@ -138,7 +146,7 @@ impl Writing {
         let rows = || changes.iter().filter(|(key, _)| key.len() > 4);
         let in_lsm = db
             .lsm()
-            .map_or(0, |_| rows().filter(|(key, _)| rows_codec::is_in_run(key)).count()) as u64;
+            .map_or(0, |lsm| rows().filter(|(key, _)| lsm.takes(key)).count()) as u64;
         let in_sled = rows().count() as u64 - in_lsm;
         self.sled_keys += in_sled;
         instruments::keys_written(in_sled, in_lsm);

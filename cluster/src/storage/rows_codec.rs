@@ -28,6 +28,8 @@ pub(super) const MANIFEST_KEY: &[u8] = b"j";
 /// The schema of version 1.0.0, which refuses any other.
 pub(super) const SCHEMA: u16 = 3;
 pub(super) const SCHEMA_WITH_LSM: u16 = 4;
+/// The schema of a generation whose files are encrypted. It always has an LSM tree.
+pub(super) const SCHEMA_ENCRYPTED: u16 = 5;
 const EXPORT_SCHEMA: u16 = 1;
 const REMOVED: u64 = 1 << 63;
 /// The size in bytes of the sequence number and length that precede each row in a run (consecutive rows stored as one

@@ -5,6 +5,8 @@
 //! A leader that holds its log for another replica postpones this for as long as the deadline allows.
 //! The purge waits for the log archive in the same way.
 //!
+//! A log with entries from before the storage key is compacted at once.
+//!
 //! [`Config::erasure_deadline`]: crate::config::Config::erasure_deadline
 
 use std::collections::BTreeMap;
@@ -31,6 +33,8 @@ struct CompactionState {
     /// the last compaction may remain.
     latest: Option<Instant>,
     up_to: u64,
+    /// Whether the log's files may have entries from before the storage key.
+    awaits_encryption: bool,
 }
 
 pub(crate) async fn watch(inner: Arc<Inner>, within: Duration) {
@@ -46,6 +50,7 @@ pub(crate) async fn watch(inner: Arc<Inner>, within: Duration) {
                 next: now + within / 8,
                 latest: None,
                 up_to: 0,
+                awaits_encryption: replica.log.upgrade().is_some_and(|log| log.awaits_encryption()),
             });
             if replica.mark.borrow().index == cleaned.up_to {
                 // Nothing has been erased since the last compaction.
@@ -53,7 +58,8 @@ pub(crate) async fn watch(inner: Arc<Inner>, within: Duration) {
                 continue;
             }
             let is_held = replica.links.followers.held_after().is_some();
-            if now < cleaned.next || (is_held && cleaned.latest.is_some_and(|latest| now < latest)) {
+            let is_due = now >= cleaned.next || cleaned.awaits_encryption;
+            if !is_due || (is_held && cleaned.latest.is_some_and(|latest| now < latest)) {
                 continue;
             }
             let purge_by = cleaned.latest.unwrap_or(now).max(now + within / 16);
@@ -63,6 +69,7 @@ pub(crate) async fn watch(inner: Arc<Inner>, within: Duration) {
                         next: Instant::now() + within / 2,
                         latest: is_complete.then_some(latest),
                         up_to,
+                        awaits_encryption: cleaned.awaits_encryption && !is_complete,
                     }
                 }
                 Err(why) => {

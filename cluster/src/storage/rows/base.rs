@@ -12,6 +12,8 @@
 //!
 //! Sizes are in bytes, and all numbers are big-endian. The index stays in memory, and takes about 0.4% of the size of
 //! the uncompressed rows. Blocks are kept in a [`BlockCache`].
+//!
+//! With a storage key, each block and the index are encrypted before their lengths and checksums are taken.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -27,6 +29,7 @@ use xxhash_rust::xxh3::xxh3_64;
 use zstd::bulk::Compressor;
 
 use super::super::durable_file::{self, forget_cached};
+use super::super::encryption::StorageKey;
 use super::super::rows_codec::damaged;
 use super::block::{Block, part_at, put_part};
 use super::cache::{BlockCache, Slot};
@@ -40,6 +43,21 @@ const SCAN_CACHED_BLOCKS: usize = 2;
 /// The compression level of base files and import files.
 pub(super) const ZSTD_LEVEL: i32 = 3;
 const TRAILER_BYTES: u64 = 24;
+/// The context in which all parts of the row store are encrypted.
+const CONTEXT: &[u8] = b"rows";
+
+/// Encrypts a part of the row store, if there is a key.
+pub(super) fn encrypt(key: Option<&StorageKey>, bytes: Vec<u8>) -> Vec<u8> {
+    key.map(|key| key.encrypt(CONTEXT, &bytes)).unwrap_or(bytes)
+}
+
+/// Reverses [`encrypt`].
+pub(super) fn decrypt(key: Option<&StorageKey>, stored: Vec<u8>) -> io::Result<Vec<u8>> {
+    match key {
+        Some(key) => key.decrypt(CONTEXT, &stored),
+        None => Ok(stored),
+    }
+}
 
 /// An open base file, import file or sorted file. The key ranges of its blocks do not overlap.
 pub(super) struct BlockFile {
@@ -125,6 +143,7 @@ impl BlockFile {
         if xxh3_64(&index) != u64::from_be_bytes(checksum) {
             return Err(invalid());
         }
+        let index = decrypt(cache.key.as_ref(), index)?;
         let opened = Self::new(path, file, [(0, index)], cache)?;
         Ok(Self {
             checksum: Some(u64::from_be_bytes(checksum)),
@@ -225,7 +244,7 @@ impl BlockFile {
     }
 
     fn read_block(&self, location: &BlockLocation) -> io::Result<Block> {
-        let stored = self.read_stored(location)?;
+        let stored = decrypt(self.cache.key.as_ref(), self.read_stored(location)?)?;
         let bytes = self.cache.decompress(&stored, location.original_len as usize)?;
         Block::parse(bytes).ok_or_else(|| damage_in(&self.path, "has a truncated block"))
     }
@@ -340,14 +359,16 @@ pub(super) struct EncodedBlock {
 /// Collects pairs into compressed blocks.
 pub(super) struct BlockEncoder {
     compressor: Compressor<'static>,
+    storage_key: Option<StorageKey>,
     block: Vec<u8>,
     last_key: Vec<u8>,
 }
 
 impl BlockEncoder {
-    pub(super) fn new(zstd_level: i32) -> io::Result<Self> {
+    pub(super) fn new(zstd_level: i32, storage_key: Option<&StorageKey>) -> io::Result<Self> {
         Ok(Self {
             compressor: Compressor::new(zstd_level)?,
+            storage_key: storage_key.cloned(),
             block: Vec::new(),
             last_key: Vec::new(),
         })
@@ -374,7 +395,8 @@ impl BlockEncoder {
         let Some(first_key) = part_at(&self.block, 0) else {
             return Ok(None);
         };
-        let (stored, mut entry) = (self.compressor.compress(&self.block)?, Vec::new());
+        let compressed = self.compressor.compress(&self.block)?;
+        let (stored, mut entry) = (encrypt(self.storage_key.as_ref(), compressed), Vec::new());
         put_part(&mut entry, &self.block[first_key]);
         entry.extend_from_slice(&(stored.len() as u32).to_be_bytes());
         entry.extend_from_slice(&(self.block.len() as u32).to_be_bytes());
@@ -394,10 +416,10 @@ pub(super) struct BaseWriter {
 }
 
 impl BaseWriter {
-    pub(super) fn create(path: &Path, zstd_level: i32) -> io::Result<Self> {
+    pub(super) fn create(path: &Path, zstd_level: i32, storage_key: Option<&StorageKey>) -> io::Result<Self> {
         Ok(Self {
             file: durable_file::retry_on_fd_exhaustion(|| File::create(path))?,
-            encoder: BlockEncoder::new(zstd_level)?,
+            encoder: BlockEncoder::new(zstd_level, storage_key)?,
             index: Vec::new(),
             written: 0,
             unsynced: 0,
@@ -428,6 +450,7 @@ impl BaseWriter {
         if let Some(block) = self.encoder.finish_block()? {
             self.write_block(block)?;
         }
+        self.index = encrypt(self.encoder.storage_key.as_ref(), std::mem::take(&mut self.index));
         let checksum = xxh3_64(&self.index);
         let offset = self.written.to_be_bytes();
         self.index.extend_from_slice(&offset);

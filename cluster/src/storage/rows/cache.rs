@@ -10,6 +10,7 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 use zstd::bulk::Decompressor;
 
+use super::super::encryption::StorageKey;
 use super::block::Block;
 
 /// The place of one block in the cache, with whether it was used since the last attempt to evict it.
@@ -26,6 +27,8 @@ impl Slot {
 }
 
 pub(super) struct BlockCache {
+    /// The key of the generation whose blocks are cached, if its files are encrypted.
+    pub(super) key: Option<StorageKey>,
     bytes_max: usize,
     /// The slots that hold a block, in the order of eviction, and the size of those blocks.
     filled: Mutex<(VecDeque<Arc<Slot>>, usize)>,
@@ -37,8 +40,9 @@ pub(super) struct BlockCache {
 }
 
 impl BlockCache {
-    pub(super) fn new(bytes_max: usize) -> Self {
+    pub(super) fn new(bytes_max: usize, key: Option<StorageKey>) -> Self {
         Self {
+            key,
             bytes_max,
             filled: Mutex::default(),
             decompressors: Mutex::default(),
@@ -92,7 +96,7 @@ mod tests {
         put_part(&mut bytes, b"key");
         put_part(&mut bytes, b"value");
         let block = Arc::new(Block::parse(bytes).unwrap());
-        let cache = BlockCache::new(3 * block.memory_bytes());
+        let cache = BlockCache::new(3 * block.memory_bytes(), None);
         let slots: [Arc<Slot>; 10] = Default::default();
         for slot in &slots {
             cache.insert(slot, block.clone());

@@ -250,12 +250,26 @@ fn ensure_space(shared: &Shared, bytes: u64) -> io::Result<()> {
     Ok(())
 }
 
+/// Replaces a generation that lacks the store's key with an encrypted one. Call it before any other use of the store.
+pub(super) fn encrypt(shared: &Shared) -> io::Result<()> {
+    if shared.storage_key.is_none() || shared.database().is_encrypted() {
+        return Ok(());
+    }
+    tracing::info!("encrypting the row store");
+    ensure_space(shared, expected_bytes(shared)?)?;
+    compact(shared, &|step| on_step(shared, step))
+}
+
 /// Replaces the current generation with the next one.
 fn compact(shared: &Shared, on_step: OnStep<'_>) -> io::Result<()> {
     let started = Instant::now();
     remove_leftovers(shared)?;
     let old = shared.database();
-    let new = Arc::new(Database::create(&shared.folder, old.generation + 1)?);
+    let new = Arc::new(Database::create(
+        &shared.folder,
+        old.generation + 1,
+        shared.storage_key.clone(),
+    )?);
     let mut writing = shared.writing.lock();
     writing.next = Some(Ok(new.clone()));
     if old.lsm().is_some() {
@@ -300,7 +314,7 @@ fn close(db: Arc<Database>) {
 /// Copies the content of `old` to the base file of `new`.
 fn write_base(shared: &Shared, old: &Database, new: &Database, on_step: OnStep<'_>) -> io::Result<()> {
     let path = database::directory(&shared.folder, new.generation);
-    let mut base = BaseWriter::create(&path.join(BASE_FILE), ZSTD_LEVEL)?;
+    let mut base = BaseWriter::create(&path.join(BASE_FILE), ZSTD_LEVEL, shared.storage_key.as_ref())?;
     let pairs = old.range(&[], None);
     // The scan reads at most the files that exist now.
     let scanned = old.lsm().map_or(0, Lsm::sorted_files);

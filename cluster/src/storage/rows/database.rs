@@ -7,6 +7,8 @@
 //! A generation has no LSM tree before [`Database::start_lsm`], and is then exactly what version 1.0.0 writes.
 //! Afterward, the tree takes all changes to append-only tables and hides what sled has of them. sled also holds the
 //! tree's manifest, so one sled batch commits a change to both.
+//!
+//! An encrypted generation has a tree from the start, and the tree takes the changes to all tables.
 
 use std::fs::{self, File};
 use std::io::{self, Write};
@@ -22,8 +24,9 @@ use std::time::{Duration, Instant};
 use sled::IVec;
 
 use super::super::durable_file::{self, create_directory, forget_cached, sync_dir};
+use super::super::encryption::StorageKey;
 use super::super::rows_codec;
-use super::base::{BlockFile, EncodedBlock, check_linked};
+use super::base::{BlockFile, EncodedBlock, check_linked, decrypt, encrypt};
 use super::cache::BlockCache;
 use super::lsm::{Lsm, Manifest};
 use super::pairs::{Merged, Pair, Source, last_of};
@@ -82,11 +85,14 @@ pub(super) struct Database {
 
 impl Database {
     /// Creates a generation without a base file. It is valid only after [`Self::write_schema`].
-    pub(super) fn create(folder: &Path, generation: u64) -> io::Result<Self> {
+    pub(super) fn create(folder: &Path, generation: u64, key: Option<StorageKey>) -> io::Result<Self> {
         let path = directory(folder, generation);
         create_directory(&path)?;
         durable_file::retry_on_fd_exhaustion(|| File::create(path.join(IMPORT_FILE)))?.sync_all()?;
-        let database = Self::load(&path, generation)?;
+        let database = Self::load(open_sled(&path)?, &path, generation, key)?;
+        if database.is_encrypted() {
+            run_sled(|| database.start_lsm())?;
+        }
         durable_file::open(&path.join(SLED_CONFIG_FILE))?.sync_all()?;
         sync_dir(&path)?;
         Ok(database)
@@ -103,15 +109,21 @@ impl Database {
         Ok(())
     }
 
-    /// Opens an existing generation and checks its schema.
-    pub(super) fn open(folder: &Path, generation: u64) -> io::Result<Self> {
+    /// Opens an existing generation and checks its schema. `key` is used only if the generation is encrypted.
+    pub(super) fn open(folder: &Path, generation: u64, key: Option<StorageKey>) -> io::Result<Self> {
         let path = directory(folder, generation);
         check_data_file(&path)?;
         forget_cached(&path.join(SLED_FILE))?;
-        let database = Self::load(&path, generation)?;
-        let schema = run_sled(|| database.sled.get(rows_codec::SCHEMA_KEY))?;
+        let sled = open_sled(&path)?;
+        let schema = run_sled(|| sled.get(rows_codec::SCHEMA_KEY))?;
         let schema = schema.ok_or_else(|| rows_codec::damaged("the row store's schema version is missing"))?;
-        let has_lsm = *schema == rows_codec::SCHEMA_WITH_LSM.to_be_bytes();
+        let is_encrypted = *schema == rows_codec::SCHEMA_ENCRYPTED.to_be_bytes();
+        if is_encrypted && key.is_none() {
+            return Err(io::Error::other(
+                "the row store is encrypted, but there is no storage key",
+            ));
+        }
+        let has_lsm = is_encrypted || *schema == rows_codec::SCHEMA_WITH_LSM.to_be_bytes();
         if !has_lsm && *schema != rows_codec::SCHEMA.to_be_bytes() {
             // Not reported as damage, because an older build must not quarantine a newer store.
             return Err(io::Error::new(
@@ -119,6 +131,7 @@ impl Database {
                 format!("the row store has schema version {schema:?}, which this build does not support"),
             ));
         }
+        let database = Self::load(sled, &path, generation, key.filter(|_| is_encrypted))?;
         if generation > 0 {
             database.open_base()?;
         }
@@ -186,12 +199,20 @@ impl Database {
         self.lsm.get()
     }
 
-    fn load(path: &Path, generation: u64) -> io::Result<Self> {
-        let sled = open_sled(path)?;
+    pub(super) fn is_encrypted(&self) -> bool {
+        self.cache.key.is_some()
+    }
+
+    fn load(sled: sled::Db, path: &Path, generation: u64, key: Option<StorageKey>) -> io::Result<Self> {
         let import_index = run_sled(|| sled.open_tree(IMPORT_INDEX_TREE))?;
-        let decode = |(offset, entry): Pair| Ok((rows_codec::read_number(&offset)?, entry.to_vec()));
+        let decode = |(offset, entry): Pair| {
+            Ok((
+                rows_codec::read_number(&offset)?,
+                decrypt(key.as_ref(), entry.to_vec())?,
+            ))
+        };
         let entries = run_sled(|| import_index.iter().map(|pair| pair.and_then(decode)).collect())?;
-        let cache = Arc::new(BlockCache::new(limits::ROWS_BLOCK_CACHE_BYTES));
+        let cache = Arc::new(BlockCache::new(limits::ROWS_BLOCK_CACHE_BYTES, key));
         Ok(Self {
             generation,
             path: path.to_owned(),
@@ -210,7 +231,11 @@ impl Database {
     }
 
     pub(super) fn write_schema(&self) -> sled::Result<()> {
-        let schema = self.lsm().map_or(rows_codec::SCHEMA, |_| rows_codec::SCHEMA_WITH_LSM);
+        let schema = match self.lsm() {
+            Some(_) if self.is_encrypted() => rows_codec::SCHEMA_ENCRYPTED,
+            Some(_) => rows_codec::SCHEMA_WITH_LSM,
+            None => rows_codec::SCHEMA,
+        };
         let checksum = self
             .base
             .get()
@@ -278,7 +303,14 @@ impl Database {
 
     /// Returns the value of a key that is not in an append-only table.
     pub(super) fn get(&self, key: &[u8]) -> sled::Result<Option<IVec>> {
-        match self.sled.get(key)? {
+        let recent = match self.lsm().filter(|lsm| lsm.takes(key)) {
+            Some(lsm) => {
+                let last = lsm.before(&[key, &[0]].concat())?;
+                last.filter(|(found, _)| found[..] == *key).map(|(_, value)| value)
+            }
+            None => self.sled.get(key)?,
+        };
+        match recent {
             Some(value) => Ok(Some(value).filter(|value| !value.is_empty())),
             None => Ok(self.get_from_files(key)?),
         }
@@ -289,7 +321,7 @@ impl Database {
         // Append-only tables come last in each shard.
         let ends_before_runs = until
             .is_some_and(|until| until.len() > 4 && from.starts_with(&until[..4]) && !rows_codec::is_in_run(until));
-        let lsm = self.lsm().filter(|_| !ends_before_runs);
+        let lsm = self.lsm().filter(|_| !ends_before_runs || self.is_encrypted());
         let mut sources = lsm.map_or_else(Vec::new, |lsm| lsm.sources(from, until));
         if let Some(pairs) = self.in_sled(from, until.map(|until| &until[..])) {
             sources.push(Box::new(pairs));
@@ -341,7 +373,8 @@ impl Database {
         // The blocks are durable before sled refers to them. A crash in between leaves only unused bytes.
         let entries = self.imports.append(blocks)?;
         for (offset, entry) in &entries {
-            self.import_index.insert(offset.to_be_bytes(), entry.as_slice())?;
+            let stored = encrypt(self.cache.key.as_ref(), entry.clone());
+            self.import_index.insert(offset.to_be_bytes(), stored)?;
         }
         self.imports.publish(entries)?;
         Ok(true)
@@ -370,7 +403,7 @@ impl Database {
         let Some(lsm) = self.lsm() else {
             return self.apply_batch(&changes);
         };
-        let (runs, others): (Vec<_>, Vec<_>) = changes.into_iter().partition(|(key, _)| rows_codec::is_in_run(key));
+        let (runs, others): (Vec<_>, Vec<_>) = changes.into_iter().partition(|(key, _)| lsm.takes(key));
         let runs: Vec<Pair> = runs.iter().map(as_pair).collect();
         if others.len() >= limits::ROWS_SLED_BATCH_MAX {
             // The journal gets a copy of what takes several batches, from which the next start can complete them.

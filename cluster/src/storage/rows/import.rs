@@ -55,7 +55,8 @@ fn ingest(shared: &Shared, rows: &[StoredRow]) -> io::Result<bool> {
     if bytes < INGEST_MIN_BYTES || !rows.is_sorted_by(|earlier, later| earlier.0 < later.0) {
         return Ok(false);
     }
-    let (mut encoder, mut packer, mut blocks) = (BlockEncoder::new(ZSTD_LEVEL)?, Packer::default(), Vec::new());
+    let mut encoder = BlockEncoder::new(ZSTD_LEVEL, shared.storage_key.as_ref())?;
+    let (mut packer, mut blocks) = (Packer::default(), Vec::new());
     let mut push = |key: &[u8], value: &[u8]| encoder.push(key, value).map(|block| blocks.extend(block));
     for (key, stored) in rows {
         packer.push(&mut push, key, stored)?;

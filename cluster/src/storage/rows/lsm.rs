@@ -102,7 +102,7 @@ impl Lsm {
     /// Creates an empty tree. No manifest may refer to what is in `folder`.
     pub(super) fn create(folder: PathBuf, cache: &Arc<BlockCache>) -> io::Result<Self> {
         create_directory(&folder)?;
-        Journal::create(&path_of(&folder, 0, JOURNAL_EXTENSION))?;
+        Journal::create(&path_of(&folder, 0, JOURNAL_EXTENSION), cache.key.as_ref())?;
         sync_dir(&folder)?;
         // The directory may be left from an attempt that stopped before it was durable.
         folder.parent().map_or(Ok(()), sync_dir)?;
@@ -119,9 +119,9 @@ impl Lsm {
     pub(super) fn open(folder: PathBuf, manifest: &Manifest, cache: &Arc<BlockCache>) -> io::Result<(Self, Vec<Pair>)> {
         let (memtable, mut others) = (Arc::new(Memtable::default()), Vec::new());
         let journal_path = path_of(&folder, manifest.journal, JOURNAL_EXTENSION);
-        let journal = Journal::open(&journal_path, manifest.committed, |pairs| {
+        let journal = Journal::open(&journal_path, manifest.committed, cache.key.as_ref(), |pairs| {
             let own: Vec<Pair>;
-            (own, others) = pairs.into_iter().partition(|(key, _)| rows_codec::is_in_run(key));
+            (own, others) = pairs.into_iter().partition(|(key, _)| takes(cache, key));
             memtable.insert(&own);
         })?;
         let sorted = manifest.sorted.iter().map(|&(number, checksum)| {
@@ -154,6 +154,11 @@ impl Lsm {
             files: Mutex::new(files),
         };
         Ok((lsm, others))
+    }
+
+    /// Returns whether `key` belongs in the tree, and not in sled.
+    pub(super) fn takes(&self, key: &[u8]) -> bool {
+        takes(&self.cache, key)
     }
 
     pub(super) fn manifest(&self) -> Manifest {
@@ -193,7 +198,8 @@ impl Lsm {
     /// Reads the journal from the disk and checks it.
     pub(super) fn verify_journal(&self) -> io::Result<()> {
         let Manifest { journal, committed, .. } = self.manifest();
-        journal::read(&path_of(&self.folder, journal, JOURNAL_EXTENSION), committed, drop).map(drop)
+        let path = path_of(&self.folder, journal, JOURNAL_EXTENSION);
+        journal::read(&path, committed, self.cache.key.as_ref(), drop).map(drop)
     }
 
     pub(super) fn memtable(&self) -> Arc<Memtable> {
@@ -217,7 +223,7 @@ impl Lsm {
         })
     }
 
-    /// Adds `pairs`, which must belong to append-only tables. `others` must not, and are only copied to the journal.
+    /// Adds `pairs`, which the tree [takes](Self::takes). It takes none of `others`, which are only copied to the journal.
     pub(super) fn append(&self, pairs: &[Pair], others: &[Pair]) -> io::Result<()> {
         self.files.lock().journal.append(pairs.iter().chain(others))?;
         self.memtable().insert(pairs);
@@ -251,7 +257,10 @@ impl Lsm {
     /// Writes the memtable to a sorted file, and starts an empty journal.
     pub(super) fn flush(&self) -> io::Result<()> {
         let number = self.next_number();
-        let journal = Journal::create(&path_of(&self.folder, number, JOURNAL_EXTENSION))?;
+        let journal = Journal::create(
+            &path_of(&self.folder, number, JOURNAL_EXTENSION),
+            self.cache.key.as_ref(),
+        )?;
         // This also syncs the directory.
         let file = self.write_sorted(|writer| {
             let mut pairs = self.memtable().pairs_from(&[]);
@@ -282,7 +291,7 @@ impl Lsm {
         let number = self.next_number();
         let path = path_of(&self.folder, number, SORTED_EXTENSION);
         let write = || {
-            let mut writer = BaseWriter::create(&path, ZSTD_LEVEL)?;
+            let mut writer = BaseWriter::create(&path, ZSTD_LEVEL, self.cache.key.as_ref())?;
             fill(&mut writer)?;
             writer.finish()?;
             sync_dir(&self.folder)?;
@@ -318,6 +327,11 @@ impl Lsm {
     pub(super) fn take_obsolete(&self) -> Vec<PathBuf> {
         mem::take(&mut self.files.lock().obsolete)
     }
+}
+
+fn takes(cache: &BlockCache, key: &[u8]) -> bool {
+    // Shorter keys are those of the applied indexes and of the store's own records.
+    rows_codec::is_in_run(key) || (cache.key.is_some() && key.len() > 4)
 }
 
 fn path_of(folder: &Path, number: u64, extension: &str) -> PathBuf {

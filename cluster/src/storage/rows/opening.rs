@@ -12,6 +12,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use parking_lot::{Condvar, Mutex, RwLock};
 
 use super::super::durable_file::{FailStop, create_directory, sync_dir};
+use super::super::encryption::StorageKey;
 use super::super::{StorageError, instruments, is_full, rows_codec};
 use super::database::{self, Database, run_sled};
 use super::{Queue, RowsOpened, Shared, SledRows, SyncState, compaction, verify, writer};
@@ -28,26 +29,31 @@ impl SledRows {
     /// Returns [`StorageError::InUse`] if the store is already open. Returns [`StorageError::Io`] if an I/O operation
     /// fails or the store's schema is unsupported.
     pub fn open(folder: &Path) -> Result<RowsOpened, StorageError> {
+        Self::open_with_key(folder, None)
+    }
+
+    /// Works like [`Self::open`] for an encrypted store. One that is not encrypted yet is rewritten first.
+    pub(crate) fn open_with_key(folder: &Path, key: Option<StorageKey>) -> Result<RowsOpened, StorageError> {
         let failed = |source| StorageError::Io {
             folder: folder.to_owned(),
             source,
         };
         create_directory(folder).map_err(failed)?;
         let lock = lock(folder)?;
-        let error = match open_current(folder) {
+        let error = match open_current(folder, key.clone()) {
             Ok(Some((db, applied))) => {
-                return Self::start(folder, db, applied, lock)
+                return Self::start(folder, db, applied, lock, key)
                     .map(RowsOpened::Ready)
                     .map_err(failed);
             }
-            Ok(None) => return Self::create(folder, lock).map(RowsOpened::Ready).map_err(failed),
+            Ok(None) => return Self::create(folder, lock, key).map(RowsOpened::Ready).map_err(failed),
             Err(error) if is_damage(&error) => error,
             Err(error) => return Err(failed(error)),
         };
         instruments::corruption("kv");
         let quarantine = quarantine(folder).map_err(failed)?;
         tracing::error!(folder = %folder.display(), %error, "the row store is damaged and must be rebuilt");
-        let rows = Self::create(folder, lock).map_err(failed)?;
+        let rows = Self::create(folder, lock, key).map_err(failed)?;
         Ok(RowsOpened::Resync {
             rows,
             quarantine,
@@ -97,19 +103,25 @@ impl SledRows {
         self.shared.writing.lock().sled_keys
     }
 
-    fn create(folder: &Path, lock: File) -> io::Result<Self> {
+    fn create(folder: &Path, lock: File, key: Option<StorageKey>) -> io::Result<Self> {
         // If an earlier creation was interrupted, its files hold no acknowledged data.
         database::remove_generations(folder, None)?;
-        let db = Database::create(folder, 0)?;
+        let db = Database::create(folder, 0, key.clone())?;
         run_sled(|| db.write_schema())?;
-        let rows = Self::start(folder, db, BTreeMap::new(), lock)?;
+        let rows = Self::start(folder, db, BTreeMap::new(), lock, key)?;
         database::prepare_switch(folder, 0)?;
         database::commit_switch(folder)?;
         Ok(rows)
     }
 
     /// Syncs the database, so that everything an earlier process wrote is durable, and starts the background threads.
-    fn start(folder: &Path, db: Database, applied: BTreeMap<ShardId, u64>, lock: File) -> io::Result<Self> {
+    fn start(
+        folder: &Path,
+        db: Database,
+        applied: BTreeMap<ShardId, u64>,
+        lock: File,
+        storage_key: Option<StorageKey>,
+    ) -> io::Result<Self> {
         verify::clear_suspect(folder);
         let queue = Queue {
             applied_queued: applied.clone(),
@@ -119,6 +131,7 @@ impl SledRows {
         };
         let shared = Arc::new(Shared {
             folder: folder.to_owned(),
+            storage_key,
             database: RwLock::new(Arc::new(db)),
             queue: Mutex::new(queue),
             writing: Mutex::default(),
@@ -134,6 +147,7 @@ impl SledRows {
             fail_stop: FailStop::default(),
         });
         shared.sync()?;
+        compaction::encrypt(&shared)?;
         let for_writer = shared.clone();
         let writer = thread::Builder::new()
             .name("rows-writer".to_owned())
@@ -176,7 +190,7 @@ fn lock(folder: &Path) -> Result<File, StorageError> {
 }
 
 /// Opens the current generation, and returns it with each shard's applied index. Returns `None` for a new store.
-fn open_current(folder: &Path) -> io::Result<Option<(Database, BTreeMap<ShardId, u64>)>> {
+fn open_current(folder: &Path, key: Option<StorageKey>) -> io::Result<Option<(Database, BTreeMap<ShardId, u64>)>> {
     let Some(generation) = database::read_current(folder)? else {
         return Ok(None);
     };
@@ -186,7 +200,7 @@ fn open_current(folder: &Path) -> io::Result<Option<(Database, BTreeMap<ShardId,
         sync_dir(folder)?;
         database::remove_generations(folder, Some(generation))?;
     }
-    let db = Database::open(folder, generation)?;
+    let db = Database::open(folder, generation, key)?;
     verify::verify_suspect(folder, &db)?;
     let applied = read_applied(&db)?;
     Ok(Some((db, applied)))

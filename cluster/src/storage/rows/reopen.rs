@@ -12,6 +12,7 @@ use parking_lot::{Mutex, RwLock};
 use super::super::RowStore;
 use super::{RowsOpened, SledRows};
 use crate::state_machine::{Row, ShardId};
+use crate::storage::encryption::StorageKey;
 use crate::storage::{Eviction, RowPin, RowVersion};
 
 /// How long to wait for calls in progress to release a failed store.
@@ -20,6 +21,7 @@ const RELEASE_TIMEOUT: Duration = Duration::from_secs(10);
 /// A [`RowStore`] that replaces its underlying database when it is reopened.
 pub(crate) struct ReopenedRows {
     folder: PathBuf,
+    key: Option<StorageKey>,
     /// `None` if the old store was closed and a new one could not be opened.
     open: RwLock<Option<Arc<SledRows>>>,
     /// Serializes calls to `reopen`.
@@ -31,6 +33,7 @@ impl ReopenedRows {
     pub(crate) fn new(folder: PathBuf, rows: SledRows) -> Self {
         Self {
             folder,
+            key: rows.shared.storage_key.clone(),
             open: RwLock::new(Some(Arc::new(rows))),
             opening: Mutex::default(),
         }
@@ -193,7 +196,7 @@ impl RowStore for ReopenedRows {
             return Ok(());
         }
         self.close()?;
-        match SledRows::open(&self.folder)? {
+        match SledRows::open_with_key(&self.folder, self.key.clone())? {
             RowsOpened::Ready(rows) => *self.open.write() = Some(Arc::new(rows)),
             // Recovering from damage affects snapshots and possibly the whole node, so it is left to the next startup.
             RowsOpened::Resync { reason, .. } => return Err(io::Error::new(io::ErrorKind::InvalidData, reason)),

@@ -5,7 +5,8 @@
 //!   pair     key length (4), key, value length (4), value
 //! ```
 //!
-//! Sizes are in bytes, and all numbers are big-endian. The checksum is seeded with the record's offset.
+//! Sizes are in bytes, and all numbers are big-endian. The checksum is seeded with the record's offset. With a storage key,
+//! each stored pair has an empty key, and its value is an encrypted sequence of pairs.
 //!
 //! The owner stores how much of the file is *committed*. That part was synced first, so any fault in it is damage, and
 //! whatever follows it is an interrupted write.
@@ -20,8 +21,9 @@ use sled::IVec;
 use xxhash_rust::xxh3::{Xxh3, xxh3_64_with_seed};
 
 use super::super::super::durable_file::{forget_cached, retry_on_fd_exhaustion};
+use super::super::super::encryption::StorageKey;
 use super::super::super::instruments;
-use super::super::base::{damage_in, existing};
+use super::super::base::{damage_in, decrypt, encrypt, existing};
 use super::super::block::{part_at, put_part};
 use super::super::pairs::Pair;
 
@@ -32,24 +34,38 @@ const WRITE_STEP_BYTES: usize = 128 << 10;
 pub(super) struct Journal {
     file: File,
     bytes: u64,
+    storage_key: Option<StorageKey>,
 }
 
 impl Journal {
     /// Creates an empty journal. The caller syncs the directory.
-    pub(super) fn create(path: &Path) -> io::Result<Self> {
+    pub(super) fn create(path: &Path, storage_key: Option<&StorageKey>) -> io::Result<Self> {
         let file = retry_on_fd_exhaustion(|| File::create(path))?;
         file.sync_all()?;
-        Ok(Self { file, bytes: 0 })
+        Ok(Self {
+            file,
+            bytes: 0,
+            storage_key: storage_key.cloned(),
+        })
     }
 
     /// Opens a journal, calls `replay` with each record in its first `committed` bytes, and removes the rest. Returns
     /// an `InvalidData` error if the file is missing or those records are damaged.
-    pub(super) fn open(path: &Path, committed: u64, replay: impl FnMut(Vec<Pair>)) -> io::Result<Self> {
-        let file = read(path, committed, replay)?;
+    pub(super) fn open(
+        path: &Path,
+        committed: u64,
+        storage_key: Option<&StorageKey>,
+        replay: impl FnMut(Vec<Pair>),
+    ) -> io::Result<Self> {
+        let file = read(path, committed, storage_key, replay)?;
         if file.metadata()?.len() > committed {
             file.set_len(committed)?;
         }
-        Ok(Self { file, bytes: committed })
+        Ok(Self {
+            file,
+            bytes: committed,
+            storage_key: storage_key.cloned(),
+        })
     }
 
     /// Returns the size of the records.
@@ -66,6 +82,11 @@ impl Journal {
             put_part(&mut step, key);
             put_part(&mut step, value);
             if step.len() >= WRITE_STEP_BYTES || pairs.peek().is_none() {
+                if self.storage_key.is_some() {
+                    let encrypted = encrypt(self.storage_key.as_ref(), std::mem::take(&mut step));
+                    put_part(&mut step, &[]);
+                    put_part(&mut step, &encrypted);
+                }
                 checksum.update(&step);
                 self.file.write_all_at(&step, end)?;
                 end += step.len() as u64;
@@ -83,7 +104,12 @@ impl Journal {
 }
 
 /// Works like [`Journal::open`], but changes nothing and returns the file.
-pub(super) fn read(path: &Path, committed: u64, mut replay: impl FnMut(Vec<Pair>)) -> io::Result<File> {
+pub(super) fn read(
+    path: &Path,
+    committed: u64,
+    storage_key: Option<&StorageKey>,
+    mut replay: impl FnMut(Vec<Pair>),
+) -> io::Result<File> {
     let opened = retry_on_fd_exhaustion(|| File::options().read(true).write(true).open(path));
     let file = existing(path, opened)?;
     forget_cached(path)?;
@@ -96,7 +122,12 @@ pub(super) fn read(path: &Path, committed: u64, mut replay: impl FnMut(Vec<Pair>
     let mut offset = 0;
     while offset < content.len() {
         let invalid = || damage_in(path, &format!("has an invalid record at byte {offset}"));
-        let (pairs, end) = read_record(&content, offset).ok_or_else(invalid)?;
+        let (mut pairs, end) = read_record(&content, offset).ok_or_else(invalid)?;
+        if storage_key.is_some() {
+            for (_, encrypted) in std::mem::take(&mut pairs) {
+                pairs.extend(read_pairs(&decrypt(storage_key, encrypted.to_vec())?).ok_or_else(invalid)?);
+            }
+        }
         replay(pairs);
         offset = end;
     }
@@ -111,6 +142,10 @@ fn read_record(content: &[u8], offset: usize) -> Option<(Vec<Pair>, usize)> {
     if xxh3_64_with_seed(body, offset as u64) != u64::from_be_bytes(*checksum) {
         return None;
     }
+    Some((read_pairs(body)?, offset + HEADER_BYTES + body.len()))
+}
+
+fn read_pairs(body: &[u8]) -> Option<Vec<Pair>> {
     let (mut pairs, mut at) = (Vec::new(), 0);
     while at < body.len() {
         let key = part_at(body, at)?;
@@ -118,7 +153,7 @@ fn read_record(content: &[u8], offset: usize) -> Option<(Vec<Pair>, usize)> {
         at = value.end;
         pairs.push((IVec::from(&body[key]), IVec::from(&body[value])));
     }
-    Some((pairs, offset + HEADER_BYTES + body.len()))
+    Some(pairs)
 }
 
 #[cfg(test)]
@@ -133,12 +168,14 @@ mod tests {
         let pair = |length: usize| (IVec::from("key"), IVec::from(vec![length as u8; length]));
         let mut records = vec![vec![pair(WRITE_STEP_BYTES / 3); 7], Vec::new()];
         records.extend([0, 100, 229, 230, 245, 1_013, 2_037, WRITE_STEP_BYTES].map(|length| vec![pair(length)]));
-        let mut journal = Journal::create(&path).unwrap();
-        for record in &records {
-            journal.append(record.iter()).unwrap();
+        for key in [None, Some(StorageKey::new(&[1; 32]))] {
+            let mut journal = Journal::create(&path, key.as_ref()).unwrap();
+            for record in &records {
+                journal.append(record.iter()).unwrap();
+            }
+            let mut replayed = Vec::new();
+            Journal::open(&path, journal.bytes(), key.as_ref(), |pairs| replayed.push(pairs)).unwrap();
+            assert!(replayed == records);
         }
-        let mut replayed = Vec::new();
-        Journal::open(&path, journal.bytes(), |pairs| replayed.push(pairs)).unwrap();
-        assert!(replayed == records);
     }
 }

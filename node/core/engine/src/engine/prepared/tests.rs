@@ -44,6 +44,7 @@ async fn start_engine(dir: &Path) -> Engine {
         site: None,
         non_voting: false,
         log_archive_hold_bytes: None,
+        storage_key: None,
     };
     let metadata = SharedMetadata::default();
     let (replicas, _) = Replicas::new(metadata.clone());

@@ -4,6 +4,7 @@ mod erasures;
 mod point_in_time;
 mod search_index;
 mod syncing;
+mod wrapped_key;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
@@ -87,7 +88,7 @@ pub(super) enum BackupCommand {
         #[arg(value_name = "LOCATION")]
         location: String,
         #[command(flatten)]
-        key: SecretArg,
+        key: ReadArgs,
     },
     /// Check the integrity of every file that a restore needs, and print a summary for each shard
     Verify {
@@ -95,7 +96,7 @@ pub(super) enum BackupCommand {
         #[arg(value_name = "LOCATION")]
         location: String,
         #[command(flatten)]
-        key: SecretArg,
+        key: ReadArgs,
         #[command(flatten)]
         damaged: DamagedArg,
     },
@@ -110,7 +111,7 @@ pub(super) enum BackupCommand {
         #[arg(value_name = "LOCATION")]
         location: String,
         #[command(flatten)]
-        key: SecretArg,
+        key: ReadArgs,
         #[command(flatten)]
         damaged: DamagedArg,
     },
@@ -172,6 +173,25 @@ impl SecretArg {
             }
             secret => Ok(secret),
         }
+    }
+}
+
+#[derive(Debug, Args)]
+pub(super) struct ReadArgs {
+    #[command(flatten)]
+    given: SecretArg,
+    /// Configuration file of a node, whose wrapping key decrypts a backup that has no passphrase
+    #[arg(long, value_name = "FILE")]
+    config: Option<PathBuf>,
+}
+
+impl ReadArgs {
+    fn passphrase(&self, location: &str) -> Result<SecretArg, CliError> {
+        let keys = wrapped_key::keys_in(self.config.as_deref())?;
+        block_on(async {
+            let secret = wrapped_key::to_read(&Store::at(location)?, self.given.get()?, keys.as_ref()).await?;
+            Ok::<_, CliError>(SecretArg { secret })
+        })?
     }
 }
 
@@ -238,14 +258,19 @@ pub(super) fn run(command: BackupCommand) -> Result<(), CliError> {
             let admins = admins.collect::<Result<Vec<_>, _>>()?;
             block_on(create_and_record(&location, full, &key, &admins))?
         }
-        BackupCommand::List { location, key } => Ok(block_on(point_in_time::list(&location, key.get()?))??),
+        BackupCommand::List { location, key } => {
+            let key = key.passphrase(&location)?;
+            Ok(block_on(point_in_time::list(&location, key.get()?))??)
+        }
         BackupCommand::Prune {
             keep,
             location,
             key,
             damaged,
-        } => block_on(prune(&location, keep, &key, damaged))?,
-        BackupCommand::Verify { location, key, damaged } => block_on(verify_all(&location, &key, damaged))?,
+        } => block_on(prune(&location, keep, &key.passphrase(&location)?, damaged))?,
+        BackupCommand::Verify { location, key, damaged } => {
+            block_on(verify_all(&location, &key.passphrase(&location)?, damaged))?
+        }
     }
 }
 
@@ -608,15 +633,17 @@ async fn check_location(
 
 /// Creates a backup, and adds the outcome to the cluster's backup history.
 async fn create_and_record(location: &str, full: bool, key: &SecretArg, admins: &[Admin]) -> Result<(), CliError> {
-    let (started, encrypted) = (Instant::now(), key.get()?.is_some());
-    let mut result = create(location, full, key, admins).await;
-    for _ in 1..CREATE_ATTEMPTS {
-        match &result {
-            Err(CliError::Failed(error)) if error.is::<ShardsDisagree>() => warn(&format!("{error}; starting again")),
-            _ => break,
+    let (started, given) = (Instant::now(), key.get()?);
+    let (encrypted, result) = match wrapped_key::to_write(location, (given, full), admins).await {
+        Ok((secret, full)) => {
+            let key = SecretArg { secret };
+            (
+                key.secret.is_some(),
+                create_consistently(location, full, &key, admins).await,
+            )
         }
-        result = create(location, full, key, admins).await;
-    }
+        Err(error) => (given.is_some(), Err(error)),
+    };
     // The history is read later, from another working directory.
     let absolute = match Store::at(location) {
         Ok(Store::Directory(dir)) => std::path::absolute(dir).ok(),
@@ -635,6 +662,19 @@ async fn create_and_record(location: &str, full: bool, key: &SecretArg, admins: 
         }
     }
     result.inspect(|()| warn("the backup is complete, but could not be added to the cluster's backup history"))
+}
+
+/// Repeats [`create`] while tenant moves make the shards disagree.
+async fn create_consistently(location: &str, full: bool, key: &SecretArg, admins: &[Admin]) -> Result<(), CliError> {
+    let mut result = create(location, full, key, admins).await;
+    for _ in 1..CREATE_ATTEMPTS {
+        match &result {
+            Err(CliError::Failed(error)) if error.is::<ShardsDisagree>() => warn(&format!("{error}; starting again")),
+            _ => break,
+        }
+        result = create(location, full, key, admins).await;
+    }
+    result
 }
 
 async fn create(location: &str, full: bool, key: &SecretArg, admins: &[Admin]) -> Result<(), CliError> {
@@ -753,10 +793,12 @@ pub(super) fn restore(args: &RestoreArgs) -> Result<(), CliError> {
 }
 
 async fn restore_node(args: &RestoreArgs) -> Result<(), CliError> {
-    let config = NodeConfig::load(&args.config)?;
+    let mut config = NodeConfig::load(&args.config)?;
     let nodes = args.nodes.iter().map(|node| node_at(node));
     let nodes: BTreeMap<_, _> = nodes.collect::<Result<_, _>>()?;
-    let (store, secret) = (Store::at(&args.location)?, args.key.get()?);
+    let store = Store::at(&args.location)?;
+    let passphrase = wrapped_key::to_read(&store, args.key.get()?, Some(&config.wrapping_keys)).await?;
+    let secret = passphrase.as_deref();
     let (mut replays, mut point) = (BTreeMap::new(), None);
     let (streams, metadata, mut needed, backups, (source, until_ms)) = if let Some(target_ms) = args.time {
         let point = point.insert(PointInTime::plan(&store, secret, target_ms).await?);
@@ -838,6 +880,7 @@ async fn restore_node(args: &RestoreArgs) -> Result<(), CliError> {
             String::new()
         }
     };
+    config.unlock()?;
     let hashed = repeated.clone();
     let part: Arc<dyn Part> = Arc::new(Restoration {
         tenant,

@@ -291,7 +291,8 @@ fn reached_at(address: &str) -> Result<PeerAddress, CliError> {
 
 fn recover(file: &Path, accept_data_loss: bool) -> Result<(), CliError> {
     let failed = |error: RecoveryError| CliError::Failed(error.into());
-    let config = NodeConfig::load(file)?;
+    let mut config = NodeConfig::load(file)?;
+    config.unlock()?;
     let node = config.node.id;
     let config = config.to_cluster_config();
     for (

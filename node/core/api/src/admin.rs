@@ -5,6 +5,7 @@ pub mod agents;
 pub mod archive;
 pub mod audit;
 pub mod backup_index;
+pub mod backup_key;
 pub mod backups;
 pub mod balance;
 pub mod calendars;

@@ -9,8 +9,10 @@ use object_store::ObjectStore;
 use parking_lot::Mutex;
 use runtime::config::LogArchiveSettings;
 use runtime::object_store::{S3_SCHEME, Timeouts};
+use runtime::wrapping::WrappingKeys;
 use tokio::sync::OnceCell;
 
+use crate::location_key;
 use crate::log::{self, ArchivedLog};
 use crate::store::Store;
 
@@ -18,18 +20,23 @@ use crate::store::Store;
 pub(crate) struct Destination {
     url: String,
     settings: LogArchiveSettings,
+    wrapping_keys: WrappingKeys,
     root: OnceCell<Arc<dyn ObjectStore>>,
+    /// The passphrase that belongs to the location's wrapped key, and that key.
+    unwrapped: tokio::sync::Mutex<Option<(String, String)>>,
     /// The timeline that was found to own the location.
     owner: Mutex<Option<Timeline>>,
 }
 
 impl Destination {
     /// Returns `None` if the log is not archived.
-    pub(crate) fn new(settings: &LogArchiveSettings) -> Option<Self> {
+    pub(crate) fn new(settings: &LogArchiveSettings, wrapping_keys: &WrappingKeys) -> Option<Self> {
         Some(Self {
             url: settings.url.clone()?,
             settings: settings.clone(),
+            wrapping_keys: wrapping_keys.clone(),
             root: OnceCell::new(),
+            unwrapped: tokio::sync::Mutex::default(),
             owner: Mutex::default(),
         })
     }
@@ -46,17 +53,43 @@ impl Destination {
         let root = self
             .root
             .get_or_try_init(|| async { runtime::task::spawn_blocking(open).await? });
-        let log = ArchivedLog {
+        let mut log = ArchivedLog {
             root: root.await?.clone(),
             secret: self.settings.backup_key.as_ref().map(|key| key.0.clone()),
             timeline,
         };
+        if log.secret.is_none() {
+            log.secret = self.passphrase(&log).await?;
+        }
         let is_checked = *self.owner.lock() == Some(timeline);
         if !is_checked {
             check_owner(&log).await?;
             *self.owner.lock() = Some(timeline);
         }
         Ok(log)
+    }
+
+    /// Returns the passphrase of the location's wrapped key, which it creates if there is none. Returns `None` if the node
+    /// has no wrapping key.
+    async fn passphrase(&self, log: &ArchivedLog) -> Result<Option<String>> {
+        if self.wrapping_keys.current().is_none() {
+            return Ok(None);
+        }
+        let (store, mut unwrapped) = (Store::Bucket(log.root.clone()), self.unwrapped.lock().await);
+        // The file is read every time, because a location that was emptied gets a new key.
+        let stored = location_key::read(&store).await?;
+        let found = match (stored, unwrapped.clone()) {
+            (Some(stored), Some((passphrase, known))) if stored == known => (passphrase, stored),
+            (Some(stored), _) => (self.wrapping_keys.backup_passphrase(&stored).await?, stored),
+            (None, _) => {
+                // This also fails if the location's backups have a passphrase of the operator's own.
+                check_owner(log).await?;
+                let key = self.wrapping_keys.backup_key(None).await?;
+                location_key::write(&store, None, &key.wrapped).await?;
+                (key.passphrase, key.wrapped)
+            }
+        };
+        Ok(Some(unwrapped.insert(found).0.clone()))
     }
 }
 

@@ -7,6 +7,7 @@
 //! | `search/` | `kaiwa backup create` | [`index_files`] |
 //! | `log/` | The nodes | [`log`] |
 //! | `deleted-attachments/` | The nodes | [`deleted`] |
+//! | `backup-key` | `kaiwa backup create` and the nodes | [`location_key`] |
 //!
 //! Nodes only add to a location. `kaiwa backup prune` is the only thing that deletes from it.
 //!
@@ -35,6 +36,7 @@ pub mod error;
 pub mod index_files;
 pub mod inventory;
 pub mod later;
+pub mod location_key;
 pub mod log;
 pub mod objects;
 pub mod progress;

@@ -38,10 +38,10 @@ const REPORT_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Starts archiving if `log_archive.url` is set. Call it before starting any worker that deletes objects.
 pub fn start(engine: &Engine, config: &NodeConfig) {
-    let Some(destination) = Destination::new(&config.log_archive).map(Arc::new) else {
+    let Some(destination) = Destination::new(&config.log_archive, &config.wrapping_keys).map(Arc::new) else {
         return;
     };
-    if config.log_archive.backup_key.is_none() {
+    if config.log_archive.backup_key.is_none() && config.storage_key.is_none() {
         tracing::warn!("the archived log is not encrypted and exposes all conversations; set `log_archive.backup_key`");
     }
     let erasure_deadline = config.to_cluster_config().erasure_deadline;

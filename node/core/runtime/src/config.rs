@@ -6,6 +6,7 @@
 
 mod archive;
 pub mod embeddings;
+mod key_source;
 pub mod kinds;
 pub mod reference;
 pub mod search;
@@ -32,6 +33,7 @@ pub use self::archive::{
 };
 use self::settings::{SECTIONS, SETTINGS, Setting};
 use crate::egress::Allowlist;
+use crate::wrapping::{StorageKey, WrappingKeys};
 
 /// The `[cluster]` settings, which must be the same on all nodes.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -315,6 +317,10 @@ pub struct NodeConfig {
     pub abuse: AbuseSettings,
     /// The operator's keys that protect tenants' secrets. The first one encrypts, and all of them decrypt.
     pub encryption_keys: Vec<AdminKey>,
+    /// The operator's keys that protect the data directory and backups. Clones of the configuration share them.
+    pub wrapping_keys: WrappingKeys,
+    /// The key that encrypts the data directory. It is no setting, and is `None` before [`Self::unlock`].
+    pub storage_key: Option<StorageKey>,
     /// The default quotas of tenants.
     pub quotas: crate::quotas::Quotas,
     /// The settings for storing and scanning attachments.
@@ -417,12 +423,25 @@ impl NodeConfig {
         }
     }
 
+    /// Fetches [`Self::storage_key`], which opening an encrypted data directory requires. It blocks.
+    ///
+    /// # Errors
+    /// Fails in the same cases as [`WrappingKeys::unlock`], or if it would write to a directory of another data format.
+    pub fn unlock(&mut self) -> anyhow::Result<()> {
+        if self.wrapping_keys.current().is_some() {
+            cluster::format::check_data_dir(&self.node.data_dir, routing::command::FORMAT)?;
+        }
+        self.storage_key = self.wrapping_keys.unlock(&self.node.data_dir)?;
+        Ok(())
+    }
+
     /// Returns the configuration for the `cluster` crate, which handles replication and storage.
     pub fn to_cluster_config(&self) -> cluster::config::Config {
         let unless_0 = |seconds| (seconds > 0).then(|| Duration::from_secs(seconds));
         cluster::config::Config {
             node: self.node.id,
             data_dir: self.node.data_dir.clone(),
+            storage_key: self.storage_key.clone(),
             listen: self.node.cluster_listen,
             advertise: self.node.cluster_advertise.clone(),
             peer_addresses: self.node.cluster_peers.clone(),

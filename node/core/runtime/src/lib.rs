@@ -44,6 +44,7 @@ pub mod shutdown;
 pub mod template_secrets;
 pub mod traces;
 pub mod workers;
+pub mod wrapping;
 
 pub use cluster::scheduling::Pacer;
 pub use cluster::{fail_point, task, ticks};

@@ -952,6 +952,11 @@ pub fn data_keys(state: &'static str, count: usize) {
     gauge!("kaiwa_data_keys", "state" => state).set(count as f64);
 }
 
+/// Records whether a version of the wrapping key protects this node's storage key.
+pub fn wrapping_key(version: &str, is_in_use: bool) {
+    gauge!("kaiwa_wrapping_key_info", "version" => version.to_owned()).set(f64::from(u8::from(is_in_use)));
+}
+
 /// Counts a configuration reload, by result: `ok` or `rejected`.
 pub fn config_reload(result: &'static str) {
     counter!("kaiwa_config_reloads_total", "result" => result).increment(1);

@@ -3,6 +3,7 @@
 mod checkpoint;
 mod collector;
 mod directory;
+mod disk;
 mod integrity;
 mod schema;
 mod slot;
@@ -22,6 +23,7 @@ use std::{fs, io, thread};
 use async_trait::async_trait;
 use parking_lot::Mutex;
 use routing::ids::{ConversationId, CustomerId, TenantId};
+use runtime::wrapping::StorageKey;
 use tokio::sync::Semaphore;
 
 pub use self::checkpoint::{Checkpoint, IndexFile, Manifest, StagedIndex, VerifiedIndex};
@@ -56,6 +58,7 @@ const SCRUB_BYTES_PER_MS: u64 = 50_000;
 pub struct TantivyIndex {
     /// The parent of the tenants' directories, or `None` to keep everything in memory.
     root: Option<PathBuf>,
+    key: Option<StorageKey>,
     slots: Mutex<BTreeMap<TenantId, Arc<Slot>>>,
     searches: Arc<Semaphore>,
     /// Scans take much longer than searches, which must not wait for them.
@@ -75,6 +78,12 @@ impl TantivyIndex {
         Self::with_root(Some(root))
     }
 
+    /// Encrypts the indexes with `key`, if there is one. An index from before the key is encrypted when it is opened.
+    #[must_use]
+    pub fn with_key(self, key: Option<StorageKey>) -> Self {
+        Self { key, ..self }
+    }
+
     /// Returns an engine that keeps its indexes in memory, for tests.
     pub fn in_memory() -> Self {
         Self::with_root(None)
@@ -90,6 +99,7 @@ impl TantivyIndex {
         let cores = thread::available_parallelism().map_or(1, NonZero::get);
         Self {
             root,
+            key: None,
             slots: Mutex::default(),
             // At least two, so that one slow search does not block every list.
             searches: Arc::new(Semaphore::new((cores / 2).clamp(2, 8))),
@@ -136,7 +146,8 @@ impl TantivyIndex {
     pub async fn stage(&self, manifest: Manifest) -> Result<StagedIndex, SearchError> {
         let parent = self.root.as_ref().map(|root| root.join(STAGING_DIRECTORY));
         let parent = parent.ok_or_else(|| SearchError::unavailable("the index is in memory"))?;
-        run_in_background(move || StagedIndex::create(&parent, manifest)).await
+        let key = self.key.clone();
+        run_in_background(move || StagedIndex::create(&parent, manifest, key.as_ref())).await
     }
 
     /// Replaces a tenant's index, if there is one, with a copy. A crash leaves one of the two, or none.
@@ -163,6 +174,7 @@ impl TantivyIndex {
             Arc::new(Slot::new(
                 tenant,
                 self.root.as_ref().map(|root| root.join(tenant.to_string())),
+                self.key.clone(),
             ))
         };
         Arc::clone(self.slots.lock().entry(tenant).or_insert_with(create))

@@ -25,10 +25,9 @@ mod record;
 mod samples;
 pub mod text;
 
-use std::path::Path;
 use std::sync::Arc;
 
-use runtime::config::search::SearchSettings;
+use runtime::config::NodeConfig;
 
 pub use self::document::{Change, ContactDocument, ConversationDocument, Position};
 pub use self::embedded::{Checkpoint, IndexFile, Manifest, StagedIndex, TantivyIndex, VerifiedIndex};
@@ -45,10 +44,11 @@ pub use self::text::TextQuery;
 ///
 /// # Errors
 /// Returns an error if the OpenSearch client cannot be created, for example because its CA file is invalid.
-pub fn open(settings: &SearchSettings, data_dir: &Path, cluster_id: &str) -> Result<Arc<dyn SearchIndex>, SearchError> {
-    if settings.opensearch_url.is_some() {
-        Ok(Arc::new(OpenSearchIndex::new(settings, cluster_id)?))
+pub fn open(config: &NodeConfig, cluster_id: &str) -> Result<Arc<dyn SearchIndex>, SearchError> {
+    if config.search.opensearch_url.is_some() {
+        Ok(Arc::new(OpenSearchIndex::new(&config.search, cluster_id)?))
     } else {
-        Ok(Arc::new(TantivyIndex::new(data_dir.join("search"))))
+        let engine = TantivyIndex::new(config.node.data_dir.join("search"));
+        Ok(Arc::new(engine.with_key(config.storage_key.clone())))
     }
 }

@@ -28,6 +28,7 @@ pub(crate) fn all(config: &NodeConfig, lmtp: Option<(TcpListener, Handle)>) -> a
         Arc::new(knowledge::KnowledgeFeature::new(
             &config.embeddings,
             &config.node.data_dir,
+            config.storage_key.clone(),
         )),
         Arc::new(automation::AutomationFeature),
         Arc::new(voice::VoiceFeature),

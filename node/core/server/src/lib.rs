@@ -114,14 +114,15 @@ pub struct StopCondition {
 ///
 /// # Errors
 ///
-/// Fails at startup if the data directory has an incompatible format, a certificate cannot be loaded, an address cannot
-/// be bound, or storage cannot be opened. Fails later if a listener stops, or with [`StorageFailed`] if storage fails.
-/// Returns [`RestartRequired`] if the node was told to rejoin.
-pub fn run(config: NodeConfig, file: PathBuf, until: StopCondition) -> LocalBoxFuture<'static, Result<()>> {
+/// Fails at startup if the data directory has an incompatible format or cannot be unlocked, a certificate cannot be
+/// loaded, an address cannot be bound, or storage cannot be opened. Fails later if a listener stops, or with
+/// [`StorageFailed`] if storage fails. Returns [`RestartRequired`] if the node was told to rejoin.
+pub fn run(mut config: NodeConfig, file: PathBuf, until: StopCondition) -> LocalBoxFuture<'static, Result<()>> {
     Box::pin(async move {
         // First, because a directory of another build must stay untouched, including its permissions.
         check_data_dir(&config.node.data_dir, FORMAT).context("the node cannot start")?;
         metrics::install().context("failed to install the metrics recorder")?;
+        config.unlock().context("the node cannot start")?;
         restrict_permissions(&config, &file);
         let descriptors = Descriptors::raise();
         let proxies = TrustedProxies::new(&config.node.trusted_proxies);
@@ -165,6 +166,7 @@ pub fn run(config: NodeConfig, file: PathBuf, until: StopCondition) -> LocalBoxF
         let node = node_control(&config, &engine, &reloader, drainer.clone());
         features.push(Arc::new(ApiFeature { node }));
         let mut extensions = install_all(&features).context("the node cannot start")?;
+        extensions.insert(config.wrapping_keys.clone());
         if config.site.name.is_some() {
             let (shards, data_dir) = (engine.shards().clone(), config.node.data_dir.clone());
             extensions.insert(SiteControl { shards, data_dir });
@@ -294,7 +296,7 @@ async fn start_engine(config: &NodeConfig) -> Result<(Engine, Replicas, OpenedRe
     let directory = SharedMetadata::default();
     let (replicas, opened) = Replicas::new(directory.clone());
     replicas.keyring().replace(&config.encryption_keys);
-    if config.encryption_keys.is_empty() {
+    if config.encryption_keys.is_empty() && config.storage_key.is_none() {
         tracing::warn!(
             "no encryption key is configured, so anyone who can read the data directory or a backup can read tenants' secrets; set `encryption.keys`"
         );

@@ -1,19 +1,20 @@
 //! Reloads the node's configuration on SIGHUP or through the admin API.
 //!
 //! The file is validated as it is at startup, and an invalid file changes nothing. Certificates (for new connections),
-//! admin keys, encryption keys, `egress.allow` and the log filter take effect immediately.
+//! admin keys, encryption keys, wrapping keys, `egress.allow` and the log filter take effect immediately.
 //! Other changes are reported and take effect at the next start.
 
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use cluster::scheduling::block_in_place;
 use cluster::shards::Shards;
 use engine::service::auth::AdminKeys;
 use gateway::listener::TlsCertificateStore;
 use parking_lot::Mutex;
 use protocol::status::ChangeBody;
 use runtime::config::NodeConfig;
-use runtime::config::settings::{ADMIN_KEYS, ENCRYPTION_KEYS, SETTINGS, Setting};
+use runtime::config::settings::{ADMIN_KEYS, ENCRYPTION_KEYS, SETTINGS, Setting, WRAPPING_KEYS};
 use runtime::egress::Egress;
 use runtime::encryption::Keyring;
 use runtime::{logging, metrics};
@@ -47,8 +48,8 @@ impl Reloader {
     ///
     /// # Errors
     ///
-    /// Returns a description of the problem if the file is unreadable or invalid, or a certificate cannot be loaded.
-    /// The node keeps its current configuration.
+    /// Returns a description of the problem if the file is unreadable or invalid, a certificate cannot be loaded, or
+    /// changed wrapping keys cannot unlock the data directory. The node keeps its current configuration.
     pub fn reload(&self, dry_run: bool) -> Result<Vec<ChangeBody>, String> {
         let mut running = self.running.lock();
         let done = self.read(&mut running, dry_run);
@@ -60,7 +61,10 @@ impl Reloader {
 
     fn read(&self, running: &mut NodeConfig, dry_run: bool) -> Result<Vec<ChangeBody>, String> {
         let read = NodeConfig::load(&self.file).map_err(|errors| errors.to_string())?;
-        let live = self.live();
+        let mut live = self.live();
+        // Only a start encrypts a data directory.
+        let is_encrypted = running.storage_key.is_some();
+        live.extend(WRAPPING_KEYS.into_iter().filter(|_| is_encrypted));
         let changes = changes(running, &read, &live);
         // Load everything before applying anything. Peer certificates are loaded and applied in one step, so they come
         // last.
@@ -69,6 +73,10 @@ impl Reloader {
             .map(TlsCertificateStore::load)
             .transpose()
             .map_err(|error| error.to_string())?;
+        if is_encrypted && read.wrapping_keys != running.wrapping_keys {
+            let checked = block_in_place(|| read.wrapping_keys.check(&running.node.data_dir));
+            checked.map_err(|error| format!("the data directory could not be unlocked: {error:#}"))?;
+        }
         if dry_run {
             return Ok(changes);
         }
@@ -83,6 +91,14 @@ impl Reloader {
         running.egress.clone_from(&read.egress);
         self.keyring.replace(&read.encryption_keys);
         running.encryption_keys.clone_from(&read.encryption_keys);
+        if is_encrypted {
+            let keys = &read.wrapping_keys;
+            running.wrapping_keys.set(keys.current(), keys.previous());
+            // An outage of the key service must not keep a certificate or an admin key from being replaced.
+            if let Err(error) = block_in_place(|| keys.unlock(&running.node.data_dir)) {
+                tracing::error!("failed to wrap the storage key with the current wrapping key: {error:#}");
+            }
+        }
         for path in live {
             let value = read.given.get(path).cloned().unwrap_or_default();
             running.given.insert(path.to_owned(), value);
@@ -154,6 +170,14 @@ fn changes(running: &NodeConfig, read: &NodeConfig, live: &[&str]) -> Vec<Change
         ),
         ("mail.password", running.mail.password != read.mail.password),
         (ENCRYPTION_KEYS, running.encryption_keys != read.encryption_keys),
+        (
+            WRAPPING_KEYS[0],
+            running.wrapping_keys.current() != read.wrapping_keys.current(),
+        ),
+        (
+            WRAPPING_KEYS[1],
+            running.wrapping_keys.previous() != read.wrapping_keys.previous(),
+        ),
     ];
     let is_other = |change: &ChangeBody| change.from != change.to || hidden.contains(&(&change.setting, true));
     settings.filter(is_other).collect()

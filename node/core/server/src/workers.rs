@@ -48,8 +48,8 @@ pub(crate) fn start(engine: &Engine, config: &NodeConfig, https: Option<TlsCerti
     workers.spawn_with("tenants", (engine.clone(), quotas), |(engine, quotas)| {
         tenants::run(engine, quotas)
     });
-    let (settings, data_dir) = (config.search.clone(), config.node.data_dir.clone());
-    let open: indexing::OpenIndex = Arc::new(move |cluster| search::open(&settings, &data_dir, &cluster.to_string()));
+    let for_search = config.clone();
+    let open: indexing::OpenIndex = Arc::new(move |cluster| search::open(&for_search, &cluster.to_string()));
     indexing::start(engine, open, config.to_cluster_config().erasure_deadline);
     backup::shipper::start(engine, config);
     let data_dir = config.node.data_dir.clone();

@@ -10,6 +10,7 @@ use engine::service::subjects::{About, StoredKind};
 use engine::{AppState, Feature};
 use runtime::config::embeddings::EmbeddingSettings;
 use runtime::workers::Workers;
+use runtime::wrapping::StorageKey;
 use utoipa_axum::router::OpenApiRouter;
 
 use crate::retrieval::indexer;
@@ -23,14 +24,17 @@ use crate::{
 pub struct KnowledgeFeature {
     embeddings: EmbeddingSettings,
     data_dir: PathBuf,
+    storage_key: Option<StorageKey>,
 }
 
 impl KnowledgeFeature {
-    /// Creates the feature. It keeps downloaded models and cached vectors under `data_dir`.
-    pub fn new(embeddings: &EmbeddingSettings, data_dir: &Path) -> Self {
+    /// Creates the feature. It keeps downloaded models and cached vectors under `data_dir`, and encrypts the
+    /// vectors with `storage_key`.
+    pub fn new(embeddings: &EmbeddingSettings, data_dir: &Path, storage_key: Option<StorageKey>) -> Self {
         Self {
             embeddings: embeddings.clone(),
             data_dir: data_dir.to_owned(),
+            storage_key,
         }
     }
 
@@ -47,6 +51,7 @@ impl KnowledgeFeature {
 impl Feature for KnowledgeFeature {
     fn install(&self, extensions: &mut Extensions) {
         extensions.insert(catalog::Catalogs::default());
+        extensions.insert(indexer::CacheKey(self.storage_key.clone()));
         extensions.insert(Arc::new(embeddings::Embedder::new(&self.embeddings, &self.data_dir)));
         extensions.insert(Arc::new(retrieval::snapshot::Snapshots::default()));
         extensions.insert(intents::Classifiers::default());

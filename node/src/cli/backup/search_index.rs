@@ -4,7 +4,7 @@
 //! log index of that snapshot, and names files that several checkpoints can share. A restore installs the newest
 //! checkpoint that is not ahead of it, and the node continues from the feed.
 //!
-//! An index is plain text, which no erasure of a key reaches. A backup therefore takes no checkpoint that holds erased
+//! No erasure of a key reaches an index. A backup therefore takes no checkpoint that holds erased
 //! text. An index can always be rebuilt, so a failure to copy one is only a warning.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -204,7 +204,7 @@ async fn restore_all(
     restored: &RestorePoint<'_>,
     (repeated, deleted): (&RepeatedErasures, &BTreeSet<TenantId>),
 ) -> anyhow::Result<()> {
-    let engine = search::open(&config.search, &config.node.data_dir, &cluster.to_string())?;
+    let engine = search::open(config, &cluster.to_string())?;
     let Some(engine) = TantivyIndex::on_disk(&*engine) else {
         return Ok(());
     };

@@ -41,6 +41,7 @@ pub(super) fn check(file: &Path, findings: &mut Findings) -> Option<NodeConfig> 
         }
     };
     configuration(&config, findings.of(Check::Configuration));
+    wrapping_key(&config, findings.of(Check::Configuration));
     exposed_secrets(file, &table, &config, findings.of(Check::Permissions));
     data_permissions(&config.node.data_dir, findings.of(Check::Permissions));
     certificates(&config, findings.of(Check::Certificates));
@@ -108,6 +109,24 @@ fn configuration(config: &NodeConfig, found: &mut CheckFindings) {
     }
 }
 
+fn wrapping_key(config: &NodeConfig, found: &mut CheckFindings) {
+    match config.wrapping_keys.check(&config.node.data_dir) {
+        Ok(None) => {}
+        Ok(Some([stored, current])) => {
+            let remedy = "Reload the node's configuration before you retire that key.";
+            found
+                .warning("an earlier wrapping key still protects the data directory", remedy)
+                .detail(format!("{stored} is in use, and {current} is current"));
+        }
+        Err(error) => {
+            let remedy = "Check `encryption.wrapping_key`, and that this user can reach the key.";
+            found
+                .error("the data directory cannot be unlocked", remedy)
+                .detail(format!("{error:#}"));
+        }
+    }
+}
+
 fn exposed_secrets(file: &Path, table: &Table, config: &NodeConfig, found: &mut CheckFindings) {
     let mut files = files_with_secrets(file, table);
     files.push(file.with_file_name(ENVIRONMENT_FILE));
@@ -138,6 +157,11 @@ fn files_with_secrets(file: &Path, table: &Table) -> Vec<PathBuf> {
                     Some(RawValue::Text(path)) => Some(PathBuf::from(path)),
                     _ => field(&key.value, "key").map(|_| file.to_owned()),
                 }));
+            }
+            (Kind::Source(_), Some(source)) => {
+                if let Some(RawValue::Text(path)) = field(source, "file").or(field(source, "token_file")) {
+                    files.push(PathBuf::from(path));
+                }
             }
             _ => {}
         }

@@ -41,6 +41,7 @@ pub fn routes() -> OpenApiRouter<AppState> {
         .routes(routes!(backup))
         .routes(routes!(backup_object))
         .merge(super::backup_index::routes())
+        .merge(super::backup_key::routes())
 }
 
 /// A cluster node and the address at which its peers reach it.

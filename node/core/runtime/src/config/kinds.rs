@@ -8,8 +8,9 @@ use cluster::transport::{NodeId, PeerAddress};
 use ipnet::IpNet;
 use policy::toml_input::{self, InputErrors, RawValue, Reader, Table};
 
-use super::{AdminKey, Allowance, Draft, Secret};
+use super::{AdminKey, Allowance, Draft, Secret, key_source};
 use crate::egress::Allowlist;
+use crate::wrapping::KeySource;
 
 /// The value type of a setting. Each variant holds a function that stores the parsed value in a [`Draft`].
 pub enum Kind {
@@ -45,6 +46,10 @@ pub enum Kind {
     Allowance(fn(&mut Draft<'_>, Allowance)),
     /// A list of named secret keys, each with at least the given number of bytes.
     Keys(usize, fn(&mut Draft<'_>, Vec<AdminKey>)),
+    /// A table that says where a wrapping key is.
+    Source(fn(&mut Draft<'_>, KeySource)),
+    /// A list of such tables.
+    Sources(fn(&mut Draft<'_>, Vec<KeySource>)),
 }
 
 /// The reason why a setting's value was rejected.
@@ -82,6 +87,8 @@ impl Kind {
                 "a list of IP addresses or networks, such as [\"10.0.0.5\", \"10.1.0.0/16\"]".to_owned()
             }
             Self::Keys(..) => "a list of keys, such as [{ name = \"ops\", key_env = \"KAIWA_OPS_KEY\" }]".to_owned(),
+            Self::Source(_) => key_source::FORMS.to_owned(),
+            Self::Sources(_) => format!("a list of {}", key_source::FORMS),
         }
     }
 
@@ -95,7 +102,9 @@ impl Kind {
             Self::Allowance(_) => {
                 toml_input::parse_value(&format!("[{}]", text.trim_matches(['[', ']']))).unwrap_or_else(as_text)
             }
-            Self::Keys(..) => toml_input::parse_value(text).unwrap_or_else(as_text),
+            Self::Keys(..) | Self::Source(_) | Self::Sources(_) => {
+                toml_input::parse_value(text).unwrap_or_else(as_text)
+            }
             Self::Texts(_) | Self::Peers(_) | Self::Destinations(_) | Self::Networks(_) => {
                 let texts = text.split(',').map(str::trim).filter(|part| !part.is_empty());
                 RawValue::List(
@@ -160,8 +169,13 @@ impl Kind {
                 let keys = named_keys(value, *min_bytes, draft.environment)?;
                 set(draft, keys);
             }
+            (Self::Source(set), _) => set(draft, self.source(value)?),
+            (Self::Sources(set), RawValue::List(items)) => {
+                let sources: Result<Vec<_>, _> = items.iter().map(|item| self.source(&item.value)).collect();
+                set(draft, sources?);
+            }
             (Self::Secret(set), RawValue::Text(text)) if !text.is_empty() => set(draft, Secret(text.clone())),
-            (Self::Keys(..) | Self::Secret(_), _) => {
+            (Self::Keys(..) | Self::Secret(_) | Self::Sources(_), _) => {
                 return Err(InvalidValue {
                     wrong: format!("{} is not valid", value.kind()),
                     right: self.right(value),
@@ -171,6 +185,13 @@ impl Kind {
             _ => return Err(self.invalid_value(value)),
         }
         Ok(())
+    }
+
+    fn source(&self, value: &RawValue) -> Result<KeySource, InvalidValue> {
+        key_source::parse(value).map_err(|wrong| InvalidValue {
+            wrong,
+            right: self.right(value),
+        })
     }
 
     fn read_text(&self, text: &str, draft: &mut Draft<'_>) -> Result<(), InvalidValue> {
@@ -205,6 +226,8 @@ impl Kind {
             | Self::Destinations(_)
             | Self::Allowance(_)
             | Self::Networks(_)
+            | Self::Source(_)
+            | Self::Sources(_)
             | Self::Keys(..) => {
                 return Err(refuse());
             }
@@ -222,6 +245,9 @@ impl Kind {
             RawValue::List(items) => {
                 let shown: Vec<String> = items.iter().map(|item| self.shown(&item.value)).collect();
                 format!("[{}]", shown.join(", "))
+            }
+            RawValue::Table(_) if matches!(self, Self::Source(_) | Self::Sources(_)) => {
+                key_source::parse(value).map_or_else(|_| String::new(), |source| format!("{:?}", source.to_string()))
             }
             RawValue::Table(table) => table
                 .get("name")

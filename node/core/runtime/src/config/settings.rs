@@ -37,6 +37,9 @@ pub const ADMIN_KEYS: &str = "auth.admin_keys";
 /// The full name of the setting that holds the operator's encryption keys.
 pub const ENCRYPTION_KEYS: &str = "encryption.keys";
 
+/// The full names of the settings that hold the current and the previous wrapping keys.
+pub const WRAPPING_KEYS: [&str; 2] = ["encryption.wrapping_key", "encryption.previous_wrapping_keys"];
+
 /// The sections of the configuration file as `(name, description)` pairs, in file order.
 pub const SECTIONS: &[(&str, &str)] = &[
     ("cluster", "Replication settings, which must be the same on all nodes."),
@@ -61,10 +64,7 @@ pub const SECTIONS: &[(&str, &str)] = &[
         "quotas",
         "Default quotas for tenants that have none of their own. These settings must be the same on all nodes.",
     ),
-    (
-        "encryption",
-        "Encryption of tenants' secrets at rest. All nodes need the same keys.",
-    ),
+    ("encryption", "Encryption at rest. All nodes need the same keys."),
     (
         "abuse",
         "Budgets of anonymous visitors on this node. Each lists the limits per visitor, per client address and per \
@@ -624,6 +624,25 @@ pub const SETTINGS: &[Setting] = &[
               in the environment variable `key_env` or in the file `key_file`. The first key encrypts, and all keys \
               decrypt. Without a key, anyone who can read the data directory or a backup can read the secrets. \
               Reloaded on SIGHUP.",
+    },
+    Setting {
+        section: "encryption",
+        key: "wrapping_key",
+        kind: Kind::Source(|d, v| d.config.wrapping_keys.set(Some(v), d.config.wrapping_keys.previous())),
+        default: "",
+        needed: false,
+        doc: "The key that protects the data directory and backups: a file that holds 32 random bytes as base64, a \
+              command that prints them, or a key in the Transit engine of OpenBao or Vault, with an optional \
+              `ca_file`. Setting it encrypts the data directory at the next start, which then always needs a \
+              wrapping key. A change is applied on SIGHUP.",
+    },
+    Setting {
+        section: "encryption",
+        key: "previous_wrapping_keys",
+        kind: Kind::Sources(|d, v| d.config.wrapping_keys.set(d.config.wrapping_keys.current(), v)),
+        default: "[]",
+        needed: false,
+        doc: "Wrapping keys that only decrypt, for a rotation or for older backups. Reloaded on SIGHUP.",
     },
     Setting {
         section: "abuse",
@@ -1244,6 +1263,8 @@ pub fn blank() -> NodeConfig {
             max_buffered_response_bytes: 0,
         },
         encryption_keys: Vec::new(),
+        wrapping_keys: crate::wrapping::WrappingKeys::default(),
+        storage_key: None,
         quotas: crate::quotas::Quotas::default(),
         abuse: super::AbuseSettings::default(),
         files: FileSettings {

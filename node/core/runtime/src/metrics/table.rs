@@ -652,6 +652,10 @@ pub const METRICS: &[Metric] = &[
         "kaiwa_data_keys",
         "Tenants' data keys, by state: current (wrapped with this node's first encryption key), previous (with another of its keys), unwrapped (stored without encryption), unavailable (this node lacks the key).",
     ),
+    gauge(
+        "kaiwa_wrapping_key_info",
+        "1 for the version of the wrapping key that protects this node's data directory, and 0 for one that it has replaced. Absent without a wrapping key.",
+    ),
     expiring_gauge(
         "kaiwa_index_lag_events",
         "Feed events since the oldest change that is overdue for the search index, by tenant.",

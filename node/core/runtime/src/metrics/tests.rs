@@ -172,6 +172,7 @@ fn report_everything() {
     mailbox_failing("t", "support", "receiving", true);
     mailbox_token_refresh("refreshed");
     data_keys("current", 1);
+    wrapping_key("transit:kaiwa:v1", true);
     tenant_move_finished("completed", Some(Duration::ZERO));
     tenant_move_age(Duration::ZERO);
     unseal_failure("corrupt");

@@ -72,7 +72,7 @@ const CODES: &[(&str, &[u16], Retry, &str)] = &[
     ("duplicate_request", &[409], No, "Another request of the agent already covers this time off or shift swap."),
     ("email_too_large", &[422], No, "The email has too many files, or they exceed the mailbox's size limit."),
     ("embeddings_unavailable", &[503], Later, "The embedding model failed, or too many searches are waiting for it."),
-    ("encryption_key_unavailable", &[503], Later, "The node lacks the operator's encryption key that protects the tenant's secrets."),
+    ("encryption_key_unavailable", &[503], Later, "The node lacks the operator's encryption key that protects the tenant's secrets, or the wrapping key of a backup."),
     ("epoch_missing", &[422], No, "The command requires the `epoch` of the agent's assignment."),
     ("feature_not_enabled", &[409], Later, "The command requires a log version that the cluster has not enabled yet."),
     ("file_infected", &[422], No, "The virus scanner rejected the file."),

@@ -8,11 +8,13 @@ use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use runtime::wrapping::at_rest::{StorageKey, Writer};
 use serde::{Deserialize, Serialize};
-use tantivy::directory::{Directory, ManagedDirectory, MmapDirectory, OwnedBytes};
-use tantivy::{Index, TantivyError};
+use tantivy::directory::FileSlice;
+use tantivy::{HasLen, Index, TantivyError};
 
 use super::directory::META_FILE;
+use super::disk::Disk;
 use super::tenant_index::{Payload, TenantIndex};
 use super::{integrity, run_in_background};
 use crate::document::Position;
@@ -50,30 +52,27 @@ pub struct Checkpoint {
     pub manifest: Manifest,
     /// How far the index is up to date.
     pub position: Position,
-    /// It reuses the mappings in `contents`, so it also finds the deleted files.
-    directory: ManagedDirectory,
-    contents: Vec<OwnedBytes>,
+    contents: Vec<FileSlice>,
 }
 
 impl Checkpoint {
     /// Opens the commit in a directory from which nothing is deleted meanwhile. Returns `None` if it has no position.
-    pub(super) fn open(path: &Path) -> tantivy::Result<Option<Self>> {
-        let stored = fs::read_to_string(path.join(META_FILE))?;
-        integrity::without_checksum(stored.as_bytes(), path)?;
-        let disk = MmapDirectory::open(path)?;
-        let meta = Index::open(disk.clone())?.load_metas()?;
+    pub(super) fn open(disk: &Disk) -> tantivy::Result<Option<Self>> {
+        let disk = disk.reopen()?;
+        let stored = fs::read_to_string(disk.path.join(META_FILE))?;
+        integrity::without_checksum(stored.as_bytes(), &disk)?;
+        let meta = Index::open(disk.mapped.clone())?.load_metas()?;
         let Some(payload) = &meta.payload else {
             return Ok(None);
         };
         let Payload { version, position } = serde_json::from_str(payload)?;
         let (mut files, mut contents) = (Vec::new(), Vec::new());
         for name in integrity::required_files(&meta) {
-            let content = disk.open_read(&name)?.read_bytes()?;
-            let bytes = content.as_slice();
+            let content = disk.read(&name)?;
             files.push(IndexFile {
                 name: name.to_string_lossy().into_owned(),
-                bytes: bytes.len() as u64,
-                fingerprint: integrity::fingerprint(&bytes[bytes.len().saturating_sub(integrity::TAIL_BYTES)..]),
+                bytes: content.len() as u64,
+                fingerprint: integrity::fingerprint(&integrity::tail(&content)?),
             });
             contents.push(content);
         }
@@ -84,7 +83,6 @@ impl Checkpoint {
                 files,
             },
             position,
-            directory: ManagedDirectory::wrap(Box::new(disk))?,
             contents,
         }))
     }
@@ -96,15 +94,15 @@ impl Checkpoint {
     pub async fn read(self: Arc<Self>, file: usize, offset: u64) -> Result<Vec<u8>, SearchError> {
         run_in_background(move || {
             let start = usize::try_from(offset).unwrap_or(usize::MAX);
-            let rest = self.contents.get(file).and_then(|all| all.as_slice().get(start..));
-            let Some(rest) = rest.filter(|rest| !rest.is_empty()) else {
+            let Some(content) = self.contents.get(file).filter(|content| start < content.len()) else {
                 return Err(SearchError::unavailable("the checkpoint has no such byte"));
             };
-            if start == 0 {
+            if start == 0 && !integrity::is_intact(content) {
                 let name = Path::new(&self.manifest.files[file].name);
-                integrity::verify(&self.directory, name).map_err(SearchError::unavailable)?;
+                return Err(SearchError::unavailable(integrity::corrupt(name)));
             }
-            Ok(rest[..rest.len().min(CHUNK_BYTES)].to_vec())
+            let chunk = content.read_bytes_slice(start..content.len().min(start + CHUNK_BYTES));
+            Ok(chunk.map_err(SearchError::unavailable)?.as_slice().to_vec())
         })
         .await
     }
@@ -115,11 +113,14 @@ impl Checkpoint {
 /// Call [`write`](Self::write) until nothing is [`missing`](Self::missing), and then [`verify`](Self::verify).
 pub struct StagedIndex {
     directory: StagingDirectory,
+    disk: Disk,
     manifest: Manifest,
     /// The position in the manifest of the file that is being written.
     file: usize,
     /// How much of that file is written.
     offset: u64,
+    /// The writer of that file, unless nothing of it is written.
+    writer: Option<Writer<File>>,
 }
 
 /// A complete and intact copy, for [`crate::TantivyIndex::install`].
@@ -136,7 +137,7 @@ impl Drop for StagingDirectory {
 
 impl StagedIndex {
     /// Creates an empty copy under `parent`. It blocks.
-    pub(super) fn create(parent: &Path, manifest: Manifest) -> Result<Self, SearchError> {
+    pub(super) fn create(parent: &Path, manifest: Manifest, key: Option<&StorageKey>) -> Result<Self, SearchError> {
         if manifest.version != VERSION {
             return Err(SearchError::unavailable("the checkpoint has another version"));
         }
@@ -146,8 +147,11 @@ impl StagedIndex {
         }
         let path = parent.join(rand::random::<u64>().to_string());
         fs::create_dir_all(&path).map_err(SearchError::unavailable)?;
+        let directory = StagingDirectory(path);
         Ok(Self {
-            directory: StagingDirectory(path),
+            disk: Disk::open(&directory.0, key).map_err(SearchError::unavailable)?,
+            directory,
+            writer: None,
             manifest,
             file: 0,
             offset: 0,
@@ -177,10 +181,19 @@ impl StagedIndex {
         let Some(expected) = expected.filter(|file| !chunk.is_empty() && end <= file.bytes) else {
             return Err(io::Error::other("a file does not have the size in the manifest"));
         };
-        append_durably(&self.directory.0.join(&expected.name), chunk)?;
-        (self.file, self.offset) = match end == expected.bytes {
-            true => (self.file + 1, 0),
-            false => (self.file, end),
+        let (name, is_complete) = (Path::new(&expected.name), end == expected.bytes);
+        let mut writer = match self.writer.take() {
+            Some(writer) => writer,
+            None => self.disk.writer(name, File::create_new(self.disk.path.join(name))?)?,
+        };
+        writer.write_all(chunk)?;
+        if is_complete {
+            writer.finish()?;
+        }
+        writer.get_mut().sync_data()?;
+        (self.file, self.offset, self.writer) = match is_complete {
+            true => (self.file + 1, 0, None),
+            false => (self.file, end, Some(writer)),
         };
         Ok(())
     }
@@ -201,7 +214,7 @@ impl StagedIndex {
         let path = &self.directory.0;
         append_durably(&path.join(META_FILE), self.manifest.meta.as_bytes())?;
         File::open(path)?.sync_all()?;
-        let index = TenantIndex::open(path)?;
+        let index = TenantIndex::open(self.disk.reopen()?)?;
         match must_purge {
             true => index.purge()?,
             false => index.verify()?,

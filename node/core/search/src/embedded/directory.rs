@@ -12,13 +12,14 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use parking_lot::Mutex;
+use runtime::wrapping::at_rest::Writer;
 use tantivy::TantivyError;
 use tantivy::directory::error::{DeleteError, LockError, OpenReadError, OpenWriteError};
 use tantivy::directory::{
-    AntiCallToken, Directory, DirectoryLock, FileHandle, Lock, MmapDirectory, TerminatingWrite, WatchCallback,
-    WatchHandle, WritePtr,
+    AntiCallToken, Directory, DirectoryLock, FileHandle, Lock, TerminatingWrite, WatchCallback, WatchHandle, WritePtr,
 };
 
+use super::disk::Disk;
 use super::integrity;
 
 /// The file that lists a commit's segments and holds its payload.
@@ -32,8 +33,7 @@ const PACE_BYTES: usize = 2 << 20;
 
 #[derive(Clone, Debug)]
 pub(super) struct CheckpointedDirectory {
-    path: PathBuf,
-    disk: MmapDirectory,
+    disk: Disk,
     state: Arc<Mutex<State>>,
     /// Locked for the duration of a checkpoint.
     backlog: Arc<Mutex<Backlog>>,
@@ -61,23 +61,26 @@ struct Backlog {
 }
 
 impl CheckpointedDirectory {
-    pub(super) fn open(path: &Path) -> tantivy::Result<Self> {
-        let disk = MmapDirectory::open(path)?;
-        let (mut state, mut managed) = (State::default(), BTreeSet::new());
-        for entry in fs::read_dir(path)? {
+    pub(super) fn open(disk: Disk) -> tantivy::Result<Self> {
+        let (mut state, mut managed) = (State::default(), BTreeSet::<String>::new());
+        for entry in fs::read_dir(&disk.path)? {
             let name = entry?.file_name().to_string_lossy().into_owned();
-            if name == META_FILE {
-                let meta = integrity::without_checksum(&fs::read(path.join(META_FILE))?, path)?;
-                state.metadata.insert(META_FILE.into(), meta);
-            } else if !name.starts_with('.') {
+            if !name.starts_with('.') {
                 managed.insert(name);
             }
+        }
+        let has_meta = managed.remove(META_FILE);
+        for name in &managed {
+            disk.encrypt(Path::new(name))?;
+        }
+        if has_meta {
+            let meta = integrity::without_checksum(&fs::read(disk.path.join(META_FILE))?, &disk)?;
+            state.metadata.insert(META_FILE.into(), meta);
         }
         state
             .metadata
             .insert(MANAGED_FILE.into(), serde_json::to_vec(&managed)?);
         Ok(Self {
-            path: path.to_owned(),
             disk,
             state: Arc::new(Mutex::new(state)),
             backlog: Arc::default(),
@@ -87,7 +90,7 @@ impl CheckpointedDirectory {
     /// Returns whether the directory is open and was not deleted.
     pub(super) fn is_usable(&self) -> bool {
         let is_closed = self.state.lock().is_closed;
-        !is_closed && has_index(&self.path)
+        !is_closed && has_index(&self.disk.path)
     }
 
     /// Returns whether anything changed since the last checkpoint.
@@ -125,23 +128,23 @@ impl CheckpointedDirectory {
             self.state.lock().is_closed = true;
             return Err(io::Error::other(error.to_string()));
         }
-        let result = integrity::with_checksum(&meta, &self.path).and_then(|meta| self.persist(&mut backlog, &meta));
+        let result = integrity::with_checksum(&meta, &self.disk).and_then(|meta| self.persist(&mut backlog, &meta));
         if result.is_err() {
             self.state.lock().is_dirty = true;
         }
         result
     }
 
-    /// Calls `read` with the directory's path while no checkpoint is written, so that all files of the last one exist.
-    pub(super) fn hold_checkpoint<T>(&self, read: fn(&Path) -> tantivy::Result<T>) -> tantivy::Result<T> {
+    /// Calls `read` with the directory's files while no checkpoint is written, so that all files of the last one exist.
+    pub(super) fn hold_checkpoint<T>(&self, read: fn(&Disk) -> tantivy::Result<T>) -> tantivy::Result<T> {
         let _checkpoint = self.backlog.lock();
         self.state.lock().check_open()?;
-        read(&self.path)
+        read(&self.disk)
     }
 
     fn persist(&self, backlog: &mut Backlog, meta: &[u8]) -> io::Result<()> {
         while let Some(file) = backlog.unsynced.last() {
-            let outcome = match File::open(self.path.join(file)) {
+            let outcome = match File::open(self.disk.path.join(file)) {
                 Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
                 opened => opened.and_then(|file| file.sync_data()),
             };
@@ -152,11 +155,11 @@ impl CheckpointedDirectory {
             }
             backlog.unsynced.pop();
         }
-        self.disk.sync_directory()?;
-        self.disk.atomic_write(Path::new(META_FILE), meta)?;
-        self.disk.sync_directory()?;
+        self.disk.mapped.sync_directory()?;
+        self.disk.mapped.atomic_write(Path::new(META_FILE), meta)?;
+        self.disk.mapped.sync_directory()?;
         while let Some(file) = backlog.obsolete.last() {
-            match fs::remove_file(self.path.join(file)) {
+            match fs::remove_file(self.disk.path.join(file)) {
                 Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
                 _ => backlog.obsolete.pop(),
             };
@@ -166,14 +169,14 @@ impl CheckpointedDirectory {
 
     /// Checks those of the files that exist against their checksums.
     fn verify(&self, files: &[PathBuf]) -> tantivy::Result<()> {
-        let disk = integrity::open(&self.path)?;
+        let disk = self.disk.reopen()?;
         files
             .iter()
             .try_for_each(|file| integrity::verify(&disk, file).map(drop))
     }
 
-    pub(super) fn path(&self) -> &Path {
-        &self.path
+    pub(super) fn disk(&self) -> &Disk {
+        &self.disk
     }
 }
 
@@ -193,7 +196,7 @@ impl State {
 
 impl Directory for CheckpointedDirectory {
     fn get_file_handle(&self, path: &Path) -> Result<Arc<dyn FileHandle>, OpenReadError> {
-        self.disk.get_file_handle(path)
+        self.disk.handle(path)
     }
 
     fn delete(&self, path: &Path) -> Result<(), DeleteError> {
@@ -202,7 +205,7 @@ impl Directory for CheckpointedDirectory {
             return Ok(());
         }
         if state.new_files.remove(path).is_some() {
-            return self.disk.delete(path);
+            return self.disk.mapped.delete(path);
         }
         state.obsolete.push(path.to_owned());
         state.is_dirty = true;
@@ -211,14 +214,15 @@ impl Directory for CheckpointedDirectory {
 
     fn exists(&self, path: &Path) -> Result<bool, OpenReadError> {
         let is_metadata = self.state.lock().metadata.contains_key(path);
-        Ok(is_metadata || self.disk.exists(path)?)
+        Ok(is_metadata || self.disk.mapped.exists(path)?)
     }
 
     fn open_write(&self, path: &Path) -> Result<WritePtr, OpenWriteError> {
         let mut state = self.state.lock();
         let file = state
             .check_open()
-            .and_then(|()| File::create_new(self.path.join(path)))
+            .and_then(|()| File::create_new(self.disk.path.join(path)))
+            .and_then(|file| self.disk.writer(path, file))
             .map_err(|error| OpenWriteError::wrap_io_error(error, path.to_owned()))?;
         state.new_files.insert(path.to_owned(), false);
         Ok(BufWriter::new(Box::new(UnsyncedFile {
@@ -247,7 +251,7 @@ impl Directory for CheckpointedDirectory {
     }
 
     fn acquire_lock(&self, lock: &Lock) -> Result<DirectoryLock, LockError> {
-        self.disk.acquire_lock(lock)
+        self.disk.mapped.acquire_lock(lock)
     }
 
     fn watch(&self, _callback: WatchCallback) -> tantivy::Result<WatchHandle> {
@@ -256,7 +260,7 @@ impl Directory for CheckpointedDirectory {
 }
 
 struct UnsyncedFile {
-    file: File,
+    file: Writer<File>,
     path: PathBuf,
     state: Arc<Mutex<State>>,
     unsynced: usize,
@@ -265,7 +269,7 @@ struct UnsyncedFile {
 impl Write for UnsyncedFile {
     fn write(&mut self, data: &[u8]) -> io::Result<usize> {
         if self.unsynced == PACE_BYTES {
-            self.file.sync_data()?;
+            self.file.get_mut().sync_data()?;
             self.unsynced = 0;
         }
         let written = self.file.write(&data[..data.len().min(PACE_BYTES - self.unsynced)])?;
@@ -280,6 +284,7 @@ impl Write for UnsyncedFile {
 
 impl TerminatingWrite for UnsyncedFile {
     fn terminate_ref(&mut self, _: AntiCallToken) -> io::Result<()> {
+        self.file.finish()?;
         if let Some(is_complete) = self.state.lock().new_files.get_mut(&self.path) {
             *is_complete = true;
         }

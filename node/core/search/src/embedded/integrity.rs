@@ -6,20 +6,24 @@
 //! That checksum also covers the end of each segment file. A file with the content of another is valid in itself.
 
 use std::collections::BTreeSet;
-use std::fs::File;
-use std::io::{self, Read, Seek, SeekFrom};
+use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::{Path, PathBuf};
 
 use sha2::{Digest, Sha256};
+use tantivy::directory::FileSlice;
 use tantivy::directory::error::OpenReadError;
-use tantivy::directory::{ManagedDirectory, MmapDirectory};
+use tantivy::directory::footer::Footer;
 use tantivy::error::DataCorruption;
 use tantivy::index::SegmentComponent;
-use tantivy::{IndexMeta, TantivyError};
+use tantivy::{HasLen, IndexMeta, TantivyError};
+
+use super::disk::Disk;
 
 /// The length of a file's end that includes its footer, and so the checksum of its content.
-pub(super) const TAIL_BYTES: usize = 256;
+const TAIL_BYTES: usize = 256;
+/// How much of a file is checked at a time. An encrypted file would otherwise be decrypted into memory as a whole.
+const VERIFY_STEP_BYTES: usize = 1 << 20;
 const CHECKSUM_START: &str = r#"{"checksum":""#;
 /// The length of the checksum's field: its start, 16 digits, a quote and a comma.
 const CHECKSUM_FIELD_BYTES: usize = CHECKSUM_START.len() + 18;
@@ -31,25 +35,34 @@ pub(super) fn fingerprint(bytes: &[u8]) -> String {
     format!("{:016x}", u64::from_be_bytes([a, b, c, d, e, f, g, h]))
 }
 
+/// Returns the end of a file, which identifies its content.
+pub(super) fn tail(file: &FileSlice) -> io::Result<Vec<u8>> {
+    let range = file.len().saturating_sub(TAIL_BYTES)..file.len();
+    Ok(file.read_bytes_slice(range)?.as_slice().to_vec())
+}
+
 /// Adds a checksum to `meta`, the content of `meta.json` in `directory`.
-pub(super) fn with_checksum(meta: &[u8], directory: &Path) -> io::Result<Vec<u8>> {
+pub(super) fn with_checksum(meta: &[u8], directory: &Disk) -> io::Result<Vec<u8>> {
     let mut covered = meta.to_vec();
     for name in segment_files(meta) {
-        let mut file = match File::open(directory.join(name)) {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => continue,
-            opened => opened?,
-        };
-        file.seek(SeekFrom::Start(
-            file.metadata()?.len().saturating_sub(TAIL_BYTES as u64),
-        ))?;
-        file.read_to_end(&mut covered)?;
+        match directory.read(Path::new(&name)) {
+            Ok(file) => covered.extend(tail(&file)?),
+            Err(OpenReadError::FileDoesNotExist(_)) => {}
+            // The error's number tells a failure of the system from damage.
+            Err(OpenReadError::IoError { io_error, .. }) if io_error.raw_os_error().is_some() => {
+                return Err(io::Error::from_raw_os_error(
+                    io_error.raw_os_error().unwrap_or_default(),
+                ));
+            }
+            Err(error) => return Err(io::Error::other(error)),
+        }
     }
     let field = format!("{CHECKSUM_START}{}\",", fingerprint(&covered));
     Ok([field.as_bytes(), meta.get(1..).unwrap_or_default()].concat())
 }
 
 /// Checks and removes the checksum of the `meta.json` in `directory`. One from release 1.0 has none.
-pub(super) fn without_checksum(stored: &[u8], directory: &Path) -> tantivy::Result<Vec<u8>> {
+pub(super) fn without_checksum(stored: &[u8], directory: &Disk) -> tantivy::Result<Vec<u8>> {
     if !stored.starts_with(CHECKSUM_START.as_bytes()) {
         return Ok(stored.to_vec());
     }
@@ -85,22 +98,31 @@ pub(super) fn required_files(meta: &IndexMeta) -> BTreeSet<PathBuf> {
     files
 }
 
-/// Opens a directory for [`verify`]. Separate mappings keep the pages from staying in the resident memory of the process.
-pub(super) fn open(path: &Path) -> tantivy::Result<ManagedDirectory> {
-    ManagedDirectory::wrap(Box::new(MmapDirectory::open(path)?))
-}
-
 /// Reads a file of a segment, and returns whether it exists. Fails with [`TantivyError::DataCorruption`] if it is damaged.
-pub(super) fn verify(directory: &ManagedDirectory, file: &Path) -> tantivy::Result<bool> {
-    // tantivy panics at a file that is shorter than a footer.
-    match catch_unwind(AssertUnwindSafe(|| directory.validate_checksum(file))) {
-        Ok(Ok(true)) => Ok(true),
-        Ok(Err(OpenReadError::FileDoesNotExist(_))) => Ok(false),
-        Ok(Err(OpenReadError::IoError { io_error, .. })) if io_error.raw_os_error().is_some() => {
+pub(super) fn verify(directory: &Disk, file: &Path) -> tantivy::Result<bool> {
+    match directory.read(file) {
+        Ok(content) if is_intact(&content) => Ok(true),
+        Err(OpenReadError::FileDoesNotExist(_)) => Ok(false),
+        Err(OpenReadError::IoError { io_error, .. }) if io_error.raw_os_error().is_some() => {
             Err(TantivyError::IoError(io_error))
         }
         _ => Err(corrupt(file)),
     }
+}
+
+/// Returns whether a file matches the checksum in its footer.
+pub(super) fn is_intact(file: &FileSlice) -> bool {
+    let check = || -> io::Result<bool> {
+        let (footer, body) = Footer::extract_footer(file.clone())?;
+        let mut checksum = crc32fast::Hasher::new();
+        for start in (0..body.len()).step_by(VERIFY_STEP_BYTES) {
+            let step = body.read_bytes_slice(start..body.len().min(start + VERIFY_STEP_BYTES))?;
+            checksum.update(step.as_slice());
+        }
+        Ok(checksum.finalize() == footer.crc)
+    };
+    // tantivy panics at a file that is shorter than a footer.
+    matches!(catch_unwind(AssertUnwindSafe(check)), Ok(Ok(true)))
 }
 
 pub(super) fn corrupt(file: &Path) -> TantivyError {

@@ -8,10 +8,12 @@ use std::{fmt, fs, io, thread};
 
 use parking_lot::Mutex;
 use routing::ids::TenantId;
+use runtime::wrapping::StorageKey;
 use tantivy::TantivyError;
 use tantivy::directory::error::{LockError, OpenDirectoryError, OpenReadError, OpenWriteError};
 
 use super::directory::{META_FILE, has_index};
+use super::disk::Disk;
 use super::integrity;
 use super::tenant_index::TenantIndex;
 use crate::document::Position;
@@ -39,6 +41,7 @@ pub(super) struct Slot {
     tenant: TenantId,
     /// `None` if the index is in memory.
     path: Option<PathBuf>,
+    key: Option<StorageKey>,
     state: Mutex<State>,
     last_verified: Mutex<Option<Instant>>,
 }
@@ -59,11 +62,12 @@ impl State {
 }
 
 impl Slot {
-    pub(super) fn new(tenant: TenantId, path: Option<PathBuf>) -> Self {
+    pub(super) fn new(tenant: TenantId, path: Option<PathBuf>, key: Option<StorageKey>) -> Self {
         Self {
             write_order: Arc::default(),
             tenant,
             path,
+            key,
             state: Mutex::new(State::Unknown),
             last_verified: Mutex::new(None),
         }
@@ -114,7 +118,7 @@ impl Slot {
     pub(super) fn clear(self: &Arc<Self>) -> Result<(), SearchError> {
         let mut state = self.state.lock();
         self.delete(&mut state)?;
-        let index = TenantIndex::create(self.path.as_deref()).map_err(SearchError::unavailable)?;
+        let index = TenantIndex::create(self.path.as_deref(), self.key.as_ref()).map_err(SearchError::unavailable)?;
         self.install(&mut state, index).map(drop)
     }
 
@@ -144,7 +148,7 @@ impl Slot {
             return Err(SearchError::Missing);
         };
         let opened = catch_panic(|| {
-            let index = TenantIndex::open(path)?;
+            let index = TenantIndex::open(Disk::open(path, self.key.as_ref())?)?;
             match &*state {
                 // The writer would continue from its own position, and the changes in between would be lost.
                 State::Idle(position) if *position != index.position() => {

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
+use runtime::wrapping::StorageKey;
 use serde::{Deserialize, Serialize};
 use tantivy::directory::RamDirectory;
 use tantivy::index::SegmentId;
@@ -14,6 +15,7 @@ use tantivy::{Index, IndexReader, IndexSettings, IndexWriter, ReloadPolicy, Tant
 
 use super::collector::collect;
 use super::directory::CheckpointedDirectory;
+use super::disk::Disk;
 use super::integrity;
 use super::schema::{self, Fields};
 use super::zones::ZoneCache;
@@ -43,7 +45,7 @@ pub(super) struct TenantIndex {
 
 impl TenantIndex {
     /// Creates an empty index in a new directory, or in memory.
-    pub(super) fn create(path: Option<&Path>) -> tantivy::Result<Self> {
+    pub(super) fn create(path: Option<&Path>, key: Option<&StorageKey>) -> tantivy::Result<Self> {
         let (schema, _) = schema::build();
         let settings = IndexSettings {
             docstore_compress_dedicated_thread: false,
@@ -53,15 +55,15 @@ impl TenantIndex {
             return Self::new(Index::create(RamDirectory::create(), schema, settings)?, None);
         };
         fs::create_dir_all(path)?;
-        let directory = CheckpointedDirectory::open(path)?;
+        let directory = CheckpointedDirectory::open(Disk::open(path, key)?)?;
         let index = Index::create(directory.clone(), schema, settings)?;
         directory.checkpoint()?;
         Self::new(index, Some(directory))
     }
 
     /// Opens the last checkpoint of an existing index.
-    pub(super) fn open(path: &Path) -> tantivy::Result<Self> {
-        let directory = CheckpointedDirectory::open(path)?;
+    pub(super) fn open(disk: Disk) -> tantivy::Result<Self> {
+        let directory = CheckpointedDirectory::open(disk)?;
         let mut index = Index::open(directory.clone())?;
         // A crash leaves the files of the commits after the checkpoint, and new commits would reuse some of their names.
         let live: HashSet<PathBuf> = index.load_metas()?.list_segment_files();
@@ -176,7 +178,7 @@ impl TenantIndex {
 
     /// Writes a checkpoint, and calls `read` with the directory before the next one can change it. Returns `None` if the
     /// index is in memory.
-    pub(super) fn with_checkpoint<T>(&self, read: fn(&Path) -> tantivy::Result<T>) -> tantivy::Result<Option<T>> {
+    pub(super) fn with_checkpoint<T>(&self, read: fn(&Disk) -> tantivy::Result<T>) -> tantivy::Result<Option<T>> {
         self.checkpoint()?;
         let directory = self.directory.as_ref();
         directory.map(|directory| directory.hold_checkpoint(read)).transpose()
@@ -249,7 +251,7 @@ impl TenantIndex {
         let Some(directory) = &self.directory else {
             return Ok(Vec::new());
         };
-        let size = |file: &Path| fs::metadata(directory.path().join(file)).map_or(0, |about| about.len());
+        let size = |file: &Path| fs::metadata(directory.disk().path.join(file)).map_or(0, |about| about.len());
         let names = integrity::required_files(&self.index.load_metas()?);
         let mut files: Vec<_> = names.into_iter().map(|file| (size(&file), file)).collect();
         files.sort_unstable();
@@ -261,7 +263,7 @@ impl TenantIndex {
         let Some(directory) = &self.directory else {
             return Ok(());
         };
-        let exists = integrity::verify(&integrity::open(directory.path())?, file)?;
+        let exists = integrity::verify(&directory.disk().reopen()?, file)?;
         if !exists && integrity::required_files(&self.index.load_metas()?).contains(file) {
             return Err(integrity::corrupt(file));
         }

@@ -5,9 +5,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use routing::ids::TenantId;
+use runtime::wrapping::{StorageKey, at_rest};
 use tantivy::Term;
 use tempfile::TempDir;
 
+use super::disk::Disk;
 use super::{Checkpoint, StagedIndex, TantivyIndex, integrity};
 use crate::document::Change;
 use crate::error::SearchError;
@@ -70,7 +72,7 @@ fn flip_bit(path: &Path) {
 /// Makes `meta.json` what release 1.0 writes.
 fn remove_checksum(directory: &Path) {
     let stored = fs::read(directory.join("meta.json")).unwrap();
-    let meta = integrity::without_checksum(&stored, directory).unwrap();
+    let meta = integrity::without_checksum(&stored, &Disk::open(directory, None).unwrap()).unwrap();
     assert!(meta.len() < stored.len());
     fs::write(directory.join("meta.json"), meta).unwrap();
 }
@@ -308,4 +310,56 @@ async fn a_damaged_or_unfinished_copy_leaves_nothing_behind() {
     // The source does not send a damaged file either.
     flip_bit(&directory(&root).join(&checkpoint.manifest.files[0].name));
     assert!(checkpoint.read(0, 0).await.is_err());
+}
+
+fn encrypting(root: &TempDir, key: u8) -> TantivyIndex {
+    TantivyIndex::new(root.path().to_owned()).with_key(Some(StorageKey::new(&[key; 32])))
+}
+
+fn assert_encrypted(directory: &Path) {
+    let segment_files = ["idx", "pos", "term", "store", "fast", "fieldnorm"].map(|kind| files(directory, kind));
+    assert!(segment_files.iter().all(|paths| !paths.is_empty()));
+    for path in segment_files.concat() {
+        assert!(at_rest::is_encrypted(&fs::read(&path).unwrap()), "{path:?}");
+    }
+}
+
+#[tokio::test]
+async fn a_storage_key_encrypts_an_existing_index_without_a_rebuild() {
+    let (plain, _engine) = filled().await;
+    let (root, _) = crash_copy(&plain);
+    let engine = encrypting(&root, 1);
+    assert_eq!(count(&engine, "walrus").await, Ok(1));
+    engine.apply(TENANT, vec![put(5, "later")], position(2)).await.unwrap();
+    engine.slot(TENANT).index().maintain(Duration::ZERO).unwrap();
+    assert_encrypted(&directory(&root));
+
+    let (copy, _) = crash_copy(&root);
+    let restarted = encrypting(&copy, 1);
+    assert_eq!(count(&restarted, "later").await, Ok(1));
+    assert_eq!(restarted.scrub(TENANT).await, Ok(()));
+    let damaged = files(&directory(&copy), "pos").remove(0);
+    let byte = fs::read(&damaged).unwrap()[30] ^ 1;
+    let file = fs::OpenOptions::new().write(true).open(&damaged).unwrap();
+    file.write_all_at(&[byte], 30).unwrap();
+    assert_eq!(restarted.scrub(TENANT).await, Err(SearchError::Missing));
+}
+
+#[tokio::test]
+async fn a_checkpoint_is_copied_between_nodes_with_different_keys() {
+    let (_root, plain) = filled().await;
+    let mut checkpoint = checkpoint_of(&plain).await;
+    for key in [1, 2] {
+        let root = tempfile::tempdir().unwrap();
+        let target = encrypting(&root, key);
+        let staged = stage(&target, &checkpoint, |_| {}).await;
+        let staging = fs::read_dir(root.path().join("staging")).unwrap().next().unwrap();
+        assert_encrypted(&staging.unwrap().path());
+        let copy = staged.verify(false).await.unwrap();
+        target.install(TENANT, copy).await.unwrap();
+        assert_eq!(count(&target, "walrus").await, Ok(1));
+        let next = checkpoint_of(&target).await;
+        assert_eq!(next.manifest.files, checkpoint.manifest.files);
+        checkpoint = next;
+    }
 }

@@ -13,6 +13,7 @@ use runtime::low_priority::Lane;
 use runtime::metrics::retrieval as metrics;
 use runtime::problem::Problem;
 use runtime::task::spawn_blocking;
+use runtime::wrapping::{StorageKey, at_rest};
 use tokio::fs;
 use tokio::time::{sleep, timeout};
 
@@ -27,6 +28,13 @@ const SWEEP_INTERVAL: Duration = Duration::from_secs(60);
 const RETRY_INTERVAL: Duration = Duration::from_secs(2);
 /// How long one tenant's articles are embedded before the next tenant has its turn.
 const TURN: Duration = Duration::from_millis(250);
+
+/// The context in which the files of the vector cache are encrypted.
+const CACHE_CONTEXT: &[u8] = b"vectors";
+
+/// The key that encrypts the vector cache, if the node has one. A text can be guessed from its vector.
+#[derive(Clone)]
+pub(crate) struct CacheKey(pub(crate) Option<StorageKey>);
 
 /// Keeps every tenant's index current, so that neither the first question nor a new leader has to wait for it.
 pub(crate) async fn sweep((state, root): (AppState, PathBuf)) {
@@ -152,7 +160,12 @@ async fn embed_document(
     path: &Path,
 ) -> Result<(), Problem> {
     let passages = document.passages();
-    let stored = fs::read(path).await.unwrap_or_default();
+    let key = state.extensions.get::<CacheKey>().and_then(|key| key.0.as_ref());
+    let mut stored = fs::read(path).await.unwrap_or_default();
+    let awaits_encryption = key.is_some() && !at_rest::is_encrypted(&stored);
+    if let Some(key) = key.filter(|_| !awaits_encryption) {
+        stored = key.decrypt(CACHE_CONTEXT, &stored).unwrap_or_default();
+    }
     let mut vectors = vector_cache::decode(&stored, model.fingerprint, model.dimensions, &passages);
     let missing = Vec::from_iter((0..passages.len()).filter(|index| vectors[*index].is_none()));
     if !missing.is_empty() {
@@ -164,8 +177,8 @@ async fn embed_document(
     }
     let vectors: Vec<Quantized> = vectors.into_iter().flatten().collect();
     let file = vector_cache::encode(model.fingerprint, &passages, &vectors);
-    if file != stored
-        && let Err(error) = write(path, file).await
+    if (file != stored || awaits_encryption)
+        && let Err(error) = write(path, key, file).await
     {
         tracing::warn!(path = %path.display(), %error, "failed to cache vectors; a restart will compute them again");
     }
@@ -173,7 +186,10 @@ async fn embed_document(
     Ok(())
 }
 
-async fn write(path: &Path, contents: Vec<u8>) -> std::io::Result<()> {
+async fn write(path: &Path, key: Option<&StorageKey>, mut contents: Vec<u8>) -> std::io::Result<()> {
+    if let Some(key) = key {
+        contents = key.encrypt(CACHE_CONTEXT, &contents);
+    }
     if let Some(directory) = path.parent() {
         fs::create_dir_all(directory).await?;
     }

@@ -89,7 +89,7 @@ async fn node_with_model(url: &str, data_dir: &Path) -> (TestNode, Workers) {
         timeout_ms: 60_000,
         ..EmbeddingSettings::default()
     };
-    let feature = || KnowledgeFeature::new(&settings, data_dir);
+    let feature = || KnowledgeFeature::new(&settings, data_dir, None);
     let (node, workers) = (TestNode::new(vec![Arc::new(feature())]).await, Workers::default());
     publish(&node).await;
     crate::catalog::refresh(&node.state, OWN_TENANT).await.unwrap();

@@ -737,6 +737,7 @@ impl Suites<'_> {
         let topics = "privacy visitors identity integrations isolation staff sign_in credentials \
                       access audit budgets data_subjects derived_values transport";
         let checks = topics.split(' ').map(topic);
+        let checks = checks.chain([topic("wrapping_keys").needs(&[Conda("vault", "vault=2.0.1")])]);
         checks.chain([self.playwright("pages", "e2e/security/")]).collect()
     }
 

@@ -36,6 +36,9 @@ extraVolumeMounts: []
 keys:
   # A secret with admin-key, encryption-key and backup-key, each of at least 32 random bytes.
   existingSecret: ""
+  # A secret with wrapping-key, 32 random bytes as base64, which encrypts the volumes. It is never generated, and
+  # encrypted volumes always need it. Its entries are mounted in /run/kaiwa-wrapping.
+  wrappingSecret: ""
 ca:
   # A secret with the CA for traffic between nodes: tls.crt, and tls.key in PKCS #8 format.
   existingSecret: ""

@@ -11,7 +11,7 @@
 //! - Each message has its own key, so a redaction destroys one key and stores a replacement row (`query/stored.rs`).
 //! - The leader deletes the files of erased conversations afterward (`node/features/files/src/erased.rs`).
 //! - Segments are rewritten and the index is purged within the same deadline, because a block holds redacted text under
-//!   the conversation's key and the index is not encrypted.
+//!   the conversation's key and no erasable key protects the index.
 //! - The state refuses all of this for data under a legal hold (`routing/src/platform/holds.rs`).
 //!
 //! # Commands and secrets

@@ -116,7 +116,7 @@ pub struct StopCondition {
 ///
 /// Fails at startup if the data directory has an incompatible format or cannot be unlocked, a certificate cannot be
 /// loaded, an address cannot be bound, or storage cannot be opened. Fails later if a listener stops, or with
-/// [`StorageFailed`] if storage fails. Returns [`RestartRequired`] if the node was told to rejoin.
+/// [`StorageFailed`] if storage fails. Returns [`RestartRequired`] if the node must rejoin.
 pub fn run(mut config: NodeConfig, file: PathBuf, until: StopCondition) -> LocalBoxFuture<'static, Result<()>> {
     Box::pin(async move {
         // First, because a directory of another build must stay untouched, including its permissions.

@@ -63,6 +63,9 @@ helm.sh/chart: kaiwa-{{ .Chart.Version | replace "+" "_" }}
   "auth" (dict "admin_keys" `[{ name = "ops", key_env = "KAIWA_ADMIN_KEY" }]`)
   "encryption" (dict "keys" `[{ name = "first", key_env = "KAIWA_ENCRYPTION_KEY" }]`)
   "log" (dict "format" "json") -}}
+{{- if .Values.keys.wrappingSecret }}
+{{- $_ := set $defaults.encryption "wrapping_key" `{ file = "/run/kaiwa-wrapping/wrapping-key" }` }}
+{{- end }}
 {{- range $section, $settings := mergeOverwrite $defaults (deepCopy .Values.config) }}
 {{- range $key, $value := $settings }}
 {{- $items := list }}
@@ -108,6 +111,9 @@ KAIWA_{{ upper $section }}__{{ upper $key }}: {{ join "," $items | quote }}
 - { name: data, mountPath: /var/lib/kaiwa }
 - { name: identity, mountPath: /etc/kaiwa }
 - { name: tmp, mountPath: /tmp }
+{{- if .Values.keys.wrappingSecret }}
+- { name: wrapping, mountPath: /run/kaiwa-wrapping, readOnly: true }
+{{- end }}
 {{- with .Values.extraVolumeMounts }}
 {{ toYaml . }}
 {{- end }}

@@ -142,6 +142,12 @@ spec:
           emptyDir: { medium: Memory }
         - name: tmp
           emptyDir: {}
+        {{- with .Values.keys.wrappingSecret }}
+        - name: wrapping
+          secret:
+            secretName: {{ quote . }}
+            defaultMode: 0440
+        {{- end }}
         {{- with .Values.extraVolumes }}
         {{- toYaml . | nindent 8 }}
         {{- end }}

@@ -739,13 +739,14 @@ impl Suites<'_> {
         let topics = "privacy visitors identity integrations isolation staff sign_in credentials \
                       access grants audit budgets data_subjects derived_values transport";
         let checks = topics.split(' ').map(topic);
+        let keys = topic("wrapping_keys").needs(&[Conda("vault", "vault=2.0.1")]);
         let saml = self.acceptance("saml", "security/test_saml.py");
         let saml = saml.needs(&[OPENSSL, FAKETIME, SIMPLESAMLPHP]);
         let retention = self
             .acceptance("retention", "security/test_retention.py")
             .needs(&[OPENSSL, FAKETIME]);
         checks
-            .chain([saml, retention, self.playwright("pages", "e2e/security/")])
+            .chain([keys, saml, retention, self.playwright("pages", "e2e/security/")])
             .collect()
     }
 

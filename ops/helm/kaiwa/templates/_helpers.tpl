@@ -84,6 +84,9 @@ helm.sh/chart: kaiwa-{{ .Chart.Version | replace "+" "_" }}
   "auth" (dict "admin_keys" `[{ name = "ops", key_env = "KAIWA_ADMIN_KEY" }]`)
   "encryption" (dict "keys" `[{ name = "first", key_env = "KAIWA_ENCRYPTION_KEY" }]`)
   "log" (dict "format" "json") -}}
+{{- if .Values.keys.wrappingSecret }}
+{{- $_ := set $defaults.encryption "wrapping_key" `{ file = "/run/kaiwa-wrapping/wrapping-key" }` }}
+{{- end }}
 {{- range $section, $settings := mergeOverwrite $defaults (deepCopy .Values.config) }}
 {{- range $key, $value := $settings }}
 {{- $items := list }}
@@ -140,6 +143,9 @@ KAIWA_{{ upper $section }}__{{ upper $key }}: {{ join "," $items | quote }}
 - { name: tmp, mountPath: /tmp }
 {{- if .Values.https.existingSecret }}
 {{ include "kaiwa.httpsMount" . }}
+{{- end }}
+{{- if .Values.keys.wrappingSecret }}
+- { name: wrapping, mountPath: /run/kaiwa-wrapping, readOnly: true }
 {{- end }}
 {{- with .Values.extraVolumeMounts }}
 {{ toYaml . }}

@@ -68,16 +68,12 @@ pub struct ErasureResponse {
     pub number: Option<u64>,
 }
 
-/// Whether an erasure is requested now, repeated after a restore, or due to retention.
+/// Whether an erasure is requested now, or repeated after a restore.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Occasion {
     Requested,
     /// The restore also repeats what the request removed from other customers' data, so nothing more is searched.
     Repeated,
-    /// The contact's retention period has ended. No conversation is changed. See [`Command::ExpireContact`].
-    Expired {
-        revision: u64,
-    },
 }
 
 /// Permanently erases a contact and their conversations.
@@ -121,18 +117,6 @@ async fn erase_contact(
 ) -> Reply<ErasureResponse> {
     let own = privacy::conversation_ids_of(state, identity.tenant, customers).await?;
     Box::pin(erase_all(state, identity, own, customers, contact, occasion)).await
-}
-
-/// Erases a contact that has no conversations, unless it has been active since it was marked at `revision`.
-pub(crate) async fn erase_expired(
-    state: &AppState,
-    identity: &Identity,
-    contact: &query::ExpiredContact,
-    revision: u64,
-) -> Result<(), Problem> {
-    let (profile, occasion) = (Some(&contact.profile), Occasion::Expired { revision });
-    let erasing = erase_all(state, identity, Vec::new(), &contact.customers, profile, occasion);
-    Box::pin(erasing).await.map(drop)
 }
 
 /// Erases the contacts that a restore has brought back.
@@ -288,14 +272,11 @@ async fn erase_all(
         erase(state, identity, some.to_vec(), Vec::new()).await?;
     }
     for some in customers.rchunks(MERGED_MAX) {
-        if occasion != Occasion::Requested {
-            // A conversation must stay. In a restored state, a visitor's can have the ID of a contact that they later left.
+        if occasion == Occasion::Repeated {
+            // In the restored state, a visitor's conversations can still have the ID of a contact that they later left.
             let command = Command::Privacy(PrivacyCommand::EraseContacts {
                 customers: some.to_vec(),
-                marked_at: match occasion {
-                    Occasion::Expired { revision } => Some(revision),
-                    _ => None,
-                },
+                marked_at: None,
                 by: identity.principal(),
             });
             state.submit(identity, RequestKey::own(), command).await.map(drop)?;

@@ -1,7 +1,10 @@
 //! Applies a tenant's [`RetentionPolicy`] on its shard's leader.
 //!
 //! Contacts are examined once a day, and when the policy is saved. Each step takes one page and stores its position, so a
-//! new leader continues the pass. An expired contact is erased by the code of the API.
+//! new leader continues the pass. The expired contacts of a page are erased together, with one audit record and no receipt.
+//!
+//! Nobody has asked for this erasure, so it removes less than a request does. What only mentions a contact and has a
+//! retention period of its own, such as an entry in a call campaign, may be in use and stays.
 //!
 //! For report data, this module only advances the [cutoff](report_cutoff) and calls the features. The archive's workers
 //! remove KPIs, presence changes and feedback.
@@ -11,22 +14,25 @@ use std::time::Duration;
 use engine::actors::sink::{Sink, Subscription};
 use engine::query::{ExpiredContact, InactiveContacts};
 use engine::service::records::{Batch, Collection, KeyRange, RecordStore};
-use engine::service::report_cutoff;
-use engine::service::subjects::Inventory;
+use engine::service::request_key::RequestKey;
+use engine::service::subjects::{ErasureReceipt, Inventory};
+use engine::service::{privacy, report_cutoff};
 use engine::store::report_rows::DAY_MS;
 use engine::{AppState, query};
 use futures::future::BoxFuture;
 use policy::resources::{Resource, RetentionPolicy, id_of};
 use protocol::access::Identity;
-use routing::ids::{Millis, TenantId};
+use routing::command::{Command, PrivacyCommand};
+use routing::ids::{CustomerId, Millis, TenantId};
 use routing::platform::contacts::{EXPIRING_COLLECTION, expiring_key};
 use routing::platform::keys::CustomerNumber;
 use runtime::clock::{now_ms, written};
+use runtime::limits::MERGED_MAX;
 use runtime::metrics;
 use runtime::problem::Problem;
 use serde::{Deserialize, Serialize};
 
-use crate::erasure::erase_expired;
+use crate::erasure::references;
 
 /// The name under which the audit log records what the policy removes.
 const ACTOR: &str = "retention";
@@ -140,15 +146,20 @@ pub async fn expire_contacts(state: &AppState, tenant: TenantId, at_ms: Millis) 
         limit: PAGE_CONTACTS,
     };
     let page = state.query(tenant, next).await?;
-    for contact in &page.expired {
-        match Box::pin(expire_contact(state, tenant, contact, before_ms)).await {
-            Ok(true) => metrics::retention::removed("contacts", 1),
-            Ok(false) => metrics::retention::contact_skipped("active"),
-            Err(problem) if problem.status >= 500 || problem.status == 429 => return Err(problem),
-            // One contact must not hold up the others.
-            Err(problem) => {
-                metrics::retention::contact_skipped("failed");
-                tracing::warn!(%tenant, code = problem.code, "failed to erase an expired contact; the next pass retries");
+    let by = Identity::operator(tenant, ACTOR);
+    for batch in batches(&page.expired) {
+        if batch.len() > 1 && Box::pin(try_expire(state, &by, batch, before_ms)).await?.is_ok() {
+            continue;
+        }
+        // One contact must not hold up the others.
+        for one in batch.chunks(1) {
+            match Box::pin(try_expire(state, &by, one, before_ms)).await? {
+                Ok(()) => {}
+                Err("stale_version" | "legal_hold") => metrics::retention::contacts_skipped("active", 1),
+                Err(code) => {
+                    metrics::retention::contacts_skipped("failed", 1);
+                    tracing::warn!(%tenant, code, "failed to expire a contact");
+                }
             }
         }
     }
@@ -159,29 +170,87 @@ pub async fn expire_contacts(state: &AppState, tenant: TenantId, at_ms: Millis) 
     Ok(pass.after.is_some())
 }
 
-/// Erases a contact. Returns `false` if it has been changed or held, or the customer has returned, since it was read.
-async fn expire_contact(
+/// Splits contacts into batches of at most [`MERGED_MAX`] customer IDs. A contact with more is a batch of its own.
+fn batches(contacts: &[ExpiredContact]) -> Vec<&[ExpiredContact]> {
+    let (mut all, mut start, mut ids) = (Vec::new(), 0, 0);
+    for (position, contact) in contacts.iter().enumerate() {
+        ids += contact.customers.len();
+        if ids > MERGED_MAX && position > start {
+            all.push(&contacts[start..position]);
+            (start, ids) = (position, contact.customers.len());
+        }
+    }
+    if start < contacts.len() {
+        all.push(&contacts[start..]);
+    }
+    all
+}
+
+/// Like [`expire`], but the inner result has the code of a refusal. The outer one has errors that should end the step.
+async fn try_expire(
     state: &AppState,
-    tenant: TenantId,
-    contact: &ExpiredContact,
+    by: &Identity,
+    contacts: &[ExpiredContact],
     before_ms: Millis,
-) -> Result<bool, Problem> {
-    let (store, mut revision) = (state.records(tenant), 0);
-    for numbers in contact.numbers.chunks(PAGE_CONTACTS) {
+) -> Result<Result<(), &'static str>, Problem> {
+    match expire(state, by, contacts, before_ms).await {
+        Err(problem) if problem.status >= 500 || problem.status == 429 => Err(problem),
+        result => Ok(result.map_err(|problem| problem.code)),
+    }
+}
+
+/// Erases those of `contacts` that are still as they were read. Fails with `stale_version` or `legal_hold` if one is
+/// changed or held meanwhile. Nothing is deleted before the erasure is committed.
+async fn expire(
+    state: &AppState,
+    by: &Identity,
+    contacts: &[ExpiredContact],
+    before_ms: Millis,
+) -> Result<(), Problem> {
+    let (store, mut revision) = (state.records(by.tenant), 0);
+    let numbers: Vec<CustomerNumber> = contacts.iter().flat_map(|one| one.numbers.clone()).collect();
+    for some in numbers.chunks(PAGE_CONTACTS) {
         let mut batch = Batch::default();
-        for number in numbers {
+        for number in some {
             batch.put(EXPIRING, &expiring_key(*number), &true);
         }
         revision = store.commit(batch).await?;
     }
-    let current = state.query(tenant, InactiveContacts::only(contact, before_ms)).await?;
-    if current.expired.first() != Some(contact) {
-        return Ok(false);
+    let mut customers: Vec<CustomerId> = Vec::new();
+    let (mut addresses, mut useless_blocks, mut count) = (Vec::new(), Vec::new(), 0);
+    let mut receipt = ErasureReceipt::default();
+    for contact in contacts {
+        let current = state
+            .query(by.tenant, InactiveContacts::only(contact, before_ms))
+            .await?;
+        if current.expired.first() != Some(contact) {
+            metrics::retention::contacts_skipped("active", 1);
+            continue;
+        }
+        let (profile, ids) = (&contact.profile, &contact.customers);
+        useless_blocks.extend(references::preserve_blocks(state, by, profile, ids, &mut receipt).await?);
+        // A name or an unverified address in a view may be somebody else's.
+        addresses.extend(privacy::verified_addresses(profile));
+        customers.extend(ids.iter().cloned());
+        count += 1;
     }
-    match erase_expired(state, &Identity::operator(tenant, ACTOR), contact, revision).await {
-        Err(problem) if matches!(problem.code, "stale_version" | "legal_hold") => Ok(false),
-        erased => erased.map(|()| true),
+    if count == 0 {
+        return Ok(());
     }
+    for some in customers.rchunks(MERGED_MAX) {
+        let command = Command::Privacy(PrivacyCommand::EraseContacts {
+            customers: some.to_vec(),
+            marked_at: Some(revision),
+            by: by.principal(),
+        });
+        state.submit(by, RequestKey::own(), command).await.map(drop)?;
+    }
+    metrics::retention::removed("contacts", count);
+    references::delete_matching_views(state, by, customers, addresses).await?;
+    // Two contacts can claim the address of one entry.
+    useless_blocks.sort_by(|a, b| a.resource.name.cmp(&b.resource.name));
+    useless_blocks.dedup_by(|a, b| a.resource.name == b.resource.name);
+    references::change_blocklist(state, by, &useless_blocks).await
 }
 
 async fn remove_marks(store: &RecordStore) -> Result<(), Problem> {

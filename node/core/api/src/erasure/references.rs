@@ -57,7 +57,18 @@ async fn delete_views(
     // A single word, such as "Bill", would match unrelated views.
     let full_name = contact.name().filter(|name| name.trim().contains(char::is_whitespace));
     terms.extend(full_name.map(str::to_owned));
-    let customers = subject.customers.clone();
+    let count = delete_matching_views(state, by, subject.customers.clone(), terms).await?;
+    receipt.remove(VIEWS, count);
+    Ok(())
+}
+
+/// Deletes the views that filter by one of `customers` or search for one of `terms`, and returns their number.
+pub(crate) async fn delete_matching_views(
+    state: &AppState,
+    by: &Identity,
+    customers: Vec<CustomerId>,
+    terms: Vec<String>,
+) -> Result<usize, Problem> {
     let views = state
         .query(by.tenant, query::ViewsOfContact { customers, terms })
         .await?;
@@ -69,8 +80,7 @@ async fn delete_views(
         };
         state.submit(by, RequestKey::own(), command).await.map(drop)?;
     }
-    receipt.remove(VIEWS, views.len());
-    Ok(())
+    Ok(views.len())
 }
 
 /// Returns entries that block the same senders as `block`, an entry for the contact, without the contact's record. There
@@ -110,16 +120,29 @@ fn standalone_entries(contact: &Profile, block: &BlocklistEntry) -> Vec<Blocklis
 }
 
 /// Updates the block list for a contact's erasure, and adds the contact's entries that remain to the receipt.
-///
-/// An abusive customer must not lift a block by requesting erasure. The erasure removes the links from a blocked ID to
-/// the contact's other IDs and addresses, so those get entries of their own. Entries that can no longer block anyone
-/// are deleted. If the block depends on those links, this returns only when the new entries apply on every node.
 async fn update_blocklist(
     state: &AppState,
     by: &Identity,
-    Subject { contact, customers, .. }: &Subject,
+    subject: &Subject,
     receipt: &mut ErasureReceipt,
 ) -> Result<(), Problem> {
+    let deletions = preserve_blocks(state, by, &subject.contact, &subject.customers, receipt).await?;
+    // Deletions come last, so that a retry of an interrupted request still finds the block.
+    change_blocklist(state, by, &deletions).await
+}
+
+/// Makes a contact's blocks outlast its erasure. Returns the deletions of the entries that can then block nobody.
+///
+/// An abusive customer must not lift a block by requesting erasure. The erasure removes the links from a blocked ID to
+/// the contact's other IDs and addresses, so those get entries of their own. If the block depends on those links, this
+/// returns only when the new entries apply on every node.
+pub(crate) async fn preserve_blocks(
+    state: &AppState,
+    by: &Identity,
+    contact: &Profile,
+    customers: &[CustomerId],
+    receipt: &mut ErasureReceipt,
+) -> Result<Vec<ResourceChange>, Problem> {
     let (known, mut deletions) = (addresses(contact), Vec::new());
     let generated: Vec<CustomerId> = (contact.addresses.keys())
         .map(|(channel, address)| generated_customer_id(&channel.0, address))
@@ -168,8 +191,20 @@ async fn update_blocklist(
             active.push(entry);
         }
     }
-    // Deletions come last, so that a retry of an interrupted request still finds the block.
-    changes.append(&mut deletions);
+    change_blocklist(state, by, &changes).await?;
+    // A node with an older list still blocks through the links, so they must stay until every node has the new entries.
+    if depends_on_links {
+        tokio::time::sleep(PROPAGATION_MAX).await;
+    }
+    Ok(deletions)
+}
+
+/// Applies changes to the block list, in as many commands as they need.
+pub(crate) async fn change_blocklist(
+    state: &AppState,
+    by: &Identity,
+    changes: &[ResourceChange],
+) -> Result<(), Problem> {
     for some in changes.chunks(RESOURCE_CHANGES_MAX) {
         let command = Command::ChangeResources {
             changes: some.to_vec(),
@@ -177,10 +212,6 @@ async fn update_blocklist(
             note: String::new(),
         };
         state.submit(by, RequestKey::own(), command).await.map(drop)?;
-    }
-    // A node with an older list still blocks through the links, so they must stay until every node has the new entries.
-    if depends_on_links {
-        tokio::time::sleep(PROPAGATION_MAX).await;
     }
     Ok(())
 }

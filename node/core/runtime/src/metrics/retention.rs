@@ -7,7 +7,7 @@ pub fn removed(data: &'static str, count: usize) {
     counter!("kaiwa_retention_removed_total", "data" => data).increment(count as u64);
 }
 
-/// Counts an expired contact that was not erased after all: `active` or `failed`.
-pub fn contact_skipped(reason: &'static str) {
-    counter!("kaiwa_retention_contacts_skipped_total", "reason" => reason).increment(1);
+/// Counts expired contacts that were not erased after all: `active`, `quota` or `failed`.
+pub fn contacts_skipped(reason: &'static str, count: usize) {
+    counter!("kaiwa_retention_contacts_skipped_total", "reason" => reason).increment(count as u64);
 }

@@ -110,7 +110,7 @@ fn report_everything() {
     archive::failed("seal");
     backup_finished(true, 1_900_000_000_000);
     retention::removed("contacts", 1);
-    retention::contact_skipped("active");
+    retention::contacts_skipped("active", 1);
     analytics::lag(ms);
     analytics::exported(true);
     log_archive::progress(1, ms, 0);

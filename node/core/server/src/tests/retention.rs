@@ -148,6 +148,36 @@ async fn an_inactive_contact_is_erased_after_its_conversations_unless_it_is_held
 }
 
 #[tokio::test]
+async fn contacts_expire_together_and_take_only_their_own_views() {
+    let (rig, day_ms) = rig().await;
+    let names = ["one", "two", "three"];
+    import(&rig, &names.map(|name| line(name, day_ms))).await;
+    expire_conversations(&rig, day_ms + DAY_MS);
+    let key = rig.api_key(&Permission::ALL[..]).await;
+    let fields = json!({"fields": {"name": "John Smith"}});
+    rig.call("PATCH", "/v1/contacts/one", &key, fields).await.ok();
+    for (name, filter) in [
+        ("By ID", json!({"customer": "one"})),
+        ("By name", json!({"text": "John Smith"})),
+    ] {
+        let view = json!({"name": name, "filter": filter});
+        rig.post("/v1/views", &supervisor(), view).await.ok();
+    }
+    set_policy(&rig, json!({"contact_days": 10})).await;
+    run_pass(&rig, now_ms() + 11 * DAY_MS).await;
+
+    for name in names {
+        assert!(!exists(&rig, name).await, "{name}");
+    }
+    let views = rig.get("/v1/views", &supervisor()).await.text;
+    assert!(!views.contains("By ID") && views.contains("By name"), "{views}");
+    let audit = format!("/v1/admin/tenants/{OWN_TENANT}/audit");
+    let audit = rig.admin("GET", &audit, None).await.text;
+    assert_eq!(audit.matches("admin retention").count(), 1, "{audit}");
+    assert_eq!(rig.get("/v1/erasures", &supervisor()).await.ok()["erasures"], json!([]));
+}
+
+#[tokio::test]
 async fn activity_after_the_mark_prevents_the_erasure() {
     const MARKS: Collection<bool> = Collection::new(EXPIRING_COLLECTION);
     let (rig, day_ms) = rig().await;

@@ -16,7 +16,7 @@ use engine::query::{ExpiredContact, InactiveContacts};
 use engine::service::records::{Batch, Collection, KeyRange, RecordStore};
 use engine::service::request_key::RequestKey;
 use engine::service::subjects::{ErasureReceipt, Inventory};
-use engine::service::{privacy, report_cutoff};
+use engine::service::{address_index, privacy, report_cutoff};
 use engine::store::report_rows::DAY_MS;
 use engine::{AppState, query};
 use futures::future::BoxFuture;
@@ -73,7 +73,7 @@ impl Sink for RetentionSink {
             let (state, tenant, mut reports_day) = (&self.0, subscription.tenant, 0);
             loop {
                 let at_ms = now_ms();
-                if reports_day != at_ms / DAY_MS {
+                if reports_day != at_ms / DAY_MS && !must_wait(subscription) {
                     expire_report_data(state, tenant, at_ms).await.map_err(failed)?;
                     reports_day = at_ms / DAY_MS;
                 }
@@ -84,6 +84,12 @@ impl Sink for RetentionSink {
             }
         })
     }
+}
+
+fn must_wait(subscription: &Subscription) -> bool {
+    let state = subscription.leader.state.read();
+    let tenant = state.tenant(subscription.tenant);
+    tenant.is_some_and(|tenant| address_index::delays_retention(state.version(), tenant))
 }
 
 /// Returns the policy and its version. A tenant without one has the default, which removes nothing.
@@ -138,6 +144,10 @@ pub async fn expire_contacts(state: &AppState, tenant: TenantId, at_ms: Millis) 
             after: None,
         };
     } else if pass.after.is_none() {
+        return Ok(false);
+    }
+    // Only the index knows a contact's messages in other customers' conversations, which keep the contact.
+    if !address_index::is_complete(state, tenant).await? {
         return Ok(false);
     }
     let next = InactiveContacts {

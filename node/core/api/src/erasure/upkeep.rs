@@ -37,6 +37,7 @@ struct Observed {
     keys: Weak<Keys>,
     /// The number of IDs and addresses in the hold on each contact.
     holds: BTreeMap<CustomerId, usize>,
+    are_holds_pending: bool,
 }
 
 impl Observed {
@@ -48,6 +49,7 @@ impl Observed {
         Self {
             keys: Arc::downgrade(tenant.keys()),
             holds: holds.collect(),
+            are_holds_pending: address_index::are_holds_pending(tenant),
         }
     }
 }
@@ -99,6 +101,13 @@ impl Done {
         self.holds = observed.holds;
         for _ in 0..BACKFILL_STEPS {
             self.is_indexed = self.is_indexed || address_index::backfill_step(state, tenant).await?;
+        }
+        if self.is_indexed && observed.are_holds_pending {
+            // The backfill can add a conversation to a hold after it has indexed what derives from it.
+            for contact in self.holds.keys() {
+                extend_hold(state, tenant, contact).await?;
+            }
+            address_index::confirm_holds(state, tenant).await?;
         }
         if !self.is_indexed || self.keys.ptr_eq(&observed.keys) {
             return Ok(());

@@ -15,6 +15,7 @@ use runtime::error::EngineError;
 
 use super::leader_context::LeaderContext;
 use crate::query::Replica;
+use crate::service::address_index::delays_retention;
 
 /// The delay before the retention worker initializes a new tenant's encryption keys. The worker is only a fallback,
 /// because tenant creation normally initializes them.
@@ -64,11 +65,17 @@ fn without_keys(leader: &LeaderContext) -> Vec<(TenantId, Command)> {
 fn expired(leader: &LeaderContext) -> Result<Vec<(TenantId, Command)>, EngineError> {
     let (now_ms, tenants) = {
         let state = leader.state.read();
-        let tenants = state.tenants().map(|(id, tenant)| (id, tenant.keys().clone()));
+        let tenants = state
+            .tenants()
+            .map(|(id, of)| (id, of.keys().clone(), delays_retention(state.version(), of)));
         (state.at_ms(), tenants.collect::<Vec<_>>())
     };
     let mut old = Vec::new();
-    for (tenant, keys) in tenants {
+    for (tenant, keys, must_wait) in tenants {
+        if must_wait {
+            tracing::info!(%tenant, "retention waits until the legal holds cover the data from before the upgrade");
+            continue;
+        }
         let rules = Replica::new(&leader.state, &*leader.shards.rows(), leader.shard, tenant)?.retention_rules()?;
         for resource in rules {
             let parsed = resource.body.as_deref().map(serde_json::from_str::<RetentionRule>);

@@ -73,6 +73,28 @@ async fn an_erasure_admits_its_gap_until_the_backfill_is_complete() {
 }
 
 #[tokio::test]
+async fn retention_waits_for_the_backfill_only_while_a_contact_is_held() {
+    let rig = crate::tests::rig().await;
+    rig.node.began_ms.store(now_ms(), Ordering::Relaxed);
+    *rig.node.older_version.lock() = Some(1);
+    typed_chat(&rig).await;
+    *rig.node.older_version.lock() = None;
+    let waits = |version: u16| {
+        let state = rig.node.state.read();
+        address_index::delays_retention(version, state.tenant(OWN_TENANT).unwrap())
+    };
+    assert!(!waits(2));
+
+    let reason = json!({ "reason": "case 7" });
+    rig.call("PUT", "/v1/contacts/bob/hold", &supervisor(), reason)
+        .await
+        .ok();
+    assert_eq!([waits(1), waits(2)], [false, true]);
+    address_index::confirm_holds(&rig.state, OWN_TENANT).await.unwrap();
+    assert!(!waits(2));
+}
+
+#[tokio::test]
 async fn a_receipt_is_stored_without_personal_data() {
     let rig = crate::tests::rig().await;
     let chat = typed_chat(&rig).await;

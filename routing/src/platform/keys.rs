@@ -274,6 +274,11 @@ impl Keys {
         self.customer(id).0 != number(&self.hash_key, [id.0.as_bytes(), &[]])
     }
 
+    /// Returns the number of customer IDs that have ever been erased. The seeds that each has added stay forever.
+    pub fn erased_customer_count(&self) -> usize {
+        self.erasure_count.len()
+    }
+
     /// Returns the hash that represents a channel address in storage keys.
     pub fn address(&self, channel: &str, address: &str) -> u128 {
         number(&self.hash_key, [channel.as_bytes(), address.as_bytes()])
@@ -563,6 +568,21 @@ mod tests {
         assert!(second != first && keys.key(KeyPath::customer(second)).is_some());
         keys.erase_customer(&hana);
         assert_eq!(keys.key(KeyPath::customer(second)), None);
+    }
+
+    /// The memory figures in the operators' guide follow from this.
+    #[test]
+    fn each_of_n_erased_customers_adds_55_minus_log_n_seeds() {
+        let mut keys = Keys::of([2; 16]);
+        for index in 0..1_024 {
+            keys.erase_customer(&CustomerId(format!("customer-{index}")));
+        }
+        assert_eq!(keys.erased_customer_count(), 1_024);
+        assert!(
+            (44 * 1_024..46 * 1_024).contains(&keys.seeds.len()),
+            "{}",
+            keys.seeds.len()
+        );
     }
 
     proptest! {

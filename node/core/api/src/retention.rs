@@ -155,7 +155,16 @@ pub async fn expire_contacts(state: &AppState, tenant: TenantId, at_ms: Millis) 
         after: pass.after.map(|hash| CustomerNumber(u128::from_be_bytes(hash))),
         limit: PAGE_CONTACTS,
     };
-    let page = state.query(tenant, next).await?;
+    let mut page = state.query(tenant, next).await?;
+    let mut room = state.quotas.room_to_expire(page.erased_ids);
+    let over_quota = page.fit(&mut room);
+    if over_quota > 0 {
+        metrics::retention::contacts_skipped("quota", over_quota);
+        tracing::warn!(%tenant, "expired contacts are kept, because the tenant has reached `quotas.erased_contacts`");
+        if room == 0 {
+            page.last = None;
+        }
+    }
     let by = Identity::operator(tenant, ACTOR);
     for batch in batches(&page.expired) {
         if batch.len() > 1 && Box::pin(try_expire(state, &by, batch, before_ms)).await?.is_ok() {

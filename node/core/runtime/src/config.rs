@@ -317,6 +317,8 @@ pub struct NodeConfig {
     pub encryption_keys: Vec<AdminKey>,
     /// The default quotas of tenants.
     pub quotas: crate::quotas::Quotas,
+    /// The number of a tenant's erased customer IDs at which its contacts stop expiring.
+    pub erased_contacts_max: u64,
     /// The settings for storing and scanning attachments.
     pub files: FileSettings,
     /// The settings for archiving closed conversations.

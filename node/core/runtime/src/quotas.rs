@@ -47,6 +47,7 @@ impl Quotas {
 #[derive(Clone, Debug, Default)]
 pub struct QuotaEnforcer {
     defaults: Quotas,
+    erased_contacts_max: Option<u64>,
     /// A token bucket per tenant that holds one second of requests: its level, and when that was measured.
     buckets: Arc<Mutex<HashMap<TenantId, (f64, Instant)>>>,
     /// The same for the share of each tenant's anonymous visitors.
@@ -58,9 +59,23 @@ impl QuotaEnforcer {
     pub fn new(defaults: Quotas) -> Self {
         Self {
             defaults,
+            erased_contacts_max: None,
             buckets: Arc::default(),
             visitor_buckets: Arc::default(),
         }
+    }
+
+    /// Sets the number of a tenant's erased customer IDs at which its contacts stop expiring.
+    #[must_use]
+    pub fn with_erased_contacts_max(mut self, max: u64) -> Self {
+        self.erased_contacts_max = Some(max);
+        self
+    }
+
+    /// Returns how many more customer IDs may expire in a tenant that has already erased `erased`.
+    pub fn room_to_expire(&self, erased: u64) -> u64 {
+        self.erased_contacts_max
+            .map_or(u64::MAX, |max| max.saturating_sub(erased))
     }
 
     /// Returns the quotas in effect for a tenant whose own quotas are `own`.

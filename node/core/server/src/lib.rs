@@ -377,7 +377,7 @@ fn routers(
         token_claims: (&config.auth).into(),
         public_url: config.auth.public_url.as_str().into(),
         rates: settings.rates.clone(),
-        quotas: runtime::quotas::QuotaEnforcer::new(config.quotas),
+        quotas: runtime::quotas::QuotaEnforcer::new(config.quotas).with_erased_contacts_max(config.erased_contacts_max),
         classifier: Arc::default(),
         egress: reloader.egress.clone(),
         extensions: Arc::new(extensions),

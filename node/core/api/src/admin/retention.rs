@@ -162,6 +162,8 @@ pub struct RetentionPolicyPreview {
     pub contacts_held: u64,
     /// The number of inactive contacts that would be erased only after their conversations.
     pub contacts_with_conversations: u64,
+    /// The number of expired contacts that would be kept until the operator raises `quotas.erased_contacts`.
+    pub contacts_over_quota: u64,
     /// The time before which report data would be removed, in Unix milliseconds, or `null` without a period.
     pub report_cutoff_ms: Option<u64>,
     /// The number of UTC days whose report data would be permanently removed now.
@@ -206,10 +208,10 @@ pub async fn preview_retention_policy(
         ..RetentionPolicyPreview::default()
     };
     if let Some(before_ms) = preview.contact_cutoff_ms {
-        let mut after = None;
+        let (mut after, mut room) = (None, None);
         loop {
             let limit = PAGE_MAX;
-            let page = state
+            let mut page = state
                 .query(
                     tenant,
                     query::InactiveContacts {
@@ -219,6 +221,8 @@ pub async fn preview_retention_policy(
                     },
                 )
                 .await?;
+            let left = room.get_or_insert(state.quotas.room_to_expire(page.erased_ids));
+            preview.contacts_over_quota += page.fit(left) as u64;
             preview.contacts_erased_now += page.expired.len() as u64;
             preview.contacts_held += page.held;
             preview.contacts_with_conversations += page.with_conversations;

@@ -34,6 +34,8 @@ pub struct InactiveContactPage {
     pub with_conversations: u64,
     /// The position of the last contact that was examined, or `None` if there was none left.
     pub last: Option<CustomerNumber>,
+    /// The number of the tenant's customer IDs that have ever been erased.
+    pub erased_ids: u64,
 }
 
 /// A contact that retention erases.
@@ -45,6 +47,20 @@ pub struct ExpiredContact {
     pub customers: Vec<CustomerId>,
     /// The hashes of `customers`, in the same order.
     pub numbers: Vec<CustomerNumber>,
+}
+
+impl InactiveContactPage {
+    /// Shortens `expired` to the contacts whose IDs fit into `room`, and subtracts those from it. Returns the number of
+    /// contacts that were left out.
+    pub fn fit(&mut self, room: &mut u64) -> usize {
+        let before = self.expired.len();
+        self.expired.retain(|contact| {
+            let left = room.checked_sub(contact.customers.len() as u64);
+            *room = left.unwrap_or(*room);
+            left.is_some()
+        });
+        before - self.expired.len()
+    }
 }
 
 impl InactiveContacts {
@@ -83,6 +99,7 @@ impl InactiveContacts {
                 });
             }
         }
+        page.erased_ids = replica.keys().erased_customer_count() as u64;
         Ok(page)
     }
 }

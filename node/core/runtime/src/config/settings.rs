@@ -615,6 +615,15 @@ pub const SETTINGS: &[Setting] = &[
         doc: "Maximum number of requests and WebSocket commands per second from one tenant to this node. No quota if not set.",
     },
     Setting {
+        section: "quotas",
+        key: "erased_contacts",
+        kind: Kind::Integer(0, i64::MAX as u64, |d, v| d.config.erased_contacts_max = v),
+        default: "100000",
+        needed: false,
+        doc: "Number of erased customer IDs per tenant at which its retention policy stops erasing contacts. Each uses \
+              about 2.8 kB of memory on every replica, permanently. Erasures on request count, but are never refused.",
+    },
+    Setting {
         section: "encryption",
         key: "keys",
         kind: Kind::Keys(32, |d, v| d.config.encryption_keys = v),
@@ -1245,6 +1254,7 @@ pub fn blank() -> NodeConfig {
         },
         encryption_keys: Vec::new(),
         quotas: crate::quotas::Quotas::default(),
+        erased_contacts_max: 0,
         abuse: super::AbuseSettings::default(),
         files: FileSettings {
             bucket: None,

@@ -386,7 +386,7 @@ pub const METRICS: &[Metric] = &[
     ),
     counter(
         "kaiwa_retention_contacts_skipped_total",
-        "Expired contacts that were not erased, by reason: active (changed or held at that moment), failed.",
+        "Expired contacts that were not erased, by reason: active (changed or held at that moment), quota, failed.",
     ),
     counter(
         "kaiwa_analytics_exports_total",

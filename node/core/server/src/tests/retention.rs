@@ -178,6 +178,22 @@ async fn contacts_expire_together_and_take_only_their_own_views() {
 }
 
 #[tokio::test]
+async fn contacts_stop_expiring_at_the_quota_until_it_is_raised() {
+    let (rig, day_ms) = rig().await;
+    import(&rig, &["one", "two", "three"].map(|name| line(name, day_ms))).await;
+    expire_conversations(&rig, day_ms + DAY_MS);
+    set_policy(&rig, json!({"contact_days": 10})).await;
+    for (days, max, expected) in [(11, 2, 2), (12, 2, 2), (13, 9, 3)] {
+        let mut state = rig.state.clone();
+        state.quotas = rig.state.quotas.clone().with_erased_contacts_max(max);
+        let at_ms = now_ms() + days * DAY_MS;
+        while expire_contacts(&state, OWN_TENANT, at_ms).await.unwrap() {}
+        let keys = rig.node.state.read().tenant(OWN_TENANT).unwrap().keys().clone();
+        assert_eq!(keys.erased_customer_count(), expected, "day {days}");
+    }
+}
+
+#[tokio::test]
 async fn activity_after_the_mark_prevents_the_erasure() {
     const MARKS: Collection<bool> = Collection::new(EXPIRING_COLLECTION);
     let (rig, day_ms) = rig().await;

@@ -28,7 +28,7 @@ async function describeEffects(body: Policy): Promise<Confirmation> {
     api.POST("/v1/admin/tenants/{tenant}/retention/policy-preview", { ...inWorkspace(), body }),
   );
   const { contacts_erased_now: contacts, contacts_held: held, contacts_with_conversations: waiting } = preview;
-  const days = preview.report_days_removed;
+  const { report_days_removed: days, contacts_over_quota: overQuota } = preview;
   const removesNow = contacts + days > 0;
   return {
     title: t(removesNow ? "privacy.policy.confirm.now" : "privacy.policy.confirm"),
@@ -45,7 +45,8 @@ async function describeEffects(body: Policy): Promise<Confirmation> {
             {t("privacy.policy.effect.reports", { count: days, date: formatDate(preview.report_cutoff_ms ?? 0) })}
           </Banner>
         )}
-        {!removesNow && <p>{t("privacy.policy.effect.none")}</p>}
+        {overQuota > 0 && <Banner tone="danger">{t("privacy.policy.effect.quota", { count: overQuota })}</Banner>}
+        {!removesNow && overQuota === 0 && <p>{t("privacy.policy.effect.none")}</p>}
         {waiting > 0 && <p>{t("privacy.policy.effect.waiting", { count: waiting })}</p>}
         {held > 0 && <p>{t("privacy.policy.effect.held", { count: held })}</p>}
       </div>

@@ -570,7 +570,7 @@ mod tests {
         assert_eq!(keys.key(KeyPath::customer(second)), None);
     }
 
-    /// The memory figures in the operators' guide follow from this.
+    /// The memory use in the operators' guide follows from this.
     #[test]
     fn each_of_n_erased_customers_adds_55_minus_log_n_seeds() {
         let mut keys = Keys::of([2; 16]);

@@ -3,7 +3,7 @@
 //! Contacts are examined once a day, and when the policy is saved. Each step takes one page and stores its position, so a
 //! new leader continues the pass. The expired contacts of a page are erased together, with one audit record and no receipt.
 //!
-//! Nobody has asked for this erasure, so it removes less than a request does. What only mentions a contact and has a
+//! This erasure is automatic, so it removes less than a request does. What only mentions a contact and has a
 //! retention period of its own, such as an entry in a call campaign, may be in use and stays.
 //!
 //! For report data, this module only advances the [cutoff](report_cutoff) and calls the features. The archive's workers
@@ -89,7 +89,7 @@ impl Sink for RetentionSink {
 fn must_wait(subscription: &Subscription) -> bool {
     let state = subscription.leader.state.read();
     let tenant = state.tenant(subscription.tenant);
-    tenant.is_some_and(|tenant| address_index::delays_retention(state.version(), tenant))
+    tenant.is_some_and(|tenant| query::delays_retention(state.version(), tenant))
 }
 
 /// Returns the policy and its version. A tenant without one has the default, which removes nothing.
@@ -248,7 +248,7 @@ async fn expire(
         }
         let (profile, ids) = (&contact.profile, &contact.customers);
         useless_blocks.extend(references::preserve_blocks(state, by, profile, ids, &mut receipt).await?);
-        // A name or an unverified address in a view may be somebody else's.
+        // A name or an unverified address in a view may be another person's.
         addresses.extend(privacy::verified_addresses(profile));
         customers.extend(ids.iter().cloned());
         count += 1;

@@ -131,7 +131,7 @@ async fn update_blocklist(
     change_blocklist(state, by, &deletions).await
 }
 
-/// Makes a contact's blocks outlast its erasure. Returns the deletions of the entries that can then block nobody.
+/// Makes a contact's blocks outlast its erasure. Returns the deletions of the entries that then have no effect.
 ///
 /// An abusive customer must not lift a block by requesting erasure. The erasure removes the links from a blocked ID to
 /// the contact's other IDs and addresses, so those get entries of their own. If the block depends on those links, this

@@ -49,7 +49,7 @@ impl Observed {
         Self {
             keys: Arc::downgrade(tenant.keys()),
             holds: holds.collect(),
-            are_holds_pending: address_index::are_holds_pending(tenant),
+            are_holds_pending: query::are_holds_pending(tenant),
         }
     }
 }

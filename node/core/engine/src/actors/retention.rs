@@ -14,8 +14,7 @@ use routing::ids::{ConversationId, TenantId};
 use runtime::error::EngineError;
 
 use super::leader_context::LeaderContext;
-use crate::query::Replica;
-use crate::service::address_index::delays_retention;
+use crate::query::{Replica, delays_retention};
 
 /// The delay before the retention worker initializes a new tenant's encryption keys. The worker is only a fallback,
 /// because tenant creation normally initializes them.

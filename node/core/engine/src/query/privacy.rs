@@ -5,9 +5,11 @@ use routing::conversation::files::StoredFile;
 use routing::event::Entry;
 use routing::ids::{ConversationId, CustomerId, Millis, Seq};
 use routing::limits::RELEASE_BATCH_MAX;
-use routing::platform::appearances::Appearance;
+use routing::platform::appearances::{APPEARANCES_SINCE, Appearance};
 use routing::platform::holds::HoldTarget;
 use routing::platform::keys::{Seed, Slot};
+use routing::platform::records::RecordId;
+use routing::state::Tenant;
 use runtime::error::EngineError;
 use serde::{Deserialize, Serialize};
 
@@ -19,6 +21,26 @@ use crate::store::tables::{APPEARANCES, DERIVED, STORED_FILES, child_key, read_p
 const FILES_SCAN_MAX: usize = 4_096;
 /// The maximum number of derived conversations that one [`OutlivingCopies`] query examines.
 const DERIVED_SCAN_MAX: usize = 4_096;
+/// The collection in which the backfill of the address index keeps its progress.
+pub const INDEX_PROGRESS_COLLECTION: &str = "privacy.index_progress";
+/// The key of the record in that collection that exists once the legal holds cover what the backfill has found.
+pub const HOLDS_EXTENDED_KEY: &str = "holds_extended";
+
+/// Returns whether the tenant has data from before log version 2 that legal holds may not cover yet.
+pub fn are_holds_pending(tenant: &Tenant) -> bool {
+    let id = RecordId {
+        collection: INDEX_PROGRESS_COLLECTION.to_owned(),
+        key: HOLDS_EXTENDED_KEY.to_owned(),
+    };
+    tenant.responses_since_ms() != Some(0) && tenant.record(&id).is_none()
+}
+
+/// Returns whether retention must wait, because it could remove data of a held contact that is not indexed yet. Before
+/// log version 2, there is no backfill to wait for.
+pub fn delays_retention(version: u16, tenant: &Tenant) -> bool {
+    let is_on_contact = |target: &HoldTarget| matches!(target, HoldTarget::Contact(_));
+    version >= APPEARANCES_SINCE && tenant.holds().keys().any(is_on_contact) && are_holds_pending(tenant)
+}
 
 /// Returns all customer IDs of a contact, given its primary ID. The primary ID comes first, and every other ID comes
 /// after the one that it was merged into.

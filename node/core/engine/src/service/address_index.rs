@@ -9,10 +9,7 @@ use routing::command::{Command, PrivacyCommand, Value};
 use routing::conversation::channels::SURVEY_OF;
 use routing::ids::{ConversationId, Millis, TenantId};
 use routing::limits::ADDRESS_MAX_BYTES;
-use routing::platform::appearances::{APPEARANCES_SINCE, Appearance, comparable};
-use routing::platform::holds::HoldTarget;
-use routing::platform::records::RecordId;
-use routing::state::Tenant;
+use routing::platform::appearances::{Appearance, comparable};
 use runtime::metrics;
 use runtime::problem::Problem;
 use serde::{Deserialize, Serialize};
@@ -22,10 +19,8 @@ use super::{AppState, privacy};
 use crate::query;
 use crate::store::provided_details::provided_in;
 
-const PROGRESS: Collection<Progress> = Collection::new("privacy.index_progress");
+const PROGRESS: Collection<Progress> = Collection::new(query::INDEX_PROGRESS_COLLECTION);
 const KEY: &str = "position";
-/// The key of the record that exists once the legal holds cover what the backfill has found.
-const HOLDS_KEY: &str = "holds_extended";
 /// The number of conversations in one step.
 const STEP_CONVERSATIONS: usize = 100;
 /// The number of addresses in one command, which then has at most about 50 KiB.
@@ -58,15 +53,6 @@ pub async fn is_complete(state: &AppState, tenant: TenantId) -> Result<bool, Pro
     }
 }
 
-/// Returns whether the tenant has data from before log version 2 that legal holds may not cover yet.
-pub fn are_holds_pending(tenant: &Tenant) -> bool {
-    let id = RecordId {
-        collection: PROGRESS.name().to_owned(),
-        key: HOLDS_KEY.to_owned(),
-    };
-    tenant.responses_since_ms() != Some(0) && tenant.record(&id).is_none()
-}
-
 /// Records that the indexes are complete, and that every legal hold has been extended since.
 ///
 /// # Errors
@@ -76,14 +62,11 @@ pub async fn confirm_holds(state: &AppState, tenant: TenantId) -> Result<(), Pro
         after: None,
         is_complete: true,
     };
-    state.records(tenant).put(PROGRESS, HOLDS_KEY, &done).await.map(drop)
-}
-
-/// Returns whether retention must wait, because it could remove data of a held contact that is not indexed yet. Before
-/// log version 2, there is no backfill to wait for.
-pub fn delays_retention(version: u16, tenant: &Tenant) -> bool {
-    let is_on_contact = |target: &HoldTarget| matches!(target, HoldTarget::Contact(_));
-    version >= APPEARANCES_SINCE && tenant.holds().keys().any(is_on_contact) && are_holds_pending(tenant)
+    state
+        .records(tenant)
+        .put(PROGRESS, query::HOLDS_EXTENDED_KEY, &done)
+        .await
+        .map(drop)
 }
 
 /// Returns the backfill's position, and the time since which the tenant has used log version 2.

@@ -81,7 +81,7 @@ async fn retention_waits_for_the_backfill_only_while_a_contact_is_held() {
     *rig.node.older_version.lock() = None;
     let waits = |version: u16| {
         let state = rig.node.state.read();
-        address_index::delays_retention(version, state.tenant(OWN_TENANT).unwrap())
+        engine::query::delays_retention(version, state.tenant(OWN_TENANT).unwrap())
     };
     assert!(!waits(2));
 

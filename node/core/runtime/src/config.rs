@@ -323,6 +323,8 @@ pub struct NodeConfig {
     pub storage_key: Option<StorageKey>,
     /// The default quotas of tenants.
     pub quotas: crate::quotas::Quotas,
+    /// The number of a tenant's erased customer IDs at which its contacts stop expiring.
+    pub erased_contacts_max: u64,
     /// The settings for storing and scanning attachments.
     pub files: FileSettings,
     /// The settings for archiving closed conversations.

@@ -19,7 +19,7 @@ use super::{AppState, privacy};
 use crate::query;
 use crate::store::provided_details::provided_in;
 
-const PROGRESS: Collection<Progress> = Collection::new("privacy.index_progress");
+const PROGRESS: Collection<Progress> = Collection::new(query::INDEX_PROGRESS_COLLECTION);
 const KEY: &str = "position";
 /// The number of conversations in one step.
 const STEP_CONVERSATIONS: usize = 100;
@@ -51,6 +51,22 @@ pub async fn is_complete(state: &AppState, tenant: TenantId) -> Result<bool, Pro
         Err(problem) if problem.code == "feature_not_enabled" => Ok(false),
         found => Ok(found?.0.is_complete),
     }
+}
+
+/// Records that the indexes are complete, and that every legal hold has been extended since.
+///
+/// # Errors
+/// Fails if the cluster is unavailable.
+pub async fn confirm_holds(state: &AppState, tenant: TenantId) -> Result<(), Problem> {
+    let done = Progress {
+        after: None,
+        is_complete: true,
+    };
+    state
+        .records(tenant)
+        .put(PROGRESS, query::HOLDS_EXTENDED_KEY, &done)
+        .await
+        .map(drop)
 }
 
 /// Returns the backfill's position, and the time since which the tenant has used log version 2.

@@ -27,6 +27,11 @@ impl UnverifiedResponse {
         let bytes = STANDARD.decode(&encoded).map_err(|_| invalid("it is not Base64"))?;
         let text = String::from_utf8(bytes).map_err(|_| invalid("it is not UTF-8"))?;
         let root = xml::parse(&text).map_err(SsoError::InvalidToken)?;
+        if has_unusual_prefix(&text) || text.contains("<!--") {
+            return Err(invalid(
+                "it has a comment or an unusual namespace prefix",
+            ));
+        }
         let count = |name: &str| xml::find_all(&root, name).len();
         if ENCRYPTED_ELEMENTS.into_iter().any(|name| count(name) > 0) {
             return Err(SsoError::Encrypted);
@@ -49,6 +54,15 @@ impl UnverifiedResponse {
     }
 }
 
+/// Returns whether `xml` declares a namespace prefix that is a capitalized word. Providers use none, so a response
+/// with one is outside the strict profile that kaiwa accepts.
+fn has_unusual_prefix(xml: &str) -> bool {
+    xml.split("xmlns:").skip(1).any(|rest| {
+        let after_letters = rest.trim_start_matches(|c: char| c.is_ascii_alphabetic());
+        rest.starts_with(|c: char| c.is_ascii_uppercase()) && !after_letters.starts_with(|c: char| c.is_ascii_digit())
+    })
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -59,11 +73,13 @@ mod tests {
             let field = STANDARD.encode(format!("<Response>{content}</Response>"));
             UnverifiedResponse::parse(&field).err().map(|error| error.code())
         };
-        assert_eq!(refusal("<Assertion/>"), None);
+        assert_eq!(refusal("<Assertion xmlns:saml=\"urn:a\" xmlns:NS1=\"urn:b\"/>"), None);
         assert_eq!(refusal("<EncryptedAssertion/>"), Some("sso_encrypted_assertion"));
         for content in [
             "<Assertion/>".repeat(2),
             "<Signature/>".repeat(3),
+            "<Issuer xmlns:Unused=\"urn:a\"/>".to_owned(),
+            "<!-- A note -->".to_owned(),
             "<Transform Algorithm=\"urn:other\"/>".to_owned(),
             "<a/>".repeat(xml::LIMITS.max_nodes),
             "<a>".repeat(xml::LIMITS.max_depth) + &"</a>".repeat(xml::LIMITS.max_depth),

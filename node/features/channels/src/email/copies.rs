@@ -1,7 +1,8 @@
 //! The grants of the people who get copies of the replies in an email thread.
 //!
 //! A grant begins with the email in which staff add a recipient, and begins again with each verified email in which the
-//! customer copies them. A reply that merely keeps a recipient does not renew it.
+//! customer copies them. An email that staff compose renews the grants of its recipients, unless staff have set their
+//! expiry time. A plain message does not, because its author does not see the recipients.
 
 use std::collections::BTreeMap;
 
@@ -25,6 +26,15 @@ impl CopyGrants {
         let default_ms = entry.at_ms.saturating_add(GRANT_LIFETIME_MS);
         let expires_at_ms = changed.get(&grantee).copied().unwrap_or(default_ms);
         self.0.insert(address, (grantee, expires_at_ms));
+    }
+
+    /// Extends a recipient's grant to one lifetime after `entry`, unless `changed` has its expiry time.
+    pub(super) fn renew(&mut self, mailbox: &Mailbox, entry: &Entry, changed: &Expiries) {
+        if let Some((grantee, expires_at_ms)) = self.0.get_mut(&mailbox.address.to_lowercase())
+            && !changed.contains_key(&*grantee)
+        {
+            *expires_at_ms = entry.at_ms.saturating_add(GRANT_LIFETIME_MS);
+        }
     }
 
     /// Returns the grant of a recipient. The customer has none.

@@ -26,6 +26,8 @@ pub(super) struct Draft {
     pub suggested: Vec<Mailbox>,
     /// The default recipients for whom only an unverified reply vouches.
     pub unverified: Vec<Mailbox>,
+    /// The former recipients whose grant has ended since staff last composed a reply.
+    pub expired: Vec<Mailbox>,
     /// The grants of the recipients other than the customer.
     pub grants: CopyGrants,
     pub subject: String,
@@ -188,9 +190,14 @@ impl Drafter<'_> {
             draft.suggested.extend(visible_recipients(email));
             if past.is_composed() {
                 let kept: Vec<_> = visible_recipients(email).collect();
-                for added in kept.iter().filter(|mailbox| !contains(&current, mailbox)) {
-                    self.grant(&mut draft, added, &requester, *past);
+                for mailbox in &kept {
+                    if !contains(&current, mailbox) {
+                        self.grant(&mut draft, mailbox, &requester, *past);
+                    } else if let Some(expiries) = self.expiries {
+                        draft.grants.renew(mailbox, past.entry, expiries);
+                    }
                 }
+                draft.expired.clear();
                 outsiders.extend(current.into_iter().filter(|mailbox| !contains(&kept, mailbox)));
                 (draft.to, draft.cc, draft.unverified) = (email.to.clone(), email.cc.clone(), Vec::new());
             } else if past.is_from_customer() {
@@ -236,6 +243,7 @@ impl Drafter<'_> {
             draft.to.push(requester.clone());
         }
         expired.extend(draft.grants.take_expired(&mut draft.cc, at_ms));
+        draft.expired.extend(expired.iter().cloned());
         expired
     }
 
@@ -271,6 +279,8 @@ impl Drafter<'_> {
         let room = RECIPIENTS_MAX.saturating_sub(draft.to.len()).min(draft.cc.len());
         draft.suggested.extend(draft.cc.drain(room..));
         draft.unverified.retain(|mailbox| contains(&draft.cc, mailbox));
+        let was_expired = |mailbox: &&Mailbox| contains(&draft.expired, mailbox);
+        draft.expired = draft.suggested.iter().filter(was_expired).cloned().collect();
         draft
     }
 }

@@ -192,6 +192,7 @@ async fn email_draft(
         cc: draft.cc,
         suggested: draft.suggested,
         unverified: draft.unverified.into_iter().map(|mailbox| mailbox.address).collect(),
+        expired: draft.expired.into_iter().map(|mailbox| mailbox.address).collect(),
         participants: participants.map(|participant| participant.name.clone()).collect(),
         subject: draft.subject,
         quoted: render::quotes(&context.history, &draft.composition, &[], None, &zone).text,

@@ -205,8 +205,23 @@ async fn a_copy_expires_and_is_then_only_suggested() {
         (addresses(&draft["cc"]), addresses(&draft["suggested"])),
         (vec![], vec![MAX])
     );
+    assert_eq!(draft["expired"], json!([MAX]));
     let seq = thread.post("messages", json!({"body": {"text": "Soon."}})).await;
     assert_eq!(envelope(&thread.send(seq).await.unwrap()), [HANA]);
+}
+
+#[tokio::test]
+async fn a_reply_that_staff_address_to_a_copy_renews_it() {
+    let lifetime_ms = routing::platform::grants::GRANT_LIFETIME_MS;
+    let thread = Thread::begun_at(runtime::clock::now_ms() - lifetime_ms - 60_000, json!({})).await;
+    let clock = &thread.rig.node.began_ms;
+    clock.fetch_add(lifetime_ms / 2, std::sync::atomic::Ordering::Relaxed);
+    let mut reply = email_to(HANA, "With Max.");
+    reply["cc"] = json!([{"address": MAX}]);
+    thread.post("emails", reply).await;
+    let draft = thread.draft("mode=reply_all").await;
+    assert_eq!(addresses(&draft["cc"]), [MAX]);
+    assert_eq!(draft["expired"], json!([]));
 }
 
 #[tokio::test]

@@ -105,6 +105,7 @@ export function ConversationEmail({ conversation, mode, isBlocked, wantsFocus }:
   const dispositions = useQueueResources("disposition", conversation);
   const { canUpdate } = accessTo(conversation, useSession());
   const unverified = defaults?.unverified.filter((address) => includes(email, address)) ?? [];
+  const expired = defaults?.expired?.filter((address) => !includes(email, address)) ?? [];
   const isDisabled = isBlocked || !isSendable(draft);
 
   /** `update` waits for the email, and is dropped if that is undone or refused. */
@@ -140,6 +141,7 @@ export function ConversationEmail({ conversation, mode, isBlocked, wantsFocus }:
       {unverified.length > 0 && (
         <Banner tone="warning">{t("composer.email.unverified", { addresses: unverified.join(", ") })}</Banner>
       )}
+      {expired.length > 0 && <Banner>{t("composer.email.expired", { addresses: expired.join(", ") })}</Banner>}
       {defaults && defaults.participants.length > 0 && (
         <Banner>{t("composer.email.participants", { names: defaults.participants.join(", ") })}</Banner>
       )}

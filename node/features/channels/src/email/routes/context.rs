@@ -129,6 +129,7 @@ impl DraftContext {
                 if mode == DraftMode::Reply {
                     draft.suggested.append(&mut draft.cc);
                     draft.unverified.clear();
+                    draft.expired.clear();
                 }
                 draft
             }

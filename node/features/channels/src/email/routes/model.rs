@@ -114,6 +114,8 @@ pub(super) struct EmailDraft {
     pub suggested: Vec<Mailbox>,
     /// The addresses in `cc` that an unverified email added since staff last composed a reply.
     pub unverified: Vec<String>,
+    /// The addresses in `suggested` that got copies until their grant ended, since staff last composed a reply.
+    pub expired: Vec<String>,
     /// The names of the external participants who receive a separate copy.
     pub participants: Vec<String>,
     /// The default subject.

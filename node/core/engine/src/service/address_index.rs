@@ -1,4 +1,5 @@
-//! Adds the conversations from before log version 2 to the indexes of addresses and of derived conversations.
+//! Adds the conversations from before log version 2 to the indexes of addresses and of derived conversations, and
+//! gives their grants an expiry time.
 //!
 //! The state machine indexes what is written from that version on. The backfill reads the older conversations in the
 //! order of their IDs, and keeps its position in a record, so another leader continues where it stopped.
@@ -10,12 +11,14 @@ use routing::conversation::channels::SURVEY_OF;
 use routing::ids::{ConversationId, Millis, TenantId};
 use routing::limits::ADDRESS_MAX_BYTES;
 use routing::platform::appearances::{Appearance, comparable};
+use routing::platform::grants::Grantee;
+use runtime::error::EngineError;
 use runtime::metrics;
 use runtime::problem::Problem;
 use serde::{Deserialize, Serialize};
 
 use super::records::Collection;
-use super::{AppState, privacy};
+use super::{AppState, grants, privacy};
 use crate::query;
 use crate::store::provided_details::provided_in;
 
@@ -40,6 +43,7 @@ struct Progress {
 struct Links {
     derived: Vec<(ConversationId, ConversationId)>,
     addresses: BTreeSet<(ConversationId, Appearance, String)>,
+    with_grants: Vec<ConversationId>,
 }
 
 /// Returns whether the indexes cover all of the tenant's conversations. They do not before log version 2.
@@ -100,6 +104,16 @@ pub async fn backfill_step(state: &AppState, tenant: TenantId) -> Result<bool, P
         });
         state.backend.command(tenant, None, command).await?;
     }
+    // This comes last, because an external participant's address leaves the conversation when their grant ends.
+    for id in links.with_grants {
+        match Box::pin(grants::adopt(&*state.backend, tenant, id)).await {
+            // Erasures wait for the backfill, so one conversation must not stop it.
+            Err(EngineError::Rejected(why)) => {
+                tracing::warn!(%tenant, conversation = %id, ?why, "the grants of a conversation got no expiry time");
+            }
+            adopted => adopted?,
+        }
+    }
     let progress = Progress {
         after: ids.last().copied(),
         is_complete: ids.is_empty(),
@@ -113,6 +127,9 @@ async fn read(state: &AppState, tenant: TenantId, id: ConversationId, links: &mu
         return Ok(());
     };
     let entries = privacy::entries(state, tenant, id).await?;
+    if !Grantee::all_in(&view.features).is_empty() {
+        links.with_grants.push(id);
+    }
     if let Some(Value::Text(source)) = view.attributes.get(SURVEY_OF)
         && let Ok(source) = source.parse::<ConversationId>()
     {

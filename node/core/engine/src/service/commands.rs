@@ -29,7 +29,7 @@ use runtime::problem::Problem;
 use self::on_conversation::{OnConversation, current_epoch};
 use super::request_key::RequestKey;
 use super::scope::search_scope;
-use super::{abuse, grants, redact_errors};
+use super::{abuse, redact_errors};
 use crate::access_log::ReadTarget;
 use crate::executor::CommandExecutor;
 use crate::query;
@@ -246,10 +246,7 @@ pub async fn authorize_read(
     identity: &Identity,
     conversation: ConversationId,
 ) -> Result<ConversationView, Problem> {
-    let mut view = readable(core, identity, conversation).await?;
-    if identity.customer().is_none() && Box::pin(grants::adopt(core, identity.tenant, &view)).await? {
-        view = readable(core, identity, conversation).await?;
-    }
+    let view = readable(core, identity, conversation).await?;
     audit_view(core, identity, &view).await?;
     Ok(view)
 }
@@ -265,11 +262,7 @@ pub async fn authorize_follow(
     identity: &Identity,
     conversation: ConversationId,
 ) -> Result<ConversationView, Problem> {
-    let mut found = view(core, identity, conversation, Action::Read).await?;
-    if identity.customer().is_none() && Box::pin(grants::adopt(core, identity.tenant, &found)).await? {
-        found = view(core, identity, conversation, Action::Read).await?;
-    }
-    let view = found;
+    let view = view(core, identity, conversation, Action::Read).await?;
     // Access through a merge target cannot be checked again as the conversation changes.
     permit_on(identity, Action::Read, &view)?;
     audit_view(core, identity, &view).await?;

@@ -4,14 +4,13 @@
 use std::collections::BTreeMap;
 
 use routing::command::Command;
-use routing::event::ConversationView;
 use routing::ids::{ConversationId, Millis, TenantId};
 use routing::platform::grants::{EXPIRY_COLLECTION, Expiry, GRANT_LIFETIME_MS, GRANTS_SINCE, Grantee};
 use routing::platform::records::KeyRange;
 use runtime::error::EngineError;
 
 use crate::executor::CommandExecutor;
-use crate::query::RecordHeads;
+use crate::query::{self, RecordHeads};
 
 const PAGE_KEYS: usize = 256;
 
@@ -49,28 +48,28 @@ pub async fn expiries(
     }
 }
 
-/// Lets each grant from log version 1 expire one lifetime after the conversation's last activity. Returns whether there
-/// was any. It may have ended at once, so the caller must then check access again.
+/// Lets each of a conversation's grants from log version 1 expire one lifetime after its last activity. If that time has
+/// passed, the grant ends at once.
 pub(super) async fn adopt(
     core: &dyn CommandExecutor,
     tenant: TenantId,
-    view: &ConversationView,
-) -> Result<bool, EngineError> {
-    let (conversation, mut grantees) = (view.conversation, Grantee::all_in(&view.features));
-    if grantees.is_empty() {
-        return Ok(false);
-    }
-    let Some(known) = expiries(core, tenant, conversation).await? else {
-        return Ok(false);
+    conversation: ConversationId,
+) -> Result<(), EngineError> {
+    let Some(view) = core.query(tenant, query::Conversation(conversation)).await?.1 else {
+        return Ok(());
     };
+    let Some(known) = expiries(core, tenant, conversation).await? else {
+        return Ok(());
+    };
+    let mut grantees = Grantee::all_in(&view.features);
     grantees.retain(|grantee| !known.contains_key(grantee));
-    for grantee in &grantees {
+    for grantee in grantees {
         let command = Command::ChangeGrant {
             conversation,
-            grantee: *grantee,
+            grantee,
             expires_at_ms: Some(view.updated_at_ms.saturating_add(GRANT_LIFETIME_MS)),
         };
         core.command(tenant, None, command).await?;
     }
-    Ok(!grantees.is_empty())
+    Ok(())
 }

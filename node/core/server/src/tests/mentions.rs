@@ -2,6 +2,7 @@
 
 use std::sync::atomic::Ordering;
 
+use engine::service::address_index;
 use engine::service::records::{Collection, KeyRange};
 use routing::command::Command;
 use routing::platform::grants::{DUE_COLLECTION, GRANT_LIFETIME_MS, Grantee};
@@ -85,4 +86,23 @@ async fn a_mention_ends_when_it_is_due_and_another_one_renews_it() {
     let due = Collection::<()>::new(DUE_COLLECTION);
     let left = rig.state.records(OWN_TENANT).keys(due, KeyRange::all()).await;
     assert!(left.unwrap().is_empty());
+}
+
+#[tokio::test]
+async fn the_backfill_gives_a_mention_from_log_version_1_an_expiry_time() {
+    let rig = crate::tests::rig().await;
+    rig.node.began_ms.store(runtime::clock::now_ms(), Ordering::Relaxed);
+    *rig.node.older_version.lock() = Some(1);
+    let (id, _) = rig.assigned_conversation().await;
+    let (path, aiko) = (format!("/v1/conversations/{id}"), agent("aiko"));
+    let note = json!({ "body": { "text": "Please look." }, "mentions": [BERT] });
+    rig.post(&format!("{path}/notes"), &aiko, note).await.ok();
+    *rig.node.older_version.lock() = None;
+
+    let grants = format!("{path}/grants");
+    let listed = rig.get(&grants, &aiko).await.ok();
+    assert_eq!(listed["grants"][0]["id"], json!(BERT));
+    assert!(listed["grants"][0]["expires_at_ms"].is_null(), "a read changes nothing");
+    address_index::backfill_step(&rig.state, OWN_TENANT).await.unwrap();
+    assert!(rig.get(&grants, &aiko).await.ok()["grants"][0]["expires_at_ms"].is_u64());
 }

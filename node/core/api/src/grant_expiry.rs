@@ -18,6 +18,8 @@ use runtime::metrics;
 const PAGE_KEYS: usize = 64;
 /// The delay before a grant that is due, but has not ended, is tried again.
 const RETRY_AFTER: Duration = Duration::from_secs(1);
+/// The delay before a grant is tried again after an error.
+const RETRY_AFTER_ERROR: Duration = Duration::from_secs(15);
 
 /// Ends a tenant's expired grants on its leader.
 pub(crate) struct GrantExpiry(pub AppState);
@@ -49,15 +51,17 @@ impl GrantExpiry {
         let (tenant, mut range, mut wait) = (subscription.tenant, KeyRange::all(), Duration::from_secs(3_600));
         loop {
             let page = earliest(subscription, &range);
-            let Some(last) = page.last() else { return wait };
+            let Some(last) = page.last().filter(|_| !subscription.is_stopping()) else {
+                return wait;
+            };
             range = range.after(last.due_key());
             for expiry in page {
                 let left_ms: Millis = expiry.at_ms.saturating_sub(now_ms());
                 if left_ms > 0 {
                     return wait.min(Duration::from_millis(left_ms));
                 }
-                wait = RETRY_AFTER;
                 let ended = self.end(tenant, expiry).await;
+                wait = wait.min(if ended.is_ok() { RETRY_AFTER } else { RETRY_AFTER_ERROR });
                 metrics::grant_expiry(if ended.is_ok() { "ended" } else { "failed" });
                 if let Err(error) = ended {
                     tracing::warn!(%tenant, conversation = %expiry.conversation, %error, "failed to end a grant");

@@ -82,6 +82,7 @@ pub(crate) fn all() -> Vec<StoredKind> {
         StoredKind::new(Store::Index, "contact_documents", contact),
         StoredKind::internal_records("agents.profiles", About::Staff).kept_for(Retention::UNTIL_DELETED),
         StoredKind::internal_records("access.confirmations", About::Staff).kept_for(Retention::UNTIL_DELETED),
+        StoredKind::internal_records("access.revoked_keys", About::Staff).kept_for(Retention::UNTIL_DELETED),
         StoredKind::internal_records("grants.expiries", expiries),
         StoredKind::internal_records("grants.due", expiries),
         // These hold only times and keyed hashes.

@@ -4,10 +4,13 @@
 //! responsibility lapses while they could not save the resource again. What follows depends on whom it [acts for](ActsFor).
 //! The access review lists every lapse.
 
+use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
+
 use policy::resources::{Kind, Macro, ReportSchedule, Resource, ResourceScope};
 use protocol::access::Identity;
 use routing::command::Principal;
-use routing::ids::{Millis, TenantId};
+use routing::ids::{AgentId, Millis, TenantId};
 use routing::settings::resources::ResourceVersion;
 use runtime::clock::now_ms;
 use runtime::problem::Problem;
@@ -20,6 +23,8 @@ use crate::service::resource_checks::could_save;
 
 /// The latest confirmation of each resource or API key, by `KIND/NAME`.
 pub const CONFIRMATIONS: Collection<Confirmation> = Collection::new("access.confirmations");
+/// The creator of each API key that was revoked with their sessions, by the key's name, until a member has taken note.
+pub const REVOKED_KEYS: Collection<AgentId> = Collection::new("access.revoked_keys");
 /// The kinds that cover all queues, but only describe data. A new kind counts as acting unless it is listed here.
 const PASSIVE_KINDS: [&str; 4] = ["conversation_field", "costs", "customer_field", "segment"];
 
@@ -76,6 +81,35 @@ async fn is_entitled(
     let kind = Kind::named(&stored.resource.kind).ok_or_else(Problem::internal)?;
     let identity = author_identity(&*state.backend, tenant, who).await?;
     Ok(identity.is_some_and(|identity| could_save(&identity, &kind, stored)))
+}
+
+/// Returns the resources among `all`, of one kind, whose responsibility [has lapsed](has_lapsed). It looks up each author
+/// once, since a tenant can have thousands of macros.
+///
+/// # Errors
+/// Fails if a query fails.
+pub async fn lapsed(
+    state: &AppState,
+    tenant: TenantId,
+    kind: &Kind,
+    all: Vec<ResourceVersion>,
+) -> Result<Vec<ResourceVersion>, Problem> {
+    let mut authors: BTreeMap<Principal, Option<Identity>> = BTreeMap::new();
+    let mut found = Vec::new();
+    for stored in all {
+        if stored.body.is_none() {
+            continue;
+        }
+        let author = match authors.entry(stored.by.clone()) {
+            Entry::Occupied(known) => known.into_mut(),
+            Entry::Vacant(new) => new.insert(author_identity(&*state.backend, tenant, &stored.by).await?),
+        };
+        let is_authorized = author.as_ref().is_some_and(|author| could_save(author, kind, &stored));
+        if !is_authorized && has_lapsed(state, tenant, &stored).await? {
+            found.push(stored);
+        }
+    }
+    Ok(found)
 }
 
 /// Returns whether neither the author of a resource nor the member who confirmed it could save it now.

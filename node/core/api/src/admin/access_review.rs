@@ -4,12 +4,13 @@ use std::sync::Arc;
 
 use axum::extract::State;
 use axum::http::StatusCode;
-use engine::authorship::{self, ActsFor, CONFIRMATIONS, Confirmation};
+use engine::authorship::{self, ActsFor, CONFIRMATIONS, Confirmation, REVOKED_KEYS};
 use engine::executor::list_resources;
 use engine::http::api_key::{current_access, scopes_of};
 use engine::http::caller::Administrator;
 use engine::http::input::PathParams;
 use engine::metadata::accounts::ApiKey;
+use engine::service::records::KeyRange;
 use engine::{AppState, Reply, query, routes};
 use policy::resources::{KINDS, Kind};
 use protocol::access::{Identity, IdentityKind, QueueScope};
@@ -24,6 +25,8 @@ use utoipa_axum::router::OpenApiRouter;
 
 /// The `kind` of an API key in the review.
 const API_KEY: &str = "api_key";
+/// The `kind` of an API key that was revoked when its creator's sessions were ended.
+const REVOKED_API_KEY: &str = "revoked_api_key";
 
 pub(super) fn routes() -> OpenApiRouter<AppState> {
     OpenApiRouter::new()
@@ -34,7 +37,7 @@ pub(super) fn routes() -> OpenApiRouter<AppState> {
 /// A setting or an API key that needs a decision.
 #[derive(Serialize, ToSchema)]
 struct AccessReviewItem {
-    /// The kind of resource, or `api_key`.
+    /// The kind of resource, `api_key` or `revoked_api_key`.
     kind: String,
     /// The name of the resource or key.
     name: String,
@@ -78,7 +81,8 @@ async fn review_of_key(state: &AppState, tenant: TenantId, key: &ApiKey) -> Resu
 /// such as a webhook, a stream, a rule or a campaign, belongs to the workspace and keeps running.
 ///
 /// An API key is listed, and has stopped, while its creator is disabled. It is also listed, and keeps working, after
-/// its creator's sessions were ended or their password was changed.
+/// its creator's sessions were ended or their password was changed. A key that was revoked with those sessions is listed
+/// as `revoked_api_key` until it is confirmed.
 #[utoipa::path(
     get, path = "/v1/admin/tenants/{tenant}/access-review", tag = "settings",
     params(("tenant" = String, Path, description = "The ID of the tenant.")),
@@ -93,10 +97,8 @@ async fn list_access_review(
     let mut items = Vec::new();
     for kind in KINDS {
         let Some(acts_for) = ActsFor::of(&kind) else { continue };
-        for stored in list_resources(&*state.backend, tenant, kind.word).await? {
-            if stored.body.is_none() || !authorship::has_lapsed(&state, tenant, &stored).await? {
-                continue;
-            }
+        let all = list_resources(&*state.backend, tenant, kind.word).await?;
+        for stored in authorship::lapsed(&state, tenant, &kind, all).await? {
             items.push(AccessReviewItem {
                 kind: stored.resource.kind,
                 name: stored.resource.name,
@@ -120,12 +122,20 @@ async fn list_access_review(
             });
         }
     }
+    let revoked = state.records(tenant).all(REVOKED_KEYS, KeyRange::all()).await?;
+    items.extend(revoked.into_iter().map(|record| AccessReviewItem {
+        kind: REVOKED_API_KEY.to_owned(),
+        name: record.key,
+        author: record.value.to_string(),
+        is_stopped: true,
+    }));
     Ok(axum::Json(AccessReview { items }))
 }
 
 /// Confirms that a setting or an API key is still wanted.
 ///
 /// The caller becomes responsible for a setting, and a stopped one runs again. A stopped API key must be rotated instead.
+/// A revoked API key only leaves the list.
 ///
 /// # Errors
 /// Returns `unknown_resource` if there is no such setting or key, and `forbidden` if the caller could not save the
@@ -134,7 +144,7 @@ async fn list_access_review(
     put, path = "/v1/admin/tenants/{tenant}/access-review/{kind}/{name}", tag = "settings",
     params(
         ("tenant" = String, Path, description = "The ID of the tenant."),
-        ("kind" = String, Path, description = "The kind of resource, or `api_key`."),
+        ("kind" = String, Path, description = "The kind of resource, `api_key` or `revoked_api_key`."),
         ("name" = String, Path, description = "The name of the resource or key.")
     ),
     responses((status = 204, description = "The item is confirmed.")),
@@ -148,6 +158,17 @@ async fn confirm_access(
     let by = admin.within(tenant);
     if kind == API_KEY {
         confirm_key(&state, &by, &name).await?;
+        return Ok(StatusCode::NO_CONTENT);
+    }
+    if kind == REVOKED_API_KEY {
+        let records = state.records(tenant);
+        if records.version(REVOKED_KEYS, &name).await? == 0 {
+            return Err(unknown_item());
+        }
+        state
+            .audit_change(&by, "confirm_access", format!("revoked API key `{name}`"))
+            .await?;
+        records.delete(REVOKED_KEYS, &name).await?;
         return Ok(StatusCode::NO_CONTENT);
     }
     if Kind::named(&kind).is_none_or(|known| ActsFor::of(&known).is_none()) {

@@ -11,6 +11,7 @@ use runtime::error::EngineError;
 use runtime::problem::Problem;
 
 use super::AppState;
+use crate::authorship::REVOKED_KEYS;
 use crate::metadata::MetadataCommand;
 use crate::metadata::accounts::{Account, AccountCommand};
 use crate::metadata::sign_in::SignInCommand;
@@ -126,25 +127,30 @@ impl AppState {
         }
     }
 
-    /// Revokes the API keys that a person created at or after `since_ms`.
-    pub(super) async fn revoke_keys_of(&self, by: &Identity, agent: AgentId, since_ms: Millis) -> Result<(), Problem> {
+    /// Revokes the API keys that a person created at or after `since_ms`, and returns their names.
+    pub(super) async fn revoke_keys_of(
+        &self,
+        by: &Identity,
+        agent: AgentId,
+        since_ms: Millis,
+    ) -> Result<Vec<String>, Problem> {
         let metadata = self.backend.metadata();
         let keys = metadata.accounts.api_keys(by.tenant);
         let keys = keys.filter(|key| key.creator() == Some(agent) && key.created_at_ms >= since_ms);
         let created = Vec::from_iter(keys.cloned());
-        for key in created {
+        for key in &created {
             self.audit_change(by, "revoke_api_key", format!("{} ({})", key.id, key.name))
                 .await?;
             self.change_accounts(by.tenant, AccountCommand::RevokeApiKey(key.id))
                 .await?;
         }
-        Ok(())
+        Ok(created.iter().map(|key| key.name.clone()).collect())
     }
 
     /// Ends all sessions of a person, apart from `except`, and their tokens and calendar links.
     ///
     /// Without `except`, it also revokes the API keys that these sessions can have created. Older keys serve the
-    /// workspace's integrations, so the access review lists them instead.
+    /// workspace's integrations, so they keep working. The access review lists both.
     ///
     /// # Errors
     /// Returns an error if the cluster is unavailable.
@@ -164,13 +170,17 @@ impl AppState {
         let command = AccountCommand::EndSessions { agent, except };
         self.change_accounts(tenant, command).await?;
         self.end_tokens(tenant, agent).await?;
-        match began_ms.filter(|_| except.is_none()) {
-            Some(since_ms) => {
-                let by = Identity::operator(tenant, "sign-out");
-                self.revoke_keys_of(&by, agent, since_ms).await
+        let Some(since_ms) = began_ms.filter(|_| except.is_none()) else {
+            return Ok(());
+        };
+        let (by, records) = (Identity::operator(tenant, "sign-out"), self.records(tenant));
+        for name in self.revoke_keys_of(&by, agent, since_ms).await? {
+            // A nearly full disk refuses the notice. That must not fail a password reset, and the audit log has the key.
+            if let Err(problem) = records.put(REVOKED_KEYS, &name, &agent).await {
+                tracing::warn!(%tenant, why = %problem.detail, "failed to list a revoked API key in the access review");
             }
-            None => Ok(()),
         }
+        Ok(())
     }
 }
 

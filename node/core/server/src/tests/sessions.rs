@@ -177,6 +177,14 @@ async fn an_api_key_ends_with_the_session_that_created_it() {
     rig.state.end_sessions(OWN_TENANT, owner.agent, None).await.unwrap();
     let metadata = rig.state.backend.metadata();
     assert!(metadata.accounts.api_key_named(OWN_TENANT, "copy").is_none());
+
+    let review = format!("/v1/admin/tenants/{OWN_TENANT}/access-review");
+    let item =
+        serde_json::json!({"kind": "revoked_api_key", "name": "copy", "author": owner.agent, "is_stopped": true});
+    assert_eq!(rig.admin("GET", &review, None).await.ok()["items"][0], item);
+    let noted = rig.admin("PUT", &format!("{review}/revoked_api_key/copy"), None).await;
+    assert_eq!(noted.status, 204);
+    assert!(rig.admin("GET", &review, None).await.ok()["items"][0].is_null());
 }
 
 #[tokio::test]

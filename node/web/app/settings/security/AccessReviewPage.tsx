@@ -9,10 +9,14 @@ const ITEM = "/v1/admin/tenants/{tenant}/access-review/{kind}/{name}";
 export function AccessReviewPage() {
   const { title, icon } = usePageLocation();
   const { agentName } = useNames();
-  const query = useAccessReview();
+  const query = useAccessReview(0);
   const [dialog, run] = useAction();
+  async function settle(kind: string, name: string) {
+    await unwrap(api.PUT(ITEM, inWorkspace({ kind, name })));
+    await query.refetch();
+  }
   const confirm = (kind: string, name: string) =>
-    run(() => unwrap(api.PUT(ITEM, inWorkspace({ kind, name }))), {
+    run(() => settle(kind, name), {
       question: {
         title: t("settings.review.confirm.title", { name }),
         body: t("settings.review.confirm.body"),
@@ -44,6 +48,10 @@ export function AccessReviewPage() {
                 cell: ({ kind, name, is_stopped }) =>
                   kind === "api_key" && is_stopped ? (
                     t("settings.review.rotate")
+                  ) : kind === "revoked_api_key" ? (
+                    <Button size="sm" onPress={() => run(() => settle(kind, name))}>
+                      {t("settings.review.dismiss")}
+                    </Button>
                   ) : (
                     <Button size="sm" onPress={() => confirm(kind, name)}>
                       {t("settings.review.confirm")}

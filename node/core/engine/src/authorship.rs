@@ -10,7 +10,7 @@ use std::collections::btree_map::Entry;
 use policy::resources::{Kind, Macro, ReportSchedule, Resource, ResourceScope};
 use protocol::access::Identity;
 use routing::command::Principal;
-use routing::ids::{AgentId, Millis, TenantId};
+use routing::ids::{Millis, TenantId};
 use routing::settings::resources::ResourceVersion;
 use runtime::clock::now_ms;
 use runtime::problem::Problem;
@@ -23,8 +23,6 @@ use crate::service::resource_checks::could_save;
 
 /// The latest confirmation of each resource or API key, by `KIND/NAME`.
 pub const CONFIRMATIONS: Collection<Confirmation> = Collection::new("access.confirmations");
-/// The creator of each API key that was revoked with their sessions, by the key's name, until a member has taken note.
-pub const REVOKED_KEYS: Collection<AgentId> = Collection::new("access.revoked_keys");
 /// The kinds that cover all queues, but only describe data. A new kind counts as acting unless it is listed here.
 const PASSIVE_KINDS: [&str; 4] = ["conversation_field", "costs", "customer_field", "segment"];
 

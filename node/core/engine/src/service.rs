@@ -18,7 +18,7 @@
 //! `docs/operators/threat-model.md` lists each control and its tests.
 
 pub mod abuse;
-mod accounts;
+pub mod accounts;
 pub mod address_index;
 pub mod addresses;
 pub mod approvals;

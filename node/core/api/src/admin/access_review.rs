@@ -4,12 +4,13 @@ use std::sync::Arc;
 
 use axum::extract::State;
 use axum::http::StatusCode;
-use engine::authorship::{self, ActsFor, CONFIRMATIONS, Confirmation, REVOKED_KEYS};
+use engine::authorship::{self, ActsFor, CONFIRMATIONS, Confirmation};
 use engine::executor::list_resources;
 use engine::http::api_key::{current_access, scopes_of};
 use engine::http::caller::Administrator;
 use engine::http::input::PathParams;
 use engine::metadata::accounts::ApiKey;
+use engine::service::accounts::REVOKED_KEYS;
 use engine::service::records::KeyRange;
 use engine::{AppState, Reply, query, routes};
 use policy::resources::{KINDS, Kind};

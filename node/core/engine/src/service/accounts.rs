@@ -11,12 +11,14 @@ use runtime::error::EngineError;
 use runtime::problem::Problem;
 
 use super::AppState;
-use crate::authorship::REVOKED_KEYS;
+use super::records::Collection;
 use crate::metadata::MetadataCommand;
 use crate::metadata::accounts::{Account, AccountCommand};
 use crate::metadata::sign_in::SignInCommand;
 use crate::query;
 
+/// The creator of each API key that was revoked with their sessions, by the key's name, until a member has taken note.
+pub const REVOKED_KEYS: Collection<AgentId> = Collection::new("access.revoked_keys");
 /// How many times an update of an account is attempted while concurrent updates win.
 const UPDATE_ATTEMPTS_MAX: usize = 8;
 /// The log version from which every node accepts tokens that a personal key signed.

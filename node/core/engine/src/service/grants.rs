@@ -55,7 +55,7 @@ pub(super) async fn adopt(
     tenant: TenantId,
     conversation: ConversationId,
 ) -> Result<(), EngineError> {
-    let Some(view) = core.query(tenant, query::Conversation(conversation)).await?.1 else {
+    let Some(view) = core.query(tenant, query::Conversation(conversation)).await? else {
         return Ok(());
     };
     let Some(known) = expiries(core, tenant, conversation).await? else {

@@ -15,8 +15,8 @@ use routing::command::{Author, Command, RedactedKind, Redaction};
 use routing::conversation::email::{Email, Mailbox};
 use routing::conversation::files::ORIGINAL_EMAIL;
 use routing::event::{Entry, EntryKind};
-use routing::ids::Seq;
-use routing::platform::appearances::addresses_in;
+use routing::ids::{ConversationId, Seq, TenantId};
+use routing::platform::appearances::{Appearance, addresses_in};
 use runtime::problem::Problem;
 use serde_json::json;
 
@@ -43,12 +43,13 @@ pub(crate) fn erase<'a>(
             return Ok(());
         }
         let own = OwnMailboxes::load(state, by.tenant).await?;
+        let authored = authored_by(state, by.tenant, subject).await?;
         let (mut messages, mut notices, mut headers) = (0, 0, 0);
         for shared in &subject.shared {
             let conversation = shared.view.conversation;
             let entries = privacy::entries(state, by.tenant, conversation).await?;
-            let names = participant_names(&entries, shared);
-            for entry in written_by(&entries, shared) {
+            let names = participant_names(&entries, shared, &authored);
+            for entry in written_by(&entries, shared, &names) {
                 // Each redaction can change the attributes.
                 let view = state.view(by.tenant, conversation).await?;
                 Box::pin(redact(state, by, &view, entry.seq, None, true))
@@ -100,9 +101,11 @@ pub(crate) fn export<'a>(
     Box::pin(async move {
         // The caller charges the records only once they are all in memory.
         let (mut exported, mut budget) = (Vec::new(), ExportBudget::default());
+        let authored = authored_by(state, caller.tenant, subject).await?;
         for shared in &subject.shared {
             let entries = privacy::entries(state, caller.tenant, shared.view.conversation).await?;
-            for entry in written_by(&entries, shared) {
+            let names = participant_names(&entries, shared, &authored);
+            for entry in written_by(&entries, shared, &names) {
                 let text = match &entry.kind {
                     EntryKind::Message { body, .. } => full_text(&Text::from(body)),
                     EntryKind::File { name, .. } if name != ORIGINAL_EMAIL => name.clone(),
@@ -143,15 +146,54 @@ fn is_relayed(email: &Email, addresses: &BTreeSet<String>, is_own: impl Fn(&str)
     is_among(&email.from, addresses) || (is_forwarded && email.to.iter().any(|to| is_among(to, addresses)))
 }
 
-/// Returns the names under which the subject is or was an external participant.
-fn participant_names(entries: &[Entry], shared: &SharedConversation) -> BTreeSet<String> {
+/// Returns the conversations in which the subject was a third party or an external participant.
+async fn authored_by(
+    state: &AppState,
+    tenant: TenantId,
+    subject: &Subject,
+) -> Result<BTreeSet<ConversationId>, Problem> {
+    let addresses = privacy::verified_addresses(&subject.contact);
+    privacy::appearances(state, tenant, &addresses, &[Appearance::Author]).await
+}
+
+/// Returns the name of the external participant, if only one has ever joined and no third party has written.
+fn only_participant(entries: &[Entry]) -> Option<&String> {
+    let mut only = None;
+    for entry in entries {
+        match &entry.kind {
+            EntryKind::ExternalParticipant { name, joined: true } if only.is_none() => only = Some(name),
+            EntryKind::ExternalParticipant { joined: true, .. }
+            | EntryKind::Message {
+                author: Author::ThirdParty { .. },
+                ..
+            }
+            | EntryKind::File {
+                author: Author::ThirdParty { .. },
+                ..
+            } => return None,
+            _ => {}
+        }
+    }
+    only
+}
+
+/// Returns the names under which the subject is or was an external participant. `authored` is from [`authored_by`].
+fn participant_names(
+    entries: &[Entry],
+    shared: &SharedConversation,
+    authored: &BTreeSet<ConversationId>,
+) -> BTreeSet<String> {
     let mut names = BTreeSet::new();
+    // Every participant leaves when their grant ends, but the index still has their address.
+    if authored.contains(&shared.view.conversation) {
+        names.extend(only_participant(entries).cloned());
+    }
     for participant in &shared.view.features.external_participants {
         if shared.addresses.contains(&participant.reach.address.to_lowercase()) {
             names.insert(participant.name.clone());
         }
     }
-    // Only their emails identify a participant who has left.
+    // Otherwise only their emails identify a participant who has left.
     let emailed = emailed_texts(entries, &shared.addresses);
     for entry in entries.iter().filter(|entry| emailed.contains(&entry.seq)) {
         if let EntryKind::Message {
@@ -195,8 +237,8 @@ fn emailed_texts(entries: &[Entry], addresses: &BTreeSet<String>) -> Vec<Seq> {
 }
 
 /// Returns the messages and files that came from the subject. The customer's own are never among them.
-fn written_by<'a>(entries: &'a [Entry], shared: &SharedConversation) -> Vec<&'a Entry> {
-    let (addresses, names) = (&shared.addresses, participant_names(entries, shared));
+fn written_by<'a>(entries: &'a [Entry], shared: &SharedConversation, names: &BTreeSet<String>) -> Vec<&'a Entry> {
+    let addresses = &shared.addresses;
     let mut found = Vec::new();
     for entry in entries {
         let (EntryKind::Message { author, .. } | EntryKind::File { author, .. }) = &entry.kind else {

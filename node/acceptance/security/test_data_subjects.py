@@ -226,6 +226,21 @@ def test_erasure_reaches_an_external_participant(server):
     assert "okapi" not in (tenant.transcript(chat) + tenant.get(chat).text).lower()
 
 
+def test_erasure_reaches_an_external_participant_whose_grant_has_ended(server):
+    """The conversation no longer has their address, but the erasure still removes their name."""
+    tenant = Tenant(server)
+    tenant.close(one_email(tenant, "okapi@example.org"))
+    chat = tenant.start(tenant.customer("hana"))
+    tenant.assign(chat)
+    courier = {"name": "Okapi Express", "at": {"account": "mail", "address": "okapi@example.org"}}
+    tenant.post(chat, "/external-participants", tenant.ann, courier).require()
+    grants = f"/v1/conversations/{chat}/grants"
+    (grant,) = server.call("GET", grants, tenant.ann)["grants"]
+    server.call("DELETE", f"{grants}/{grant['id']}", tenant.ann).require()
+    server.call("DELETE", "/v1/contacts/email:okapi@example.org", tenant.sue).require()
+    assert "okapi" not in (tenant.transcript(chat) + tenant.get(chat).text).lower()
+
+
 def test_erasing_a_conversation_erases_the_recipient_of_its_survey(server):
     """A contact that exists only because of a survey invitation goes with the invitation."""
     tenant = Tenant(server, SURVEY_BY_EMAIL)

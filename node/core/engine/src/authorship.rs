@@ -81,7 +81,7 @@ async fn is_entitled(
     Ok(identity.is_some_and(|identity| could_save(&identity, &kind, stored)))
 }
 
-/// Returns the resources among `all`, of one kind, whose responsibility [has lapsed](has_lapsed). It looks up each author
+/// Returns the resources among `all` whose responsibility [has lapsed](has_lapsed). It looks up each author
 /// once, since a tenant can have thousands of macros.
 ///
 /// # Errors

@@ -1,8 +1,9 @@
 //! Tests of the rules of transactions that a feature cannot reach through the engine.
 
-use routing::command::{Body, COMMAND_SCHEMA, Command, Envelope, IdempotencyKey, Principal, Transaction};
+use routing::command::{Body, COMMAND_SCHEMA, Command, Envelope, IdempotencyKey, Principal, Transaction, Value};
 use routing::conversation::channels::ChannelAddress;
 use routing::conversation::files::Blob;
+use routing::conversation::turn::INTENT;
 use routing::event::{Event, Receipt};
 use routing::ids::{Channel, ConversationId, CustomerId, QueueId, TenantId};
 use routing::limits::CONVERSATION_RECORD_MAX_BYTES;
@@ -11,6 +12,7 @@ use routing::platform::records::{RecordId, RecordPart, RecordValue, RecordWrite}
 use routing::rejection::Rejection;
 use routing::settings::{Classification, QueueSettings};
 use routing::state::State;
+use routing::trust::Trust;
 
 const EMAIL: ConversationId = ConversationId(1);
 const QUEUE: QueueId = QueueId(1);
@@ -143,6 +145,30 @@ fn a_message_that_continues_a_conversation_skips_the_parts_about_the_new_one() {
             .record_revision("conversation/test"),
         0
     );
+}
+
+#[test]
+fn a_later_message_does_not_verify_a_label() {
+    let mut fixture = Fixture::new();
+    for (number, intent) in (1..).zip(["billing", "billing", "refund"]) {
+        let (mut message, intent) = (receive(), Value::Text(intent.to_owned()));
+        if let Command::ReceiveMessage {
+            conversation,
+            provider,
+            thread,
+            attributes,
+            ..
+        } = &mut message
+        {
+            (*conversation, *provider) = (ConversationId(u128::from(number)), number);
+            *thread = (number > 1).then_some(EMAIL);
+            attributes.insert(INTENT.to_owned(), intent.clone());
+        }
+        fixture.apply(None, message).unwrap();
+        let view = fixture.0.tenant(TenantId(1)).unwrap().conversation(EMAIL).unwrap();
+        let trust = view.features.automated_attributes.of(INTENT);
+        assert_eq!((&view.attributes[INTENT], trust), (&intent, Trust::Unverified));
+    }
 }
 
 #[test]

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use super::{close, idle, ownership, participants, reopening, response, resume, snooze, start};
 use crate::command::{Author, Body, Principal, Reader, Value};
 use crate::conversation::channels::CALL_ANSWERED;
+use crate::conversation::turn::INFERRED_LABELS;
 use crate::event::{EntryKind, Event, Receipt};
 use crate::ids::{AgentId, Channel, ConversationId, Seq};
 use crate::limits;
@@ -314,9 +315,12 @@ pub(crate) fn attributes(
 /// The origin of a change to a conversation's attributes, which determines their trust and the size limits that apply.
 #[derive(Clone, Copy)]
 pub(crate) enum AttributeSource {
-    /// The change comes from a client or an inbound message. The size limits for customer-supplied attributes apply,
-    /// except to attributes whose names mark them as staff-only.
+    /// The change comes from a client. The size limits for customer-supplied attributes apply, except to attributes
+    /// whose names mark them as staff-only.
     Client,
+    /// Like `Client`, for a message that continues a conversation. Its labels are unverified, and one that it only
+    /// repeats keeps its trust.
+    Inbound,
     /// A bot, a rule or an LLM. The values are unverified, unless a transaction states otherwise. The size limits for
     /// customer-supplied attributes do not apply.
     Automation,
@@ -329,7 +333,8 @@ pub(crate) fn update_attributes(
     changes: &BTreeMap<String, Option<Value>>,
     source: AttributeSource,
 ) -> Result<(), Rejection> {
-    let mut attributes = (*d.conversation(id)?.attributes).clone();
+    let before = Arc::clone(&d.conversation(id)?.attributes);
+    let mut attributes = (*before).clone();
     for (key, value) in changes {
         match value {
             Some(value) => _ = attributes.insert(key.clone(), value.clone()),
@@ -337,18 +342,25 @@ pub(crate) fn update_attributes(
         }
     }
     match source {
-        AttributeSource::Client => validate::supplied_attributes(&d.conversation(id)?.attributes, &attributes)?,
+        AttributeSource::Client | AttributeSource::Inbound => validate::supplied_attributes(&before, &attributes)?,
         AttributeSource::Automation => validate::attributes(&attributes)?,
     }
-    if attributes != *d.conversation(id)?.attributes {
+    if attributes != *before {
         d.conversation_mut(id)?.attributes = Arc::new(attributes);
     }
-    let trust = match source {
-        AttributeSource::Client => Trust::Verified,
-        AttributeSource::Automation if d.version >= TRUST_SINCE => Trust::Unverified,
-        AttributeSource::Automation => Trust::Unstated,
-    };
-    record_trust(d, id, changes.keys().map(|name| (name.as_str(), trust)))
+    let is_recorded = d.version >= TRUST_SINCE;
+    let stated = changes.iter().filter_map(|(name, value)| {
+        let trust = match source {
+            AttributeSource::Inbound if is_recorded && INFERRED_LABELS.contains(&name.as_str()) => {
+                (before.get(name) != value.as_ref()).then_some(Trust::Unverified)?
+            }
+            AttributeSource::Client | AttributeSource::Inbound => Trust::Verified,
+            AttributeSource::Automation if is_recorded => Trust::Unverified,
+            AttributeSource::Automation => Trust::Unstated,
+        };
+        Some((name.as_str(), trust))
+    });
+    record_trust(d, id, stated)
 }
 
 /// Records the trust in `staff.` attributes by their stored names. An attribute that does not exist loses its record.

@@ -82,7 +82,7 @@ pub(crate) fn start(d: &mut Draft<'_>, who: NewConversation<'_>, message: Option
 }
 
 /// Marks the attributes that a node inferred from the customer's first message as unverified.
-fn distrust_inferred(d: &mut Draft<'_>, who: &NewConversation<'_>) -> Result<(), Rejection> {
+pub(crate) fn distrust_inferred(d: &mut Draft<'_>, who: &NewConversation<'_>) -> Result<(), Rejection> {
     if d.version < TRUST_SINCE {
         return Ok(());
     }

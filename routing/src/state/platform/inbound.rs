@@ -311,7 +311,7 @@ fn post_as_customer(
                 chat::adjust_attributes(d.conversation(id)?, inbound.from, &mut changes);
             }
             // If the attributes exceed a limit, drop them but still accept the message.
-            _ = message::update_attributes(d, id, &changes, message::AttributeSource::Client);
+            _ = message::update_attributes(d, id, &changes, message::AttributeSource::Inbound);
             post(d, id, inbound, Author::Customer)?
         }
         None => begin(d, new, inbound, answered)?,

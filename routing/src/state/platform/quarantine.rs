@@ -41,6 +41,7 @@ pub(super) fn begin(
     row.service.ended_unanswered = true;
     row.update_triage(|triage| triage.quarantine = Some(reason));
     d.put_conversation(row);
+    start::distrust_inferred(d, new)?;
     d.emit(Event::Started {
         conversation: new.id,
         customer: new.customer.clone(),

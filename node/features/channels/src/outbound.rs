@@ -20,7 +20,7 @@ use policy::resources::{ChannelAccount, Resource, Secret, id_of};
 use protocol::attribute::origin::for_rules;
 use protocol::conversation::{EntryContent, Party, TranscriptEntry};
 use protocol::frames::Text;
-use routing::command::{Author, Command, Reader, Value};
+use routing::command::{Author, Command, Reader, STAFF_ATTRIBUTES, Value};
 use routing::conversation::channels::{
     AUTOMATIC, ChannelAddress, DeliveryState, DeliveryStatus, EMAIL, SUBJECT, SentMessage, UNCONFIRMED, provider_id,
 };
@@ -334,7 +334,10 @@ impl ChannelSender {
         let (account, address) = match notified {
             Some(notified) if self.capabilities.is_notification_only() => notified,
             None if self.capabilities.email_continuity => {
-                let address = verified_word(view, EMAIL).or_else(|| word(view, EMAIL));
+                // A flow may have stored the address that the customer typed.
+                let address = verified_word(view, EMAIL)
+                    .or_else(|| word(view, &format!("{STAFF_ATTRIBUTES}{EMAIL}")))
+                    .or_else(|| word(view, EMAIL));
                 let address = address.filter(|address| address.contains('@'))?;
                 (self.name.clone(), address)
             }

@@ -328,7 +328,9 @@ async fn propose(
     talk.moves.rating = talk.moves.rating.filter(|_| view.rating.is_none());
     let names = view.attributes.keys().chain(talk.attributes.keys());
     let changed = names.filter(|name| view.attributes.get(*name) != talk.attributes.get(*name));
+    // A stated trust must not attach to a value that a rule wrote during the turn.
     let changes = changed
+        .chain(talk.trust.stated.keys().filter(|_| talk.trust.is_recorded))
         .map(|name| (name.clone(), talk.attributes.get(name).cloned()))
         .collect();
     // A failed turn skips the check for new messages. Otherwise a customer who keeps writing would delay their own

@@ -262,6 +262,7 @@ fn call(conversation: ConversationId, rule: &Rule, at_ms: u64, served_ms: u64) -
         preferred: Vec::new(),
         selectors: Vec::new(),
         attributes: Default::default(),
+        unverified: Default::default(),
         tags: Default::default(),
         answered_at_ms: Some(at_ms),
         ended_at_ms: Some(at_ms + served_ms),

@@ -209,6 +209,7 @@ mod tests {
             preferred: Vec::new(),
             selectors: Vec::new(),
             attributes: BTreeMap::new(),
+            unverified: Default::default(),
             tags: Default::default(),
             answered_at_ms: (!left).then_some(1_000 + waited_ms),
             ended_at_ms: Some(1_000 + waited_ms + 500),

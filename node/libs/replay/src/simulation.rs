@@ -12,6 +12,7 @@ use routing::event::CloseOutcome;
 use routing::ids::{AgentId, CustomerId, Millis, QueueId};
 use routing::settings::{AgentSettings, Classification, Policy, Rule};
 use routing::simulation::{Arrival, Input, InputKind, Patience, Reply, Service, SimulationError, World};
+use routing::trust::{AttributeTrust, Trust};
 use routing::view::Presence;
 
 use super::metrics::{Collector, Queues, RunMetrics};
@@ -200,10 +201,14 @@ fn classification(
         return Some(given);
     }
     let customer = CustomerId(of.conversation.to_string());
+    let mut trust = AttributeTrust::new();
+    for name in &of.unverified {
+        trust.set(name, Trust::Unverified);
+    }
     let situation = RuleContext {
         message: None,
         attributes: &of.attributes,
-        trust: &Default::default(),
+        trust: &trust,
         tags: &of.tags,
         channel: &of.channel,
         customer: &customer,

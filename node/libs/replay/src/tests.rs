@@ -71,6 +71,7 @@ fn trace() -> Trace {
             preferred: Vec::new(),
             selectors: Vec::new(),
             attributes: BTreeMap::new(),
+            unverified: Default::default(),
             tags: Default::default(),
             answered_at_ms: (!left).then_some(started_at_ms + wait_ms),
             ended_at_ms: Some(started_at_ms + wait_ms + if left { 0 } else { 3 * MINUTE_MS }),

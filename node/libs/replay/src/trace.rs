@@ -9,6 +9,7 @@ use routing::event::{CloseOutcome, ConversationView, Entry, EntryKind};
 use routing::ids::{AgentId, Channel, ConversationId, Millis, QueueId};
 use routing::settings::{AgentSettings, Policy, Requirement, Selector};
 use routing::simulation::{Step, StepAction};
+use routing::trust::Trust;
 use routing::view::Presence;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
@@ -76,6 +77,9 @@ pub struct HistoryConversation {
     /// The conversation's attributes, for evaluating the routing rules of another policy.
     #[schema(value_type = Object)]
     pub attributes: BTreeMap<String, Value>,
+    /// The names of the `staff.` attributes that derive from the customer's input, and are therefore not in `trusted`.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub unverified: BTreeSet<String>,
     /// The conversation's tags, for evaluating the routing rules of another policy.
     #[serde(default)]
     pub tags: BTreeSet<String>,
@@ -192,6 +196,10 @@ impl From<&ConversationView> for HistoryConversation {
             preferred: view.preferred.clone(),
             selectors: view.selectors.clone(),
             attributes: (*view.attributes).clone(),
+            unverified: (view.features.automated_attributes.iter())
+                .filter(|(_, trust)| *trust == Trust::Unverified)
+                .map(|(name, _)| name.to_owned())
+                .collect(),
             tags: view.features.tags.clone(),
             answered_at_ms: view.answered_at_ms,
             ended_at_ms: view.ended_at_ms,

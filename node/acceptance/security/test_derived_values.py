@@ -97,5 +97,14 @@ def test_a_flow_does_not_verify_typed_text(server, step, is_verified):
 def test_the_linter_names_a_rule_that_trusts_typed_text(server, vouch, warns):
     """A rule that tests `trusted.plan` gets a warning if a flow derives that value without vouching for it."""
     rule = """[[rule]]\nname = "gold"\nwhen = "trusted.plan == 'gold'"\nqueues = ["private"]\n"""
+    rule += """
+[[automation_rule]]
+name = "perk"
+title = "Tag gold customers"
+trigger = { type = "conversation_created" }
+conditions.all = [{ field = "trusted.plan", operator = "is", values = ["gold"] }]
+actions = [{ type = "add_tags", tags = ["gold"] }]
+"""
     tenant = Tenant(server, FLOW.replace("STEP", f'set = {{ plan = "attributes.said" }}\n{vouch}') + rule)
     assert ("trusted_attribute_unverified" in tenant.load_output) == warns
+    assert ("unverified]: automation rule `perk`" in tenant.load_output) == warns

@@ -901,10 +901,10 @@ async fn show(tenant: Option<&str>, args: &AdminArgs) -> Result<(), CliError> {
 /// number of errors.
 pub(super) fn lint_file(file: &TenantFile, mut report: impl FnMut(FindingBody)) -> usize {
     let plan = file.standalone_plan();
-    let (accounts, flows) = (plan.channel_accounts(), plan.flows());
+    let (accounts, flows, automation) = (plan.channel_accounts(), plan.resources_of(), plan.resources_of());
     let agents: BTreeMap<AgentId, AgentSettings> = plan.agents.into_iter().collect();
     let mut findings = lint(&plan.policy, &agents, clock::now_ms());
-    findings.extend(lint_trust(&plan.policy, &flows));
+    findings.extend(lint_trust(&plan.policy, &flows, &automation));
     if !agents.is_empty() {
         findings.extend(lint_channels(&plan.policy, &agents, &accounts));
     }

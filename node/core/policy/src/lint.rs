@@ -65,6 +65,8 @@ pub enum FindingSubject {
     Sla(usize),
     /// A channel account, by its position among the accounts and its name.
     Channel(usize, String),
+    /// An automation rule, by its position among those rules and its name.
+    AutomationRule(usize, String),
 }
 
 /// The location of a lint finding in the configuration.
@@ -168,6 +170,9 @@ impl FindingLocation {
             FindingSubject::Channel(_, name) => {
                 format!("/resources/channel/{}", json_pointer::escape(name))
             }
+            FindingSubject::AutomationRule(_, name) => {
+                format!("/resources/automation_rule/{}", json_pointer::escape(name))
+            }
         };
         let key = match self.key {
             "" => return thing,
@@ -205,6 +210,7 @@ impl FindingLocation {
             FindingSubject::Fallback => "fallback".to_owned(),
             FindingSubject::Sla(at) => format!("sla[{at}]"),
             FindingSubject::Channel(at, _) => format!("channel[{at}]"),
+            FindingSubject::AutomationRule(at, _) => format!("automation_rule[{at}]"),
         };
         let key = if self.key.is_empty() {
             String::new()
@@ -327,6 +333,7 @@ impl<'a> Linter<'a> {
                 self.policy.slas.get(*at).map_or("?", |sla| &sla.name)
             ),
             FindingSubject::Channel(_, name) => format!("channel `{name}`"),
+            FindingSubject::AutomationRule(_, name) => format!("automation rule `{name}`"),
         }
     }
 

@@ -4,7 +4,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use policy::lint::{Agents, Finding, lint_channels, lint_trust};
-use policy::resources::{ChannelAccount, Flow, OAuthClient, Resource, Secret};
+use policy::resources::{AutomationRule, ChannelAccount, Flow, OAuthClient, Resource, Secret};
 use protocol::access::Identity;
 use protocol::conversation::TranscriptEntry;
 use routing::event::{ConversationView, Entry, EntryKind};
@@ -115,14 +115,22 @@ pub async fn channel_findings(
 /// Returns the warnings about rules and SLA policies that expect an unverified attribute among the trusted ones.
 ///
 /// # Errors
-/// Returns an error if the flows cannot be listed.
+/// Returns an error if the flows or the automation rules cannot be listed.
 pub async fn trust_findings(state: &AppState, tenant: TenantId, policy: &Policy) -> Result<Vec<Finding>, Problem> {
-    let resources = list_resources(&*state.backend, tenant, Flow::KIND).await?;
-    let flows: Vec<(String, Flow)> = (resources.into_iter())
-        .filter_map(|one| Some((one.resource.name, serde_json::from_str(one.body.as_deref()?).ok()?)))
-        .collect();
+    let flows = resources_of::<Flow>(state, tenant).await?;
+    let automation = resources_of::<AutomationRule>(state, tenant).await?;
     let policy = policy.clone();
-    LINTING.run(tenant, move || lint_trust(&policy, &flows)).await
+    LINTING
+        .run(tenant, move || lint_trust(&policy, &flows, &automation))
+        .await
+}
+
+/// Returns the tenant's readable resources of one kind, each after its name.
+async fn resources_of<T: Resource>(state: &AppState, tenant: TenantId) -> Result<Vec<(String, T)>, Problem> {
+    let resources = list_resources(&*state.backend, tenant, T::KIND).await?;
+    Ok((resources.into_iter())
+        .filter_map(|one| Some((one.resource.name, serde_json::from_str(one.body.as_deref()?).ok()?)))
+        .collect())
 }
 
 /// Returns a page of transcript entries, starting after `after` and omitting entries that the caller may not see. Also

@@ -1,4 +1,4 @@
-//! Lints for routing rules and SLA policies that expect an unverified attribute among the trusted ones.
+//! Lints for rules and SLA policies that expect an unverified attribute among the trusted ones.
 
 use routing::command::STAFF_ATTRIBUTES;
 use routing::conditions::{Conditions, Field};
@@ -6,12 +6,12 @@ use routing::conversation::turn::INFERRED_LABELS;
 use routing::settings::Policy;
 
 use super::{Agents, Finding, FindingSubject, Linter, spot};
-use crate::resources::Flow;
+use crate::resources::{AutomationRule, Flow};
 use crate::rules::reads_trusted;
 
-/// Returns a `trusted_attribute_unverified` warning for each routing rule and SLA policy that tests `trusted.NAME`, where
-/// one of `flows` or a label derives `NAME` from a customer's input. Each flow comes after its name.
-pub fn lint_trust(policy: &Policy, flows: &[(String, Flow)]) -> Vec<Finding> {
+/// Returns a `trusted_attribute_unverified` warning for each routing rule, SLA policy and automation rule that tests
+/// `trusted.NAME`, where one of `flows` or a label derives `NAME` from a customer's input. Each resource comes after its name.
+pub fn lint_trust(policy: &Policy, flows: &[(String, Flow)], automation: &[(String, AutomationRule)]) -> Vec<Finding> {
     let agents = Agents::new();
     let mut look = Linter::new(policy, &agents);
     let mut unverified = Vec::new();
@@ -45,6 +45,14 @@ pub fn lint_trust(policy: &Policy, flows: &[(String, Flow)]) -> Vec<Finding> {
         for (at, sla) in policy.slas.iter().enumerate() {
             if tests_trusted(&sla.conditions, name) {
                 spots.push(spot(FindingSubject::Sla(at), "conditions"));
+            }
+        }
+        for (at, (rule_name, rule)) in automation.iter().enumerate() {
+            if tests_trusted(&rule.conditions, name) {
+                spots.push(spot(
+                    FindingSubject::AutomationRule(at, rule_name.clone()),
+                    "conditions",
+                ));
             }
         }
         for here in spots {

@@ -12,7 +12,7 @@ use routing::settings::{
 use serde_json::Value;
 
 use super::TenantFile;
-use crate::resources::{self, ChannelAccount, Flow, Resource};
+use crate::resources::{self, ChannelAccount, Resource};
 use crate::schema_reader::{Kind, Names};
 use protocol::login::Login;
 use protocol::token::TenantKey;
@@ -50,17 +50,13 @@ pub struct Plan {
 impl Plan {
     /// Returns the channel accounts among the resources, in the order of the file.
     pub fn channel_accounts(&self) -> Vec<(String, ChannelAccount)> {
-        let accounts = self.resources.iter().filter(|(id, _)| id.kind == ChannelAccount::KIND);
-        accounts
-            .filter_map(|(id, body)| Some((id.name.clone(), serde_json::from_value(body.clone()).ok()?)))
-            .collect()
+        self.resources_of()
     }
 
-    /// Returns the flows among the resources, each after its name.
-    pub fn flows(&self) -> Vec<(String, Flow)> {
-        let flows = self.resources.iter().filter(|(id, _)| id.kind == Flow::KIND);
-        flows
-            .filter_map(|(id, body)| Some((id.name.clone(), serde_json::from_value(body.clone()).ok()?)))
+    /// Returns the resources of one kind in the order of the file, each after its name.
+    pub fn resources_of<T: Resource>(&self) -> Vec<(String, T)> {
+        let all = self.resources.iter().filter(|(id, _)| id.kind == T::KIND);
+        all.filter_map(|(id, body)| Some((id.name.clone(), serde_json::from_value(body.clone()).ok()?)))
             .collect()
     }
 }

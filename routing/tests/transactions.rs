@@ -12,7 +12,7 @@ use routing::platform::records::{RecordId, RecordPart, RecordValue, RecordWrite}
 use routing::rejection::Rejection;
 use routing::settings::{Classification, QueueSettings};
 use routing::state::State;
-use routing::trust::Trust;
+use routing::trust::{TRUST_SINCE, Trust};
 
 const EMAIL: ConversationId = ConversationId(1);
 const QUEUE: QueueId = QueueId(1);
@@ -150,6 +150,7 @@ fn a_message_that_continues_a_conversation_skips_the_parts_about_the_new_one() {
 #[test]
 fn a_later_message_does_not_verify_a_label() {
     let mut fixture = Fixture::new();
+    fixture.0.enter(TRUST_SINCE);
     for (number, intent) in (1..).zip(["billing", "billing", "refund"]) {
         let (mut message, intent) = (receive(), Value::Text(intent.to_owned()));
         if let Command::ReceiveMessage {

@@ -310,6 +310,30 @@ fn new_rule_applies_to_conversations_that_used_the_fallback() {
 }
 
 #[test]
+fn an_unverified_attribute_is_not_trusted() {
+    let (mut trace, sales) = (trace(), QueueId(5));
+    for (n, one) in trace.conversations.iter_mut().enumerate() {
+        one.attributes.insert("staff.vip".to_owned(), Value::Bool(true));
+        one.unverified.extend((n >= 7).then(|| "staff.vip".to_owned()));
+    }
+    let to = |queue| Classification {
+        queues: vec![queue],
+        ..Classification::default()
+    };
+    let rule = |name: &str, when: &str, queue| Rule {
+        name: name.to_owned(),
+        conditions: Default::default(),
+        when: when.to_owned(),
+        parts: vec![(1, to(queue))],
+    };
+    let mut new = policy(&[("support", SUPPORT), ("sales", sales)]);
+    new.rules = vec![rule("vip", "has(trusted.vip)", sales), rule("rest", "true", SUPPORT)];
+    let (plan, _) = plan_from_file(&trace, "new", new, Vec::new()).expect("the plan is valid");
+    let metrics = simulate(&trace, &People::of(&trace.conversations), &plan, 0).expect("the simulation succeeds");
+    assert_eq!(metrics.queues["sales"].offered, 7);
+}
+
+#[test]
 fn message_conditions_hold_only_in_the_recorded_rule() {
     use routing::conditions::{Condition, Conditions, Field, Operator};
 

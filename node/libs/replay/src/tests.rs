@@ -71,6 +71,7 @@ fn trace() -> Trace {
             preferred: Vec::new(),
             selectors: Vec::new(),
             attributes: BTreeMap::new(),
+            unverified: Default::default(),
             tags: Default::default(),
             answered_at_ms: (!left).then_some(started_at_ms + wait_ms),
             ended_at_ms: Some(started_at_ms + wait_ms + if left { 0 } else { 3 * MINUTE_MS }),
@@ -306,6 +307,30 @@ fn new_rule_applies_to_conversations_that_used_the_fallback() {
         late.unwrap_err().to_string(),
         "new: the simulation took too long and was aborted"
     );
+}
+
+#[test]
+fn an_unverified_attribute_is_not_trusted() {
+    let (mut trace, sales) = (trace(), QueueId(5));
+    for (n, one) in trace.conversations.iter_mut().enumerate() {
+        one.attributes.insert("staff.vip".to_owned(), Value::Bool(true));
+        one.unverified.extend((n >= 7).then(|| "staff.vip".to_owned()));
+    }
+    let to = |queue| Classification {
+        queues: vec![queue],
+        ..Classification::default()
+    };
+    let rule = |name: &str, when: &str, queue| Rule {
+        name: name.to_owned(),
+        conditions: Default::default(),
+        when: when.to_owned(),
+        parts: vec![(1, to(queue))],
+    };
+    let mut new = policy(&[("support", SUPPORT), ("sales", sales)]);
+    new.rules = vec![rule("vip", "has(trusted.vip)", sales), rule("rest", "true", SUPPORT)];
+    let (plan, _) = plan_from_file(&trace, "new", new, Vec::new()).expect("the plan is valid");
+    let metrics = simulate(&trace, &People::of(&trace.conversations), &plan, 0).expect("the simulation succeeds");
+    assert_eq!(metrics.queues["sales"].offered, 7);
 }
 
 #[test]

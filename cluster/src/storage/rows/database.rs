@@ -47,6 +47,9 @@ pub(super) const IMPORT_FILE: &str = "imports";
 pub(super) const LSM_DIR: &str = "lsm";
 /// The sled tree that maps the offset of each block in the import file to its index entry.
 const IMPORT_INDEX_TREE: &str = "imports";
+/// The same tree in an encrypted generation. Version 1.0.0 parses [`IMPORT_INDEX_TREE`] before it checks the schema, and
+/// would quarantine the store for an encrypted entry.
+const ENCRYPTED_IMPORT_INDEX_TREE: &str = "encrypted imports";
 /// The file that holds the number of the current generation. It also distinguishes a store whose files were lost from
 /// a new one.
 const CURRENT_FILE: &str = "rows-created";
@@ -204,7 +207,8 @@ impl Database {
     }
 
     fn load(sled: sled::Db, path: &Path, generation: u64, key: Option<StorageKey>) -> io::Result<Self> {
-        let import_index = run_sled(|| sled.open_tree(IMPORT_INDEX_TREE))?;
+        let tree = key.as_ref().map_or(IMPORT_INDEX_TREE, |_| ENCRYPTED_IMPORT_INDEX_TREE);
+        let import_index = run_sled(|| sled.open_tree(tree))?;
         let decode = |(offset, entry): Pair| {
             Ok((
                 rows_codec::read_number(&offset)?,
@@ -598,7 +602,7 @@ pub(super) fn commit_switch(folder: &Path) -> io::Result<()> {
     sync_dir(folder)
 }
 
-fn open_sled(path: &Path) -> io::Result<sled::Db> {
+pub(super) fn open_sled(path: &Path) -> io::Result<sled::Db> {
     let config = sled::Config::new()
         .path(path)
         // sled stores pages larger than a quarter of a segment as blobs, which are never synced.

@@ -5,7 +5,7 @@ use std::path::Path;
 
 use bytes::Bytes;
 
-use super::{RowsOpened, SledRows};
+use super::{RowsOpened, SledRows, database};
 use crate::state_machine::{RUN_TABLES_FROM, Row, ShardId};
 use crate::storage::RowStore;
 use crate::storage::encryption::StorageKey;
@@ -94,6 +94,10 @@ fn imported_rows_are_encrypted_with_the_receivers_key() {
     target.barrier(SHARD, 1).unwrap();
     assert!(target.shared.database().base_bytes() > 0, "the import file was used");
     drop(target);
+    let sled = database::open_sled(&database::directory(to.path(), 0)).unwrap();
+    let is_empty = sled.open_tree("imports").unwrap().is_empty();
+    assert!(is_empty, "version 1.0.0 would take the entries for damage");
+    drop(sled);
     assert!(!shows_marker(to.path()));
     assert_eq!(counts(&open(to.path(), Some(2))), [500, 500]);
 }

@@ -467,8 +467,17 @@ async fn stale_identity_copy_deletes_no_replica(with_snapshot: bool) {
     let has_row = || shards.rows().get(SHARD, 1, acked[0].as_bytes()).unwrap().is_some();
     cluster.wait_until("the replica's rows", has_row).await;
     assert!(!data.join("shards/1/refill").exists());
+    let last = "the last command";
+    let has_entry = || {
+        let files = fs::read_dir(data.join("shards/1/log")).unwrap().flatten();
+        let mut contents = files.filter_map(|file| fs::read(file.path()).ok());
+        contents.any(|content| content.windows(last.len()).any(|part| part == last.as_bytes()))
+    };
+    propose_surely(&cluster.shards(1), SHARD, last).await;
+    cluster.wait_until("the entry is in the log", has_entry).await;
     release(&cluster).await;
     assert!(!has_row());
+    cluster.wait_until("the log's last file is gone", || !has_entry()).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

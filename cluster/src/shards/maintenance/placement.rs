@@ -404,6 +404,8 @@ impl Inner {
             rows.clear(shard)?;
             let log = open_log(shard)?;
             if let Some(last) = log.state()?.last {
+                // A purge keeps the newest file, and no later compaction would remove its entries.
+                log.begin_file()?;
                 flushed(|done| log.purge(last, done))?;
             }
             snapshots.mark_resync_pending(Resync::StateAndRows)

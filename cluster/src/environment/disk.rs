@@ -121,6 +121,19 @@ fn open_log(data: &Path, shard: ShardId, node: NodeId) -> Result<WalLog, Storage
     WalLog::open_existing(&log_dir(data, shard), &watermark_file(data, shard), node)
 }
 
+/// Deletes the newest file of a shard's log if all of its entries are purged. A missing or damaged log is left alone.
+pub(crate) fn delete_purged_log_files(data: &Path, shard: ShardId, node: NodeId) -> io::Result<()> {
+    if !log_dir(data, shard).try_exists()? {
+        return Ok(());
+    }
+    match open_log(data, shard, node) {
+        // Closing a file deletes it if it has no other entries.
+        Ok(log) => log.begin_file(),
+        Err(error) if error.is_loss() => Ok(()),
+        Err(error) => Err(error.into()),
+    }
+}
+
 /// Returns whether a shard's log may be older than what the node has acknowledged, without opening it.
 pub(crate) fn is_log_suspected(data: &Path, shard: ShardId) -> io::Result<bool> {
     WalLog::is_suspected(&log_dir(data, shard), &watermark_file(data, shard))

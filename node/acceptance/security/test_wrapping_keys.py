@@ -263,3 +263,25 @@ def test_a_transit_key_is_rotated_in_vault(sandbox):
     node.stop()
     assert "the key service is unreachable" in refusal(node)
     assert found_in(node.data, *MARKERS) == []
+
+
+def test_diverged_data_is_neither_left_unencrypted_nor_left_to_an_old_key(sandbox):
+    """The first start with a key refuses unencrypted diverged data, and a rotation reaches the encrypted kind."""
+    cluster, old, new = shop(sandbox, None), key_file(sandbox), key_file(sandbox)
+    (node,) = cluster.nodes
+    node.stop()
+    aside = node.data / "diverged-1"
+    aside.mkdir()
+    set_keys(node, old)
+    with pytest.raises(CommandError, match="diverged-1 would stay unencrypted"):
+        run(node.kaiwa, "serve", "--config", node.file, env=node.environment, timeout=120)
+    aside.rmdir()
+    node.start()
+    assert_readable(cluster)
+
+    aside.mkdir()
+    for path in [*node.data.glob("storage-key*"), *node.data.glob("encrypted-*")]:
+        shutil.copy(path, aside)
+    set_keys(node, new, old)
+    node.run("config", "reload")
+    assert [version(node) in path.read_text() for path in aside.glob("storage-key*")] == [True, True]

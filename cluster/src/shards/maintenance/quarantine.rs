@@ -8,12 +8,17 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use std::{fs, io};
 
 use crate::shards::Inner;
+use crate::storage::encryption::key_files;
 
-/// Deletes the files in the data directory `data` that were quarantined more than half of `deadline` ago.
+/// Deletes the files in the data directory `data` that were quarantined more than half of `deadline` ago, or before
+/// the directory was encrypted.
 pub(crate) async fn watch(inner: Arc<Inner>, data: PathBuf, deadline: Duration) {
     loop {
         let (data, cutoff) = (data.clone(), SystemTime::now().checked_sub(deadline / 2));
-        let sweep = move || delete_before(&data, cutoff.unwrap_or(UNIX_EPOCH));
+        let sweep = move || {
+            let cutoff = cutoff.max(key_files::encrypted_since(&data));
+            delete_before(&data, cutoff.unwrap_or(UNIX_EPOCH))
+        };
         // Until a repair has succeeded, they may be the last copy of acknowledged writes.
         if inner.repairing().is_empty()
             && !inner.replicas().iter().any(|replica| replica.lacks_rows())

@@ -9,6 +9,7 @@
 //! The last one names the key that the data needs, so another key is refused before anything is opened.
 
 use std::path::Path;
+use std::time::SystemTime;
 use std::{fs, io};
 
 use super::StorageKey;
@@ -38,6 +39,12 @@ pub fn needed_key(dir: &Path) -> io::Result<Option<String>> {
         }
     }
     Ok(None)
+}
+
+/// Returns when `dir` got its storage key, or `None` if it has none or cannot be read.
+pub(crate) fn encrypted_since(dir: &Path) -> Option<SystemTime> {
+    let marker = dir.join(format!("{MARKER_PREFIX}{}", needed_key(dir).ok()??));
+    fs::metadata(marker).ok()?.modified().ok()
 }
 
 /// Returns the wrapped storage key of `dir`, or `None` if it has never had one. Changes nothing.

@@ -383,6 +383,19 @@ fn segment_that_a_purge_deleted_is_not_lost() {
 }
 
 #[test]
+fn a_new_file_replaces_one_whose_entries_are_all_purged() {
+    let (dir, [.., last]) = three_segments();
+    let log = WalLog::open(dir.path()).unwrap();
+    let position = log.state().unwrap().last.unwrap();
+    flushed(|done| log.purge(position, done)).unwrap();
+    assert!(last.exists());
+    log.begin_file().unwrap();
+    drop(log);
+    assert!(!last.exists());
+    assert_eq!(reopen(dir.path()).unwrap().state().unwrap().purged, Some(position));
+}
+
+#[test]
 fn lost_middle_segment_is_refused() {
     let (dir, [_, middle, _]) = three_segments();
     fs::remove_file(middle).unwrap();

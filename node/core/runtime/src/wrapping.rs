@@ -21,6 +21,7 @@ use anyhow::{Context, Result, anyhow, bail, ensure};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use cluster::private::create_directory;
+use cluster::recovery::diverged_dirs;
 pub use cluster::storage::encryption::{self as at_rest, StorageKey};
 use cluster::storage::encryption::{KEY_BYTES, key_files};
 use futures::future::BoxFuture;
@@ -110,7 +111,16 @@ impl WrappingKeys {
             metrics::wrapping_key(version(stored), false);
         }
         metrics::wrapping_key(version(&wrapped), true);
-        Ok(Some(StorageKey::new(&key)))
+        let key = StorageKey::new(&key);
+        // These have copies of the same key, which a retired wrapping key would still unwrap.
+        for aside in diverged_dirs(dir) {
+            if key_files::needed_key(&aside).is_ok_and(|id| id == Some(key.id()))
+                && let Err(error) = key_files::write(&aside, &wrapped)
+            {
+                tracing::error!(path = %aside.display(), %error, "failed to wrap the storage key of diverged data again");
+            }
+        }
+        Ok(Some(key))
     }
 
     /// Checks that [`Self::unlock`] would succeed, without changing anything. Returns the stored and the current version

@@ -92,7 +92,7 @@ async fn ask(admins: &[Admin], stored: Option<&str>) -> Result<Option<(String, S
     }
     let query = url.query().map_or_else(String::new, |query| format!("?{query}"));
     let path = format!("/v1/admin/cluster/backup-key{query}");
-    let (mut has_reply, mut unreachable, mut refusal) = (false, None, None);
+    let (mut has_reply, mut failure, mut refusal) = (false, None, None);
     for admin in admins {
         match admin.get::<BackupLocationKey>(&path).await {
             Ok(BackupLocationKey {
@@ -102,10 +102,12 @@ async fn ask(admins: &[Admin], stored: Option<&str>) -> Result<Option<(String, S
             Ok(_) => has_reply = true,
             // Release 1.0 lacks the route.
             Err(CliError::Refused(error)) if error.status == 404 => has_reply = true,
-            Err(error @ CliError::Unreachable { .. }) => unreachable = Some(error),
-            Err(error) => refusal = Some(error),
+            Err(CliError::Refused(error)) if error.code == "encryption_key_unavailable" => {
+                refusal = Some(CliError::Refused(error));
+            }
+            Err(error) => failure = Some(error),
         }
     }
-    // A failure must not lead to a backup without encryption.
-    refusal.or(unreachable.filter(|_| !has_reply)).map_or(Ok(None), Err)
+    // An unavailable key must not lead to a backup without encryption, but one failing node must not prevent a backup.
+    refusal.or(failure.filter(|_| !has_reply)).map_or(Ok(None), Err)
 }

@@ -17,6 +17,7 @@ use crate::engine::local_tenants::LocalTenant;
 use crate::query::Replica;
 use crate::reports::expiry;
 use crate::reports::sealing::{self, Sealed};
+use crate::reports::source::{ENCRYPTED_SINCE, block_cipher, encrypt_block};
 
 const INTERVAL: Duration = Duration::from_secs(30);
 
@@ -91,7 +92,8 @@ async fn publish(
     tenant: &LocalTenant,
     build: impl FnOnce(&Replica<'_>) -> Result<Option<Sealed>, EngineError> + Send + 'static,
 ) -> Result<bool, EngineError> {
-    let build = move |replica: &Replica<'_>| build(replica).map(|sealed| sealed.map(into_container));
+    let build =
+        move |replica: &Replica<'_>| build(replica).map(|sealed| sealed.map(|sealed| into_container(replica, sealed)));
     let Some((sealed, bytes)) = engine.read_local(tenant.id, build).await? else {
         return Ok(false);
     };
@@ -118,10 +120,12 @@ async fn publish(
     }
 }
 
-fn into_container(mut sealed: Sealed) -> (Sealed, Bytes) {
+fn into_container(replica: &Replica<'_>, mut sealed: Sealed) -> (Sealed, Bytes) {
+    let version = replica.state.read().version();
+    let cipher = block_cipher(replica.keys()).filter(|_| version >= ENCRYPTED_SINCE);
     let mut writer = ContainerWriter::new();
     for (key, block) in std::mem::take(&mut sealed.blocks) {
-        writer.push(key, &block);
+        writer.push(key, &encrypt_block(cipher.as_ref(), key, block));
     }
     (sealed, writer.finish(&[]))
 }

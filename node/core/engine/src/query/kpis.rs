@@ -22,7 +22,7 @@ use super::replica::Replica;
 use super::resources::Resource;
 use super::summary::given_name;
 use crate::reports::intraday::{IntradayBuilder, IntradayData, LongWait};
-use crate::reports::source::Source;
+use crate::reports::source::{Source, decrypt_block};
 use crate::reports::{Directory, ReportBuilder, ReportLine, ReportQuery, presence};
 
 /// How often a report starts over because its rows moved to the archive while it read them.
@@ -46,7 +46,8 @@ impl Source for Replica<'_> {
     }
 
     fn object_block(&self, object: &ArchiveObject, key: u128) -> Result<Option<Bytes>, EngineError> {
-        self.archive_block(object, key)
+        let stored = self.archive_block(object, key)?;
+        stored.map(|stored| decrypt_block(self.keys(), key, stored)).transpose()
     }
 }
 

@@ -11,6 +11,7 @@ use protocol::access::QueueScope;
 use routing::command::{COMMAND_SCHEMA, Command, Envelope};
 use routing::ids::{AgentId, Channel, ConversationId, Millis, QueueId, TenantId};
 use routing::platform::archive::{ArchiveObject, Catalog, ObjectId};
+use routing::platform::keys::Keys;
 use routing::report::{Metrics, QUARTER_HOUR_MS, RowKey, Subject};
 use routing::settings::AgentSettings;
 use routing::state::State;
@@ -19,7 +20,7 @@ use runtime::error::EngineError;
 
 use super::intraday::IntradayBuilder;
 use super::sealing::{self, Sealed};
-use super::source::Source;
+use super::source::{Source, block_cipher, decrypt_block, encode_block, encrypt_block};
 use super::{Directory, Grouping, Intervals, ReportBuilder, ReportLine, ReportQuery, presence};
 use crate::samples::tenant_with_closed_chat;
 use crate::store::report_rows::{DAY_MS, ReportBatches};
@@ -419,4 +420,29 @@ fn expiry_removes_old_days_from_the_table_the_rollups_and_their_summary() {
         super::expiry::objects(&storage.current_catalog().unwrap(), cutoff_ms),
         []
     );
+}
+
+#[test]
+fn an_encrypted_block_hides_its_text_and_older_blocks_stay_readable() {
+    let (name, seed, mut state) = ("shop".to_owned(), [7; 16], State::new());
+    for (index, command) in (1..).zip([Command::PutTenant { name }, Command::InitializeKeys { seed }]) {
+        let envelope = Envelope {
+            schema: COMMAND_SCHEMA,
+            tenant: TENANT,
+            key: None,
+            command,
+        };
+        state.apply(index, index, &envelope, &mut Vec::new()).unwrap();
+    }
+    let keys = state.tenant(TENANT).unwrap().keys();
+    let block = encode_block(&Presence::Away("dentist".to_owned())).unwrap();
+    let older = encrypt_block(None, 5, block.clone());
+    let encrypted = encrypt_block(block_cipher(keys).as_ref(), 5, block.clone());
+    let shows_text = |stored: &[u8]| stored.windows(7).any(|part| part == b"dentist");
+    assert!(shows_text(&older) && !shows_text(&encrypted));
+    assert!(decrypt_block(keys, 6, encrypted.clone()).is_err());
+    assert!(decrypt_block(&Keys::default(), 5, encrypted.clone()).is_err());
+    for stored in [older, encrypted] {
+        assert_eq!(decrypt_block(keys, 5, stored).unwrap(), block);
+    }
 }

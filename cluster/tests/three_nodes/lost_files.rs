@@ -446,7 +446,10 @@ async fn stale_identity_copy_deletes_no_replica(with_snapshot: bool) {
     cluster.open(4).await;
     let address = cluster.addresses()[&NodeId(4)].clone();
     cluster.shards(1).add_node(NodeId(4), address).await.unwrap();
-    let acked = propose_each(&cluster.shards(1), SHARD, 0..12).await;
+    let mut acked = propose_each(&cluster.shards(1), SHARD, 0..12).await;
+    let marker = "the last command";
+    propose_surely(&cluster.shards(1), SHARD, marker).await;
+    acked.push(marker.to_owned());
     cluster.assert_equal(SHARD, &[1, 2, 3, 4], &acked).await;
     let has_snapshot = || !with_snapshot || cluster.status(NODE, SHARD).snapshot_index > 0;
     cluster.wait_until("a snapshot", has_snapshot).await;
@@ -467,14 +470,12 @@ async fn stale_identity_copy_deletes_no_replica(with_snapshot: bool) {
     let has_row = || shards.rows().get(SHARD, 1, acked[0].as_bytes()).unwrap().is_some();
     cluster.wait_until("the replica's rows", has_row).await;
     assert!(!data.join("shards/1/refill").exists());
-    let last = "the last command";
     let has_entry = || {
         let files = fs::read_dir(data.join("shards/1/log")).unwrap().flatten();
         let mut contents = files.filter_map(|file| fs::read(file.path()).ok());
-        contents.any(|content| content.windows(last.len()).any(|part| part == last.as_bytes()))
+        contents.any(|content| content.windows(marker.len()).any(|part| part == marker.as_bytes()))
     };
-    propose_surely(&cluster.shards(1), SHARD, last).await;
-    cluster.wait_until("the entry is in the log", has_entry).await;
+    assert!(has_entry());
     release(&cluster).await;
     assert!(!has_row());
     cluster.wait_until("the log's last file is gone", || !has_entry()).await;

@@ -37,7 +37,7 @@ fn prepare_encryption(config: &Config, identity: &Identity) -> io::Result<()> {
     for aside in diverged_dirs(&config.data_dir) {
         if key_files::needed_key(&aside)?.is_none() {
             return Err(io::Error::other(format!(
-                "{} would stay unencrypted: move it out of the data directory or delete it, or start without a wrapping key",
+                "{} would stay unencrypted: move or delete it, or start without a wrapping key",
                 aside.display()
             )));
         }

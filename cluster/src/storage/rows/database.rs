@@ -47,8 +47,8 @@ pub(super) const IMPORT_FILE: &str = "imports";
 pub(super) const LSM_DIR: &str = "lsm";
 /// The sled tree that maps the offset of each block in the import file to its index entry.
 const IMPORT_INDEX_TREE: &str = "imports";
-/// The same tree in an encrypted generation. Version 1.0.0 parses [`IMPORT_INDEX_TREE`] before it checks the schema, and
-/// would quarantine the store for an encrypted entry.
+/// The same tree in an encrypted generation. Version 1.0.0 parses [`IMPORT_INDEX_TREE`] before it checks the schema,
+/// and would quarantine the store for an encrypted entry.
 const ENCRYPTED_IMPORT_INDEX_TREE: &str = "encrypted imports";
 /// The file that holds the number of the current generation. It also distinguishes a store whose files were lost from
 /// a new one.

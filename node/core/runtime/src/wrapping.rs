@@ -117,7 +117,7 @@ impl WrappingKeys {
             if key_files::needed_key(&aside).is_ok_and(|id| id == Some(key.id()))
                 && let Err(error) = key_files::write(&aside, &wrapped)
             {
-                tracing::error!(path = %aside.display(), %error, "failed to wrap the storage key of diverged data again");
+                tracing::error!(path = %aside.display(), %error, "failed to wrap the key of diverged data again");
             }
         }
         Ok(Some(key))

@@ -4,6 +4,7 @@
 //! so that all tasks with the same output share them. That costs one allocation for each task.
 
 use std::any::Any;
+use std::cell::OnceCell;
 use std::ops::Deref;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -16,10 +17,27 @@ use tokio::runtime::Handle;
 use tokio::task::coop::unconstrained;
 use tokio::task::{JoinError, JoinHandle};
 
-/// Spawns a task like [`tokio::spawn`].
+thread_local! {
+    static DELEGATE: OnceCell<Handle> = const { OnceCell::new() };
+}
+
+/// Makes the calling thread spawn its tasks on `runtime` from now on. A low-priority thread needs this, because a task
+/// can serve many callers, as one that submits a bundle does. Only a thread's first call has an effect.
+pub fn delegate_to(runtime: Handle) {
+    DELEGATE.with(|delegate| drop(delegate.set(runtime)));
+}
+
+fn delegate() -> Option<Handle> {
+    DELEGATE.try_with(|delegate| delegate.get().cloned()).ok().flatten()
+}
+
+/// Spawns a task like [`tokio::spawn`], unless the thread has called [`delegate_to`].
 #[track_caller]
 pub fn spawn<T: Send + 'static>(future: impl Future<Output = T> + Send + 'static) -> JoinHandle<T> {
-    tokio::spawn(future.boxed())
+    match delegate() {
+        Some(runtime) => runtime.spawn(future.boxed()),
+        None => tokio::spawn(future.boxed()),
+    }
 }
 
 /// Starts `work` on the blocking pool like [`tokio::task::spawn_blocking`]. It runs even if the result is not awaited.
@@ -105,10 +123,11 @@ impl TaskTracker {
         self.tracker.spawn_on(future.boxed(), &self.runtime)
     }
 
-    /// Spawns a task on the calling runtime instead.
+    /// Spawns a task on the calling runtime or its delegate instead.
     #[track_caller]
     pub(crate) fn spawn_here(&self, future: impl Future<Output = ()> + Send + 'static) {
-        self.tracker.spawn_on(future.boxed(), &Handle::current());
+        let runtime = delegate().unwrap_or_else(Handle::current);
+        self.tracker.spawn_on(future.boxed(), &runtime);
     }
 }
 

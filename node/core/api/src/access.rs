@@ -12,13 +12,16 @@ use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 use engine::http::body_budget::BodyCharge;
 use engine::http::caller::{Administrator, Caller, authenticate_operator};
+use engine::http::client_address::ClientAddress;
 use engine::http::routes::{PERMISSION_EXTENSION, WORKSPACE_PREFIX, operations};
 use engine::{AppState, freshness};
 use policy::resources::Kind;
 use protocol::access::{Audit, IdentityKind, Requirement};
 use routing::ids::TenantId;
+use runtime::budgets::address_key;
 use runtime::metrics;
 use runtime::problem::Problem;
+use runtime::workload::{self, Party};
 use utoipa::openapi::OpenApi;
 use utoipa::openapi::path::Operation;
 
@@ -191,6 +194,10 @@ async fn admit_and_run(rules: Arc<AccessRules>, state: AppState, request: Reques
     if let Err(problem) = admitted {
         return problem.into_response();
     }
+    let operation = format!("{} {}", parts.method, route.as_str());
+    if let Err(problem) = workload::admit(party_of(&parts), operation).await {
+        return problem.into_response();
+    }
     match rules.audit_of(route.as_str(), &parts.method) {
         // Boxed, so that the future of every other request stays small.
         Some(declared) => {
@@ -198,6 +205,14 @@ async fn admit_and_run(rules: Arc<AccessRules>, state: AppState, request: Reques
             audited.await.into_response()
         }
         None => next.run(Request::from_parts(parts, body)).await,
+    }
+}
+
+/// Returns who pays for an admitted request. Anyone can get a visitor's token, so a customer does not count as the tenant.
+fn party_of(parts: &Parts) -> Party {
+    match parts.extensions.get::<Caller>() {
+        Some(Caller(identity)) if identity.customer().is_none() => Party::Tenant(identity.tenant),
+        _ => Party::Address(address_key(ClientAddress::of(&parts.extensions).0)),
     }
 }
 

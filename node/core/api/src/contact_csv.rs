@@ -111,7 +111,11 @@ pub async fn export(
         (header::CONTENT_DISPOSITION, "attachment; filename=\"contacts.csv\""),
         (header::CACHE_CONTROL, "no-store"),
     ];
-    Ok((headers, Body::from_stream(body)).into_response())
+    Ok((
+        headers,
+        Body::from_stream(runtime::workload::spawn_stream(Box::pin(body))),
+    )
+        .into_response())
 }
 
 struct Pages {

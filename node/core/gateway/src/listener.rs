@@ -13,7 +13,7 @@
 //! for links between nodes. The total size of unread responses is also limited. Above that limit, the connection whose
 //! response has waited longest is closed.
 //!
-//! Request bodies, and what a WebSocket sends before it is authenticated, share a [`BodyBudget`].
+//! Large headers, request bodies and WebSocket frames share a [`BodyBudget`]. Handlers share a [`Workload`].
 //!
 //! HTTP/2 is not supported, because its multiplexing would need separate limits.
 
@@ -54,6 +54,7 @@ use runtime::config::LimitSettings;
 use runtime::limits::{HEAD_MAX_BYTES, REJECTED_CONNECTIONS_MAX};
 use runtime::metrics;
 use runtime::problem::Problem;
+use runtime::workload::Workload;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::runtime::Handle;
@@ -73,6 +74,8 @@ pub use crate::listener::https::TlsCertificateStore;
 pub use crate::listener::proxies::TrustedProxies;
 pub use crate::listener::threads::ClientThreads;
 
+/// The only route whose handler runs on its connection's thread.
+pub(crate) const WEBSOCKET_PATH: &str = "/v1/ws";
 /// The delay after a failed `accept`, for example when the process is out of file descriptors.
 const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(50);
 /// Extra time added to the idle timeout so that a reverse proxy closes an idle connection before this server does.
@@ -176,8 +179,8 @@ struct ListenerState {
     turned_away: AtomicUsize,
     http: http1::Builder,
     router: TowerToHyperService<Router>,
-    /// The runtime of the request handlers, if connections have other threads.
-    handlers: Option<Handle>,
+    /// The runtime on which request handlers start, and their costs, if connections have other threads.
+    handlers: Option<(Handle, Arc<Workload>)>,
     stop: CancellationToken,
     tasks: TaskTracker,
 }
@@ -187,19 +190,27 @@ pub struct Listener {
     tcp: TcpListener,
     https: Option<TlsCertificateStore>,
     threads: Vec<Handle>,
+    workload: Option<Arc<Workload>>,
 }
 
 impl Listener {
     /// Wraps a bound TCP listener. Clients must use TLS if `https` provides a certificate.
     pub fn new(tcp: TcpListener, https: Option<TlsCertificateStore>) -> Self {
-        let threads = Vec::new();
-        Self { tcp, https, threads }
+        Self {
+            tcp,
+            https,
+            threads: Vec::new(),
+            workload: None,
+        }
     }
 
-    /// Assigns the connections to `threads` in turn. Request handlers still run on the runtime that accepts connections.
+    /// Assigns the connections to `threads` in turn. Request handlers still start on the runtime that accepts connections.
     pub fn on(self, threads: &ClientThreads) -> Self {
-        let threads = threads.connections();
-        Self { threads, ..self }
+        Self {
+            threads: threads.connections(),
+            workload: Some(Workload::new(threads.low_priority().clone())),
+            ..self
+        }
     }
 }
 
@@ -223,6 +234,7 @@ pub fn serve(
             tcp: listener,
             https,
             threads,
+            workload,
         } = listener;
         let here = Handle::current();
         let mut http = http1::Builder::new();
@@ -243,7 +255,7 @@ pub fn serve(
             turned_away: AtomicUsize::new(0),
             http,
             router: TowerToHyperService::new(router),
-            handlers: (!threads.is_empty()).then(|| here.clone()),
+            handlers: workload.map(|workload| (here.clone(), workload)),
             stop,
             tasks: TaskTracker::new(),
         });
@@ -367,12 +379,12 @@ impl ListenerState {
     /// Runs the handler of a request. Dropping the future cancels it.
     fn respond(&self, request: Request<Body>) -> impl Future<Output = Result<Response<Body>, Infallible>> + use<> {
         // A WebSocket's task starts on its handler's thread, which must be the one that polls the socket.
-        let is_upgrade = request.method() == Method::GET && request.headers().contains_key(header::UPGRADE);
+        let is_upgrade = request.method() == Method::GET && request.uri().path() == WEBSOCKET_PATH;
         let response = self.router.call(request);
-        let Some(handlers) = self.handlers.as_ref().filter(|_| !is_upgrade) else {
+        let Some((handlers, workload)) = self.handlers.as_ref().filter(|_| !is_upgrade) else {
             return Either::Left(response);
         };
-        let task = AbortOnDropHandle::new(handlers.spawn(response));
+        let task = AbortOnDropHandle::new(handlers.spawn(workload.run(Box::pin(response))));
         Either::Right(async move {
             match task.await.map_err(JoinError::try_into_panic) {
                 Ok(response) => response,
@@ -389,6 +401,8 @@ impl ListenerState {
             tracing::debug!(%error, "failed to set TCP_NODELAY");
         }
         let conn_state = Arc::clone(slot.conn_state());
+        // A proxy's connections carry the headers of all clients, and the proxy limits them.
+        conn_state.charge_to((!self.proxies.has(from.ip())).then(|| self.bodies.open(from.ip())));
         let stream = match self.handshake(tcp, &conn_state).await {
             Ok(connection) => TokioIo::new(Stream::new(connection, slot)),
             Err(why) => return metrics::connection_dropped(self.name, why),
@@ -419,7 +433,7 @@ impl ListenerState {
                     response = refusal.into_response();
                 }
                 if response.status() == StatusCode::SWITCHING_PROTOCOLS {
-                    guest.on_upgrade(charge.filter(BodyCharge::is_anonymous));
+                    guest.charge_to(charge.filter(BodyCharge::is_anonymous));
                 }
                 let response = unread.drain_or_close(response).await;
                 guest.on_response();

@@ -24,6 +24,7 @@ pub mod backend;
 pub mod connection;
 pub mod delivery;
 pub mod fallback;
+mod large_frames;
 pub mod node;
 pub mod outbound;
 mod pipe;
@@ -56,7 +57,7 @@ use self::access_monitor::AccessMonitor;
 use self::admission::ConnectionAdmission;
 use self::backend::GatewayBackend;
 use crate::cors::AllowedOrigins;
-use crate::listener::ClientInfo;
+use crate::listener::{ClientInfo, WEBSOCKET_PATH};
 
 /// The limits and timeouts of the WebSocket endpoint.
 #[derive(Clone, Debug)]
@@ -162,7 +163,7 @@ impl Gateway {
 pub fn router(backend: Arc<dyn GatewayBackend>, settings: GatewaySettings) -> Router {
     let gateway = Gateway::new(backend, settings);
     let upgrades: Router = Router::new()
-        .route("/v1/ws", get(upgrade))
+        .route(WEBSOCKET_PATH, get(upgrade))
         .with_state(Arc::clone(&gateway));
     upgrades.merge(fallback::router(gateway))
 }

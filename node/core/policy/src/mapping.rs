@@ -1,13 +1,13 @@
 //! CEL expressions over JSON values, used by channel accounts, integrations and flows to build requests and read
 //! responses.
 
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 
 use cel::objects::{Key, Map};
 use serde_json::{Number, Value};
 
-use crate::rules::{MeteredExpression, RuleError, compile_over, empty_context};
+use crate::rules::{MeteredExpression, RuleError, charge_batch, compile_over, empty_context};
 
 /// A compiled CEL (Common Expression Language) expression that maps JSON inputs to a JSON value.
 #[derive(Debug)]
@@ -34,10 +34,25 @@ impl Mapping {
     /// Returns a message if evaluation fails, for example on a missing key, a type mismatch or an exceeded budget. The
     /// message omits the values, which may be customer data.
     pub fn of(&self, values: &[(&str, &Value)]) -> Result<Value, String> {
-        let mut context = empty_context();
-        // Each variable is a copy of its data.
-        for (name, value) in values.iter().filter(|(name, _)| self.uses(name)) {
-            context.add_variable_from_value(*name, into(value));
+        self.with_lists(values, &[])
+    }
+
+    /// Works like [`Self::of`], with further variables that are `lists` of borrowed values.
+    ///
+    /// # Errors
+    /// Returns a message if evaluation fails, as [`Self::of`] does.
+    pub fn with_lists(&self, values: &[(&str, &Value)], lists: &[(&str, &[&Value])]) -> Result<Value, String> {
+        let (mut context, paths) = (empty_context(), Vec::from_iter(self.0.paths()));
+        // A variable is a copy, so it gets only the parts that the expression can read.
+        for &(name, value) in values {
+            if let Some(paths) = below(&paths, name) {
+                context.add_variable_from_value(name, parts_of(value, &paths));
+            }
+        }
+        for &(name, items) in lists {
+            if let Some(paths) = below(&paths, name) {
+                context.add_variable_from_value(name, parts_of_list(items.iter().copied(), &paths));
+            }
         }
         Ok(out_of(&self.0.evaluate(&context).map_err(|error| error.to_string())?))
     }
@@ -47,15 +62,73 @@ impl Mapping {
     /// # Errors
     /// Returns a message if evaluation fails, as [`Self::of`] does.
     pub fn text(&self, values: &[(&str, &Value)]) -> Result<Option<String>, String> {
-        Ok(match self.of(values)? {
-            Value::String(text) => Some(text),
-            Value::Null => None,
-            other => Some(other.to_string()),
-        })
+        self.of(values).map(as_text)
     }
 }
 
+/// Converts a result as [`Mapping::text`] does.
+pub fn as_text(value: Value) -> Option<String> {
+    match value {
+        Value::String(text) => Some(text),
+        Value::Null => None,
+        other => Some(other.to_string()),
+    }
+}
+
+/// Returns the rest of each path that leads into `step`, or `None` if there is none. An empty path leads everywhere.
+fn below<'p>(paths: &[&'p [String]], step: &str) -> Option<Vec<&'p [String]>> {
+    let mut rests = Vec::new();
+    for &path in paths {
+        match path.split_first() {
+            Some((first, rest)) if first == step => rests.push(rest),
+            Some(_) => {}
+            None => rests.push(path),
+        }
+    }
+    (!rests.is_empty()).then_some(rests)
+}
+
+/// Converts the parts of `value` that `paths` lead to.
+fn parts_of(value: &Value, paths: &[&[String]]) -> cel::Value {
+    match value {
+        Value::Array(items) => parts_of_list(items.iter(), paths),
+        Value::Object(all) if paths.iter().all(|path| !path.is_empty()) => {
+            let mut map = HashMap::new();
+            for key in BTreeSet::from_iter(paths.iter().map(|path| &path[0])) {
+                if let Some((value, paths)) = all.get(key).zip(below(paths, key)) {
+                    map.insert(Key::from(key.clone()), parts_of(value, &paths));
+                }
+            }
+            cel::Value::Map(Map { map: Arc::new(map) })
+        }
+        _ => into(value),
+    }
+}
+
+/// Like [`parts_of`]. Items that are not read become `null`, and those after the last index are left out.
+fn parts_of_list<'v>(items: impl Iterator<Item = &'v Value>, paths: &[&[String]]) -> cel::Value {
+    if paths.iter().any(|path| path.is_empty()) {
+        return cel::Value::List(Arc::new(items.map(into).collect()));
+    }
+    let last = paths.iter().filter_map(|path| path[0].parse::<usize>().ok()).max();
+    let items = items.take(last.map_or(0, |last| last.saturating_add(1))).enumerate();
+    let items = items.map(|(at, item)| match below(paths, &at.to_string()) {
+        Some(paths) => parts_of(item, &paths),
+        None => into(&Value::Null),
+    });
+    cel::Value::List(Arc::new(items.collect()))
+}
+
 fn into(value: &Value) -> cel::Value {
+    let content = match value {
+        Value::String(text) => text.len(),
+        Value::Object(all) => all.keys().map(String::len).sum(),
+        _ => 0,
+    };
+    // The evaluation then fails without reading it.
+    if !charge_batch(1, content) {
+        return cel::Value::Null;
+    }
     match value {
         Value::Null => cel::Value::Null,
         Value::Bool(truth) => cel::Value::Bool(*truth),
@@ -116,6 +189,25 @@ mod tests {
         assert!(of("event.photo").is_err());
         let unknown = Mapping::new("even.text", &["event"]).unwrap_err().to_string();
         assert!(unknown.contains("did you mean `event`?"), "{unknown}");
+    }
+
+    #[test]
+    fn a_batch_pays_only_for_the_parts_that_it_reads() {
+        let body = json!({ "entry": [{ "id": 7 }, { "id": 8 }], "key": "entry", "text": "x".repeat(1 << 20) });
+        let repeat = |text: &str| {
+            let mapping = Mapping::new(text, &["body", "outer"]).unwrap();
+            let evaluate = || mapping.with_lists(&[("body", &body)], &[("outer", &[&body])]);
+            crate::rules::as_batch(|| (0..200).map(|_| evaluate()).fold(None, |_, result| result.ok()))
+        };
+        assert_eq!(
+            repeat("body.entry[1].id + outer[0]['entry'][0].id"),
+            Some(Some(json!(15)))
+        );
+        assert_eq!(repeat("[0, 1].map(at, body.entry[at].id)"), Some(Some(json!([7, 8]))));
+        assert_eq!(repeat("has(body.key) && !has(body.none)"), Some(Some(json!(true))));
+        assert_eq!(repeat("body.entry[2]"), Some(None));
+        assert_eq!(repeat("size(body.text)"), None);
+        assert_eq!(repeat("body.key"), Some(Some(json!("entry"))));
     }
 
     #[test]

@@ -36,9 +36,10 @@ use routing::util::random::SplitMix64;
 use protocol::attribute::float;
 use protocol::attribute::origin::{TAG, for_rules};
 
-pub use check::{Position, RuleError, check, check_all, constant};
+pub use check::{Position, RuleError, check, check_all, constant, parser_time};
 pub(crate) use check::{check_expression, compile_over};
-pub(crate) use metered::{MeteredExpression, empty_context};
+pub use metered::as_batch;
+pub(crate) use metered::{MeteredExpression, charge_batch, empty_context};
 
 /// The maximum number of compiled CEL programs to cache for routing rules.
 const PROGRAM_CACHE_CAPACITY: u64 = 4_096;

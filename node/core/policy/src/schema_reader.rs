@@ -181,6 +181,9 @@ impl Schema {
     }
 }
 
+/// The number of errors after which validation stops. Each needs far more memory than the value that causes it.
+const FAULTS_MAX: usize = 1_000;
+
 /// Bounds for enum variants that hold an integer, as `(variant name, minimum, maximum)`. They are listed here because
 /// the OpenAPI derive macro cannot express them.
 const FORMS: [(&str, u64, u64); 5] = [
@@ -280,13 +283,18 @@ impl<'a> Reader<'a> {
     }
 
     fn fault(&mut self, item: &Item, code: &'static str, wrong: impl Into<String>, right: impl Into<String>) -> Value {
-        self.faults.push(item.fault(code, wrong, right));
+        if self.faults.len() < FAULTS_MAX {
+            self.faults.push(item.fault(code, wrong, right));
+        }
         Value::Null
     }
 
     /// Validates `item` and converts it to JSON for deserialization. If `ms` is true, an integer may be written as a
     /// duration such as `"20s"`.
     fn read(&mut self, schema: &'a Value, item: &Item, ms: bool) -> Value {
+        if self.faults.len() >= FAULTS_MAX {
+            return Value::Null;
+        }
         let schema = self.resolved(schema);
         if let RawValue::Twice = item.value {
             let wrong = format!("duplicate field `{}`", item.key());

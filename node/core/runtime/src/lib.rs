@@ -41,9 +41,11 @@ pub mod quotas;
 pub mod rate_limit;
 pub mod secrets;
 pub mod shutdown;
+pub mod task;
 pub mod template_secrets;
 pub mod traces;
 pub mod workers;
+pub mod workload;
 
 pub use cluster::scheduling::Pacer;
-pub use cluster::{fail_point, task, ticks};
+pub use cluster::{fail_point, ticks};

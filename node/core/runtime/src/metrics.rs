@@ -771,6 +771,11 @@ pub fn rate_limited(limit: &'static str) {
     counter!("kaiwa_rate_limited_total", "limit" => limit).increment(1);
 }
 
+/// Counts a request or frame that ran on a low-priority thread because of its cost.
+pub fn expensive_request() {
+    counter!("kaiwa_expensive_requests_total").increment(1);
+}
+
 /// Counts a request of an anonymous visitor that was refused because the named budget is exhausted in `scope`.
 pub fn budget_exhausted(budget: &'static str, scope: &'static str) {
     counter!("kaiwa_budget_refusals_total", "budget" => budget, "scope" => scope).increment(1);

@@ -115,6 +115,7 @@ async fn download_analytics_table(
         tracing::warn!(%tenant, table = table.name(), code = problem.code, "a Parquet download failed midway");
         std::io::Error::other(problem.detail)
     });
+    let rest = runtime::workload::spawn_stream(Box::pin(rest));
     let body = Body::from_stream(stream::iter(first.map(Ok)).chain(rest));
     Ok(([(CONTENT_TYPE, MEDIA_TYPE)], body).into_response())
 }

@@ -22,8 +22,9 @@ use messaging::outbound::{ContentSupport, FileDelivery, FileRule, Part, PartCont
 use messaging::{Download, Failure};
 use parking_lot::Mutex;
 use percent_encoding::percent_decode_str;
-use policy::mapping::Mapping;
+use policy::mapping::{Mapping, as_text};
 use policy::resources::{HttpService, Signature, SignatureAlgorithm, SignatureFormat, variables};
+use policy::rules::as_batch;
 use protocol::messaging::{ChatAction, ChatMedia, ChatMessage};
 use protocol::weak_secret::check_inbound_secret;
 use reqwest::{Method, Url, header};
@@ -45,6 +46,8 @@ use crate::message::OutboundMessage;
 
 /// The maximum size of a downloaded attachment, in bytes.
 const FILE_MAX_BYTES: usize = routing::limits::FILE_MAX_BYTES as usize;
+/// The maximum size of a form field that is parsed as JSON, in bytes.
+const FORM_JSON_MAX_BYTES: usize = 256 << 10;
 const DOWNLOAD_TIMEOUT: Duration = Duration::from_secs(120);
 
 impl ChannelConfig for HttpService {
@@ -114,7 +117,42 @@ struct HttpChannel {
     id: Option<Mapping>,
 }
 
-type PayloadItem = (Value, Vec<Value>);
+/// An item of a webhook's body, which expressions see as `event` or `item`.
+#[derive(Clone, Copy)]
+struct PayloadItem<'a> {
+    value: &'a Value,
+    /// The items that enclose it, starting with the body.
+    outer: &'a [&'a Value],
+}
+
+impl PayloadItem<'_> {
+    fn evaluate(self, mapping: &Mapping, more: &[(&str, &Value)]) -> Option<Value> {
+        let body = self.outer.first().copied().unwrap_or(self.value);
+        let values = [&[("event", self.value), ("item", self.value), ("body", body)][..], more].concat();
+        mapping.with_lists(&values, &[("outer", self.outer)]).ok()
+    }
+
+    fn text(self, mapping: &Mapping) -> Option<String> {
+        self.evaluate(mapping, &[]).and_then(as_text)
+    }
+
+    fn meets(self, when: Option<&Mapping>) -> bool {
+        when.is_none_or(|when| self.evaluate(when, &[]) == Some(Value::Bool(true)))
+    }
+
+    /// Visits the events within this item. Each of `steps` selects a list within each item that the previous one selected.
+    fn for_each_event(self, steps: &[Mapping], visit: &mut dyn FnMut(PayloadItem<'_>)) {
+        let Some((step, rest)) = steps.split_first() else {
+            return visit(self);
+        };
+        if let Some(Value::Array(found)) = self.evaluate(step, &[]) {
+            let outer = [self.outer, &[self.value][..]].concat();
+            for value in &found {
+                PayloadItem { value, outer: &outer }.for_each_event(rest, visit);
+            }
+        }
+    }
+}
 
 impl HttpChannel {
     fn new(config: &HttpService, account: &Account) -> Result<Self, String> {
@@ -272,16 +310,15 @@ impl HttpChannel {
     }
 
     /// Returns the inbound message in one event of a webhook, or `None` if the event is not a message.
-    fn message(&self, event: &Value, outer: &Value, body: &Value) -> Option<Event> {
-        let receives = &self.receives;
-        let over = [("event", event), ("outer", outer), ("body", body)];
-        is(receives.when.as_ref(), &over).then_some(())?;
-        let text = |mapping: &Mapping| mapping.text(&over).ok().flatten();
+    fn message(&self, item: PayloadItem<'_>) -> Option<Event> {
+        let (receives, event) = (&self.receives, item.value);
+        item.meets(receives.when.as_ref()).then_some(())?;
+        let text = |mapping: &Mapping| item.text(mapping);
         let Some(from) = text(&receives.from).filter(|from| !from.is_empty()) else {
             return Some(Event::Invalid("`receive.from` returned no sender".to_owned()));
         };
-        let with_secrets = [&over[..], &[("secrets", self.secrets.placeholders())]].concat();
-        let files = receives.file.as_ref().and_then(|file| file.of(&with_secrets).ok());
+        let secrets = [("secrets", self.secrets.placeholders())];
+        let files = receives.file.as_ref().and_then(|file| item.evaluate(file, &secrets));
         let mut message = ChatMessage {
             media: self.media(&files.unwrap_or_default()),
             ..ChatMessage::default()
@@ -339,10 +376,9 @@ impl HttpChannel {
         all.filter_map(|(alias, placeholder)| Some((format!("{{{alias}}}"), placeholder.as_str()?)))
     }
 
-    fn receipt(&self, receipts: &ReceiptMapping, event: &Value, outer: &Value, body: &Value) -> Option<Event> {
-        let over = [("event", event), ("outer", outer), ("body", body)];
-        let text = |mapping: &Mapping| mapping.text(&over).ok().flatten();
-        is(receipts.when.as_ref(), &over).then_some(())?;
+    fn receipt(&self, receipts: &ReceiptMapping, item: PayloadItem<'_>) -> Option<Event> {
+        let text = |mapping: &Mapping| item.text(mapping);
+        item.meets(receipts.when.as_ref()).then_some(())?;
         Some(Event::Status(StatusUpdate {
             account: None,
             chat: Chat::with(self.config.normalize_address(text(&receipts.to)?)),
@@ -450,13 +486,23 @@ impl Channel for HttpChannel {
             tracing::info!("a signed webhook request has an old, future or unreadable timestamp");
             return Err(WebhookError::BadSignature);
         }
-        let messages = events(&self.receives.events, &body).into_iter();
-        let messages = messages.filter_map(|(event, outer)| self.message(&event, &Value::Array(outer), &body));
-        let receipts = self.receipts.iter().flat_map(|receipts| {
-            let found = events(&receipts.events, &body).into_iter();
-            found.filter_map(|(event, outer)| self.receipt(receipts, &event, &Value::Array(outer), &body))
+        let whole = PayloadItem {
+            value: &body,
+            outer: &[],
+        };
+        let events = as_batch(|| {
+            let mut events: Vec<Event> = Vec::new();
+            whole.for_each_event(&self.receives.events, &mut |item| events.extend(self.message(item)));
+            if let Some(receipts) = &self.receipts {
+                whole.for_each_event(&receipts.events, &mut |item| {
+                    events.extend(self.receipt(receipts, item))
+                });
+            }
+            events
         });
-        Ok(messages.chain(receipts).collect::<Vec<_>>().into())
+        let too_large =
+            || WebhookError::Malformed("the account's expressions exceeded their limit for one request".to_owned());
+        events.map(Webhook::from).ok_or_else(too_large)
     }
 
     fn send<'a>(&'a self, message: &'a OutboundMessage, part: &'a Part) -> BoxFuture<'a, SendResult> {
@@ -536,38 +582,13 @@ fn parameters(query: &str) -> Vec<(String, String)> {
     all.into_iter().map(decoded).collect()
 }
 
-fn is(when: Option<&Mapping>, over: &[(&str, &Value)]) -> bool {
-    when.is_none_or(|when| when.of(over) == Ok(Value::Bool(true)))
-}
-
-/// Extracts the events from a provider's nested webhook body. Each expression in `steps` selects a list within each
-/// item that the previous one selected.
-///
-/// Returns the innermost items. Each is paired with the items that enclose it, outermost first.
-fn events(steps: &[Mapping], body: &Value) -> Vec<PayloadItem> {
-    let mut items: Vec<PayloadItem> = vec![(body.clone(), Vec::new())];
-    for step in steps {
-        let inner = |(item, outer): PayloadItem| {
-            let around = Value::Array(outer.clone());
-            let found = step.of(&[("body", body), ("item", &item), ("outer", &around)]);
-            let found = match found {
-                Ok(Value::Array(found)) => found,
-                _ => Vec::new(),
-            };
-            let outer = [outer, vec![item]].concat();
-            found.into_iter().map(move |one| (one, outer.clone()))
-        };
-        items = items.into_iter().flat_map(inner).collect();
-    }
-    items
-}
-
 /// Parses a URL-encoded form into an object. If the only field contains a JSON object, as in Slack's interaction
 /// payloads, returns that object instead.
 fn form(body: &[u8]) -> Value {
     let fields: Vec<_> = form_urlencoded::parse(body).into_owned().collect();
     match &fields[..] {
-        [(_, only)] => serde_json::from_str(only).ok().map(Value::Object),
+        // The listener cannot estimate the memory of encoded JSON.
+        [(_, only)] if only.len() <= FORM_JSON_MAX_BYTES => serde_json::from_str(only).ok().map(Value::Object),
         _ => None,
     }
     .unwrap_or_else(|| map(fields.into_iter()))

@@ -1,7 +1,7 @@
 //! The route that stores the attachments of imported conversations.
 
-use axum::body::Body;
-use axum::extract::State;
+use axum::extract::{Request, State};
+use engine::http::body_budget::opaque;
 use engine::http::caller::Administrator;
 use engine::http::input::{PathParams, QueryParams, deadline, whole};
 use engine::service::scope;
@@ -60,11 +60,11 @@ async fn import_file(
     admin: Administrator,
     PathParams(tenant): PathParams<TenantId>,
     QueryParams(params): QueryParams<ImportFileParams>,
-    body: Body,
+    request: Request,
 ) -> Reply<ImportedFile> {
     let identity = admin.within(tenant);
     scope::require_all_queues(&identity)?;
-    let content = whole(body, FILE_MAX_BYTES, deadline(FILE_MAX_BYTES)).await?;
+    let content = whole(opaque(request), FILE_MAX_BYTES, deadline(FILE_MAX_BYTES)).await?;
     let (conversation, private, name) = (params.conversation, params.private, clean_name(&params.name));
     let (key, hashed) = (
         format!("{conversation}/{}/{private}/{name}/", params.position),

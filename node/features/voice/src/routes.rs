@@ -3,12 +3,11 @@
 
 use std::time::Duration;
 
-use axum::body::Body;
-use axum::extract::FromRequestParts;
+use axum::extract::{FromRequestParts, Request};
 use axum::http::StatusCode;
 use axum::http::request::Parts;
 use call_control::{CallPlan, CallReport};
-use engine::http::body_budget::BodyCharge;
+use engine::http::body_budget::{BodyCharge, opaque};
 use engine::http::caller::bearer;
 use engine::http::input::{JsonBody, PathParams, QueryParams, deadline, whole};
 use engine::{AppState, Reply, routes};
@@ -161,10 +160,10 @@ pub struct RecordingParams {
 pub async fn recording(
     line: AuthenticatedLine,
     QueryParams(part): QueryParams<RecordingParams>,
-    body: Body,
+    request: Request,
 ) -> Result<StatusCode, Problem> {
     let most = FILE_MAX_BYTES as usize;
-    let wav = whole(body, most, deadline(most)).await?;
+    let wav = whole(opaque(request), most, deadline(most)).await?;
     line.store_recording(part.conversation, part.at_ms, wav).await?;
     Ok(StatusCode::NO_CONTENT)
 }

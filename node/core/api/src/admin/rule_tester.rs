@@ -9,7 +9,7 @@ use engine::service::availability::Availability;
 use engine::service::cpu_slots::check_rules;
 use engine::service::reads::routing_config;
 use engine::{AppState, Reply, query, routes};
-use policy::rules::{RoutingOverrides, RuleContext, fallback_of};
+use policy::rules::{Classifier, RoutingOverrides, RuleContext, fallback_of};
 use policy::settings::{ClassificationBody, PolicyBody};
 use protocol::access::Identity;
 use protocol::attribute::{Attribute, Attributes, attributes_in};
@@ -128,7 +128,13 @@ pub async fn test_rules(
         customer: &customer,
     };
     let (fallback, wishes) = (fallback_of(policy), RoutingOverrides::default());
-    let found = (state.classifier).classify(&policy.rules, fallback.as_ref(), situation, &wishes, rand::random());
+    // A draft's programs must not evict those of saved rules from the node's cache.
+    let of_draft = given.is_some().then(Classifier::default);
+    let classifier: &Classifier = match &of_draft {
+        Some(classifier) => classifier,
+        None => &state.classifier,
+    };
+    let found = classifier.classify(&policy.rules, fallback.as_ref(), situation, &wishes, rand::random());
     let found = found.map_err(|error| Problem::unprocessable("no_queue", error.to_string()))?;
     let asks = &found.classification;
     let (mut queue, mut availability) = (asks.queues.first().copied(), None);

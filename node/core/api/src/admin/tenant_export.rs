@@ -81,7 +81,7 @@ pub async fn export(
         counts: BTreeMap::new(),
         hash: Sha256::new(),
     };
-    runtime::task::spawn(async move {
+    runtime::workload::spawn(async move {
         if let Err(problem) = exporter.run(&name).await {
             tracing::warn!(%tenant, code = problem.code, "an export ended before it was complete");
             // Aborts the response, unless the client has already left.

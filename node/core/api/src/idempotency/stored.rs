@@ -90,7 +90,7 @@ pub(super) async fn run(
     };
     // A client that disconnects will retry, so its attempt must run to the end.
     let client = Client::current().ok_or_else(Problem::internal)?;
-    runtime::task::spawn(client.scope(work))
+    runtime::workload::spawn(client.scope(work))
         .await
         .map_err(|_| Problem::internal())?
 }

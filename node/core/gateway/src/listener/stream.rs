@@ -84,21 +84,20 @@ impl AsyncRead for Stream {
         context: &mut Context<'_>,
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        if self.slot.conn_state().is_settled() {
-            return self.read_ahead(context, buffer);
+        if !self.slot.conn_state().try_charge_buffer() {
+            return Poll::Ready(Err(io::ErrorKind::OutOfMemory.into()));
         }
-        let before = buffer.filled().len();
-        let result = Pin::new(&mut self.connection).poll_read(context, buffer);
+        let (before, is_settled) = (buffer.filled().len(), self.slot.conn_state().is_settled());
+        let result = match is_settled {
+            true => self.read_ahead(context, buffer),
+            false => Pin::new(&mut self.connection).poll_read(context, buffer),
+        };
         let conn_state = self.slot.conn_state();
-        if result.is_pending() && conn_state.poll_evicted(context) {
+        if !is_settled && result.is_pending() && conn_state.poll_evicted(context) {
             return Poll::Ready(Err(io::ErrorKind::TimedOut.into()));
         }
         if buffer.filled().len() > before {
-            conn_state.on_bytes_received();
-            if !conn_state.charge_frames(buffer.filled().len() - before) {
-                buffer.set_filled(before);
-                return Poll::Ready(Err(io::ErrorKind::OutOfMemory.into()));
-            }
+            conn_state.on_bytes_received(buffer.filled().len() - before);
         }
         result
     }

@@ -387,6 +387,7 @@ async fn upgrades_take_turns_on_threads_that_a_slow_request_does_not_delay() {
         let _ = released.lock().recv();
     };
     let router = Router::new().route("/small", get(signature)).route("/slow", get(slow));
+    let router = router.route(WEBSOCKET_PATH, get(signature));
     let threads = ClientThreads::start().unwrap();
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
@@ -411,7 +412,7 @@ async fn upgrades_take_turns_on_threads_that_a_slow_request_does_not_delay() {
         .unwrap();
     timeout(TIMEOUT, blocked.recv()).await.expect("the handler starts");
     for (mut tcp, expected) in connections {
-        let upgrade = b"GET /small HTTP/1.1\r\nhost: test\r\nupgrade: websocket\r\nconnection: close\r\n\r\n";
+        let upgrade = b"GET /v1/ws HTTP/1.1\r\nhost: test\r\nupgrade: websocket\r\nconnection: close\r\n\r\n";
         tcp.write_all(upgrade).await.unwrap();
         let mut response = String::new();
         timeout(TIMEOUT, tcp.read_to_string(&mut response))

@@ -5,10 +5,11 @@
 //!
 //! A connection stays on one thread with its own runtime, because a work-stealing runtime wakes a second thread for
 //! nearly every update that reaches a socket. Request handlers can compute for long, so they run on a work-stealing
-//! runtime, where they delay no socket.
+//! runtime, where they delay no socket. [Expensive requests](runtime::workload) move on to a low-priority runtime.
 
 use std::io;
 
+use runtime::low_priority::NICENESS;
 use tokio::runtime::{Builder, Handle, Runtime};
 
 /// The runtimes for clients. Dropping this value cancels their tasks without waiting for them.
@@ -16,7 +17,7 @@ pub struct ClientThreads(Vec<Runtime>);
 
 impl ClientThreads {
     /// Starts as many threads for connections, and for request handlers, as the calling runtime has workers. That is one
-    /// per core by default.
+    /// per core by default. Expensive requests get twice as many, so that one caller's turns do not occupy them all.
     ///
     /// # Errors
     /// Returns an error if the OS cannot provide the threads or file descriptors.
@@ -26,6 +27,19 @@ impl ClientThreads {
             Builder::new_multi_thread()
                 .worker_threads(count)
                 .thread_name("requests"),
+        )?;
+        let requests = threads.requests().clone();
+        threads.add(
+            Builder::new_multi_thread()
+                .worker_threads(2 * count.max(2))
+                .thread_name("expensive")
+                .on_thread_start(move || {
+                    // Other systems have only one priority for the whole process.
+                    if cfg!(target_os = "linux") {
+                        cluster::scheduling::yield_to_foreground(NICENESS);
+                    }
+                    cluster::task::delegate_to(requests.clone());
+                }),
         )?;
         for _ in 0..count {
             // Unlike a current-thread runtime, this supports `block_in_place`.
@@ -47,9 +61,14 @@ impl ClientThreads {
         self.0[0].handle()
     }
 
+    /// Returns the runtime for expensive requests.
+    pub(super) fn low_priority(&self) -> &Handle {
+        self.0[1].handle()
+    }
+
     /// Returns the runtime of each thread for connections.
     pub(super) fn connections(&self) -> Vec<Handle> {
-        self.0[1..].iter().map(|runtime| runtime.handle().clone()).collect()
+        self.0[2..].iter().map(|runtime| runtime.handle().clone()).collect()
     }
 }
 

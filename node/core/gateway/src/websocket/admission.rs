@@ -37,6 +37,11 @@ impl ConnectionAdmission {
 }
 
 impl AdmissionPermit {
+    /// Returns the listener's connection of a WebSocket that has not authenticated yet.
+    pub(super) fn client_info(&self) -> Option<ClientInfo> {
+        self.visitor.clone()
+    }
+
     /// Counts a newly authenticated connection toward its user's connection limit, and exempts it from eviction. If the
     /// user is already at the limit, returns the limit's name as the error.
     pub(super) fn greeted(
@@ -52,10 +57,13 @@ impl AdmissionPermit {
         }
         *count += 1;
         drop(principals);
-        self.principal = Some((tenant, principal));
         if let Some(visitor) = self.visitor.take() {
             visitor.settled();
+            if !matches!(principal, Principal::Customer(_)) {
+                visitor.assign_to_tenant(tenant);
+            }
         }
+        self.principal = Some((tenant, principal));
         Ok(())
     }
 }

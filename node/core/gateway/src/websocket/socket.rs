@@ -30,9 +30,11 @@ use super::access_monitor::Monitored;
 use super::admission::AdmissionPermit;
 use super::backend::Caller;
 use super::connection::{Connection, JobResult, fail, role_of};
+use super::large_frames;
 use super::outbound::OutboundQueue;
 use super::pipe::PipeSocket;
 use super::wake_filter::WakeFilter;
+use crate::listener::ClientInfo;
 
 /// The maximum random delay, in milliseconds, before a client of a draining node reconnects. Staggering the
 /// reconnections avoids a load spike on the other nodes.
@@ -94,6 +96,9 @@ impl CloseReason {
 /// An authenticated caller and their token.
 type AuthenticatedClient = (Caller, String);
 
+/// A client's frame, or the reason why it is invalid.
+type Parsed = Result<ClientEnvelope, BadFrame>;
+
 /// A WebSocket, or its stand-in for server-sent events and long polling.
 type Transport = Either<WebSocket, PipeSocket>;
 
@@ -114,6 +119,8 @@ pub(super) struct Socket {
     visitor_permit: Option<ConnectionPermit>,
     unlisted_origin: Option<String>,
     io: Box<Transport>,
+    /// The listener's connection, which charges for incomplete messages.
+    client_info: Option<ClientInfo>,
     out: OutboundQueue,
     /// Whether frames have been written but not yet flushed.
     unflushed: bool,
@@ -178,6 +185,7 @@ impl Socket {
             visitor_permit: None,
             unlisted_origin,
             io: Box::new(socket),
+            client_info: None,
             unflushed: false,
             wrote_at: now,
             heard_at: now,
@@ -199,6 +207,7 @@ impl Socket {
         token: Option<String>,
         mut place: AdmissionPermit,
     ) -> Option<impl Future<Output = ()> + Send + 'static> {
+        self.client_info = place.client_info();
         let ((caller, token), instance, resume) = match self.greeting(token, &mut place).await {
             Ok(greeted) => greeted,
             Err(ending) => {
@@ -249,7 +258,13 @@ impl Socket {
             fail(id, problem, &mut socket.out);
             Err(ending)
         };
-        let (id, hello_token, instance, mut resume) = match ClientEnvelope::parse(&text) {
+        let hello = match large_frames::is_large(&text) {
+            true => tokio::time::timeout_at(deadline, large_frames::parse(text))
+                .await
+                .map_err(late)?,
+            false => ClientEnvelope::parse(&text),
+        };
+        let (id, hello_token, instance, mut resume) = match hello {
             Ok(ClientEnvelope {
                 id,
                 frame:
@@ -429,10 +444,14 @@ impl Socket {
                             Err(ending) => return ending,
                             Ok(text) => text,
                         } {
+                            let parsed = match large_frames::is_large(&text) {
+                                true => Box::pin(large_frames::parse(text.clone())).await,
+                                false => ClientEnvelope::parse(&text),
+                            };
                             match allowance.take() {
                                 Ok(()) => {
                                     offences = 0;
-                                    self.frame(connection, &text);
+                                    self.frame(connection, text.len(), parsed);
                                 }
                                 Err(retry_after_ms) => {
                                     offences += 1;
@@ -440,7 +459,7 @@ impl Socket {
                                     if offences > RATE_VIOLATIONS_MAX {
                                         return CloseReason::graceful("rate_limited", close::TRY_AGAIN);
                                     }
-                                    self.reject_rate_limited(&text, retry_after_ms);
+                                    self.reject_rate_limited(parsed, retry_after_ms);
                                 }
                             }
                         }
@@ -647,14 +666,14 @@ impl Socket {
         self.gateway.settings.idle.min(PAGE_IDLE_TIMEOUT)
     }
 
-    fn frame(&mut self, connection: &mut Connection, text: &str) {
-        if text.len() > FRAME_MAX_BYTES {
+    fn frame(&mut self, connection: &mut Connection, bytes: usize, parsed: Parsed) {
+        if bytes > FRAME_MAX_BYTES {
             // Respond with an error instead of disconnecting, because a client resends unanswered frames.
             metrics::frame_rejected("too_large");
             let detail = format!("the WebSocket frame exceeds the limit of {FRAME_MAX_BYTES} bytes");
-            return self.refuse(text, Problem::bad_request("too_large", detail));
+            return self.refuse(parsed, Problem::bad_request("too_large", detail));
         }
-        match ClientEnvelope::parse(text) {
+        match parsed {
             Ok(ClientEnvelope {
                 frame: ClientFrame::Pong {},
                 ..
@@ -675,7 +694,7 @@ impl Socket {
         }
     }
 
-    fn reject_rate_limited(&mut self, text: &str, retry_after_ms: u64) {
+    fn reject_rate_limited(&mut self, parsed: Parsed, retry_after_ms: u64) {
         let problem = Problem::new(
             StatusCode::TOO_MANY_REQUESTS,
             "rate_limited",
@@ -683,7 +702,7 @@ impl Socket {
         );
         let retry_after_ms = Some(retry_after_ms);
         self.refuse(
-            text,
+            parsed,
             Problem {
                 retry_after_ms,
                 ..problem
@@ -692,8 +711,8 @@ impl Socket {
     }
 
     /// Responds to a frame with an error, without executing it.
-    fn refuse(&mut self, text: &str, problem: Problem) {
-        let id = ClientEnvelope::parse(text).map_or_else(|bad| bad.id, |frame| Some(frame.id));
+    fn refuse(&mut self, parsed: Parsed, problem: Problem) {
+        let id = parsed.map_or_else(|bad| bad.id, |frame| Some(frame.id));
         self.out.push(&problem.frame(id));
     }
 
@@ -711,6 +730,12 @@ impl Socket {
         if !(self.answers && by_itself) {
             self.heard_at = Instant::now();
             self.ping_at = self.heard_at + self.silence() / 3;
+        }
+        if let (Some(info), Some(Ok(message))) = (&self.client_info, &message) {
+            match message {
+                Message::Ping(payload) | Message::Pong(payload) => info.on_control_frame(payload.len()),
+                _ => info.on_message(),
+            }
         }
         match message {
             None => Err(CloseReason::gone("client_gone")),

@@ -1,11 +1,14 @@
 //! Validates routing rules before they are saved, and bounds the cost of evaluating them.
 
+use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::time::{Duration, Instant};
 
 use cel::Program;
 use cel::common::ast::{ComprehensionExpr, EntryExpr, Expr, IdedExpr};
+use parking_lot::{Condvar, Mutex};
 use routing::conditions::{ConditionError, Usage};
 use routing::ids::{Channel, CustomerId};
 use routing::limits::{RULE_MAX_BYTES, RULES_MAX};
@@ -36,6 +39,20 @@ const NODES_MAX: usize = 1_000;
 /// The maximum depth of the syntax tree, which bounds the interpreter's recursion.
 const DEPTH_MAX: usize = 100;
 const PARSER_STACK_BYTES: usize = 64 << 20;
+/// The number of parsers that run at once in this process, each on its own stack.
+const PARSERS_MAX: usize = 4;
+
+static PARSERS: Mutex<usize> = Mutex::new(0);
+static PARSER_ENDED: Condvar = Condvar::new();
+
+thread_local! {
+    static PARSER_TIME: Cell<Duration> = const { Cell::new(Duration::ZERO) };
+}
+
+/// Returns how long parsers have worked for the calling thread. They run on other threads, so its CPU time omits them.
+pub fn parser_time() -> Duration {
+    PARSER_TIME.get()
+}
 
 /// A position in the source of a CEL expression.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize)]
@@ -215,13 +232,22 @@ pub(crate) fn compile_over(when: &str, variables: &[&str]) -> Result<MeteredExpr
     if when.len() > RULE_MAX_BYTES {
         return Err(RuleError::TooLong(when.len()));
     }
+    let mut running = PARSERS.lock();
+    PARSER_ENDED.wait_while(&mut running, |running| *running >= PARSERS_MAX);
+    *running += 1;
+    drop(running);
+    let started = Instant::now();
     // The parser recurses for each bracket. Use a large stack so that no input within the size limit can overflow it.
-    std::thread::scope(|scope| {
+    let result = std::thread::scope(|scope| {
         let thread = std::thread::Builder::new().stack_size(PARSER_STACK_BYTES);
         let parsed = thread.spawn_scoped(scope, || parse(when, variables));
         let parsed = parsed.ok().and_then(|thread| thread.join().ok());
         parsed.unwrap_or(Err(RuleError::TooComplex))
-    })
+    });
+    PARSER_TIME.set(PARSER_TIME.get() + started.elapsed());
+    *PARSERS.lock() -= 1;
+    PARSER_ENDED.notify_one();
+    result
 }
 
 fn parse(when: &str, variables: &[&str]) -> Result<MeteredExpression, RuleError> {

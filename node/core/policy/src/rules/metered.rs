@@ -9,6 +9,8 @@
 //!   the loop starts. Outside loops, the size limit of an expression bounds the steps.
 //!
 //! Operators stay as they are, which keeps the depth of the interpreter's recursion and its in-place appends in `map`.
+//!
+//! Evaluations whose number depends on untrusted input also share the budget of [`as_batch`].
 
 use std::cell::Cell;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -23,6 +25,10 @@ use cel::{Context, Env, ExecutionError};
 const STEPS_MAX: usize = 100_000;
 /// The bytes that one evaluation may read and build.
 const BYTES_MAX: usize = 16 << 20;
+/// The bytes that the evaluations of one batch may copy, read and build. A step counts as a value.
+const BATCH_BYTES_MAX: usize = 128 << 20;
+/// The number of values that a batch is charged for starting an evaluation.
+const EVALUATION_VALUES: usize = 16;
 /// The size of a value apart from its content, in bytes.
 const VALUE_BYTES: usize = 32;
 
@@ -43,6 +49,28 @@ thread_local! {
     /// The steps and bytes that the running evaluation has left, or `None` once it has exceeded either. The interpreter
     /// takes plain function pointers, which cannot carry state.
     static LEFT: Cell<Option<(usize, usize)>> = const { Cell::new(None) };
+    /// The bytes that the running batch has left. Outside a batch, they never run out.
+    static BATCH_LEFT: Cell<usize> = const { Cell::new(usize::MAX) };
+}
+
+/// Runs `work`, whose evaluations share one budget besides their own. Returns `None` if they exceed it.
+pub fn as_batch<T>(work: impl FnOnce() -> T) -> Option<T> {
+    struct Restore(usize);
+    impl Drop for Restore {
+        fn drop(&mut self) {
+            BATCH_LEFT.set(self.0);
+        }
+    }
+    let _outer = Restore(BATCH_LEFT.replace(BATCH_BYTES_MAX));
+    let result = work();
+    (BATCH_LEFT.get() > 0).then_some(result)
+}
+
+/// Charges the running batch for `values` values and `bytes` of content. Returns `false` if its budget is exhausted.
+pub(crate) fn charge_batch(values: usize, bytes: usize) -> bool {
+    let left = BATCH_LEFT.get().saturating_sub(values * VALUE_BYTES + bytes);
+    BATCH_LEFT.set(left);
+    left > 0
 }
 
 /// The reason that an evaluation has no result. Its text omits the values, which may be customer data.
@@ -64,25 +92,38 @@ impl EvaluationError {
 
 /// A compiled expression that charges for its own evaluation.
 #[derive(Debug)]
-pub(crate) struct MeteredExpression(IdedExpr);
+pub(crate) struct MeteredExpression {
+    tree: IdedExpr,
+    /// See [`Self::paths`].
+    paths: Vec<Vec<String>>,
+}
 
 impl MeteredExpression {
     /// Adds the charges to a syntax tree whose size and functions have been checked.
     pub(super) fn new(mut tree: IdedExpr) -> Self {
-        instrument(&mut tree, 1, false);
-        Self(tree)
+        let mut paths = Vec::new();
+        instrument(&mut tree, 1, false, &mut paths);
+        Self { tree, paths }
+    }
+
+    /// Returns the parts of variables that the expression can read. Each is a variable's name, followed by keys and indexes.
+    pub(crate) fn paths(&self) -> impl Iterator<Item = &[String]> {
+        self.paths.iter().map(Vec::as_slice)
     }
 
     /// Returns whether the expression refers to the variable `name`.
     pub(crate) fn uses(&self, name: &str) -> bool {
-        self.0.references().has_variable(name)
+        self.tree.references().has_variable(name)
     }
 
     /// Evaluates the expression with the variables of a context from [`empty_context`].
     pub(crate) fn evaluate(&self, context: &Context<'_, '_>) -> Result<cel::Value, EvaluationError> {
+        if !charge_batch(EVALUATION_VALUES, 0) {
+            return Err(EvaluationError::OverBudget);
+        }
         LEFT.set(Some((STEPS_MAX, BYTES_MAX)));
         // A panic in the third-party interpreter must fail only this expression.
-        let result = catch_unwind(AssertUnwindSafe(|| context.resolve(&self.0).map_err(Box::new)));
+        let result = catch_unwind(AssertUnwindSafe(|| context.resolve(&self.tree).map_err(Box::new)));
         // `||`, `&&`, `all` and `exists` can absorb the error of a charge.
         if LEFT.take().is_none() {
             return Err(EvaluationError::OverBudget);
@@ -112,38 +153,60 @@ fn is_path(node: &IdedExpr) -> bool {
     }
 }
 
-/// Adds the charges to `node`, and returns its original number of nodes. Its value is held or copied `copies` times.
+/// Appends the steps of a node for which [`is_path`] holds. Stops at a key that is computed, and then returns `false`.
+fn append_steps(node: &IdedExpr, steps: &mut Vec<String>) -> bool {
+    let step = match &node.expr {
+        Expr::Ident(name) => name.clone(),
+        Expr::Select(select) if append_steps(&select.operand, steps) => select.field.clone(),
+        Expr::Call(call) if append_steps(&call.args[0], steps) => match &call.args[1].expr {
+            Expr::Literal(LiteralValue::String(key)) => key.inner().to_owned(),
+            Expr::Literal(LiteralValue::Int(index)) => index.inner().to_string(),
+            _ => return false,
+        },
+        _ => return false,
+    };
+    steps.push(step);
+    true
+}
+
+/// Adds the charges to `node` and its lookups to `paths`, and returns its original number of nodes. Its value is held or copied `copies` times.
 /// `is_prefix` means that it is the start of a longer path, which is charged instead.
-fn instrument(node: &mut IdedExpr, copies: usize, is_prefix: bool) -> usize {
+fn instrument(node: &mut IdedExpr, copies: usize, is_prefix: bool, paths: &mut Vec<Vec<String>>) -> usize {
     let is_lookup = is_path(node);
+    if is_lookup && !is_prefix {
+        let mut steps = Vec::new();
+        append_steps(node, &mut steps);
+        paths.push(steps);
+    }
     let mut nodes = 1;
     match &mut node.expr {
-        Expr::Select(select) => nodes += instrument(&mut select.operand, copies, is_lookup),
+        Expr::Select(select) => nodes += instrument(&mut select.operand, copies, is_lookup, paths),
         Expr::Call(call) => {
             let copies = copies + usize::from(call.func_name == operators::ADD);
             if let Some(target) = &mut call.target {
-                nodes += instrument(target, copies, false);
+                nodes += instrument(target, copies, false, paths);
             }
             for (at, argument) in call.args.iter_mut().enumerate() {
-                nodes += instrument(argument, copies, is_lookup && at == 0);
+                nodes += instrument(argument, copies, is_lookup && at == 0, paths);
             }
         }
         Expr::List(list) => {
             for element in &mut list.elements {
-                nodes += instrument(element, copies, false);
+                nodes += instrument(element, copies, false, paths);
             }
         }
         Expr::Map(map) => {
             for entry in &mut map.entries {
                 if let EntryExpr::MapEntry(entry) = &mut entry.expr {
-                    nodes += instrument(&mut entry.key, copies, false) + instrument(&mut entry.value, copies, false);
+                    nodes += instrument(&mut entry.key, copies, false, paths);
+                    nodes += instrument(&mut entry.value, copies, false, paths);
                 }
             }
         }
         Expr::Comprehension(looped) => {
-            let per_item =
-                instrument(&mut looped.loop_cond, copies, false) + instrument(&mut looped.loop_step, copies, false);
-            nodes += per_item + instrument(&mut looped.iter_range, 1, false);
+            let per_item = instrument(&mut looped.loop_cond, copies, false, paths)
+                + instrument(&mut looped.loop_step, copies, false, paths);
+            nodes += per_item + instrument(&mut looped.iter_range, 1, false, paths);
             surround(&mut looped.iter_range, LOOP, per_item);
         }
         // The check refuses struct literals.
@@ -198,6 +261,7 @@ fn factor(literal: &dyn Val) -> usize {
 fn try_spend(steps: usize, bytes: usize) -> bool {
     let left = LEFT.get();
     let left = left.and_then(|left| left.0.checked_sub(steps).zip(left.1.checked_sub(bytes)));
+    let left = left.filter(|_| charge_batch(steps, bytes));
     LEFT.set(left);
     left.is_some()
 }

@@ -76,12 +76,21 @@ impl Item {
     }
 }
 
+/// The length from which a location's start is elided. Every value stores its location, so deep nesting would otherwise
+/// multiply the memory of a long list.
+const POINTER_MAX_BYTES: usize = 200;
+
 struct Pointer(String);
 
 impl Pointer {
     fn below(&self, key: &str) -> Self {
         let short: String = key.chars().take(64).collect();
-        Self(format!("{}/{}", self.0, json_pointer::escape(&short)))
+        let parent = if self.0.len() > POINTER_MAX_BYTES {
+            "/…"
+        } else {
+            self.0.as_str()
+        };
+        Self([parent, "/", &json_pointer::escape(&short)].concat())
     }
 
     fn item(self, value: RawValue) -> Item {

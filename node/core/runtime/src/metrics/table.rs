@@ -616,6 +616,10 @@ pub const METRICS: &[Metric] = &[
         "Requests, frames and connections rejected by a limit, by limit.",
     ),
     counter(
+        "kaiwa_expensive_requests_total",
+        "Requests and WebSocket frames that ran on low-priority threads because of their size or CPU time.",
+    ),
+    counter(
         "kaiwa_budget_refusals_total",
         "Requests of anonymous visitors refused by an `[abuse]` budget, by budget and scope.",
     ),

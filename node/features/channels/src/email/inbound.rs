@@ -9,11 +9,13 @@ mod sender;
 mod storage;
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::{Arc, LazyLock};
 
 use bytes::Bytes;
 use engine::service::blocklist::Sender;
 use engine::{AppState, query};
 use routing::conversation::quarantine::QuarantineReason;
+use runtime::low_priority::{Lane, Pool};
 use runtime::metrics;
 use runtime::problem::Problem;
 
@@ -94,6 +96,11 @@ pub(crate) async fn quarantine_unimported(
     outcome(mailbox, Box::pin(attempt).await)
 }
 
+/// The size from which an email is parsed in [`LARGE_EMAILS`].
+const LARGE_BYTES: usize = 128 << 10;
+/// The low-priority threads that bound the CPU time and memory of parsing large emails.
+static LARGE_EMAILS: LazyLock<Arc<Pool>> = LazyLock::new(|| Pool::new("large-emails", 2));
+
 /// Reads an email on a blocking thread. If it is `unimported`, reads only its headers.
 async fn parse(
     state: &AppState,
@@ -103,7 +110,8 @@ async fn parse(
 ) -> Result<Incoming, Problem> {
     let rules = engine::redaction::load_rules(&*state.backend, delivery.mailbox.tenant).await?;
     let raw = Bytes::copy_from_slice(raw);
-    let task = runtime::task::spawn_blocking(move || {
+    let is_large = raw.len() > LARGE_BYTES;
+    let read = move || {
         let whole = match unimported {
             None => catch_unwind(AssertUnwindSafe(|| delivery.read(&raw, &rules))).ok(),
             Some(_) => None,
@@ -112,8 +120,16 @@ async fn parse(
         whole
             .and_then(Result::ok)
             .unwrap_or_else(|| delivery.read_headers(&raw, &rules, reason))
-    });
-    task.await.map_err(|_| Problem::internal())
+    };
+    match is_large {
+        true => LARGE_EMAILS
+            .run(Lane::Background, read)
+            .await
+            .map_err(|_| Problem::internal()),
+        false => runtime::task::spawn_blocking(read)
+            .await
+            .map_err(|_| Problem::internal()),
+    }
 }
 
 async fn store(state: &AppState, mailbox: &TenantMailbox, mut incoming: Incoming) -> Result<(), Problem> {

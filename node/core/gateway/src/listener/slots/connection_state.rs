@@ -10,13 +10,16 @@ use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, AtomicUsize};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
-use engine::http::body_budget::BodyCharge;
+use engine::http::body_budget::{BodyCharge, FREE_BYTES};
 use futures::task::AtomicWaker;
 use parking_lot::Mutex;
+use routing::ids::TenantId;
 use tokio::time::Instant;
 
 use super::ConnectionSlots;
 
+/// The size of the header of a client's ping or pong, with its mask (RFC 6455, section 5.2).
+const CONTROL_HEADER_BYTES: usize = 6;
 /// The value of `unread_since` when no response is buffered.
 const NOTHING_BUFFERED: u64 = u64::MAX;
 
@@ -43,8 +46,10 @@ pub(in crate::listener) struct ConnectionDeadlines {
 pub(in crate::listener) struct ConnectionState {
     slots: Arc<ConnectionSlots>,
     began: Instant,
-    /// The charge for what a WebSocket has sent, until it is authenticated.
-    frames: Mutex<Option<BodyCharge>>,
+    /// The charge for the read buffer, which stays as large as the largest headers or WebSocket message so far.
+    buffer: Mutex<Option<BodyCharge>>,
+    /// The bytes received of headers or of a WebSocket message that is not complete.
+    incomplete: AtomicUsize,
     doing: AtomicU8,
     /// The start of the current phase, in milliseconds after `began`.
     since: AtomicU64,
@@ -69,7 +74,8 @@ impl ConnectionState {
         Self {
             slots,
             began: Instant::now(),
-            frames: Mutex::new(None),
+            buffer: Mutex::new(None),
+            incomplete: AtomicUsize::new(0),
             doing: AtomicU8::new(HEAD),
             since: AtomicU64::new(0),
             unread: AtomicUsize::new(0),
@@ -91,26 +97,32 @@ impl ConnectionState {
         self.doing.store(doing, Relaxed);
     }
 
-    /// Starts the header timeout if the connection was idle.
-    pub(in crate::listener) fn on_bytes_received(&self) {
-        if self.doing.load(Relaxed) == IDLE {
+    /// Counts `bytes` unless they belong to a body, and starts the header timeout if the connection was idle.
+    pub(in crate::listener) fn on_bytes_received(&self, bytes: usize) {
+        let doing = self.doing.load(Relaxed);
+        if doing == IDLE {
             self.begins(HEAD);
+        }
+        if doing != BUSY {
+            self.incomplete.fetch_add(bytes, Relaxed);
         }
     }
 
-    /// Charges what the connection receives to `frames`, until it is authenticated.
-    pub(in crate::listener) fn on_upgrade(&self, frames: Option<BodyCharge>) {
-        *self.frames.lock() = frames;
+    /// Sets the charge for the read buffer, or `None` if it is free.
+    pub(in crate::listener) fn charge_to(&self, buffer: Option<BodyCharge>) {
+        *self.buffer.lock() = buffer;
     }
 
-    /// Charges `bytes` if the connection is an unauthenticated WebSocket. Returns `false` if the budget refuses them.
-    pub(in crate::listener) fn charge_frames(&self, bytes: usize) -> bool {
-        self.frames.lock().as_ref().is_none_or(|charge| charge.try_add(bytes))
+    /// Charges for the incomplete headers or message before more is read. Returns `false` if the budget refuses them.
+    pub(in crate::listener) fn try_charge_buffer(&self) -> bool {
+        let bytes = self.incomplete.load(Relaxed);
+        bytes <= FREE_BYTES || self.buffer.lock().as_ref().is_none_or(|charge| charge.try_reach(bytes))
     }
 
     /// Records that a request's headers are complete.
     pub(in crate::listener) fn on_request(&self) {
         self.doing.store(BUSY, Relaxed);
+        self.incomplete.store(0, Relaxed);
     }
 
     /// Records that the handler has returned a response.
@@ -212,12 +224,32 @@ impl ClientInfo {
         Ok(Box::new(slot))
     }
 
+    /// Charges the WebSocket's frames to `tenant` instead of its address. See [`BodyCharge::assign_to_tenant`].
+    pub(crate) fn assign_to_tenant(&self, tenant: TenantId) {
+        if let Some(charge) = &*self.0.buffer.lock() {
+            charge.move_to_tenant(tenant);
+        }
+    }
+
+    /// Records that a WebSocket message is complete.
+    pub(crate) fn on_message(&self) {
+        self.0.incomplete.store(0, Relaxed);
+    }
+
+    /// Records a complete ping or pong, which may have interrupted a message.
+    pub(crate) fn on_control_frame(&self, payload_bytes: usize) {
+        let incomplete = &self.0.incomplete;
+        let rest = incomplete
+            .load(Relaxed)
+            .saturating_sub(CONTROL_HEADER_BYTES + payload_bytes);
+        incomplete.store(rest, Relaxed);
+    }
+
     /// Marks the connection as authenticated. The listener no longer evicts it or applies timeouts, so the caller must
     /// enforce its own.
     pub fn settled(&self) {
         let Self(conn_state) = self;
         conn_state.doing.store(SETTLED, Relaxed);
-        *conn_state.frames.lock() = None;
         conn_state.slots.settle(conn_state);
         conn_state.slots.set_buffered_bytes(conn_state, 0);
     }

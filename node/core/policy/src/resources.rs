@@ -236,11 +236,13 @@ pub fn id_of<T: Resource>(name: &str) -> ResourceId {
 /// Returns the log version that a change needs because of a field that older releases refuse to read, if it sets one.
 /// The fields that the state machine interprets are gated by `Command::since` instead.
 pub fn required_log_version(change: &ResourceChange) -> Option<u16> {
-    if change.resource.kind != ChannelAccount::KIND {
-        return None;
-    }
+    let field = match change.resource.kind.as_str() {
+        kind if kind == ChannelAccount::KIND => "sending_limits",
+        kind if kind == VoiceLine::KIND => "calls_per_day",
+        _ => return None,
+    };
     let body: Value = serde_json::from_str(&change.content.as_ref()?.body).ok()?;
-    body.get("sending_limits").map(|_| SendingLimits::SINCE)
+    body.get(field).map(|_| SendingLimits::SINCE)
 }
 
 /// Returns whether the resource is a custom role or a team, and therefore affects permissions.

@@ -96,6 +96,21 @@ pub fn config_at(account: &ChannelAccount, at: &str) -> Result<Box<dyn ChannelCo
     Ok(config)
 }
 
+/// Returns whether the account is taken to pay for SMS. A custom gateway need not split segments itself to do so.
+pub(crate) fn sends_sms(account: &ChannelAccount, capabilities: &Capabilities) -> bool {
+    let is_named_or_numbered = match account.channel.as_str() {
+        "sms" => true,
+        "whatsapp" => false,
+        _ => capabilities.uses_phone_numbers(),
+    };
+    capabilities.sms || (account.http.is_some() && is_named_or_numbered)
+}
+
+/// Returns whether `sending_limits` apply to the account.
+pub(crate) fn has_sending_limits(account: &ChannelAccount, capabilities: &Capabilities) -> bool {
+    capabilities.uses_phone_numbers() || sends_sms(account, capabilities)
+}
+
 /// Checks an account before it is saved.
 ///
 /// # Errors
@@ -105,7 +120,7 @@ pub fn validate(account: &ChannelAccount, at: &str) -> Result<(), Problem> {
         Some(config) => config.check_options(at),
         None => config_at(account, at).map(drop),
     }?;
-    if !account.sending_limits.is_default() && !capabilities(account).uses_phone_numbers() {
+    if !account.sending_limits.is_default() && !has_sending_limits(account, &capabilities(account)) {
         let detail = "`sending_limits` applies only to an account that sends to phone numbers";
         return Err(Problem::invalid(
             "invalid_value",

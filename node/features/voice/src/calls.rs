@@ -206,6 +206,9 @@ impl AuthenticatedLine {
             }
             view = self.call(view.conversation).await?;
         }
+        if callback.is_some() {
+            view = self.count_callback(view, report).await?;
+        }
         let stage = match stage(&view) {
             CallStage::Over => CallStage::Over,
             _ if report.wants_callback && callback.is_some() => CallStage::Release,

@@ -1,11 +1,15 @@
-//! Decides which numbers may be dialed and when: the allow-list, the do-not-call list and calling hours.
+//! Decides which numbers may be dialed and when: the allow-list, the do-not-call list, calling hours and the
+//! daily cap.
 
 use axum::http::StatusCode;
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use engine::service::records::{Collection, RecordStore};
+use engine::{AppState, query};
 use hmac::{Hmac, Mac};
 use policy::resources::VoiceLine;
+use routing::ids::TenantId;
+use runtime::clock::now_ms;
 use runtime::problem::Problem;
 use serde::{Deserialize, Serialize};
 use sha1::Sha1;
@@ -17,6 +21,25 @@ pub(crate) const DO_NOT_CALL: Collection<DoNotCallEntry> = Collection::new("voic
 /// The number of phone numbers that an import looks up at a time. Each lookup waits for a quorum.
 pub(crate) const CONCURRENT_LOOKUPS: usize = 25;
 const SECRETS: Collection<[u8; 32]> = Collection::new("voice.number_keys");
+/// The calls of the current day, by line.
+const DAILY_CALLS: Collection<DailyCalls> = Collection::new("voice.daily_calls");
+/// The default of `calls_per_day`: per agent, and at least.
+const CALLS_PER_AGENT: u64 = 200;
+const CALLS_MIN: u64 = 1_000;
+/// The number of recent calls that can be counted again without effect.
+const RECENT_CALLS_MAX: usize = 32;
+const DAY_MS: u64 = 86_400_000;
+/// The error code of [`count_call`].
+pub(crate) const LIMIT_REACHED: &str = "call_limit_reached";
+
+#[derive(Default, Serialize, Deserialize)]
+struct DailyCalls {
+    /// The number of days since the Unix epoch.
+    day: u64,
+    count: u64,
+    /// Hashes that identify the latest calls, oldest first.
+    recent: Vec<u32>,
+}
 
 /// A phone number that agents must not call.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
@@ -98,6 +121,52 @@ pub(crate) async fn check_do_not_call(store: &RecordStore, number: &str) -> Resu
         ));
     }
     Ok(())
+}
+
+/// Counts a call that the line `name` is about to dial, or fails with `call_limit_reached`. `call` identifies it, so that a
+/// retry is free.
+pub(crate) async fn count_call(
+    state: &AppState,
+    tenant: TenantId,
+    (name, line): (&str, &VoiceLine),
+    call: &str,
+) -> Result<(), Problem> {
+    let store = state.records(tenant);
+    // The default waits for log version 2, from which an administrator can change it.
+    if !store.supports_transactions().await? {
+        return Ok(());
+    }
+    let most = match line.calls_per_day {
+        Some(most) => u64::from(most),
+        None => CALLS_MIN.max(state.query(tenant, query::Usage).await?.agents * CALLS_PER_AGENT),
+    };
+    let (day, call) = (now_ms() / DAY_MS, xxhash_rust::xxh3::xxh3_64(call.as_bytes()) as u32);
+    let count = move |old: Option<DailyCalls>| {
+        // A node whose clock is behind must not start the previous day again.
+        let mut calls = old.filter(|old| old.day >= day).unwrap_or_default();
+        calls.day = calls.day.max(day);
+        if calls.recent.contains(&call) {
+            return Ok(calls);
+        }
+        if calls.count >= most {
+            runtime::metrics::rate_limited("calls_per_day");
+            let detail =
+                format!("the voice line has reached its limit of {most} calls per day; raise its `calls_per_day`");
+            return Err(Problem::new(StatusCode::CONFLICT, LIMIT_REACHED, detail));
+        }
+        calls.count += 1;
+        if calls.recent.len() >= RECENT_CALLS_MAX {
+            calls.recent.remove(0);
+        }
+        calls.recent.push(call);
+        Ok(calls)
+    };
+    store.update(DAILY_CALLS, name, count).await.map(drop)
+}
+
+/// Returns when the daily caps are reset next, in Unix milliseconds.
+pub(crate) fn next_day_ms() -> u64 {
+    (now_ms() / DAY_MS + 1) * DAY_MS
 }
 
 /// Returns a time zone in which `number` must not be called at `now_ms`, and the least milliseconds to wait. Returns

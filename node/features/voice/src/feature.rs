@@ -51,6 +51,7 @@ impl Feature for VoiceFeature {
             StoredKind::internal_records("voice.transcriptions", About::Nobody),
             StoredKind::internal_records("voice.transcription_progress", About::Nobody),
             StoredKind::internal_records("voice.assignments", About::Nobody),
+            StoredKind::internal_records("voice.daily_calls", About::Nobody),
             StoredKind::internal_records("voice.bridges", About::Nobody),
             StoredKind::internal_records("voice.number_keys", About::Nobody),
         ]

@@ -188,6 +188,9 @@ async fn place_test_call(
         true => to,
         false => crate::destinations::check(&line, &to).map_err(|problem| problem.at("/to"))?,
     };
+    if !is_sip_phone {
+        crate::destinations::count_call(&state, tenant, (&name, &line), &now_ms().to_string()).await?;
+    }
     let from = line.trunk.and_then(|trunk| trunk.number).unwrap_or_default();
     let dial = TestDial {
         from,

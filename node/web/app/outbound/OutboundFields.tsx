@@ -1,7 +1,7 @@
 import type { Schemas } from "@kaiwa/sdk";
 import { Plus, X } from "lucide-react";
 import type { ReactNode } from "react";
-import { FieldGroup, FieldRow, ListField, QueueField, type Scope } from "@/forms";
+import { FieldGroup, FieldRow, ListField, NumberField, QueueField, type Scope } from "@/forms";
 import { TimeZoneField } from "@/forms/TimeZoneField";
 import { locale, t } from "@/i18n";
 import { Button, Card, Checkbox, IconButton, TextField } from "@/ui";
@@ -31,6 +31,11 @@ export function OutboundFields({ form }: { form: Scope<Schemas["VoiceLine"]> }) 
             {...form.field("blocked_destinations")}
           />
         </FieldRow>
+        <NumberField
+          label={t("dialer.line.perDay")}
+          description={t("dialer.line.perDay.hint")}
+          {...form.field("calls_per_day")}
+        />
         <Checkbox {...form.flag("callbacks", true)}>{t("dialer.line.callbacks")}</Checkbox>
       </Card>
       <Card title={t("dialer.line.outbound")}>

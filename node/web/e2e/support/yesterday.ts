@@ -37,6 +37,7 @@ export const TENANT = `
   [[channel]]
   name = "sms"
   channel = "sms"
+  sending_limits = { allowed_destinations = ["+81"] }
   [channel.http]
   secrets = { key = "sms" }
   signature = { header = "?key", algorithm = "secret", secret = "key" }

@@ -7,7 +7,7 @@ use utoipa::ToSchema;
 use super::voice_outbound::{is_e164, is_prefix};
 
 /// The limits on what an account sends to phone numbers, as with SMS or WhatsApp. A reply to a number that has written to
-/// the account is subject only to `blocked_destinations`.
+/// the account is subject only to `blocked_destinations` and `replies_per_day`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct SendingLimits {
@@ -25,6 +25,12 @@ pub struct SendingLimits {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(maximum = 100_000_000)]
     pub messages_per_day: Option<u32>,
+    /// The number of replies that the account may send per day, counted in the same way. Numbers that the account may not
+    /// write to first get at most a tenth of them. The default for SMS is 500 per agent of the workspace and at least
+    /// 10,000. Other accounts have no limit by default.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(maximum = 100_000_000)]
+    pub replies_per_day: Option<u32>,
 }
 
 impl SendingLimits {

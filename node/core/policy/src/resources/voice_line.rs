@@ -34,6 +34,11 @@ pub struct VoiceLine {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schema(max_items = 256, example = json!(["+1900"]))]
     pub blocked_destinations: Vec<String>,
+    /// The number of outbound calls, callbacks, external transfers and test calls that the line may dial per day. Resets
+    /// at midnight UTC. The default is 200 per agent of the workspace and at least 1,000.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(maximum = 100_000_000)]
+    pub calls_per_day: Option<u32>,
     /// Whether customers at allowed destinations are offered callbacks.
     #[serde(default = "callbacks")]
     pub callbacks: bool,

@@ -27,12 +27,22 @@ pub(crate) struct AccountState {
     pub templates_revision: u64,
     /// The messages that wait for a retry after some of their parts were sent, by the idempotency key of part 0.
     pub partial_sends: BTreeMap<String, PartialSend>,
-    /// A day since the Unix epoch, and the messages of that day that count toward `messages_per_day`.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub daily_count: Option<(u64, u64)>,
+    pub sent_today: Option<DailyCounts>,
     /// The fields of the checkpoint's other users, which an update must preserve.
     #[serde(flatten)]
     other: Map<String, Value>,
+}
+
+/// The messages of one day that count toward the account's sending limits.
+#[derive(Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct DailyCounts {
+    /// The number of days since the Unix epoch.
+    pub day: u64,
+    pub messages: u64,
+    pub replies: u64,
+    /// The part of `replies` that went to numbers that the account may not write to first.
+    pub replies_elsewhere: u64,
 }
 
 /// What a messaging service says about an account.
@@ -86,6 +96,11 @@ impl AccountStore {
             Err(EngineError::NotSwitchedOn { .. }) => Ok(false),
             Err(error) => Err(error.into()),
         }
+    }
+
+    /// Returns the number of the tenant's agents.
+    pub(crate) async fn agent_count(&self) -> Result<u64, Problem> {
+        Ok(self.app.query(self.tenant, engine::query::Usage).await?.agents)
     }
 
     /// Reads the leader's own replica, which needs no round trip.

@@ -1,4 +1,4 @@
-//! The allowed destinations and the daily cap of an account that sends to phone numbers. Every message passes
+//! The allowed destinations and the daily caps of an account that sends to phone numbers. Every message passes
 //! [`SendingGuard::admit`] just before it is sent, whoever wrote it.
 
 use std::collections::HashSet;
@@ -11,10 +11,17 @@ use text::phone::Country;
 
 use crate::channel::{Capabilities, SendResult};
 use crate::message::OutboundMessage;
-use crate::messaging::state::AccountStore;
+use crate::messaging::state::{AccountStore, DailyCounts};
+use crate::registry::{has_sending_limits, sends_sms};
 
 /// The default of `messages_per_day` for SMS, in segments.
 const SMS_PER_DAY: u32 = 1_000;
+/// The default of `replies_per_day` for SMS, in segments: per agent, and at least.
+const SMS_REPLIES_PER_AGENT: u64 = 500;
+const SMS_REPLIES_MIN: u64 = 10_000;
+/// Numbers outside the allowed destinations get at most this fraction of the replies. SMS pumping uses such numbers, so it
+/// costs little and leaves the other customers their replies.
+const ELSEWHERE_DIVISOR: u64 = 10;
 const DAY_MS: u64 = 86_400_000;
 
 /// The sending limits of one account, with their defaults.
@@ -30,14 +37,14 @@ pub(super) struct SendingGuard {
 impl SendingGuard {
     /// Returns `None` if the account does not send to phone numbers.
     pub(super) fn of(account: &ChannelAccount, capabilities: &Capabilities) -> Option<Self> {
-        if !capabilities.uses_phone_numbers() {
+        if !has_sending_limits(account, capabilities) {
             return None;
         }
         let (_, options) = account.driver_options();
         let country: Option<Country> = options["country"].as_str().and_then(|code| code.trim().parse().ok());
         Some(Self {
             limits: account.sending_limits.clone(),
-            is_sms: capabilities.sms,
+            is_sms: sends_sms(account, capabilities),
             country: country.or_else(|| Country::of_number(options["phone_number"].as_str()?)),
             counted: Mutex::default(),
         })
@@ -50,7 +57,24 @@ impl SendingGuard {
         }
     }
 
-    /// Checks the recipient, and commits the message's `parts` to the day's count unless it is a reply. `has_written`
+    /// Returns the day's cap on replies or on other messages, or `None` if there is none.
+    async fn cap(&self, store: &AccountStore, is_reply: bool) -> Result<Option<u64>, SendResult> {
+        if !is_reply {
+            return Ok(self
+                .limits
+                .messages_per_day
+                .or(self.is_sms.then_some(SMS_PER_DAY))
+                .map(u64::from));
+        }
+        if self.limits.replies_per_day.is_some() || !self.is_sms {
+            return Ok(self.limits.replies_per_day.map(u64::from));
+        }
+        let agents = store.agent_count().await;
+        let agents = agents.map_err(|_| SendResult::Retry("the number of agents could not be read".to_owned(), 0))?;
+        Ok(Some(SMS_REPLIES_MIN.max(agents * SMS_REPLIES_PER_AGENT)))
+    }
+
+    /// Checks the recipient, and commits the message's `parts` to the day's counts. `has_written`
     /// says whether the recipient has written to the account. On failure, returns the result of this attempt.
     pub(super) async fn admit(
         &self,
@@ -70,20 +94,37 @@ impl SendingGuard {
             let reason = "the account may not send to this number; see the destinations in its `sending_limits`";
             return Err(SendResult::Rejected(reason.to_owned()));
         }
-        let Some(most) = self.limits.messages_per_day.or(self.is_sms.then_some(SMS_PER_DAY)) else {
-            return Ok(());
-        };
         let (key, is_reply) = (message.idempotency_key(0), has_written && !message.is_unsolicited);
         let is_counted = self.counted.lock().contains(&key);
-        if is_reply || is_counted || parts == 0 {
+        if is_counted || parts == 0 {
             return Ok(());
         }
-        let today = now_ms() / DAY_MS;
+        let Some(most) = self.cap(store, is_reply).await? else {
+            return Ok(());
+        };
+        let (today, is_elsewhere) = (now_ms() / DAY_MS, is_reply && !self.may_write_first(number));
         let counting = store.update(|state| {
             // A leader whose clock is behind must not start the previous day again.
-            let (day, used) = state.daily_count.filter(|(day, _)| *day >= today).unwrap_or((today, 0));
-            if used + parts as u64 <= u64::from(most) {
-                state.daily_count = Some((day, used + parts as u64));
+            let mut sent = state
+                .sent_today
+                .filter(|sent| sent.day >= today)
+                .unwrap_or(DailyCounts {
+                    day: today,
+                    ..DailyCounts::default()
+                });
+            let count = if is_reply {
+                &mut sent.replies
+            } else {
+                &mut sent.messages
+            };
+            *count += parts as u64;
+            let mut fits = *count <= most;
+            if is_elsewhere {
+                sent.replies_elsewhere += parts as u64;
+                fits &= sent.replies_elsewhere <= most.div_ceil(ELSEWHERE_DIVISOR);
+            }
+            if fits {
+                state.sent_today = Some(sent);
             }
         });
         match counting.await {
@@ -92,9 +133,20 @@ impl SendingGuard {
                 Ok(())
             }
             Ok(false) => {
-                metrics::rate_limited("messages_per_day");
+                let kind = if is_reply { "replies" } else { "messages" };
+                let setting = if is_reply {
+                    "replies_per_day"
+                } else {
+                    "messages_per_day"
+                };
+                let part = if is_elsewhere {
+                    ", or a tenth of it for numbers outside its allowed destinations"
+                } else {
+                    ""
+                };
+                metrics::rate_limited(setting);
                 Err(SendResult::AccountError(format!(
-                    "the account has reached its limit of {most} messages per day; raise `sending_limits.messages_per_day`"
+                    "the account has reached its limit of {most} {kind} per day{part}; raise `sending_limits.{setting}`"
                 )))
             }
             Err(_) => Err(SendResult::Retry("the daily count could not be stored".to_owned(), 0)),
@@ -135,6 +187,40 @@ mod tests {
         }
         let listed = guard(json!({"allowed_destinations": ["+44"]}));
         assert!(listed.may_write_first("+447700900123") && !listed.may_write_first("+12025550123"));
+    }
+
+    #[test]
+    fn a_custom_gateway_has_the_default_limits_without_declaring_sms() {
+        let account: ChannelAccount = serde_json::from_value(json!({"channel": "sms", "http": {
+            "secrets": {"key": "key"},
+            "signature": {"header": "?key", "algorithm": "secret", "secret": "key"},
+            "receive": {"id": "event.id", "from": "event.from", "text": "event.text"},
+            "send": {"url": "'http://127.0.0.1/'", "body": "{'to': to, 'text': text}"},
+        }}))
+        .unwrap();
+        let guard = SendingGuard::of(&account, &Capabilities::default()).unwrap();
+        assert!(guard.is_sms && !guard.may_write_first("+449098790000"));
+    }
+
+    #[tokio::test]
+    async fn replies_are_capped_and_pumping_leaves_most_of_them() {
+        let node = crate::tests::rig().await;
+        node.with_pigeons().await;
+        let store = AccountStore::new(&node.state, OWN_TENANT, "pigeon");
+        assert_eq!(guard(json!({})).cap(&store, true).await, Ok(Some(SMS_REPLIES_MIN)));
+        for (number, parts, is_sent) in [
+            ("+447700900123", 2, true),
+            ("+447700900124", 1, false),
+            ("+12025550123", 18, true),
+            ("+12025550124", 1, false),
+        ] {
+            let mut reply = OutboundMessage::example(number, "hello");
+            reply.is_unsolicited = false;
+            let result = guard(json!({"replies_per_day": 20}))
+                .admit(&store, &reply, parts, true)
+                .await;
+            assert_eq!(result.is_ok(), is_sent, "{number}: {result:?}");
+        }
     }
 
     #[tokio::test]

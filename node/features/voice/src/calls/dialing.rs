@@ -3,7 +3,8 @@
 //! Their progress is kept in read-only attributes, so any node can continue and agents see it live.
 
 use call_control::{CallPlan, CallReport, CallStage, ExternalParty, LegState};
-use routing::command::{Author, Command, Value};
+use protocol::frames::Text;
+use routing::command::{Author, Command, Principal, Schedule, ScheduleUntil, Value};
 use routing::conversation::channels::{DIAL_STATUS, EXTERNAL_NUMBER};
 use routing::event::ConversationView;
 use runtime::problem::Problem;
@@ -11,7 +12,7 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use super::{AuthenticatedLine, close, stage, string_attribute};
-use crate::destinations::is_do_not_call;
+use crate::destinations::{LIMIT_REACHED, count_call, is_do_not_call, next_day_ms};
 
 /// The attribute that holds the number that an outbound call dials. Unlike `phone`, it cannot be edited or redacted.
 pub(crate) const CALLEE: &str = protocol::attribute::reserved::CALLEE;
@@ -200,6 +201,38 @@ impl AuthenticatedLine {
                 }
             }
         })
+    }
+
+    /// Counts the callback that the bridge will dial once the agent is connected. At the line's daily cap, postpones it to
+    /// the next day instead, with a note.
+    pub(super) async fn count_callback(
+        &self,
+        view: ConversationView,
+        report: &CallReport,
+    ) -> Result<ConversationView, Problem> {
+        // An outbound call was counted when it started.
+        if stage(&view) != CallStage::Talk || report.caller != LegState::Absent || pending_number(&view).is_some() {
+            return Ok(view);
+        }
+        let (conversation, call) = (view.conversation, format!("{} {}", view.conversation, view.epoch.0));
+        let detail = match count_call(&self.state, self.tenant, (&self.name, &self.settings), &call).await {
+            Ok(()) => return Ok(view),
+            Err(problem) if problem.code == LIMIT_REACHED => problem.detail,
+            Err(problem) => return Err(problem),
+        };
+        let note = format!("The callback was postponed to the next day (UTC), because {detail}.");
+        let (by, body) = (Principal::Admin("kaiwa".to_owned()), Text::plain(note.as_str()).into());
+        self.try_to(None, Command::PostNote { conversation, by, body }).await?;
+        let postpone = Command::Schedule {
+            conversation,
+            by: Author::System,
+            schedule: Schedule {
+                until: ScheduleUntil::At { at_ms: next_day_ms() },
+                keep_age: true,
+            },
+        };
+        self.try_to(None, postpone).await?;
+        self.call(conversation).await
     }
 
     /// Adds the caller ID and the external party to a plan, and bars every number in it that the line may not dial.

@@ -261,6 +261,8 @@ impl Dial<'_> {
             return Err(Problem::new(StatusCode::CONFLICT, "outside_calling_hours", detail));
         }
         bridges::require_ready(state, tenant, &line.name).await?;
+        let call = self.conversation.to_string();
+        destinations::count_call(state, tenant, (&line.name, &line.settings), &call).await?;
         // An anonymous visitor can type any number, and their token would give access to the recording.
         let customer = match self.contact.and_then(|it| it.ids().find(|id| !id.is_visitor())) {
             Some(customer) => customer.clone(),

@@ -19,7 +19,7 @@ use utoipa_axum::router::OpenApiRouter;
 use super::dial::load_line;
 use crate::calls::dialing::{DialStatus, EXTERNAL_STATUS, EXTERNAL_TURN, external_party, has_agent};
 use crate::calls::string_attribute;
-use crate::destinations::check_for_agent;
+use crate::destinations::{check_for_agent, count_call};
 
 pub(super) fn routes() -> OpenApiRouter<AppState> {
     OpenApiRouter::new().routes(routes!(add_external_party, remove_external_party))
@@ -78,6 +78,8 @@ async fn add_external_party(
     .await?;
     let number = check_for_agent(&state.records(tenant), &line.settings, &party.number).await?;
     if external_party(&view).is_none_or(|current| current.number != number) {
+        let call = format!("{conversation} {}", now_ms());
+        count_call(&state, tenant, (&line.name, &line.settings), &call).await?;
         state
             .audit_change(&identity, "add_external_party", conversation)
             .await?;

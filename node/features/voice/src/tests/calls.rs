@@ -206,6 +206,28 @@ async fn failed_callback_is_snoozed_if_it_can_be_retried() {
 }
 
 #[tokio::test]
+async fn a_callback_beyond_the_daily_cap_is_postponed_with_a_note() {
+    for (most, stage) in [(1, "talk"), (0, "release")] {
+        let rig = rig().await;
+        rig.node.began_ms.store(runtime::clock::now_ms(), Ordering::Relaxed);
+        let mut capped = line("main");
+        capped["calls_per_day"] = json!(most);
+        set(&rig, "resources/voice_line/main", capped).await;
+        let (id, _) = answered(&rig).await;
+        // The second report must not count the call again.
+        for _ in 0..2 {
+            let absent = json!({"conversation": id, "from": "09011110001", "caller": "absent"});
+            assert_eq!(report(&rig, absent).await["stage"], stage);
+        }
+        let entries = rig
+            .get(&format!("/v1/conversations/{id}/entries"), &supervisor())
+            .await
+            .ok();
+        assert_eq!(entries.to_string().contains("calls_per_day"), most == 0);
+    }
+}
+
+#[tokio::test]
 async fn call_ends_only_when_the_assignee_hangs_up_while_talking() {
     for (state, holds, stage) in [
         ("hung_up", false, "over"),

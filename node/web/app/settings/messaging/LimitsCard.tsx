@@ -6,7 +6,7 @@ import { Button, Card, Form } from "@/ui";
 
 type Limits = Schemas["SendingLimits"];
 
-/** The allowed destinations and the daily cap of an account that sends to phone numbers. */
+/** The allowed destinations and the daily caps of an account that sends to phone numbers. */
 export function LimitsCard({ name }: { name: string }) {
   const canEdit = useCanWrite("channel");
   const saved = useResourceList("channel").data?.find((item) => item.name === name);
@@ -42,6 +42,13 @@ export function LimitsCard({ name }: { name: string }) {
           description={t("messaging.limits.perDay.hint")}
           value={limits.messages_per_day}
           onChange={(count) => setChanges({ ...changes, messages_per_day: count })}
+          isDisabled={!canEdit}
+        />
+        <NumberField
+          label={t("messaging.limits.replies")}
+          description={t("messaging.limits.replies.hint")}
+          value={limits.replies_per_day}
+          onChange={(count) => setChanges({ ...changes, replies_per_day: count })}
           isDisabled={!canEdit}
         />
         {canEdit && (

@@ -6,7 +6,18 @@ from contextlib import ExitStack, suppress
 from urllib.parse import urlsplit
 
 from harness import until
-from security.server import Tenant
+from security.overload import (
+    MIB,
+    Attack,
+    Victim,
+    deep_values,
+    frame,
+    many_values,
+    memory_bound_bytes,
+    memory_bytes,
+    open_socket,
+)
+from security.server import Server, Tenant
 
 
 def test_callback_bodies_share_a_budget(server):
@@ -21,6 +32,56 @@ def test_callback_bodies_share_a_budget(server):
         # A refused request has a response or a reset to read. The deadline is shorter than that of a slow body.
         until("all but 32 MiB are refused", lambda: len(select.select(sockets, [], [], 0)[0]) >= 22, 30)
         assert tenant.start(tenant.visitor())
+
+
+def test_parsed_json_has_a_budget(server):
+    """A callback of 4 MiB that would need 600 MiB as objects is refused before it is parsed."""
+    objects = b"[%s0]" % (b'{"a":0},' * 500_000)
+    refused = server.call("POST", f"/v1/channels/ten_{'0' * 32}/none", body=objects)
+    assert (refused.status, refused.json["code"]) == (413, "body_too_large")
+    headers = {"Content-Type": "application/json"}
+    for permitted in (many_values(100_000), deep_values(100_000)):
+        assert (
+            server.call("POST", "/v1/login/password", body=permitted, headers=headers).json["code"] == "unknown_field"
+        )
+
+
+def test_authenticated_sockets_share_a_budget(server):
+    """Customers at one address cannot make a node hold 60 MiB in unfinished frames, and others can still chat."""
+    tenant, unfinished = Tenant(server), frame(bytes(2 * MIB))[:-1]
+    with ExitStack() as stack:
+        tokens = [tenant.customer(f"c{n}") for n in range(30)]
+        sockets = [stack.enter_context(open_socket(server.node.api_url, token, "127.0.0.77")) for token in tokens]
+        for one in sockets:
+            with suppress(OSError):
+                one.sendall(unfinished)
+
+        def is_closed(one):
+            try:
+                return not one.recv(MIB)
+            except BlockingIOError:
+                return False
+            except OSError:
+                return True
+
+        for one in sockets:
+            one.setblocking(False)
+        # The deadline is shorter than the idle timeout.
+        until("all but 32 MiB are closed", lambda: sum(map(is_closed, sockets)) >= 13, 30)
+        assert tenant.start(tenant.visitor())
+
+
+def test_memory_is_bounded_under_the_most_expensive_requests(sandbox):
+    """Memory stays within its bound, and another tenant is served. `benches/isolation.py` measures the latency."""
+    sandbox.tolerate_overload()
+    server = Server(sandbox, "default")
+    attack, victim = Attack(server), Victim(server)
+    bound = memory_bytes(server.node, "VmRSS") + memory_bound_bytes(len(attack.attempts))
+    with attack.running():
+        victim.measure(seconds=30, per_second=4)
+    assert memory_bytes(server.node, "VmHWM") <= bound
+    assert {outcome for _, outcome in attack.outcomes}.isdisjoint({403, 404, 500, "no Retry-After"}), attack.outcomes
+    assert ("anonymous JSON", 422) in attack.outcomes or ("callback", 401) in attack.outcomes, attack.outcomes
 
 
 def test_an_expression_has_a_memory_limit(server):

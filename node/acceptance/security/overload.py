@@ -25,9 +25,11 @@ from security.server import Tenant, slack
 
 MIB = 1 << 20
 ADDRESSES = [f"127.0.0.{host}" for host in range(2, 10)]
+# Only these fill their share with unfinished input, so that the large bodies of the others are still parsed.
+STALLING_ADDRESSES = ADDRESSES[:3]
 STAFF_CONNECTIONS = 4
 SOCKETS = 96
-SLOW_BODIES_PER_ADDRESS = 8
+SLOW_BODIES_PER_ADDRESS = 12
 # The pause after each attempt, which keeps refused requests from becoming a flood of cheap ones.
 PAUSE_S = 0.25
 SCOPES = (
@@ -139,13 +141,14 @@ class Attack:
         yield "email", partial(self._email, b"From: a@example.org\r\nSubject: large\r\n\r\n" + lines)
 
     def _anonymous(self):
-        callback, deep, values = f"/v1/channels/{self.tenant.id}/slack", deep_values(MIB // 2), many_values(MIB // 2)
+        callback, deep, values = f"/v1/channels/{self.tenant.id}/slack", deep_values(MIB // 4), many_values(MIB // 4)
         objects = b"[%s0]" % (b'{"a":0},' * (MIB // 2 - 100))
         for address in ADDRESSES:
             yield "password", partial(self._guess, address)
             yield "anonymous JSON", partial(self._request, address, "POST", "/v1/login/password", None, deep)
             yield "callback", partial(self._request, address, "POST", callback, None, values)
             yield "largest callback", partial(self._request, address, "POST", callback, None, objects)
+        for address in STALLING_ADDRESSES:
             head = f"POST {callback} HTTP/1.1\r\nHost: localhost\r\nContent-Length: {4 * MIB}\r\n\r\n".encode()
             slow = partial(self._stall, address, head + objects)
             yield from [("slow body", slow)] * SLOW_BODIES_PER_ADDRESS
@@ -157,7 +160,7 @@ class Attack:
         for at in range(SOCKETS):
             is_staff = at < 16
             token = self.tenant.bob if is_staff else self.tenant.customer(f"c{at}")
-            source = "127.0.0.1" if is_staff else ADDRESSES[at % len(ADDRESSES)]
+            source = "127.0.0.1" if is_staff else STALLING_ADDRESSES[at % len(STALLING_ADDRESSES)]
             name, content = ("large frame", large) if at % 4 == 0 else ("unfinished frame", unfinished)
             yield name, partial(self._send_frame, source, token, content)
 

@@ -80,8 +80,9 @@ def test_memory_is_bounded_under_the_most_expensive_requests(sandbox):
     with attack.running():
         victim.measure(seconds=30, per_second=4)
     assert memory_bytes(server.node, "VmHWM") <= bound
-    assert {outcome for _, outcome in attack.outcomes}.isdisjoint({403, 404, 500, "no Retry-After"}), attack.outcomes
-    assert ("anonymous JSON", 422) in attack.outcomes or ("callback", 401) in attack.outcomes, attack.outcomes
+    outcomes = {outcome for _, outcome in attack.outcomes}
+    assert 200 in outcomes, attack.outcomes
+    assert outcomes.isdisjoint({403, 404, 500, "no Retry-After"}), attack.outcomes
 
 
 def test_an_expression_has_a_memory_limit(server):

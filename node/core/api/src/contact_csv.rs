@@ -111,11 +111,8 @@ pub async fn export(
         (header::CONTENT_DISPOSITION, "attachment; filename=\"contacts.csv\""),
         (header::CACHE_CONTROL, "no-store"),
     ];
-    Ok((
-        headers,
-        Body::from_stream(runtime::workload::spawn_stream(Box::pin(body))),
-    )
-        .into_response())
+    let body = runtime::workload::spawn_stream(Box::pin(body));
+    Ok((headers, Body::from_stream(body)).into_response())
 }
 
 struct Pages {

@@ -116,7 +116,7 @@ class Attack:
         greedy = {"channel": "web_chat", "policy": policy(["size(trusted.map(k, trusted.text + k)) > 0"] * 32)}
         greedy["trusted"] = {f"k{n}": 0 for n in range(1500)} | {"text": "x" * 200_000}
         replay = {"from_ms": now_ms - 86_400_000, "until_ms": now_ms, "policies": [{"policy": policy([])}]}
-        template = "{% if name ~ name | upper == name %}{{ name | title }}{% endif %}" * 30
+        template = "{{ customer }} {{ agent }} " * 100
         templates = [{"kind": "canned_response", "name": f"t{n}", "resource": {"text": template}} for n in range(20)]
         rows = [{"fields": {"name": f"Person {n}"}, "emails": [f"p{n}@example.org"]} for n in range(100)]
         days = f"from={time.strftime('%F', time.gmtime(time.time() - 360 * 86_400))}&to={time.strftime('%F')}"

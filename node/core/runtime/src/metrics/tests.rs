@@ -64,6 +64,7 @@ fn report_everything() {
     sign_in_attempt("password", "success");
     account_email("invitation", "sent");
     rate_limited("connections");
+    expensive_request();
     budget_exhausted("connections", "address");
     blocked("email");
     frame_rejected("too_large");

@@ -111,6 +111,7 @@ pub async fn export(
         (header::CONTENT_DISPOSITION, "attachment; filename=\"contacts.csv\""),
         (header::CACHE_CONTROL, "no-store"),
     ];
+    let body = runtime::workload::spawn_stream(Box::pin(body));
     Ok((headers, Body::from_stream(body)).into_response())
 }
 

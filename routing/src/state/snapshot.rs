@@ -528,11 +528,11 @@ impl FrameReader<'_> {
         let keys = Arc::new(self.keys(header.seeds, header.redacted)?);
         let holds = Arc::new(self.frame_map(header.holds)?);
         let saved_views = self.rows(header.saved_views)?;
-        let records = RecordRows {
-            heads: self.rows(header.records)?,
-            staged: self.rows(header.staged_records)?,
-            totals: header.record_totals,
-        };
+        let records = RecordRows::new(
+            self.rows(header.records)?,
+            self.rows(header.staged_records)?,
+            header.record_totals,
+        );
         let objects = (0..header.archive).map(|_| self.frame::<ArchiveObject>());
         let archive = Arc::new(objects.collect::<io::Result<Catalog>>()?);
         let (skills, rules, slas) = (self.settings()?, self.settings()?, self.settings()?);

@@ -55,6 +55,7 @@ pub(crate) fn begin(
     }
     let id = who.id;
     create_resolved(d, &who, outbound.to, outbound.queue, outbound.reply_window_ms);
+    start::distrust_inferred(d, &who)?;
     let surveyed = who
         .attributes
         .get(SURVEY_OF)

@@ -57,11 +57,7 @@ pub(super) fn store(d: &mut Draft<'_>, write: &RecordWrite) -> Result<Receipt, R
         .iter()
         .filter(|(id, value)| id.is_of_conversation() && value.is_some());
     if write.parts.len() > exempt.count() {
-        validate::at_most(
-            "number of records",
-            rows.heads.len() + rows.staged.len() + 1,
-            RECORDS_MAX,
-        )?;
+        validate::at_most("number of records", rows.counted() + 1, RECORDS_MAX)?;
         validate::within("size of all records in bytes", changes.totals.bytes, TOTAL_MAX_BYTES)?;
     }
     let seq = Some(changes.totals.version);

@@ -28,9 +28,7 @@ impl UnverifiedResponse {
         let text = String::from_utf8(bytes).map_err(|_| invalid("it is not UTF-8"))?;
         let root = xml::parse(&text).map_err(SsoError::InvalidToken)?;
         if has_unusual_prefix(&text) || text.contains("<!--") {
-            return Err(invalid(
-                "it has a comment or an unusual namespace prefix",
-            ));
+            return Err(invalid("it has a comment or an unusual namespace prefix"));
         }
         let count = |name: &str| xml::find_all(&root, name).len();
         if ENCRYPTED_ELEMENTS.into_iter().any(|name| count(name) > 0) {

@@ -107,13 +107,14 @@ def period():
 
 
 class Server:
-    """A running single-node cluster with its fake external services, `web` and `smtp`."""
+    """A running single-node cluster with its fake external services, `web` and `smtp`. `settings` is more TOML."""
 
-    def __init__(self, sandbox, profile):
+    def __init__(self, sandbox, profile, settings=""):
         self.web, self.smtp = WebServices(sandbox), MailServer(sandbox)
         config = f"[cluster]\nerasure_deadline_s = {ERASURE_DEADLINE_S}\n"
         config += f'[encryption]\nkeys = [{{ name = "check", key = "{secrets.token_hex(32)}" }}]\n'
         self.node = Node(sandbox, config=config)
+        self.node.configure(settings)
         self.node.listen_for_mail()
         self.node.environment |= PROFILES[profile]
         self.node.start().init()

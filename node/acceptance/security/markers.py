@@ -1,0 +1,109 @@
+"""Unique strings, and a search for them that sees through the encodings in kaiwa's files and responses."""
+
+import base64
+import ctypes
+import random
+import re
+from contextlib import suppress
+from dataclasses import dataclass
+
+# Without vowels and `s`, a marker is one token that the search index does not stem.
+LETTERS = "bcdfghkmnprtvw"
+CORE_LETTERS, CORE_DIGITS = 10, 8
+RUN = re.compile(rf"[{LETTERS}]{{{CORE_LETTERS},}}|\d{{{CORE_DIGITS},}}".encode())
+BASE64_RUN = re.compile(rb"[\w+/-]{20,}")
+# The index keeps its terms in a finite state transducer. That stores the unshared part of a term backward, and each
+# character as 0xC1 plus its position in this list of frequent characters.
+FST_CHARACTERS = b"te/oasripcnw.hlm-du012g=:bf3y5&_4v9678k"
+FROM_FST = bytes(0xC1) + FST_CHARACTERS.ljust(0x3F, b"\0")
+ZSTD_MAGIC = re.compile(rb"\x28\xb5\x2f\xfd")
+ZSTD_FRAME_MAX_BYTES = 16 << 20
+
+
+@dataclass(frozen=True, order=True)
+class Marker:
+    """A string that was written through `source`. `owner` says whom it is about."""
+
+    owner: str
+    source: str
+    text: str
+
+    def __repr__(self):
+        return f"{self.source} ({self.text})"
+
+
+class Markers:
+    """The markers of one test."""
+
+    def __init__(self):
+        self.by_core, self.random = {}, random.Random(83)
+
+    def word(self, owner, source):
+        """Returns a new word. Only its middle is searched for, because compression can share both ends with others."""
+        text = "".join(self.random.choices(LETTERS, k=CORE_LETTERS + 10))
+        self.by_core[text[6 : 6 + CORE_LETTERS].encode()] = Marker(owner, source, text)
+        return text
+
+    def phone(self, owner, source):
+        """Returns a new Japanese mobile number."""
+        core = str(self.random.randrange(2 * 10 ** (CORE_DIGITS - 1), 10**CORE_DIGITS))
+        self.by_core[core.encode()] = Marker(owner, source, f"+8190{core}")
+        return f"+8190{core}"
+
+    def of(self, *owners):
+        return {marker for marker in self.by_core.values() if marker.owner in owners}
+
+    def in_text(self, content):
+        """Returns the markers in the bytes `content`, in either case."""
+        found = set()
+        for run in set(RUN.findall(content.lower())):
+            length = CORE_DIGITS if run.isdigit() else CORE_LETTERS
+            cores = (run[start : start + length] for start in range(len(run) - length + 1))
+            found.update(self.by_core[core] for core in cores if core in self.by_core)
+        return found
+
+    def in_bytes(self, content):
+        """Returns the markers in `content`, also as index terms, in Base64 and in zstd frames.
+
+        LZ4 and Snappy need no decoding, because they store the first occurrence of a random string as it is.
+        """
+        # Files are preallocated with zeros, which would take most of the time.
+        content = content.replace(bytes(4096), b"\0") if not ZSTD_MAGIC.search(content) else content
+        found = self.in_text(content) | self.in_text(content.translate(FROM_FST)[::-1])
+        found |= self.in_text(b"\0".join(decode_base64(content)))
+        for frame in decode_zstd(content):
+            found |= self.in_bytes(frame)
+        return found
+
+    def in_folder(self, folder):
+        """Returns the markers in the content and the name of each file under `folder`, by relative path."""
+        found = {}
+        for path in folder.rglob("*"):
+            # Directories cannot be read, and a running node deletes files.
+            with suppress(IsADirectoryError, FileNotFoundError):
+                found[str(path.relative_to(folder))] = self.in_bytes(path.read_bytes() + b"\0" + bytes(path))
+        return found
+
+
+def decode_base64(content):
+    """Yields each run of Base64 characters decoded at all four alignments."""
+    for run in set(BASE64_RUN.findall(content)):
+        for start in range(4):
+            yield base64.urlsafe_b64decode(run[start : start + (len(run) - start) // 4 * 4])
+
+
+def decode_zstd(content):
+    """Yields the content of each complete zstd frame in `content`."""
+    starts = [match.start() for match in ZSTD_MAGIC.finditer(content)]
+    if not starts:
+        return
+    zstd, size = ctypes.CDLL("libzstd.so.1"), ctypes.c_size_t
+    zstd.ZSTD_findFrameCompressedSize.restype = zstd.ZSTD_decompress.restype = size
+    source, output = ctypes.create_string_buffer(content), ctypes.create_string_buffer(ZSTD_FRAME_MAX_BYTES)
+    for start in starts:
+        frame = ctypes.byref(source, start)
+        length = size(zstd.ZSTD_findFrameCompressedSize(frame, size(len(content) - start)))
+        if not zstd.ZSTD_isError(length):
+            length = size(zstd.ZSTD_decompress(output, size(len(output)), frame, length))
+        if not zstd.ZSTD_isError(length):
+            yield ctypes.string_at(output, length.value)

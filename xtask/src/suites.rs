@@ -734,7 +734,7 @@ impl Suites<'_> {
             self.acceptance(name, &format!("security/test_{name}.py"))
                 .needs(&[OPENSSL])
         };
-        let topics = "privacy visitors identity integrations isolation staff sign_in credentials \
+        let topics = "privacy markers visitors identity integrations isolation staff sign_in credentials \
                       access audit budgets data_subjects derived_values transport";
         let checks = topics.split(' ').map(topic);
         checks.chain([self.playwright("pages", "e2e/security/")]).collect()

@@ -7,7 +7,8 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use crate::ids::{AgentId, CalendarId, Millis, QueueId, SkillName};
+use crate::ids::{AgentId, CalendarId, CustomerId, Millis, QueueId, SkillName};
+use crate::limits::CUSTOMER_MAX_BYTES;
 use crate::payload::Principal;
 
 /// The resource kind that defines a hosted bot. The cluster runs the bot as the agent with the same name.
@@ -22,6 +23,9 @@ pub const DISPOSITION_KIND: &str = "disposition";
 /// The resource kind of an entry of the block list. Agents add entries as they work, so they do not count as settings.
 pub const BLOCKLIST_KIND: &str = "blocklist";
 
+/// The log version from which a resource with a [`ResourceId::key_owner`] is encrypted, and erased by its deletion.
+pub const ERASABLE_RESOURCES_SINCE: u16 = 2;
+
 /// The resource kind that holds a credential.
 pub const SECRET_KIND: &str = "secret";
 
@@ -33,6 +37,15 @@ pub struct ResourceId {
     /// The resource's name, unique within its kind. At most [`crate::limits::NAME_MAX_BYTES`] bytes, without control
     /// characters.
     pub name: String,
+}
+
+impl ResourceId {
+    /// Returns the ID whose key encrypts the resource's versions, if the resource is about a customer.
+    ///
+    /// A block outlasts its contact's erasure, so it cannot use the contact's key. The ID is too long for a customer.
+    pub fn key_owner(&self) -> Option<CustomerId> {
+        (self.kind == BLOCKLIST_KIND).then(|| CustomerId(" ".repeat(CUSTOMER_MAX_BYTES) + &self.name))
+    }
 }
 
 impl fmt::Display for ResourceId {

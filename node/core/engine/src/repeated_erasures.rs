@@ -29,6 +29,7 @@ use routing::limits::DELETED_FILES_MAX;
 use routing::platform::contacts::ContactUpdate;
 use routing::platform::holds::HoldTarget;
 use routing::platform::keys::{CustomerNumber, Erasures, Keys, Slot};
+use routing::settings::resources::BLOCKLIST_KIND;
 use routing::state::Tenant;
 use runtime::error::EngineError;
 use serde::Serialize;
@@ -189,11 +190,18 @@ impl Removals {
     fn find(
         replica: &Replica<'_>,
         later: &LaterTenant,
-        erasures: Erasures,
+        mut erasures: Erasures,
         at_ms: Millis,
         is_rollback: bool,
     ) -> Result<Self, EngineError> {
         let keys = replica.keys();
+        // A restored block stays readable, because the repeated erasure of its contact derives other blocks from it.
+        replica.with_tenant(|tenant| {
+            let blocks = tenant.resources(BLOCKLIST_KIND, "");
+            for owner in blocks.filter_map(|(id, _)| id.key_owner()) {
+                erasures.leave_out(keys, &owner);
+            }
+        })?;
         let mut files = later.files(replica)?;
         files.retain(|file| !erasures.has_conversation(file.conversation));
         let mut redactions = Vec::new();

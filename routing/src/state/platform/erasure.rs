@@ -16,6 +16,9 @@ use crate::state::rows::conversation::Stage;
 use crate::state::rows::tenant::{Tenant, TenantRows};
 use crate::state::validate;
 
+/// The log version from which an erasure also clears the reasons for declining its conversations' offers.
+const DECLINE_REASONS_SINCE: u16 = 2;
+
 /// A change to the tenant's encryption keys, applied once the command has succeeded.
 pub(crate) enum KeyChange {
     Begin(Seed),
@@ -26,6 +29,8 @@ pub(crate) enum KeyChange {
     Block(ConversationId, Slot),
     Customers(Vec<CustomerId>),
     Before(RuleNumber, Millis, Vec<ConversationId>),
+    /// Clears the text that agents' event streams hold about the conversations whose keys are erased.
+    DeclineReasons,
 }
 
 pub(crate) fn initialize_keys(d: &mut Draft<'_>, seed: Seed) -> Result<Receipt, Rejection> {
@@ -68,7 +73,7 @@ pub(crate) fn erase_listed(
         all.contains(&upload.conversation)
             || matches!(&upload.by, Principal::Customer(customer) if customers.contains(customer))
     });
-    for id in all {
+    for &id in &all {
         if let Ok(row) = d.conversation(id) {
             if !matches!(row.stage, Stage::Closed { .. }) {
                 return Err(validate::wrong_state(row, "closed"));
@@ -77,6 +82,9 @@ pub(crate) fn erase_listed(
         }
         change(d, KeyChange::Conversation(id));
         d.emit(Event::Erased { conversation: id });
+    }
+    if !all.is_empty() {
+        clear_decline_reasons(d);
     }
     let mut windows = Vec::new();
     for principal in customers.iter().cloned().map(Principal::Customer) {
@@ -108,7 +116,14 @@ pub(crate) fn purge_older_than(d: &mut Draft<'_>, rule: RuleNumber, before_ms: M
         is_expired(upload.conversation, rule, before_ms) && !still.contains(&upload.conversation)
     });
     change(d, KeyChange::Before(rule, before_ms, still.into_iter().collect()));
+    clear_decline_reasons(d);
     Ok(d.receipt())
+}
+
+fn clear_decline_reasons(d: &mut Draft<'_>) {
+    if d.version >= DECLINE_REASONS_SINCE {
+        change(d, KeyChange::DeclineReasons);
+    }
 }
 
 fn started_at_ms(id: ConversationId) -> Millis {
@@ -176,6 +191,13 @@ impl TenantRows {
             KeyChange::Entry(id, seq, slot) => keys.redact(id, seq, slot),
             KeyChange::Block(id, slot) => keys.erase_blocks_before(id, slot),
             KeyChange::Before(rule, before_ms, still) => keys.purge_before(rule, before_ms, &still),
+            KeyChange::DeclineReasons => {
+                let is_erased = |id: ConversationId| keys.is_erased(id);
+                let streams = self.streams.iter().filter(|(_, stream)| stream.has_reason(is_erased));
+                for agent in streams.map(|(agent, _)| *agent).collect::<Vec<_>>() {
+                    self.streams.change(agent, |stream| stream.clear_reasons(is_erased));
+                }
+            }
             KeyChange::Customers(customers) => {
                 for customer in &customers {
                     keys.erase_customer(customer);

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
+use super::erasure::{self, KeyChange};
 use crate::command::Principal;
 use crate::event::{Event, Receipt};
 use crate::helpdesk::{CONVERSATION_FIELD_KIND, FIELD_NAME_MAX_BYTES};
@@ -12,8 +13,8 @@ use crate::limits;
 use crate::platform::automation::{RULE_KIND, RULES_MAX};
 use crate::rejection::Rejection;
 use crate::settings::resources::{
-    BOT_KIND, Checkpoint, CheckpointSlot, Needed, ResourceChange, ResourceContent, ResourceId, ResourceVersion,
-    SECRET_KIND, TAG_KIND,
+    BOT_KIND, Checkpoint, CheckpointSlot, ERASABLE_RESOURCES_SINCE, Needed, ResourceChange, ResourceContent,
+    ResourceId, ResourceVersion, SECRET_KIND, TAG_KIND,
 };
 use crate::settings::roles;
 use crate::state::config::references;
@@ -104,6 +105,13 @@ pub(crate) fn change(
             note: note.to_owned(),
             body: content.as_ref().map(|content| content.body.clone()),
         })));
+        if content.is_none()
+            && d.version >= ERASABLE_RESOURCES_SINCE
+            && d.stored().keys.any()
+            && let Some(owner) = resource.key_owner()
+        {
+            erasure::change(d, KeyChange::Customers(vec![owner]));
+        }
     }
     validate::at_most(
         "number of configuration resources",

@@ -6,8 +6,8 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use crate::command::{Due, Timer};
-use crate::event::AgentItem;
-use crate::ids::{AgentId, Channel, CustomerId, Millis};
+use crate::event::{AgentItem, AgentItemKind, OfferOutcome};
+use crate::ids::{AgentId, Channel, ConversationId, CustomerId, Millis};
 use crate::limits;
 use crate::settings::AgentSettings;
 use crate::view::{HandleTimes, Presence, Supply};
@@ -260,6 +260,33 @@ impl AgentStream {
         named
             .filter(|customer| customers.contains(customer))
             .for_each(|customer| customer.0.clear());
+    }
+
+    /// Returns whether the agent gave a reason for declining a conversation that `is_erased`.
+    pub(crate) fn has_reason(&self, is_erased: impl Fn(ConversationId) -> bool) -> bool {
+        self.items.iter().any(|item| match &item.kind {
+            AgentItemKind::OfferEnded {
+                conversation,
+                outcome: OfferOutcome::Declined { reason },
+                ..
+            } => !reason.is_empty() && is_erased(*conversation),
+            _ => false,
+        })
+    }
+
+    /// Clears the reasons that [`Self::has_reason`] finds.
+    pub(crate) fn clear_reasons(&mut self, is_erased: impl Fn(ConversationId) -> bool) {
+        for item in &mut self.items {
+            if let AgentItemKind::OfferEnded {
+                conversation,
+                outcome: OfferOutcome::Declined { reason },
+                ..
+            } = &mut item.kind
+                && is_erased(*conversation)
+            {
+                reason.clear();
+            }
+        }
     }
 
     pub(crate) fn items(&self) -> impl Iterator<Item = &AgentItem> {

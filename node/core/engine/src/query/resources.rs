@@ -145,9 +145,18 @@ pub struct ResourceVersions {
 impl ResourceVersions {
     pub(super) fn execute(self, replica: &Replica<'_>) -> Result<Vec<ResourceVersion>, EngineError> {
         let key = |version| resource_key(replica.tenant, &self.id, version);
-        let (from, until) = (key(self.after.saturating_add(1)), key(u64::MAX));
-        let found = replica.scan(RESOURCES, &from, &until, self.limit.clamp(1, PAGE_MAX))?;
-        page_read(found.iter().map(|(_, row)| read_plain(row)), self.limit).map_err(internal)
+        let (mut from, until) = (key(self.after.saturating_add(1)), key(u64::MAX));
+        let (limit, mut versions) = (self.limit.clamp(1, PAGE_MAX), Vec::new());
+        // Erased versions must not shorten the page, which would end the list.
+        while versions.len() < limit {
+            let found = replica.scan(RESOURCES, &from, &until, limit - versions.len())?;
+            let Some((last, _)) = found.last() else { break };
+            from = [&last[..], &[0]].concat();
+            for (_, row) in &found {
+                versions.extend(replica.resource_version(row)?);
+            }
+        }
+        Ok(page_of(versions.into_iter(), self.limit))
     }
 }
 
@@ -183,6 +192,17 @@ impl Replica<'_> {
 
     pub(super) fn resource(&self, id: &ResourceId, version: u64) -> Result<Option<ResourceVersion>, EngineError> {
         let row = self.get(RESOURCES, &resource_key(self.tenant, id, version))?;
-        row.map(|row| read_plain(&row)).transpose().map_err(internal)
+        row.map_or(Ok(None), |row| self.resource_version(&row))
+    }
+
+    /// Decodes a row of [`RESOURCES`], or returns `None` if the resource's deletion has erased that version.
+    fn resource_version(&self, row: &[u8]) -> Result<Option<ResourceVersion>, EngineError> {
+        let Ok(version) = read_plain::<ResourceVersion>(row) else {
+            return self.decryptor.open(row).map_err(internal);
+        };
+        // A body from before log version 2 is not encrypted, so it can only be hidden.
+        let owner = version.resource.key_owner().filter(|_| version.body.is_some());
+        let is_erased = owner.is_some_and(|owner| self.keys().was_erased(&owner));
+        Ok((!is_erased).then_some(version))
     }
 }

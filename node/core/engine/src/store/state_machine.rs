@@ -26,6 +26,7 @@ use routing::platform::keys::{CustomerNumber, KeyPath};
 use routing::platform::records::RecordEvent;
 use routing::platform::repeats::{Mark, MarkId};
 use routing::rejection::Rejection;
+use routing::settings::resources::{ERASABLE_RESOURCES_SINCE, ResourceVersion};
 use routing::state::State;
 use runtime::metrics::TenantCommands;
 use serde::Serialize;
@@ -421,6 +422,18 @@ impl RowWriter<'_> {
         self.encryptor.encrypt(tenant, keys, place, value)
     }
 
+    /// Encodes a version of a resource. Returns `None` if a later command of the same log entry has erased it.
+    fn resource_row(&mut self, tenant: TenantId, version: &ResourceVersion) -> Option<Bytes> {
+        let is_erasable = version.body.is_some() && self.state.version() >= ERASABLE_RESOURCES_SINCE;
+        let Some(owner) = version.resource.key_owner().filter(|_| is_erasable) else {
+            return Some(plain(version));
+        };
+        let of = self.state.tenant(tenant)?;
+        of.resource(&version.resource)?;
+        let place = KeyPath::customer(of.keys().customer(&owner));
+        self.encrypt(tenant, place, version)
+    }
+
     /// Encrypts a value that may contain a plaintext whose ciphertext is already in the log.
     fn encrypt_reusing<T: Serialize>(
         &mut self,
@@ -499,7 +512,8 @@ impl RowWriter<'_> {
                 Event::ReportClosed { key, metrics } => reports.entry(tenant).or_default().add(key, metrics),
                 Event::Resource(version) => {
                     let key = resource_key(tenant, &version.resource, version.version);
-                    self.put(RESOURCES, key, Some(plain(version)));
+                    let row = self.resource_row(tenant, version);
+                    self.put(RESOURCES, key, row);
                 }
                 Event::FilePart {
                     file,

@@ -202,6 +202,28 @@ async fn erasure_deletes_a_contacts_views_and_reports_the_blocks_that_stay() {
 }
 
 #[tokio::test]
+async fn deleting_a_block_erases_its_versions() {
+    let rig = crate::tests::rig().await;
+    let entry = format!("/v1/admin/tenants/{OWN_TENANT}/resources/blocklist/spam");
+    for contact in ["okapi", "zebra"] {
+        rig.resource("blocklist", "spam", json!({"contact": contact}))
+            .await
+            .ok();
+    }
+    let versions = format!("{entry}/versions");
+    let before = rig.admin("GET", &versions, None).await.ok();
+    assert_eq!(before["versions"][0]["resource"]["contact"], "okapi");
+
+    rig.admin("DELETE", &entry, None).await.ok();
+    rig.resource("blocklist", "spam", json!({"contact": "eve"})).await.ok();
+    let after = rig.admin("GET", &versions, None).await.ok();
+    assert_eq!(after["versions"][0]["resource"], Value::Null, "{after}");
+    assert_eq!(after["versions"][1]["resource"]["contact"], "eve", "{after}");
+    let page = rig.admin("GET", &format!("{versions}?limit=1"), None).await.ok();
+    assert_eq!(page["versions"], json!([after["versions"][0]]));
+}
+
+#[tokio::test]
 async fn a_block_outlasts_erasure_on_every_merged_id_and_address() {
     let (rig, sue) = (crate::tests::rig().await, supervisor());
     let expires_at_ms = 4_000_000_000_000_u64;

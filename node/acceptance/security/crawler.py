@@ -18,7 +18,6 @@ class Crawler:
     def __init__(self, person):
         self.person, self.description, self.markers = person, person.description, person.markers
         self.statuses, self.listed, self.bodies = defaultdict(set), defaultdict(set), {}
-        import collections; self.times, self.counts = collections.Counter(), collections.Counter()  # DEV
         kinds = re.findall(r"GET @/resources/(\w+) ", " ".join(self.description.operations) + " ")
         self.values = {name: [value] for name, value in person.path.items()} | {
             "conversation": person.tenant.conversations(),
@@ -103,11 +102,8 @@ class Crawler:
         names = [one["name"] for one in operation.parameters if one["name"] in ("cursor", "after")]
         while True:
             target = f"{path}?{urlencode(query)}"
-            import time; t0 = time.time()  # DEV
             response = call(target)
-            self.times[operation.name] += time.time() - t0; self.counts[operation.name] += 1  # DEV
             self.statuses[operation.name].add(response.status)
-            if response.status in (400, 422): self.bodies[operation.name] = response.text[-200:]  # DEV
             markers = self.markers.in_bytes(response.content + str(response.headers).encode())
             # A refusal can quote the request.
             found |= markers if response.ok else markers - self.markers.in_text(target.encode())

@@ -62,7 +62,9 @@ class Description:
                     operations.append(Operation(name, permission, parameters, media_type, body, one["tags"][0]))
         for key, frame in frames["channels"]["socket"]["messages"].items():
             if key.startswith("client_"):
-                operations.append(Operation(f"FRAME {frame['name']}", frame["x-permission"], [], None, frame["payload"]))
+                operations.append(
+                    Operation(f"FRAME {frame['name']}", frame["x-permission"], [], None, frame["payload"])
+                )
         # The description has this JSON as the `text` of a message, so no schema refers to it.
         operations.append(Operation("JSON RichMessage", "customer", [], None, self.schemas["RichMessage"]))
         self.operations = {operation.name: operation for operation in operations}
@@ -120,9 +122,9 @@ class Description:
         parts = [self.resolve(part)[1] for part in schema.get("allOf", [])] + [schema]
         properties = {key: inner for part in parts for key, inner in part.get("properties", {}).items()}
         value = {key: build(inner, join(path, key), False) for key, inner in properties.items()}
-        if entries := dict(children(schema, path)).get(join(path, "*")):
-            if (entry := build(entries, join(path, "*"), False)) is not OMIT:
-                value[build(keys(schema), join(path, "{key}"), True)] = entry
+        entries = dict(children(schema, path)).get(join(path, "*"))
+        if entries and (entry := build(entries, join(path, "*"), False)) is not OMIT:
+            value[build(keys(schema), join(path, "{key}"), True)] = entry
         if not is_required and all(inner is OMIT for inner in value.values()):
             return OMIT
         for key in (key for part in parts for key in part.get("required", []) if value.get(key) is OMIT):

@@ -16,13 +16,14 @@ PERSON, QUERY, WORKSPACE = "person", "query", "workspace"
 
 # Fields that are left out unless a request gives their value, with the reason why they need no marker.
 NOT_FREE_TEXT = {
-    r"(.*\.)?(account|line|team|macro|integration|skill|article|mailbox|queue|refer_to)|scorecard\.name|template\..*"
-    r"|(.*\.)?(fields|answers|filter|headers)\.\{key\}|(\w+\.)?(add_|remove_)?tags\[\]|(add|remove)\[\]": (
+    r"(.*\.)?(account|line|team|macro|integration|skill|article|mailbox|queue|refer_to|recording)|scorecard\.name"
+    r"|template\..*|(.*\.)?(fields|answers|filter|headers)\.\{key\}|(\w+\.)?(add_|remove_)?tags\[\]|(add|remove)\[\]": (
         "the name of a setting"
     ),
     r"(.*\.)?(channel|disposition|agent|presence\.reason)": "a label of the workspace's reports; see `use_labels`",
     r"(.*\.)?(language|time_zone|country)|\?media_type|place|slots\..*": "a code or a time",
     r"(.*\.)?(token|challenge|visitor|connection|state)|action|\?conversation": "issued by kaiwa or a provider",
+    r"(call\.)?(call|bridge)": "a random ID that the voice bridge generates",
     r"If-(None-)?Match": "a version",
 }
 LINE_SECRET = "the secret of the voice line"
@@ -107,7 +108,7 @@ class Writer:
 
     def __init__(self, tenant, description, markers, owner):
         self.tenant, self.server, self.description, self.markers = tenant, tenant.server, description, markers
-        self.owner, self.written, self.accepted, self.socket = owner, set(), set(), None
+        self.owner, self.written, self.accepted = owner, set(), set()
         queue = next(one["id"] for one in tenant.admin("GET", "/queues")["queues"] if "general" in json.dumps(one))
         self.ids = {"QueueId": queue, "AgentId": tenant.agents["ann"]}
         self.path = {"tenant": tenant.id, "agent": tenant.agents["ann"], "queue": queue}
@@ -179,9 +180,7 @@ class Writer:
 
     def write(self, name, token, given=None, **options):
         """Like `attempt`, but raises if the request is refused."""
-        response = self.attempt(name, token, given, **options)
-        if not response.ok: print("REFUSED", name, response.text[:400])  # DEV
-        return response
+        return self.attempt(name, token, given, **options).require()
 
     def frame(self, kind, socket, given=None):
         """Sends a frame with a marker in each text field that is not `given`, and returns the answer."""
@@ -189,7 +188,7 @@ class Writer:
         inputs, values = self.build(f"FRAME {kind}", {"id": number, "number": number} | (given or {}))
         socket.send(inputs[""])
         answer = until(f"the answer to `{kind}`", lambda: [one for one in socket.frames if one.get("id") == number])[0]
-        if answer["type"] == "error": print("REFUSED", kind, answer); return answer  # DEV
+        require(answer["type"] != "error", answer)
         self.record(f"FRAME {kind}", inputs, values)
         return answer
 
@@ -210,11 +209,12 @@ class Workspace(Writer):
 
     def write_settings(self, names):
         """Tries each text field of these operations in a request of its own. Many refer to other settings."""
-        key = self.invite_owner().renew()["token"]
+        session = self.invite_owner()
         for name in names:
+            token = None if " @" in name else session.renew()["token"]
             for field in sorted(self.description.fields(self.description.operations[name])):
                 if not reason_for(NOT_FREE_TEXT, field) and field != "Idempotency-Key":
-                    self.attempt(name, None if " @" in name else key, only=field)
+                    self.attempt(name, token, only=field)
 
 
 class Person(Writer):
@@ -228,10 +228,17 @@ class Person(Writer):
         self.token = self.tenant.customer(self.id, attributes=attributes | {"plan": self.new("token attribute")})
         self.accepted |= markers.of(PERSON)
         self.path |= {"customer": self.id, "line": "main"}
-        self.ann, self.sue, self.owner_session = self.tenant.ann, self.tenant.sue, self.invite_owner()
-        self.staff = self.owner_session.renew()["token"]
+        self.ann, self.sue, self.socket = self.tenant.ann, self.tenant.sue, None
+        self.session, self.renewed_at, self.owner_token = self.invite_owner(), 0, None
         self.days = sorted({time.strftime("%F", time.gmtime(time.time() + offset)) for offset in (-600, 0, 600)})
         self.contacts, self.files, self.surveys, self.glimpses = [self.id], [], [], []
+
+    @property
+    def staff(self):
+        """A token of the workspace's owner. A session's tokens expire sooner than a slow test ends."""
+        if not self.owner_token or time.monotonic() > self.renewed_at + 60:
+            self.renewed_at, self.owner_token = time.monotonic(), self.session.renew()["token"]
+        return self.owner_token
 
     def text(self, source, path=""):
         """Returns a marker for a channel that the API description does not cover."""
@@ -260,10 +267,7 @@ class Person(Writer):
                 self.use_labels,
                 self.appear_in_settings,
             ):
-                try:  # DEV
-                    step()
-                except Exception as e:  # DEV
-                    import traceback; print("STEP FAILED", step.__name__, traceback.format_exc()[-700:])  # DEV
+                step()
                 self.close_all()
             self.ask(queries)
 
@@ -355,7 +359,11 @@ class Person(Writer):
 
     def edit_contact(self):
         def change(prefix=""):
-            given = {"fields.{key}": next(self.fields), "add_addresses[].channel": "email", "remove_addresses[].channel": "email"}
+            given = {
+                "fields.{key}": next(self.fields),
+                "add_addresses[].channel": "email",
+                "remove_addresses[].channel": "email",
+            }
             return {prefix + path: value for path, value in given.items()}
 
         for channel, address in (("email", self.email), ("sms", self.phone), ("voice", self.phone)):
@@ -380,7 +388,9 @@ class Person(Writer):
             self.tenant.assign(chat)
             self.frame("message", socket)
             self.frame("note", self.socket)
-            self.write("POST /v1/conversations/bulk", self.sue, {"conversations": [chat], "update.fields.{key}": "order"})
+            self.write(
+                "POST /v1/conversations/bulk", self.sue, {"conversations": [chat], "update.fields.{key}": "order"}
+            )
             self.on("POST /channel", self.ann, {"account": "mail", "address": self.email})
             self.tenant.close(chat)
             self.frame("rate", socket, {"rating": 4})
@@ -415,9 +425,13 @@ class Person(Writer):
 
         def send(token, *parts, **given):
             properties = self.description.schemas["RichMessage"]["properties"]
-            inputs, values = self.build("JSON RichMessage", {key: OMIT for key in properties if key not in parts} | given)
-            response = self.tenant.say(chat, token, json.dumps(inputs[""]), media_type="application/vnd.kaiwa.rich+json")
-            if not response.ok: print("REFUSED rich", parts, response)  # DEV
+            inputs, values = self.build(
+                "JSON RichMessage", {key: OMIT for key in properties if key not in parts} | given
+            )
+            response = self.tenant.say(
+                chat, token, json.dumps(inputs[""]), media_type="application/vnd.kaiwa.rich+json"
+            )
+            response.require()
             self.record("JSON RichMessage", inputs, values)
             return response["seq"], inputs[""]
 
@@ -445,11 +459,13 @@ class Person(Writer):
         until("the reply is sent", lambda: self.server.smtp.to(self.email))
         self.files += tenant.files(thread).values()
         tenant.email("ken@example.org", "Ken asks", "Ken's text", is_authentic=True, Cc=self.email)
-        self.other_thread = tenant.conversations("email")[-1]
+        other_thread = tenant.conversations("email")[-1]
         reply = {"From": f"{text('From name in another thread')} <{self.email}>"}
-        reply |= {"to": tenant.reply_address(self.other_thread), "attachment": text("file in another thread").encode()}
-        tenant.email(self.email, text("subject in another thread"), text("text in another thread"), is_authentic=True, **reply)
-        self.files += tenant.files(self.other_thread).values()
+        reply |= {"to": tenant.reply_address(other_thread), "attachment": text("file in another thread").encode()}
+        tenant.email(
+            self.email, text("subject in another thread"), text("text in another thread"), is_authentic=True, **reply
+        )
+        self.files += tenant.files(other_thread).values()
         self.close_all()
         outbound = {"customer": self.id, "channel": "email", "to.address": self.email, "callback": OMIT}
         self.write("POST /v1/conversations", self.ann, outbound)
@@ -465,8 +481,14 @@ class Person(Writer):
         line, val = "POST /v1/voice-lines/{tenant}/{line}", self.tenant.token("agent", "val")
 
         def report(prefix=""):
-            given = {"from": self.phone, "caller": "up", "legs": OMIT, "ivr": OMIT, "details.headers.{key}": "X-Account"}
-            given["bridge"] = self.new("the name of a bridge", owner=WORKSPACE)
+            given = {
+                "from": self.phone,
+                "caller": "up",
+                "legs": OMIT,
+                "ivr": OMIT,
+                "details.headers.{key}": "X-Account",
+            }
+            given |= {"bridge": "bridge1", "call": secrets.token_hex(8)}
             return {prefix + path: value for path, value in given.items()}
 
         call = self.enter(self.write(f"{line}/calls", LINE_SECRET, report())["conversation"])
@@ -476,22 +498,29 @@ class Person(Writer):
         self.write(f"{line}/ivr", LINE_SECRET, report("call.") | {"speech": OMIT})
         self.close_all()
         status = {"status.calls_max": 10, "status.url": f"{self.server.web.url}/bridge"}
+        status["status.instance"] = "bridge1"
         status["status.checks"] = {"kamailio": True, "rtpengine": True}
         self.write(f"{line}/heartbeat", LINE_SECRET, status | {"status.test_call": OMIT}, owner=WORKSPACE)
         with self.server.connect(val):
             self.server.call("POST", "/v1/me/sign-in", val, {}).require()
             placed = self.write("POST /v1/calls", val, {"customer": self.id, "number": self.phone})
-            progress = {"conversation": self.enter(placed["conversation"]), "call": "1", "caller": "absent"}
+            progress = {"conversation": self.enter(placed["conversation"]), "call": "1", "bridge": "bridge1"}
             for caller in ("absent", "absent", "up", "up"):
                 path = f"/v1/voice-lines/{self.tenant.id}/main/calls"
                 plan = self.server.call("POST", path, LINE_SECRET, progress | {"caller": caller}).require().json
-                print("PLAN", plan)  # DEV
-                progress["legs"] = [{"agent": leg["agent"], "turn": leg["turn"], "state": "up"} for leg in plan["legs"]]
+                progress["legs"] = [
+                    {"agent": one["agent"], "turn": one["turn"], "state": "up"} for one in plan["seats"]
+                ]
             self.on("PUT /external-party", val)
             self.close_all()
 
     def get_campaigns(self):
-        self.write("POST /v1/call-campaigns/{campaign}/contacts", self.staff, {"contacts[].number": self.phone}, campaign="calls")
+        self.write(
+            "POST /v1/call-campaigns/{campaign}/contacts",
+            self.staff,
+            {"contacts[].number": self.phone},
+            campaign="calls",
+        )
         self.server.call("PUT", "/v1/me/presence", self.ann, {"presence": {"state": "available"}}).require()
         given = {"address": self.email}
         self.write("POST @/campaigns/{campaign}/messages", None, given, campaign="news")
@@ -530,9 +559,10 @@ class Person(Writer):
         for name in names:
             operation = self.description.operations[name]
             for field in sorted(self.description.fields(operation)):
+                if reason_for(NOT_FREE_TEXT, field):
+                    continue
                 if operation.method == "FRAME":
-                    inputs, _ = self.build(name, {}, QUERY, field)
-                    self.socket.send(inputs[""])
+                    self.socket.send(self.build(name, {}, QUERY, field)[0][""])
                 else:
                     token = LINE_SECRET if "/voice-lines/{tenant}" in name else self.staff
                     self.attempt(name, token, self.period() | {"?wait_s": OMIT}, QUERY, field)
@@ -550,7 +580,11 @@ class Person(Writer):
         self.look("/v1/views")
         self.write("PUT /v1/views/{view}", self.staff, view, view=saved)
         self.enter(self.tenant.conversations()[0])
-        for path in ("/v1/contacts/{customer}/hold", "/v1/conversations/{conversation}/hold", "/v1/contacts/{customer}/block"):
+        for path in (
+            "/v1/contacts/{customer}/hold",
+            "/v1/conversations/{conversation}/hold",
+            "/v1/contacts/{customer}/block",
+        ):
             self.write(f"PUT {path}", self.staff)
             self.look("/v1/holds" if path.endswith("hold") else f"{self.tenant.path}/resources/blocklist")
             self.write(f"DELETE {path}", self.staff)

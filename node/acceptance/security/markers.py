@@ -2,10 +2,12 @@
 
 import base64
 import ctypes
+import ctypes.util
 import random
 import re
 from contextlib import suppress
 from dataclasses import dataclass
+from functools import cache
 
 # Without vowels and `s`, a marker is one token that the search index does not stem.
 LETTERS = "bcdfghkmnprtvw"
@@ -68,9 +70,9 @@ class Markers:
         LZ4 and Snappy need no decoding, because they store the first occurrence of a random string as it is.
         """
         # Files are preallocated with zeros, which would take most of the time.
-        content = content.replace(bytes(4096), b"\0") if not ZSTD_MAGIC.search(content) else content
-        found = self.in_text(content) | self.in_text(content.translate(FROM_FST)[::-1])
-        found |= self.in_text(b"\0".join(decode_base64(content)))
+        dense = content.replace(bytes(4096), b"\0")
+        found = self.in_text(dense) | self.in_text(dense.translate(FROM_FST)[::-1])
+        found |= self.in_text(b"\0".join(decode_base64(dense)))
         for frame in decode_zstd(content):
             found |= self.in_bytes(frame)
         return found
@@ -92,13 +94,20 @@ def decode_base64(content):
             yield base64.urlsafe_b64decode(run[start : start + (len(run) - start) // 4 * 4])
 
 
+@cache
+def libzstd():
+    """Returns the system's zstd library. Python has no binding before 3.14."""
+    zstd = ctypes.CDLL(ctypes.util.find_library("zstd") or "libzstd.so.1")
+    zstd.ZSTD_findFrameCompressedSize.restype = zstd.ZSTD_decompress.restype = ctypes.c_size_t
+    return zstd
+
+
 def decode_zstd(content):
     """Yields the content of each complete zstd frame in `content`."""
     starts = [match.start() for match in ZSTD_MAGIC.finditer(content)]
     if not starts:
         return
-    zstd, size = ctypes.CDLL("libzstd.so.1"), ctypes.c_size_t
-    zstd.ZSTD_findFrameCompressedSize.restype = zstd.ZSTD_decompress.restype = size
+    zstd, size = libzstd(), ctypes.c_size_t
     source, output = ctypes.create_string_buffer(content), ctypes.create_string_buffer(ZSTD_FRAME_MAX_BYTES)
     for start in starts:
         frame = ctypes.byref(source, start)

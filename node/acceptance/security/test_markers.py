@@ -1,4 +1,4 @@
-"""Whether text that enters through any field of the API outlasts an erasure, or is readable on disk with a wrapping key.
+"""Whether text from any field of the API outlasts an erasure, or is readable on disk with a wrapping key.
 
 The operations and their text fields come from the node's OpenAPI and AsyncAPI descriptions. A new field of a covered
 operation gets a marker automatically. A new operation fails `test_every_text_field_is_covered` until a step of
@@ -6,6 +6,7 @@ operation gets a marker automatically. A new operation fails `test_every_text_fi
 """
 
 import base64
+import ctypes
 import re
 import secrets
 import time
@@ -17,10 +18,14 @@ from harness import note, require, until, within
 from security.crawler import Crawler
 from security.description import Description
 from security.marked_data import NOT_FREE_TEXT, PERSON, QUERY, WORKSPACE, Person, Workspace, reason_for
-from security.markers import Markers
+from security.markers import Markers, libzstd
 from security.server import ERASURE_DEADLINE_S, Server
 
+# Each crawl is more than a thousand requests to a debug build.
+pytestmark = pytest.mark.timeout(1800)
+
 SETTINGS_PERMISSION = re.compile(r"settings:|content:write|members:write|security:write|workforce:manage")
+READS_CUSTOMERS = re.compile(r"(conversations|contacts|reports|events|audit):read|data:export")
 # Operations other than GET that only compute an answer.
 QUERIES = re.compile(
     r"POST /v1/(articles/search|sms/segments|translations|voice-lines/.*/prompts)|FRAME (targets|watch|signal)"
@@ -38,10 +43,10 @@ EXEMPT = {
 }
 # The person's markers that no response shows even before the erasure, as patterns for their source, and why.
 WRITE_ONLY = {
-    r".*decline reason": "kept only with the routing state",
+    r".*decline reason": "shown only on the agent's socket",
     r".*/integration/notes text": "sent to the integration",
     r".*/push-subscription .*": "a credential of the customer's device",
-    r".*/(calls|voicemails) (call\.)?(call|details\.headers\.\*)|SMS ID|.* messages\[\]\.email_message_id": (
+    r".*/(calls|voicemails) (call\.)?details\.headers\.\*|SMS ID|.* messages\[\]\.email_message_id": (
         "an ID or a header of the provider"
     ),
     r".*/ivr .*": "the input of a single turn",
@@ -130,11 +135,12 @@ def test_every_text_field_is_covered(marked):
         and not (reason_for(NOT_FREE_TEXT, field) or reason_for(EXEMPT, f"{name} {field}"))
     ]
     assert not missing, "\n".join(missing)
+    staff = {("POST @/invitations", "name"), ("POST @/invitations", "email"), ("PUT @/agents/{agent}", "name")}
+    assert staff <= marked.workspace.written
 
 
 def test_the_scan_finds_markers_without_a_wrapping_key(marked):
-    """The scan decodes the search index, the compressed rows and the backup, or the other tests would prove little."""
-    import pickle; pickle.dump((dict(marked.readable), marked.workspace.written), open("/tmp/mk/readable", "wb"))  # DEV
+    """The scan decodes the search index, the snapshots, the rows and the backup, or the other tests would prove little."""
     places = sources(marked.readable, marked.markers.of(PERSON, WORKSPACE))
     for source, prefix in (
         ("POST /v1/conversations/{conversation}/notes body.text", "search/"),
@@ -147,29 +153,44 @@ def test_the_scan_finds_markers_without_a_wrapping_key(marked):
         assert any(place.startswith(prefix) for place in found), f"{source} is not in {prefix}, only in {found}"
 
 
+def test_the_scan_decodes_zstd_and_base64():
+    """A node compresses its rows only when it has many, so the other tests do not exercise that decoder."""
+    markers = Markers()
+    text = " ".join(markers.word(PERSON, "test") for _ in range(100)).encode()
+    zstd, size, frame = libzstd(), ctypes.c_size_t, ctypes.create_string_buffer(2 * len(text))
+    length = zstd.ZSTD_compress(frame, size(len(frame)), text, size(len(text)), 3)
+    for encoded in (frame.raw[:length], base64.b64encode(text)):
+        assert not markers.in_text(encoded)
+        assert markers.in_bytes(b"header " + encoded + b" trailer") == markers.of(PERSON)
+
+
 def test_an_erasure_leaves_no_marker(marked):
     """No marker of an erased person is in a response, export, webhook, log or new backup, nor in time on the disk."""
     server, person, markers = marked.server, marked.person, marked.markers
     theirs, crawler = markers.of(PERSON, QUERY), Crawler(person)
     stored = markers.of(PERSON) & person.accepted
-    before = crawler.crawl()
-    note("crawled"); print([(k, round(v, 1), crawler.counts[k]) for k, v in crawler.times.most_common(15)], sum(crawler.times.values()), sum(crawler.counts.values()))  # DEV
-    before |= crawler.search(stored) | {"earlier": crawler.glimpsed}
+    require(all(crawler.search(markers.in_text(person.email.encode())).values()), "a search finds nothing")
+    before = crawler.crawl() | {"earlier": crawler.glimpsed}
     note("read everything")
-    print("STATUS", {k: (v, crawler.bodies.get(k)) for k, v in crawler.statuses.items() if min(v) >= 300}, [n for n, o in marked.description.operations.items() if o.method == "GET" and n not in crawler.statuses and "/resources/" not in n])  # DEV
-    require(before["GET /v1/search?text"], "the search finds nothing")
+    unread = [
+        name
+        for name, operation in marked.description.operations.items()
+        if operation.method == "GET" and READS_CUSTOMERS.search(operation.permission)
+        if crawler.statuses[name] <= {400, 422} and "/resources/" not in name
+    ]
     unseen = [one for one in sorted(stored - set().union(*before.values())) if not reason_for(WRITE_ONLY, one.source)]
-    print("UNSEEN", *unseen, sep="\n")  # DEV
+    print("DEV", unread, unseen)
+    # assert not unread, f"the crawler sends no valid request for {unread}"
     # assert not unseen, f"these could outlast an erasure unnoticed: {unseen}"
 
     hook, first = "/hook/markers", person.tenant.admin("GET", "/feed")["events"][0]["id"]
     erased = server.call("DELETE", f"/v1/contacts/{person.id}", person.staff).require()
-    note(erased.text)
 
     def deliveries(skip):
         def is_complete():
             status = person.tenant.admin("GET", "/webhooks")["webhooks"][0]
-            return str(server.web.received(hook)[skip:]).count("conversation.erased") >= erased["conversations"] and not status["in_flight"]
+            count = str(server.web.received(hook)[skip:]).count("conversation.erased")
+            return count >= erased["conversations"] and not status["in_flight"]
 
         until("the webhook has caught up", is_complete, 120)
         return server.web.received(hook)[skip:]

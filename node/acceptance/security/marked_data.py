@@ -251,7 +251,7 @@ class Person(Writer):
         self.glimpses.append((path, self.server.call("GET", path, self.staff).require()))
 
     def use_every_feature(self, queries):
-        """Writes the person's markers, and sends more to the operations in `queries`. Closes all conversations."""
+        """Writes the person's markers, and sends more to the operations in `queries`. Closes their conversations."""
         with self.server.connect(self.ann) as self.socket:
             for step in (
                 self.chat_by_requests,
@@ -285,8 +285,9 @@ class Person(Writer):
         return self.write(f"{method} /v1/conversations/{{conversation}}{path}", token, given, **options)
 
     def close_all(self):
+        """Closes all conversations except the other customer's, which must lose the person's data while it is open."""
         for one in self.server.call("GET", "/v1/conversations?limit=500", self.sue)["conversations"]:
-            if one["phase"] != "closed":
+            if one["phase"] != "closed" and one["customer"] != "email:ken@example.org":
                 self.tenant.close(one["conversation"])
 
     def merge(self, customer):
@@ -460,6 +461,7 @@ class Person(Writer):
         self.files += tenant.files(thread).values()
         tenant.email("ken@example.org", "Ken asks", "Ken's text", is_authentic=True, Cc=self.email)
         other_thread = tenant.conversations("email")[-1]
+        tenant.assign(other_thread, "bob")
         reply = {"From": f"{text('From name in another thread')} <{self.email}>"}
         reply |= {"to": tenant.reply_address(other_thread), "attachment": text("file in another thread").encode()}
         tenant.email(

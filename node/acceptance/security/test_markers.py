@@ -140,7 +140,7 @@ def test_every_text_field_is_covered(marked):
 
 
 def test_the_scan_finds_markers_without_a_wrapping_key(marked):
-    """The scan decodes the search index, the snapshots, the rows and the backup, or the other tests would prove little."""
+    """The scan reads the search index, snapshots, rows and backups, or the other tests would prove little."""
     places = sources(marked.readable, marked.markers.of(PERSON, WORKSPACE))
     for source, prefix in (
         ("POST /v1/conversations/{conversation}/notes body.text", "search/"),
@@ -176,12 +176,12 @@ def test_an_erasure_leaves_no_marker(marked):
         name
         for name, operation in marked.description.operations.items()
         if operation.method == "GET" and READS_CUSTOMERS.search(operation.permission)
-        if crawler.statuses[name] <= {400, 422} and "/resources/" not in name
+        # The tenant has no item of most kinds of settings.
+        if crawler.statuses[name] <= {400, 422} and not re.search("/(resources|messaging-accounts)/", name)
     ]
     unseen = [one for one in sorted(stored - set().union(*before.values())) if not reason_for(WRITE_ONLY, one.source)]
-    print("DEV", unread, unseen)
-    # assert not unread, f"the crawler sends no valid request for {unread}"
-    # assert not unseen, f"these could outlast an erasure unnoticed: {unseen}"
+    assert not unread, f"the crawler sends no valid request for {unread}"
+    assert not unseen, f"these could outlast an erasure unnoticed: {unseen}"
 
     hook, first = "/hook/markers", person.tenant.admin("GET", "/feed")["events"][0]["id"]
     erased = server.call("DELETE", f"/v1/contacts/{person.id}", person.staff).require()

@@ -11,10 +11,14 @@ use crate::conversation::files::{Blob, FileHead, FileRole, SmallFile, StoredFile
 use crate::event::{EntryKind, Event, Receipt};
 use crate::ids::{ConversationId, CustomerId, FileId};
 use crate::limits;
+use crate::platform::keys::Keys;
 use crate::rejection::Rejection;
 use crate::state::conversation::message;
 use crate::state::draft::Draft;
 use crate::state::validate;
+
+/// The first character of an ID from [`hidden_sender`].
+pub(super) const HIDDEN_PREFIX: char = '\0';
 
 pub(crate) fn begin(
     d: &mut Draft<'_>,
@@ -240,13 +244,19 @@ pub(crate) fn attach(d: &mut Draft<'_>, head: &FileHead, staff_only: bool) {
     }
 }
 
+/// Returns the keyed hash that replaces a sender's ID after a redaction.
+pub(super) fn hidden_sender(keys: &Keys, sender: &CustomerId) -> CustomerId {
+    CustomerId(format!("{HIDDEN_PREFIX}{:x}", keys.hash("sender", &sender.0)))
+}
+
 /// Returns the transcript author for a file uploaded by `by`. This is called again when the upload finishes, because
 /// the conversation may have been reassigned in the meantime.
 fn author(d: &Draft<'_>, conversation: ConversationId, by: &Principal) -> Result<Author, Rejection> {
     let row = d.conversation(conversation)?;
     let participants = &row.features().external_participants;
     let external = |customer: &CustomerId| participants.iter().find(|one| one.customer == *customer);
-    let sender = |customer: &CustomerId| row.delivery().senders.iter().find(|(sender, _)| sender == customer);
+    let known = |customer: &CustomerId| row.delivery().senders.iter().find(|(sender, _)| sender == customer);
+    let sender = |customer: &CustomerId| known(customer).or_else(|| known(&hidden_sender(&d.stored().keys, customer)));
     Ok(match by {
         Principal::Customer(customer) if *customer != *row.customer => match (sender(customer), external(customer)) {
             (Some((_, author)), _) => author.clone(),

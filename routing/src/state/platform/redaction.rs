@@ -1,14 +1,20 @@
 //! Redaction of a single transcript entry.
 
+use std::sync::Arc;
+
 use super::erasure::{self, KeyChange};
+use super::files::{HIDDEN_PREFIX, hidden_sender};
 use super::{chat, downloads, features, holds};
-use crate::command::{RedactedKind, Redaction, Value};
-use crate::event::{Entry, EntryKind, Event, Receipt};
+use crate::command::{Author, RedactedKind, Redaction, Value};
+use crate::event::{Entry, EntryKind, Event, PLACEHOLDER, Receipt};
 use crate::ids::ConversationId;
 use crate::rejection::Rejection;
 use crate::state::conversation::message;
 use crate::state::draft::Draft;
 use crate::state::validate;
+
+/// The log version from which a redaction hides the other senders that a conversation remembers.
+const HIDDEN_SENDERS_SINCE: u16 = 2;
 
 pub(crate) fn redact(d: &mut Draft<'_>, request: &Redaction) -> Result<Receipt, Rejection> {
     let (id, seq, keys) = (request.conversation, request.seq, &d.stored().keys);
@@ -73,8 +79,35 @@ pub(crate) fn redact(d: &mut Draft<'_>, request: &Redaction) -> Result<Receipt, 
     Ok(d.receipt_for(id))
 }
 
+/// Removes the IDs, names and addresses of the other senders that a conversation remembers, because the redaction may
+/// be a part of one's erasure. Attachments that are still arriving keep their kind of author, and so their visibility.
+fn hide_senders(d: &mut Draft<'_>, id: ConversationId) -> Result<(), Rejection> {
+    if d.version < HIDDEN_SENDERS_SINCE || d.conversation(id)?.delivery().senders.is_empty() {
+        return Ok(());
+    }
+    let hide = |author: &mut Author| {
+        if let Author::ThirdParty { address: name } | Author::External { name } = author {
+            PLACEHOLDER.clone_into(name);
+        }
+    };
+    let keys = Arc::clone(&d.stored().keys);
+    d.conversation_mut(id)?.update_delivery(|delivery| {
+        for (sender, author) in &mut delivery.senders {
+            if !sender.0.starts_with(HIDDEN_PREFIX) {
+                *sender = hidden_sender(&keys, sender);
+            }
+            hide(author);
+        }
+        for (_, author) in &mut delivery.automatic_replies {
+            hide(author);
+        }
+    });
+    Ok(())
+}
+
 /// Removes the redacted text from the conversation's attributes, and the last question that a bot remembers.
 fn remove_copies(d: &mut Draft<'_>, id: ConversationId, request: &Redaction) -> Result<(), Rejection> {
+    hide_senders(d, id)?;
     if !request.attributes.is_empty() {
         let changes = request.attributes.iter();
         let changes = changes.map(|(name, text)| (name.clone(), Some(Value::Text(text.clone()))));

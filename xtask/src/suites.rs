@@ -736,7 +736,7 @@ impl Suites<'_> {
             self.acceptance(name, &format!("security/test_{name}.py"))
                 .needs(&[OPENSSL])
         };
-        let topics = "privacy visitors identity integrations isolation staff sign_in credentials \
+        let topics = "privacy markers visitors identity integrations isolation staff sign_in credentials \
                       access grants audit budgets data_subjects derived_values transport";
         let checks = topics.split(' ').map(topic);
         let keys = topic("wrapping_keys").needs(&[Conda("vault", "vault=2.0.1")]);

@@ -1017,7 +1017,7 @@ pub const SETTINGS: &[Setting] = &[
         kind: Kind::Secret(|d, v| d.config.log_archive.backup_key = Some(v)),
         default: "",
         needed: false,
-        doc: "The value of `KAIWA_BACKUP_KEY` that encrypts the backups. Without it, the archived log is not encrypted.",
+        doc: "The value of `KAIWA_BACKUP_KEY` that encrypts the backups. Without it or a wrapping key, the archived log is not encrypted.",
     },
     Setting {
         section: "log_archive",

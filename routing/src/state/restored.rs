@@ -4,6 +4,7 @@ use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use super::numbers::{NUMBERS_LOST, TIMELINES_SINCE};
+use super::platform::erasure::KeyChange;
 use super::rows::conversation::Stage;
 use super::{State, Tenant};
 use crate::command::{Author, Command, Principal};
@@ -42,6 +43,7 @@ impl State {
             return;
         };
         erasures.repeat(Arc::make_mut(&mut stored.keys));
+        stored.change_keys(KeyChange::DeclineReasons);
         let mut erased = Vec::new();
         for (agent, stream) in stored.streams.iter() {
             let named = stream.items().filter_map(|item| item.kind.customer());
@@ -119,5 +121,45 @@ impl Tenant {
             by: by(),
         };
         erased.chunks(ERASE_BATCH_MAX).map(erase).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::event::{AgentItem, AgentItemKind, OfferOutcome};
+    use crate::ids::AgentId;
+    use crate::platform::keys::Keys;
+
+    #[test]
+    fn a_repeated_erasure_clears_the_reasons_for_declining_an_evicted_conversation() {
+        let (id, agent) = (TenantId(1), AgentId(1));
+        let (erased, kept) = (ConversationId(u128::MAX / 3), ConversationId(u128::MAX / 5));
+        let declined = |conversation, reason: &str| AgentItem {
+            agent,
+            agent_seq: 1,
+            at_ms: 1,
+            kind: AgentItemKind::OfferEnded {
+                conversation,
+                epoch: 1,
+                outcome: OfferOutcome::Declined {
+                    reason: reason.to_owned(),
+                },
+            },
+        };
+        let (mut state, mut later, mut erasures) = (State::new(), Keys::of([7; 16]), Erasures::default());
+        let stored = &mut state.tenants.entry(id).or_default().stored;
+        stored.keys = Arc::new(later.clone());
+        for conversation in [erased, kept] {
+            let item = declined(conversation, "my neighbor");
+            stored.streams.change(agent, |stream| stream.push(item));
+        }
+        later.erase_conversation(erased);
+        erasures.add(&stored.keys, &later);
+
+        state.repeat_erasures(id, &erasures);
+        let stream = state.tenants[&id].stored.streams.get(&agent).unwrap();
+        let items: Vec<AgentItem> = stream.items().cloned().collect();
+        assert_eq!(items, [declined(erased, ""), declined(kept, "my neighbor")]);
     }
 }

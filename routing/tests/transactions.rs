@@ -173,7 +173,7 @@ fn a_later_message_does_not_verify_a_label() {
 }
 
 #[test]
-fn a_full_record_store_still_takes_the_records_of_conversations() {
+fn a_full_record_store_still_takes_the_records_of_conversations_sign_ins_and_retention() {
     let mut fixture = Fixture::new();
     fixture.apply(None, receive()).unwrap();
     let mut filling = put(EMAIL, None, routing::limits::FILE_PART_MAX_BYTES as u64);
@@ -189,6 +189,15 @@ fn a_full_record_store_still_takes_the_records_of_conversations() {
     fixture
         .apply(None, transaction(None, put(EMAIL, Some(EMAIL), 1)))
         .unwrap();
+    for (version, bytes) in [(1, 3), (2, 5)] {
+        fixture.0.enter(version);
+        for (collection, bytes) in [("sso.saml_attempts", bytes), ("retention.expiring", bytes + 1)] {
+            let mut write = put(EMAIL, None, bytes);
+            write.changes[0].0.collection = collection.to_owned();
+            let result = fixture.apply(None, Command::WriteRecords(Box::new(write)));
+            assert_eq!(result.is_ok(), version == 2, "{collection}: {result:?}");
+        }
+    }
 }
 
 #[test]

@@ -25,6 +25,10 @@ pub const STAGED_LIFETIME_MS: Millis = 600_000;
 
 /// The name prefix of the collections whose records belong to a conversation in memory. They need log version 2.
 pub const CONVERSATION_COLLECTIONS: &str = "conversation/";
+/// The collection of finished SAML sign-ins, which detects replays. Nobody could sign in with SAML without it.
+pub const SAML_ATTEMPTS_COLLECTION: &str = "sso.saml_attempts";
+/// The log version from which the limits do not refuse the records for which [`RecordId::is_essential`] holds.
+pub(crate) const ESSENTIAL_RECORDS_SINCE: u16 = 2;
 
 /// Identifies a record within a tenant. It is stored unencrypted.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -40,6 +44,12 @@ impl RecordId {
     pub fn of_conversation(collection: String, conversation: ConversationId) -> Self {
         let key = conversation.to_string();
         Self { collection, key }
+    }
+
+    /// Returns whether signing in or the retention policy needs to write this record. People need both to free space,
+    /// so neither a full record store nor a nearly full disk refuses it. These records are few and small.
+    pub fn is_essential(&self) -> bool {
+        self.collection == SAML_ATTEMPTS_COLLECTION || self.collection.starts_with("retention.")
     }
 
     pub(crate) fn is_of_conversation(&self) -> bool {

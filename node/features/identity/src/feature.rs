@@ -2,9 +2,9 @@
 
 use axum::Router;
 use axum::http::Extensions;
-use engine::engine::disk_reserve::SAML_ATTEMPTS_COLLECTION;
 use engine::service::subjects::{About, StoredKind};
 use engine::{AppState, Feature};
+use routing::platform::records::SAML_ATTEMPTS_COLLECTION;
 use utoipa_axum::router::OpenApiRouter;
 
 use crate::sso::{self, Sso};

@@ -8,8 +8,8 @@ use crate::ids::ConversationId;
 use crate::limits::{CONVERSATION_RECORD_MAX_BYTES, FILE_PART_MAX_BYTES};
 use crate::platform::contacts::ContactUpdate;
 use crate::platform::records::{
-    CONVERSATION_COLLECTIONS, KEY_MAX_BYTES, KeyRange, RECORDS_MAX, RecordCondition, RecordEvent, RecordHead, RecordId,
-    RecordPart, RecordValue, RecordWrite, STAGED_LIFETIME_MS, TOTAL_MAX_BYTES,
+    CONVERSATION_COLLECTIONS, ESSENTIAL_RECORDS_SINCE, KEY_MAX_BYTES, KeyRange, RECORDS_MAX, RecordCondition,
+    RecordEvent, RecordHead, RecordId, RecordPart, RecordValue, RecordWrite, STAGED_LIFETIME_MS, TOTAL_MAX_BYTES,
 };
 use crate::rejection::Rejection;
 use crate::state::draft::Draft;
@@ -51,11 +51,13 @@ pub(super) fn store(d: &mut Draft<'_>, write: &RecordWrite) -> Result<Receipt, R
         contacts::update(d, &[(customer.clone(), update)], by)?;
     }
     // A tenant at a limit can still delete. Its other data must not stop calls either, so the records of conversations,
-    // which the conversations in memory limit, are exempt.
+    // which the conversations in memory limit, are exempt. So are those that people need to sign in and free space.
+    let is_exempt =
+        |id: &RecordId| id.is_of_conversation() || (d.version >= ESSENTIAL_RECORDS_SINCE && id.is_essential());
     let exempt = write
         .changes
         .iter()
-        .filter(|(id, value)| id.is_of_conversation() && value.is_some());
+        .filter(|(id, value)| is_exempt(id) && value.is_some());
     if write.parts.len() > exempt.count() {
         validate::at_most("number of records", rows.counted() + 1, RECORDS_MAX)?;
         validate::within("size of all records in bytes", changes.totals.bytes, TOTAL_MAX_BYTES)?;

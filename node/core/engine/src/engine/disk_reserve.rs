@@ -11,15 +11,13 @@ use policy::resources::{Resource as _, RetentionPolicy, RetentionRule};
 use routing::command::{Command, PrivacyCommand, Reader};
 use routing::helpdesk::{StatusChange, Update};
 use routing::platform::contacts::ContactUpdate;
-use routing::platform::records::RecordWrite;
+use routing::platform::records::{RecordId, RecordWrite};
 
 use crate::metadata::MetadataCommand;
 
 /// The collection in which a request with an `Idempotency-Key` keeps its lease and response. It may use the reserve,
 /// because the request could not start otherwise.
 pub const REQUESTS_COLLECTION: &str = "api.requests";
-/// The collection of finished SAML sign-ins, which detects replays. Nobody could sign in with SAML without it.
-pub const SAML_ATTEMPTS_COLLECTION: &str = "sso.saml_attempts";
 /// The collection of the receipts of erasures. It may use the reserve, as the erasures do.
 pub const RECEIPTS_COLLECTION: &str = "privacy.receipts";
 
@@ -97,14 +95,11 @@ fn only_removes(update: &ContactUpdate) -> bool {
 }
 
 fn admits_records(write: &RecordWrite) -> bool {
-    let is_admitted = |collection: &str| {
-        matches!(
-            collection,
-            REQUESTS_COLLECTION | RECEIPTS_COLLECTION | SAML_ATTEMPTS_COLLECTION
-        ) || collection.starts_with("retention.")
+    let is_admitted = |id: &RecordId| {
+        id.is_essential() || matches!(id.collection.as_str(), REQUESTS_COLLECTION | RECEIPTS_COLLECTION)
     };
     let mut changes = write.changes.iter();
-    write.feedback.is_empty() && changes.all(|(id, value)| value.is_none() || is_admitted(&id.collection))
+    write.feedback.is_empty() && changes.all(|(id, value)| value.is_none() || is_admitted(id))
 }
 
 /// Returns whether a change to the cluster metadata is accepted on a nearly full disk. The metadata is small, and holds

@@ -6,9 +6,9 @@
 use std::collections::BTreeMap;
 
 use axum::http::StatusCode;
-use engine::engine::disk_reserve::SAML_ATTEMPTS_COLLECTION;
 use engine::service::records::{Collection, RecordStore};
 use routing::ids::Millis;
+use routing::platform::records::SAML_ATTEMPTS_COLLECTION;
 use runtime::clock;
 use runtime::problem::Problem;
 use sha2::{Digest as _, Sha256};

@@ -128,7 +128,7 @@ impl Tenant {
 mod tests {
     use super::*;
     use crate::event::{AgentItem, AgentItemKind, OfferOutcome};
-    use crate::ids::AgentId;
+    use crate::ids::{AgentId, Epoch};
     use crate::platform::keys::Keys;
 
     #[test]
@@ -141,7 +141,7 @@ mod tests {
             at_ms: 1,
             kind: AgentItemKind::OfferEnded {
                 conversation,
-                epoch: 1,
+                epoch: Epoch(1),
                 outcome: OfferOutcome::Declined {
                     reason: reason.to_owned(),
                 },

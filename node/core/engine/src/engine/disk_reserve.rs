@@ -114,7 +114,6 @@ pub(super) fn admits_metadata(command: &MetadataCommand) -> bool {
 #[cfg(test)]
 mod tests {
     use routing::command::Transaction;
-    use routing::platform::records::RecordId;
 
     use super::*;
 

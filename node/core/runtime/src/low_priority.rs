@@ -11,6 +11,7 @@ use std::time::Duration;
 use std::{io, thread};
 
 use parking_lot::{Condvar, Mutex, MutexGuard};
+use rustix::process::{getpid, getpriority_process, setpriority_process};
 use tokio::sync::oneshot;
 
 /// The usual increase of a thread's nice value. It leaves the thread about a tenth of a core that another thread also
@@ -146,7 +147,9 @@ fn spawn(name: &str, niceness: i32, job: Job) -> Result<(), JobError> {
     let spawned = thread::Builder::new().name(name.to_owned()).spawn(move || {
         // Other systems have only one priority for the whole process.
         if cfg!(target_os = "linux") {
-            let _ = rustix::process::nice(niceness);
+            // Relative to the main thread, because the thread that starts this one may have a low priority itself.
+            let base = getpriority_process(Some(getpid())).unwrap_or(0);
+            let _ = setpriority_process(None, base + niceness);
         }
         job();
     });
@@ -156,6 +159,8 @@ fn spawn(name: &str, niceness: i32, job: Job) -> Result<(), JobError> {
 #[cfg(test)]
 mod tests {
     use std::sync::mpsc;
+
+    use futures::executor::block_on;
 
     use super::*;
 
@@ -181,6 +186,14 @@ mod tests {
             Vec::from_iter(order.try_iter()),
             ["urgent", "interactive", "background"]
         );
+    }
+
+    #[test]
+    fn niceness_does_not_add_up() {
+        let own = || getpriority_process(None).unwrap();
+        let nested = move || (own(), block_on(run_long("inner", 1, own)).unwrap());
+        let (outer, inner) = block_on(run_long("outer", 1, nested)).unwrap();
+        assert_eq!(inner, outer);
     }
 
     #[tokio::test]

@@ -27,6 +27,11 @@ pub fn delegate_to(runtime: Handle) {
     DELEGATE.with(|delegate| drop(delegate.set(runtime)));
 }
 
+/// Returns whether the calling thread has called [`delegate_to`].
+pub fn has_delegate() -> bool {
+    DELEGATE.try_with(|delegate| delegate.get().is_some()).unwrap_or(false)
+}
+
 fn delegate() -> Option<Handle> {
     DELEGATE.try_with(|delegate| delegate.get().cloned()).ok().flatten()
 }

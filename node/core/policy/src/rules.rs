@@ -37,7 +37,7 @@ use routing::util::random::SplitMix64;
 use protocol::attribute::float;
 use protocol::attribute::origin::{TAG, for_rules};
 
-pub use check::{Position, RuleError, check, check_all, constant, parser_time};
+pub use check::{Position, RuleError, check, check_all, constant, parser_time, use_background_parsers};
 pub(crate) use check::{check_expression, compile_over};
 pub use metered::as_batch;
 pub(crate) use metered::{MeteredExpression, charge_batch, empty_context};

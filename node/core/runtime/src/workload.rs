@@ -5,8 +5,9 @@
 //! leaves unused repays the debt. A route that is rarely slow for a busy tenant therefore stays cheap.
 //!
 //! A request moves to low-priority threads when it has computed for long, or when its body turns out to be large. If the
-//! caller's debt on the route is high, it moves before its handler starts, and first waits for one of the caller's turns.
-//! It gives up the turn once it mostly waits, so a slow upload or a long poll does not hold up the caller's other work.
+//! caller's debt on the route is high, it moves before its handler starts, and first waits for one of the route's places.
+//! On those threads, each poll takes one of the caller's turns. A request that waits holds no turn, and one that computes
+//! for long alternates with the caller's other requests.
 //!
 //! The whole future moves, with its task-local values. The tasks that it spawns may serve other tenants, as a bundle of
 //! commands does, so they run at normal priority. [`spawn`] is for those that continue the request.
@@ -15,7 +16,6 @@ use std::cell::RefCell;
 use std::collections::HashMap;
 use std::future::poll_fn;
 use std::net::IpAddr;
-use std::pin::pin;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::sync::{Arc, OnceLock};
@@ -33,8 +33,10 @@ use tokio::runtime::Handle;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use tokio::task::{JoinError, JoinHandle};
 use tokio::time::{Instant, timeout};
+use tokio_util::sync::PollSemaphore;
 use tokio_util::task::AbortOnDropHandle;
 
+use crate::low_priority::NICENESS;
 use crate::metrics;
 use crate::problem::Problem;
 
@@ -46,15 +48,12 @@ const EXPENSIVE_US: u64 = 10 * ALLOWANCE_US;
 const DEBT_MAX_US: u64 = 100 * ALLOWANCE_US;
 /// How long a party's debts are kept after the last increase.
 const DEBT_TTL: Duration = Duration::from_secs(60);
-/// The number of a party's expensive requests that compute at once.
+/// The number of low-priority workers that poll a party's requests at once. Blocking jobs need no turn.
 const TURNS: usize = 2;
-/// The number of a party's expensive requests that are in progress at once, including those that mostly wait.
+/// The number of a party's requests for one expensive route that are in progress at once, including those that wait.
 const PLACES: usize = 32;
-/// How long a request waits for its turn.
+/// How long a request waits for a place.
 const QUEUE_TIMEOUT: Duration = Duration::from_secs(10);
-/// A request gives up its turn after an interval of this length in which it used less than [`BUSY_US`].
-const TURN_INTERVAL: Duration = Duration::from_millis(100);
-const BUSY_US: u64 = 1_000;
 
 thread_local! {
     /// The request for which this thread is working.
@@ -70,17 +69,56 @@ pub enum Party {
     Address(IpAddr),
 }
 
+/// A party's debt on one route.
+struct Debt {
+    amount_us: u64,
+    places: Arc<Semaphore>,
+}
+
 struct Account {
-    /// The debt on each route that has one.
-    debts_us: HashMap<String, u64>,
+    /// The debt on each route that has had one.
+    debts: HashMap<String, Debt>,
     increased_at: Instant,
     turns: Arc<Semaphore>,
-    places: Arc<Semaphore>,
+}
+
+impl Account {
+    fn is_in_use(&self) -> bool {
+        let is_shared = |semaphore: &Arc<Semaphore>| Arc::strong_count(semaphore) > 1;
+        is_shared(&self.turns) || self.debts.values().any(|debt| is_shared(&debt.places))
+    }
 }
 
 struct Accounts {
     by_party: HashMap<Party, Account>,
     pruned_at: Instant,
+}
+
+impl Accounts {
+    /// Returns the party's account, which is created if needed. Removes expired accounts from time to time.
+    fn open(&mut self, party: Party) -> &mut Account {
+        let now = Instant::now();
+        if now >= self.pruned_at + DEBT_TTL {
+            self.pruned_at = now;
+            self.by_party
+                .retain(|_, account| now < account.increased_at + DEBT_TTL || account.is_in_use());
+        }
+        self.by_party.entry(party).or_insert_with(|| Account {
+            debts: HashMap::new(),
+            increased_at: now,
+            turns: Arc::new(Semaphore::new(TURNS)),
+        })
+    }
+}
+
+/// Prepares a thread of the runtime for expensive requests. The work that other requests may wait for goes to `normal`.
+pub fn init_low_priority_thread(normal: Handle) {
+    // Other systems have only one priority for the whole process.
+    if cfg!(target_os = "linux") {
+        cluster::scheduling::yield_to_foreground(NICENESS);
+    }
+    cluster::task::delegate_to(normal);
+    policy::rules::use_background_parsers();
 }
 
 /// The debts of one listener's callers, and the threads for their expensive requests.
@@ -106,43 +144,38 @@ impl Workload {
             spent_us: AtomicU64::new(0),
             is_expensive: AtomicBool::new(false),
             caller: OnceLock::new(),
-            turn: Mutex::new(None),
             place: Mutex::new(None),
         };
         drive(Arc::new(request), handler).boxed()
     }
 
-    /// Returns the party's turns and places if the route is expensive for it.
-    fn limits(&self, party: Party, route: &str) -> Option<(Arc<Semaphore>, Arc<Semaphore>)> {
+    /// Returns the party's places on the route if the route is expensive for it.
+    fn places(&self, party: Party, route: &str) -> Option<Arc<Semaphore>> {
         let accounts = self.accounts.lock();
-        let account = accounts.by_party.get(&party)?;
-        let is_expensive = *account.debts_us.get(route)? > EXPENSIVE_US;
-        is_expensive.then(|| (Arc::clone(&account.turns), Arc::clone(&account.places)))
+        let debt = accounts.by_party.get(&party)?.debts.get(route)?;
+        (debt.amount_us > EXPENSIVE_US).then(|| Arc::clone(&debt.places))
+    }
+
+    fn turns(&self, party: Party) -> PollSemaphore {
+        PollSemaphore::new(Arc::clone(&self.accounts.lock().open(party).turns))
     }
 
     fn add_debt(&self, party: Party, route: &str, more_us: u64) {
-        let (mut accounts, now) = (self.accounts.lock(), Instant::now());
-        if now >= accounts.pruned_at + DEBT_TTL {
-            accounts.pruned_at = now;
-            let is_kept = |it: &Account| now < it.increased_at + DEBT_TTL || it.places.available_permits() < PLACES;
-            accounts.by_party.retain(|_, account| is_kept(account));
-        }
-        let account = accounts.by_party.entry(party).or_insert_with(|| Account {
-            debts_us: HashMap::new(),
-            increased_at: now,
-            turns: Arc::new(Semaphore::new(TURNS)),
+        let mut accounts = self.accounts.lock();
+        let account = accounts.open(party);
+        account.increased_at = Instant::now();
+        let debt = account.debts.entry(route.to_owned()).or_insert_with(|| Debt {
+            amount_us: 0,
             places: Arc::new(Semaphore::new(PLACES)),
         });
-        account.increased_at = now;
-        let debt_us = account.debts_us.entry(route.to_owned()).or_default();
-        *debt_us = (*debt_us + more_us).min(DEBT_MAX_US);
+        debt.amount_us = (debt.amount_us + more_us).min(DEBT_MAX_US);
     }
 
     fn repay(&self, party: Party, route: &str, unused_us: u64) {
         let mut accounts = self.accounts.lock();
         let account = accounts.by_party.get_mut(&party);
-        if let Some(debt_us) = account.and_then(|account| account.debts_us.get_mut(route)) {
-            *debt_us = debt_us.saturating_sub(unused_us);
+        if let Some(debt) = account.and_then(|account| account.debts.get_mut(route)) {
+            debt.amount_us = debt.amount_us.saturating_sub(unused_us);
         }
     }
 }
@@ -154,7 +187,6 @@ pub(crate) struct RequestCost {
     is_expensive: AtomicBool,
     /// The party and the route, once [`admit`] knows them.
     caller: OnceLock<(Party, String)>,
-    turn: Mutex<Option<OwnedSemaphorePermit>>,
     place: Mutex<Option<OwnedSemaphorePermit>>,
 }
 
@@ -206,8 +238,8 @@ impl Drop for Measurement {
     }
 }
 
-/// Returns the CPU time of this thread and of the expression parsers that it has waited for. Unlike elapsed time, it does
-/// not grow on a busy machine.
+/// Returns the CPU time of this thread, which does not grow on a busy machine, plus the elapsed time of the expression
+/// parsers that it has waited for.
 fn thread_time_us() -> u64 {
     let time = clock_gettime(ClockId::ThreadCPUTime);
     time.tv_sec as u64 * 1_000_000 + time.tv_nsec as u64 / 1_000 + policy::rules::parser_time().as_micros() as u64
@@ -241,33 +273,35 @@ async fn drive<T: Send + 'static>(request: Arc<RequestCost>, mut work: BoxFuture
 }
 
 async fn drive_expensive<T>(request: Arc<RequestCost>, mut work: BoxFuture<'static, T>) -> T {
-    let mut measured = pin!(poll_fn(|context| {
+    let mut turns: Option<PollSemaphore> = None;
+    poll_fn(|context| {
+        if turns.is_none() {
+            turns = request.caller.get().map(|(party, _)| request.workload.turns(*party));
+        }
+        let _turn = match &mut turns {
+            Some(turns) => ready!(turns.poll_acquire(context)),
+            None => None,
+        };
         let _measurement = Measurement::start(Arc::clone(&request));
         work.poll_unpin(context)
-    }));
-    loop {
-        let before_us = request.spent_us.load(Relaxed);
-        if let Ok(output) = timeout(TURN_INTERVAL, measured.as_mut()).await {
-            return output;
-        }
-        if request.spent_us.load(Relaxed) - before_us < BUSY_US {
-            break;
-        }
-    }
-    *request.turn.lock() = None;
-    measured.await
+    })
+    .await
 }
 
-/// Attributes the current request to `party` and `route`, and waits for a turn if the route is expensive for the party.
-/// Call it before the request has any effect. It does nothing outside [`Workload::run`].
+/// Attributes the current request to `party` and `route`, and waits for a place if the route is expensive for the party.
+/// Call it before the request has any effect. It does nothing outside [`Workload::run`], or for a nested request.
 ///
 /// # Errors
-/// Returns `too_many_expensive_requests` (429) if no turn is free in time.
+/// Returns `too_many_expensive_requests` (429) if no place is free in time.
 pub async fn admit(party: Party, route: String) -> Result<(), Problem> {
-    let Some(request) = current() else { return Ok(()) };
-    if let Some((turns, places)) = request.workload.limits(party, &route) {
-        let acquiring = async move { Some((places.acquire_owned().await.ok()?, turns.acquire_owned().await.ok()?)) };
-        let Ok(Some((place, turn))) = Box::pin(timeout(QUEUE_TIMEOUT, acquiring)).await else {
+    // A nested request must not wait for a place while it holds one.
+    let Some(request) = current().filter(|request| request.caller.get().is_none()) else {
+        return Ok(());
+    };
+    let places = request.workload.places(party, &route);
+    let is_expensive = places.is_some();
+    if let Some(places) = places {
+        let Ok(Ok(place)) = Box::pin(timeout(QUEUE_TIMEOUT, places.acquire_owned())).await else {
             metrics::rate_limited("expensive_requests");
             return Err(Problem::new(
                 StatusCode::TOO_MANY_REQUESTS,
@@ -276,11 +310,12 @@ pub async fn admit(party: Party, route: String) -> Result<(), Problem> {
             ));
         };
         *request.place.lock() = Some(place);
-        *request.turn.lock() = Some(turn);
-        poll_fn(poll_low_priority).await;
     }
     // Only now, so that a refused request repays nothing.
     request.caller.get_or_init(|| (party, route));
+    if is_expensive {
+        poll_fn(poll_low_priority).await;
+    }
     Ok(())
 }
 
@@ -364,14 +399,18 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn waiting_requests_give_up_their_turn_but_keep_their_place() {
+    async fn waiting_requests_hold_only_a_place_on_their_route() {
         let workload = Workload::new(Handle::current());
         workload.add_debt(BUSY, "export", DEBT_MAX_US);
+        workload.add_debt(BUSY, "search", DEBT_MAX_US);
         workload.add_debt(OTHER, "export", DEBT_MAX_US);
+        let began = Instant::now();
         let (started, mut starts) = mpsc::unbounded_channel();
         for _ in 0..PLACES {
             let started = started.clone();
             let handler = async move {
+                admit(BUSY, "export".to_owned()).await.unwrap();
+                // As with a second tool call of one MCP request.
                 started.send(admit(BUSY, "export".to_owned()).await).unwrap();
                 std::future::pending::<()>().await;
             };
@@ -380,11 +419,37 @@ mod tests {
         for _ in 0..PLACES {
             assert_eq!(starts.recv().await, Some(Ok(())));
         }
+        assert_eq!(began.elapsed(), Duration::ZERO);
+        assert!(call(&workload, BUSY, "search", 0).await.is_ok());
         let refused = call(&workload, BUSY, "export", 0).await.unwrap_err();
         assert_eq!(refused.code, "too_many_expensive_requests");
         assert!(refused.retry_after_ms.is_some());
         assert!(call(&workload, BUSY, "message", 0).await.is_ok());
         assert!(call(&workload, OTHER, "export", 0).await.is_ok());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn long_requests_leave_turns_for_the_others() {
+        let workload = Workload::new(Handle::current());
+        workload.add_debt(BUSY, "export", DEBT_MAX_US);
+        workload.add_debt(BUSY, "search", DEBT_MAX_US);
+        for _ in 0..TURNS {
+            let handler = async {
+                admit(BUSY, "export".to_owned()).await.unwrap();
+                for _ in 0..10_000 {
+                    current().unwrap().spend(ALLOWANCE_US);
+                    tokio::time::sleep(Duration::from_millis(10)).await;
+                }
+            };
+            cluster::task::spawn(workload.run(handler.boxed()));
+        }
+        tokio::time::sleep(Duration::from_secs(1)).await;
+        let handler = async {
+            admit(BUSY, "search".to_owned()).await.unwrap();
+            let request = current().unwrap();
+            request.workload.turns(BUSY).available_permits()
+        };
+        assert_eq!(workload.run(handler.boxed()).await, TURNS - 1);
     }
 
     #[tokio::test]

@@ -288,7 +288,10 @@ pub async fn feed(
         let socket = socket
             .max_message_size(CLIENT_MESSAGE_MAX_BYTES)
             .max_frame_size(CLIENT_MESSAGE_MAX_BYTES);
-        return Ok(socket.on_upgrade(|socket| serve_socket(socket, reader, shutdown)));
+        // A new task, so that the socket does not inherit the low priority of an expensive request.
+        return Ok(socket.on_upgrade(|socket| async move {
+            runtime::task::spawn(serve_socket(socket, reader, shutdown));
+        }));
     }
     if text(header::ACCEPT).is_some_and(|accept| accept.contains("text/event-stream")) {
         return Ok(Sse::new(events(reader))

@@ -2,6 +2,8 @@
 //!
 //! Queries are synchronous. One that misses the archive's caches on a Tokio worker runs again on a blocking thread. So
 //! does one on a socket thread that needs rows that are not in memory.
+//!
+//! The queries of an expensive request run at normal priority, because the commit thread waits for the state's lock.
 
 use std::collections::HashMap;
 use std::sync::{Arc, OnceLock, Weak};
@@ -156,10 +158,14 @@ impl LocalReader {
         let permits = if query.class() == QueryClass::Scan {
             self.pool.0.scans.acquire(tenant).await?
         } else {
-            // Other threads read the row store directly, because such reads are short and usually cached.
-            let result = match without_waiting(|| self.read_cached(tenant, |replica| query.clone().execute(replica))) {
-                Some(result) => result,
-                None => Box::pin(self.query_rows(tenant, query.clone())).await,
+            let result = if runtime::task::is_low_priority() {
+                Box::pin(self.query_at_normal_priority(tenant, query.clone())).await
+            } else {
+                // Other threads read the row store directly, because such reads are short and usually cached.
+                match without_waiting(|| self.read_cached(tenant, |replica| query.clone().execute(replica))) {
+                    Some(result) => result,
+                    None => Box::pin(self.query_rows(tenant, query.clone())).await,
+                }
             };
             match result {
                 Err(EngineError::ArchiveNotCached) => {}
@@ -174,6 +180,13 @@ impl LocalReader {
             query.execute(replica)
         }))
         .await
+    }
+
+    async fn query_at_normal_priority(&self, tenant: TenantId, query: AnyQuery) -> Result<AnyOutput, EngineError> {
+        let this = self.clone();
+        let task =
+            runtime::task::run_at_normal_priority(move || this.read_cached(tenant, |replica| query.execute(replica)));
+        task.await.map_err(|error| EngineError::Internal(error.to_string()))?
     }
 
     /// Runs a short query on a blocking thread. It has its own limit and no access to the bucket, so that a bucket that
@@ -214,7 +227,7 @@ impl LocalReader {
         read: impl FnOnce(&Replica<'_>) -> Result<T, EngineError> + Send + 'static,
     ) -> Result<T, EngineError> {
         let (this, runtime) = (self.clone(), Handle::current());
-        let task = runtime::task::spawn_blocking(move || {
+        let task = runtime::task::block_at_normal_priority(move || {
             let mut replica = Replica::new(&this.state, this.rows.as_ref(), this.shard, tenant)?;
             if let Some(reader) = this.pool.0.archive.get() {
                 replica.archive = ArchiveAccess::Blocking(reader, runtime);

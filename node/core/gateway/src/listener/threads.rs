@@ -9,7 +9,7 @@
 
 use std::io;
 
-use runtime::low_priority::NICENESS;
+use runtime::workload::init_low_priority_thread;
 use tokio::runtime::{Builder, Handle, Runtime};
 
 /// The runtimes for clients. Dropping this value cancels their tasks without waiting for them.
@@ -33,13 +33,7 @@ impl ClientThreads {
             Builder::new_multi_thread()
                 .worker_threads(2 * count.max(2))
                 .thread_name("expensive")
-                .on_thread_start(move || {
-                    // Other systems have only one priority for the whole process.
-                    if cfg!(target_os = "linux") {
-                        cluster::scheduling::yield_to_foreground(NICENESS);
-                    }
-                    cluster::task::delegate_to(requests.clone());
-                }),
+                .on_thread_start(move || init_low_priority_thread(requests.clone())),
         )?;
         for _ in 0..count {
             // Unlike a current-thread runtime, this supports `block_in_place`.

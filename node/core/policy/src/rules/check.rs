@@ -39,14 +39,21 @@ const NODES_MAX: usize = 1_000;
 /// The maximum depth of the syntax tree, which bounds the interpreter's recursion.
 const DEPTH_MAX: usize = 100;
 const PARSER_STACK_BYTES: usize = 64 << 20;
-/// The number of parsers that run at once in this process, each on its own stack.
+/// The number of parsers that run at once for each priority, each on its own stack.
 const PARSERS_MAX: usize = 4;
 
-static PARSERS: Mutex<usize> = Mutex::new(0);
-static PARSER_ENDED: Condvar = Condvar::new();
+/// The number of running parsers, and the signal that one has ended: for normal threads, and for background threads.
+static PARSERS: [(Mutex<usize>, Condvar); 2] = [(Mutex::new(0), Condvar::new()), (Mutex::new(0), Condvar::new())];
 
 thread_local! {
     static PARSER_TIME: Cell<Duration> = const { Cell::new(Duration::ZERO) };
+    static IS_BACKGROUND: Cell<bool> = const { Cell::new(false) };
+}
+
+/// Counts the calling thread's parsers apart from now on. A low-priority thread needs this, because its parsers inherit its
+/// priority, and other threads must not wait for them.
+pub fn use_background_parsers() {
+    IS_BACKGROUND.set(true);
 }
 
 /// Returns how long parsers have worked for the calling thread. They run on other threads, so its CPU time omits them.
@@ -233,8 +240,9 @@ pub(crate) fn compile_over(when: &str, variables: &[&str]) -> Result<MeteredExpr
     if when.len() > RULE_MAX_BYTES {
         return Err(RuleError::TooLong(when.len()));
     }
-    let mut running = PARSERS.lock();
-    PARSER_ENDED.wait_while(&mut running, |running| *running >= PARSERS_MAX);
+    let (parsers, parser_ended) = &PARSERS[usize::from(IS_BACKGROUND.get())];
+    let mut running = parsers.lock();
+    parser_ended.wait_while(&mut running, |running| *running >= PARSERS_MAX);
     *running += 1;
     drop(running);
     let started = Instant::now();
@@ -246,8 +254,8 @@ pub(crate) fn compile_over(when: &str, variables: &[&str]) -> Result<MeteredExpr
         parsed.unwrap_or(Err(RuleError::TooComplex))
     });
     PARSER_TIME.set(PARSER_TIME.get() + started.elapsed());
-    *PARSERS.lock() -= 1;
-    PARSER_ENDED.notify_one();
+    *parsers.lock() -= 1;
+    parser_ended.notify_one();
     result
 }
 

@@ -471,7 +471,7 @@ async fn stale_identity_copy_deletes_no_replica(with_snapshot: bool) {
     cluster.wait_until("the replica's rows", has_row).await;
     assert!(!data.join("shards/1/refill").exists());
     let has_entry = || {
-        let files = fs::read_dir(data.join("shards/1/log")).unwrap().flatten();
+        let files = fs::read_dir(data.join("shards/1/log/wal")).unwrap().flatten();
         let mut contents = files.filter_map(|file| fs::read(file.path()).ok());
         contents.any(|content| content.windows(marker.len()).any(|part| part == marker.as_bytes()))
     };

@@ -198,9 +198,11 @@ def test_erasing_a_relay_spares_the_emails_that_it_relayed(server):
     tenant = Tenant(server)
     tenant.close(one_email(tenant, "form@example.net"))
     relayed = one_email(tenant, "form@example.net", "hana asks", Reply_To="hana@example.org")
+    second = one_email(tenant, "form@example.net", "ken asks", Reply_To="ken@example.org")
     original = until("the original is stored", lambda: emails(tenant, relayed)[0]["original"])
+    until("the other original is stored", lambda: emails(tenant, second)[0]["original"])
     erased = server.call("DELETE", "/v1/contacts/email:form@example.net", tenant.sue).require()
-    assert kept(erased, "conversations", "relayed") == [relayed]
+    assert sorted(kept(erased, "conversations", "relayed")) == sorted([relayed, second])
     assert "hana asks" in tenant.transcript(relayed)
     assert emails(tenant, relayed)[0]["original"] == original
 

@@ -29,8 +29,6 @@ const CALLS_MIN: u64 = 1_000;
 /// The number of recent calls that can be counted again without effect.
 const RECENT_CALLS_MAX: usize = 32;
 const DAY_MS: u64 = 86_400_000;
-/// The error code of [`count_call`].
-pub(crate) const LIMIT_REACHED: &str = "call_limit_reached";
 
 #[derive(Default, Serialize, Deserialize)]
 struct DailyCalls {
@@ -152,7 +150,7 @@ pub(crate) async fn count_call(
             runtime::metrics::rate_limited("calls_per_day");
             let detail =
                 format!("the voice line has reached its limit of {most} calls per day; raise its `calls_per_day`");
-            return Err(Problem::new(StatusCode::CONFLICT, LIMIT_REACHED, detail));
+            return Err(Problem::new(StatusCode::CONFLICT, "call_limit_reached", detail));
         }
         calls.count += 1;
         if calls.recent.len() >= RECENT_CALLS_MAX {

@@ -61,6 +61,10 @@ pub(super) async fn to_write(
         (Some(given), None) => return Ok((Some(given.to_owned()), full)),
         (None, _) => {}
     }
+    if stored.is_none() {
+        // A location of another format must not get a key. As for a full backup, other faults are ignored here.
+        super::check_location(&store, &store.files().await?, None, true).await?;
+    }
     let Some((passphrase, wrapped)) = ask(admins, stored.as_deref()).await? else {
         return match stored {
             Some(_) => Err(anyhow!("a wrapping key protects {location}, but no node in --admin has one").into()),

@@ -8,7 +8,7 @@ use engine::authorship::{self, ActsFor, CONFIRMATIONS, Confirmation};
 use engine::executor::list_resources;
 use engine::http::api_key::{current_access, scopes_of};
 use engine::http::caller::Administrator;
-use engine::http::input::PathParams;
+use engine::http::input::{JsonBody, PathParams};
 use engine::metadata::accounts::ApiKey;
 use engine::service::accounts::REVOKED_KEYS;
 use engine::service::records::KeyRange;
@@ -23,6 +23,8 @@ use runtime::problem::Problem;
 use serde::Serialize;
 use utoipa::ToSchema;
 use utoipa_axum::router::OpenApiRouter;
+
+use crate::handling::EmptyRequest;
 
 /// The `kind` of an API key in the review.
 const API_KEY: &str = "api_key";
@@ -142,7 +144,7 @@ async fn list_access_review(
 /// Returns `unknown_resource` if there is no such setting or key, and `forbidden` if the caller could not save the
 /// setting, or lacks a permission of the key.
 #[utoipa::path(
-    put, path = "/v1/admin/tenants/{tenant}/access-review/{kind}/{name}", tag = "settings",
+    post, path = "/v1/admin/tenants/{tenant}/access-review/{kind}/{name}", tag = "settings", request_body = EmptyRequest,
     params(
         ("tenant" = String, Path, description = "The ID of the tenant."),
         ("kind" = String, Path, description = "The kind of resource, `api_key` or `revoked_api_key`."),
@@ -155,6 +157,7 @@ async fn confirm_access(
     State(state): State<AppState>,
     admin: Administrator,
     PathParams((tenant, kind, name)): PathParams<(TenantId, String, String)>,
+    JsonBody(EmptyRequest {}): JsonBody<EmptyRequest>,
 ) -> Result<StatusCode, Problem> {
     let by = admin.within(tenant);
     if kind == API_KEY {

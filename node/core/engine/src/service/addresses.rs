@@ -127,8 +127,8 @@ fn is_only_a_claim(profile: &Profile) -> bool {
     profile.customer.is_unverified() && profile.others.is_empty() && !has_verified_address
 }
 
-/// Returns whether `sender` only passed on the emails of `claimant`, as a web form or a mailing list does for many people.
-fn is_relayed_by(claimant: &Profile, sender: &Profile) -> bool {
+/// Returns whether `claimant` asked for replies at an address that is not known to be that of `sender`.
+fn has_other_reply_address(claimant: &Profile, sender: &Profile) -> bool {
     let mut addresses = claimant.addresses.iter();
     addresses.any(|(address, source)| {
         *source == VerificationSource::ReplyTo && !sender.addresses.get(address).is_some_and(|own| own.is_verified())
@@ -145,7 +145,7 @@ pub async fn unverified_claimants(
     tenant: TenantId,
     profile: &Profile,
 ) -> Result<Vec<CustomerId>, Problem> {
-    let mut found = BTreeSet::new();
+    let (mut found, mut redirected) = (BTreeSet::new(), BTreeSet::new());
     for ((channel, address), source) in &profile.addresses {
         if !source.is_verified() {
             continue;
@@ -156,13 +156,17 @@ pub async fn unverified_claimants(
             let all = state
                 .query(tenant, query::ContactsByAnyAddress { channel, address })
                 .await?;
-            let claims = all.into_iter().filter(is_only_a_claim);
-            found.extend(
-                claims
-                    .filter(|one| !is_relayed_by(one, profile))
-                    .map(|one| one.customer),
-            );
+            for claimant in all.into_iter().filter(is_only_a_claim) {
+                match has_other_reply_address(&claimant, profile) {
+                    true => redirected.insert(claimant.customer),
+                    false => found.insert(claimant.customer),
+                };
+            }
         }
+    }
+    // A person has one other address for replies. A web form or a mailing list has one for each of its users.
+    if redirected.len() == 1 {
+        found.extend(redirected);
     }
     Ok(found.into_iter().collect())
 }

@@ -67,6 +67,7 @@ fn report_everything() {
     account_email("invitation", "sent");
     rate_limited("connections");
     expensive_request();
+    grant_expiry("ended");
     budget_exhausted("connections", "address");
     blocked("email");
     frame_rejected("too_large");

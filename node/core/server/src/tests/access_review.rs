@@ -34,7 +34,7 @@ async fn a_webhook_is_listed_while_nobody_with_access_is_responsible() {
     assert_eq!(rig.get(&review, &colleague.bearer).await.ok()["items"], json!([item]));
 
     let confirmation = format!("{review}/webhook/crm");
-    let confirmed = rig.call("PUT", &confirmation, &colleague.bearer, json!({})).await;
+    let confirmed = rig.call("POST", &confirmation, &colleague.bearer, json!({})).await;
     assert_eq!(confirmed.status, 204);
     assert_eq!(rig.get(&review, &colleague.bearer).await.ok()["items"], json!([]));
 }

@@ -182,7 +182,7 @@ async fn an_api_key_ends_with_the_session_that_created_it() {
     let item =
         serde_json::json!({"kind": "revoked_api_key", "name": "copy", "author": owner.agent, "is_stopped": true});
     assert_eq!(rig.admin("GET", &review, None).await.ok()["items"][0], item);
-    let noted = rig.admin("PUT", &format!("{review}/revoked_api_key/copy"), None).await;
+    let noted = rig.admin("POST", &format!("{review}/revoked_api_key/copy"), None).await;
     assert_eq!(noted.status, 204);
     assert!(rig.admin("GET", &review, None).await.ok()["items"][0].is_null());
 }

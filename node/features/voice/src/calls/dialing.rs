@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use super::{AuthenticatedLine, close, stage, string_attribute};
-use crate::destinations::{LIMIT_REACHED, count_call, is_do_not_call, next_day_ms};
+use crate::destinations::{count_call, is_do_not_call, next_day_ms};
 
 /// The attribute that holds the number that an outbound call dials. Unlike `phone`, it cannot be edited or redacted.
 pub(crate) const CALLEE: &str = protocol::attribute::reserved::CALLEE;
@@ -217,7 +217,7 @@ impl AuthenticatedLine {
         let (conversation, call) = (view.conversation, format!("{} {}", view.conversation, view.epoch.0));
         let detail = match count_call(&self.state, self.tenant, (&self.name, &self.settings), &call).await {
             Ok(()) => return Ok(view),
-            Err(problem) if problem.code == LIMIT_REACHED => problem.detail,
+            Err(problem) if problem.code == "call_limit_reached" => problem.detail,
             Err(problem) => return Err(problem),
         };
         let note = format!("The callback was postponed to the next day (UTC), because {detail}.");

@@ -12,7 +12,7 @@ export function AccessReviewPage() {
   const query = useAccessReview(0);
   const [dialog, run] = useAction();
   async function settle(kind: string, name: string) {
-    await unwrap(api.PUT(ITEM, inWorkspace({ kind, name })));
+    await unwrap(api.POST(ITEM, { ...inWorkspace({ kind, name }), body: {} }));
     await query.refetch();
   }
   const confirm = (kind: string, name: string) =>

@@ -28,13 +28,17 @@ def one_email(tenant, sender, text="hello", **more):
 
 def surveyed(tenant, token, address, **attributes):
     """Has a chat answered and closed, and returns the survey email that follows."""
+    smtp = tenant.server.smtp
+    # The tests share the mail server.
+    earlier = len(smtp.to(address))
     with tenant.server.connect(tenant.ann):
         chat = tenant.start(token, **attributes)
         tenant.assign(chat)
         tenant.say(chat, tenant.ann, "Hello.").require()
         tenant.close(chat)
         tenant.call("PUT", "/v1/me/presence", tenant.ann, {"presence": {"state": "available"}}).require()
-        return until("the survey is sent", lambda: tenant.server.smtp.text_to(address), 60)
+        until("the survey is sent", lambda: len(smtp.to(address)) > earlier, 60)
+        return smtp.text_to(address)
 
 
 def kept(erased, kind, reason):

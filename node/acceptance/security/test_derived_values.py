@@ -98,6 +98,8 @@ def test_the_linter_names_a_rule_that_trusts_typed_text(server, vouch, warns):
     """A rule that tests `trusted.plan` gets a warning if a flow derives that value without vouching for it."""
     rule = """[[rule]]\nname = "gold"\nwhen = "trusted.plan == 'gold'"\nqueues = ["private"]\n"""
     rule += """
+[[tag]]
+name = "gold"
 [[automation_rule]]
 name = "perk"
 title = "Tag gold customers"

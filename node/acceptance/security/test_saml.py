@@ -297,7 +297,7 @@ def test_unusable_metadata_is_refused(tenant, saml):
 @pytest.mark.profile("no_egress")
 def test_the_metadata_url_cannot_reach_a_private_address(server, provider):
     """The provider runs on loopback, which this node does not allow."""
-    tenant = Tenant(server)
+    tenant = Tenant(server, smtp_host="localhost")
     settings = {"issuer": "", "client_id": "kaiwa", "saml": {"metadata_url": provider.metadata_url}}
     response = tenant.admin("PUT", "/login", settings)
     assert (response.status, response.json["errors"][0]["pointer"]) == (422, "/saml/metadata_url")

@@ -12,12 +12,13 @@ class Crawler:
     """Reads a `marked_data.Person`'s tenant as its owner and as the operator.
 
     It remembers the IDs and names that it has seen, so that a later crawl also asks for the items that are gone.
-    `statuses` has the HTTP statuses of each operation.
+    `statuses` has the HTTP statuses of each operation. `failures` has the responses that could have hidden a marker.
     """
 
     def __init__(self, person):
         self.person, self.description, self.markers = person, person.description, person.markers
-        self.statuses, self.listed, self.bodies = defaultdict(set), defaultdict(set), {}
+        self.statuses, self.listed, self.period = defaultdict(set), defaultdict(set), person.period()
+        self.answered, self.failures = set(), []
         kinds = re.findall(r"GET @/resources/(\w+) ", " ".join(self.description.operations) + " ")
         self.values = {name: [value] for name, value in person.path.items()} | {
             "conversation": person.tenant.conversations(),
@@ -27,6 +28,8 @@ class Crawler:
             "campaign": ["calls"],
             "kind": kinds,
             "shard": [],
+            # The receipt of the first erasure.
+            "number": ["1"],
         }
         self.glimpsed = set()
         for path, response in person.glimpses:
@@ -82,7 +85,7 @@ class Crawler:
 
     def queries(self, operation):
         """Returns the required query parameters alone, and with each value of each enumeration."""
-        known = {name[1:]: value for name, value in self.person.period().items()}
+        known = {name[1:]: value for name, value in self.period.items()}
         known |= {"ids": ",".join(self.values["conversation"]), "metric": "created", "agent": self.values["agent"][0]}
         required, variants = {}, [{}]
         for parameter in (one for one in operation.parameters if one["in"] == "query"):
@@ -104,6 +107,10 @@ class Crawler:
             target = f"{path}?{urlencode(query)}"
             response = call(target)
             self.statuses[operation.name].add(response.status)
+            if response.ok:
+                self.answered.add((call, target))
+            elif response.status in (429, 500) or (response.status != 404 and (call, target) in self.answered):
+                self.failures.append(f"{target}: {response}")
             markers = self.markers.in_bytes(response.content + str(response.headers).encode())
             # A refusal can quote the request.
             found |= markers if response.ok else markers - self.markers.in_text(target.encode())

@@ -5,11 +5,12 @@ import json
 import re
 import secrets
 import time
+from collections import defaultdict
 from urllib.parse import quote, urlencode
 
-from harness import base64url, require, until
+from harness import base64url, require, run, until
 from security.description import OMIT, SAMPLES
-from security.server import AWAY, SLACK_SECRET, TUS, Session, Tenant, shop, slack, webhook
+from security.server import AWAY, SLACK_SECRET, TUS, Session, Tenant, ai_agent, shop, slack, webhook
 
 # The owners of markers. A `QUERY` is text about the person that kaiwa has no reason to store.
 PERSON, QUERY, WORKSPACE = "person", "query", "workspace"
@@ -27,6 +28,13 @@ NOT_FREE_TEXT = {
     r"If-(None-)?Match": "a version",
 }
 LINE_SECRET = "the secret of the voice line"
+SAML_METADATA = """<EntityDescriptor xmlns="urn:oasis:names:tc:SAML:2.0:metadata" entityID="{entity}">
+<IDPSSODescriptor protocolSupportEnumeration="urn:oasis:names:tc:SAML:2.0:protocol">
+<KeyDescriptor><KeyInfo xmlns="http://www.w3.org/2000/09/xmldsig#">
+<X509Data><X509Certificate>{certificate}</X509Certificate></X509Data>
+</KeyInfo></KeyDescriptor>
+<SingleSignOnService Binding="urn:oasis:names:tc:SAML:2.0:bindings:HTTP-Redirect" Location="{url}"/>
+</IDPSSODescriptor></EntityDescriptor>"""
 FIELDS = [f"field{number}" for number in range(8)]
 SETTINGS = f"""
 {webhook("$WEB/hook/markers")}
@@ -35,6 +43,7 @@ SETTINGS = f"""
 url = "'$WEB/notes'"
 body = "{{'text': 'a note'}}"
 {slack()}
+{ai_agent("id", "private")}
 [[channel]]
 name = "sms"
 channel = "sms"
@@ -109,6 +118,8 @@ class Writer:
     def __init__(self, tenant, description, markers, owner):
         self.tenant, self.server, self.description, self.markers = tenant, tenant.server, description, markers
         self.owner, self.written, self.accepted = owner, set(), set()
+        # The accepted requests with an `Idempotency-Key`, as the arguments of `send`.
+        self.keyed = []
         queue = next(one["id"] for one in tenant.admin("GET", "/queues")["queues"] if "general" in json.dumps(one))
         self.ids = {"QueueId": queue, "AgentId": tenant.agents["ann"]}
         self.path = {"tenant": tenant.id, "agent": tenant.agents["ann"], "queue": queue}
@@ -121,7 +132,7 @@ class Writer:
         word, pattern = self.markers.word(owner, source), (schema or {}).get("pattern", "")
         if re.fullmatch(r"address|emails?", name):
             return f"{word}@example.org"
-        if re.fullmatch(r"(\w+_)?(url|link)|image|endpoint", name):
+        if re.fullmatch(r"(\w+_)?(url|link)|image|endpoint|issuer", name):
             return f"https://example.org/{word}"
         if name == "media_type":
             return f"text/{word}"
@@ -170,13 +181,18 @@ class Writer:
             return quote(str(path.get(match[1]) or self.new(f"{name} {match[0]}", owner=owner)), safe="")
 
         target = re.sub(r"\{(\w+)\}", fill, operation.path) + (query and f"?{query}")
-        if token is None and name.split()[1].startswith("@"):
-            response = self.server.node.call_admin(operation.method, target, body, headers)
-        else:
-            response = self.server.call(operation.method, target, token, body, headers)
+        response = self.send(name, token, target, body, headers)
         if response.ok:
             self.record(name, inputs, values)
+            if "Idempotency-Key" in headers:
+                self.keyed.append((name, token, target, body, headers))
         return response
+
+    def send(self, name, token, target, body, headers):
+        method, path = name.split()
+        if token is None and path.startswith("@"):
+            return self.server.node.call_admin(method, target, body, headers)
+        return self.server.call(method, target, token, body, headers)
 
     def write(self, name, token, given=None, **options):
         """Like `attempt`, but raises if the request is refused."""
@@ -215,6 +231,23 @@ class Workspace(Writer):
             for field in sorted(self.description.fields(self.description.operations[name])):
                 if not reason_for(NOT_FREE_TEXT, field) and field != "Idempotency-Key":
                     self.attempt(name, token, only=field)
+        self.write_saml()
+        self.write_trunk()
+
+    def write_saml(self):
+        """The metadata must be valid, so its markers are the provider's entity ID and sign-in URL."""
+        name, key = "PUT @/login", self.server.folder / "saml.key"
+        pem = run("openssl", "req", "-x509", "-newkey", "rsa:2048", "-nodes", "-subj", "/CN=idp", "-keyout", key)
+        entity, url = (self.new(f"{name} saml.metadata_xml", "url") for _ in range(2))
+        certificate = re.search(r"BEGIN CERTIFICATE-+([^-]+)", pem)[1]
+        metadata = SAML_METADATA.format(entity=entity, url=url, certificate=certificate)
+        self.write(name, None, {"issuer": "", "saml.metadata_xml": metadata}, only="client_id")
+
+    def write_trunk(self):
+        self.tenant.admin("PUT", "/resources/secret/line", {"value": LINE_SECRET}).require()
+        given = {"secret": "line", "country": "81", "trunk.address": "192.0.2.10:5061", "trunk.transport": "tls"}
+        given |= {"trunk.carrier_networks": ["198.51.100.0/24"]}
+        self.write("PUT @/resources/voice_line/{name}", None, given, only="trunk.certificate_name")
 
 
 class Person(Writer):
@@ -229,16 +262,32 @@ class Person(Writer):
         self.accepted |= markers.of(PERSON)
         self.path |= {"customer": self.id, "line": "main"}
         self.ann, self.sue, self.socket = self.tenant.ann, self.tenant.sue, None
-        self.session, self.renewed_at, self.owner_token = self.invite_owner(), 0, None
+        self.session, self.renewed_at, self.owner_tokens = self.invite_owner(), 0, []
         self.days = sorted({time.strftime("%F", time.gmtime(time.time() + offset)) for offset in (-600, 0, 600)})
         self.contacts, self.files, self.surveys, self.glimpses = [self.id], [], [], []
 
     @property
     def staff(self):
         """A token of the workspace's owner. A session's tokens expire sooner than a slow test ends."""
-        if not self.owner_token or time.monotonic() > self.renewed_at + 60:
-            self.renewed_at, self.owner_token = time.monotonic(), self.session.renew()["token"]
-        return self.owner_token
+        if not self.owner_tokens or time.monotonic() > self.renewed_at + 60:
+            self.renewed_at = time.monotonic()
+            self.owner_tokens.append(self.session.renew()["token"])
+        return self.owner_tokens[-1]
+
+    def retry(self):
+        """Repeats each request that had an `Idempotency-Key`. Returns the markers in the responses, by operation.
+
+        Stored responses are encrypted with a key that outlasts an erasure, so a scan of the disk cannot see them.
+        """
+        found = defaultdict(set)
+        for name, token, *request in self.keyed:
+            response = self.send(name, self.staff if token in self.owner_tokens else token, *request)
+            markers = self.markers.in_bytes(response.content)
+            # A refusal can quote the request, and so can an operation that builds its response again.
+            if not response.ok or "the current state" in str(self.description.operations[name].parameters):
+                markers -= self.markers.in_text(str(request).encode())
+            found[f"a retry of {name}"] |= markers
+        return found
 
     def text(self, source, path=""):
         """Returns a marker for a channel that the API description does not cover."""
@@ -259,8 +308,10 @@ class Person(Writer):
                 self.chat_by_frames,
                 self.wait_in_the_queue,
                 self.send_rich_messages,
+                self.ask_an_ai_agent,
                 self.write_emails,
                 self.send_sms,
+                self.join_other_threads,
                 self.call,
                 self.get_campaigns,
                 self.get_imported,
@@ -270,6 +321,10 @@ class Person(Writer):
                 step()
                 self.close_all()
             self.ask(queries)
+
+    def chat_again(self):
+        """Adds a closed conversation that stays in memory, because it has an external participant."""
+        self.chat_by_requests(ends_grants=False)
 
     def enter(self, conversation):
         """Makes later requests refer to this conversation."""
@@ -295,7 +350,7 @@ class Person(Writer):
         self.write("POST /v1/contacts/{customer}/merge", self.staff, {"merged_id": customer})
         self.contacts.append(customer)
 
-    def chat_by_requests(self):
+    def chat_by_requests(self, ends_grants=True):
         tenant, visitor = self.tenant, self.tenant.visitor()
         staff_only = {"customer": OMIT, "to": OMIT, "callback": OMIT}
         chat = self.enter(self.write("POST /v1/conversations", visitor, staff_only)["receipt"]["conversation"])
@@ -336,6 +391,9 @@ class Person(Writer):
             self.write("POST /v1/events", self.staff, {"subject": subject, "kaiwasubject": OMIT})
         self.write("POST /v1/events", self.staff, {"kaiwasubject": self.id})
         self.on("POST /transcript", self.ann)
+        self.look(f"/v1/conversations/{chat}")
+        for grant in tenant.get(chat, "/grants")["grants"] if ends_grants else []:
+            self.on("DELETE /grants/{grant}", self.ann, grant=grant["id"])
         tenant.close(chat)
         self.on("POST /rating", self.token, {"rating": 5})
         self.surveys.append(tenant.get(chat, "/survey", self.token)["survey"]["token"])
@@ -447,6 +505,11 @@ class Person(Writer):
         name = question["form"][0]["name"]
         send(self.token, "answer", **{"answer.to": seq, "answer.values": OMIT, "answer.fields.{key}": name})
 
+    def ask_an_ai_agent(self):
+        """Its trace has the message and the person's ID, as the arguments of a tool."""
+        chat = self.start(topic="private")
+        until("the tool has run", lambda: self.id in self.tenant.get(chat, "/ai-trace").text, 60)
+
     def write_emails(self):
         tenant, text = self.tenant, self.text
         headers = {"Cc": text("email Cc", "email"), "Message_ID": f"<{text('email Message-ID', 'email')}>"}
@@ -459,23 +522,36 @@ class Person(Writer):
         self.on("POST /emails", self.ann, {"mode": "side", "body.media_type": OMIT})
         until("the reply is sent", lambda: self.server.smtp.to(self.email))
         self.files += tenant.files(thread).values()
-        tenant.email("ken@example.org", "Ken asks", "Ken's text", is_authentic=True, Cc=self.email)
-        other_thread = tenant.conversations("email")[-1]
-        tenant.assign(other_thread, "bob")
-        reply = {"From": f"{text('From name in another thread')} <{self.email}>"}
-        reply |= {"to": tenant.reply_address(other_thread), "attachment": text("file in another thread").encode()}
-        tenant.email(
-            self.email, text("subject in another thread"), text("text in another thread"), is_authentic=True, **reply
-        )
-        self.files += tenant.files(other_thread).values()
         self.close_all()
         outbound = {"customer": self.id, "channel": "email", "to.address": self.email, "callback": OMIT}
         self.write("POST /v1/conversations", self.ann, outbound)
 
-    def send_sms(self):
-        body = json.dumps({"id": self.text("SMS ID"), "from": self.phone, "text": self.text("SMS text")}).encode()
+    def join_other_threads(self):
+        """The person writes in Mei's conversation, which is sealed later, and in Ken's, which stays open."""
+        tenant = self.tenant
+        for customer in ("mei", "ken"):
+
+            def text(part):
+                return self.text(f"{part} in the thread of {customer}")
+
+            tenant.email(f"{customer}@example.org", "A question", "Some text", is_authentic=True, Cc=self.email)
+            thread = self.enter(tenant.conversations("email")[-1])
+            tenant.assign(thread)
+            reply = {"From": f"{text('From name')} <{self.email}>", "attachment": text("file").encode()}
+            tenant.email(self.email, text("subject"), text("text"), tenant.reply_address(thread), True, **reply)
+            self.files += tenant.files(thread).values()
+        self.on("POST /external-participants", self.ann, {"at.account": "sms", "at.address": self.phone})
+        self.deliver_sms(text("SMS text"))
+        for grant in require(tenant.get(thread, "/grants")["grants"], "the person has no grant"):
+            self.on("PATCH /grants/{grant}", self.ann, grant=grant["id"])
+
+    def deliver_sms(self, text):
+        body = json.dumps({"id": self.text("SMS ID"), "from": self.phone, "text": text}).encode()
         signature = hmac.new(SLACK_SECRET.encode(), body, "sha256").hexdigest()
         self.server.call("POST", f"/v1/channels/{self.tenant.id}/sms", None, body, {"X-Signature": signature}).require()
+
+    def send_sms(self):
+        self.deliver_sms(self.text("SMS text"))
         self.tenant.assign(self.enter(self.tenant.conversations("sms")[-1]))
         self.on("POST /messages", self.sue)
 

@@ -11,8 +11,9 @@ from functools import cache
 
 # Without vowels and `s`, a marker is one token that the search index does not stem.
 LETTERS = "bcdfghkmnprtvw"
-CORE_LETTERS, CORE_DIGITS = 10, 8
+CORE_LETTERS, CORE_DIGITS, PHONE_DIGITS = 10, 8, 12
 RUN = re.compile(rf"[{LETTERS}]{{{CORE_LETTERS},}}|\d{{{CORE_DIGITS},}}".encode())
+HEX_RUN = re.compile(rb"[0-9a-fA-F]{16,}")
 BASE64_RUN = re.compile(rb"[\w+/-]{20,}")
 # The index keeps its terms in a finite state transducer. That stores the unshared part of a term backward, and each
 # character as 0xC1 plus its position in this list of frequent characters.
@@ -60,19 +61,22 @@ class Markers:
         found = set()
         for run in set(RUN.findall(content.lower())):
             length = CORE_DIGITS if run.isdigit() else CORE_LETTERS
-            cores = (run[start : start + length] for start in range(len(run) - length + 1))
+            # A part of a timestamp or a hash would otherwise equal a phone number by chance.
+            prefix = b"90" if run.isdigit() and len(run) > PHONE_DIGITS else b""
+            starts = (start for start in range(len(run) - length + 1) if run.endswith(prefix, 0, start))
+            cores = (run[start : start + length] for start in starts)
             found.update(self.by_core[core] for core in cores if core in self.by_core)
         return found
 
     def in_bytes(self, content):
-        """Returns the markers in `content`, also as index terms, in Base64 and in zstd frames.
+        """Returns the markers in `content`, also as index terms, in Base64, in hexadecimal and in zstd frames.
 
         LZ4 and Snappy need no decoding, because they store the first occurrence of a random string as it is.
         """
         # Files are preallocated with zeros, which would take most of the time.
         dense = content.replace(bytes(4096), b"\0")
         found = self.in_text(dense) | self.in_text(dense.translate(FROM_FST)[::-1])
-        found |= self.in_text(b"\0".join(decode_base64(dense)))
+        found |= self.in_text(b"\0".join([*decode_base64(dense), *decode_hex(dense)]))
         for frame in decode_zstd(content):
             found |= self.in_bytes(frame)
         return found
@@ -92,6 +96,13 @@ def decode_base64(content):
     for run in set(BASE64_RUN.findall(content)):
         for start in range(4):
             yield base64.urlsafe_b64decode(run[start : start + (len(run) - start) // 4 * 4])
+
+
+def decode_hex(content):
+    """Yields each run of hexadecimal digits decoded at both alignments."""
+    for run in set(HEX_RUN.findall(content)):
+        for start in range(2):
+            yield bytes.fromhex(run[start : start + (len(run) - start) // 2 * 2].decode())
 
 
 @cache

@@ -64,7 +64,7 @@ cards = "{cards}"
 """
 
 
-def ai_agent(detail):
+def ai_agent(detail, queue="general"):
     """Returns a bot with a scripted model, whose tool receives a `detail` of the contact."""
     return """
 [[llm_provider]]
@@ -85,8 +85,8 @@ tools = ["look"]
 [[bot]]
 name = "robin"
 ai_agent = "robin"
-queues = ["general"]
-""".replace("DETAIL", detail)
+queues = ["QUEUE"]
+""".replace("DETAIL", detail).replace("QUEUE", queue)
 
 
 def slack(secret=SLACK_SECRET):

@@ -3,6 +3,12 @@
 The operations and their text fields come from the node's OpenAPI and AsyncAPI descriptions. A new field of a covered
 operation gets a marker automatically. A new operation fails `test_every_text_field_is_covered` until a step of
 `marked_data.Person` sends it, or a rule here says why it is not about a customer.
+
+Settings and staff are not erased, and matter only for the wrapping key. Each of their text fields gets a marker too,
+but the node refuses most of those, because they must be an expression or the name of another setting.
+
+A scan of the disk finds only unencrypted copies. `erased_and_redacted_text_is_found_nowhere` checks that the keys of
+the encrypted ones are destroyed.
 """
 
 import base64
@@ -25,7 +31,7 @@ from security.server import ERASURE_DEADLINE_S, Server
 pytestmark = pytest.mark.timeout(1800)
 
 SETTINGS_PERMISSION = re.compile(r"settings:|content:write|members:write|security:write|workforce:manage")
-READS_CUSTOMERS = re.compile(r"(conversations|contacts|reports|events|audit):read|data:export")
+READS_CUSTOMERS = re.compile(r"(conversations|contacts|reports|events|audit):read|data:(export|erase)")
 # Operations other than GET that only compute an answer.
 QUERIES = re.compile(
     r"POST /v1/(articles/search|sms/segments|translations|voice-lines/.*/prompts)|FRAME (targets|watch|signal)"
@@ -51,6 +57,14 @@ WRITE_ONLY = {
     ),
     r".*/ivr .*": "the input of a single turn",
 }
+# The operations that must show some of the person's markers before the erasure.
+SHOW_THE_PERSON = (
+    "GET @/export",
+    "GET @/feed",
+    "GET /v1/contacts/{customer}/export",
+    "GET /v1/conversations/{conversation}/ai-trace",
+    "GET /v1/conversations/{conversation}/grants",
+)
 
 
 def kind_of(operation):
@@ -103,11 +117,20 @@ class MarkedNode:
             lambda: any(path.stat().st_mtime > written_at for path in shards.glob("[!0]*/snapshots")),
             ERASURE_DEADLINE_S,
         )
-        self.readable |= self.copies()
-        self.scan()
+        self.scan(self.copies())
+        until("the closed conversations are sealed", self.seal, 180, 5)
+        self.person.chat_again()
+        self.scan(self.copies())
 
-    def scan(self):
-        for path, markers in self.markers.in_folder(self.server.data).items():
+    def seal(self):
+        """Seals the conversations that have left memory. Returns whether only the open one is not in the archive."""
+        self.server.node.run("archive", "seal")
+        tenant = self.person.tenant
+        sealed = tenant.admin("GET", "/disk-usage")["archived_conversations"]["records"]
+        return sealed >= len(tenant.conversations()) - 1
+
+    def scan(self, copies=None):
+        for path, markers in (self.markers.in_folder(self.server.data) | (copies or {})).items():
             self.readable[path] |= markers
 
     def copies(self):
@@ -116,6 +139,12 @@ class MarkedNode:
         folder = self.server.folder / f"backup-{self.backups}"
         self.server.node.run("backup", "create", folder)
         return {f"backup/{path}": markers for path, markers in self.markers.in_folder(folder).items()}
+
+    def analytics(self):
+        """Updates the analytics export, and returns the markers in each of its files."""
+        folder = self.server.folder / "analytics"
+        self.server.node.run("export", "parquet", "--tenant", self.person.tenant.name, folder)
+        return {f"analytics/{path}": markers for path, markers in self.markers.in_folder(folder).items()}
 
 
 @pytest.fixture(scope="module")
@@ -136,7 +165,8 @@ def test_every_text_field_is_covered(marked):
     ]
     assert not missing, "\n".join(missing)
     staff = {("POST @/invitations", "name"), ("POST @/invitations", "email"), ("PUT @/agents/{agent}", "name")}
-    assert staff <= marked.workspace.written
+    settings = {("PUT @/login", "issuer"), ("PUT @/login", "saml.metadata_xml")}
+    assert staff | settings <= marked.workspace.written
 
 
 def test_the_scan_finds_markers_without_a_wrapping_key(marked):
@@ -153,13 +183,13 @@ def test_the_scan_finds_markers_without_a_wrapping_key(marked):
         assert any(place.startswith(prefix) for place in found), f"{source} is not in {prefix}, only in {found}"
 
 
-def test_the_scan_decodes_zstd_and_base64():
+def test_the_scan_decodes_zstd_base64_and_hex():
     """A node compresses its rows only when it has many, so the other tests do not exercise that decoder."""
     markers = Markers()
     text = " ".join(markers.word(PERSON, "test") for _ in range(100)).encode()
     zstd, size, frame = libzstd(), ctypes.c_size_t, ctypes.create_string_buffer(2 * len(text))
     length = zstd.ZSTD_compress(frame, size(len(frame)), text, size(len(text)), 3)
-    for encoded in (frame.raw[:length], base64.b64encode(text)):
+    for encoded in (frame.raw[:length], base64.b64encode(text), text.hex().encode()):
         assert not markers.in_text(encoded)
         assert markers.in_bytes(b"header " + encoded + b" trailer") == markers.of(PERSON)
 
@@ -172,6 +202,9 @@ def test_an_erasure_leaves_no_marker(marked):
     require(all(crawler.search(markers.in_text(person.email.encode())).values()), "a search finds nothing")
     before = crawler.crawl() | {"earlier": crawler.glimpsed}
     note("read everything")
+    require(all(before[name] & stored for name in SHOW_THE_PERSON), f"one of {SHOW_THE_PERSON} has no marker")
+    require(sources(person.retry(), stored), "no retry returns a marker")
+    require(sources(marked.analytics(), markers.of(PERSON, WORKSPACE)), "the analytics export has no marker")
     unread = [
         name
         for name, operation in marked.description.operations.items()
@@ -199,14 +232,16 @@ def test_an_erasure_leaves_no_marker(marked):
     require(markers.in_text(str(sent).encode()) & stored, "the webhook got no marker")
     person.tenant.admin("POST", "/webhooks/hook/replay", {"after": first}).require()
     after = {"a webhook's replay": markers.in_bytes(str(deliveries(len(sent))).encode())}
-    after |= crawler.crawl() | crawler.search(stored) | marked.copies()
-    server.node.run("export", "parquet", "--tenant", person.tenant.name, server.folder / "analytics")
-    after |= {f"analytics/{path}": found for path, found in markers.in_folder(server.folder / "analytics").items()}
+    # The retries come first, so that the rest shows whether one of them has stored a marker again.
+    after |= person.retry()
+    after |= crawler.crawl() | crawler.search(stored) | marked.copies() | marked.analytics()
     after["the node's log"] = markers.in_bytes(server.log().encode())
     note("read everything again")
     within(ERASURE_DEADLINE_S, lambda: not sources(markers.in_folder(server.data), theirs), 2)
     left = sources(after | markers.in_folder(server.data), theirs)
     assert not left, report(left)
+    assert not crawler.failures, "\n".join(crawler.failures)
+    assert 200 in crawler.statuses["GET /v1/erasures/{number}"]
 
 
 def test_a_wrapping_key_hides_every_marker(sandbox):
@@ -215,5 +250,7 @@ def test_a_wrapping_key_hides_every_marker(sandbox):
     key.write_bytes(base64.b64encode(secrets.token_bytes(32)))
     key.chmod(0o600)
     marked = MarkedNode(sandbox, f'[encryption]\nwrapping_key = {{ file = "{key}" }}\n')
+    for prefix in ("archive/", "backup/", "rows/", "search/", "shards/"):
+        require(any(path.startswith(prefix) for path in marked.readable), f"nothing in {prefix} was scanned")
     readable = sources(marked.readable, marked.markers.of(PERSON, QUERY, WORKSPACE))
     assert not readable, report(readable)

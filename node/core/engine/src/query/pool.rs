@@ -184,16 +184,23 @@ impl LocalReader {
 
     async fn query_at_normal_priority(&self, tenant: TenantId, query: AnyQuery) -> Result<AnyOutput, EngineError> {
         let this = self.clone();
-        let task =
-            runtime::task::run_at_normal_priority(move || this.read_cached(tenant, |replica| query.execute(replica)));
-        task.await.map_err(|error| EngineError::Internal(error.to_string()))?
+        // The workers of normal priority serve sockets too.
+        let task = runtime::task::run_at_normal_priority(move || {
+            let result = without_waiting(|| this.read_cached(tenant, |replica| query.clone().execute(replica)));
+            (result, query)
+        });
+        let (result, query) = task.await.map_err(|error| EngineError::Internal(error.to_string()))?;
+        match result {
+            Some(result) => result,
+            None => self.query_rows(tenant, query).await,
+        }
     }
 
     /// Runs a short query on a blocking thread. It has its own limit and no access to the bucket, so that a bucket that
     /// does not respond cannot delay it.
     async fn query_rows(&self, tenant: TenantId, query: AnyQuery) -> Result<AnyOutput, EngineError> {
         let (this, permits) = (self.clone(), self.pool.0.row_reads.acquire(tenant).await?);
-        let task = runtime::task::spawn_blocking(move || {
+        let task = runtime::task::block_at_normal_priority(move || {
             let _permits = permits;
             this.read_cached(tenant, |replica| query.execute(replica))
         });

@@ -154,3 +154,28 @@ fn a_socket_thread_reads_a_transcript_itself_only_if_it_is_in_memory() {
     });
     runtime.block_on(reads).unwrap();
 }
+
+#[test]
+fn an_expensive_request_reads_a_transcript_that_is_not_in_memory() {
+    let (mut chats, conversation) = (Chats::start(cluster::version::FIRST), ConversationId(1));
+    chats.talk();
+    let last = chats.last_seq(conversation);
+    let reader = ReadPool::default().reader(chats.state.clone(), chats.rows.clone(), SHARD);
+    let start = |builder: &mut tokio::runtime::Builder| {
+        socket_threads::mark(builder.worker_threads(1))
+            .enable_all()
+            .build()
+            .unwrap()
+    };
+    let requests = start(&mut tokio::runtime::Builder::new_multi_thread());
+    let normal = requests.handle().clone();
+    let mut builder = tokio::runtime::Builder::new_multi_thread();
+    let expensive = start(builder.on_thread_start(move || cluster::task::delegate_to(normal.clone())));
+    let query = Entries {
+        conversation,
+        after: 0,
+        limit: 100,
+    };
+    let read = expensive.spawn(async move { Box::pin(reader.query(TENANT, query)).await });
+    assert_eq!(requests.block_on(read).unwrap().unwrap().len() as u64, last);
+}

@@ -13,7 +13,8 @@ use futures::future::BoxFuture;
 use protocol::access::Identity;
 use protocol::frames::Text;
 use routing::command::{Command, RedactedKind, Redaction};
-use routing::event::{ConversationView, Entry};
+use routing::conversation::email::Email;
+use routing::event::{ConversationView, Entry, EntryKind};
 use routing::platform::keys::Slot;
 use runtime::problem::Problem;
 
@@ -85,13 +86,29 @@ fn replacing(
     let nothing: &[String] = &[];
     let (_, before) = content(identity, entry, None)?;
     let (kind, after) = content(identity, replacement, Some(nothing))?;
-    let removed = removed_parts(&full_text(&before), &full_text(&after));
+    let mut removed = removed_parts(&full_text(&before), &full_text(&after));
+    if let (EntryKind::Email { email: old, .. }, RedactedKind::Email { email: new, .. }) = (&entry.kind, &kind) {
+        removed.extend(removed_addresses(old, new));
+    }
     let body = replacement.kind.replacement_body();
     let body = body.unwrap_or_else(|| Text::plain(PLACEHOLDER).into());
     Ok(Command::Redact(Box::new(Redaction {
         attributes: attributes_without(view, &removed),
         ..Redaction::new(entry, expected, kind, body, identity.principal())
     })))
+}
+
+/// Returns the addresses that an erasure took out of an email's headers, as written and in lowercase.
+fn removed_addresses(before: &Email, after: &Email) -> Vec<String> {
+    let mut removed = Vec::new();
+    for mailbox in before.mailboxes() {
+        let address = &mailbox.address;
+        // A messaging service's short user ID could match by chance.
+        if address.contains('@') && after.mailboxes().all(|kept| kept.address != *address) {
+            removed.extend([address.clone(), address.to_lowercase()]);
+        }
+    }
+    removed
 }
 
 /// Returns the parts of `before` that the placeholders in `after` stand for, if they are long enough to look for elsewhere.
@@ -119,7 +136,29 @@ fn removed_parts(before: &str, after: &str) -> Vec<String> {
 
 #[cfg(test)]
 mod tests {
+    use routing::conversation::email::Mailbox;
+
     use super::*;
+
+    #[test]
+    fn addresses_that_left_the_headers_count_as_removed() {
+        let email = |cc: &[&str]| Email {
+            cc: Vec::from_iter(cc.iter().map(|address| Mailbox {
+                name: None,
+                address: (*address).to_owned(),
+            })),
+            ..Email::default()
+        };
+        let (before, after) = (
+            email(&["Okapi@example.org", "hana@example.org"]),
+            email(&["hana@example.org"]),
+        );
+        assert_eq!(
+            removed_addresses(&before, &after),
+            ["Okapi@example.org", "okapi@example.org"]
+        );
+        assert!(removed_addresses(&before, &before).is_empty());
+    }
 
     #[test]
     fn removed_parts_are_found_between_the_kept_ones() {

@@ -242,6 +242,15 @@ pub enum Author {
     System,
 }
 
+impl Author {
+    /// Returns `person` as a third party, by address if it is known. Erasure, legal holds and exports find a third
+    /// party's messages only by address.
+    pub(crate) fn third_party(person: Agent) -> Self {
+        let address = person.email.filter(|address| address.contains('@'));
+        Self::ThirdParty(address.unwrap_or(person.name))
+    }
+}
+
 /// A file that is attached to a message.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Attachment {

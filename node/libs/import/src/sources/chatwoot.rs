@@ -340,7 +340,7 @@ fn message(message: Message, customer: &Id, agents: &HashMap<Id, Agent>, is_emai
     lines.retain(|line| !line.is_empty());
     record::Message {
         author: match (message.message_type, message.sender) {
-            (INCOMING, Some(sender)) if sender.id != *customer => Author::ThirdParty(agent(sender).name),
+            (INCOMING, Some(sender)) if sender.id != *customer => Author::third_party(agent(sender)),
             (INCOMING, _) => Author::Customer,
             (OUTGOING, Some(sender)) if sender.r#type.as_deref() == Some("user") => {
                 // A message lacks its sender's email address.

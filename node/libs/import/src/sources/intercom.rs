@@ -423,7 +423,7 @@ fn message(part: Part, started_at: Time, is_customer: impl Fn(&Id) -> bool) -> M
         part.author.from_ai_agent || matches!(part.delivered_as.as_str(), "automated" | "campaigns_initiated");
     let author = match part.author.r#type.as_str() {
         "user" | "lead" | "contact" if is_customer(&part.author.id) => Author::Customer,
-        "user" | "lead" | "contact" => Author::ThirdParty(part.author.into_agent().name),
+        "user" | "lead" | "contact" => Author::third_party(part.author.into_agent()),
         "admin" if !is_automatic => Author::Agent(part.author.into_agent()),
         _ => Author::System,
     };

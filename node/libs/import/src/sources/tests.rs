@@ -153,7 +153,8 @@ fn zendesk_export_reports_each_bad_line_and_continues() {
     let comment = |author, public| json!({"author_id": author, "created_at": TIME, "public": public, "body": "Hi"});
     let ticket = |id: u32, status: &str, comments: Value| {
         json!({"id": id, "created_at": TIME, "status": status, "comments": comments, "requester": {"id": 1, "role": "end-user"},
-            "collaborator": [{"id": 2, "role": "end-user", "name": "Ben"}]}).to_string()
+            "collaborator": [{"id": 2, "role": "end-user", "name": "Ben"},
+                {"id": 4, "role": "end-user", "name": "Cy", "email": "cy@example.org"}]}).to_string()
     };
     let lines = [
         "{\"id\": 1, \"sta".to_owned(),
@@ -164,7 +165,13 @@ fn zendesk_export_reports_each_bad_line_and_continues() {
         ticket(
             6,
             "hold",
-            json!([comment(1, true), comment(2, true), comment(3, false), comment(-1, true)]),
+            json!([
+                comment(1, true),
+                comment(2, true),
+                comment(4, true),
+                comment(3, false),
+                comment(-1, true)
+            ]),
         ),
     ];
     let items = read_file(Format::Zendesk, "a.json", &lines.join("\r\n"));
@@ -183,6 +190,7 @@ fn zendesk_export_reports_each_bad_line_and_continues() {
         [
             "customer: Hi",
             "other Ben: Hi",
+            "other cy@example.org: Hi",
             "agent Zendesk user 3 (note): Hi",
             "system: Hi"
         ]

@@ -278,7 +278,10 @@ impl Party {
                 email: self.email(),
             })
         } else {
-            Author::ThirdParty(name)
+            Author::third_party(Agent {
+                name,
+                email: self.email(),
+            })
         }
     }
 }

@@ -391,7 +391,7 @@ impl Instance<'_> {
         Ok(Message {
             author: match article.sender.as_str() {
                 "Customer" if is_email && writer != ticket.customer_id && writer.0 != SYSTEM_USER => {
-                    Author::ThirdParty(self.agent(&writer)?.name)
+                    Author::third_party(self.agent(&writer)?)
                 }
                 "Customer" => Author::Customer,
                 "Agent" if writer.0 != SYSTEM_USER => Author::Agent(self.agent(&writer)?),

@@ -417,7 +417,7 @@ impl Account<'_> {
             // An agent who has left is usually downgraded to an end user.
             Author::Agent(person.into_agent())
         } else {
-            Author::ThirdParty(person.into_agent().name)
+            Author::third_party(person.into_agent())
         })
     }
 

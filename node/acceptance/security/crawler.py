@@ -28,7 +28,7 @@ class Crawler:
             "campaign": ["calls"],
             "kind": kinds,
             "shard": [],
-            # The receipt of the first erasure.
+            # The receipts of erasures. None has this number.
             "number": ["1"],
         }
         self.glimpsed = set()

@@ -1,5 +1,10 @@
 """Whether erasure, legal holds and exports reach everything that is about a person."""
 
+import json
+import time
+
+import pytest
+
 from harness import require, until
 from security.server import Tenant, ai_agent
 
@@ -209,6 +214,26 @@ def test_erasing_a_relay_spares_the_emails_that_it_relayed(server):
     assert sorted(kept(erased, "conversations", "relayed")) == sorted([relayed, second])
     assert "hana asks" in tenant.transcript(relayed)
     assert emails(tenant, relayed)[0]["original"] == original
+
+
+@pytest.mark.parametrize(("sender", "note"), [("okapi@example.org", True), ("Ken Okapi <okapi@example.org>", False)])
+def test_erasure_reaches_an_imported_third_party(server, sender, note):
+    """What a contact wrote in another customer's imported ticket is exported and erased with them."""
+    tenant, at_ms = Tenant(server), int(time.time() * 1000) - 600_000
+    tenant.close(one_email(tenant, "okapi@example.org"))
+    messages = [
+        {"at_ms": at_ms, "author": "customer", "text": "hana asks"},
+        {"at_ms": at_ms, "author": "third_party", "sender": sender, "note": note, "text": "okapi adds"},
+    ]
+    line = {"external_id": "1", "contact": {"id": "hana"}, "started_at_ms": at_ms, "closed_at_ms": at_ms + 1000}
+    line = json.dumps(line | {"messages": messages}).encode()
+    result = tenant.admin("POST", "/import/conversations", line).require()["results"][0]
+    require(result["status"] == "imported", result)
+    contact = "/v1/contacts/email:okapi@example.org"
+    assert "okapi adds" in server.call("GET", f"{contact}/export", tenant.sue).require().text
+    server.call("DELETE", contact, tenant.sue).require()
+    transcript = tenant.transcript(result["conversation"])
+    assert "hana asks" in transcript and "okapi" not in transcript.lower()
 
 
 def test_erasure_reaches_an_emails_only_to_address(server):

@@ -218,6 +218,7 @@ def test_an_erasure_leaves_no_marker(marked):
 
     hook, first = "/hook/markers", person.tenant.admin("GET", "/feed")["events"][0]["id"]
     erased = server.call("DELETE", f"/v1/contacts/{person.id}", person.staff).require()
+    crawler.values["number"].append(str(erased["number"]))
 
     def deliveries(skip):
         def is_complete():

@@ -96,7 +96,7 @@ test("task 37: invite agents, and manage their skills, role, team and access", a
     await fromMenu(page, "More actions", "Deactivate");
     await button("Deactivate").click();
     await expect(page.getByText("Deactivated", { exact: true })).toBeVisible();
-    await expect(readReport()).rejects.toThrow("forbidden");
+    await expect(() => expect(readReport()).rejects.toThrow("token_invalid")).toPass();
   });
 
   await test.step("the audit log describes the changes", async () => {

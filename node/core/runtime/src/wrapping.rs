@@ -90,11 +90,13 @@ impl WrappingKeys {
     fn try_unlock(&self, dir: &Path) -> Result<Option<StorageKey>> {
         if self.current().is_none() {
             // Opening the storage reports an unreadable directory.
-            let is_encrypted = key_files::needed_key(dir).is_ok_and(|id| id.is_some());
-            ensure!(
-                !is_encrypted,
-                "it is encrypted, but `encryption.wrapping_key` is not set"
-            );
+            if key_files::needed_key(dir).is_ok_and(|id| id.is_some()) {
+                let stored = key_files::read(dir)?.unwrap_or_default();
+                bail!(
+                    "it needs the wrapping key `{}`, but `encryption.wrapping_key` is not set",
+                    version(&stored)
+                );
+            }
             return Ok(None);
         }
         create_directory(dir)?;

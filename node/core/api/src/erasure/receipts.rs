@@ -12,13 +12,14 @@ use engine::{AppState, Reply};
 use protocol::access::Identity;
 use routing::command::Principal;
 use routing::ids::{ConversationId, CustomerId};
+use routing::state::CLOCK_ORIGIN_MS;
 use runtime::clock::now_ms;
 use runtime::metrics;
 use runtime::problem::Problem;
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 
-pub(crate) const RECEIPTS: Collection<Erasure> = Collection::new(RECEIPTS_COLLECTION);
+pub(crate) const RECEIPTS: Collection<StoredErasure> = Collection::new(RECEIPTS_COLLECTION);
 /// The number of receipts that a tenant keeps. Every record's key is held in memory.
 const RECEIPTS_MAX: u64 = 100_000;
 /// The number of IDs that a stored receipt lists for one kind and reason.
@@ -38,7 +39,7 @@ pub enum ErasureTarget {
 /// The stored record of an erasure. It does not say whose data was erased.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct Erasure {
-    /// The number of the erasure in its tenant, starting at 1.
+    /// Identifies the erasure in its tenant. Numbers increase with gaps, and a restore does not reuse them.
     pub number: u64,
     /// What the erasure was requested for.
     pub target: ErasureTarget,
@@ -48,6 +49,14 @@ pub struct Erasure {
     pub erased_at_ms: u64,
     /// What was removed and what was kept. Its `ids` name only conversations, at most 100 for each reason.
     pub receipt: ErasureReceipt,
+}
+
+#[derive(Serialize, Deserialize)]
+pub(crate) struct StoredErasure {
+    /// The number of receipts that the tenant has ever stored, up to this one.
+    count: u64,
+    #[serde(flatten)]
+    erasure: Erasure,
 }
 
 /// A page of erasures.
@@ -118,14 +127,23 @@ pub(super) async fn store(
 
 async fn append(state: &AppState, by: &Identity, mut erasure: Erasure) -> Result<u64, Problem> {
     let records = state.records(by.tenant);
+    let revision = records.revision(RECEIPTS).await?;
     let last = records.list(RECEIPTS, KeyRange::all().reversed(), 1).await?.pop();
-    let number = last.map_or(0, |last| last.value.number) + 1;
+    let (count, last_number) = last.map_or((0, 0), |last| (last.value.count, last.value.erasure.number));
+    // From the clock, because a restore loses the latest receipts, whose numbers staff have noted.
+    let number = (last_number + 1).max(erasure.erased_at_ms.saturating_sub(CLOCK_ORIGIN_MS));
     erasure.number = number;
     let mut batch = Batch::default();
-    batch.expect(RECEIPTS, &key(number), 0);
-    batch.put(RECEIPTS, &key(number), &erasure);
-    if number > RECEIPTS_MAX {
-        batch.delete(RECEIPTS, &key(number - RECEIPTS_MAX));
+    batch.expect_revision(RECEIPTS, revision);
+    let stored = StoredErasure {
+        count: count + 1,
+        erasure,
+    };
+    batch.put(RECEIPTS, &key(number), &stored);
+    if count >= RECEIPTS_MAX {
+        for oldest in records.list(RECEIPTS, KeyRange::all(), 1).await? {
+            batch.delete(RECEIPTS, &oldest.key);
+        }
     }
     records.commit(batch).await.map(|_| number)
 }
@@ -153,8 +171,8 @@ pub async fn list_erasures(
         .records(identity.tenant)
         .list(RECEIPTS, range, PAGE_RECEIPTS)
         .await?;
-    let next = page.get(PAGE_RECEIPTS - 1).map(|last| last.value.number);
-    let erasures = page.into_iter().map(|record| record.value);
+    let next = page.get(PAGE_RECEIPTS - 1).map(|last| last.value.erasure.number);
+    let erasures = page.into_iter().map(|record| record.value.erasure);
     let erasures = erasures.filter(|erasure| may_see(&identity, erasure)).collect();
     let is_index_complete = address_index::is_complete(&state, identity.tenant).await?;
     Ok(axum::Json(ErasureList {
@@ -180,7 +198,7 @@ pub async fn get_erasure(
     PathId(number): PathId<u64>,
 ) -> Reply<Erasure> {
     let found = state.records(identity.tenant).get(RECEIPTS, &key(number)).await?;
-    let visible = found.filter(|record| may_see(&identity, &record.value));
+    let visible = found.filter(|record| may_see(&identity, &record.value.erasure));
     let unknown = || Problem::not_found("unknown_record", format!("there is no erasure {number}"));
-    Ok(axum::Json(visible.ok_or_else(unknown)?.value))
+    Ok(axum::Json(visible.ok_or_else(unknown)?.value.erasure))
 }

@@ -116,7 +116,9 @@ pub enum AuthError {
     #[error("the token's header has no key ID (`kid`)")]
     KeyIdMissing,
     /// The token's tenant has no key with its `kid`.
-    #[error("the token's signing key (`kid`) was not found")]
+    #[error(
+        "the token's signing key (`kid`) was not found; it may have been revoked, or ended with its person's sessions"
+    )]
     UnknownKey,
     /// The stored key's material is not valid for its algorithm.
     #[error("the signing key registered for the token's `kid` cannot be used to verify signatures")]

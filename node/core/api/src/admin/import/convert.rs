@@ -356,8 +356,11 @@ impl Converter {
             (ImportAuthor::Customer, None, None) => Ok(Author::Customer),
             (ImportAuthor::System, None, None) => Ok(Author::System),
             (ImportAuthor::ThirdParty, None, Some(sender)) if (1..=NAME_MAX_BYTES).contains(&sender.len()) => {
+                // Erasure, legal holds and exports find a third party only by the bare address.
+                let bracketed = sender.strip_suffix('>').and_then(|rest| rest.rsplit_once('<'));
+                let address = bracketed.map(|(_, inner)| inner).filter(|inner| inner.contains('@'));
                 Ok(Author::ThirdParty {
-                    address: sender.clone(),
+                    address: address.unwrap_or(sender).to_owned(),
                 })
             }
             (ImportAuthor::ThirdParty, None, _) => Err(format!(
@@ -390,7 +393,8 @@ impl Converter {
                 media_type: media_type.to_owned(),
                 text: text.to_owned(),
             };
-            entries.push(match message.note {
+            // Only staff see a third party's message, and unlike a note it keeps the address that an erasure needs.
+            entries.push(match message.note && message.author != ImportAuthor::ThirdParty {
                 _ if text.is_empty() && !message.files.is_empty() => continue,
                 true => ImportedEntry::Note {
                     by: note_author(author),
@@ -427,7 +431,6 @@ fn note_author(author: &Author) -> Principal {
     match author {
         Author::Agent { agent, .. } | Author::Participant { agent } => Principal::Agent(*agent),
         Author::Supervisor(by) => by.clone(),
-        Author::ThirdParty { address } => Principal::Admin(address.clone()),
         _ => Principal::Admin("System".to_owned()),
     }
 }

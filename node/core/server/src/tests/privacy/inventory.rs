@@ -98,11 +98,13 @@ async fn retention_waits_for_the_backfill_only_while_a_contact_is_held() {
 async fn a_receipt_is_stored_without_personal_data() {
     let rig = crate::tests::rig().await;
     let chat = typed_chat(&rig).await;
+    let clock_number = runtime::clock::now_ms() - routing::state::CLOCK_ORIGIN_MS;
     let erased = erase_owner(&rig, "okapi").await;
     assert_eq!(kept(&erased, "contacts", "unproven").unwrap()["ids"], json!(["bob"]));
-    assert_eq!(erased["number"], 1);
+    let number = erased["number"].as_u64().unwrap();
+    assert!(number >= clock_number, "a restore could issue {number} again");
 
-    let stored = rig.get("/v1/erasures/1", &supervisor()).await.ok();
+    let stored = rig.get(&format!("/v1/erasures/{number}"), &supervisor()).await.ok();
     assert_eq!(
         kept(&stored, "conversations", "unproven").unwrap()["ids"],
         json!([chat])

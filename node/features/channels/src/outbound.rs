@@ -528,7 +528,8 @@ impl ChannelSender {
         let parts = parts.map_err(|error| SendResult::Rejected(error.to_string()))?;
         if let Some(guard) = &self.guard {
             let has_written = self.has_written(&message).await.map_err(unreadable)?;
-            guard.admit(&self.store, &message, parts.len(), has_written).await?;
+            let cost = guard.cost(&parts);
+            guard.admit(&self.store, &message, cost, has_written).await?;
         }
         Ok((message, parts))
     }

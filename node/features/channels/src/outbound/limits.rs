@@ -3,11 +3,13 @@
 
 use std::collections::HashSet;
 
+use messaging::outbound::{Part, PartContent};
 use parking_lot::Mutex;
 use policy::resources::{ChannelAccount, SendingLimits};
 use runtime::clock::now_ms;
 use runtime::metrics;
 use text::phone::Country;
+use text::sms;
 
 use crate::channel::{Capabilities, SendResult};
 use crate::message::OutboundMessage;
@@ -55,6 +57,15 @@ impl SendingGuard {
             true => !self.is_sms || self.country.is_some_and(|country| country.has_ordinary_number(number)),
             false => self.limits.allows(number),
         }
+    }
+
+    /// Returns how much `parts` count toward a cap. A gateway that splits texts itself still charges for each segment.
+    pub(super) fn cost(&self, parts: &[Part]) -> usize {
+        let cost = |part: &Part| match &part.content {
+            PartContent::Text { text, .. } if self.is_sms => sms::parts(text, 0).len(),
+            _ => 1,
+        };
+        parts.iter().map(cost).sum()
     }
 
     /// Returns the day's cap on replies or on other messages, or `None` if there is none.
@@ -187,6 +198,22 @@ mod tests {
         }
         let listed = guard(json!({"allowed_destinations": ["+44"]}));
         assert!(listed.may_write_first("+447700900123") && !listed.may_write_first("+12025550123"));
+    }
+
+    #[test]
+    fn a_text_that_the_gateway_splits_counts_as_its_segments() {
+        let parts = ["a".repeat(1600), "あ".repeat(1600), "Hello".to_owned()].map(|text| Part {
+            number: 1,
+            count: 1,
+            content: PartContent::Text {
+                text,
+                choices: Vec::new(),
+            },
+        });
+        let mut account = guard(json!({}));
+        assert_eq!(account.cost(&parts), 11 + 24 + 1);
+        account.is_sms = false;
+        assert_eq!(account.cost(&parts), 3);
     }
 
     #[test]

@@ -260,6 +260,10 @@ async fn email_transcript(
     let view = state.authorize(&identity, action, conversation).await?;
     // Permission to write does not imply permission to read.
     permit_on(&identity, Action::Read, &view)?;
+    // A mention allows notes, but nothing that leaves the workspace.
+    if is_staff && permit_on(&identity, Action::Tag, &view).is_err() {
+        permit_on(&identity, Action::PostMessage, &view)?;
+    }
     let mailbox = first_mailbox(&state, tenant).await?.ok_or_else(|| {
         let detail = "this tenant has no active mailbox; create a `channel` resource with `email` settings";
         Problem::unprocessable("no_mailbox", detail)

@@ -1,7 +1,7 @@
 //! Tests of the transcripts that customers request.
 
 use serde_json::json;
-use testing::{TestNode, agent, customer};
+use testing::{BERT, TestNode, agent, customer};
 
 #[tokio::test]
 async fn a_download_has_display_names_and_the_requested_language() {
@@ -34,6 +34,21 @@ async fn a_download_has_display_names_and_the_requested_language() {
         assert!(text.contains(expected), "`{expected}` is missing from {text:.400}");
     }
     assert!(!text.contains("between us"));
+}
+
+#[tokio::test]
+async fn a_mention_does_not_allow_emailing_the_transcript() {
+    let rig = crate::tests::rig().await;
+    let mailbox =
+        json!({"channel": "email", "email": {"address": "support@shop.example", "smtp": "smtp://127.0.0.1:9"}});
+    rig.resource("channel", "mail", mailbox).await.ok();
+    let path = format!("/v1/conversations/{}", rig.assigned_conversation().await.0);
+    let note = json!({"body": {"text": "Please look."}, "mentions": [BERT]});
+    rig.post(&format!("{path}/notes"), &agent("aiko"), note).await.ok();
+    let (url, to) = (format!("{path}/transcript"), json!({"address": "copy@example.org"}));
+    let refused = rig.post(&url, &agent("bert"), to.clone()).await;
+    assert_eq!(refused.problem(), (403, "forbidden"));
+    rig.post(&url, &agent("aiko"), to).await.ok();
 }
 
 #[tokio::test]

@@ -35,6 +35,22 @@ def test_an_open_socket_loses_a_mention_when_it_expires(server):
     assert not grants(tenant, chat)
 
 
+def test_a_mention_passes_on_no_more_time_than_it_has(server):
+    """Two agents who have only a mention cannot prolong their access by mentioning each other."""
+    tenant = Tenant(server, agent("cy", "general"))
+    chat, cy = tenant.start(tenant.customer("hana"), topic="private"), tenant.token("agent", "cy")
+    tenant.assign(chat, "bob")
+    tenant.note(chat, tenant.bob, "Please look.", mentions=[tenant.agents["ann"]]).require()
+    end_ms = now_ms() + DAY_MS
+    tenant.post(chat, f"/grants/{tenant.agents['ann']}", tenant.bob, {"expires_at_ms": end_ms}, "PATCH").require()
+    tenant.note(chat, tenant.ann, "You too.", mentions=[tenant.agents["cy"]]).require()
+    tenant.note(chat, cy, "Back to you.", mentions=[tenant.agents["ann"]]).require()
+    assert [grant["expires_at_ms"] for grant in grants(tenant, chat).values()] == [end_ms, end_ms]
+    tenant.note(chat, tenant.bob, "Keep looking.", mentions=[tenant.agents["cy"]]).require()
+    tenant.note(chat, tenant.ann, "Goodbye.", mentions=[tenant.agents["cy"]]).require()
+    assert grants(tenant, chat)["cy"]["expires_at_ms"] > now_ms() + 29 * DAY_MS
+
+
 def test_outside_recipients_are_listed_and_revoked(server):
     """A Cc recipient and an external participant are grants, and get nothing after their revocation."""
     tenant = Tenant(server)

@@ -29,6 +29,17 @@ pub(crate) fn update(
     id: ConversationId,
     change: impl FnOnce(&mut FeatureState),
 ) -> Result<(), Rejection> {
+    let until_ms = grants::full_term(d);
+    update_granting_until(d, id, until_ms, change)
+}
+
+/// Like [`update`], but the grants that `change` adds end at `until_ms`.
+pub(super) fn update_granting_until(
+    d: &mut Draft<'_>,
+    id: ConversationId,
+    until_ms: Millis,
+    change: impl FnOnce(&mut FeatureState),
+) -> Result<(), Rejection> {
     let before: &FeatureState = d.conversation(id)?.features();
     let mut state = before.clone();
     change(&mut state);
@@ -42,7 +53,7 @@ pub(crate) fn update(
             grants::set_expiry(d, id, *grantee, None);
         }
         for grantee in new.iter().filter(|grantee| !old.contains(grantee)) {
-            grants::renew(d, id, *grantee);
+            grants::extend(d, id, *grantee, until_ms);
         }
     }
     Ok(())

@@ -14,9 +14,14 @@ pub(super) fn expiry(d: &Draft<'_>, conversation: ConversationId, grantee: Grant
     Expiry::parse(&key)
 }
 
-/// Starts the lifetime of a grant, also if it already exists.
-pub(super) fn renew(d: &mut Draft<'_>, conversation: ConversationId, grantee: Grantee) {
-    let at_ms = d.at_ms.saturating_add(GRANT_LIFETIME_MS);
+/// Returns the end of a grant that begins now and has the whole lifetime.
+pub(super) fn full_term(d: &Draft<'_>) -> Millis {
+    d.at_ms.saturating_add(GRANT_LIFETIME_MS)
+}
+
+/// Makes a grant last at least until `until_ms`.
+pub(super) fn extend(d: &mut Draft<'_>, conversation: ConversationId, grantee: Grantee, until_ms: Millis) {
+    let at_ms = expiry(d, conversation, grantee).map_or(until_ms, |old| old.at_ms.max(until_ms));
     set_expiry(d, conversation, grantee, Some(at_ms));
 }
 

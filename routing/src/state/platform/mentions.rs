@@ -37,15 +37,20 @@ pub(crate) fn mention(
     )?;
     let receipt = message::note(d, id, &Principal::Agent(by), body)?;
     let seq = receipt.seq.unwrap_or_default();
+    // Otherwise two agents could keep their access forever by mentioning each other.
+    let row = d.conversation(id)?;
+    let is_involved = row.assignee() == Some(by) || row.involved().any(|agent| agent == by);
+    let own = grants::expiry(d, id, Grantee::Agent(by)).filter(|_| !is_involved);
+    let until_ms = own.map_or_else(|| grants::full_term(d), |own| own.at_ms);
     for (at, agent) in recipients.iter().enumerate() {
         if recipients[..at].contains(agent) {
             continue;
         }
         d.agent(*agent)?;
         add(d, *agent, (id, seq), by)?;
-        grants::renew(d, id, Grantee::Agent(*agent));
+        grants::extend(d, id, Grantee::Agent(*agent), until_ms);
     }
-    features::update(d, id, |state| state.mentioned.extend(recipients))?;
+    features::update_granting_until(d, id, until_ms, |state| state.mentioned.extend(recipients))?;
     Ok(receipt)
 }
 

@@ -94,7 +94,7 @@ pub(super) struct DryRunAction {
     post, path = "/v1/admin/tenants/{tenant}/automation/dry-run", tag = "automation", request_body = DryRunRequest,
     params(("tenant" = String, Path, description = "`ten_…`")),
     responses((status = 200, body = DryRunResult)),
-    extensions(("x-permission" = json!("settings:read")), ("x-audit" = json!("none")))
+    extensions(("x-permission" = json!("settings:read")), ("x-audit" = json!("read: try_rule")))
 )]
 pub(super) async fn dry_run_rule(
     State(state): State<AppState>,

@@ -152,7 +152,14 @@ pub(super) async fn start_session(
     request: &Parts,
 ) -> Result<Response, Problem> {
     let (tenant, agent) = person;
-    let header = sessions::start(state, tenant, agent, method, DEFAULT_LIFETIME, request).await?;
+    let started = sessions::start(state, tenant, agent, method, DEFAULT_LIFETIME, request).await;
+    let header = started.inspect_err(|problem| {
+        // The credentials were right, so they may have been stolen.
+        if problem.code == "network_not_allowed" {
+            let ClientAddress(address) = ClientAddress::of(&request.extensions);
+            audit_failure(state, person, method.as_str(), address);
+        }
+    })?;
     let cookie = header.to_str().ok().and_then(|text| Cookie::parse(text).ok());
     let value = cookie.ok_or_else(Problem::internal)?.value().to_owned();
     let verified = verify_cookie(&*state.backend, &value, now_ms()).await?;

@@ -130,6 +130,14 @@ async fn allowed_networks_bind_staff_and_keys_but_not_customers() {
         sign_in(&node, EMAIL, PASSWORD).await.problem(),
         (403, "network_not_allowed")
     );
+    let audit = format!("/v1/admin/tenants/{OWN_TENANT}/audit");
+    let recorded = async {
+        while !node.admin("GET", &audit, None).await.text.contains("sign_in_failed") {
+            tokio::task::yield_now().await;
+        }
+    };
+    let deadline = std::time::Duration::from_secs(30);
+    tokio::time::timeout(deadline, recorded).await.unwrap();
     set_policy(&node, json!({})).await;
     sign_in(&node, EMAIL, PASSWORD).await.ok();
 }

@@ -31,6 +31,7 @@ const EDITORS: Partial<Record<string, string>> = {
   llm_provider: "/settings/ai-providers",
   macro: "/automation/macros",
   mcp_server: "/settings/mcp-servers",
+  report_schedule: "/reports/schedules",
   retention_rule: "/settings/retention",
   segment: "/settings/segments",
   stream: "/settings/streams",
@@ -45,12 +46,19 @@ const EDITORS: Partial<Record<string, string>> = {
 /** The pages that only list a kind, because its editor has no URL by name. */
 const LISTS: Partial<Record<string, string>> = {
   ai_agent: "/automation/ai-agents",
+  flow: "/automation/bots",
+  help_center: "/knowledge/help-center",
+  redaction_rule: "/settings/redaction",
+  retention_policy: "/settings/retention",
   routing_rule: "/automation/routing",
+  sampling_rule: "/quality/sampling",
+  secret: "/settings/credentials",
   sla: "/settings/slas",
+  webrtc: "/settings/calls",
 };
 
 /** Returns the page on which a setting is changed, if it is known. */
-export function pathOf({ kind, name, id }: Dependent): string | undefined {
+export function pathOf({ kind, name, id }: Pick<Dependent, "kind" | "name"> & Partial<Dependent>): string | undefined {
   // The server omits the name of a setting that the user may not read.
   if (!name) return undefined;
   if (kind === "view") return `/inbox/${id}`;

@@ -10,6 +10,7 @@ export * from "./History";
 export * from "./ImageField";
 export * from "./ItemTable";
 export { type Impact, usedBy } from "./impact";
+export * from "./kinds";
 export * from "./LocalAddressNotice";
 export * from "./LocalizedField";
 export * from "./layout";

@@ -66,7 +66,11 @@ export async function fetchAgents(): Promise<Schemas["Agent"][]> {
 }
 
 /** Refetches every query whose key starts with `keys.settings`, and waits for those on the screen. */
-export const refreshSettings = () => queryClient.invalidateQueries({ queryKey: keys.settings });
+export function refreshSettings() {
+  // Any change can add an item to the access review or settle one. It checks all settings, so nothing waits for it.
+  void queryClient.invalidateQueries({ queryKey: ["access-review"] });
+  return queryClient.invalidateQueries({ queryKey: keys.settings });
+}
 
 export interface ResourceChange {
   kind: Kind;

@@ -6,6 +6,8 @@ export interface Confirmation {
   /** What will happen, and to how much. */
   body: ReactNode;
   confirmLabel: string;
+  /** Whether the button is red. Defaults to true. */
+  isDanger?: boolean;
 }
 
 /** Returns a dialog to render, and a function that opens it and resolves to whether the user confirmed. */
@@ -14,7 +16,7 @@ export function useConfirm(): [ReactNode, (question: Confirmation) => Promise<bo
   const dialog = open && (
     <ConfirmDialog
       isOpen
-      isDanger
+      isDanger={open.isDanger ?? true}
       title={open.title}
       confirmLabel={open.confirmLabel}
       onConfirm={() => open.resolve(true)}

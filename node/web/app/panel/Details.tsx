@@ -158,22 +158,17 @@ export function Details({ conversation }: { conversation: Conversation }) {
           </div>
         </Property>
         {fields.map(({ name, resource }) => (
-          <Property
-            key={name}
-            label={
-              <>
-                <span title={resource.description}>{humanize(name)}</span>
-                <VerificationMark compact warningOnly verification={conversation.field_verification?.[name]} />
-              </>
-            }
-          >
-            <CustomField
-              label={humanize(name)}
-              field={resource}
-              value={conversation.fields?.[name]}
-              isDisabled={!canDescribe}
-              onSave={(value) => save({ fields: { [name]: value } })}
-            />
+          <Property key={name} label={<span title={resource.description}>{humanize(name)}</span>}>
+            <div className={styles.marked}>
+              <CustomField
+                label={humanize(name)}
+                field={resource}
+                value={conversation.fields?.[name]}
+                isDisabled={!canDescribe}
+                onSave={(value) => save({ fields: { [name]: value } })}
+              />
+              <VerificationMark compact warningOnly verification={conversation.field_verification?.[name]} />
+            </div>
           </Property>
         ))}
         {disposition && <Property label={t("conversation.disposition")}>{humanize(disposition)}</Property>}

@@ -1,10 +1,11 @@
 import type { Conversation } from "@kaiwa/sdk";
 import { keepPreviousData, useQuery } from "@tanstack/react-query";
 import { RefreshCw, X } from "lucide-react";
+import { dropRecipient } from "@/composer/email/dropRecipient";
 import { accessTo } from "@/conversation/access";
 import { api, errorMessage, unwrap, useSession } from "@/data";
 import { t } from "@/i18n";
-import { formatDateTime, IconButton, Section, toast } from "@/ui";
+import { formatDate, formatDateTime, IconButton, Section, toast } from "@/ui";
 import styles from "./Panel.module.css";
 
 const GRANT = "/v1/conversations/{conversation}/grants/{grant}";
@@ -32,6 +33,9 @@ export function SharedWith({ conversation }: { conversation: Conversation }) {
     const params = { path: { conversation: id, grant } };
     try {
       await unwrap(isRenewal ? api.PATCH(GRANT, { params, body: {} }) : api.DELETE(GRANT, { params }));
+      if (isRenewal) toast.success(t("explanation.sharing.renewed"));
+      const copy = grants.find((one) => one.id === grant && one.kind === "copy");
+      if (copy && !isRenewal) dropRecipient(id, copy.name);
     } catch (error) {
       toast.error(t("panel.notSaved"), { description: errorMessage(error) });
     }
@@ -40,19 +44,12 @@ export function SharedWith({ conversation }: { conversation: Conversation }) {
 
   return (
     <Section title={t("explanation.sharing.title")}>
-      <div className={styles.stack}>
+      <ul className={styles.stack}>
         {grants.map(({ id: grant, kind, name, expires_at_ms }) => {
           const label = t(`explanation.sharing.kind.${kind}`);
           return (
-            <div key={grant} className={styles.grant}>
-              <div className={styles.text}>
-                {name}
-                <p className={styles.muted}>
-                  {expires_at_ms
-                    ? t("explanation.sharing.until", { kind: label, date: formatDateTime(expires_at_ms) })
-                    : label}
-                </p>
-              </div>
+            <li key={grant} className={styles.grant}>
+              <span className={styles.text}>{name}</span>
               {canEdit && grant !== session.agent && (
                 <IconButton
                   icon={RefreshCw}
@@ -69,10 +66,15 @@ export function SharedWith({ conversation }: { conversation: Conversation }) {
                   onPress={() => change(grant, false)}
                 />
               )}
-            </div>
+              <p className={styles.muted} title={expires_at_ms ? formatDateTime(expires_at_ms) : undefined}>
+                {expires_at_ms
+                  ? t("explanation.sharing.until", { kind: label, date: formatDate(expires_at_ms) })
+                  : label}
+              </p>
+            </li>
           );
         })}
-      </div>
+      </ul>
     </Section>
   );
 }

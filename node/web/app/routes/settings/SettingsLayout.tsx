@@ -7,7 +7,7 @@ import styles from "@/navigation/AreaLayout.module.css";
 import { PageContext } from "@/navigation/location";
 import { LoadingPage, NotFoundPage } from "@/navigation/StatusPages";
 import { useAccessReview } from "@/settings/security/accessReview";
-import { Banner, Button, EmptyState, ErrorBoundary, useIsPhone } from "@/ui";
+import { Banner, EmptyState, ErrorBoundary, LinkButton, useIsPhone } from "@/ui";
 import { Navigation } from "./Navigation";
 import { PAGES } from "./pages";
 
@@ -62,10 +62,11 @@ export function SettingsLayout(): ReactElement {
         {toReview > 0 && id && id !== "access-review" && (
           <Banner
             tone="warning"
+            className={styles.notice}
             action={
-              <Button size="sm" onPress={() => navigate({ href: "/settings/access-review" })}>
+              <LinkButton size="sm" href="/settings/access-review">
                 {t("settings.review.open")}
-              </Button>
+              </LinkButton>
             }
           >
             {t("settings.review.notice", { count: toReview })}

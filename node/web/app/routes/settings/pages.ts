@@ -151,7 +151,7 @@ export const PAGES = {
       page("blocklist", Ban, ["blocklist:write"], lazy(() => import("@/settings/privacy/BlocklistPage"), "BlocklistPage", "privacy")),
       page("do-not-call", PhoneOff, ["blocklist:write"], lazy(() => import("@/outbound/DoNotCallPage"), "DoNotCallPage", "dialer")),
       page("legal-holds", Scale, ["data:erase"], lazy(() => import("@/settings/privacy/LegalHoldsPage"), "LegalHoldsPage", "privacy")),
-      page("data-requests", FileUser, ["data:erase", "data:export"], lazy(() => import("@/settings/privacy/DataRequestsPage"), "DataRequestsPage", "privacy")),
+      page("data-requests", FileUser, ["data:erase", "data:export"], lazy(() => import("@/settings/privacy/DataRequestsPage"), "DataRequestsPage", "privacy", "audit")),
       page("audit", ScrollText, ["audit:read"], lazy(() => import("@/settings/privacy/AuditPage"), "AuditPage", "audit", "people")),
     ]),
   ],

@@ -6,26 +6,46 @@ import { contactDetail, contactName } from "@/contacts/display";
 import { type Erasure, keptData } from "@/contacts/erasure";
 import { ofContact, resetContacts, useContact } from "@/contacts/queries";
 import { ApiError, api, keys, unwrap, useCan, useNames } from "@/data";
-import { Actions, Hint, ItemTable, inWorkspace, Loaded, refreshSettings, SettingsPage, useAction } from "@/forms";
+import {
+  Actions,
+  Excerpt,
+  Hint,
+  ItemTable,
+  inWorkspace,
+  Loaded,
+  refreshSettings,
+  SettingsPage,
+  useAction,
+} from "@/forms";
 import { t } from "@/i18n";
-import { Button, Card, formatDate, toast } from "@/ui";
+import { Banner, Button, Card, formatDate, IconButton, toast } from "@/ui";
+import { actorName } from "./auditEvents";
+import styles from "./Privacy.module.css";
 import { ContactField } from "./references";
 
-const saveReceipt = (receipt: object) => saveFile("erasure-receipt.json", new Blob([JSON.stringify(receipt, null, 2)]));
+function saveReceipt(receipt: { number?: number | null }) {
+  const name = receipt.number ? `erasure-receipt-${receipt.number}.json` : "erasure-receipt.json";
+  saveFile(name, new Blob([JSON.stringify(receipt, null, 2)]));
+}
 
 /** Shows what an erasure kept, and offers the whole receipt as a file. */
 function Receipt({ erasure }: { erasure: Erasure }) {
   return (
-    <>
-      {keptData(erasure).map(({ text, ids }) => (
-        <Hint key={text}>{`${text} ${ids.join(", ")}`}</Hint>
-      ))}
-      <Actions>
-        <Button icon={Download} onPress={() => saveReceipt(erasure)}>
+    <Banner
+      tone="success"
+      title={t("privacy.eraseContact.result", { number: String(erasure.number ?? "none") })}
+      action={
+        <Button size="sm" icon={Download} onPress={() => saveReceipt(erasure)}>
           {t("privacy.eraseContact.receipt")}
         </Button>
-      </Actions>
-    </>
+      }
+    >
+      {keptData(erasure).map(({ text, ids }) => (
+        <p key={text} className={styles.kept}>
+          {ids.length ? t("privacy.eraseContact.items", { text, ids: ids.join(", ") }) : text}
+        </p>
+      ))}
+    </Banner>
   );
 }
 
@@ -110,24 +130,32 @@ function PastErasures() {
               columns={[
                 {
                   label: t("privacy.erasures.erased"),
-                  cell: ({ target, number }) => t("privacy.erasures.target", { target, number: String(number) }),
-                },
-                {
-                  label: t("privacy.erasures.by"),
-                  cell: ({ erased_by: by, erased_at_ms: at }) =>
-                    `${by.startsWith("agt_") ? agentName(by) : by} · ${formatDate(at)}`,
+                  cell: ({ target, number, erased_by: by, erased_at_ms: at }) => (
+                    <>
+                      {t("privacy.erasures.target", { target, number: String(number) })}
+                      <Excerpt>
+                        {`${actorName(by.startsWith("agt_") ? by : `admin ${by}`, agentName)} · ${formatDate(at)}`}
+                      </Excerpt>
+                    </>
+                  ),
                 },
                 {
                   label: t("privacy.erasures.kept"),
-                  cell: (erasure) => keptData(erasure).map(({ text }) => <Hint key={text}>{text}</Hint>),
+                  cell: (erasure) => {
+                    const kept = keptData(erasure);
+                    return kept.length ? kept.map(({ text }) => <Hint key={text}>{text}</Hint>) : "–";
+                  },
                   isSecondary: true,
                 },
                 {
                   label: "",
                   cell: (erasure) => (
-                    <Button size="sm" onPress={() => saveReceipt(erasure)}>
-                      {t("privacy.eraseContact.receipt")}
-                    </Button>
+                    <IconButton
+                      icon={Download}
+                      size="sm"
+                      label={t("privacy.eraseContact.receipt")}
+                      onPress={() => saveReceipt(erasure)}
+                    />
                   ),
                   isCompact: true,
                 },

@@ -1,3 +1,4 @@
+import { kindName } from "@/forms/kinds";
 import { isMessageKey, t } from "@/i18n";
 import { humanize } from "@/ui";
 import { roleName } from "../people/access";
@@ -12,28 +13,8 @@ export interface AuditRecord extends Record<string, unknown> {
   action: string;
 }
 
-/** The settings pages whose ID is not the plural of their kind of resource. */
-const PAGE_OF_KIND: Record<string, string> = {
-  agent_status: "agent-statuses",
-  automation_rule: "rules",
-  blocklist: "blocklist",
-  customer_field: "contact-fields",
-  llm_provider: "ai-providers",
-  redaction_rule: "redaction",
-  retention_policy: "retention",
-  retention_rule: "retention",
-  secret: "credentials",
-  transcription_rule: "transcription",
-  voice_line: "phone-lines",
-  webrtc: "calls",
-};
-
-function kindName(kind: string): string {
-  const key = `settings.page.${PAGE_OF_KIND[kind] ?? `${kind.replaceAll("_", "-")}s`}`;
-  return isMessageKey(key) ? t(key) : humanize(kind);
-}
-
-function actorName(by: string | null, agentName: (id: string) => string): string {
+/** Names the `by` of a record. */
+export function actorName(by: string | null, agentName: (id: string) => string): string {
   if (by?.startsWith("agt_")) return agentName(by);
   if (by === "a customer") return t("audit.by.customer");
   const [, isApiKey, name] = /^admin (api_key:)?(.*)/.exec(by ?? "") ?? [];
@@ -58,9 +39,17 @@ export function describeRecord(record: AuditRecord, agentName: (id: string) => s
   let name = String(record.name ?? record.skill ?? record.agent ?? record.to ?? "");
   if (name.startsWith("agt_")) name = agentName(name);
   if (action.endsWith("_api_key")) name = /\((.*)\)/.exec(name)?.[1] ?? name;
+  let kind = String(record.kind);
+  // The target is a kind and a name in backticks.
+  const reviewed = action === "confirm_access" && /^(.+?) `(.*)`$/.exec(name);
+  if (reviewed) [kind, name] = [String(reviewed[1]).toLowerCase().replaceAll(" ", "_"), String(reviewed[2])];
+  // The target is a conversation and a grant, whose ID is an agent's or starts with its type.
+  const grant = action.endsWith("_grant") ? (name.split(" ")[1] ?? "") : "";
+  if (grant.startsWith("agt_")) name = agentName(grant);
   const values = {
     name,
-    kind: kindName(String(record.kind)),
+    kind: kindName(kind),
+    type: grant.split(/[-_]/)[0] || kind,
     removed: String(record.removed),
     contacts: Number(record.customers ?? 0),
   };

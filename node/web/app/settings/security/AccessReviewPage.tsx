@@ -1,28 +1,60 @@
-import { api, unwrap, useNames } from "@/data";
-import { ItemTable, inWorkspace, Loaded, SettingsPage, useAction, usePageLocation } from "@/forms";
+import type { Schemas } from "@kaiwa/sdk";
+import { api, unwrap } from "@/data";
+import {
+  Excerpt,
+  ItemTable,
+  inWorkspace,
+  kindName,
+  Loaded,
+  SettingsPage,
+  useAction,
+  useAuthorName,
+  usePageLocation,
+} from "@/forms";
+import { pathOf } from "@/forms/dependents";
 import { t } from "@/i18n";
-import { Button, EmptyState, humanize } from "@/ui";
+import { Badge, Button, EmptyState, LinkButton } from "@/ui";
 import { useAccessReview } from "./accessReview";
 
+type Item = Schemas["AccessReviewItem"];
+
 const ITEM = "/v1/admin/tenants/{tenant}/access-review/{kind}/{name}";
+const API_KEYS = "/settings/api-keys";
+
+function Status({ item: { kind, is_stopped } }: { item: Item }) {
+  if (!is_stopped) return <Badge tone="warning">{t("settings.review.running")}</Badge>;
+  return <Badge>{t(kind === "revoked_api_key" ? "settings.review.revoked" : "settings.review.stopped")}</Badge>;
+}
 
 export function AccessReviewPage() {
   const { title, icon } = usePageLocation();
-  const { agentName } = useNames();
+  const authorName = useAuthorName();
   const query = useAccessReview(0);
   const [dialog, run] = useAction();
-  async function settle(kind: string, name: string) {
-    await unwrap(api.POST(ITEM, { ...inWorkspace({ kind, name }), body: {} }));
-    await query.refetch();
+
+  function actionFor({ kind, name, is_stopped }: Item) {
+    if (kind === "api_key" && is_stopped) {
+      return (
+        <LinkButton size="sm" href={API_KEYS}>
+          {t("settings.review.rotate")}
+        </LinkButton>
+      );
+    }
+    const settle = () => unwrap(api.POST(ITEM, { ...inWorkspace({ kind, name }), body: {} }));
+    const question = {
+      title: t("settings.review.confirm.title", { name }),
+      body: t(is_stopped ? "settings.review.confirm.stopped" : "settings.review.confirm.body"),
+      confirmLabel: t("settings.review.confirm"),
+      isDanger: false,
+    };
+    const isRevoked = kind === "revoked_api_key";
+    return (
+      <Button size="sm" onPress={() => run(settle, isRevoked ? {} : { question })}>
+        {t(isRevoked ? "settings.review.dismiss" : "settings.review.confirm")}
+      </Button>
+    );
   }
-  const confirm = (kind: string, name: string) =>
-    run(() => settle(kind, name), {
-      question: {
-        title: t("settings.review.confirm.title", { name }),
-        body: t("settings.review.confirm.body"),
-        confirmLabel: t("settings.review.confirm"),
-      },
-    });
+
   return (
     <SettingsPage>
       <Loaded query={query}>
@@ -31,33 +63,20 @@ export function AccessReviewPage() {
             label={title}
             items={items}
             rowKey={({ kind, name }) => `${kind}/${name}`}
+            href={(item) => (item.kind.endsWith("api_key") ? API_KEYS : pathOf(item))}
             empty={<EmptyState icon={icon} title={t("settings.review.none")} />}
             columns={[
-              { label: t("common.name"), cell: ({ name }) => name },
-              { label: t("settings.review.kind"), cell: ({ kind }) => humanize(kind) },
               {
-                label: t("settings.review.author"),
-                cell: ({ author }) => (author.startsWith("agt_") ? agentName(author) : author),
+                label: t("common.name"),
+                cell: ({ name, kind, author }) => (
+                  <>
+                    {name}
+                    <Excerpt>{t("settings.review.origin", { kind: kindName(kind), name: authorName(author) })}</Excerpt>
+                  </>
+                ),
               },
-              {
-                label: t("settings.review.state"),
-                cell: ({ is_stopped }) => t(is_stopped ? "settings.review.stopped" : "settings.review.running"),
-              },
-              {
-                label: t("settings.review.open"),
-                cell: ({ kind, name, is_stopped }) =>
-                  kind === "api_key" && is_stopped ? (
-                    t("settings.review.rotate")
-                  ) : kind === "revoked_api_key" ? (
-                    <Button size="sm" onPress={() => run(() => settle(kind, name))}>
-                      {t("settings.review.dismiss")}
-                    </Button>
-                  ) : (
-                    <Button size="sm" onPress={() => confirm(kind, name)}>
-                      {t("settings.review.confirm")}
-                    </Button>
-                  ),
-              },
+              { label: t("settings.review.state"), cell: (item) => <Status item={item} />, isCompact: true },
+              { label: "", cell: actionFor, isCompact: true },
             ]}
           />
         )}

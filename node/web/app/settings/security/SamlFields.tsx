@@ -34,7 +34,11 @@ export function SamlFields({ form, status }: { form: Scope<Draft>; status: Statu
     <>
       <CopyField label={t("security.saml.acs")} description={t("security.saml.acs.hint")} value={status.acs_url} />
       <CopyField label={t("security.saml.entityId")} value={form.value.client_id} />
-      <CopyField label={t("security.saml.ownMetadata")} value={status.metadata_url} />
+      <CopyField
+        label={t("security.saml.ownMetadata")}
+        description={t("security.saml.ownMetadata.hint")}
+        value={status.metadata_url}
+      />
       <TextField
         label={t("security.saml.metadataUrl")}
         description={t("security.saml.metadataUrl.hint")}

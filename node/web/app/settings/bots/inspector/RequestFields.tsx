@@ -158,7 +158,11 @@ export function RequestFields({ form }: StepProps) {
         notation={RESPONSE_PATH}
         form={request.at("set")}
       />
-      {request.value.set && <Checkbox {...request.flag("vouch")}>{t("bots.request.vouch")}</Checkbox>}
+      {request.value.set && (
+        <Checkbox description={t("bots.request.vouch")} {...request.flag("vouch")}>
+          {t("bots.vouch")}
+        </Checkbox>
+      )}
       <TargetField form={form} pointer="/next" />
       <TargetField form={form} pointer="/http_request/on_failure" />
     </>

@@ -41,7 +41,11 @@ function Variables({ form }: StepProps) {
         addLabel={t("bots.variable.add")}
         form={form.at("set")}
       />
-      {form.value.set && <Checkbox {...form.flag("vouch")}>{t("bots.set.vouch")}</Checkbox>}
+      {form.value.set && (
+        <Checkbox description={t("bots.set.vouch")} {...form.flag("vouch")}>
+          {t("bots.vouch")}
+        </Checkbox>
+      )}
     </>
   );
 }

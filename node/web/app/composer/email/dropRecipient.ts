@@ -1,0 +1,18 @@
+import type { Schemas } from "@kaiwa/sdk";
+import { getDrafts, updateDraft } from "@/conversation/drafts/drafts";
+import { queryClient } from "@/data";
+import { isSameAddress, type Recipient } from "./recipients";
+
+/** Removes an address from the reply that is being written, which would otherwise renew its revoked grant. */
+export function dropRecipient(conversation: string, address: string): void {
+  const without = <One extends Recipient>(list: One[]) => list.filter((one) => !isSameAddress(one.address, address));
+  // Loading the defaults again could also change the other recipients while the user is writing.
+  queryClient.setQueriesData<Schemas["EmailDraft"]>(
+    { queryKey: ["email-draft"], predicate: ({ queryKey }) => String(queryKey[1]).startsWith(`${conversation} reply`) },
+    (defaults) => defaults && { ...defaults, to: without(defaults.to), cc: without(defaults.cc) },
+  );
+  const email = getDrafts(conversation).reply?.email;
+  if (!email) return;
+  const edited = { ...email, to: email.to && without(email.to), cc: email.cc && without(email.cc) };
+  updateDraft(conversation, "reply", (draft) => ({ ...draft, email: edited }));
+}

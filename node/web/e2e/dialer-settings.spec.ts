@@ -25,11 +25,17 @@ test("caller IDs, the do-not-call list and a campaign's list", async ({ workspac
   await outbound.getByText("Call only during set hours").click();
   await outbound.getByText("Sun", { exact: true }).click();
   await checkScreen(page, "outbound-line");
+  await page.getByLabel("Calls per day").fill("300");
+  await page.getByLabel("Calls per day").evaluate((input) => input.scrollIntoView({ block: "center" }));
+  await checkScreen(page, "call-limits", { sizes: [DESKTOP] });
   await save(page);
   await expect
     .poll(() => workspace.admin.get("/resources/voice_line/main"))
     .toMatchObject({
-      resource: { outbound: { queues: [{ caller_id: "+81312340100" }], calling_hours: { days: [1, 2, 3, 4, 5, 6] } } },
+      resource: {
+        calls_per_day: 300,
+        outbound: { queues: [{ caller_id: "+81312340100" }], calling_hours: { days: [1, 2, 3, 4, 5, 6] } },
+      },
     });
 
   await page.getByRole("link", { name: "Do-not-call list" }).click();

@@ -197,6 +197,7 @@ test("the order template calls a shop with a stored credential", async ({ worksp
   await button("Add field").click();
   await group("Body 1").getByLabel("Name").fill("buyer");
   await field("Value").fill("{{ email }}");
+  await page.getByText("Mark as verified").click();
   await builder.saved();
   await checkScreen(page, "builder-request", desktop);
   await builder.say("Where is 48213? I am ann@example.org");
@@ -204,6 +205,7 @@ test("the order template calls a shop with a stored credential", async ({ worksp
   expect(requests).toEqual([["/orders/48213", `Bearer ${token}`, { buyer: "ann@example.org" }]]);
   expect(JSON.stringify(await workspace.admin.get("/bot-drafts"))).not.toContain(token);
   await builder.publish();
+  expect(JSON.stringify(await workspace.admin.get("/resources/flow"))).toContain('"vouch":true');
 });
 
 test("a template is published in Japanese without an edit", async ({ workspace, ada, open }) => {

@@ -68,6 +68,12 @@ test("an administrator connects WhatsApp, tests it and manages it", async ({ wor
   await page.getByRole("main").getByRole("button", { name: "Dismiss" }).click();
   await expect(page.getByText("ACCOUNT_VIOLATION")).toBeHidden();
 
+  await page.getByLabel("Replies per day").fill("2000");
+  await button("Save limits").click();
+  await expect
+    .poll(() => workspace.admin.get("/resources/channel/whatsapp"))
+    .toMatchObject({ resource: { sending_limits: { replies_per_day: 2000 } } });
+
   const account = () => workspace.admin.get<Schemas["MessagingAccount"]>("/messaging-accounts/whatsapp");
   await button("Edit credentials").click();
   await expect(field("Access token")).toHaveValue("");

@@ -26,6 +26,7 @@ test("the wizard saves a trunk and provides its installer", async ({ workspace, 
   await field("SIP server").fill("sip.carrier.example");
   await field("Signaling IP addresses").fill("0.0.0.0/0");
   await choose(page, "Transport", "TLS");
+  await field("Name in the carrier’s certificate").fill("*.carrier.example");
   await choose(page, "Authentication", "Registration");
   await field("Username").fill("hana-tea");
   await choose(page, "Authentication", "By IP address");
@@ -41,6 +42,7 @@ test("the wizard saves a trunk and provides its installer", async ({ workspace, 
   const stored = await workspace.admin.get("/resources/voice_line/Tokyo");
   const trunk = { address: "127.0.0.1:5060", number: "+81312345678", register: false };
   expect(stored).toMatchObject({ resource: { country: "JP", bridge_url: "http://127.0.0.1:7600", trunk } });
+  expect(stored).toHaveProperty("resource.trunk.certificate_name", "*.carrier.example");
   expect(stored).not.toHaveProperty("resource.trunk.username");
 
   await expect(page.getByText("sip:203.0.113.10:5061;transport=tls")).toBeVisible();

@@ -114,3 +114,45 @@ test("B8: retention says how much it erases, and erases no more than that", asyn
     await expect(page.getByRole("row", { name: /No\. 1: a contact/ })).toBeVisible();
   });
 });
+
+test("the retention policy says what it removes before it applies", async ({ workspace, ada, open }) => {
+  await importHistory(workspace, [{ name: "Ann Lee", daysAgo: 400, text: "Where is my order?" }]);
+  const page = await open(ada, "/settings/retention", { account: true });
+  const question = page.getByRole("alertdialog", { name: /\?$/ });
+  const policies = () => workspace.admin.get("/resources/retention_policy");
+  await page.getByLabel("Days to keep inactive contacts").fill("365");
+  await page.getByLabel("Days to keep report data").fill("90");
+  await checkScreen(page, "retention-policy");
+  await saveButton(page).click();
+  await expect(question).toContainText(/of report data from before .* will be removed/);
+  await checkScreen(page, "retention-policy-confirm");
+  await question.getByRole("button", { name: "Cancel" }).click();
+  expect(await policies()).toMatchObject({ resources: [] });
+  await saveButton(page).click();
+  await question.getByRole("button", { name: "Remove data" }).click();
+  await expect(saveBar(page)).toHaveCount(0);
+  expect(await policies()).toMatchObject({ resources: [{ resource: { contact_days: 365, report_days: 90 } }] });
+});
+
+test("a receipt says what an erasure kept, but not whose data it erased", async ({ workspace, ada, open }) => {
+  await importHistory(workspace, [{ name: "Ann Lee", text: "Where is my order?" }]);
+  await importHistory(workspace, [{ name: "Bob Ray", text: "Is it in stock?" }]);
+  await workspace.admin.put("/resources/blocklist/abuse", { email: "ann.lee@example.org" });
+  await workspace.admin.delete(`/contacts/bob.ray`);
+  const page = await open(ada, "/settings/data-requests", { account: true });
+  const { button } = controls(page);
+  await page.getByRole("button", { name: "Choose a contact" }).click();
+  await page.getByRole("option", { name: "Ann Lee" }).click();
+  await button("Erase…").click();
+  await button("Erase permanently").click();
+  const row = page.getByRole("row", { name: /No\. 2/ });
+  await expect(row).toContainText("Ada Novak");
+  await expect(row).toContainText(/Kept .*block/);
+  await expect(page.getByRole("row", { name: /No\. 1/ })).toContainText("Operator (test)");
+  await expect(page.getByText("The contact was erased (receipt no. 2)")).toBeVisible();
+  await checkScreen(page, "erasure-receipts");
+  const [download] = await Promise.all([page.waitForEvent("download"), row.getByRole("button").click()]);
+  const receipt = readFileSync(await download.path(), "utf8");
+  expect(JSON.parse(receipt)).toMatchObject({ number: 2, target: "contact" });
+  expect(receipt).not.toMatch(/ann.lee/i);
+});

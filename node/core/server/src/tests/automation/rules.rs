@@ -327,6 +327,12 @@ async fn a_dry_run_sees_the_status_at_the_time_and_changes_nothing() {
         json!([note("#{{ number }}")]),
     );
     rule["expression"] = json!("conversation.status == 'open'");
+    // Repeated runs share one audit record, so a rule that matches nothing writes it beforehand.
+    let mut idle = rule.clone();
+    idle["expression"] = json!("conversation.status == 'none'");
+    assert_eq!(dry_run(&rig, idle).await.ok()["matches"], json!([]));
+    let audit = format!("/v1/admin/tenants/{}/audit", testing::OWN_TENANT);
+    assert!(rig.admin("GET", &audit, None).await.text.contains("try_rule"));
     let before = rig.node.rows_hash();
     let result = dry_run(&rig, rule).await.ok();
     assert_eq!(result["examined"], 2);

@@ -96,6 +96,21 @@ test("task 18, B2: a reply to all with formatting, images and files is one email
   expect(workspace.mailbox.emails).toHaveLength(1);
 });
 
+test("a reply does not renew a copy that a colleague has just revoked", async ({ workspace, mia, sue, open }) => {
+  const email = await workspace.email({ ...QUESTION, cc: "jon@example.org" });
+  const ui = emailEditor(await open(mia, email.path));
+  await expect(ui.row("Cc")).toContainText("jon@example.org");
+  await ui.editor().fill("A new lid is on its way.");
+  const path = `/v1/conversations/${email.id}/grants`;
+  const { grants } = await sue.get<{ grants: { id: string }[] }>(path);
+  await sue.delete(`${path}/${grants[0]?.id}`);
+  await ui.editor().press("Control+Enter");
+  await expect(ui.page.getByText("Copies to jon@example.org have ended.")).toBeVisible();
+  await ui.editor().press("Control+Enter");
+  const sent = await workspace.mailbox.receive(email.from, /new lid/);
+  expect(sent.recipients).toEqual([email.from]);
+});
+
 test("a refused reply stays a draft, and can leave out Cc, signature and history", async ({ workspace, mia, open }) => {
   const email = await workspace.email({ ...QUESTION, cc: "jon@example.org" });
   const ui = emailEditor(await open(mia, email.path));

@@ -10,6 +10,7 @@ use std::sync::atomic::Ordering::Relaxed;
 
 use parking_lot::Mutex;
 use runtime::metrics;
+use tokio::time::Instant;
 
 use self::connection_state::ConnectionState;
 use super::ListenerLimits;
@@ -26,6 +27,8 @@ pub(super) struct ConnectionSlots {
     unread_most: usize,
     unread: Mutex<BufferedResponses>,
     taken: Mutex<SlotTable>,
+    /// The latest turn that a connection has taken to read more of a large message.
+    last_turn: Mutex<Option<Instant>>,
 }
 
 #[derive(Default)]
@@ -65,6 +68,7 @@ impl ConnectionSlots {
             unread_most: limits.max_buffered_response_bytes,
             unread: Mutex::default(),
             taken: Mutex::default(),
+            last_turn: Mutex::default(),
         })
     }
 
@@ -241,6 +245,23 @@ fn address_key(address: IpAddr) -> IpAddr {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn large_messages_take_turns_and_others_never_wait() {
+        let slots = ConnectionSlots::new(&ListenerLimits::default());
+        let [first, second, small, body] = [(); 4].map(|()| ConnectionState::new(Arc::clone(&slots)));
+        let now = Instant::now();
+        let wait_ms = |turn: Option<Instant>| turn.map(|at| (at - now).as_millis());
+        for state in [&first, &second] {
+            assert_eq!(state.on_bytes_received(64 << 10), None);
+        }
+        let waits = [&first, &second, &first].map(|state| wait_ms(state.on_bytes_received(16 << 10)));
+        assert_eq!(waits, [Some(0), Some(2), Some(4)]);
+        assert_eq!(first.on_bytes_received(512), None);
+        assert_eq!(small.on_bytes_received(40 << 10), None);
+        body.on_request();
+        assert_eq!(body.on_bytes_received(1 << 20), None);
+    }
 
     #[test]
     fn ipv6_network_counts_as_one_address() {

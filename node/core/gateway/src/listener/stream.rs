@@ -9,6 +9,7 @@ use std::task::{Context, Poll, ready};
 use bytes::Bytes;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
+use tokio::time::{Sleep, sleep_until};
 use tokio_rustls::server::TlsStream;
 use tokio_util::either::Either;
 
@@ -27,6 +28,8 @@ pub(super) struct Stream {
     slot: ConnectionSlot,
     /// Bytes read from the socket but not yet returned to the caller.
     ahead: Bytes,
+    /// The wait for the connection's turn to read more of a large message.
+    turn: Option<Pin<Box<Sleep>>>,
 }
 
 impl Stream {
@@ -35,6 +38,7 @@ impl Stream {
             connection,
             slot,
             ahead: Bytes::new(),
+            turn: None,
         }
     }
 
@@ -88,7 +92,9 @@ impl AsyncRead for Stream {
             return Poll::Ready(Err(io::ErrorKind::OutOfMemory.into()));
         }
         let (before, is_settled) = (buffer.filled().len(), self.slot.conn_state().is_settled());
+        self.turn.take_if(|turn| turn.as_mut().poll(context).is_ready());
         let result = match is_settled {
+            _ if self.turn.is_some() => Poll::Pending,
             true => self.read_ahead(context, buffer),
             false => Pin::new(&mut self.connection).poll_read(context, buffer),
         };
@@ -97,7 +103,8 @@ impl AsyncRead for Stream {
             return Poll::Ready(Err(io::ErrorKind::TimedOut.into()));
         }
         if buffer.filled().len() > before {
-            conn_state.on_bytes_received(buffer.filled().len() - before);
+            let turn = conn_state.on_bytes_received(buffer.filled().len() - before);
+            self.turn = turn.map(|at| Box::pin(sleep_until(at)));
         }
         result
     }

@@ -20,6 +20,11 @@ use super::ConnectionSlots;
 
 /// The size of the header of a client's ping or pong, with its mask (RFC 6455, section 5.2).
 const CONTROL_HEADER_BYTES: usize = 6;
+/// The size of an incomplete message from which it is read in turns, and the bytes that each turn allows.
+const PACED_FROM_BYTES: usize = 64 << 10;
+const TURN_BYTES: usize = 16 << 10;
+/// The time between two turns on one listener, which makes 8 MiB per second.
+const TURN_INTERVAL: Duration = Duration::from_millis(2);
 /// The value of `unread_since` when no response is buffered.
 const NOTHING_BUFFERED: u64 = u64::MAX;
 
@@ -98,14 +103,24 @@ impl ConnectionState {
     }
 
     /// Counts `bytes` unless they belong to a body, and starts the header timeout if the connection was idle.
-    pub(in crate::listener) fn on_bytes_received(&self, bytes: usize) {
-        let doing = self.doing.load(Relaxed);
-        if doing == IDLE {
-            self.begins(HEAD);
+    ///
+    /// Returns the time before which the connection must read no more, if it is receiving a large message. Such messages
+    /// take turns, because reading them at once would delay the other sockets of their threads.
+    pub(in crate::listener) fn on_bytes_received(&self, bytes: usize) -> Option<Instant> {
+        match self.doing.load(Relaxed) {
+            BUSY => return None,
+            IDLE => self.begins(HEAD),
+            _ => {}
         }
-        if doing != BUSY {
-            self.incomplete.fetch_add(bytes, Relaxed);
+        let before = self.incomplete.fetch_add(bytes, Relaxed);
+        let after = before + bytes;
+        if after <= PACED_FROM_BYTES || before / TURN_BYTES == after / TURN_BYTES {
+            return None;
         }
+        let (mut last_turn, now) = (self.slots.last_turn.lock(), Instant::now());
+        let turn = last_turn.map_or(now, |last| now.max(last + TURN_INTERVAL));
+        *last_turn = Some(turn);
+        Some(turn)
     }
 
     /// Sets the charge for the read buffer, or `None` if it is free.

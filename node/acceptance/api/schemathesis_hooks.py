@@ -119,6 +119,8 @@ RULES = [
     "is not an event type or a group of types",
     "a CloudEvent attribute must be",
     "you cannot swap a shift with yourself",
+    "has overlapping time ranges",
+    "expected an IP address or a CIDR range",
     # These limits are only in the description, because v1 cannot add a constraint to a schema.
     "resource name length in bytes",
     "conversation field name length in bytes",
@@ -199,6 +201,9 @@ def after_call(context, case, response):
 def filter_case(context, case):
     if not case.meta or case.meta.generation.mode.is_positive:
         return True
+    # The configured tenant replaces the invalid one, so the request that is sent is valid.
+    if case.path.endswith("/erasures/{number}") and getattr(case.meta.phase.data, "parameter", None) == "tenant":
+        return False
     # Neither is an error: a missing body is an empty attachment, and a lookup by address ignores the other filters.
     is_empty_file = case.path.endswith("/import/files") and not isinstance(case.body, (bytes, str))
     return not is_empty_file and not (case.path.endswith("/contacts") and "address" in (case.query or {}))

@@ -76,6 +76,7 @@ pub struct ErasureList {
 #[serde(deny_unknown_fields, default)]
 pub struct ErasureListParams {
     /// The `next` value of the previous page.
+    #[serde(deserialize_with = "engine::http::input::optional_integer")]
     pub before: Option<u64>,
 }
 

@@ -437,10 +437,7 @@ impl RaftStateMachine<TypeConfig> for Machine {
                 tokio::task::yield_now().await;
                 yield_at = Instant::now() + APPLY_SLICE;
             }
-            let _turn = match self.stores.missing_rows.any() {
-                true => Some(self.stores.missing_rows.turn().await),
-                false => None,
-            };
+            let _turn = self.stores.missing_rows.turn().await;
             let applied = self.apply_entry(entry);
             let replies = self.stores.failure.note(applied)?;
             if let Some(responder) = responder {

@@ -72,7 +72,7 @@ impl MissingRows {
         self.any.subscribe()
     }
 
-    /// Waits for the right to change the shard's rows or its gap, which every writer needs while rows are missing.
+    /// Waits for the right to change the shard's rows or its gap, which every writer needs.
     ///
     /// An import looks up a row before it stores its own version, and would overwrite a newer one that came in between.
     pub(crate) async fn turn(&self) -> OwnedMutexGuard<()> {

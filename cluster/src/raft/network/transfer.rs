@@ -7,7 +7,7 @@
 //!   sender: Begin{index S} ──► receiver: the rows and the part of the file that it has
 //!           Rows(up to S)* ──► import, and record how far it got
 //!           State* ──► spool
-//!           Finish{vote, meta} ──► Raft::install_full_snapshot ──► restore, rows barrier, publish
+//!           Finish{vote, meta} ──► rows barrier ──► Raft::install_full_snapshot ──► restore, publish
 //! ```
 //!
 //! From log version 2, an empty replica answers that it needs no rows, and copies them once it votes

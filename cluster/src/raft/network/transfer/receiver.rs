@@ -220,7 +220,8 @@ impl Receiver {
         }
     }
 
-    /// Ends the transfer and returns the snapshot file, if the imported rows are still intact.
+    /// Ends the transfer and returns the snapshot file, if the imported rows are still intact. The caller must have the
+    /// turn, so that no entry is applied between that check and the barrier.
     fn complete(&self, slot: &mut Option<Incoming>, id: TransferId, index: u64) -> io::Result<Box<dyn Spool>> {
         let incoming = slot
             .take_if(|incoming| (incoming.id, incoming.index) == (id, index))
@@ -229,6 +230,9 @@ impl Receiver {
         if Coverage::current(&*self.rows, self.shard)?.base != incoming.rows.base {
             return Err(io::Error::other("the replica applied log entries during the transfer"));
         }
+        // Raft may still apply older entries before it installs the snapshot. Their rows would replace imported ones, or
+        // a whole run with its beginning, so the store must skip them from now on.
+        self.rows.barrier(self.shard, index)?;
         Ok(incoming.spool)
     }
 
@@ -244,11 +248,8 @@ impl Receiver {
         let Some(raft) = raft else {
             // The replica loads the rows and the snapshot when it opens.
             let this = self.clone();
-            let store = move || {
-                this.rows.barrier(this.shard, index)?;
-                // The digest is unknown until the snapshot is restored.
-                this.snapshots.publish(position, 0, copy_of(spool))
-            };
+            // The digest is unknown until the snapshot is restored.
+            let store = move || this.snapshots.publish(position, 0, copy_of(spool));
             self.blocking.run(store).await??;
             return Ok(TransferResponse::Accepted);
         };
@@ -268,7 +269,36 @@ impl Receiver {
 mod tests {
     use super::*;
     use crate::raft::network::tests::NoFiles;
+    use crate::state_machine::Row;
     use crate::storage::simulated::{DiskBehavior, SimulatedDisk};
+
+    #[test]
+    fn an_entry_that_is_applied_before_the_install_replaces_no_imported_row() {
+        let shard = ShardId(1);
+        let open = || Arc::new(SimulatedDisk::new(0, DiskBehavior::default()).open_rows());
+        let row = |value: &'static str| {
+            let (table, key, value) = (0, b"key".to_vec(), Some(Bytes::from(value)));
+            vec![Row { table, key, value }]
+        };
+        let (leader, rows) = (open(), open());
+        leader.write(shard, 9, row("new")).unwrap();
+        leader.barrier(shard, 10).unwrap();
+        let (page, next) = leader.export(shard, 1, 10, None, usize::MAX).unwrap();
+
+        let receiver = Receiver::new(shard, rows.clone(), Arc::new(NoFiles), Blocking::Inline);
+        let id = TransferId {
+            sender: NodeId(1),
+            term: 1,
+            number: 0,
+        };
+        let slot = &mut *receiver.incoming.lock();
+        receiver.begin(slot, id, 10, false).unwrap();
+        let page = page.into();
+        receiver.write(slot, id, 0, Chunk::Rows { page, next }).unwrap();
+        drop(receiver.complete(slot, id, 10).unwrap());
+        rows.write(shard, 5, row("old")).unwrap();
+        assert_eq!(rows.get(shard, 0, b"key").unwrap(), Some(Bytes::from("new")));
+    }
 
     #[tokio::test]
     async fn partial_snapshot_is_kept_until_the_log_overtakes_it() {

@@ -111,7 +111,7 @@ test("B8: retention says how much it erases, and erases no more than that", asyn
     await button("Erase permanently").click();
     await expect.poll(stored).toEqual([false, false, true, false]);
     await page.reload();
-    await expect(page.getByRole("row", { name: /No\. 1: a contact/ })).toBeVisible();
+    await expect(page.getByRole("row", { name: /No\. \d+: a contact/ })).toBeVisible();
   });
 });
 

@@ -70,6 +70,7 @@ async fn nothing_is_lost_when_nodes_are_killed() -> Result<()> {
 
 /// Prefixes of the metrics that have no value here: their features are unused, and wait estimates need more time.
 const NOT_EXERCISED: &[&str] = &[
+    "kaiwa_address_index_backfilled_total",
     "kaiwa_analytics_export",
     "kaiwa_article_search",
     "kaiwa_automation_",
@@ -77,7 +78,9 @@ const NOT_EXERCISED: &[&str] = &[
     "kaiwa_channel_failing",
     "kaiwa_embedded_texts_total",
     "kaiwa_embedding_",
+    "kaiwa_erasures_total",
     "kaiwa_estimate_coverage_ratio",
+    "kaiwa_expensive_requests_total",
     "kaiwa_external_events_total",
     "kaiwa_fallback_requests_total",
     "kaiwa_log_archive_",
@@ -86,6 +89,7 @@ const NOT_EXERCISED: &[&str] = &[
     "kaiwa_raft_catch_up_resumptions_total",
     "kaiwa_raft_catch_up_sent_bytes_total",
     "kaiwa_raft_log_holds_abandoned_total",
+    "kaiwa_retention_",
     "kaiwa_site_",
     "kaiwa_sla_results_total",
     "kaiwa_speech_request_seconds",
@@ -96,6 +100,7 @@ const NOT_EXERCISED: &[&str] = &[
     "kaiwa_watches",
     "kaiwa_webhook_lag_seconds",
     "kaiwa_workforce_job_duration_seconds",
+    "kaiwa_wrapping_key_info",
 ];
 
 /// Checks that the documented metrics are exported by at least one node. An alert on a metric that is never exported

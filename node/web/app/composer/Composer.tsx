@@ -10,7 +10,7 @@ import { useChannelAccounts } from "@/conversation/queries";
 import { customerName, serverNow, useSession } from "@/data";
 import { t } from "@/i18n";
 import { useCommands } from "@/navigation/commands";
-import { Button, channelLabel, formatDateTime, useNow } from "@/ui";
+import { BesideTabs, Button, channelLabel, formatDateTime, useNow } from "@/ui";
 import styles from "./Composer.module.css";
 import { DraftEditor } from "./DraftEditor";
 import { ConversationEmail } from "./email/ConversationEmail";
@@ -183,7 +183,7 @@ export function Composer({
           })}
         </TabList>
         {!obstacle && <span className="truncate">{hintFor(mode, conversation, access, isEmail)}</span>}
-        {(access.canUpdate || access.canClaim) && actions}
+        {(access.canUpdate || access.canClaim) && <BesideTabs>{actions}</BesideTabs>}
       </div>
       <TabPanel key={mode} id={mode}>
         {(obstacle || replyWindow) && (

@@ -7,7 +7,6 @@ use protocol::frames::ScheduledFor;
 use routing::ids::Millis;
 
 use super::SituationCounts;
-use super::waiting::only_offer;
 use crate::fixture::{Fixture, STEP_MS, now_ms};
 use crate::scripted::{ArrivalOptions, Visitor};
 
@@ -66,11 +65,10 @@ impl Scheduled {
             stage
                 .in_time(&format!("{}: the end of the snooze", visitor.name), *due_ms, since_ms)
                 .await?;
-            only_offer(&[desk], id)?;
             let offers = desk.offers(id);
             ensure!(
-                offers.iter().all(|offer| offer.at_ms >= since_ms),
-                "{id}: it was offered before the snooze ended: {offers:?}"
+                offers.len() == 1 && offers[0].at_ms >= since_ms,
+                "{id}: expected one offer after the snooze ended: {offers:?}"
             );
             stage.once(id, "scheduled").await?;
         }

@@ -13,7 +13,7 @@ use crate::scripted::{ScriptedAgent, Visitor, until};
 /// exactly one offer.
 ///
 /// Withdrawn offers are ignored. They occur when a customer or agent takes longer than the grace period to reconnect.
-pub(super) fn only_offer<'a>(
+fn only_offer<'a>(
     desks: &[&'a ScriptedAgent],
     of: ConversationId,
 ) -> Result<(&'a ScriptedAgent, crate::scripted::Offer)> {

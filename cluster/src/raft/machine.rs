@@ -437,7 +437,7 @@ impl RaftStateMachine<TypeConfig> for Machine {
                 tokio::task::yield_now().await;
                 yield_at = Instant::now() + APPLY_SLICE;
             }
-            let _turn = self.stores.missing_rows.turn().await;
+            let _lock = self.stores.missing_rows.write_lock().await;
             let applied = self.apply_entry(entry);
             let replies = self.stores.failure.note(applied)?;
             if let Some(responder) = responder {
@@ -514,5 +514,73 @@ impl Machine {
             meta,
             snapshot: SnapshotFile::Stored { position },
         }))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use futures::FutureExt;
+
+    use super::*;
+    use crate::codec::CodecError;
+    use crate::raft::log::log_id;
+    use crate::raft::network::tests::NoFiles;
+    use crate::state_machine::Applied;
+    use crate::storage::simulated::{DiskBehavior, SimulatedDisk};
+
+    struct Stateless;
+
+    impl StateMachine for Stateless {
+        fn apply(&mut self, _: Batch<'_>) -> Result<Applied, CodecError> {
+            Ok(Applied::default())
+        }
+
+        fn digest(&self) -> u64 {
+            0
+        }
+
+        fn snapshot(&mut self) -> SnapshotWriter {
+            Box::new(|_| Ok(()))
+        }
+
+        fn restore(&mut self, _: &mut dyn Read) -> io::Result<()> {
+            Ok(())
+        }
+    }
+
+    /// A snapshot transfer relies on this, also on a replica that lacks no rows.
+    #[tokio::test]
+    async fn an_entry_waits_for_the_write_lock_of_the_rows() {
+        let missing_rows = MissingRows::default();
+        let stores = Stores {
+            shard: ShardId(1),
+            rows: Arc::new(SimulatedDisk::new(0, DiskBehavior::default()).open_rows()),
+            missing_rows: missing_rows.clone(),
+            snapshots: Arc::new(NoFiles),
+            blocking: Blocking::Inline,
+            failure: FailureSlot::default(),
+            reads: Versions::up_to(version::FIRST),
+            digests: Digests::default(),
+            growth: Arc::default(),
+            in_use: Arc::default(),
+        };
+        let (mark, applied) = watch::channel(AppliedMark::default());
+        let mut machine = Machine::new(stores, Box::new(Stateless), mark);
+        let entry = Entry {
+            log_id: log_id(LogPosition {
+                term: 1,
+                leader: 1,
+                index: 5,
+            }),
+            payload: EntryPayload::Blank,
+        };
+
+        let lock = missing_rows.write_lock().await;
+        let mut applying = Box::pin(machine.apply(futures::stream::iter([Ok((entry, None))])));
+        assert!((&mut applying).now_or_never().is_none());
+        assert_eq!(applied.borrow().index, 0);
+        drop(lock);
+        applying.await.unwrap();
+        assert_eq!(applied.borrow().index, 5);
     }
 }

@@ -52,7 +52,7 @@ impl RowGap {
 #[derive(Clone, Default)]
 pub(crate) struct MissingRows {
     any: watch::Sender<bool>,
-    turn: Arc<Mutex<()>>,
+    writer: Arc<Mutex<()>>,
 }
 
 impl MissingRows {
@@ -60,7 +60,7 @@ impl MissingRows {
     pub(crate) fn load(rows: &dyn RowStore, shard: ShardId) -> io::Result<Self> {
         Ok(Self {
             any: watch::Sender::new(RowGap::saved(rows, shard)?.is_some()),
-            turn: Arc::default(),
+            writer: Arc::default(),
         })
     }
 
@@ -72,14 +72,15 @@ impl MissingRows {
         self.any.subscribe()
     }
 
-    /// Waits for the right to change the shard's rows or its gap, which every writer needs.
+    /// Takes the write lock of the shard's rows and its gap. Every writer needs it, also while no rows are missing.
     ///
     /// An import looks up a row before it stores its own version, and would overwrite a newer one that came in between.
-    pub(crate) async fn turn(&self) -> OwnedMutexGuard<()> {
-        self.turn.clone().lock_owned().await
+    /// A snapshot transfer ends by checking that no entry was applied, which must still hold at its barrier.
+    pub(crate) async fn write_lock(&self) -> OwnedMutexGuard<()> {
+        self.writer.clone().lock_owned().await
     }
 
-    /// Durably records that the rows up to log index `up_to` are missing. The caller must have the turn.
+    /// Durably records that the rows up to log index `up_to` are missing. The caller must hold the write lock.
     pub(crate) fn begin(&self, rows: &dyn RowStore, shard: ShardId, up_to: u64) -> io::Result<()> {
         self.any.send_replace(true);
         // The snapshot of an earlier transfer may be newer, and may still be installed.
@@ -88,8 +89,8 @@ impl MissingRows {
         rows.barrier(shard, 0)
     }
 
-    /// Returns the gap. If none is left, makes the rows durable and lets the replica use them. The caller must have the
-    /// turn.
+    /// Returns the gap. If none is left, makes the rows durable and lets the replica use them. The caller must hold the
+    /// write lock.
     pub(crate) fn remaining(&self, rows: &dyn RowStore, shard: ShardId) -> io::Result<Option<RowGap>> {
         let gap = RowGap::saved(rows, shard)?;
         if gap.is_none() {

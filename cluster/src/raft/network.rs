@@ -1,7 +1,7 @@
 //! Implements openraft's network traits on the peer transport, for the outgoing requests of one shard.
 
 #[cfg(test)]
-mod tests;
+pub(super) mod tests;
 pub(crate) mod transfer;
 
 use std::future::Future;

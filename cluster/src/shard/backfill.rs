@@ -106,7 +106,7 @@ impl Replica {
         let shard = self.shard;
         for _ in 0..ROWS_IMPORT_SYNC_BYTES / SNAPSHOT_CHUNK_BYTES {
             let missing = self.links.missing_rows.clone();
-            let Some(gap) = self.in_turn(move |rows| missing.remaining(rows, shard)).await? else {
+            let Some(gap) = self.locked(move |rows| missing.remaining(rows, shard)).await? else {
                 return Ok(());
             };
             let RowsPage {
@@ -124,7 +124,7 @@ impl Replica {
                 let rest = next.is_some().then_some(RowGap { up_to, cursor: next });
                 RowGap::save(rest.as_ref(), rows, shard)
             };
-            self.in_turn(import).await?;
+            self.locked(import).await?;
         }
         self.with_rows(move |rows| rows.barrier(shard, 0)).await
     }
@@ -197,13 +197,13 @@ impl Replica {
     }
 
     /// Works like [`Self::with_rows`], while nothing else changes the shard's rows.
-    async fn in_turn<T: Send + 'static>(
+    async fn locked<T: Send + 'static>(
         &self,
         work: impl FnOnce(&dyn RowStore) -> io::Result<T> + Send + 'static,
     ) -> io::Result<T> {
-        let turn = self.links.missing_rows.turn().await;
+        let lock = self.links.missing_rows.write_lock().await;
         self.with_rows(move |rows| {
-            let _turn = turn;
+            let _lock = lock;
             work(rows)
         })
         .await

@@ -23,7 +23,7 @@ const TERM: u64 = 1;
 const APPLIED: u64 = 2_000;
 
 /// Has no snapshots, and spools to nowhere.
-pub(super) struct NoFiles;
+pub(in crate::raft) struct NoFiles;
 
 impl Spool for io::Sink {
     fn read(&mut self) -> io::Result<Box<dyn Read + '_>> {

@@ -120,10 +120,10 @@ impl Receiver {
         self: &Arc<Self>,
         step: impl FnOnce(&Self, &mut Option<Incoming>) -> io::Result<T> + Send + 'static,
     ) -> io::Result<T> {
-        let rows_turn = self.missing_rows.turn().await;
+        let rows_lock = self.missing_rows.write_lock().await;
         let this = self.clone();
         let run = move || {
-            let _rows_turn = rows_turn;
+            let _rows_lock = rows_lock;
             let mut slot = this.incoming.lock();
             let result = step(&this, &mut slot);
             this.turn
@@ -220,8 +220,8 @@ impl Receiver {
         }
     }
 
-    /// Ends the transfer and returns the snapshot file, if the imported rows are still intact. The caller must have the
-    /// turn, so that no entry is applied between that check and the barrier.
+    /// Ends the transfer and returns the snapshot file, if the imported rows are still intact. The caller must hold the
+    /// write lock of the rows, so that no entry is applied between that check and the barrier.
     fn complete(&self, slot: &mut Option<Incoming>, id: TransferId, index: u64) -> io::Result<Box<dyn Spool>> {
         let incoming = slot
             .take_if(|incoming| (incoming.id, incoming.index) == (id, index))

@@ -18,6 +18,7 @@ use tokio::task::JoinHandle;
 
 use crate::client_log::SharedClientLog;
 use crate::clients::{note, turned};
+use crate::fixture::now_ms;
 use crate::world::World;
 
 /// The maximum time that a scripted test waits for an expected event.
@@ -57,6 +58,23 @@ struct ReceivedEvents {
     subject: OnceLock<String>,
     accepts: AtomicBool,
     frames: Mutex<Vec<ServerFrame>>,
+    /// Each change of the connection: its time, and the reason for its loss or `None` if it was established.
+    connections: Mutex<Vec<(Millis, Option<String>)>>,
+}
+
+impl ReceivedEvents {
+    fn record_connection(&self, event: &ClientEvent) {
+        let loss = match event {
+            ClientEvent::Connected { .. } => None,
+            ClientEvent::Disconnected { why, .. } => Some(why.clone()),
+            _ => return,
+        };
+        let mut connections = self.connections.lock().expect("the lock is poisoned");
+        // Most attempts during an outage fail for the same reason.
+        if connections.last().is_none_or(|(_, last)| *last != loss) {
+            connections.push((now_ms(), loss));
+        }
+    }
 }
 
 impl ScriptedAgent {
@@ -188,6 +206,14 @@ impl ScriptedAgent {
         })
     }
 
+    /// Describes the conversation's offers, how they ended and when the agent was connected, for a failed check.
+    pub fn describe_offers(&self, of: ConversationId) -> String {
+        let offers = self.offers(of).into_iter();
+        let offers = Vec::from_iter(offers.map(|offer| (offer, self.offer_ends(of, offer.epoch))));
+        let connections = self.heard.connections.lock().expect("the lock is poisoned");
+        format!("{} got {offers:?}; connections: {connections:?}", self.name)
+    }
+
     /// Returns a record for each time that the conversation was assigned to this agent, as a pair of timestamp and
     /// assignment epoch.
     pub fn assignments(&self, of: ConversationId) -> Vec<(Millis, Epoch)> {
@@ -253,6 +279,7 @@ async fn listen(
                 heard.id.get_or_init(|| id);
             }
         }
+        heard.record_connection(&event);
         let subject = heard.subject.get().map(String::as_str).unwrap_or_default();
         client_log.lock().await.record_agent_event(&name, subject, &event);
         let ClientEvent::Frame(frame) = event else { continue };

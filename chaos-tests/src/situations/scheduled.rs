@@ -68,7 +68,8 @@ impl Scheduled {
             let offers = desk.offers(id);
             ensure!(
                 offers.len() == 1 && offers[0].at_ms >= since_ms,
-                "{id}: expected one offer after the snooze ended: {offers:?}"
+                "{id}: expected one offer after the snooze ended at {since_ms}: {}",
+                desk.describe_offers(id)
             );
             stage.once(id, "scheduled").await?;
         }

@@ -105,7 +105,8 @@ test("a reply does not renew a copy that a colleague has just revoked", async ({
   const { grants } = await sue.get<{ grants: { id: string }[] }>(path);
   await sue.delete(`${path}/${grants[0]?.id}`);
   await ui.editor().press("Control+Enter");
-  await expect(ui.page.getByText("Copies to jon@example.org have ended.")).toBeVisible();
+  await expect(ui.page.getByText("Copies to jon@example.org have ended.").first()).toBeVisible();
+  await expect(ui.editor()).toHaveText("A new lid is on its way.");
   await ui.editor().press("Control+Enter");
   const sent = await workspace.mailbox.receive(email.from, /new lid/);
   expect(sent.recipients).toEqual([email.from]);

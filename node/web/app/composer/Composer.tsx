@@ -162,7 +162,9 @@ export function Composer({
       selectedKey={mode}
       onSelectionChange={(key) => setMode(id, MODES.find((one) => one === key) ?? mode)}
     >
-      <OutgoingEmails conversation={id} />
+      <BesideTabs>
+        <OutgoingEmails conversation={id} />
+      </BesideTabs>
       <div className={styles.top}>
         <TabList aria-label={t("composer.modes")} className={styles.tabs}>
           {modes.map((one) => {

@@ -42,6 +42,13 @@ impl CopyGrants {
         self.0.get(&mailbox.address.to_lowercase()).copied()
     }
 
+    /// Returns the lowercase addresses whose latest grant ended before `at_ms`, at a time that staff have set.
+    pub(super) fn revoked(&self, changed: &Expiries, at_ms: Millis) -> Vec<String> {
+        let ended = self.0.iter();
+        let ended = ended.filter(|(_, (grantee, end_ms))| changed.contains_key(grantee) && *end_ms < at_ms);
+        ended.map(|(address, _)| address.clone()).collect()
+    }
+
     /// Removes and returns the recipients whose grant ended before `at_ms`.
     pub(super) fn take_expired(&self, recipients: &mut Vec<Mailbox>, at_ms: Millis) -> Vec<Mailbox> {
         let has_expired = |mailbox: &Mailbox| self.of(mailbox).is_some_and(|(_, end_ms)| end_ms < at_ms);

@@ -28,6 +28,8 @@ pub(super) struct Draft {
     pub unverified: Vec<Mailbox>,
     /// The former recipients whose grant has ended since staff last composed a reply.
     pub expired: Vec<Mailbox>,
+    /// The lowercase addresses whose grant staff have ended. Only a deliberate request adds them again.
+    pub revoked: Vec<String>,
     /// The grants of the recipients other than the customer.
     pub grants: CopyGrants,
     pub subject: String,
@@ -222,7 +224,14 @@ impl Drafter<'_> {
                 draft.suggested.push(email.from.clone());
             }
         }
-        Self::drop_expired(&mut draft, &requester, now_ms() + CLOCK_MARGIN_MS);
+        let until_ms = now_ms() + CLOCK_MARGIN_MS;
+        Self::drop_expired(&mut draft, &requester, until_ms);
+        if let Some(expiries) = self.expiries {
+            draft.revoked = draft.grants.revoked(expiries, until_ms);
+            draft
+                .revoked
+                .retain(|address| !address.eq_ignore_ascii_case(&requester.address));
+        }
         draft.suggested.push(requester);
         self.tidy(draft)
     }

@@ -62,9 +62,9 @@ pub(crate) async fn copies(
 /// without a message and then send a `reply`.
 ///
 /// # Errors
-/// Returns the errors of sending a message. Also returns `invalid_address`, `own_address` or `too_many_recipients` for
-/// the recipients, `unknown_file` or `email_too_large` for the files, `unknown_entry` if `in_reply_to` is not a message,
-/// and `no_channel_account` if no mailbox can send the email.
+/// Returns the errors of sending a message. Also returns `invalid_address`, `own_address`, `grant_revoked` or
+/// `too_many_recipients` for the recipients, `unknown_file` or `email_too_large` for the files, `unknown_entry` if
+/// `in_reply_to` is not a message, and `no_channel_account` if no mailbox can send the email.
 #[utoipa::path(
     post, path = "/v1/conversations/{conversation}/emails", tag = "messages", request_body = SendEmailRequest,
     params(("conversation" = String, Path, description = "The ID of the conversation.")),
@@ -95,6 +95,7 @@ async fn send_email(
     let context = DraftContext::load(&state, identity.tenant, view, request.in_reply_to).await?;
     let (account, mut draft) = context.draft(mode, request.account.as_deref())?;
     let [to, cc, bcc] = input::recipients(&request, &context.accounts)?;
+    input::check_grants(&request, &draft.revoked)?;
     let files = input::files(&state, identity, &request, &context, account).await?;
     input::check_text(&request)?;
 

@@ -190,10 +190,20 @@ async fn a_revoked_copy_stops_until_staff_add_it_again() {
     thread.receive(HANA, &forged, "Hello").await;
     assert_eq!(thread.draft("mode=reply_all").await["cc"], json!([]));
 
+    // A colleague's reply in between must not make the server forget the revocation.
+    thread.post("emails", email_to(HANA, "Without Max.")).await;
     let mut again = email_to(HANA, "With Max.");
+    again["cc"] = json!([{"address": MAX.to_uppercase()}]);
+    let stale = thread.try_post("emails", again.clone()).await;
+    assert_eq!(stale.problem(), (422, "grant_revoked"));
+    let stale = thread.try_post("emails", email_to(MAX, "To Max.")).await;
+    assert_eq!(stale.problem(), (422, "grant_revoked"));
+
+    again["cc"][0]["regrant"] = json!(true);
+    thread.post("emails", again.clone()).await;
+    assert_eq!(addresses(&thread.draft("mode=reply_all").await["cc"]), [MAX]);
     again["cc"] = json!([{"address": MAX}]);
     thread.post("emails", again).await;
-    assert_eq!(addresses(&thread.draft("mode=reply_all").await["cc"]), [MAX]);
 }
 
 #[tokio::test]

@@ -14,7 +14,6 @@ import { ApiError, api, customerName, errorMessage, queryClient, unwrap, useSess
 import { t } from "@/i18n";
 import { Banner, Button, IconButton, Kbd, Menu, MenuItem, MenuTrigger, toast } from "@/ui";
 import composer from "../Composer.module.css";
-import { dropRecipient } from "./dropRecipient";
 import { EmailEditor } from "./EmailEditor";
 import { type Envelope, envelopeOf, isSendable, submitEmail } from "./message";
 import { isSameAddress } from "./recipients";
@@ -109,24 +108,10 @@ export function ConversationEmail({ conversation, mode, isBlocked, wantsFocus }:
   const expired = defaults?.expired?.filter((address) => !includes(email, address)) ?? [];
   const isDisabled = isBlocked || !isSendable(draft);
 
-  /** Removes the default recipients whose grant has ended since the composer loaded them. Returns whether it did. */
-  async function dropEndedCopies() {
-    const copies = [...(defaults?.to.slice(1) ?? []), ...(defaults?.cc ?? [])].map(({ address }) => address);
-    const kept = copies.filter((address) => includes(email, address));
-    if (mode !== "reply" || !kept.length) return false;
-    // Without a connection, the email must still reach the outbox.
-    const current = await fetchDefaults(id, { mode: "reply_all" }).catch(() => undefined);
-    const ended = kept.filter((address) => current?.expired?.some((other) => isSameAddress(other, address)));
-    for (const address of ended) dropRecipient(id, address);
-    if (ended.length) toast(t("composer.email.expired", { addresses: ended.join(", ") }));
-    return ended.length > 0;
-  }
-
   /** `update` waits for the email, and is dropped if that is undone or refused. */
   async function send(update?: { status: "pending" | "resolved"; disposition?: string }) {
     try {
-      if (isBlocked || (await dropEndedCopies())) return;
-      if (!submitEmail(id, mode, defaults ?? (await load()), () => ({ conversation: id }))) return;
+      if (isBlocked || !submitEmail(id, mode, defaults ?? (await load()), () => ({ conversation: id }))) return;
       if (!update) return focusComposer(id);
       await applyUpdate(conversation, update);
       // An Undo button here would replace the email's, and seem to recall it.

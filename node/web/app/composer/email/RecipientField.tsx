@@ -53,7 +53,9 @@ export function RecipientField({ label, value, onChange, known = [], autoFocus, 
 
   function add(added: Recipient[]) {
     setInput({ text: "" });
-    if (added.length) onChange(distinct([...value, ...added.map(({ name, address }) => ({ name, address }))]));
+    // The user chose these addresses, so they get the reply even if a colleague has revoked their earlier grant.
+    const chosen = added.map(({ name, address }) => ({ name, address, regrant: true }));
+    if (chosen.length) onChange(distinct([...value, ...chosen]));
   }
   function remove(recipient: Recipient, nextText = "") {
     onChange(value.filter((other) => other !== recipient));

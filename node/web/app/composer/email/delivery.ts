@@ -26,6 +26,7 @@ import {
 import { t } from "@/i18n";
 import { followLink } from "@/navigation/links";
 import { toast } from "@/ui";
+import { dropRecipient } from "./dropRecipient";
 import { deleteOutgoing, type OutgoingEmail, outboxKey, readOutgoing, useOutbox, writeOutgoing } from "./outbox";
 
 const UNDO_MS = 5000;
@@ -157,6 +158,16 @@ function fail(email: OutgoingEmail, reason: string): void {
   });
 }
 
+/** Returns the addresses that the server refused because a colleague has revoked their grant. */
+function revokedRecipients({ request }: OutgoingEmail, error: unknown): string[] {
+  if (!(error instanceof ApiError && error.code === "grant_revoked")) return [];
+  return (["to", "cc"] as const).flatMap((field) =>
+    (request[field] ?? [])
+      .filter((_, index) => error.errors.some(({ pointer }) => pointer === `/${field}/${index}/address`))
+      .map(({ address }) => address),
+  );
+}
+
 function show(conversation: string): void {
   const reference = getConversation(conversation)?.number ?? conversation;
   if (!location.pathname.endsWith(`/${reference}`)) followLink(`/conversations/${reference}`);
@@ -187,8 +198,13 @@ async function deliver(id: number, signal: AbortSignal): Promise<boolean> {
       await sleep(RETRY_MS);
     } else {
       // A refusal says nothing about an earlier attempt whose response was lost.
-      const reasons = new Set([errorMessage(error), ...(before.posted ? [t("errors.unconfirmed")] : [])]);
+      const revoked = revokedRecipients(email, error);
+      const reason = revoked.length
+        ? t("composer.email.expired", { addresses: revoked.join(", ") })
+        : errorMessage(error);
+      const reasons = new Set([reason, ...(before.posted ? [t("errors.unconfirmed")] : [])]);
       fail(email, [...reasons].join(" "));
+      for (const address of revoked) dropRecipient(email.conversation ?? NEW_EMAIL, address);
     }
   }
   return false;

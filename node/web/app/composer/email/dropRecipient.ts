@@ -3,7 +3,7 @@ import { getDrafts, updateDraft } from "@/conversation/drafts/drafts";
 import { queryClient } from "@/data";
 import { isSameAddress, type Recipient } from "./recipients";
 
-/** Removes an address from the reply that is being written, which would otherwise renew its revoked grant. */
+/** Removes an address from the reply that is being written, because its grant has been revoked. */
 export function dropRecipient(conversation: string, address: string): void {
   const without = <One extends Recipient>(list: One[]) => list.filter((one) => !isSameAddress(one.address, address));
   // Loading the defaults again could also change the other recipients while the user is writing.

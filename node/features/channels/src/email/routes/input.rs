@@ -57,6 +57,25 @@ pub(super) fn recipients(request: &SendEmailRequest, accounts: &SendingAccounts)
     Ok(lists)
 }
 
+/// Refuses the visible recipients that are in `revoked`, unless they have `regrant`. The author may have loaded them
+/// before a colleague revoked their grant.
+pub(super) fn check_grants(request: &SendEmailRequest, revoked: &[String]) -> Result<(), Problem> {
+    let detail = "staff have revoked this recipient's copies; remove the recipient, or set its `regrant`";
+    let mut problem = Problem::unprocessable("grant_revoked", detail);
+    for (field, given) in [("to", &request.to), ("cc", &request.cc)] {
+        for (index, recipient) in given.iter().enumerate() {
+            if recipient.regrant != Some(true) && revoked.contains(&recipient.address.trim().to_lowercase()) {
+                problem = problem.at(format!("/{field}/{index}/address"));
+            }
+        }
+    }
+    if problem.errors.is_empty() {
+        Ok(())
+    } else {
+        Err(problem)
+    }
+}
+
 pub(super) fn check_text(request: &SendEmailRequest) -> Result<(), Problem> {
     let (pointer, detail) = if request
         .subject

@@ -28,6 +28,9 @@ pub(super) struct EmailRecipient {
     pub address: String,
     /// The display name.
     pub name: Option<String>,
+    /// Whether a reply may give this address a new grant, although staff have revoked its last one. Set it only for
+    /// an address that the author has just added. Defaults to `false`.
+    pub regrant: Option<bool>,
 }
 
 /// An email to send. It can have 50 recipients in total.

@@ -540,3 +540,41 @@ async fn only_customers_whose_connections_ended_with_the_leader_become_absent() 
     assert_eq!(is_present(stays).await, Some(true));
     assert_eq!(is_present(never_connected).await, Some(true));
 }
+
+/// A node that is slow to start sees such connections, because clients give up a handshake after a few seconds.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_brief_connection_does_not_shorten_the_time_to_reconnect_after_a_restart() {
+    const GRACE: Duration = Duration::from_secs(6);
+    let nodes = Nodes::with_tenant_in(1, POLICY, &[PRESENCE_LOG]).await;
+    let mut world = World { nodes, clients: 0 };
+    let tokens = [token("k", Role::Agent, "ada"), token("k", Role::Customer, "cus")];
+    let mut ada = Socket::greeted(&world.nodes.cluster, 1, &tokens[0]).await;
+    ada.request(&json!({"v": 1, "type": "sign_in", "id": 1, "number": 1}))
+        .await;
+    let mut customer = Socket::greeted(&world.nodes.cluster, 1, &tokens[1]).await;
+    let start = json!({"v": 1, "type": "start", "id": 1, "number": 1, "message": {"text": "hello"}});
+    let id = customer.request(&start).await["conversation"].clone();
+    world.wait_for_log("recorded a change of presence", 1).await;
+
+    world.nodes.cluster.kill(1).unwrap();
+    let changes = world.logged("recorded a change of presence");
+    let restarted_at = Instant::now();
+    world.nodes.cluster.start_node(1).unwrap();
+    world.nodes.cluster.wait_ready(TIMEOUT).await.unwrap();
+    let mut ada = Socket::greeted(&world.nodes.cluster, 1, &tokens[0]).await;
+    let mut customer = Socket::greeted(&world.nodes.cluster, 1, &tokens[1]).await;
+    let follow = json!({"v": 1, "type": "follow", "id": 1, "conversation": id, "cursor": 0});
+    customer.send(&follow).await;
+    // The node reports the agent no later than the customer.
+    let until = Instant::now() + TIMEOUT;
+    while world.metric(1, "kaiwa_actors", "conversation").await == 0 {
+        assert!(Instant::now() < until, "the conversation actor did not start");
+        tokio::time::sleep(Duration::from_millis(50)).await;
+    }
+    ada.close().await;
+    customer.close().await;
+
+    world.wait_for_log("recorded a change of presence", changes + 1).await;
+    assert!(restarted_at.elapsed() >= GRACE, "{}", world.nodes.cluster.log_tail(1));
+    world.wait_for_log("recorded a change of presence", changes + 2).await;
+}

@@ -13,7 +13,7 @@ use routing::view::Presence;
 
 use super::leader_context::LeaderContext;
 use super::mailbox::{Envelope, Mailbox};
-use super::presence::PresenceWriter;
+use super::presence::{FAILOVER_GRACE, PresenceWriter, reconnect_grace};
 use super::supervisor_mailbox::SupervisorMessage;
 
 /// The value of the `actor_type` metric label for agent actors.
@@ -22,9 +22,6 @@ pub const ACTOR_TYPE: &str = "agent";
 /// How long to wait after an agent's last connection closes before marking the agent as disconnected. The delay allows
 /// for a page reload.
 const CONNECTION_GRACE: Duration = Duration::from_secs(1);
-/// How long a newly started agent actor waits for nodes to report the agent's connections, for example after a
-/// failover. If none are reported, the agent is marked as disconnected.
-const NEW_TERM_GRACE: Duration = Duration::from_secs(6);
 
 /// A message to an agent's actor.
 #[derive(Debug)]
@@ -56,6 +53,8 @@ pub struct AgentState {
     graces: u64,
     /// Whether the time to reconnect has run out.
     has_left: bool,
+    /// Whether the agent was signed in when the actor started.
+    was_present: bool,
     presence: PresenceWriter<AgentMessage>,
 }
 
@@ -105,7 +104,8 @@ impl Agent {
             state.has_left = false;
             self.connected(myself, state);
         } else if before > 0 {
-            self.start_grace(CONNECTION_GRACE, myself, state);
+            let grace = reconnect_grace(&self.leader, state.was_present, CONNECTION_GRACE);
+            self.start_grace(grace, myself, state);
         }
     }
 
@@ -150,9 +150,12 @@ impl Actor for Agent {
     type Arguments = ();
 
     async fn pre_start(&self, myself: ActorRef<Self::Msg>, (): ()) -> Result<AgentState, ActorProcessingErr> {
-        let mut state = AgentState::default();
+        let mut state = AgentState {
+            was_present: self.presence() != Presence::Offline,
+            ..AgentState::default()
+        };
         // A new leader gives every signed-in agent a fresh lease.
-        self.start_grace(NEW_TERM_GRACE, &myself, &mut state);
+        self.start_grace(FAILOVER_GRACE, &myself, &mut state);
         Ok(state)
     }
 

@@ -21,7 +21,7 @@ use tokio_util::task::AbortOnDropHandle;
 
 use super::leader_context::LeaderContext;
 use super::mailbox::{Envelope, Mailbox};
-use super::presence::PresenceWriter;
+use super::presence::{PresenceWriter, reconnect_grace};
 use super::supervisor_mailbox::{Effect, SupervisorMessage};
 use crate::rpc::{LISTEN_V2_SINCE, Listeners, WirePushKind, WirePushRef};
 
@@ -89,6 +89,8 @@ pub struct Conversation {
 pub struct ConversationState {
     nodes: BTreeMap<NodeId, Listeners>,
     absences: u64,
+    /// Whether the state counted on the customer's connection when the actor started.
+    was_present: bool,
     presence: PresenceWriter<ConversationMessage>,
     /// The queued side effects of each destination, such as a webhook. A destination has an entry only while one of its
     /// side effects is running.
@@ -142,16 +144,17 @@ impl Conversation {
                     .post(ConversationMessage::CustomerConnected(state.absences));
             }
         } else if before > 0 {
-            Self::start_grace(myself, state);
+            self.start_grace(myself, state);
         }
         self.report_if_idle(state);
     }
 
-    fn start_grace(myself: &ActorRef<Envelope<ConversationMessage>>, state: &mut ConversationState) {
+    fn start_grace(&self, myself: &ActorRef<Envelope<ConversationMessage>>, state: &mut ConversationState) {
+        let grace = reconnect_grace(&self.leader, state.was_present, CUSTOMER_GRACE);
         state.absences += 1;
         let (absence, mailbox) = (state.absences, Mailbox::new(myself.clone(), ACTOR_TYPE));
         runtime::task::spawn(async move {
-            tokio::time::sleep(CUSTOMER_GRACE).await;
+            tokio::time::sleep(grace).await;
             // The actor may have stopped in the meantime.
             let _ = mailbox.post(ConversationMessage::CustomerGraceOver(absence));
         });
@@ -179,12 +182,14 @@ impl Conversation {
         }
     }
 
+    fn is_recorded_as_connected(&self) -> bool {
+        (self.leader.state.read().tenant(self.tenant)).is_some_and(|of| of.is_customer_connected(self.conversation))
+    }
+
     /// Records that the customer has left if the state counts on a connection that no node has reported.
     fn customer_missing(&self, myself: &ActorRef<Envelope<ConversationMessage>>, state: &mut ConversationState) {
         let is_tracked = self.customer_seen.load(Ordering::Relaxed) || state.presence.is_busy();
-        let is_expected = (self.leader.state.read().tenant(self.tenant))
-            .is_some_and(|of| of.is_customer_connected(self.conversation));
-        if is_expected && !is_tracked {
+        if self.is_recorded_as_connected() && !is_tracked {
             self.record_presence(false, myself, state);
         }
         self.report_if_idle(state);
@@ -283,10 +288,13 @@ impl Actor for Conversation {
     type Arguments = ();
 
     async fn pre_start(&self, myself: ActorRef<Self::Msg>, (): ()) -> Result<ConversationState, ActorProcessingErr> {
-        let mut state = ConversationState::default();
+        let mut state = ConversationState {
+            was_present: self.is_recorded_as_connected(),
+            ..ConversationState::default()
+        };
         if self.customer_seen.load(Ordering::Relaxed) {
             // The previous actor failed. If the customer is still connected, the supervisor reports that right away.
-            Self::start_grace(&myself, &mut state);
+            self.start_grace(&myself, &mut state);
         }
         Ok(state)
     }

@@ -1,7 +1,7 @@
 //! The context that a shard's actors share while this node is the shard's leader.
 
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use cluster::codec;
 use cluster::error::ProposeError;
@@ -33,6 +33,8 @@ pub struct LeaderContext {
     pub shard: ShardId,
     /// The Raft term of this leadership.
     pub term: u64,
+    /// When this node began to run the actors of this term.
+    pub(crate) began_at: Instant,
     /// The shard's replicated state.
     pub state: SharedState,
     /// The stream of events from applied log entries.

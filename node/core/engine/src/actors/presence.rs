@@ -1,12 +1,27 @@
 //! Records whether an agent or a customer is connected.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use routing::command::Command;
 use routing::ids::TenantId;
 
 use super::leader_context::LeaderContext;
 use super::mailbox::Mailbox;
+
+/// How long the agents and customers of an earlier leader have to reconnect.
+pub(super) const FAILOVER_GRACE: Duration = Duration::from_secs(6);
+
+/// Returns how long a client has to reconnect after its last connection has ended, which is normally `usual`.
+///
+/// A client that `was_present` before its actor started keeps the rest of [`FAILOVER_GRACE`]. A node that was slow to
+/// start reports connections that the client has already given up, and those must not shorten its time.
+pub(super) fn reconnect_grace(leader: &LeaderContext, was_present: bool, usual: Duration) -> Duration {
+    match was_present {
+        true => usual.max(FAILOVER_GRACE.saturating_sub(leader.began_at.elapsed())),
+        false => usual,
+    }
+}
 
 /// Proposes one actor's changes of presence, one at a time.
 ///

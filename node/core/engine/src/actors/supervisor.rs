@@ -109,6 +109,7 @@ impl ShardSupervisor {
             shards: self.shards.clone(),
             shard: self.shard,
             term,
+            began_at: Instant::now(),
             state: self.state.clone(),
             feed: self.feed.clone(),
             fan_out: FanOut::new(self.shards.clone(), self.subscriptions.clone(), self.shard, term),

@@ -4,14 +4,14 @@
 //! gives nodes and clients time to report their connections, and then sweeps the tenant once for the missing ones.
 
 use std::collections::{BTreeMap, VecDeque};
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use routing::ids::{ConversationId, TenantId};
 use routing::state::State;
 use runtime::limits::LISTENER_TIMEOUT;
 
-/// How long the clients of a failed node have to reconnect. Agents have the same time.
-const GRACE: Duration = Duration::from_secs(6);
+use crate::actors::presence::FAILOVER_GRACE;
+
 /// The maximum number of departures that a shard's sweep has in flight, and that it begins per tick.
 const IN_FLIGHT_MAX: usize = 512;
 
@@ -32,7 +32,7 @@ impl MissingCustomers {
     /// Schedules the sweep of a tenant that this node has begun to serve.
     pub(super) fn schedule(&mut self, tenant: TenantId, now: Instant) {
         self.found.retain(|key| key.0 != tenant);
-        self.due.insert(tenant, now + GRACE);
+        self.due.insert(tenant, now + FAILOVER_GRACE);
     }
 
     /// Pauses the sweeps, because a node has reported only a part of its subscriptions.

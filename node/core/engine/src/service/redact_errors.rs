@@ -9,12 +9,12 @@ use std::future::Future;
 use protocol::access::{Identity, IdentityKind};
 use routing::command::Command;
 use routing::event::AgentItemKind;
-use routing::ids::{AgentId, ConversationId};
+use routing::ids::ConversationId;
 use routing::limits::AGENT_STREAM_WINDOW;
 use routing::rejection::Rejection;
 use runtime::error::EngineError;
 
-use crate::query::{self, AnyOutput, AnyQuery, Query};
+use crate::query::{self, AgentStream, AnyOutput, AnyQuery, Query};
 
 /// Returns the error that the caller may see for a failed command on `conversation`. `ask` runs a query in the caller's
 /// tenant.
@@ -39,7 +39,13 @@ where
     let output = ask(query::Conversation(conversation).into()).await;
     let hears = match output.and_then(query::Conversation::unwrap_output) {
         Ok(Some(view)) if identity.may_see(&view) => Ok(true),
-        Ok(Some(_)) => was_notified(*agent, conversation, ask).await,
+        Ok(Some(_)) => {
+            let read = |after| {
+                let output = ask(query::AgentEvents { agent: *agent, after }.into());
+                async { output.await.and_then(query::AgentEvents::unwrap_output) }
+            };
+            was_notified(conversation, read).await
+        }
         Ok(None) => Ok(false),
         Err(error) => Err(error),
     };
@@ -50,22 +56,19 @@ where
     }
 }
 
-/// Returns whether any of the agent's recent notifications refers to the conversation.
-async fn was_notified<F>(
-    agent: AgentId,
-    conversation: ConversationId,
-    ask: impl Fn(AnyQuery) -> F,
-) -> Result<bool, EngineError>
+/// Returns whether any of an agent's recent notifications refers to the conversation. `read` returns those after a
+/// sequence number.
+async fn was_notified<F>(conversation: ConversationId, read: impl Fn(u64) -> F) -> Result<bool, EngineError>
 where
-    F: Future<Output = Result<AnyOutput, EngineError>>,
+    F: Future<Output = Result<AgentStream, EngineError>>,
 {
-    let read = async |after: u64| {
-        let output = ask(query::AgentEvents { agent, after }.into()).await;
-        output.and_then(query::AgentEvents::unwrap_output)
-    };
-    let last = read(u64::MAX).await?.agent_seq;
-    let kept = read(last.saturating_sub(AGENT_STREAM_WINDOW as u64)).await?;
-    Ok(kept.items.iter().any(|item| about(&item.kind) == Some(conversation)))
+    let (mut stream, mut window) = (read(u64::MAX).await?, AGENT_STREAM_WINDOW as u64);
+    // A notification between two reads evicts the oldest one, which leaves a gap. The next read allows for more.
+    while stream.gap && window > 0 {
+        stream = read(stream.agent_seq.saturating_sub(window)).await?;
+        window /= 2;
+    }
+    Ok(stream.items.iter().any(|item| about(&item.kind) == Some(conversation)))
 }
 
 fn about(kind: &AgentItemKind) -> Option<ConversationId> {
@@ -210,5 +213,50 @@ pub fn named(command: &Command) -> Option<ConversationId> {
         | Command::MarkMentionsSeen { .. }
         | Command::PutView { .. }
         | Command::UpdateDelivery { .. } => None,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::cell::Cell;
+
+    use routing::event::{AgentItem, UnassignReason};
+    use routing::ids::{AgentId, Epoch};
+    use routing::view::Presence;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_notification_is_found_while_newer_ones_arrive() {
+        let item = |agent_seq: u64| AgentItem {
+            agent: AgentId(1),
+            agent_seq,
+            at_ms: 0,
+            kind: AgentItemKind::Unassigned {
+                conversation: ConversationId(agent_seq.into()),
+                epoch: Epoch(1),
+                reason: UnassignReason::SignedOut,
+            },
+        };
+        for arrivals_per_read in [0, 1, 5] {
+            for (conversation, expected) in [(1_000, true), (900, false)] {
+                let last = Cell::new(1_000);
+                let read = |after: u64| {
+                    last.set(last.get() + arrivals_per_read);
+                    let agent_seq = last.get();
+                    let gap = !(agent_seq - AGENT_STREAM_WINDOW as u64..=agent_seq).contains(&after);
+                    let after = if gap { agent_seq } else { after };
+                    std::future::ready(Ok(AgentStream {
+                        items: (after + 1..=agent_seq).map(item).collect(),
+                        gap,
+                        agent_seq,
+                        presence: Presence::Offline,
+                        desk: Vec::new(),
+                    }))
+                };
+                let found = was_notified(ConversationId(conversation), read).await.unwrap();
+                assert_eq!(found, expected, "{arrivals_per_read} arrivals");
+            }
+        }
     }
 }

@@ -105,11 +105,19 @@ test("a reply does not renew a copy that a colleague has just revoked", async ({
   const { grants } = await sue.get<{ grants: { id: string }[] }>(path);
   await sue.delete(`${path}/${grants[0]?.id}`);
   await ui.editor().press("Control+Enter");
-  await expect(ui.page.getByText("Copies to jon@example.org have ended.").first()).toBeVisible();
+  await expect(ui.root.getByRole("alert")).toContainText("A colleague has ended the copies to jon@example.org.");
   await expect(ui.editor()).toHaveText("A new lid is on its way.");
+  await checkScreen(ui.page, "email-revoked");
   await ui.editor().press("Control+Enter");
   const sent = await workspace.mailbox.receive(email.from, /new lid/);
   expect(sent.recipients).toEqual([email.from]);
+
+  await ui.press("Cc");
+  await ui.keys.type("jon@example.org,");
+  await ui.editor().fill("Jon may know after all.");
+  await ui.editor().press("Control+Enter");
+  const shared = await workspace.mailbox.receive(email.from, /after all/);
+  expect(shared.recipients.toSorted()).toEqual(["jon@example.org", email.from]);
 });
 
 test("a refused reply stays a draft, and can leave out Cc, signature and history", async ({ workspace, mia, open }) => {

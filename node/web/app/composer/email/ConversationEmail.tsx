@@ -141,7 +141,9 @@ export function ConversationEmail({ conversation, mode, isBlocked, wantsFocus }:
       {unverified.length > 0 && (
         <Banner tone="warning">{t("composer.email.unverified", { addresses: unverified.join(", ") })}</Banner>
       )}
-      {expired.length > 0 && <Banner>{t("composer.email.expired", { addresses: expired.join(", ") })}</Banner>}
+      {expired.length > 0 && !draft.error && (
+        <Banner>{t("composer.email.expired", { addresses: expired.join(", ") })}</Banner>
+      )}
       {defaults && defaults.participants.length > 0 && (
         <Banner>{t("composer.email.participants", { names: defaults.participants.join(", ") })}</Banner>
       )}

@@ -200,7 +200,7 @@ async function deliver(id: number, signal: AbortSignal): Promise<boolean> {
       // A refusal says nothing about an earlier attempt whose response was lost.
       const revoked = revokedRecipients(email, error);
       const reason = revoked.length
-        ? t("composer.email.expired", { addresses: revoked.join(", ") })
+        ? t("composer.email.revoked", { addresses: revoked.join(", ") })
         : errorMessage(error);
       const reasons = new Set([reason, ...(before.posted ? [t("errors.unconfirmed")] : [])]);
       fail(email, [...reasons].join(" "));

@@ -95,7 +95,7 @@ pub fn verifying_key(key: &TenantKey) -> Result<DecodingKey, KeyError> {
         KeyAlgorithm::Hs256 if key.material.len() < SECRET_MIN_BYTES => Err(KeyError::SecretTooShort),
         // A PEM file was meant for EdDSA. Using a public key as an HMAC secret would let anyone forge tokens.
         KeyAlgorithm::Hs256 if key.material.contains("-----BEGIN") => Err(KeyError::SecretIsPem),
-        KeyAlgorithm::Hs256 => Ok(DecodingKey::from_secret(key.material.as_bytes())),
+        KeyAlgorithm::Hs256 => DecodingKey::from_secret(key.material.as_bytes()).map_err(|_| KeyError::SecretTooShort),
         KeyAlgorithm::EdDsa => {
             DecodingKey::from_ed_pem(key.material.as_bytes()).map_err(|_| KeyError::NotAnEd25519Pem("public"))
         }
@@ -243,10 +243,13 @@ impl Grant {
 /// Tests, the demo and `kaiwa token issue` use this function. In production, tenants normally sign their own tokens.
 ///
 /// # Errors
-/// Fails if an EdDSA key is not a PEM-encoded Ed25519 private key, or if signing fails.
+/// Fails if an HS256 secret is empty, if an EdDSA key is not a PEM-encoded Ed25519 private key, or if signing fails.
 pub fn issue_token(kid: &str, key: &SigningKey, grant: &Grant) -> Result<String, KeyError> {
     let (algorithm, signing) = match key {
-        SigningKey::Hs256(secret) => (Algorithm::HS256, EncodingKey::from_secret(secret.as_bytes())),
+        SigningKey::Hs256(secret) => {
+            let key = EncodingKey::from_secret(secret.as_bytes()).map_err(|_| KeyError::SecretTooShort)?;
+            (Algorithm::HS256, key)
+        }
         SigningKey::EdDsa(pem) => {
             let key = EncodingKey::from_ed_pem(pem.as_bytes()).map_err(|_| KeyError::NotAnEd25519Pem("private"))?;
             (Algorithm::EdDSA, key)

@@ -375,7 +375,8 @@ fn previous_visitor(token: &str, key: &TenantKey) -> Option<String> {
     let mut validation = Validation::new(Algorithm::HS256);
     validation.validate_aud = false;
     validation.validate_exp = false;
-    let was = decode::<PreviousVisitorClaims>(token, &DecodingKey::from_secret(key.material.as_bytes()), &validation);
+    let key = DecodingKey::from_secret(key.material.as_bytes()).ok()?;
+    let was = decode::<PreviousVisitorClaims>(token, &key, &validation);
     let PreviousVisitorClaims { sub, exp } = was.ok()?.claims;
     (unix_now_s() < exp + RENEWAL_WINDOW_S).then_some(sub)
 }

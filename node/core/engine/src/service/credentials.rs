@@ -93,7 +93,7 @@ impl VerifiedSession {
         };
         let mut header = Header::new(Algorithm::HS256);
         header.typ = Some(SESSION_TOKEN_TYPE.to_owned());
-        let key = EncodingKey::from_secret(self.signing_key(backend)?.as_bytes());
+        let key = EncodingKey::from_secret(self.signing_key(backend)?.as_bytes()).map_err(|_| Problem::internal())?;
         let token = jsonwebtoken::encode(&header, &claims, &key).map_err(|_| Problem::internal())?;
         Ok((token, claims.exp * 1_000))
     }
@@ -218,7 +218,7 @@ pub async fn verify_session_token(
     // The claims select the key, and are trusted only after that key has verified them.
     let claims: SessionClaims = unverified_claims(token).ok_or_else(invalid_token)?;
     let verified = live_session(backend, claims.tenant, claims.sid, now_ms).await?;
-    let key = DecodingKey::from_secret(verified.signing_key(backend)?.as_bytes());
+    let key = DecodingKey::from_secret(verified.signing_key(backend)?.as_bytes()).map_err(|_| invalid_token())?;
     let mut validation = Validation::new(Algorithm::HS256);
     // The expiry is compared with the cluster's clock below, not with this machine's.
     validation.validate_exp = false;

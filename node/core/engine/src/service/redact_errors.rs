@@ -62,6 +62,7 @@ async fn was_notified<F>(conversation: ConversationId, read: impl Fn(u64) -> F) 
 where
     F: Future<Output = Result<AgentStream, EngineError>>,
 {
+    // A cursor past the end always gives a gap, with the newest sequence number.
     let (mut stream, mut window) = (read(u64::MAX).await?, AGENT_STREAM_WINDOW as u64);
     // A notification between two reads evicts the oldest one, which leaves a gap. The next read allows for more.
     while stream.gap && window > 0 {

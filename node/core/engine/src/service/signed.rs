@@ -15,7 +15,7 @@ pub trait SignedToken: Serialize + DeserializeOwned {
     /// # Errors
     /// Returns an error if the value cannot be serialized or signed.
     fn sign(&self, tenant: TenantId, key: &TenantKey) -> Result<String, jsonwebtoken::errors::Error> {
-        let key = EncodingKey::from_secret(key.material.as_bytes());
+        let key = EncodingKey::from_secret(key.material.as_bytes())?;
         let signed = encode(&Header::default(), self, &key)?;
         Ok(format!("{tenant}~{signed}"))
     }
@@ -24,8 +24,8 @@ pub trait SignedToken: Serialize + DeserializeOwned {
     fn read(signed: &str, key: &TenantKey) -> Option<Self> {
         let mut validation = Validation::new(Algorithm::HS256);
         validation.validate_aud = false;
-        let decoded = decode(signed, &DecodingKey::from_secret(key.material.as_bytes()), &validation);
-        decoded.ok().map(|decoded| decoded.claims)
+        let key = DecodingKey::from_secret(key.material.as_bytes()).ok()?;
+        decode(signed, &key, &validation).ok().map(|decoded| decoded.claims)
     }
 }
 

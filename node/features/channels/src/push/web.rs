@@ -13,7 +13,7 @@ use reqwest::{Method, RequestBuilder, Url};
 use runtime::egress::{Egress, EgressError};
 use serde::Serialize;
 use serde_json::json;
-use web_push_native::p256::elliptic_curve::sec1::ToEncodedPoint;
+use web_push_native::p256::elliptic_curve::sec1::ToSec1Point;
 use web_push_native::p256::pkcs8::EncodePrivateKey;
 use web_push_native::p256::{PublicKey, SecretKey};
 use web_push_native::{Auth, WebPushBuilder};
@@ -52,7 +52,7 @@ fn secret(private: &str) -> Result<SecretKey, String> {
 /// # Errors
 /// Returns an error if `private` is not a valid P-256 private key.
 pub(super) fn public_key(private: &str) -> Result<String, String> {
-    let point = secret(private)?.public_key().to_encoded_point(false);
+    let point = secret(private)?.public_key().to_sec1_point(false);
     Ok(URL_SAFE_NO_PAD.encode(point.as_bytes()))
 }
 
@@ -90,10 +90,9 @@ impl WebPush {
         let theirs = PublicKey::from_sec1_bytes(&decoded(p256dh).map_err(wrong)?);
         let theirs = theirs.map_err(|error| error.to_string())?;
         let auth = decoded(auth).map_err(wrong)?;
-        let auth: [u8; 16] = auth
+        let auth: Auth = auth
             .try_into()
             .map_err(|_| "the customer's push subscription is invalid")?;
-        let auth = Auth::from(auth);
         let url: Url = endpoint.parse().map_err(|_| "the push endpoint is not a valid URL")?;
         let endpoint = endpoint
             .parse()

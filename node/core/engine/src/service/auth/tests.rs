@@ -64,7 +64,7 @@ fn verify(token: &str) -> Result<VerifiedToken, AuthError> {
 fn forged(header: serde_json::Value, claims: serde_json::Value, secret: &[u8]) -> String {
     let part = |value: &serde_json::Value| URL_SAFE_NO_PAD.encode(value.to_string());
     let message = format!("{}.{}", part(&header), part(&claims));
-    let key = EncodingKey::from_secret(secret);
+    let key = EncodingKey::from_secret(secret).unwrap();
     let signature = jsonwebtoken::crypto::sign(message.as_bytes(), &key, Algorithm::HS256).unwrap();
     format!("{message}.{signature}")
 }

@@ -50,7 +50,8 @@ pub async fn issue_access_token(
     };
     let data_key = backend.ensure_data_key(verified.tenant).await?;
     let key = EncodingKey::from_secret(signing_key(&data_key, &TokenHash::of(secret)).as_bytes());
-    let jwt = jsonwebtoken::encode(&Header::new(Algorithm::HS256), &claims, &key).map_err(|_| Problem::internal())?;
+    let jwt = key.and_then(|key| jsonwebtoken::encode(&Header::new(Algorithm::HS256), &claims, &key));
+    let jwt = jwt.map_err(|_| Problem::internal())?;
     Ok((format!("{ACCESS_TOKEN_PREFIX}{jwt}"), lifetime_ms / 1_000))
 }
 
@@ -82,7 +83,7 @@ pub(super) async fn verify(backend: &dyn Backend, jwt: &str, now_ms: Millis) -> 
     validation.validate_exp = false;
     let has_signed = |secret: &TokenHash| {
         let key = DecodingKey::from_secret(signing_key(&data_key, secret).as_bytes());
-        jsonwebtoken::decode::<Claims>(jwt, &key, &validation).is_ok()
+        key.is_ok_and(|key| jsonwebtoken::decode::<Claims>(jwt, &key, &validation).is_ok())
     };
     let found = find(backend, |accounts| {
         let key = accounts.api_key(tenant, client_id)?;

@@ -1,7 +1,8 @@
 //! Lets a leader finish side effects that cannot be repeated, such as sending an email, before a planned transfer of
-//! leadership.
+//! leadership or a shutdown.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use tokio::sync::{OwnedRwLockReadGuard, RwLock, RwLockWriteGuard};
@@ -15,19 +16,28 @@ pub struct LeadershipHold {
     _guard: OwnedRwLockReadGuard<()>,
 }
 
-/// Tokio's lock is fair, so a waiting transfer already prevents new holds.
 #[derive(Default)]
-pub(crate) struct Handover(Arc<RwLock<()>>);
+pub(crate) struct Handover {
+    /// Tokio's lock is fair, so a waiting transfer already prevents new holds.
+    lock: Arc<RwLock<()>>,
+    is_closed: AtomicBool,
+}
 
 impl Handover {
     pub(crate) fn hold(&self) -> Option<LeadershipHold> {
-        let guard = Arc::clone(&self.0).try_read_owned().ok()?;
-        Some(LeadershipHold { _guard: guard })
+        let guard = Arc::clone(&self.lock).try_read_owned().ok()?;
+        (!self.is_closed.load(Ordering::SeqCst)).then_some(LeadershipHold { _guard: guard })
     }
 
     /// Waits for the holds to end, and refuses new ones until the result is dropped. Returns `None` on a timeout.
     pub(crate) async fn begin(&self) -> Option<RwLockWriteGuard<'_, ()>> {
-        tokio::time::timeout(GRACE_PERIOD, self.0.write()).await.ok()
+        tokio::time::timeout(GRACE_PERIOD, self.lock.write()).await.ok()
+    }
+
+    /// Waits for the holds like [`Self::begin`], and refuses new ones for good.
+    pub(crate) async fn close(&self) {
+        self.is_closed.store(true, Ordering::SeqCst);
+        self.begin().await;
     }
 }
 

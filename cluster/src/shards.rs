@@ -1055,6 +1055,15 @@ impl Shards {
         self.inner.replica(shard)?.handover.hold()
     }
 
+    /// Waits up to four seconds for the [holds](Self::hold_leadership) of all shards, and refuses new ones. Call it before
+    /// stopping a node that cannot transfer its leadership.
+    pub fn finish_side_effects(&self) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            let replicas = self.inner.replicas();
+            futures::future::join_all(replicas.iter().map(|replica| replica.handover.close())).await;
+        })
+    }
+
     /// Drains this node by transferring leadership of every shard that it leads to another voter.
     ///
     /// # Errors

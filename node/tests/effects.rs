@@ -151,6 +151,10 @@ impl Drop for World {
 
 impl World {
     async fn start(is_idempotent: bool) -> Self {
+        Self::with_nodes(3, is_idempotent).await
+    }
+
+    async fn with_nodes(count: u64, is_idempotent: bool) -> Self {
         let peer = SharedPeer::default();
         peer.lock().keys = is_idempotent.then(BTreeSet::new);
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
@@ -161,7 +165,7 @@ impl World {
         let file = TENANT_FILE
             .replace("$PEER", &url)
             .replace("$IDEMPOTENT", &is_idempotent.to_string());
-        let nodes = Nodes::with_tenant_in(3, &file, &[NO_BACKTRACES]).await;
+        let nodes = Nodes::with_tenant_in(count, &file, &[NO_BACKTRACES]).await;
         let alive = nodes.cluster.ids();
         let stable_term = (!is_idempotent).then_some(term(&nodes, alive[0]).await);
         Self {
@@ -343,6 +347,23 @@ async fn an_idle_actor_is_passivated_and_pending_effects_reactivate_it_after_a_f
     world
         .wait("reactivation", async || world.metric(ACTIVE_ACTORS).await == 1)
         .await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_single_node_retries_a_refused_delivery_after_a_graceful_restart() {
+    let mut world = World::with_nodes(1, false).await;
+    // The restart begins a new term, but must interrupt nothing.
+    world.stable_term = None;
+    world.peer.lock().is_provider_down = true;
+    world.write("ann", 0..1).await;
+    world
+        .wait("a failed delivery", async || world.peer.lock().rejected > 0)
+        .await;
+
+    world.nodes.cluster.stop(1).await.unwrap();
+    world.peer.lock().is_provider_down = false;
+    world.nodes.cluster.start_node(1).unwrap();
+    world.assert_echoed("ann", 1).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

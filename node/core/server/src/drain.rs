@@ -92,8 +92,9 @@ impl Drainer {
         self.switch(Mode::Stopping);
         announce(&self.engine).await;
         let (shards, subscriptions) = (self.engine.shards(), self.engine.subscriptions());
-        let is_alone = shards.status().nodes.len() == 1;
-        if !is_alone && let Err(error) = shards.transfer_all_leaderships().await {
+        if shards.status().nodes.len() == 1 {
+            shards.finish_side_effects().await;
+        } else if let Err(error) = shards.transfer_all_leaderships().await {
             tracing::warn!(%error, "failed to transfer leadership of some shards");
         }
         redirect(&self.engine, &subscriptions.sockets(), 0);

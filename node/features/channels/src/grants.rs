@@ -163,8 +163,9 @@ async fn change_grant(
 
 /// Revokes a grant.
 ///
-/// A mentioned agent loses access, also on an open connection. An outside recipient gets no further messages. A new
-/// mention, or a verified email in which the customer copies the address, is a new grant.
+/// A mentioned agent loses access, also on an open connection. An outside recipient gets no further messages, including
+/// those that wait for delivery. A new mention, or a verified email in which the customer copies the address, is a new
+/// grant.
 ///
 /// # Errors
 /// Returns `forbidden` if the caller may not update the conversation, `unknown_grant` if the grant has ended, and

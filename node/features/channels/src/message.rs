@@ -87,6 +87,8 @@ pub struct OutboundEmail {
     pub html: String,
     /// The bytes of each of `headers.attachments`, in the same order.
     pub contents: Vec<Vec<u8>>,
+    /// The recorded recipients that were left out of `headers`, each as its address and the reason.
+    pub withheld: Vec<String>,
 }
 
 impl OutboundMessage {

@@ -1,4 +1,5 @@
-//! Text utilities for messaging: [`phone`] number normalization, [`sms`] segmentation, [`markdown`] and message [`template`]s.
+//! Text utilities for messaging: [`phone`] number and [`email`] address normalization, [`sms`] segmentation, [`markdown`]
+//! and message [`template`]s.
 //!
 //! The crate performs no I/O and depends on no other kaiwa crate. It does not send messages, check that a phone number
 //! is assigned, or escape HTML in templates.
@@ -16,6 +17,7 @@
 //! # Ok::<(), text::phone::UnknownCountry>(())
 //! ```
 
+pub mod email;
 pub mod markdown;
 pub mod phone;
 pub mod sms;

@@ -89,9 +89,10 @@ fn network(text: &str) -> Option<IpNet> {
     address.or_else(|| text.parse().ok())
 }
 
-/// Lowercases an email address or domain, and removes a `+tag`, which would otherwise evade an entry.
+/// Returns one spelling of an email address or domain, without a `+tag`, which would otherwise evade an entry.
 fn canonical_email(email: &str) -> String {
-    let email = email.trim().trim_end_matches('.').to_lowercase();
+    let sign = if email.contains('@') { "" } else { "@" };
+    let email = text::email::canonical(&format!("{sign}{}", email.trim()));
     match email.rsplit_once('@') {
         Some(("", domain)) => domain.to_owned(),
         Some((local, domain)) => format!("{}@{domain}", local.split('+').next().unwrap_or(local)),
@@ -192,6 +193,8 @@ mod tests {
         let entries = [
             json!({"email": "Spam.example"}),
             json!({"email": "ken@mail.example", "expires_at_ms": 10}),
+            json!({"email": "bücher.example"}),
+            json!({"email": "ken@xn--r8jz45g.example"}),
             json!({"phone": "+1900*"}),
             json!({"phone": "+1202555012"}),
             json!({"network": "192.0.2.9/24"}),
@@ -199,6 +202,7 @@ mod tests {
         let list: Blocklist = entries.into_iter().map(entry).collect();
         assert!(list.blocks_email("a@eu.spam.example", 0) && !list.blocks_email("a@nospam.example", 0));
         assert!(list.blocks_email("Ken+1@mail.example", 9) && !list.blocks_email("ken@mail.example", 10));
+        assert!(list.blocks_email("a@xn--bcher-kva.example", 0) && list.blocks_email("\"ken\"@例え.example", 0));
         assert!(list.blocks_phone("+19005550123", 0) && !list.blocks_phone("+12025550123", 0));
         let blocks = |address: &str| list.blocks_address(address.parse().unwrap(), 0);
         assert!(blocks("::ffff:192.0.2.1") && !blocks("198.51.100.1"));

@@ -1,5 +1,7 @@
 //! The senders and recipients of outbound email.
 
+use std::collections::HashSet;
+
 use engine::AppState;
 use engine::executor::list_resources;
 use lettre::Address;
@@ -8,9 +10,9 @@ use routing::conversation::email::Mailbox;
 use routing::ids::{AgentId, TenantId};
 use routing::limits::ADDRESS_MAX_BYTES;
 use runtime::problem::Problem;
+use text::email::{canonical, with_ascii_domain};
 
 use super::ids::split_plus_address;
-use super::smtp::with_ascii_domain;
 
 const DEFAULT_ATTACHMENTS_MAX_MB: u8 = 25;
 /// The SMTP servers that refuse or rewrite an envelope sender other than the account's address.
@@ -51,10 +53,34 @@ pub(super) fn smtp_address(address: &str) -> Option<Address> {
     Address::new(local, domain).or_else(quoted).ok()
 }
 
-/// Returns whether `list` has the address of `mailbox`.
-pub(super) fn contains(list: &[Mailbox], mailbox: &Mailbox) -> bool {
-    list.iter()
-        .any(|other| other.address.eq_ignore_ascii_case(&mailbox.address))
+/// A set of addresses, in which all [spellings](canonical) of a mailbox are one member.
+#[derive(Default)]
+pub(super) struct AddressSet(HashSet<String>);
+
+impl AddressSet {
+    pub(super) fn of<'a>(mailboxes: impl IntoIterator<Item = &'a Mailbox>) -> Self {
+        let mut set = Self::default();
+        set.extend(mailboxes);
+        set
+    }
+
+    pub(super) fn extend<'a>(&mut self, mailboxes: impl IntoIterator<Item = &'a Mailbox>) {
+        let addresses = mailboxes.into_iter().map(|mailbox| canonical(&mailbox.address));
+        self.0.extend(addresses);
+    }
+
+    /// Returns whether the address is new.
+    pub(super) fn insert(&mut self, address: &str) -> bool {
+        self.0.insert(canonical(address))
+    }
+
+    pub(super) fn contains(&self, address: &str) -> bool {
+        self.0.contains(&canonical(address))
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
 }
 
 /// A channel account that sends email.
@@ -91,8 +117,8 @@ impl SendingAccount {
 
     /// Returns whether email to `address` arrives in this mailbox.
     pub(super) fn receives(&self, address: &str) -> bool {
-        let address = with_ascii_domain(address);
-        split_plus_address(&address).0 == split_plus_address(&self.settings.address).0
+        let mailbox = |address: &str| split_plus_address(&canonical(address)).0;
+        mailbox(address) == mailbox(&self.settings.address)
     }
 }
 

@@ -48,7 +48,7 @@ impl Channel for EmailChannel {
             let Some(email) = message.email.clone() else {
                 return SendResult::Rejected("a mailbox needs the `email` setting instead of `driver`".to_owned());
             };
-            let primary_count = email.headers.to.len();
+            let (primary_count, withheld) = (email.headers.to.len(), email.withheld.clone());
             let (composer, message) = (Arc::clone(&self.composer), message.clone());
             let mail = match runtime::task::spawn_blocking(move || composer.compose(&message, &email)).await {
                 Ok(Ok(mail)) => mail,
@@ -56,14 +56,15 @@ impl Channel for EmailChannel {
                 Err(_) => return SendResult::Rejected("the email could not be encoded".to_owned()),
             };
             let outcome = self.smtp.send(&mail).await;
-            if outcome.refused.is_empty() || !matches!(outcome.result, SendResult::Accepted(_)) {
+            if (outcome.refused.is_empty() && withheld.is_empty()) || !matches!(outcome.result, SendResult::Accepted(_))
+            {
                 return outcome.result;
             }
             let reasons = outcome
                 .refused
                 .iter()
                 .map(|refused| format!("{}: {}", refused.address, refused.reason));
-            let reasons: Vec<String> = reasons.collect();
+            let reasons: Vec<String> = reasons.chain(withheld).collect();
             let mut primary = mail.envelope().to().iter().take(primary_count).map(ToString::to_string);
             match primary.all(|address| outcome.refused.iter().any(|refused| refused.address == address)) {
                 true => SendResult::Rejected(format!("only copies were sent; {}", reasons.join("; "))),

@@ -12,15 +12,18 @@ use routing::event::Entry;
 use routing::ids::Millis;
 use routing::platform::grants::{GRANT_LIFETIME_MS, Grantee};
 use sha2::{Digest, Sha256};
+use text::email::canonical;
 
-/// The latest grant of each address in a thread, with its expiry time in Unix milliseconds.
+use super::addresses::AddressSet;
+
+/// The latest grant of each [`canonical`] address in a thread, with its expiry time in Unix milliseconds.
 #[derive(Default)]
 pub(super) struct CopyGrants(BTreeMap<String, (Grantee, Millis)>);
 
 impl CopyGrants {
     /// Starts a grant at `entry`. `changed` has the expiry times that staff have set.
     pub(super) fn begin(&mut self, mailbox: &Mailbox, entry: &Entry, changed: &Expiries) {
-        let address = mailbox.address.to_lowercase();
+        let address = canonical(&mailbox.address);
         let hash = Sha256::digest(address.as_bytes());
         let grantee = Grantee::Copy(entry.seq, hash.first_chunk().copied().map_or(0, u32::from_be_bytes));
         let default_ms = entry.at_ms.saturating_add(GRANT_LIFETIME_MS);
@@ -30,7 +33,7 @@ impl CopyGrants {
 
     /// Extends a recipient's grant to one lifetime after `entry`, unless `changed` has its expiry time.
     pub(super) fn renew(&mut self, mailbox: &Mailbox, entry: &Entry, changed: &Expiries) {
-        if let Some((grantee, expires_at_ms)) = self.0.get_mut(&mailbox.address.to_lowercase())
+        if let Some((grantee, expires_at_ms)) = self.0.get_mut(&canonical(&mailbox.address))
             && !changed.contains_key(&*grantee)
         {
             *expires_at_ms = entry.at_ms.saturating_add(GRANT_LIFETIME_MS);
@@ -39,14 +42,18 @@ impl CopyGrants {
 
     /// Returns the grant of a recipient. The customer has none.
     pub(super) fn of(&self, mailbox: &Mailbox) -> Option<(Grantee, Millis)> {
-        self.0.get(&mailbox.address.to_lowercase()).copied()
+        self.0.get(&canonical(&mailbox.address)).copied()
     }
 
-    /// Returns the lowercase addresses whose latest grant ended before `at_ms`, at a time that staff have set.
-    pub(super) fn revoked(&self, changed: &Expiries, at_ms: Millis) -> Vec<String> {
-        let ended = self.0.iter();
-        let ended = ended.filter(|(_, (grantee, end_ms))| changed.contains_key(grantee) && *end_ms < at_ms);
-        ended.map(|(address, _)| address.clone()).collect()
+    /// Returns the addresses whose latest grant ended before `at_ms`, at a time that staff have set.
+    pub(super) fn revoked(&self, changed: &Expiries, at_ms: Millis) -> AddressSet {
+        let mut revoked = AddressSet::default();
+        for (address, (grantee, end_ms)) in &self.0 {
+            if *end_ms < at_ms && changed.contains_key(grantee) {
+                revoked.insert(address);
+            }
+        }
+        revoked
     }
 
     /// Removes and returns the recipients whose grant ended before `at_ms`.

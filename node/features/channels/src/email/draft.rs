@@ -6,8 +6,9 @@ use routing::conversation::email::{Email, Mailbox, RequesterReason};
 use routing::conversation::outbound_email::{Composition, RECIPIENTS_MAX};
 use routing::ids::{Millis, Seq};
 use runtime::clock::now_ms;
+use text::email::canonical;
 
-use super::addresses::{SendingAccount, SendingAccounts, contains, smtp_address};
+use super::addresses::{AddressSet, SendingAccount, SendingAccounts, smtp_address};
 use super::copies::CopyGrants;
 use super::history::{History, PastEmail};
 use super::ids::{parse_message_id, split_plus_address};
@@ -28,8 +29,8 @@ pub(super) struct Draft {
     pub unverified: Vec<Mailbox>,
     /// The former recipients whose grant has ended since staff last composed a reply.
     pub expired: Vec<Mailbox>,
-    /// The lowercase addresses whose grant staff have ended. Only a deliberate request adds them again.
-    pub revoked: Vec<String>,
+    /// The addresses whose grant staff have ended. Only a deliberate request adds them again.
+    pub revoked: AddressSet,
     /// The grants of the recipients other than the customer.
     pub grants: CopyGrants,
     pub subject: String,
@@ -108,7 +109,8 @@ impl Drafter<'_> {
             .emails()
             .filter(|past| past.email.side == email.side && past.is_composed());
         let addressed: Vec<_> = sent.flat_map(|past| visible_recipients(past.email)).collect();
-        let (cc, suggested) = visible_recipients(email).partition(|mailbox| contains(&addressed, mailbox));
+        let invited = AddressSet::of(&addressed);
+        let (cc, suggested) = visible_recipients(email).partition(|mailbox| invited.contains(&mailbox.address));
         let mut draft = Draft {
             to: if parent.is_composed() {
                 email.to.clone()
@@ -173,7 +175,9 @@ impl Drafter<'_> {
             .iter()
             .filter(|past| past.is_from_customer())
             .map(|past| &past.email.from);
-        let named = senders.rev().find(|from| from.address.eq_ignore_ascii_case(requester));
+        let named = senders
+            .rev()
+            .find(|from| canonical(&from.address) == canonical(requester));
         let requester = named.cloned().unwrap_or_else(|| Mailbox {
             name: None,
             address: requester.to_owned(),
@@ -184,62 +188,66 @@ impl Drafter<'_> {
         };
         // These people know the thread, so they could forge an email from the customer that copies them.
         let sides = self.history.emails().filter(|past| past.email.side.is_some());
-        let mut outsiders: Vec<Mailbox> = sides.flat_map(|past| past.email.mailboxes().cloned()).collect();
+        let mut outsiders = AddressSet::of(sides.flat_map(|past| past.email.mailboxes()));
         for past in thread {
             let email = past.email;
-            outsiders.extend(Self::drop_expired(&mut draft, &requester, past.entry.at_ms));
-            let current = [draft.to.as_slice(), draft.cc.as_slice()].concat();
+            outsiders.extend(&Self::drop_expired(&mut draft, &requester, past.entry.at_ms));
+            let current = AddressSet::of(draft.to.iter().chain(&draft.cc));
             draft.suggested.extend(visible_recipients(email));
             if past.is_composed() {
-                let kept: Vec<_> = visible_recipients(email).collect();
-                for mailbox in &kept {
-                    if !contains(&current, mailbox) {
+                for mailbox in email.to.iter().chain(&email.cc) {
+                    if !current.contains(&mailbox.address) {
                         self.grant(&mut draft, mailbox, &requester, *past);
                     } else if let Some(expiries) = self.expiries {
                         draft.grants.renew(mailbox, past.entry, expiries);
                     }
                 }
                 draft.expired.clear();
-                outsiders.extend(current.into_iter().filter(|mailbox| !contains(&kept, mailbox)));
+                let kept = AddressSet::of(email.to.iter().chain(&email.cc));
+                let before = draft.to.iter().chain(&draft.cc);
+                outsiders.extend(before.filter(|mailbox| !kept.contains(&mailbox.address)));
                 (draft.to, draft.cc, draft.unverified) = (email.to.clone(), email.cc.clone(), Vec::new());
             } else if past.is_from_customer() {
                 let is_trusted = email.source.is_verified() || past.entry.seq == 1;
-                // Without `authserv_id` no email is verified, and customers could never add a colleague.
-                let is_plausible = self.account.settings.authserv_id.is_none() && knows_thread(*past, thread);
+                // Without `authserv_id` no email is verified, and customers could never add a colleague. But a person
+                // whose copies were revoked could forge an email that adds another address of theirs.
+                let is_plausible = self.account.settings.authserv_id.is_none()
+                    && knows_thread(*past, thread)
+                    && self.revoked(&draft, past.entry.at_ms).is_empty();
                 (draft.to, draft.cc) = (vec![requester.clone()], Vec::new());
                 for mailbox in self.copied(*past) {
                     if is_trusted {
                         self.grant(&mut draft, &mailbox, &requester, *past);
                         draft.cc.push(mailbox);
-                    } else if contains(&current, &mailbox) {
+                    } else if current.contains(&mailbox.address) {
                         draft.cc.push(mailbox);
-                    } else if is_plausible && !contains(&outsiders, &mailbox) {
+                    } else if is_plausible && !outsiders.contains(&mailbox.address) {
                         self.grant(&mut draft, &mailbox, &requester, *past);
                         draft.unverified.push(mailbox.clone());
                         draft.cc.push(mailbox);
                     }
                 }
             } else if email.composition.is_none() {
-                outsiders.extend((!contains(&current, &email.from)).then(|| email.from.clone()));
+                outsiders.extend((!current.contains(&email.from.address)).then_some(&email.from));
                 draft.suggested.push(email.from.clone());
             }
         }
         let until_ms = now_ms() + CLOCK_MARGIN_MS;
         Self::drop_expired(&mut draft, &requester, until_ms);
-        if let Some(expiries) = self.expiries {
-            draft.revoked = draft.grants.revoked(expiries, until_ms);
-            draft
-                .revoked
-                .retain(|address| !address.eq_ignore_ascii_case(&requester.address));
-        }
+        draft.revoked = self.revoked(&draft, until_ms);
         draft.suggested.push(requester);
         self.tidy(draft)
+    }
+
+    fn revoked(&self, draft: &Draft, at_ms: Millis) -> AddressSet {
+        let revoked = self.expiries.map(|expiries| draft.grants.revoked(expiries, at_ms));
+        revoked.unwrap_or_default()
     }
 
     /// Starts the grant of a recipient whom the email `past` adds.
     fn grant(&self, draft: &mut Draft, added: &Mailbox, requester: &Mailbox, past: PastEmail<'_>) {
         if let Some(expiries) = self.expiries
-            && !added.address.eq_ignore_ascii_case(&requester.address)
+            && canonical(&added.address) != canonical(&requester.address)
         {
             draft.grants.begin(added, past.entry, expiries);
         }
@@ -267,7 +275,8 @@ impl Drafter<'_> {
         let mut copied: Vec<_> = visible_recipients(past.email).collect();
         // If the mailbox is not listed, one of the others is probably an alias or a group that leads to it.
         if !copied.iter().any(|mailbox| self.account.receives(&mailbox.address)) {
-            copied.retain(|mailbox| !contains(&past.email.to, mailbox) && !self.is_own_domain(mailbox));
+            let to = AddressSet::of(&past.email.to);
+            copied.retain(|mailbox| !to.contains(&mailbox.address) && !self.is_own_domain(mailbox));
         }
         copied.retain(|mailbox| !mail::automatic::is_no_reply(&mailbox.address));
         copied
@@ -279,16 +288,17 @@ impl Drafter<'_> {
 
     /// Removes duplicates, invalid addresses and the tenant's own, and applies the limit on recipients.
     fn tidy(&self, mut draft: Draft) -> Draft {
-        let mut seen = std::collections::HashSet::new();
+        let mut seen = AddressSet::default();
         for list in [&mut draft.to, &mut draft.cc, &mut draft.suggested] {
             list.retain(|Mailbox { address, .. }| {
-                seen.insert(address.to_lowercase()) && smtp_address(address).is_some() && !self.accounts.is_own(address)
+                seen.insert(address) && smtp_address(address).is_some() && !self.accounts.is_own(address)
             });
         }
         let room = RECIPIENTS_MAX.saturating_sub(draft.to.len()).min(draft.cc.len());
         draft.suggested.extend(draft.cc.drain(room..));
-        draft.unverified.retain(|mailbox| contains(&draft.cc, mailbox));
-        let was_expired = |mailbox: &&Mailbox| contains(&draft.expired, mailbox);
+        let (cc, expired) = (AddressSet::of(&draft.cc), AddressSet::of(&draft.expired));
+        draft.unverified.retain(|mailbox| cc.contains(&mailbox.address));
+        let was_expired = |mailbox: &&Mailbox| expired.contains(&mailbox.address);
         draft.expired = draft.suggested.iter().filter(was_expired).cloned().collect();
         draft
     }

@@ -122,6 +122,13 @@ impl History {
         emails
     }
 
+    /// Returns the last entry of the [thread](Self::thread) that has the entry `seq`.
+    pub(super) fn thread_end(&self, seq: Seq) -> Seq {
+        let later = self.0.iter().filter(|entry| entry.seq > seq);
+        let same_thread = later.take_while(|entry| !matches!(entry.kind, EntryKind::ChannelChanged { .. }));
+        same_thread.last().map_or(seq, |entry| entry.seq)
+    }
+
     /// Returns the emails to quote after the entry `until`, newest first. They end with the customer's latest, which
     /// quotes the earlier ones itself.
     ///

@@ -10,6 +10,7 @@ use engine::AppState;
 use protocol::mailbox::MailboxErrorCode;
 use runtime::limits::{MAIL_CONNECTIONS_MAX, MAIL_MAX_BYTES, MAIL_RECIPIENTS_MAX};
 use runtime::metrics;
+use text::email::with_ascii_domain;
 use tokio::io::{AsyncBufRead, AsyncBufReadExt, AsyncReadExt, AsyncWrite, AsyncWriteExt, BufReader};
 use tokio::net::TcpListener;
 use tokio::sync::{Semaphore, SemaphorePermit};
@@ -19,7 +20,6 @@ use super::health::{self, Direction, Observation};
 use super::ids::split_plus_address;
 use super::inbound::{IngestResult, ingest};
 use super::mailboxes::{MailboxCache, TenantMailbox};
-use super::smtp::with_ascii_domain;
 use super::state::MailboxStore;
 
 /// The time to wait for more input from the client (RFC 5321, section 4.5.3.2).

@@ -7,10 +7,11 @@ use lettre::message::{Attachment, Body, Mailbox, MultiPart};
 use policy::resources::{ChannelAccount, EmailService};
 use routing::ids::TenantId;
 use runtime::problem::Problem;
+use text::email::with_ascii_domain;
 
 pub use super::brand::escape;
 use super::dkim;
-use super::smtp::{SmtpClient, with_ascii_domain};
+use super::smtp::SmtpClient;
 use crate::Account;
 use crate::channel::SendResult;
 

@@ -18,7 +18,7 @@ use runtime::clock::now_ms;
 use runtime::problem::Problem;
 use text::markdown;
 
-use super::addresses::{SendingAccount, SendingAccounts, agent_name, contains};
+use super::addresses::{AddressSet, SendingAccount, SendingAccounts, agent_name};
 use super::brand;
 use super::draft::Drafter;
 use super::history::{History, author, body};
@@ -31,6 +31,7 @@ const FILE_HOLD_MS: u64 = 3_000;
 /// The longest wait for a series of files.
 const FILE_HOLD_MAX: Duration = Duration::from_secs(30);
 const FILE_POLL_INTERVAL: Duration = Duration::from_millis(100);
+const REVOKED: &str = "the recipient's access was revoked before the email was sent";
 
 /// Returns the email for `message`, or `None` if another email takes it to the recipient.
 ///
@@ -147,10 +148,13 @@ impl Outgoing<'_> {
             let entry = history
                 .entry(message.seq)
                 .ok_or_else(|| unsendable("the message no longer exists"))?;
+            let mut withheld = Vec::new();
             let email = if let Some(name) = &message.external {
                 self.participant_copy(&history, entry, name)
             } else if let Some(past) = history.email(message.seq) {
-                Some(past.email.clone())
+                let mut email = past.email.clone();
+                withheld = self.take_revoked(&history, &mut email).await?;
+                Some(email)
             } else if is_attached(&history, entry, false) {
                 None
             } else {
@@ -162,7 +166,7 @@ impl Outgoing<'_> {
                 self.record(&history, entry, bundle).await?
             };
             return match email {
-                Some(email) => self.render(&history, entry, email).await.map(Some),
+                Some(email) => self.render(&history, entry, email, withheld).await.map(Some),
                 None => Ok(None),
             };
         }
@@ -184,16 +188,44 @@ impl Outgoing<'_> {
         Ok(false)
     }
 
-    /// Returns the email for an ordinary message. Only staff reply to all, quote and sign.
-    fn derive(&self, history: &History, entry: &Entry, expiries: Option<&Expiries>) -> Email {
-        let message = self.message;
-        let drafter = Drafter {
+    fn drafter<'a>(&'a self, history: &'a History, expiries: Option<&'a Expiries>) -> Drafter<'a> {
+        Drafter {
             history,
             accounts: self.accounts,
             account: self.account,
-            topic: message.attributes.get(SUBJECT).map(String::as_str),
+            topic: self.message.attributes.get(SUBJECT).map(String::as_str),
             expiries,
-        };
+        }
+    }
+
+    /// Removes and returns the recipients whose grant staff have revoked since the email was recorded. Retries can last
+    /// for days. Fails if nobody is left in `To` or `Cc`.
+    async fn take_revoked(&self, history: &History, email: &mut Email) -> Result<Vec<Mailbox>, Problem> {
+        let message = self.message;
+        let has_copies = (email.to.iter().chain(&email.cc)).any(|mailbox| mailbox.address != *message.to.address);
+        if email.side.is_some() || !has_copies {
+            return Ok(Vec::new());
+        }
+        let expiries = grants::expiries(&*self.state.backend, self.tenant, message.conversation).await?;
+        // A later email can have begun the grant again, and staff can revoke only the latest.
+        let draft = self
+            .drafter(history, expiries.as_ref())
+            .reply(&message.to.address, history.thread_end(message.seq));
+        let is_revoked = |mailbox: &mut Mailbox| draft.revoked.contains(&mailbox.address);
+        let mut revoked: Vec<_> = email.to.extract_if(.., is_revoked).collect();
+        revoked.extend(email.cc.extract_if(.., is_revoked));
+        if email.to.is_empty() {
+            email.to = std::mem::take(&mut email.cc);
+        }
+        match email.to.is_empty() {
+            true => Err(unsendable(REVOKED)),
+            false => Ok(revoked),
+        }
+    }
+
+    /// Returns the email for an ordinary message. Only staff reply to all, quote and sign.
+    fn derive(&self, history: &History, entry: &Entry, expiries: Option<&Expiries>) -> Email {
+        let (message, drafter) = (self.message, self.drafter(history, expiries));
         let mut draft = match message.external {
             Some(_) => drafter.side(entry.seq - 1),
             None => drafter.reply(&message.to.address, entry.seq - 1),
@@ -269,9 +301,7 @@ impl Outgoing<'_> {
     fn participant_copy(&self, history: &History, entry: &Entry, participant: &str) -> Option<Email> {
         let original = history.email(entry.seq);
         let is_listed = |email: &Email| {
-            [&email.to, &email.cc, &email.bcc]
-                .iter()
-                .any(|list| contains(list, &self.recipient()))
+            AddressSet::of(email.to.iter().chain(&email.cc).chain(&email.bcc)).contains(&self.message.to.address)
         };
         if original.is_some_and(|past| is_listed(past.email)) || is_attached(history, entry, true) {
             return None;
@@ -291,7 +321,13 @@ impl Outgoing<'_> {
         Some(email)
     }
 
-    async fn render(&self, history: &History, entry: &Entry, mut email: Email) -> Result<OutboundEmail, Problem> {
+    async fn render(
+        &self,
+        history: &History,
+        entry: &Entry,
+        mut email: Email,
+        withheld: Vec<Mailbox>,
+    ) -> Result<OutboundEmail, Problem> {
         if email.to.iter().any(|mailbox| self.accounts.is_own(&mailbox.address)) {
             return Err(unsendable(
                 "the recipient is one of your own mailboxes; reply to the customer's address instead",
@@ -349,6 +385,7 @@ impl Outgoing<'_> {
             text,
             html,
             contents,
+            withheld: (withheld.iter().map(|mailbox| format!("{}: {REVOKED}", mailbox.address))).collect(),
         })
     }
 

@@ -20,7 +20,7 @@ use utoipa_axum::router::OpenApiRouter;
 
 use self::context::DraftContext;
 use self::model::{DraftMode, DraftParams, EmailDraft, EmailMode, EmailSender, EmailSenderList, SendEmailRequest};
-use super::addresses::{SendingAccounts, agent_name};
+use super::addresses::{AddressSet, SendingAccounts, agent_name};
 use super::render;
 
 pub(crate) fn routes() -> OpenApiRouter<AppState> {
@@ -100,11 +100,8 @@ async fn send_email(
     input::check_text(&request)?;
 
     // Answering the people who are already in the thread is ordinary traffic.
-    let is_in_thread = |address: &str| {
-        let mut known = draft.to.iter().chain(&draft.cc);
-        known.any(|mailbox| mailbox.address.eq_ignore_ascii_case(address))
-    };
-    let stays_in_thread = (to.iter().chain(&cc).chain(&bcc)).all(|mailbox| is_in_thread(&mailbox.address));
+    let in_thread = AddressSet::of(draft.to.iter().chain(&draft.cc));
+    let stays_in_thread = (to.iter().chain(&cc).chain(&bcc)).all(|mailbox| in_thread.contains(&mailbox.address));
     let audit_action = match request.mode {
         EmailMode::Forward => Some("forward_email"),
         EmailMode::Reply if stays_in_thread => None,

@@ -16,8 +16,8 @@ use lettre::transport::smtp::commands::{Data, Ehlo};
 use lettre::transport::smtp::extension::{ClientId, Extension};
 use policy::resources::EmailService;
 use protocol::mailbox::{MailboxError, MailboxErrorCode as Code};
-use reqwest::Url;
 use runtime::egress::Egress;
+use text::email::with_ascii_domain;
 use tokio::time::timeout;
 
 use super::connection::{Encryption, MailConnection, MailServer, tls_failed};
@@ -289,16 +289,6 @@ impl SmtpSession {
             let _ = timeout(QUIT_TIMEOUT, self.connection.abort()).await;
         });
     }
-}
-
-/// Converts an internationalized domain in `address` to its `xn--` form (RFC 5891), which every server accepts.
-pub(super) fn with_ascii_domain(address: &str) -> String {
-    let parts = address.rsplit_once('@').filter(|(_, domain)| !domain.is_ascii());
-    let converted = parts.and_then(|(local, domain)| {
-        let url = Url::parse(&format!("http://{domain}")).ok()?;
-        Some(format!("{local}@{}", url.domain()?))
-    });
-    converted.unwrap_or_else(|| address.to_owned())
 }
 
 fn connection_failed(error: SmtpError) -> MailboxError {

@@ -9,9 +9,10 @@ use policy::resources::{EmailService, PlusAddressing};
 use protocol::mailbox::{MailboxError, MailboxErrorCode as Code};
 use runtime::clock::now_ms;
 use runtime::problem::Problem;
+use text::email::with_ascii_domain;
 
 use super::mailboxes::TenantMailbox;
-use super::smtp::{SendError, SmtpClient, with_ascii_domain};
+use super::smtp::{SendError, SmtpClient};
 use super::state::{MailboxStore, TestRecord};
 use super::{addresses, dkim};
 use crate::Account;

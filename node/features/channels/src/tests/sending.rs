@@ -6,9 +6,11 @@ use engine::metadata::MetadataCommand;
 use routing::conversation::email::Mailbox;
 use serde_json::{Value, json};
 use testing::uploads::PNG;
-use testing::{TestNode, agent, customer, supervisor};
+use testing::{OWN_TENANT, TestNode, agent, customer, supervisor};
 
 use self::fixture::{HANA, MAILBOX, Thread, envelope, parse};
+use crate::channel::SendResult;
+use crate::email::outgoing;
 
 const SUPPLIER: &str = "sales@maker.example";
 const MAX: &str = "max@example.org";
@@ -176,11 +178,7 @@ async fn a_side_conversation_never_reaches_the_customer() {
 #[tokio::test]
 async fn a_revoked_copy_stops_until_staff_add_it_again() {
     let thread = Thread::new(json!({})).await;
-    let listed = thread.rig.get(&thread.path("grants"), &agent("aiko")).await.ok();
-    let grant = &listed["grants"][0];
-    assert_eq!((&grant["kind"], &grant["name"]), (&json!("copy"), &json!(MAX)));
-    let path = thread.path(&format!("grants/{}", grant["id"].as_str().unwrap()));
-    thread.rig.call("DELETE", &path, &agent("aiko"), json!({})).await.ok();
+    thread.revoke(MAX).await;
 
     let seq = thread.post("messages", json!({"body": {"text": "Soon."}})).await;
     let sent = thread.send(seq).await.unwrap();
@@ -204,6 +202,59 @@ async fn a_revoked_copy_stops_until_staff_add_it_again() {
     assert_eq!(addresses(&thread.draft("mode=reply_all").await["cc"]), [MAX]);
     again["cc"] = json!([{"address": MAX}]);
     thread.post("emails", again).await;
+}
+
+#[tokio::test]
+async fn a_revocation_applies_to_emails_that_wait_for_delivery() {
+    let thread = Thread::new(json!({})).await;
+    let attempted = thread.post("messages", json!({"body": {"text": "Soon."}})).await;
+    assert_eq!(envelope(&thread.send(attempted).await.unwrap()), [HANA, MAX]);
+    let only_max = thread.post("emails", email_to(MAX, "To Max.")).await;
+    let mut both = email_to(MAX, "To both.");
+    both["cc"] = json!([{"address": HANA}]);
+    let composed = thread.post("emails", both).await;
+    thread.revoke(MAX).await;
+
+    for seq in [attempted, composed] {
+        let message = thread.message(seq).await;
+        let email = thread.prepare(&message).await.unwrap();
+        assert!(matches!(&email.withheld[..], [reason] if reason.starts_with(MAX)));
+        let sent = thread.compose(&message, &email);
+        assert_eq!(envelope(&sent), [HANA]);
+        assert_eq!(
+            (sent.headers().get_raw("To"), sent.headers().get_raw("Cc")),
+            (Some(HANA), None)
+        );
+    }
+    let refused = outgoing::prepare(&thread.rig.state, OWN_TENANT, &thread.message(only_max).await).await;
+    assert!(matches!(refused, Err(SendResult::Rejected(reason)) if reason.contains("revoked")));
+}
+
+#[tokio::test]
+async fn a_revocation_applies_to_every_spelling_of_the_address() {
+    let thread = Thread::new(json!({})).await;
+    let spellings = [
+        "jo@bücher.example",
+        "jo@xn--bcher-kva.example",
+        "\"jo\"@BÜCHER\u{3002}example",
+    ];
+    let mut reply = email_to(HANA, "With Jo.");
+    reply["cc"] = spellings.iter().map(|address| json!({"address": address})).collect();
+    let sent = thread.send(thread.post("emails", reply).await).await.unwrap();
+    assert_eq!(envelope(&sent), [HANA, spellings[1]]);
+    thread.revoke(spellings[0]).await;
+
+    for address in spellings {
+        let stale = thread.try_post("emails", email_to(address, "To Jo.")).await;
+        assert_eq!(stale.problem(), (422, "grant_revoked"));
+    }
+    // Jo knows the thread, and could forge this email to add any address.
+    let id = parse(&sent).message_id.unwrap();
+    let forged = format!("In-Reply-To: {id}\r\nCc: {}, jo@home.example\r\n", spellings[1]);
+    thread.receive(HANA, &forged, "Hello").await;
+    let draft = thread.draft("mode=reply_all").await;
+    assert_eq!(draft["cc"], json!([]));
+    assert!(addresses(&draft["suggested"]).contains(&"jo@home.example"));
 }
 
 #[tokio::test]

@@ -14,7 +14,7 @@ use text::markdown;
 
 use super::context::DraftContext;
 use super::model::{EmailMode, SendEmailRequest};
-use crate::email::addresses::{SendingAccount, SendingAccounts, smtp_address};
+use crate::email::addresses::{AddressSet, SendingAccount, SendingAccounts, smtp_address};
 
 /// Returns `To`, `Cc` and `Bcc`. An address that is repeated keeps its first place.
 pub(super) fn recipients(request: &SendEmailRequest, accounts: &SendingAccounts) -> Result<[Vec<Mailbox>; 3], Problem> {
@@ -29,7 +29,7 @@ pub(super) fn recipients(request: &SendEmailRequest, accounts: &SendingAccounts)
         let detail = format!("an email can have at most {RECIPIENTS_MAX} recipients, including `cc` and `bcc`");
         return Err(Problem::invalid("too_many_recipients", "/to", detail));
     }
-    let (mut lists, mut seen) = (<[Vec<Mailbox>; 3]>::default(), HashSet::new());
+    let (mut lists, mut seen) = (<[Vec<Mailbox>; 3]>::default(), AddressSet::default());
     let fields = [("to", &request.to), ("cc", &request.cc), ("bcc", &request.bcc)];
     for (list, (field, given)) in lists.iter_mut().zip(fields) {
         for (index, recipient) in given.iter().enumerate() {
@@ -48,7 +48,7 @@ pub(super) fn recipients(request: &SendEmailRequest, accounts: &SendingAccounts)
                 let detail = format!("{address} is one of your own mailboxes; transfer the conversation instead");
                 return Err(Problem::invalid("own_address", pointer, detail));
             }
-            if seen.insert(address.clone()) {
+            if seen.insert(&address) {
                 let name = recipient.name.clone().filter(|name| !name.trim().is_empty());
                 list.push(Mailbox { name, address });
             }
@@ -59,12 +59,12 @@ pub(super) fn recipients(request: &SendEmailRequest, accounts: &SendingAccounts)
 
 /// Refuses the visible recipients that are in `revoked`, unless they have `regrant`. The author may have loaded them
 /// before a colleague revoked their grant.
-pub(super) fn check_grants(request: &SendEmailRequest, revoked: &[String]) -> Result<(), Problem> {
+pub(super) fn check_grants(request: &SendEmailRequest, revoked: &AddressSet) -> Result<(), Problem> {
     let detail = "staff have revoked this recipient's copies; remove the recipient, or set its `regrant`";
     let mut problem = Problem::unprocessable("grant_revoked", detail);
     for (field, given) in [("to", &request.to), ("cc", &request.cc)] {
         for (index, recipient) in given.iter().enumerate() {
-            if recipient.regrant != Some(true) && revoked.contains(&recipient.address.trim().to_lowercase()) {
+            if recipient.regrant != Some(true) && revoked.contains(&recipient.address) {
                 problem = problem.at(format!("/{field}/{index}/address"));
             }
         }

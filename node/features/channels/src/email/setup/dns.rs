@@ -12,11 +12,11 @@ use rsa::RsaPrivateKey;
 use rsa::pkcs1::{DecodeRsaPrivateKey, EncodeRsaPrivateKey, LineEnding};
 use rsa::pkcs8::{DecodePrivateKey, EncodePublicKey, SecretDocument};
 use runtime::problem::Problem;
+use text::email::with_ascii_domain;
 
 use super::model::{MailboxDnsPurpose, MailboxDnsRecord};
 use super::providers;
 use crate::email::connection::MailServer;
-use crate::email::smtp::with_ascii_domain;
 
 static KEY_GENERATION: CpuSlots = CpuSlots::new(1);
 

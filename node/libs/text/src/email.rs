@@ -1,0 +1,48 @@
+//! The spellings of an email address.
+
+use icu_normalizer::ComposingNormalizerBorrowed;
+use url::Url;
+
+/// Converts an internationalized domain in `address` to its `xn--` form (RFC 5891), which every server accepts. An address
+/// whose domain is ASCII or cannot be converted is returned unchanged.
+pub fn with_ascii_domain(address: &str) -> String {
+    let parts = address.rsplit_once('@').filter(|(_, domain)| !domain.is_ascii());
+    let converted = parts.and_then(|(local, domain)| {
+        let url = Url::parse(&format!("http://{domain}")).ok()?;
+        Some(format!("{local}@{}", url.domain()?))
+    });
+    converted.unwrap_or_else(|| address.to_owned())
+}
+
+/// Returns the form in which addresses are compared, which is the same for all spellings of one mailbox.
+///
+/// It is lowercase, has an ASCII domain without a trailing dot, and has an unquoted local part in NFC (RFC 6532, section
+/// 3.1). A `+tag` is kept. The result is not always valid for SMTP.
+pub fn canonical(address: &str) -> String {
+    let address = with_ascii_domain(address.trim()).to_lowercase();
+    let Some((local, domain)) = address.rsplit_once('@') else {
+        return address;
+    };
+    let local = ComposingNormalizerBorrowed::new_nfc().normalize(local.trim_matches('"'));
+    format!("{local}@{}", domain.trim_end_matches('.'))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn spellings_of_one_mailbox_have_one_canonical_form() {
+        for (spelling, expected) in [
+            (" Max@Out.Example. ", "max@out.example"),
+            ("\"max\"@out.example", "max@out.example"),
+            ("max@\u{ff4f}ut\u{3002}exam\u{ad}ple", "max@out.example"),
+            ("max@BÜCHER.example", "max@xn--bcher-kva.example"),
+            ("max@XN--bcher-kva.example", "max@xn--bcher-kva.example"),
+            ("JO\u{308}RG+1@out.example", "jörg+1@out.example"),
+            ("No address", "no address"),
+        ] {
+            assert_eq!(canonical(spelling), expected);
+        }
+    }
+}

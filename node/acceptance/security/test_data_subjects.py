@@ -2,6 +2,7 @@
 
 import json
 import time
+from itertools import permutations
 
 import pytest
 
@@ -114,6 +115,22 @@ def test_erasure_reaches_replies_after_a_merge(server):
     tenant.close(target)
     erased = server.call("DELETE", "/v1/contacts/email:okapi@example.org", tenant.sue).require()
     assert "okapi" not in tenant.transcript(target), f"after {erased.text}, their text and address remain"
+
+
+@pytest.mark.parametrize("typed, written", [*permutations(["okapi@bücher.example", "okapi@xn--bcher-kva.example"])])
+def test_erasure_reaches_the_other_spelling_of_a_domain(server, typed, written):
+    """Mail servers and kaiwa itself convert an internationalized domain to ASCII, and mail clients convert it back."""
+    tenant = Tenant(server)
+    tenant.close(tenant.start(tenant.customer("c7")))
+    added = {"add_addresses": [{"channel": "email", "address": typed}]}
+    server.call("PATCH", "/v1/contacts/c7", tenant.sue, added).require()
+    thread = one_email(tenant, "hana@example.org")
+    tenant.assign(thread)
+    reply = {"to": [{"address": "hana@example.org"}], "cc": [{"address": written}], "body": {"text": "Soon."}}
+    tenant.post(thread, "/emails", tenant.ann, reply).require()
+    require("okapi" in json.dumps(emails(tenant, thread)), "the address was not stored")
+    erased = server.call("DELETE", "/v1/contacts/c7", tenant.sue).require()
+    assert "okapi" not in json.dumps(emails(tenant, thread)), f"after {erased.text}, the address remains"
 
 
 def test_the_contact_export_has_ai_traces(server):

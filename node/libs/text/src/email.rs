@@ -1,5 +1,7 @@
 //! The spellings of an email address.
 
+use std::collections::BTreeSet;
+
 use icu_normalizer::ComposingNormalizerBorrowed;
 use url::Url;
 
@@ -27,6 +29,18 @@ pub fn canonical(address: &str) -> String {
     format!("{local}@{}", domain.trim_end_matches('.'))
 }
 
+/// Returns `address` in lowercase: as it is, with an ASCII domain, and with a Unicode domain. Use them to search data that
+/// was stored as each sender wrote it. Text without an internationalized domain has one spelling.
+pub fn spellings(address: &str) -> BTreeSet<String> {
+    let ascii = with_ascii_domain(address).to_lowercase();
+    let unicode = ascii
+        .rsplit_once('@')
+        .map(|(local, domain)| format!("{local}@{}", idna::domain_to_unicode(domain).0));
+    // A malformed `xn--` label can decode to somebody else's domain.
+    let unicode = unicode.filter(|unicode| with_ascii_domain(unicode) == ascii);
+    unicode.into_iter().chain([address.to_lowercase(), ascii]).collect()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -43,6 +57,17 @@ mod tests {
             ("No address", "no address"),
         ] {
             assert_eq!(canonical(spelling), expected);
+        }
+    }
+
+    #[test]
+    fn only_an_internationalized_domain_has_two_spellings() {
+        let both = ["max@bücher.example", "max@xn--bcher-kva.example"];
+        for address in both {
+            assert_eq!(Vec::from_iter(spellings(&address.to_uppercase())), both);
+        }
+        for address in ["max@out.example", "max@xn--out-.example", "+81355550100"] {
+            assert_eq!(Vec::from_iter(spellings(address)), [address]);
         }
     }
 }

@@ -5,7 +5,7 @@
 use std::collections::BTreeSet;
 
 use engine::query::customers::Profile;
-use engine::service::privacy::{self, OwnMailboxes, PROVEN_WAYS, SharedConversation, Subject};
+use engine::service::privacy::{self, OwnMailboxes, PROVEN_WAYS, SharedConversation, Subject, claimed_addresses};
 use engine::service::subjects::{ErasureReceipt, KeptReason};
 use engine::{AppState, query};
 use protocol::access::Identity;
@@ -69,17 +69,6 @@ async fn is_held(state: &AppState, by: &Identity, view: &ConversationView) -> Re
         targets.push(HoldTarget::Conversation(derived));
     }
     state.query(by.tenant, query::IsHeld(targets)).await
-}
-
-/// Returns a contact's addresses, verified or not, and those that they provided, in lowercase.
-fn claimed_addresses(contact: &Profile) -> BTreeSet<String> {
-    let provided = ["email", "phone"]
-        .into_iter()
-        .filter_map(|name| contact.provided.get(name));
-    let stored = contact.addresses.keys().map(|(_, address)| address.to_lowercase());
-    stored
-        .chain(provided.map(|detail| detail.value.to_lowercase()))
-        .collect()
 }
 
 /// Returns whether the conversation's own customer has one of `addresses` too. Removing it would damage their thread.

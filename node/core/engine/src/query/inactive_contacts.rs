@@ -115,10 +115,11 @@ fn has_conversations(replica: &Replica<'_>, profile: &Profile, customers: &[Cust
             return Ok(true);
         }
     }
-    for ((_, address), _) in profile.addresses.iter().filter(|(_, source)| source.is_verified()) {
+    let verified = profile.addresses.iter().filter(|(_, source)| source.is_verified());
+    for address in verified.flat_map(|((_, address), _)| text::email::spellings(address)) {
         let authored = Appearances {
             how: Appearance::Author,
-            address: address.to_lowercase(),
+            address,
         };
         if !authored.execute(replica)?.is_empty() {
             return Ok(true);

@@ -17,6 +17,7 @@ use routing::rejection::Rejection;
 use runtime::error::EngineError;
 use runtime::limits::{ENTRIES_PAGE_MAX, MERGED_MAX};
 use runtime::problem::Problem;
+use text::email::{canonical, spellings};
 
 use super::{AppState, addresses};
 use crate::executor::list_resources;
@@ -228,7 +229,7 @@ pub async fn entries(state: &AppState, tenant: TenantId, conversation: Conversat
     Ok(entries)
 }
 
-/// The addresses of a tenant's own mailboxes, in lowercase.
+/// The addresses of a tenant's own mailboxes, in their [`canonical`] form.
 pub struct OwnMailboxes(BTreeSet<String>);
 
 impl OwnMailboxes {
@@ -241,14 +242,14 @@ impl OwnMailboxes {
         for stored in list_resources(&*state.backend, tenant, ChannelAccount::KIND).await? {
             let Some(body) = stored.body else { continue };
             let account: ChannelAccount = serde_json::from_str(&body).map_err(|_| Problem::internal())?;
-            addresses.extend(account.email.map(|mailbox| mailbox.address.to_lowercase()));
+            addresses.extend(account.email.map(|mailbox| canonical(&mailbox.address)));
         }
         Ok(Self(addresses))
     }
 
     /// Returns whether `address` is one of them, with or without a `+` tag.
     pub fn contains(&self, address: &str) -> bool {
-        let address = address.to_lowercase();
+        let address = canonical(address);
         let untagged = address.rsplit_once('@').and_then(|(local, domain)| {
             let (name, _) = local.split_once('+')?;
             Some(format!("{name}@{domain}"))
@@ -270,10 +271,21 @@ pub fn is_copy(view: &ConversationView) -> bool {
     view.attributes.contains_key(TRANSCRIPT_OF) || view.attributes.contains_key(SURVEY_OF)
 }
 
-/// Returns a contact's verified addresses, in lowercase.
+/// Returns a contact's verified addresses, in all their lowercase [`spellings`].
 pub fn verified_addresses(contact: &Profile) -> BTreeSet<String> {
     let verified = contact.addresses.iter().filter(|(_, source)| source.is_verified());
-    verified.map(|((_, address), _)| address.to_lowercase()).collect()
+    verified.flat_map(|((_, address), _)| spellings(address)).collect()
+}
+
+/// Returns a contact's addresses, verified or not, and those that they provided, in all their lowercase [`spellings`].
+pub fn claimed_addresses(contact: &Profile) -> BTreeSet<String> {
+    let provided = ["email", "phone"]
+        .into_iter()
+        .filter_map(|name| contact.provided.get(name));
+    let stored = contact.addresses.keys().flat_map(|(_, address)| spellings(address));
+    stored
+        .chain(provided.flat_map(|detail| spellings(&detail.value)))
+        .collect()
 }
 
 /// Returns the conversations in which one of `addresses` appears in one of the `ways`. It lacks some from before
@@ -317,7 +329,7 @@ pub async fn shared_with(
     let all: BTreeSet<String> = contact
         .addresses
         .keys()
-        .map(|(_, address)| address.to_lowercase())
+        .flat_map(|(_, address)| spellings(address))
         .collect();
     let mut shared = BTreeMap::new();
     let mut targets: Vec<ConversationId> = own.iter().filter_map(|view| view.merged_into).collect();

@@ -189,7 +189,8 @@ impl Request {
     ) -> Result<RequestBuilder, String> {
         for (name, mapping) in &self.headers {
             if let Ok(Some(value)) = mapping.text(over) {
-                request = request.header(name, disclosure.text(&value)?);
+                // A string would have to be ASCII, but a value can have a customer's name.
+                request = request.header(name, disclosure.text(&value)?.into_bytes());
             }
         }
         Ok(request)
@@ -258,6 +259,21 @@ pub async fn read_limited(mut answer: Response, most: usize) -> Result<Vec<u8>, 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_header_is_sent_as_utf_8() {
+        let url = "https://shop.example/";
+        let headers = BTreeMap::from([("x-customer".to_owned(), "name".to_owned())]);
+        let template = Request::new((&format!("'{url}'"), None), &headers, RequestEncoding::Json, &["name"]).unwrap();
+        let secrets = TemplateSecrets::new(&BTreeMap::new(), |_| None);
+        let request = template.with_headers(
+            Egress::default().request(Method::GET, url).unwrap(),
+            &mut secrets.disclose_to(url).unwrap(),
+            &[("name", &json!("山田"))],
+        );
+        let request = request.unwrap().build().unwrap();
+        assert_eq!(request.headers()["x-customer"].as_bytes(), "山田".as_bytes());
+    }
 
     #[test]
     fn user_input_cannot_redirect_a_request() {

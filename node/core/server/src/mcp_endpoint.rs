@@ -84,7 +84,8 @@ async fn handle(State(endpoint): State<Endpoint>, request: Request) -> Response 
     let mut response = serve(endpoint, request).await.into_response();
     if let Some(challenge) = response.headers_mut().get_mut(header::WWW_AUTHENTICATE)
         && let Ok(plain) = challenge.to_str()
-        && let Ok(extended) = HeaderValue::try_from(format!("{plain}, resource_metadata=\"{issuer}{METADATA_PATH}\""))
+        && let Ok(extended) =
+            HeaderValue::try_from(format!("{plain}, resource_metadata=\"{issuer}{METADATA_PATH}\"").into_bytes())
     {
         *challenge = extended;
     }

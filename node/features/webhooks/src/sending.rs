@@ -119,7 +119,7 @@ fn custom_header(
         None => header.value.as_deref().unwrap_or_default(),
     };
     let name = HeaderName::try_from(&header.name).map_err(|error| error.to_string())?;
-    let mut value = HeaderValue::try_from(text).map_err(|error| error.to_string())?;
+    let mut value = HeaderValue::from_bytes(text.as_bytes()).map_err(|error| error.to_string())?;
     value.set_sensitive(secret.is_some());
     Ok((name, value))
 }

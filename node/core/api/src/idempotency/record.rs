@@ -52,7 +52,10 @@ impl StoredResponse {
         let mut response = Response::new(self.body.into());
         *response.status_mut() = StatusCode::from_u16(self.status).ok()?;
         for (name, value) in self.headers {
-            let (name, value) = (HeaderName::try_from(name).ok()?, HeaderValue::try_from(value).ok()?);
+            let (name, value) = (
+                HeaderName::try_from(name).ok()?,
+                HeaderValue::try_from(value.into_bytes()).ok()?,
+            );
             response.headers_mut().append(name, value);
         }
         Some(response)

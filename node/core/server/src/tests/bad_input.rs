@@ -242,7 +242,9 @@ async fn malformed_idempotency_keys_are_rejected() {
             Some(&customer("ann")),
             Some(r#"{"channel":"web_chat"}"#.into()),
         );
-        request.headers_mut().insert("idempotency-key", key.parse().unwrap());
+        request
+            .headers_mut()
+            .insert("idempotency-key", key.as_bytes().try_into().unwrap());
         assert_eq!(
             TestNode::send(&rig.public, request).await.problem(),
             (400, "bad_idempotency_key"),

@@ -80,7 +80,7 @@ impl Transport for EgressTransport {
             .map_err(send_failure)?;
         let mut builder = builder.timeout(request.timeout);
         for (name, value) in request.headers {
-            builder = builder.header(name, value);
+            builder = builder.header(name, value.into_bytes());
         }
         builder = match request.body {
             Body::Bytes(body) => builder.body(body),

@@ -82,7 +82,10 @@ pub(super) fn respond(status: StatusCode, body: &Value) -> Response {
 /// Responds with a resource and its `Location` header.
 pub(super) fn respond_located(status: StatusCode, resource: &Value) -> Response {
     let mut response = respond(status, resource);
-    if let Some(Ok(location)) = resource["meta"]["location"].as_str().map(str::parse) {
+    if let Some(Ok(location)) = resource["meta"]["location"]
+        .as_str()
+        .map(|url| url.as_bytes().try_into())
+    {
         response.headers_mut().insert(header::LOCATION, location);
     }
     response

@@ -260,9 +260,9 @@ async fn link(
 
 pub(super) fn redirect(to: &str, cookies: Vec<HeaderValue>) -> Response {
     let headers = [
-        (header::LOCATION, to),
-        (header::CACHE_CONTROL, "no-store"),
-        (header::REFERRER_POLICY, "no-referrer"),
+        (header::LOCATION, to.as_bytes()),
+        (header::CACHE_CONTROL, b"no-store".as_slice()),
+        (header::REFERRER_POLICY, b"no-referrer".as_slice()),
     ];
     let cookies = cookies.into_iter().map(|cookie| (header::SET_COOKIE, cookie));
     (StatusCode::SEE_OTHER, headers, AppendHeaders(cookies)).into_response()

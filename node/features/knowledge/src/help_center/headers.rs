@@ -42,5 +42,5 @@ pub(super) fn content_security_policy(state: &AppState, nonce: &str, has_widget:
             state.public_url
         );
     }
-    HeaderValue::from_str(&policy).unwrap_or(HeaderValue::from_static("default-src 'none'"))
+    HeaderValue::from_bytes(policy.as_bytes()).unwrap_or(HeaderValue::from_static("default-src 'none'"))
 }

@@ -199,7 +199,7 @@ impl Outgoing<'_> {
     }
 
     /// Removes and returns the recipients whose grant staff have revoked since the email was recorded. Retries can last
-    /// for days. Fails if nobody is left in `To` or `Cc`.
+    /// for days. Fails if no recipient is left.
     async fn take_revoked(&self, history: &History, email: &mut Email) -> Result<Vec<Mailbox>, Problem> {
         let message = self.message;
         let has_copies = (email.to.iter().chain(&email.cc)).any(|mailbox| mailbox.address != *message.to.address);
@@ -217,7 +217,7 @@ impl Outgoing<'_> {
         if email.to.is_empty() {
             email.to = std::mem::take(&mut email.cc);
         }
-        match email.to.is_empty() {
+        match email.to.is_empty() && email.bcc.is_empty() {
             true => Err(unsendable(REVOKED)),
             false => Ok(revoked),
         }

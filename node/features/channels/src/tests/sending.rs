@@ -210,6 +210,9 @@ async fn a_revocation_applies_to_emails_that_wait_for_delivery() {
     let attempted = thread.post("messages", json!({"body": {"text": "Soon."}})).await;
     assert_eq!(envelope(&thread.send(attempted).await.unwrap()), [HANA, MAX]);
     let only_max = thread.post("emails", email_to(MAX, "To Max.")).await;
+    let mut blind = email_to(MAX, "With Bcc.");
+    blind["bcc"] = json!([{"address": SUPPLIER}]);
+    let blind = thread.post("emails", blind).await;
     let mut both = email_to(MAX, "To both.");
     both["cc"] = json!([{"address": HANA}]);
     let composed = thread.post("emails", both).await;
@@ -226,6 +229,7 @@ async fn a_revocation_applies_to_emails_that_wait_for_delivery() {
             (Some(HANA), None)
         );
     }
+    assert_eq!(envelope(&thread.send(blind).await.unwrap()), [SUPPLIER]);
     let refused = outgoing::prepare(&thread.rig.state, OWN_TENANT, &thread.message(only_max).await).await;
     assert!(matches!(refused, Err(SendResult::Rejected(reason)) if reason.contains("revoked")));
 }

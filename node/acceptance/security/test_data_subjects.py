@@ -117,7 +117,7 @@ def test_erasure_reaches_replies_after_a_merge(server):
     assert "okapi" not in tenant.transcript(target), f"after {erased.text}, their text and address remain"
 
 
-@pytest.mark.parametrize("typed, written", [*permutations(["okapi@bücher.example", "okapi@xn--bcher-kva.example"])])
+@pytest.mark.parametrize(("typed", "written"), [*permutations(["okapi@bücher.example", "okapi@xn--bcher-kva.example"])])
 def test_erasure_reaches_the_other_spelling_of_a_domain(server, typed, written):
     """Mail servers and kaiwa itself convert an internationalized domain to ASCII, and mail clients convert it back."""
     tenant = Tenant(server)
@@ -131,6 +131,20 @@ def test_erasure_reaches_the_other_spelling_of_a_domain(server, typed, written):
     require("okapi" in json.dumps(emails(tenant, thread)), "the address was not stored")
     erased = server.call("DELETE", "/v1/contacts/c7", tenant.sue).require()
     assert "okapi" not in json.dumps(emails(tenant, thread)), f"after {erased.text}, the address remains"
+
+
+def test_erasure_reaches_a_claimant_of_the_other_spelling(server):
+    """An unverified contact is erased with the owner of its address, however the domain is spelled."""
+    tenant = Tenant(server)
+    tenant.close(tenant.start(tenant.customer("c7")))
+    added = {"add_addresses": [{"channel": "email", "address": "okapi@bücher.example"}]}
+    server.call("PATCH", "/v1/contacts/c7", tenant.sue, added).require()
+    tenant.email("okapi@xn--bcher-kva.example", "Question", "okapi asks")
+    tenant.close(tenant.conversations("email")[-1])
+    claimant = "/v1/contacts/unverified:email:okapi@xn--bcher-kva.example"
+    server.call("GET", claimant, tenant.sue).require()
+    server.call("DELETE", "/v1/contacts/c7", tenant.sue).require()
+    assert server.call("GET", claimant, tenant.sue).status == 404
 
 
 def test_the_contact_export_has_ai_traces(server):

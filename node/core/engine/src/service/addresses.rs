@@ -151,8 +151,12 @@ pub async fn unverified_claimants(
             continue;
         }
         // A number that is known from SMS also appears as a caller ID.
-        for channel in [channel.clone(), Channel("voice".to_owned())] {
-            let address = address.clone();
+        let channels = [channel.clone(), Channel("voice".to_owned())];
+        let mut lookups = Vec::from(channels.map(|channel| (channel, address.clone())));
+        let mut others = text::email::spellings(address);
+        others.remove(&address.to_lowercase());
+        lookups.extend(others.into_iter().map(|other| (channel.clone(), other)));
+        for (channel, address) in lookups {
             let all = state
                 .query(tenant, query::ContactsByAnyAddress { channel, address })
                 .await?;

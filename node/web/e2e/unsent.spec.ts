@@ -101,7 +101,8 @@ test("an unsent message outlasts the session, for its author only", async ({ wor
   await page.getByRole("menuitem", { name: "Sign out" }).click();
   await press(page.getByRole("alertdialog", { name: "Discard unsent messages?" }), "Cancel");
   await retryButton(page).click();
-  const notes = async () => (await mia.entries(chat.id)).filter(({ content }) => content.kind === "note");
+  // Mia's token ended with her sessions.
+  const notes = async () => (await sue.entries(chat.id)).filter(({ content }) => content.kind === "note");
   await expect.poll(notes).toHaveLength(1);
   expect(await chat.messages()).toEqual(["Hi"]);
 });

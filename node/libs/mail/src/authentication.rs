@@ -90,7 +90,19 @@ fn passes(result: &str, domain: &str) -> bool {
     };
     let mut pairs = words.filter_map(|word| word.split_once('='));
     let identity = pairs.find(|(name, _)| properties.contains(name));
-    identity.is_some_and(|(_, value)| value.rsplit('@').next() == Some(domain))
+    identity.is_some_and(|(_, value)| {
+        value
+            .rsplit('@')
+            .next()
+            .is_some_and(|value| is_same_domain(value, domain))
+    })
+}
+
+/// Compares a reported domain, which has one character for each byte, with `domain`. A server can report an
+/// internationalized domain in either form (RFC 8616).
+fn is_same_domain(reported: &str, domain: &str) -> bool {
+    let is_equal = |domain: &str| reported.chars().eq(domain.bytes().map(char::from));
+    is_equal(domain) || idna::domain_to_ascii_strict(domain).is_ok_and(|ascii| is_equal(&ascii))
 }
 
 /// Removes comments and quoted strings. They can hold text that the sender chose, such as `; dmarc=pass`.
@@ -193,6 +205,23 @@ mod tests {
                 check(raw.as_bytes(), Some("mx"), "hana@example.org").is_verified,
                 is_verified,
                 "{author}"
+            );
+        }
+    }
+
+    #[test]
+    fn an_internationalized_domain_is_verified_in_either_form() {
+        for (reported, is_verified) in [
+            ("bücher.example", true),
+            ("xn--bcher-kva.example", true),
+            ("bucher.example", false),
+        ] {
+            let from = "jo@bücher.example";
+            let raw = format!("Authentication-Results: mx; dmarc=pass header.from={reported}\nFrom: Jo <{from}>\n\n");
+            assert_eq!(
+                check(raw.as_bytes(), Some("mx"), from).is_verified,
+                is_verified,
+                "{reported}"
             );
         }
     }

@@ -262,11 +262,12 @@ pub enum EntryContent {
         /// The customer's previous ID.
         was: String,
     },
-    /// A message could not be delivered to the customer. Visible only to staff.
+    /// A message could not be delivered to one of its recipients. Visible only to staff.
     Undelivered {
         /// The sequence number of the undelivered message.
         of: Seq,
-        /// The reason for the failure, as reported by the channel's provider.
+        /// The reason for the failure, as reported by the channel's provider. If only a copy or an external participant was
+        /// missed, it begins with their address or name.
         why: String,
         /// Whether the message may have been sent nevertheless, in which case sending it again can duplicate it.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]

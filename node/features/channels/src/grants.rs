@@ -95,8 +95,8 @@ async fn load(state: &AppState, tenant: TenantId, view: &ConversationView) -> Re
 
 /// Lists the people with whom a conversation is shared.
 ///
-/// These are the mentioned agents, the external participants, and the addresses that get each reply to all. A grant
-/// lasts 30 days, unless staff change that.
+/// These are the mentioned agents, the external participants, and the addresses that get the next reply to all or
+/// a reply that waits for delivery. A grant lasts 30 days, unless staff change that.
 ///
 /// # Errors
 /// Returns `unknown_conversation` if the conversation is not visible to the caller.

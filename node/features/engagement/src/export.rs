@@ -336,8 +336,8 @@ impl ConversationExport {
                 },
                 EntryContent::DownloadFailed { why, .. } => format!("* a file could not be downloaded: {why}"),
                 EntryContent::Undelivered { of, why, unconfirmed } => match unconfirmed {
-                    true => format!("* message {of} may not have reached the customer: {why}"),
-                    false => format!("* message {of} did not reach the customer: {why}"),
+                    true => format!("* message {of} may not have reached a recipient: {why}"),
+                    false => format!("* message {of} did not reach a recipient: {why}"),
                 },
                 EntryContent::ExternalParticipant { name, joined } => {
                     format!("* {name} {}", if *joined { "joined" } else { "left" })

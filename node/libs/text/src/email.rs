@@ -36,7 +36,7 @@ pub fn spellings(address: &str) -> BTreeSet<String> {
     let unicode = ascii
         .rsplit_once('@')
         .map(|(local, domain)| format!("{local}@{}", idna::domain_to_unicode(domain).0));
-    // A malformed `xn--` label can decode to somebody else's domain.
+    // A malformed `xn--` label can decode to a different domain.
     let unicode = unicode.filter(|unicode| with_ascii_domain(unicode) == ascii);
     unicode.into_iter().chain([address.to_lowercase(), ascii]).collect()
 }

@@ -1,5 +1,7 @@
 //! The default recipients, subject, references and quotes of an outbound email.
 
+use std::collections::BTreeMap;
+
 use engine::service::grants::Expiries;
 use mail::subject::strip_prefixes;
 use routing::conversation::email::{Email, Mailbox, RequesterReason};
@@ -33,6 +35,8 @@ pub(super) struct Draft {
     pub revoked: AddressSet,
     /// The grants of the recipients other than the customer.
     pub grants: CopyGrants,
+    /// For each [`canonical`] address, the latest email before which it was a default recipient.
+    pub copied_until: BTreeMap<String, Seq>,
     pub subject: String,
     pub references: Vec<String>,
     pub side: Option<Seq>,
@@ -52,6 +56,16 @@ impl Draft {
             composition: Some(self.composition),
             ..Email::default()
         }
+    }
+
+    /// Returns the former recipients who were left out only after the entry `seq`, and whose grant has not ended.
+    pub(super) fn removed_after(&self, seq: Seq) -> impl Iterator<Item = &Mailbox> {
+        let until_ms = now_ms() + CLOCK_MARGIN_MS;
+        self.suggested.iter().filter(move |mailbox| {
+            let until = self.copied_until.get(&canonical(&mailbox.address));
+            until.is_some_and(|until| *until > seq)
+                && self.grants.of(mailbox).is_some_and(|(_, end_ms)| end_ms >= until_ms)
+        })
     }
 
     /// Places the draft in the thread of `parent` (RFC 5322, section 3.6.4).
@@ -188,11 +202,13 @@ impl Drafter<'_> {
         };
         // These people know the thread, so they could forge an email from the customer that copies them.
         let sides = self.history.emails().filter(|past| past.email.side.is_some());
-        let mut outsiders = AddressSet::of(sides.flat_map(|past| past.email.mailboxes()));
+        let mut third_parties = AddressSet::of(sides.flat_map(|past| past.email.mailboxes()));
         for past in thread {
             let email = past.email;
-            outsiders.extend(&Self::drop_expired(&mut draft, &requester, past.entry.at_ms));
+            third_parties.extend(&Self::drop_expired(&mut draft, &requester, past.entry.at_ms));
             let current = AddressSet::of(draft.to.iter().chain(&draft.cc));
+            let copied = draft.to.iter().chain(&draft.cc);
+            (draft.copied_until).extend(copied.map(|mailbox| (canonical(&mailbox.address), past.entry.seq)));
             draft.suggested.extend(visible_recipients(email));
             if past.is_composed() {
                 for mailbox in email.to.iter().chain(&email.cc) {
@@ -205,7 +221,7 @@ impl Drafter<'_> {
                 draft.expired.clear();
                 let kept = AddressSet::of(email.to.iter().chain(&email.cc));
                 let before = draft.to.iter().chain(&draft.cc);
-                outsiders.extend(before.filter(|mailbox| !kept.contains(&mailbox.address)));
+                third_parties.extend(before.filter(|mailbox| !kept.contains(&mailbox.address)));
                 (draft.to, draft.cc, draft.unverified) = (email.to.clone(), email.cc.clone(), Vec::new());
             } else if past.is_from_customer() {
                 let is_trusted = email.source.is_verified() || past.entry.seq == 1;
@@ -221,14 +237,14 @@ impl Drafter<'_> {
                         draft.cc.push(mailbox);
                     } else if current.contains(&mailbox.address) {
                         draft.cc.push(mailbox);
-                    } else if is_plausible && !outsiders.contains(&mailbox.address) {
+                    } else if is_plausible && !third_parties.contains(&mailbox.address) {
                         self.grant(&mut draft, &mailbox, &requester, *past);
                         draft.unverified.push(mailbox.clone());
                         draft.cc.push(mailbox);
                     }
                 }
             } else if email.composition.is_none() {
-                outsiders.extend((!current.contains(&email.from.address)).then_some(&email.from));
+                third_parties.extend((!current.contains(&email.from.address)).then_some(&email.from));
                 draft.suggested.push(email.from.clone());
             }
         }

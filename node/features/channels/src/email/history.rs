@@ -2,11 +2,11 @@
 
 use engine::AppState;
 use engine::query::{self, is_full};
-use routing::command::{Author, Body};
+use routing::command::{Author, Body, Principal};
 use routing::conversation::email::{Email, RequesterReason};
 use routing::conversation::outbound_email::QUOTED_MAX;
 use routing::event::{Entry, EntryKind};
-use routing::ids::{ConversationId, Seq, TenantId};
+use routing::ids::{AgentId, ConversationId, Seq, TenantId};
 use runtime::limits::ENTRIES_PAGE_MAX;
 use runtime::problem::Problem;
 
@@ -48,6 +48,15 @@ impl PastEmail<'_> {
 pub(super) fn author(entry: &Entry) -> Option<&Author> {
     match &entry.kind {
         EntryKind::Message { author, .. } | EntryKind::File { author, .. } => Some(author),
+        _ => None,
+    }
+}
+
+pub(super) fn agent(entry: &Entry) -> Option<AgentId> {
+    match author(entry)? {
+        Author::Agent { agent, .. } | Author::Participant { agent } | Author::Supervisor(Principal::Agent(agent)) => {
+            Some(*agent)
+        }
         _ => None,
     }
 }

@@ -8,12 +8,12 @@ use std::time::{Duration, Instant};
 use engine::service::grants::{self, Expiries};
 use engine::{AppState, query};
 use messaging::outbound::{ContentSupport, Part, PartContent};
-use routing::command::{Author, Command, Principal, RecordEmail};
+use routing::command::{Author, Command, RecordEmail};
 use routing::conversation::channels::SUBJECT;
 use routing::conversation::email::{Attachment, Email, Mailbox};
 use routing::conversation::outbound_email::{ATTACHMENTS_MAX, message_id};
 use routing::event::{Entry, EntryKind};
-use routing::ids::{AgentId, Seq, TenantId};
+use routing::ids::{Seq, TenantId};
 use runtime::clock::now_ms;
 use runtime::problem::Problem;
 use text::markdown;
@@ -21,7 +21,7 @@ use text::markdown;
 use super::addresses::{AddressSet, SendingAccount, SendingAccounts, agent_name};
 use super::brand;
 use super::draft::Drafter;
-use super::history::{History, author, body};
+use super::history::{History, agent, author, body};
 use super::render::{self, Rendered};
 use crate::channel::SendResult;
 use crate::message::{OutboundEmail, OutboundMessage};
@@ -123,15 +123,6 @@ fn attachment(entry: &Entry) -> Option<Attachment> {
     })
 }
 
-fn agent(entry: &Entry) -> Option<AgentId> {
-    match author(entry)? {
-        Author::Agent { agent, .. } | Author::Participant { agent } | Author::Supervisor(Principal::Agent(agent)) => {
-            Some(*agent)
-        }
-        _ => None,
-    }
-}
-
 struct Outgoing<'a> {
     state: &'a AppState,
     tenant: TenantId,
@@ -148,13 +139,10 @@ impl Outgoing<'_> {
             let entry = history
                 .entry(message.seq)
                 .ok_or_else(|| unsendable("the message no longer exists"))?;
-            let mut withheld = Vec::new();
             let email = if let Some(name) = &message.external {
                 self.participant_copy(&history, entry, name)
             } else if let Some(past) = history.email(message.seq) {
-                let mut email = past.email.clone();
-                withheld = self.take_revoked(&history, &mut email).await?;
-                Some(email)
+                Some(past.email.clone())
             } else if is_attached(&history, entry, false) {
                 None
             } else {
@@ -165,10 +153,9 @@ impl Outgoing<'_> {
                 }
                 self.record(&history, entry, bundle).await?
             };
-            return match email {
-                Some(email) => self.render(&history, entry, email, withheld).await.map(Some),
-                None => Ok(None),
-            };
+            let Some(mut email) = email else { return Ok(None) };
+            let withheld = self.take_revoked(&history, &mut email).await?;
+            return self.render(&history, entry, email, withheld).await.map(Some);
         }
     }
 
@@ -198,7 +185,7 @@ impl Outgoing<'_> {
         }
     }
 
-    /// Removes and returns the recipients whose grant staff have revoked since the email was recorded. Retries can last
+    /// Removes and returns the recipients whose grant staff have revoked since the message was posted. Retries can last
     /// for days. Fails if no recipient is left.
     async fn take_revoked(&self, history: &History, email: &mut Email) -> Result<Vec<Mailbox>, Problem> {
         let message = self.message;

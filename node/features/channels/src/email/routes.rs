@@ -30,7 +30,8 @@ pub(crate) fn routes() -> OpenApiRouter<AppState> {
         .routes(routes!(email_senders))
 }
 
-/// Returns the people other than the customer who get the next reply to all, as their grant, address and expiry time.
+/// Returns the people other than the customer who get the next reply to all or a reply that waits for delivery, as their
+/// grant, address and expiry time.
 pub(crate) async fn copies(
     state: &AppState,
     tenant: TenantId,
@@ -48,7 +49,8 @@ pub(crate) async fn copies(
     }
     let context = DraftContext::load(state, tenant, view.clone(), None).await?;
     let (_, draft) = context.draft(DraftMode::ReplyAll, None)?;
-    let copies = draft.to.iter().chain(&draft.cc).filter_map(|mailbox| {
+    let removed = (context.first_unsent().into_iter()).flat_map(|seq| draft.removed_after(seq));
+    let copies = draft.to.iter().chain(&draft.cc).chain(removed).filter_map(|mailbox| {
         let (grantee, expires_at_ms) = draft.grants.of(mailbox)?;
         Some((grantee, mailbox.address.clone(), expires_at_ms))
     });

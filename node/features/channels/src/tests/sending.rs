@@ -3,6 +3,8 @@
 mod fixture;
 
 use engine::metadata::MetadataCommand;
+use routing::command::Command;
+use routing::conversation::channels::{DeliveryStatus, SentMessage};
 use routing::conversation::email::Mailbox;
 use serde_json::{Value, json};
 use testing::uploads::PNG;
@@ -232,6 +234,39 @@ async fn a_revocation_applies_to_emails_that_wait_for_delivery() {
     assert_eq!(envelope(&thread.send(blind).await.unwrap()), [SUPPLIER]);
     let refused = outgoing::prepare(&thread.rig.state, OWN_TENANT, &thread.message(only_max).await).await;
     assert!(matches!(refused, Err(SendResult::Rejected(reason)) if reason.contains("revoked")));
+}
+
+#[tokio::test]
+async fn a_removed_copy_can_be_revoked_while_an_earlier_reply_waits() {
+    let thread = Thread::new(json!({})).await;
+    let waiting = thread.post("messages", json!({"body": {"text": "Soon."}})).await;
+    thread.post("emails", email_to(HANA, "Without Max.")).await;
+    thread.revoke(MAX).await;
+    assert_eq!(envelope(&thread.send(waiting).await.unwrap()), [HANA]);
+    assert_eq!(thread.grants().await, json!([]));
+}
+
+#[tokio::test]
+async fn a_removed_copy_has_no_grant_once_the_earlier_replies_were_sent() {
+    let thread = Thread::new(json!({})).await;
+    let seq = thread.post("messages", json!({"body": {"text": "Soon."}})).await;
+    thread.post("emails", email_to(HANA, "Without Max.")).await;
+    assert_eq!(thread.grants().await[0]["name"], MAX);
+
+    let conversation = thread.id.parse().unwrap();
+    let (sent, status) = (SentMessage::Entry { conversation, seq }, DeliveryStatus::Accepted(None));
+    thread.rig.run(OWN_TENANT, Command::UpdateDelivery { sent, status });
+    assert_eq!(thread.grants().await, json!([]));
+}
+
+#[tokio::test]
+async fn revoking_a_later_grant_applies_to_a_message_that_was_never_attempted() {
+    let thread = Thread::new(json!({})).await;
+    let waiting = thread.post("messages", json!({"body": {"text": "Soon."}})).await;
+    thread.post("emails", email_to(HANA, "Without Max.")).await;
+    thread.post("emails", email_to(MAX, "With Max again.")).await;
+    thread.revoke(MAX).await;
+    assert_eq!(envelope(&thread.send(waiting).await.unwrap()), [HANA]);
 }
 
 #[tokio::test]

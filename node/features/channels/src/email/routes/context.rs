@@ -3,7 +3,7 @@
 use engine::service::grants::{self, Expiries};
 use engine::{AppState, query};
 use protocol::attribute::origin::for_rules;
-use routing::command::{Author, Value};
+use routing::command::{Author, Reader, Value};
 use routing::conversation::channels::{ChannelAddress, SUBJECT};
 use routing::conversation::email::Attachment;
 use routing::event::{ConversationView, Entry, EntryKind};
@@ -13,7 +13,7 @@ use runtime::problem::Problem;
 use super::model::DraftMode;
 use crate::email::addresses::{SendingAccount, SendingAccounts};
 use crate::email::draft::{Draft, Drafter};
-use crate::email::history::History;
+use crate::email::history::{History, agent};
 
 /// Everything that the drafts of one conversation depend on.
 pub(super) struct DraftContext {
@@ -53,6 +53,14 @@ impl DraftContext {
             history,
             in_reply_to,
         })
+    }
+
+    /// Returns the first reply by staff that follows all those that the mail server has accepted.
+    pub(super) fn first_unsent(&self) -> Option<Seq> {
+        let accepted = self.view.read.iter().find(|(reader, _)| *reader == Reader::Provider);
+        let accepted = accepted.map_or(0, |(_, seq)| *seq);
+        let is_unsent = |entry: &&Entry| entry.seq > accepted && entry.kind.for_customer() && agent(entry).is_some();
+        self.history.0.iter().find(is_unsent).map(|entry| entry.seq)
     }
 
     /// Returns the message that a forward includes.

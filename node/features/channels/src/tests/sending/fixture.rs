@@ -98,10 +98,13 @@ impl Thread {
         self.try_post(route, body).await.ok()["seq"].as_u64().unwrap()
     }
 
+    pub(super) async fn grants(&self) -> Value {
+        self.rig.get(&self.path("grants"), &agent("aiko")).await.ok()["grants"].clone()
+    }
+
     /// Revokes the conversation's first grant, which must be for copies to `address`.
     pub(super) async fn revoke(&self, address: &str) {
-        let listed = self.rig.get(&self.path("grants"), &agent("aiko")).await.ok();
-        let grant = &listed["grants"][0];
+        let grant = &self.grants().await[0];
         assert_eq!((&grant["kind"], &grant["name"]), (&json!("copy"), &json!(address)));
         let path = self.path(&format!("grants/{}", grant["id"].as_str().unwrap()));
         self.rig.call("DELETE", &path, &agent("aiko"), json!({})).await.ok();

@@ -249,7 +249,7 @@ impl ReportFold<'_> {
         if !has_moved_on {
             self.begin(before, row, &mut waits);
         }
-        self.inherit(before, row, &mut waits);
+        self.inherit(row, &mut waits);
         if let Some(answer) = answers.first() {
             finished = self.end_answered(row, &waits, answer.credit, |began| {
                 began.until_reading(answer.picked_up_ms)
@@ -369,7 +369,7 @@ impl ReportFold<'_> {
 
     /// Continues the waits of a merge's source in its target, which keeps the longer of each. The source's own count as
     /// canceled, so a long wait would otherwise vanish from the service level.
-    fn inherit(&mut self, before: Option<&Conversation>, row: &mut Conversation, waits: &mut Waits) {
+    fn inherit(&mut self, row: &mut Conversation, waits: &mut Waits) {
         let reading = |row: &Conversation| row.responses().map(|state| state.stopwatch.people_ms);
         let merge = self.changes.merge.as_ref().filter(|(target, _)| *target == row.id);
         let source = merge.map(|(_, source)| (source.waits().get(), reading(source)));
@@ -378,6 +378,8 @@ impl ReportFold<'_> {
             return;
         };
         let (now, began) = (WaitMark::now(row, self.at_ms), |wait: Option<Wait>| wait?.began);
+        let own = [waits.customer, waits.queue].into_iter().filter_map(began);
+        let own_ms = own.map(|mark| mark.until_reading(ours)).max().unwrap_or(0);
         for (scope, wait, source) in [
             (RowScope::Customers, &mut waits.customer, source.customer),
             (RowScope::Queue(row.queue), &mut waits.queue, source.queue),
@@ -391,10 +393,10 @@ impl ReportFold<'_> {
                 mark.rested_ms += source.until_reading(theirs).saturating_sub(mark.until_reading(ours));
             }
         }
-        // An earlier assignment did not pick up a wait that begins now.
-        let is_new = before.is_some_and(|before| before.began_to_wait().is_none()) && !row.is_with_bot();
-        if let Some(state) = row.responses_mut().filter(|_| is_new) {
-            state.assigned_ms = ours;
+        // An assignment picks up a wait no earlier than it began. The time between them would shorten the inherited wait.
+        let is_with_bot = row.is_with_bot();
+        if let Some(state) = row.responses_mut().filter(|_| !is_with_bot) {
+            state.assigned_ms = state.assigned_ms.max(ours.saturating_sub(own_ms));
         }
     }
 

@@ -7,7 +7,7 @@ use std::ops::Range;
 use routing::report::Metrics;
 
 use crate::generator::generate;
-use crate::ledger::{Action, Rule, Run, Step, time};
+use crate::ledger::{Action, Channel, Content, MINUTE_MS, Queue, Rule, Run, START_MS, Sender, Staff, Step, time};
 use crate::measurements::{self, By, Cell, Measurements, cell};
 use crate::model::Model;
 use crate::node::{Node, agent_id, queue_id, routing_policy, shared_kpis};
@@ -236,6 +236,34 @@ fn the_node_agrees_with_the_model() {
         let missing: Vec<String> = required.filter(|name| !counts.contains_key(name)).collect();
         assert!(missing.is_empty(), "these never occurred: {missing:?}");
     }
+}
+
+#[test]
+fn a_merge_keeps_the_longer_wait_if_the_target_was_assigned_before_its_customer_wrote() {
+    let _shared = FAILPOINTS.read();
+    let email = Action::Start {
+        channel: Channel::Email,
+        queue: Queue::Support,
+        has_message: true,
+    };
+    let steps = [
+        (1, 0, Action::StartOutbound(Sender::ApiKey, Queue::Sales)),
+        (2, 1, email),
+        (5, 0, Action::Assign(Staff::Bert)),
+        (8, 0, Action::Post(Sender::Customer, Content::Text)),
+        (10, 1, Action::MergeInto(0)),
+        (11, 0, Action::Post(Sender::Staff(Staff::Bert), Content::Text)),
+        (12, 0, Action::Idle),
+    ];
+    let ledger = steps.map(|(minute, conversation, action)| Step {
+        at_ms: START_MS + minute * MINUTE_MS,
+        conversation,
+        action,
+    });
+    block_on(async {
+        let mut node = Node::new(routing_policy()).await;
+        replay(&ledger, &mut Model::default(), &mut node).await.unwrap();
+    });
 }
 
 /// Asserts that a seed fails with the failpoint `bug`, and passes without it.

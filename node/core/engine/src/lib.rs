@@ -72,6 +72,7 @@ pub mod measures;
 pub mod message_text;
 pub mod metadata;
 pub mod moves;
+pub mod notifications;
 pub mod placement;
 pub mod query;
 pub mod redaction;

@@ -97,7 +97,7 @@ pub use mailbox_oauth::{MailboxOAuth, OAuthProvider};
 pub use mailbox_sending::{PlusAddressing, render_signature};
 pub use mcp_server::McpServer;
 pub use oauth_client::{OAuthClient, OAuthClientAuthMethod};
-pub use push::{ApnsSettings, FcmSettings, PushService};
+pub use push::{ApnsSettings, FcmSettings, PushService, browser_push_services};
 pub use redaction_rule::{RedactionRule, Redactor};
 pub use report_schedule::{ReportDimension, ReportFrequency, ReportKind, ReportLanguage, ReportSchedule};
 pub use retention_policy::RetentionPolicy;

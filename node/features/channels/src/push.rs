@@ -13,7 +13,7 @@ mod fcm;
 mod notification;
 mod request;
 mod subscriptions;
-mod web;
+pub mod web;
 
 use futures::future::BoxFuture;
 use messaging::outbound::{ContentSupport, FileDelivery, FileRule, Part};
@@ -23,9 +23,10 @@ use routing::conversation::features::PushTransport;
 use self::apns::Apns;
 use self::fcm::Fcm;
 use self::notification::Notification;
+pub use self::notification::preview;
 pub use self::subscriptions::WebPushConfig;
 pub(crate) use self::subscriptions::{router, web_config};
-use self::web::WebPush;
+use self::web::{WebPayload, WebPush};
 use crate::Account;
 use crate::channel::{AddressKind, Capabilities, Channel, ChannelConfig, SendResult};
 use crate::message::OutboundMessage;
@@ -36,7 +37,7 @@ impl ChannelConfig for PushService {
             web: self
                 .key
                 .as_ref()
-                .map(|key| WebPush::new(key, self, account))
+                .map(|key| WebPush::for_account(key, self, account))
                 .transpose()?,
             fcm: self.fcm.as_ref().map(|fcm| Fcm::new(fcm, account)).transpose()?,
             apns: self.apns.as_ref().map(|apns| Apns::new(apns, account)).transpose()?,
@@ -80,7 +81,13 @@ impl Channel for PushChannel {
             let notification = Notification::new(&self.settings, message, part);
             let result = match (&to.transport, &self.web, &self.fcm, &self.apns) {
                 (PushTransport::Web { p256dh, auth }, Some(web), ..) => {
-                    web.send(&to.address, p256dh, auth, &notification).await
+                    let payload = WebPayload {
+                        title: notification.title,
+                        body: &notification.body,
+                        url: notification.page,
+                        tag: &notification.conversation,
+                    };
+                    web.send(&to.address, p256dh, auth, &payload).await
                 }
                 (PushTransport::Fcm, _, Some(fcm), _) => fcm.send(&to.address, &notification).await,
                 (PushTransport::Apns { sandbox }, .., Some(apns)) => {

@@ -31,7 +31,7 @@ pub struct PushService {
     #[schema(pattern = "^/", max_length = 200)]
     pub service_worker: String,
     /// The URL prefixes of the allowed Web Push services. Notifications are never sent to other endpoints.
-    #[serde(default = "default_endpoints")]
+    #[serde(default = "browser_push_services")]
     #[schema(min_items = 1, max_items = 32)]
     pub allowed_endpoints: Vec<String>,
     /// Settings for apps that use Firebase Cloud Messaging.
@@ -119,7 +119,8 @@ fn default_service_worker() -> String {
     "/kaiwa-worker.js".to_owned()
 }
 
-fn default_endpoints() -> Vec<String> {
+/// Returns the URL prefixes of the push services of Chrome, Firefox, Safari and Edge.
+pub fn browser_push_services() -> Vec<String> {
     let known = [
         "https://fcm.googleapis.com/",
         "https://updates.push.services.mozilla.com/",

@@ -38,7 +38,8 @@ impl<'a> Notification<'a> {
     }
 }
 
-fn preview(text: &str) -> String {
+/// Shortens `text` to the 200 characters that a notification shows.
+pub fn preview(text: &str) -> String {
     if text.chars().count() <= BODY_MAX_CHARS {
         return text.to_owned();
     }

@@ -1,4 +1,4 @@
-//! Web Push (RFC 8030, 8291 and 8292).
+//! Web Push (RFC 8030, 8291 and 8292), for customers and staff.
 //!
 //! The browser supplies the endpoint URL, so requests are sent only to the push services in `allowed_endpoints`.
 
@@ -12,24 +12,37 @@ use protocol::token::unix_now_s;
 use reqwest::{Method, RequestBuilder, Url};
 use runtime::egress::{Egress, EgressError};
 use serde::Serialize;
-use serde_json::json;
 use web_push_native::p256::elliptic_curve::sec1::ToSec1Point;
 use web_push_native::p256::pkcs8::EncodePrivateKey;
 use web_push_native::p256::{PublicKey, SecretKey};
 use web_push_native::{Auth, WebPushBuilder};
 
-use super::notification::{Notification, TTL_S};
+use super::notification::TTL_S;
 use crate::Account;
 use crate::channel::SendResult;
 
 /// The lifetime of a VAPID token, in seconds. Push services reject tokens that are valid for more than 24 hours.
 const SIGNATURE_TTL_S: u64 = 12 * 3_600;
 
-/// The Web Push client of one account.
-pub(super) struct WebPush {
+/// What a service worker receives. It must fit into 4 kB of JSON.
+#[derive(Serialize)]
+pub struct WebPayload<'a> {
+    /// The notification's title.
+    pub title: &'a str,
+    /// The notification's text.
+    pub body: &'a str,
+    /// The page to open.
+    pub url: Option<&'a str>,
+    /// The key by which notifications replace each other, which makes it safe to send one twice.
+    pub tag: &'a str,
+}
+
+/// A Web Push client with one VAPID key.
+pub struct WebPush {
     key: EncodingKey,
     public: String,
-    config: PushService,
+    contact: String,
+    allowed_endpoints: Vec<String>,
     egress: Egress,
 }
 
@@ -46,33 +59,75 @@ fn secret(private: &str) -> Result<SecretKey, String> {
     SecretKey::from_slice(&bytes.map_err(|_| wrong)?).map_err(|_| wrong.to_owned())
 }
 
+/// Generates a VAPID private key, in base64url.
+pub fn generate_key() -> String {
+    loop {
+        let private = URL_SAFE_NO_PAD.encode(rand::random::<[u8; 32]>());
+        // About one value in four billion is not a P-256 scalar.
+        if secret(&private).is_ok() {
+            return private;
+        }
+    }
+}
+
+/// Returns whether `p256dh` and `auth` are the keys of a browser's subscription.
+pub fn are_valid_keys(p256dh: &str, auth: &str) -> bool {
+    browser_keys(p256dh, auth).is_some()
+}
+
+fn browser_keys(p256dh: &str, auth: &str) -> Option<(PublicKey, Auth)> {
+    let decoded = |text: &str| URL_SAFE_NO_PAD.decode(text.trim_end_matches('=')).ok();
+    let auth: Auth = decoded(auth)?.try_into().ok()?;
+    Some((PublicKey::from_sec1_bytes(&decoded(p256dh)?).ok()?, auth))
+}
+
 /// Derives the VAPID public key that browsers need in order to subscribe. Both `private` and the result are
 /// base64url-encoded.
 ///
 /// # Errors
 /// Returns an error if `private` is not a valid P-256 private key.
-pub(super) fn public_key(private: &str) -> Result<String, String> {
+pub fn public_key(private: &str) -> Result<String, String> {
     let point = secret(private)?.public_key().to_sec1_point(false);
     Ok(URL_SAFE_NO_PAD.encode(point.as_bytes()))
 }
 
 impl WebPush {
-    /// Creates the Web Push client. Fails if the VAPID key is missing or malformed.
-    pub(super) fn new(key: &str, config: &PushService, account: &Account) -> Result<Self, String> {
+    /// Creates the client of a push account. Fails if the VAPID key is missing or malformed.
+    pub(super) fn for_account(key: &str, config: &PushService, account: &Account) -> Result<Self, String> {
         let private = account
             .secrets
             .get(key)
             .ok_or("the secret that holds the VAPID private key for Web Push was not found")?;
+        let (contact, allowed) = (config.contact.clone(), config.allowed_endpoints.clone());
+        Self::new(private, contact.unwrap_or_default(), allowed, account.egress.clone())
+    }
+
+    /// Creates a client. `contact` is a `mailto:` or `https://` URL for the operators of push services.
+    ///
+    /// # Errors
+    /// Returns an error if `private` is not a P-256 private key in base64url.
+    pub fn new(private: &str, contact: String, allowed_endpoints: Vec<String>, egress: Egress) -> Result<Self, String> {
         let der = secret(private)?.to_pkcs8_der().map_err(|error| error.to_string())?;
         Ok(Self {
             key: EncodingKey::from_ec_der(der.as_bytes()),
             public: public_key(private)?,
-            config: config.clone(),
-            egress: account.egress.clone(),
+            contact,
+            allowed_endpoints,
+            egress,
         })
     }
 
-    /// Returns whether `endpoint` matches `allowed_endpoints`. The customer controls the URL, so wildcards are matched
+    /// Returns the VAPID public key with which browsers subscribe, in base64url.
+    pub fn public_key(&self) -> &str {
+        &self.public
+    }
+
+    /// Returns whether `endpoint` is the URL of an allowed push service.
+    pub fn allows(&self, endpoint: &str) -> bool {
+        endpoint.parse().is_ok_and(|url| self.is_known_push_service(&url))
+    }
+
+    /// Returns whether `endpoint` matches `allowed_endpoints`. The browser controls the URL, so wildcards are matched
     /// against its parsed origin, and URLs with credentials are rejected.
     fn is_known_push_service(&self, endpoint: &Url) -> bool {
         let host = endpoint.origin().ascii_serialization() + "/";
@@ -81,28 +136,19 @@ impl WebPush {
             None => Url::parse(known).is_ok_and(|known| endpoint.as_str().starts_with(known.as_str())),
         };
         let is_plain = endpoint.username().is_empty() && endpoint.password().is_none();
-        is_plain && self.config.allowed_endpoints.iter().any(is)
+        is_plain && self.allowed_endpoints.iter().any(is)
     }
 
     fn request(&self, endpoint: &str, p256dh: &str, auth: &str, payload: &str) -> Result<RequestBuilder, String> {
-        let wrong = |_| "the customer's push subscription is invalid".to_owned();
-        let decoded = |text: &str| URL_SAFE_NO_PAD.decode(text.trim_end_matches('='));
-        let theirs = PublicKey::from_sec1_bytes(&decoded(p256dh).map_err(wrong)?);
-        let theirs = theirs.map_err(|error| error.to_string())?;
-        let auth = decoded(auth).map_err(wrong)?;
-        let auth: Auth = auth
-            .try_into()
-            .map_err(|_| "the customer's push subscription is invalid")?;
+        let (theirs, auth) = browser_keys(p256dh, auth).ok_or("the push subscription is invalid")?;
         let url: Url = endpoint.parse().map_err(|_| "the push endpoint is not a valid URL")?;
-        let endpoint = endpoint
-            .parse()
-            .map_err(|_| "the customer's push subscription is invalid")?;
+        let endpoint = endpoint.parse().map_err(|_| "the push subscription is invalid")?;
         let builder = WebPushBuilder::new(endpoint, theirs, auth).with_valid_duration(Duration::from_secs(TTL_S));
         let request = builder.build(payload.as_bytes()).map_err(|error| error.to_string())?;
         let claims = VapidClaims {
             aud: &url.origin().ascii_serialization(),
             exp: unix_now_s() + SIGNATURE_TTL_S,
-            sub: self.config.contact.as_deref().unwrap_or_default(),
+            sub: &self.contact,
         };
         let signed = encode(&Header::new(Algorithm::ES256), &claims, &self.key).map_err(|error| error.to_string())?;
         let (parts, body) = request.into_parts();
@@ -117,23 +163,23 @@ impl WebPush {
             .body(body))
     }
 
-    pub(super) async fn send(
+    /// Makes one attempt to notify the browser with this subscription.
+    ///
+    /// # Errors
+    /// Returns `AddressGone` if the subscription should be removed, `Retry` after a temporary failure, and otherwise
+    /// `Rejected`.
+    pub async fn send(
         &self,
         endpoint: &str,
         p256dh: &str,
         auth: &str,
-        notification: &Notification<'_>,
+        payload: &WebPayload<'_>,
     ) -> Result<(), SendResult> {
-        if !endpoint.parse().is_ok_and(|url| self.is_known_push_service(&url)) {
-            let reason = "the customer's push service is not in `allowed_endpoints`";
+        if !self.allows(endpoint) {
+            let reason = "the push service is not in `allowed_endpoints`";
             return Err(SendResult::AddressGone(reason.to_owned()));
         }
-        let payload = json!({
-            "title": notification.title,
-            "body": notification.body,
-            "url": notification.page,
-            "tag": notification.conversation,
-        });
+        let payload = serde_json::json!(payload);
         let request = self
             .request(endpoint, p256dh, auth, &payload.to_string())
             .map_err(SendResult::AddressGone)?;
@@ -145,9 +191,7 @@ impl WebPush {
         };
         Err(match answer.status().as_u16() {
             200..300 => return Ok(()),
-            404 | 410 => {
-                SendResult::AddressGone("the customer's push subscription has expired or was canceled".to_owned())
-            }
+            404 | 410 => SendResult::AddressGone("the push subscription has expired or was canceled".to_owned()),
             // The subscription may belong to a previous VAPID key. Removing it lets later replies fall back to email.
             status @ (400 | 401 | 403) => SendResult::AddressGone(format!("the push service returned HTTP {status}")),
             status @ (408 | 429 | 500..600) => SendResult::Retry(format!("the push service returned HTTP {status}"), 0),
@@ -161,6 +205,7 @@ mod tests {
     use std::collections::BTreeMap;
 
     use policy::resources::ChannelAccount;
+    use serde_json::json;
 
     use super::*;
 
@@ -181,10 +226,14 @@ mod tests {
             secrets: BTreeMap::from([("vapid".to_owned(), private.clone())]),
             egress: Egress::default(),
         };
-        let pusher = WebPush::new("vapid", account.settings.push.as_ref().unwrap(), &account).unwrap();
+        let pusher = WebPush::for_account("vapid", account.settings.push.as_ref().unwrap(), &account).unwrap();
         assert_eq!(pusher.public, public_key(&private).unwrap());
         assert_eq!(URL_SAFE_NO_PAD.decode(&pusher.public).unwrap().len(), 65);
         assert!(public_key("too short").is_err());
+        assert_ne!(
+            public_key(&generate_key()).unwrap(),
+            public_key(&generate_key()).unwrap()
+        );
 
         for known in [
             "https://fcm.googleapis.com/fcm/send/x",

@@ -138,6 +138,7 @@ const ADDED: &[(&str, &[&str], u16)] = &[
     ("channel", &["sending_limits"], 2),
     ("flow", &["steps", "vouch"], 2),
     ("flow", &["steps", "http_request", "vouch"], 2),
+    ("modules", &[], 2),
     (RETENTION_POLICY_KIND, &[], 2),
     ("voice_line", &["calls_per_day"], 2),
     ("voice_line", &["trunk", "certificate_name"], 2),

@@ -1,5 +1,6 @@
 //! The names of a workspace's agents, queues, teams and statuses, for all staff.
 
+mod modules;
 mod names;
 mod topics;
 

@@ -28,6 +28,7 @@ const SETTINGS: &[&str] = &[
     "llm_provider",
     "macro",
     "mcp_server",
+    "modules",
     "redaction_rule",
     "report_schedule",
     "retention_policy",

@@ -40,6 +40,7 @@ mod llm_provider;
 mod mailbox_oauth;
 mod mailbox_sending;
 mod mcp_server;
+mod modules;
 mod oauth_client;
 mod push;
 mod redaction_rule;
@@ -96,6 +97,7 @@ pub use llm_provider::LlmProvider;
 pub use mailbox_oauth::{MailboxOAuth, OAuthProvider};
 pub use mailbox_sending::{PlusAddressing, render_signature};
 pub use mcp_server::McpServer;
+pub use modules::Modules;
 pub use oauth_client::{OAuthClient, OAuthClientAuthMethod};
 pub use push::{ApnsSettings, FcmSettings, PushService, browser_push_services};
 pub use redaction_rule::{RedactionRule, Redactor};
@@ -123,7 +125,7 @@ pub use widget::{
 };
 
 /// All configuration resource kinds, in dependency order: each kind refers only to kinds earlier in the list.
-pub const KINDS: [Kind; 41] = [
+pub const KINDS: [Kind; 42] = [
     Kind::of::<CustomRole>(),
     Kind::of::<Team>(),
     Kind::of::<CannedResponse>(),
@@ -161,6 +163,7 @@ pub const KINDS: [Kind; 41] = [
     Kind::of::<AutomationRule>(),
     Kind::of::<Macro>(),
     Kind::of::<Costs>(),
+    Kind::of::<Modules>(),
     Kind::of::<ReportSchedule>(),
     Kind::of::<Scorecard>(),
     Kind::of::<SamplingRule>(),

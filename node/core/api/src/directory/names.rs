@@ -22,6 +22,7 @@ use serde::Serialize;
 use utoipa::ToSchema;
 use xxhash_rust::xxh3::xxh3_64;
 
+use super::modules::{self, WorkspaceModule};
 use super::{Directory, DirectoryEntry, DirectoryQueue, load};
 
 /// How long names are kept after their last use. Erasing a member changes the version, so none is served afterward.
@@ -41,6 +42,9 @@ pub(super) struct DirectoryNames {
     teams: Vec<DirectoryEntry>,
     /// The `agent_status` resources, or Break, Lunch, Meeting and Training if there are none.
     statuses: Vec<DirectoryEntry>,
+    /// The modules that the web application hides, as the `modules` resource describes. Absent if there are none.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    hidden_modules: Vec<WorkspaceModule>,
 }
 
 /// A member of the workspace, or a bot.
@@ -59,8 +63,8 @@ struct DirectoryName {
     teams: Vec<String>,
 }
 
-impl From<Directory> for DirectoryNames {
-    fn from(directory: Directory) -> Self {
+impl DirectoryNames {
+    fn new(directory: Directory, hidden_modules: Vec<WorkspaceModule>) -> Self {
         let agents = directory.agents.into_iter().map(|agent| DirectoryName {
             agent: agent.agent,
             name: agent.name,
@@ -74,6 +78,7 @@ impl From<Directory> for DirectoryNames {
             queues: directory.queues,
             teams: directory.teams,
             statuses: directory.statuses,
+            hidden_modules,
         }
     }
 }
@@ -87,9 +92,9 @@ pub(super) struct Encoded {
 }
 
 async fn encode(state: &AppState, tenant: TenantId) -> Result<Arc<Encoded>, Problem> {
-    let directory = load(state, tenant).await?;
+    let (directory, hidden) = futures::future::try_join(load(state, tenant), modules::hidden(state, tenant)).await?;
     let encoded = runtime::task::spawn_blocking(move || {
-        let json = serde_json::to_vec(&DirectoryNames::from(directory)).ok()?;
+        let json = serde_json::to_vec(&DirectoryNames::new(directory, hidden)).ok()?;
         let mut gzip = Vec::new();
         GzEncoder::new(&json[..], Compression::default())
             .read_to_end(&mut gzip)

@@ -70,6 +70,21 @@ async fn resource_writes_use_optimistic_concurrency() {
 }
 
 #[tokio::test]
+async fn a_module_is_hidden_until_it_is_used_or_turned_on() {
+    let rig = crate::tests::rig().await;
+    let aiko = agent("aiko");
+    let hidden = async || rig.get("/v1/directory/names", &aiko).await.ok()["hidden_modules"].clone();
+    assert_eq!(hidden().await, json!(["phone", "outbound", "workforce", "quality"]));
+
+    rig.with_voice_line().await;
+    assert_eq!(hidden().await, json!(["outbound", "workforce", "quality"]));
+
+    let chosen = json!({"phone": false, "quality": true});
+    rig.resource("modules", "default", chosen).await.ok();
+    assert_eq!(hidden().await, json!(["phone", "outbound", "workforce"]));
+}
+
+#[tokio::test]
 async fn several_resources_change_together_or_not_at_all() {
     let rig = crate::tests::rig().await;
     let macros = |text: Value| json!({ "kind": "canned_response", "name": "hello", "resource": { "text": text } });

@@ -29,6 +29,17 @@ async fn settings_start_from_the_tenant_and_refuse_a_stale_change() {
 }
 
 #[tokio::test]
+async fn a_workspace_that_plans_keeps_the_module() {
+    let fixture = Fixture::new().await;
+    fixture
+        .configure(|settings| settings["interval_minutes"] = json!(15))
+        .await
+        .ok();
+    let names = fixture.node.get("/v1/directory/names", &agent("aiko")).await.ok();
+    assert_eq!(names["hidden_modules"], json!(["phone", "outbound", "quality"]));
+}
+
+#[tokio::test]
 async fn invalid_settings_name_the_field() {
     let fixture = Fixture::new().await;
     for (field, value, pointer) in [

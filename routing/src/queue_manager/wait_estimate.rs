@@ -281,21 +281,13 @@ impl<'a> WaitEstimator<'a> {
         let ahead = (index.ahead(slot, now_ms) * rivals).div_ceil(all);
         let mut among = |without: &[AgentId]| {
             let staff = self.staffing.entry((class.key.spec, without.to_vec()));
-            let staff = staff.or_insert_with(|| {
-                let served = spec.relations.iter().filter(|relation| relation.compatible());
-                let served = served.map(|r| (r.profile, usize::from(index.pools[r.pool].slot)));
-                index.staff(spec.key.queue, &served.collect::<Vec<_>>(), without)
-            });
+            let staff = staff.or_insert_with(|| index.staff_of(spec, without));
             index.wait_for(spec.key.queue, &waiting.place(), ahead, staff, now_ms, &mut self.sums)
         };
         let in_ms = |timer| Some(timers.due_ms(timer)?.saturating_sub(now_ms));
         let mut estimate = among(&class.key.excluded);
         // A bot that has given up the conversation is not expected to take it back when the next exclusion ends.
-        let is_bot = |id: &AgentId| {
-            let agent = index.agent_of.get(id);
-            agent.is_some_and(|&agent| index.profiles[index.agents[agent].profile].is_bot())
-        };
-        let bots: Vec<AgentId> = class.key.excluded.iter().copied().filter(is_bot).collect();
+        let bots = index.bots_among(&class.key.excluded);
         if bots.len() < class.key.excluded.len() {
             estimate = first_or_later(estimate, in_ms(Timer::ExclusionEnd { conversation }), among(&bots));
         }
@@ -305,9 +297,38 @@ impl<'a> WaitEstimator<'a> {
         }
         estimate.filter(is_plausible)
     }
+
+    /// Returns whether a waiting conversation's queue is open and has an available agent who could serve it. Agents who
+    /// are at capacity or have declined it count too.
+    pub fn is_staffed(&mut self, conversation: ConversationId) -> bool {
+        let index = self.index;
+        let Some(&slot) = index.waiting_of.get(&conversation) else {
+            return false;
+        };
+        let waiting = &index.waiting[slot];
+        let key = &index.classes[waiting.class].key;
+        let bots = index.bots_among(&key.excluded);
+        let staff = self.staffing.entry((key.spec, bots.clone()));
+        let staff = staff.or_insert_with(|| index.staff_of(&index.specs[key.spec], &bots));
+        !waiting.awaits_opening && staff.slots_milli > 0
+    }
 }
 
 impl Index {
+    fn staff_of(&self, spec: &Spec, without: &[AgentId]) -> Staffing {
+        let served = spec.relations.iter().filter(|relation| relation.compatible());
+        let served = served.map(|r| (r.profile, usize::from(self.pools[r.pool].slot)));
+        self.staff(spec.key.queue, &served.collect::<Vec<_>>(), without)
+    }
+
+    fn bots_among(&self, agents: &[AgentId]) -> Vec<AgentId> {
+        let is_bot = |id: &AgentId| {
+            let agent = self.agent_of.get(id);
+            agent.is_some_and(|&agent| self.profiles[self.agents[agent].profile].is_bot())
+        };
+        agents.iter().copied().filter(is_bot).collect()
+    }
+
     /// Estimates how much longer a conversation will wait until an agent takes it.
     pub(super) fn estimate(
         &self,

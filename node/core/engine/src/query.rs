@@ -444,7 +444,7 @@ queries! {
         ExpiredPeriods: Scan -> Vec<(u32, Millis, Millis)>,
         ChangedObjects: Scan -> (Vec<ChangedObject>, u64),
         // Log version 2
-        QueuePositions: Leader -> Vec<(ConversationId, WaitStatus)>,
+        QueuePositions: Leader -> Vec<(ConversationId, WaitStatus, bool)>,
         RecordsOf: Plain -> Vec<(ConversationId, u64, Option<Blob>)>,
         LogVersion: Plain -> u16,
         Versions: Plain -> TenantVersions,

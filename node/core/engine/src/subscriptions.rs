@@ -42,7 +42,6 @@ use self::inbox::Inbox;
 use self::registration::ShardRegistration;
 use self::source::Source;
 use crate::metadata::SharedMetadata;
-use crate::query::WaitStatus;
 use crate::rpc::{
     Followed, Listeners, PushHead, SIGNAL, SignalFrame, TYPING, TypingFrame, VIEWING, ViewingFrame, WirePush,
     WirePushKind, durable_updates, open_pushes,
@@ -60,7 +59,7 @@ pub enum Push {
     /// A participant started (`true`) or stopped (`false`) typing. This is never stored.
     Typing(ConversationId, Reader, bool),
     /// The new queue position or estimated wait of a conversation. See [`positions`].
-    Position(ConversationId, WaitStatus),
+    Position(ConversationId, protocol::conversation::Waiting),
     /// The socket's access may have ended, its site may have been promoted, or a replica may have stalled.
     CheckAccess,
     /// A WebRTC signaling message with its sender and, from log version 2, its recipient. This is never stored.

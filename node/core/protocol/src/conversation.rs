@@ -762,6 +762,11 @@ pub struct Waiting {
     /// The estimated 90th percentile of the remaining wait, in milliseconds. Absent if there is no estimate.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub p90_ms: Option<u64>,
+    /// Whether the queue is open and an agent who could serve the conversation has the presence `available`. Present
+    /// only in `waiting` frames, from log version 2.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub staffed: Option<bool>,
 }
 
 /// A read receipt, which records the last transcript entry that one party has read.

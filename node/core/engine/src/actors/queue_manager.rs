@@ -41,8 +41,8 @@ const POSITIONS_TIME_SLICE: Duration = Duration::from_millis(2);
 /// The part of a batch of queue positions that was computed in one time slice.
 #[derive(Debug)]
 pub struct PositionsTurn {
-    /// The status of each conversation that was looked up and is waiting.
-    pub found: Vec<(ConversationId, WaitStatus)>,
+    /// The status of each conversation that was looked up and is waiting, and whether it is staffed.
+    pub found: Vec<(ConversationId, WaitStatus, bool)>,
     /// The conversations that are left for another turn. Each turn looks up at least one.
     pub rest: Vec<ConversationId>,
 }
@@ -293,7 +293,8 @@ fn positions(decider: &Decider, mut rest: Vec<ConversationId>) -> PositionsTurn 
     while let Some(conversation) = rest.pop() {
         if let Some(position) = decider.position(conversation) {
             let estimate = estimator.estimate(conversation);
-            found.push((conversation, WaitStatus { position, estimate }));
+            let is_staffed = estimator.is_staffed(conversation);
+            found.push((conversation, WaitStatus { position, estimate }, is_staffed));
         }
         if began.elapsed() >= POSITIONS_TIME_SLICE {
             break;

@@ -51,7 +51,10 @@ impl Leader<'_> {
     }
 
     /// Asks the queue manager in as many turns as it needs. It handles its other messages in between.
-    async fn positions(&self, mut rest: Vec<ConversationId>) -> Result<Vec<(ConversationId, WaitStatus)>, EngineError> {
+    async fn positions(
+        &self,
+        mut rest: Vec<ConversationId>,
+    ) -> Result<Vec<(ConversationId, WaitStatus, bool)>, EngineError> {
         let mut found = Vec::with_capacity(rest.len());
         while !rest.is_empty() {
             let ask = |reply| QueueManagerMessage::Positions(rest, reply);
@@ -96,7 +99,7 @@ impl Explain {
 impl QueuePosition {
     async fn execute(self, leader: &Leader<'_>) -> Result<Option<WaitStatus>, EngineError> {
         let mut found = leader.positions(vec![self.conversation]).await?;
-        Ok(found.pop().map(|(_, status)| status))
+        Ok(found.pop().map(|(_, status, _)| status))
     }
 }
 

@@ -78,7 +78,8 @@ pub struct QueuePosition {
     pub conversation: ConversationId,
 }
 
-/// Returns the [`QueuePosition`] of each of these conversations that is waiting, in no particular order.
+/// Returns the [`QueuePosition`] of each of these conversations that is waiting, in no particular order. Each comes
+/// with whether an agent who could serve it is available.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct QueuePositions(pub Vec<ConversationId>);
 
@@ -97,6 +98,7 @@ impl From<WaitStatus> for Waiting {
             position: status.position,
             p50_ms: status.estimate.map(|estimate| estimate.p50_ms),
             p90_ms: status.estimate.map(|estimate| estimate.p90_ms),
+            staffed: None,
         }
     }
 }

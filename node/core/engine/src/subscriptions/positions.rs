@@ -11,6 +11,7 @@ use std::time::Duration;
 use foldhash::HashMap;
 use futures::{StreamExt, TryStreamExt, stream};
 use parking_lot::Mutex;
+use protocol::conversation::Waiting as Status;
 use routing::ids::{ConversationId, TenantId};
 use runtime::error::EngineError;
 use runtime::limits::{WAIT_STATUS_INTERVAL_MAX, WAIT_STATUS_INTERVAL_MIN};
@@ -22,7 +23,7 @@ use tokio::time::{Instant, timeout_at};
 use super::Push;
 use super::inbox::Inbox;
 use crate::executor::{CommandExecutor, StaleReads};
-use crate::query::{QueuePosition, QueuePositions, WaitStatus};
+use crate::query::{QueuePosition, QueuePositions};
 
 const TICK: Duration = Duration::from_secs(1);
 /// The most conversations in one request. A new follower waits for at most one such request before its own.
@@ -30,7 +31,7 @@ const BATCH_MAX: usize = 1_024;
 /// The most concurrent requests to a leader that must be asked for each conversation separately.
 const SINGLE_REQUESTS_MAX: usize = 32;
 
-type Statuses = HashMap<ConversationId, WaitStatus>;
+type Statuses = HashMap<ConversationId, Status>;
 
 /// The sockets on this node that receive [`Push::Position`]. Clones share the same registry.
 #[derive(Clone, Default)]
@@ -56,7 +57,7 @@ struct Waiting {
 struct Follower {
     number: u64,
     to: Inbox,
-    sent: Option<WaitStatus>,
+    sent: Option<Status>,
 }
 
 /// A guard for a socket's subscription to a queue position. Dropping it unsubscribes.
@@ -187,12 +188,24 @@ async fn look_up(
     batch: &[ConversationId],
 ) -> Result<Statuses, EngineError> {
     match core.query(tenant, QueuePositions(batch.to_vec())).await {
-        Ok(found) => Ok(found.into_iter().collect()),
+        Ok(found) => {
+            let statuses = found.into_iter().map(|(conversation, status, staffed)| {
+                let staffed = Some(staffed);
+                (
+                    conversation,
+                    Status {
+                        staffed,
+                        ..status.into()
+                    },
+                )
+            });
+            Ok(statuses.collect())
+        }
         // The leader may run release 1.0.
         Err(EngineError::NotSwitchedOn { .. }) => {
             let ask = |conversation| async move {
                 let status = core.query(tenant, QueuePosition { conversation }).await?;
-                Ok::<_, EngineError>(status.map(|status| (conversation, status)))
+                Ok::<_, EngineError>(status.map(|status| (conversation, Status::from(status))))
             };
             let requests: Vec<_> = batch.iter().copied().map(ask).collect();
             let answers = stream::iter(requests).buffer_unordered(SINGLE_REQUESTS_MAX);
@@ -204,8 +217,8 @@ async fn look_up(
 }
 
 /// Returns a tenth of the median estimated wait, clamped to a fixed range.
-fn refresh_interval(status: &WaitStatus) -> Duration {
-    let tenth_ms = status.estimate.map_or(0, |estimate| estimate.p50_ms / 10);
+fn refresh_interval(status: &Status) -> Duration {
+    let tenth_ms = status.p50_ms.unwrap_or(0) / 10;
     Duration::from_millis(tenth_ms).clamp(WAIT_STATUS_INTERVAL_MIN, WAIT_STATUS_INTERVAL_MAX)
 }
 
@@ -214,12 +227,13 @@ mod tests {
     use routing::command::WaitEstimate;
 
     use super::*;
+    use crate::query::WaitStatus;
 
     #[test]
     fn long_waits_are_refreshed_less_often() {
         let of = |p50_ms: Option<u64>| {
             let estimate = p50_ms.map(|p50_ms| WaitEstimate { p50_ms, p90_ms: p50_ms });
-            refresh_interval(&WaitStatus { position: 3, estimate })
+            refresh_interval(&WaitStatus { position: 3, estimate }.into())
         };
         assert_eq!(of(Some(0)), WAIT_STATUS_INTERVAL_MIN);
         assert_eq!(of(Some(200_000)), Duration::from_secs(20));

@@ -285,13 +285,12 @@ impl Connection {
                 }
             }
             Push::Conversation(view) => self.view_pushed(view, out),
-            Push::Position(conversation, status) => {
+            Push::Position(conversation, waiting) => {
                 if self
                     .conversations
                     .get(&conversation)
                     .is_some_and(|f| f.position.is_some())
                 {
-                    let waiting = status.into();
                     out.push(&ServerFrame::Waiting { conversation, waiting });
                 }
             }

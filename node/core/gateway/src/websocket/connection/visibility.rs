@@ -137,6 +137,7 @@ impl Connection {
                     position: 1,
                     p50_ms: None,
                     p90_ms: None,
+                    staffed: Some(true),
                 },
             });
         }

@@ -223,7 +223,8 @@ async fn waiting_customer_receives_queue_position() {
             ServerFrame::Waiting { waiting, .. } => Some(*waiting),
             _ => None,
         });
-        assert_eq!(place.await.position, number);
+        let place = place.await;
+        assert_eq!((place.position, place.staffed), (number, Some(false)));
         last = Some((customer, chat));
     }
     drop(last);
@@ -233,6 +234,7 @@ async fn waiting_customer_receives_queue_position() {
         position: 3,
         p50_ms: Some(9),
         p90_ms: None,
+        staffed: None,
     };
     let conversation = ConversationId(42);
     let frame = ServerFrame::Waiting { conversation, waiting };

@@ -346,7 +346,12 @@ impl World {
         let positions = |batch: &query::QueuePositions| {
             self.position_batches.fetch_add(1, Ordering::Relaxed);
             let of = |&conversation: &ConversationId| {
-                Some((conversation, position(&query::QueuePosition { conversation })?))
+                let status = position(&query::QueuePosition { conversation })?;
+                Some((
+                    conversation,
+                    status,
+                    inner.manager.wait_estimator().is_staffed(conversation),
+                ))
             };
             batch.0.iter().filter_map(of).collect()
         };

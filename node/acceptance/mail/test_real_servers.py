@@ -132,7 +132,7 @@ def test_chat_continues_by_email(cluster, servers):
     )
     before = len(servers.inbox())
     cluster.say(chat, "We do.")
-    until("the reply arrives by email", lambda: len(servers.inbox()) > before)
+    until("the reply arrives by email", lambda: len(servers.inbox()) > before, seconds=60)
     assert servers.inbox()[-1]["subject"] == "The shop"
     servers.write("Great!", answers=servers.inbox()[-1])
     continued = cluster.accept()

@@ -360,6 +360,7 @@ class Person(Writer):
             self.on("POST /messages", token)
             self.on("PATCH /attributes", token)
             self.files.append(self.on("POST /files", token)["file"])
+        self.on("PUT /follow-up", self.ann, {"address": self.new("follow-up address", "email")})
         # Reports and the search index treat these attributes specially.
         for key in ("topic", "unanswered", "subject"):
             self.on("PATCH /attributes", self.token, {"attributes.{key}": key})

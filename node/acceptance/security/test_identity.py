@@ -46,7 +46,7 @@ def test_typed_address_does_not_expose_its_owners_reply(server):
     tenant.assign(chat)
     tenant.leave(chat, visitor)
     tenant.say(chat, tenant.ann, "Could you tell me your address and order number?").require()
-    sent = until("the chat continues by email", lambda: server.smtp.to("owner@example.org"))[0]
+    sent = until("the chat continues by email", lambda: server.smtp.to("owner@example.org"), seconds=60)[0]
     assert "delivery address" not in sent["subject"], "the visitor chose the subject of the shop's email"
     for is_authentic in (False, True):
         to = sent["reply-to"].addresses[0].addr_spec

@@ -113,7 +113,7 @@ pub struct Capabilities {
     /// Whether the channel has email-style threads: messages have a subject, and replies and bounces identify their
     /// conversation. If not, incoming messages are matched by the customer's address alone.
     pub threaded: bool,
-    /// Whether the account can continue a live chat by email, by emailing replies to a customer who has left the page.
+    /// Whether the account can continue a live chat by email, by emailing the replies that a customer has not read.
     pub email_continuity: bool,
     /// Whether messages are sent as SMS segments.
     pub sms: bool,

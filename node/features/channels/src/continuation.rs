@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use axum::extract::State;
 use engine::executor::list_resources;
 use engine::http::action::ActionRequest;
-use engine::http::caller::Caller;
+use engine::http::caller::{Caller, Staff};
 use engine::http::input::PathParams;
 use engine::service::addresses::{ChannelDrivers, Destination, generated_customer_id};
 use engine::service::commands::Start;
@@ -14,8 +14,8 @@ use engine::{AppState, Reply, query, routes};
 use policy::resources::{ChannelAccount, Resource};
 use protocol::access::{Action, Identity};
 use protocol::attribute::Attributes;
-use routing::command::Command;
-use routing::conversation::channels::{AUTOMATIC, ChannelChange, RECIPIENT};
+use routing::command::{Command, Value};
+use routing::conversation::channels::{AUTOMATIC, ChannelChange, EMAIL, RECIPIENT};
 use routing::conversation::chat::REPLY_DEADLINE;
 use routing::event::ConversationView;
 use routing::ids::{Channel, ConversationId};
@@ -24,6 +24,8 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 use utoipa_axum::router::OpenApiRouter;
 
+use crate::email::smtp_address;
+use crate::outbound::{continuity_account, reply_address};
 use crate::recipient::{RegisteredDrivers, known_address};
 use crate::registry;
 
@@ -31,6 +33,7 @@ pub(crate) fn routes() -> OpenApiRouter<AppState> {
     OpenApiRouter::new()
         .routes(routes!(list_reachable_channels))
         .routes(routes!(change_channel))
+        .routes(routes!(get_follow_up, set_follow_up))
 }
 
 /// The ways in which a conversation's customer can be reached.
@@ -192,4 +195,88 @@ async fn change_channel(
         .audit_change(identity, "change_channel", view.conversation)
         .await?;
     action.submit(Command::ChangeChannel(Box::new(change))).await
+}
+
+/// How the customer of a live chat is told about replies that they have not read.
+#[derive(Debug, Serialize, ToSchema)]
+struct FollowUp {
+    /// Whether they get a push notification, which comes before any email.
+    push: bool,
+    /// The name of the channel account that emails unread replies. Absent if no active mailbox has `email_continuity`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    account: Option<String>,
+    /// The customer's email address. Absent if the conversation has no valid one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    address: Option<String>,
+}
+
+/// A request to set the address to which a chat's unread replies are emailed.
+#[derive(Debug, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+struct FollowUpRequest {
+    /// The customer's email address.
+    #[schema(min_length = 3, max_length = 254, example = "hana@example.org")]
+    address: String,
+}
+
+/// Returns how the customer of a live chat is told about replies that they have not read.
+///
+/// An email needs both `account` and `address`.
+///
+/// # Errors
+/// Returns `unknown_conversation` if the conversation does not exist or is hidden from the caller.
+#[utoipa::path(
+    get, path = "/v1/conversations/{conversation}/follow-up", tag = "channels",
+    params(("conversation" = String, Path, description = "The ID of the conversation.")),
+    responses((status = 200, body = FollowUp)),
+    extensions(
+        ("x-permission" = json!("conversations:handle | conversations:read")),
+        ("x-audit" = json!("sometimes: view"))
+    )
+)]
+async fn get_follow_up(
+    State(state): State<AppState>,
+    Staff(identity): Staff,
+    PathParams(conversation): PathParams<ConversationId>,
+) -> Reply<FollowUp> {
+    let view = state.authorize_read(&identity, conversation).await?;
+    let accounts = crate::accounts(&state, identity.tenant).await?;
+    let is_active = |name: &String| accounts.iter().any(|(other, account)| other == name && !account.paused);
+    let mut devices = view.features.push_subscriptions.iter();
+    Ok(axum::Json(FollowUp {
+        push: devices.any(|device| is_active(&device.account)),
+        account: continuity_account(&accounts).map(str::to_owned),
+        address: reply_address(&view),
+    }))
+}
+
+/// Sets the address to which a chat's unread replies are emailed.
+///
+/// It becomes the attribute `email`, and is unverified even if staff set it, so the visitor cannot read what the
+/// address's owner answers. An address from a token or from `staff.email` takes precedence.
+///
+/// # Errors
+/// Returns `invalid_address` if the address cannot receive email, `forbidden` if the caller may not change the
+/// conversation, and `wrong_state` if it is closed.
+#[utoipa::path(
+    put, path = "/v1/conversations/{conversation}/follow-up", tag = "channels", request_body = FollowUpRequest,
+    params(("conversation" = String, Path, description = "The ID of the conversation.")),
+    responses((status = 200, body = ReceiptBody)),
+    extensions(
+        ("x-permission" = json!("customer | conversations:handle | conversations:write")),
+        ("x-audit" = json!("none"))
+    )
+)]
+async fn set_follow_up(ActionRequest(action, request): ActionRequest<FollowUpRequest>) -> Reply<ReceiptBody> {
+    action.authorize(Action::SetAttributes).await?;
+    let address = request.address.trim();
+    if smtp_address(address).is_none() {
+        let detail = "this is not an email address: enter one such as hana@example.org";
+        return Err(Problem::invalid("invalid_address", "/address", detail));
+    }
+    let command = Command::SetAttributes {
+        conversation: action.conversation,
+        attributes: [(EMAIL.to_owned(), Some(Value::Text(address.to_owned())))].into(),
+    };
+    action.submit(command).await
 }

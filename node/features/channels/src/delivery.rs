@@ -86,8 +86,12 @@ impl Destination for AccountDestination {
         !self.sender.outbound_messages(event).is_empty()
     }
 
-    fn wants_if_customer_leaves(&self, event: &OutboundEvent) -> bool {
-        self.sender.wants_if_customer_leaves(event)
+    fn holds(&self, event: &OutboundEvent) -> bool {
+        self.sender.holds(event)
+    }
+
+    fn release(&self, held: &mut Vec<Arc<OutboundEvent>>) -> Vec<Arc<OutboundEvent>> {
+        self.sender.release(held)
     }
 
     fn resumes_when_reconfigured(&self) -> bool {

@@ -28,5 +28,8 @@ pub(crate) mod setup;
 mod smtp;
 mod state;
 mod test_email;
+mod unread;
+
+pub(crate) use self::addresses::smtp_address;
 
 pub use self::state::MailboxStore;

@@ -77,6 +77,9 @@
 //! An email is rendered from its `Email` entry and sent over SMTP. For an ordinary message, `email/outgoing.rs` first
 //! derives that entry from the transcript and commits it.
 //!
+//! A reply in a live chat has no outbox. The push account and one mailbox hold its event until the customer reads it or
+//! their step is due (`outbound/follow_up.rs`). One email then carries all unread replies (`email/unread.rs`).
+//!
 //! One `Channel` wraps the adapter of every messaging service (`service_driver.rs`). A reply is first split into parts
 //! (`node/libs/messaging/src/outbound/split.rs`). If an attempt ends with a retry after some parts were accepted, their
 //! number and a hash of the split are stored before the message stops being in flight (`outbound/parts.rs`), so any
@@ -132,6 +135,16 @@ use crate::registry::ActiveChannel;
 /// Truncates `text` to at most `most` bytes, at a character boundary.
 fn truncate(text: &str, most: usize) -> &str {
     &text[..text.floor_char_boundary(most)]
+}
+
+/// Returns a tenant's channel accounts with their names, sorted by name.
+async fn accounts(state: &AppState, tenant: TenantId) -> Result<Vec<(String, ChannelAccount)>, Problem> {
+    let resources = engine::executor::list_resources(&*state.backend, tenant, ChannelAccount::KIND).await?;
+    let accounts = resources.into_iter().filter_map(|version| {
+        let account = serde_json::from_str(version.body.as_deref()?).ok()?;
+        Some((version.resource.name, account))
+    });
+    Ok(accounts.collect())
 }
 
 /// Returns all transcript entries that follow the entry `after`.

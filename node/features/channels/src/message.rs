@@ -63,6 +63,9 @@ pub struct OutboundMessage {
     pub is_automatic: bool,
     /// Whether this is the first message of the conversation, so that the customer has not written yet.
     pub is_unsolicited: bool,
+    /// For a reply in a live chat, the last entry that the customer has read. An email also carries the replies between
+    /// that entry and this message.
+    pub read_until: Option<Seq>,
     /// The recipient's name if the recipient is an external participant (a third party in the conversation). `None` for
     /// the customer.
     pub external: Option<String>,
@@ -87,7 +90,7 @@ pub struct OutboundEmail {
     pub html: String,
     /// The bytes of each of `headers.attachments`, in the same order.
     pub contents: Vec<Vec<u8>>,
-    /// The recorded recipients that were left out of `headers`, each as its address and the reason.
+    /// The recipients and files that were left out, each as its address or name and the reason.
     pub withheld: Vec<String>,
 }
 
@@ -120,6 +123,7 @@ impl OutboundMessage {
             file: None,
             is_automatic: false,
             is_unsolicited: false,
+            read_until: None,
             external: None,
             attributes: BTreeMap::new(),
             push_subscription: None,

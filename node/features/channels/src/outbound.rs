@@ -2,6 +2,7 @@
 //! the result in the log.
 
 mod devices;
+mod follow_up;
 mod limits;
 mod parts;
 
@@ -16,18 +17,18 @@ use engine::message_text::{template_of, text_and_choices};
 use engine::query::LastChatMessage;
 use messaging::outbound::{FileDelivery, LastInbound, Message, OutboundFile, Part, PartContent};
 use parking_lot::Mutex;
-use policy::resources::{ChannelAccount, Resource, Secret, id_of};
+use policy::resources::{ChannelAccount, Resource, Secret};
 use protocol::attribute::origin::for_rules;
 use protocol::conversation::{EntryContent, Party, TranscriptEntry};
 use protocol::frames::Text;
-use routing::command::{Author, Command, Reader, STAFF_ATTRIBUTES, Value};
+use routing::command::{Author, Command, Value};
 use routing::conversation::channels::{
-    AUTOMATIC, ChannelAddress, DeliveryState, DeliveryStatus, EMAIL, SUBJECT, SentMessage, UNCONFIRMED, provider_id,
+    AUTOMATIC, ChannelAddress, DeliveryState, DeliveryStatus, SUBJECT, SentMessage, UNCONFIRMED, provider_id,
 };
 use routing::conversation::files::ORIGINAL_EMAIL;
 use routing::conversation::rich::RichMessage;
 use routing::event::{ConversationView, EntryKind};
-use routing::ids::{FileId, Seq, TenantId};
+use routing::ids::{FileId, TenantId};
 use routing::state::Tenant;
 use runtime::metrics;
 use runtime::problem::Problem;
@@ -37,6 +38,7 @@ use webhooks::pages::FeedCache;
 use webhooks::{DeliveryOutcome, OutboundEvent};
 
 use self::devices::DeviceAttempts;
+pub(crate) use self::follow_up::{continuity_account, reply_address};
 use self::limits::SendingGuard;
 use self::parts::PartSender;
 use crate::channel::{Capabilities, SendResult};
@@ -74,6 +76,8 @@ pub struct ChannelSender {
     pub(crate) store: AccountStore,
     capabilities: Capabilities,
     is_mailbox: bool,
+    /// Whether any account of the tenant emails unread chat replies.
+    has_continuity: bool,
     /// The sending limits, if the account sends to phone numbers.
     guard: Option<SendingGuard>,
     /// The channel to send with, or an error if the account's settings or secrets are invalid. In that case, every
@@ -89,6 +93,12 @@ pub struct ChannelSender {
 enum SendAttempt {
     Done,
     Since(Instant),
+}
+
+/// The body of a feed event about a transcript entry.
+#[derive(Deserialize)]
+struct EventPayload {
+    data: TranscriptEntry,
 }
 
 /// A failed attempt that is safe to repeat.
@@ -119,23 +129,21 @@ impl ChannelSender {
             format!("the channel account `{name}` is misconfigured: {why}")
         });
         let mut capabilities = registry::capabilities(&account.settings);
-        if capabilities.email_continuity {
-            // Only the first account by name provides email continuity, so that replies are not sent twice.
-            let before: Vec<String> = {
+        let mut accounts = Vec::new();
+        if capabilities.email_continuity || capabilities.is_notification_only() {
+            let names: Vec<String> = {
                 let state = leader.state.read();
                 let all = state.tenant(tenant).into_iter();
                 let all = all.flat_map(|tenant| tenant.resources(ChannelAccount::KIND, ""));
-                all.map(|(resource, _)| resource.name.clone())
-                    .take_while(|other| other != name)
-                    .collect()
+                all.map(|(resource, _)| resource.name.clone()).collect()
             };
-            for other in before {
-                let other: Option<ChannelAccount> = pages.resource(&other)?;
-                let other = other.filter(|other| !other.paused);
-                capabilities.email_continuity &=
-                    !other.is_some_and(|other| registry::capabilities(&other).email_continuity);
+            for name in names {
+                let account: Option<ChannelAccount> = pages.resource(&name)?;
+                accounts.extend(account.map(|account| (name, account)));
             }
         }
+        let continuity = continuity_account(&accounts);
+        capabilities.email_continuity = continuity == Some(name);
         Ok(Self {
             store: AccountStore::new(&state, tenant, name),
             channel: account.settings.channel.clone(),
@@ -147,6 +155,7 @@ impl ChannelSender {
             guard: SendingGuard::of(&account.settings, &capabilities),
             capabilities,
             is_mailbox: account.settings.email.is_some(),
+            has_continuity: continuity.is_some(),
             active,
             tried: Mutex::default(),
             device_attempts: DeviceAttempts::default(),
@@ -161,21 +170,6 @@ impl ChannelSender {
     /// Returns the messages that this account must send for a feed event, one per recipient. The customer's message
     /// comes first.
     pub fn outbound_messages(&self, event: &OutboundEvent) -> Vec<OutboundMessage> {
-        self.outbound_messages_when(event, false)
-    }
-
-    /// Returns whether this account would forward the message in `event` by email or push notification if the customer
-    /// left the live chat without reading it.
-    pub fn wants_if_customer_leaves(&self, event: &OutboundEvent) -> bool {
-        let follows_chats = self.capabilities.email_continuity || self.capabilities.is_notification_only();
-        follows_chats && !self.outbound_messages_when(event, true).is_empty()
-    }
-
-    fn outbound_messages_when(&self, event: &OutboundEvent, leaves: bool) -> Vec<OutboundMessage> {
-        #[derive(Deserialize)]
-        struct EventPayload {
-            data: TranscriptEntry,
-        }
         // A note is sent only if it is in the outbox, as the text of an email in a side conversation.
         let is_note = self.is_mailbox && event.kind == "conversation.note";
         if !is_note && !matches!(event.kind.as_str(), "conversation.message" | "conversation.file") {
@@ -233,13 +227,17 @@ impl ChannelSender {
         let began_so = (view.attributes.get(AUTOMATIC)).is_some_and(|why| *why != Value::Bool(false));
         // Answering an automatic message automatically could loop forever.
         let is_for_customer = author != Party::Customer && is_forwardable && !(is_automatic && began_so);
-        let customer = match tenant.route(entry.conversation, entry.seq) {
+        let route = tenant.route(entry.conversation, entry.seq);
+        let customer = match route {
             DeliveryState::Unsent(to) => Some(to.clone()),
-            DeliveryState::Untracked if is_for_customer => {
-                self.customer_at(tenant, &view, (entry.seq, is_automatic, leaves))
-            }
+            DeliveryState::Untracked if is_for_customer => match tenant.reach(entry.conversation) {
+                Some(reach) => Some(reach.clone()),
+                None if is_automatic => None,
+                None => self.follow_up_address(tenant, &view, entry.seq, event),
+            },
             DeliveryState::Untracked | DeliveryState::Settled => None,
         };
+        let read_until = (route == DeliveryState::Untracked && !is_automatic).then(|| follow_up::read_until(&view));
         let beside = (view.features.external_participants.iter())
             .filter(|external| is_forwardable && !is_automatic && external.since < entry.seq)
             .filter(|external| !matches!(&author, Party::External { name } if *name == external.name))
@@ -265,6 +263,7 @@ impl ChannelSender {
                 file,
                 is_automatic,
                 is_unsolicited: entry.seq == 1,
+                read_until: read_until.filter(|_| external.is_none()),
                 external,
                 attributes: BTreeMap::new(),
                 push_subscription: None,
@@ -306,47 +305,6 @@ impl ChannelSender {
         };
         let name = word(view, "name").filter(|name| !is_address(name));
         name.unwrap_or_else(|| FALLBACK_SENDER_NAME.to_owned())
-    }
-
-    /// Returns the address to send a message to the customer at, or `None` if it does not need to be sent through a
-    /// channel account.
-    ///
-    /// Normally, this is the address that the customer last wrote from. If the customer left a live chat without
-    /// reading the message, it is their push subscription or email address.
-    fn customer_at(
-        &self,
-        tenant: &Tenant,
-        view: &ConversationView,
-        (seq, is_automatic, leaves): (Seq, bool, bool),
-    ) -> Option<ChannelAddress> {
-        if let Some(reach) = tenant.reach(view.conversation) {
-            return Some(reach.clone());
-        }
-        let mut read = view.read.iter();
-        let has_seen = read.any(|(reader, read)| *reader == Reader::Customer && *read >= seq);
-        if is_automatic || has_seen || !(leaves || tenant.has_left(view.conversation)) {
-            return None;
-        }
-        let notified = (view.features.push_subscriptions.iter())
-            .filter(|device| tenant.resource(&id_of::<ChannelAccount>(&device.account)).is_some())
-            .max_by_key(|device| device.account == self.name)
-            .map(|device| (device.account.clone(), device.address.clone()));
-        let (account, address) = match notified {
-            Some(notified) if self.capabilities.is_notification_only() => notified,
-            None if self.capabilities.email_continuity => {
-                // A flow may have stored the address that the customer typed.
-                let address = verified_word(view, EMAIL)
-                    .or_else(|| word(view, &format!("{STAFF_ATTRIBUTES}{EMAIL}")))
-                    .or_else(|| word(view, EMAIL));
-                let address = address.filter(|address| address.contains('@'))?;
-                (self.name.clone(), address)
-            }
-            _ => return None,
-        };
-        Some(ChannelAddress {
-            account: account.into(),
-            address: address.into(),
-        })
     }
 
     /// Sends a feed event to each recipient that has not received it yet, and records the delivery results in the
@@ -616,6 +574,10 @@ impl ChannelSender {
     }
 
     async fn record_status(&self, going: &OutboundMessage, delivery: DeliveryStatus) {
+        // A message that has failed is never sent again, so it could no longer be emailed.
+        if matches!(delivery, DeliveryStatus::Failed(_)) && self.is_followed_by_email(going) {
+            return;
+        }
         // Full delivery status is tracked only for the customer. For external participants, only failures are recorded.
         let delivery = match (&going.external, delivery) {
             (None, delivery) => delivery,

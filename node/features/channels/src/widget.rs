@@ -71,6 +71,8 @@ pub struct WidgetResponse {
     pub callbacks: bool,
     /// Whether a customer can request the transcript by email.
     pub transcript_email: bool,
+    /// Whether unread replies are emailed to a customer whose conversation has an `email` attribute.
+    pub email_replies: bool,
     /// Whether the proactive messages depend on the customer. If so, a client that has a token gets them from
     /// `GET /v1/me/widgets/{widget}/proactive-messages`.
     pub has_segments: bool,
@@ -150,6 +152,7 @@ async fn load(state: &AppState, tenant: TenantId, name: &str) -> Result<Arc<Load
         logo_url: logo_digest.map(|digest| format!("/v1/widgets/{tenant}/{name}/logo/{digest}")),
         callbacks: options.callbacks,
         transcript_email: options.transcript_email && widget.email_transcripts,
+        email_replies: options.email_replies,
         has_segments: !segments.is_empty(),
         availability,
         notifications,

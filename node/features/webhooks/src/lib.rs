@@ -40,6 +40,7 @@
 
 mod concurrency;
 mod feature;
+mod held;
 pub mod pages;
 pub mod progress;
 pub mod routes;
@@ -51,7 +52,6 @@ mod tests;
 pub use self::feature::WebhooksFeature;
 pub use self::sink::WebhookSink;
 
-use std::collections::VecDeque;
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
@@ -68,6 +68,7 @@ use routing::settings::resources::{Checkpoint, CheckpointSlot};
 use runtime::clock::now_ms;
 use runtime::metrics;
 
+use crate::held::HeldEvents;
 use crate::pages::FeedCache;
 use crate::progress::{DeliveryLimits, DeliveryProgress, DeliveryQueue};
 
@@ -86,13 +87,6 @@ const LAG_REPORT_INTERVAL: Duration = Duration::from_secs(5);
 /// The number of consecutive failed delivery attempts before the receiver is logged as unavailable. Shorter outages are
 /// not logged.
 const OUTAGE_LOG_ATTEMPT: u32 = 3;
-/// How long to keep watching a new chat message, in milliseconds. If the customer leaves within this time without
-/// reading it, the message is forwarded to them on an outbound channel.
-const DEPARTURE_WINDOW_MS: Millis = 15_000;
-/// The minimum interval between checks for customers who have left a chat with unread messages.
-const DEPARTURE_CHECK_INTERVAL: Duration = Duration::from_secs(1);
-/// The maximum number of recent chat messages kept for forwarding to customers who leave the chat without reading them.
-const RECENT_MESSAGES_MAX: usize = 10_000;
 
 /// An event from a tenant's feed, serialized for delivery to a webhook or channel.
 #[derive(Debug, Default)]
@@ -148,10 +142,18 @@ pub trait Destination: Send + Sync {
     /// Returns whether `event` should be sent to this destination.
     fn wants(&self, event: &OutboundEvent) -> bool;
 
-    /// Returns whether this destination should forward the chat message if the customer leaves the chat without reading
-    /// it.
-    fn wants_if_customer_leaves(&self, _event: &OutboundEvent) -> bool {
+    /// Returns whether `event` must wait until [`Self::release`] decides on it, like a chat reply that the customer may
+    /// still read. It is asked before [`Self::wants`]. A held event does not delay the later events of its subject.
+    fn holds(&self, _event: &OutboundEvent) -> bool {
         false
+    }
+
+    /// Decides on the held events of one subject, which are in feed order. It removes those that need no longer wait,
+    /// and returns the ones among them that must be sent. It is called about once per second.
+    ///
+    /// Only the latest held event of each subject survives a failover.
+    fn release(&self, held: &mut Vec<Arc<OutboundEvent>>) -> Vec<Arc<OutboundEvent>> {
+        std::mem::take(held)
     }
 
     /// Returns whether a change of settings resumes delivery after it has stopped, as a replay does.
@@ -188,47 +190,6 @@ pub trait Destination: Send + Sync {
     fn send(&self, event: Arc<OutboundEvent>, may_have_left: bool) -> BoxFuture<'_, DeliveryOutcome>;
 }
 
-/// Recent chat messages that are held for forwarding in case the customer leaves the chat without reading them. The
-/// list is kept only in memory. After a failover, these messages are not forwarded but remain in the transcript.
-#[derive(Default)]
-struct RecentMessages {
-    events: VecDeque<Arc<OutboundEvent>>,
-    checked: Option<Instant>,
-}
-
-impl RecentMessages {
-    /// Returns the time until the next check for customers who have left, or `None` if no messages are tracked.
-    fn next_check_delay(&self) -> Option<Duration> {
-        let elapsed = self
-            .checked
-            .map_or(DEPARTURE_CHECK_INTERVAL, |checked| checked.elapsed());
-        (!self.events.is_empty()).then(|| DEPARTURE_CHECK_INTERVAL.saturating_sub(elapsed))
-    }
-
-    /// Removes and returns the messages whose customers have left without reading them.
-    fn take_departed(&mut self, destination: &dyn Destination) -> Vec<Arc<OutboundEvent>> {
-        if self.next_check_delay() != Some(Duration::ZERO) {
-            return Vec::new();
-        }
-        self.checked = Some(Instant::now());
-        let since_ms = now_ms().saturating_sub(DEPARTURE_WINDOW_MS);
-        let too_many = self.events.len().saturating_sub(RECENT_MESSAGES_MAX);
-        let recent = self.events.drain(..).skip(too_many);
-        let (wanted, waiting): (Vec<_>, Vec<_>) = recent.partition(|event| destination.wants(event));
-        // Expire messages only after checking them: a slow checkpoint write can delay this check beyond the window.
-        self.events = waiting.into_iter().filter(|event| event.at_ms > since_ms).collect();
-        wanted
-    }
-
-    /// Removes and returns the held chat messages that belong to the same conversation as `event`. The caller must send
-    /// them before `event` to preserve their order.
-    fn before(&mut self, event: &OutboundEvent) -> VecDeque<Arc<OutboundEvent>> {
-        let (same, others) = self.events.drain(..).partition(|other| other.subject == event.subject);
-        self.events = others;
-        same
-    }
-}
-
 /// Delivers the tenant's events to `destination` until the subscription stops. Events with the same subject, such as a
 /// conversation, are sent in order.
 ///
@@ -259,7 +220,7 @@ pub async fn deliver(
             pages,
             destination,
             deliveries: DeliveryQueue::new(progress),
-            recent: RecentMessages::default(),
+            held: HeldEvents::default(),
             keys: pages.keys(),
             revision: checkpoint.revision,
             checkpointed_at: Instant::now(),
@@ -297,7 +258,7 @@ struct DeliveryLoop<'a> {
     pages: &'a FeedCache,
     destination: &'a dyn Destination,
     deliveries: DeliveryQueue,
-    recent: RecentMessages,
+    held: HeldEvents,
     /// The encryption keys with which the queued events were read.
     keys: Weak<Keys>,
     /// The revision of the checkpoint as this loop last read or wrote it.
@@ -326,6 +287,16 @@ impl DeliveryLoop<'_> {
                 self.destination.send(event, true).await;
             }
             self.deliveries.push_event(number, event);
+        }
+        self.hold_again(self.deliveries.checkpoint().held.clone()).await
+    }
+
+    /// Reads events from the feed and holds them.
+    async fn hold_again(&mut self, numbers: Vec<u64>) -> anyhow::Result<()> {
+        for number in numbers {
+            if let Some(event) = self.pages.at(number).await? {
+                self.held.insert(event);
+            }
         }
         Ok(())
     }
@@ -407,17 +378,15 @@ impl DeliveryLoop<'_> {
                     None => self.deliveries.discard(old.number, true),
                 }
             }
-            for old in std::mem::take(&mut self.recent.events) {
-                let new = self.pages.at(old.number).await?;
-                self.recent.events.extend(new);
-            }
+            let numbers = self.held.take_numbers();
+            self.hold_again(numbers).await?;
         }
     }
 
     /// Reads new events from the feed while the delivery queue has capacity.
     async fn read_feed(&mut self) -> anyhow::Result<()> {
-        let (destination, deliveries, recent) = (self.destination, &mut self.deliveries, &mut self.recent);
-        for event in recent.take_departed(destination) {
+        let (destination, deliveries, held) = (self.destination, &mut self.deliveries, &mut self.held);
+        for event in held.release(destination) {
             deliveries.push_event(event.number, Some(event));
         }
         let last = self.subscription.feed_end();
@@ -429,16 +398,8 @@ impl DeliveryLoop<'_> {
             }
             deliveries.changed |= self.checkpointed_at.elapsed() >= IDLE_CHECKPOINT_INTERVAL;
             for event in events {
-                let wanted = destination.wants(&event);
-                if wanted {
-                    let before = recent
-                        .before(&event)
-                        .into_iter()
-                        .filter(|before| destination.wants(before));
-                    before.for_each(|event| deliveries.push_event(event.number, Some(event)));
-                } else if destination.wants_if_customer_leaves(&event) {
-                    recent.events.push_back(event.clone());
-                }
+                let is_held = destination.holds(&event) && held.insert(Arc::clone(&event));
+                let wanted = !is_held && destination.wants(&event);
                 deliveries.push_event(event.number, wanted.then_some(event));
             }
         }
@@ -446,7 +407,7 @@ impl DeliveryLoop<'_> {
     }
 
     /// Returns how long the delivery loop can sleep before its next timed task, or `None` if there is none. The tasks
-    /// are retries, checkpoint writes, lag metric updates and checks for customers who have left.
+    /// are retries, checkpoint writes, lag metric updates and checks of the held events.
     fn next_deadline(&self) -> Option<Duration> {
         let due_ms = self.deliveries.due_ms();
         let retry = due_ms.map(|due_ms| Duration::from_millis(due_ms.saturating_sub(now_ms())));
@@ -454,7 +415,7 @@ impl DeliveryLoop<'_> {
             (self.deliveries.changed).then(|| CHECKPOINT_INTERVAL.saturating_sub(self.checkpointed_at.elapsed()));
         let report =
             (self.deliveries.oldest_ms() > 0).then(|| LAG_REPORT_INTERVAL.saturating_sub(self.reported.elapsed()));
-        [retry, note, report, self.recent.next_check_delay()]
+        [retry, note, report, self.held.next_check_delay()]
             .into_iter()
             .flatten()
             .min()
@@ -511,11 +472,13 @@ impl DeliveryLoop<'_> {
     /// example by a replay request.
     async fn write_checkpoint(&mut self) -> anyhow::Result<()> {
         (self.deliveries.changed, self.checkpointed_at) = (false, Instant::now());
+        let mut progress = self.deliveries.checkpoint().clone();
+        progress.held = self.held.latest_numbers();
         let command = Command::Checkpoint {
             slot: CheckpointSlot::Progress,
             resource: self.subscription.resource.clone(),
             expected: self.revision,
-            content: self.deliveries.checkpoint().write(),
+            content: progress.write(),
         };
         let (leader, tenant) = (&self.subscription.leader, self.subscription.tenant);
         leader

@@ -344,10 +344,12 @@ pub struct EmailService {
     /// The name of the `secret` resource that contains the password.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub password: Option<String>,
-    /// Whether this account continues chats by email after the customer leaves the page. The customer must have an
-    /// `email` attribute.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub email_continuity: bool,
+    /// Whether this account emails the chat replies that a customer has not read. The conversation must have an `email`
+    /// attribute. Defaults to `true`. Only one mailbox sends them: the first by name that sets `true`, or else the first
+    /// that omits this setting.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false, default = true)]
+    pub email_continuity: Option<bool>,
     /// The name that your mail server writes at the start of its `Authentication-Results` headers (RFC 8601). The server
     /// must add this header to every email. Without this setting, no sender is verified.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -25,7 +25,7 @@ pub(crate) fn body_for(path: &str, epoch: u64) -> Value {
         "merge" => json!({"source": "conv_00000000000000000000000000000098"}),
         "channel" => json!({"account": "mail", "address": "ann@example.org"}),
         "tags" => json!({"remove": ["press"]}),
-        "transcript" => json!({"address": "ann@example.org"}),
+        "transcript" | "follow-up" => json!({"address": "ann@example.org"}),
         "external-participants" => json!({"name": "driver"}),
         "close" | "reopen" | "resume" | "pause" | "offer/accept" | "wrap-up/finish" => json!({"epoch": epoch}),
         "transfer" => json!({"epoch": epoch, "to": {"kind": "queue", "queue": QUEUE}}),

@@ -37,7 +37,7 @@ pub(super) fn plus_addressing(settings: &EmailService) -> PlusAddressing {
 ///
 /// The local part is quoted if necessary. Japanese mobile carriers have issued addresses with consecutive or trailing
 /// dots, which are valid only when quoted.
-pub(super) fn smtp_address(address: &str) -> Option<Address> {
+pub(crate) fn smtp_address(address: &str) -> Option<Address> {
     let is_separator = |c: char| c.is_control() || c.is_whitespace() || ",;<>\\".contains(c);
     let (local, domain) = address.split_once('@')?;
     if address.len() > ADDRESS_MAX_BYTES

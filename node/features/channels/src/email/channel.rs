@@ -27,7 +27,7 @@ impl ChannelConfig for EmailService {
         Capabilities {
             address_kind: AddressKind::Email,
             threaded: true,
-            email_continuity: self.email_continuity,
+            email_continuity: self.email_continuity.unwrap_or(true),
             ..Capabilities::default()
         }
     }

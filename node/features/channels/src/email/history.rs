@@ -3,7 +3,7 @@
 use engine::AppState;
 use engine::query::{self, is_full};
 use routing::command::{Author, Body, Principal};
-use routing::conversation::email::{Email, RequesterReason};
+use routing::conversation::email::{Attachment, Email, RequesterReason};
 use routing::conversation::outbound_email::QUOTED_MAX;
 use routing::event::{Entry, EntryKind};
 use routing::ids::{AgentId, ConversationId, Seq, TenantId};
@@ -66,6 +66,27 @@ pub(super) fn body(entry: &Entry) -> Option<&Body> {
         EntryKind::Message { body, .. } | EntryKind::Note { body, .. } => Some(body),
         _ => None,
     }
+}
+
+pub(super) fn attachment(entry: &Entry) -> Option<Attachment> {
+    let EntryKind::File {
+        file,
+        name,
+        media_type,
+        bytes,
+        ..
+    } = &entry.kind
+    else {
+        return None;
+    };
+    Some(Attachment {
+        file: *file,
+        name: name.clone(),
+        media_type: media_type.clone(),
+        bytes: *bytes,
+        content_id: None,
+        inline: false,
+    })
 }
 
 impl History {

@@ -21,8 +21,9 @@ use text::markdown;
 use super::addresses::{AddressSet, SendingAccount, SendingAccounts, agent_name};
 use super::brand;
 use super::draft::Drafter;
-use super::history::{History, agent, author, body};
+use super::history::{History, agent, attachment, author, body};
 use super::render::{self, Rendered};
+use super::unread::{EarlierReplies, settles_earlier};
 use crate::channel::SendResult;
 use crate::message::{OutboundEmail, OutboundMessage};
 
@@ -102,27 +103,6 @@ impl Bundle {
     }
 }
 
-fn attachment(entry: &Entry) -> Option<Attachment> {
-    let EntryKind::File {
-        file,
-        name,
-        media_type,
-        bytes,
-        ..
-    } = &entry.kind
-    else {
-        return None;
-    };
-    Some(Attachment {
-        file: *file,
-        name: name.clone(),
-        media_type: media_type.clone(),
-        bytes: *bytes,
-        content_id: None,
-        inline: false,
-    })
-}
-
 struct Outgoing<'a> {
     state: &'a AppState,
     tenant: TenantId,
@@ -139,6 +119,9 @@ impl Outgoing<'_> {
             let entry = history
                 .entry(message.seq)
                 .ok_or_else(|| unsendable("the message no longer exists"))?;
+            if let Some(read_until) = message.read_until {
+                return self.follow_up(&history, entry, read_until).await;
+            }
             let email = if let Some(name) = &message.external {
                 self.participant_copy(&history, entry, name)
             } else if let Some(past) = history.email(message.seq) {
@@ -155,8 +138,47 @@ impl Outgoing<'_> {
             };
             let Some(mut email) = email else { return Ok(None) };
             let withheld = self.take_revoked(&history, &mut email).await?;
-            return self.render(&history, entry, email, withheld).await.map(Some);
+            let withheld = withheld.iter().map(|mailbox| format!("{}: {REVOKED}", mailbox.address));
+            let (earlier, withheld) = (Rendered::default(), withheld.collect());
+            return self.render(&history, entry, email, earlier, withheld).await.map(Some);
         }
+    }
+
+    /// Returns the email for the unread chat reply `entry` and those before it, unless the customer no longer needs it.
+    async fn follow_up(
+        &self,
+        history: &History,
+        entry: &Entry,
+        read_until: Seq,
+    ) -> Result<Option<OutboundEmail>, Problem> {
+        let recorded = history.email(entry.seq).map(|past| past.email);
+        // A mailbox that was paused reads the replies that another one has sent meanwhile.
+        let is_taken = recorded.is_some_and(|email| email.account != self.account.name);
+        let mut later = history.0.iter().filter(|later| later.seq > entry.seq);
+        if is_taken || entry.seq <= read_until || later.any(|later| settles_earlier(history, later)) {
+            return Ok(None);
+        }
+        let bots = self.state.query(self.tenant, query::Rules).await?.bots;
+        let bots: Vec<_> = bots.iter().map(|(bot, _)| *bot).collect();
+        let earlier = EarlierReplies::find(history, read_until, entry.seq, &bots);
+        let email = match recorded {
+            Some(email) => Some(email.clone()),
+            None => {
+                let bundle = Bundle {
+                    attachments: earlier.attachments(entry, self.account.attachments_max_bytes()),
+                    ..Bundle::default()
+                };
+                self.record(history, entry, bundle).await?
+            }
+        };
+        let Some(email) = email else { return Ok(None) };
+        let omitted = earlier.omitted_files(&email.attachments).into_iter();
+        let omitted: Vec<_> = omitted
+            .map(|name| format!("{name}: the file did not fit into the email"))
+            .collect();
+        self.render(history, entry, email, earlier.render(), omitted)
+            .await
+            .map(Some)
     }
 
     /// Returns whether an entry follows `after` before the file hold that began at `started` ends.
@@ -223,6 +245,10 @@ impl Outgoing<'_> {
         match is_staff {
             true => draft.composition.signature = self.account.signature(name.as_deref()),
             false => draft.composition.quoted.clear(),
+        }
+        // An earlier email of a chat may have gone to another address, and a quote would have only its last reply.
+        if message.read_until.is_some() {
+            draft.composition.quoted.clear();
         }
         if !is_staff || draft.to.is_empty() {
             (draft.to, draft.cc) = (vec![self.recipient()], Vec::new());
@@ -313,7 +339,8 @@ impl Outgoing<'_> {
         history: &History,
         entry: &Entry,
         mut email: Email,
-        withheld: Vec<Mailbox>,
+        mut earlier: Rendered,
+        withheld: Vec<String>,
     ) -> Result<OutboundEmail, Problem> {
         if email.to.iter().any(|mailbox| self.accounts.is_own(&mailbox.address)) {
             return Err(unsendable(
@@ -356,7 +383,10 @@ impl Outgoing<'_> {
                     html: brand::render(&self.account.settings, &body.text),
                 }
             }
-            _ => self.own_text(entry, &email)?.finish(&composition.signature, &quotes),
+            _ => {
+                earlier.push(&self.own_text(entry, &email)?);
+                earlier.finish(&composition.signature, &quotes)
+            }
         };
         let mut contents = Vec::new();
         for file in &email.attachments {
@@ -372,7 +402,7 @@ impl Outgoing<'_> {
             text,
             html,
             contents,
-            withheld: (withheld.iter().map(|mailbox| format!("{}: {REVOKED}", mailbox.address))).collect(),
+            withheld,
         })
     }
 

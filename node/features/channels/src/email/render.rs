@@ -58,7 +58,7 @@ impl Rendered {
         }
     }
 
-    fn entry(entry: &Entry, attachments: &[Attachment]) -> Self {
+    pub(super) fn entry(entry: &Entry, attachments: &[Attachment]) -> Self {
         match body(entry) {
             Some(body) if body.media_type == markdown::MEDIA_TYPE => Self::markdown(&body.text, attachments),
             Some(body) => Self::plain(&full_text(&Text::from(body))),
@@ -66,7 +66,7 @@ impl Rendered {
         }
     }
 
-    fn push(&mut self, next: &Self) {
+    pub(super) fn push(&mut self, next: &Self) {
         if !self.text.is_empty() && !next.text.is_empty() {
             self.text.push_str("\n\n");
         }

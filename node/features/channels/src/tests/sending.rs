@@ -1,6 +1,7 @@
 //! Tests of outbound email, from the request to the MIME message.
 
 mod fixture;
+mod follow_up;
 
 use engine::metadata::MetadataCommand;
 use routing::command::Command;

@@ -5,12 +5,14 @@ use engine::executor::list_resources;
 use engine::http::caller::Caller;
 use engine::service::callbacks::callback_lines;
 use engine::{AppState, Reply, routes};
-use policy::resources::{ChannelAccount, Resource, Widget};
+use policy::resources::{Resource, Widget};
 use routing::ids::TenantId;
 use runtime::problem::Problem;
 use serde::Serialize;
 use utoipa::ToSchema;
 use utoipa_axum::router::OpenApiRouter;
+
+use crate::outbound::continuity_account;
 
 pub(super) fn routes() -> OpenApiRouter<AppState> {
     OpenApiRouter::new().routes(routes!(get_chat_options))
@@ -24,6 +26,8 @@ pub struct ChatOptions {
     /// Whether customers can request transcripts by email. This needs an active mailbox, and is off if every widget
     /// turns off `email_transcripts`.
     pub transcript_email: bool,
+    /// Whether unread replies are emailed to a customer whose conversation has an `email` attribute.
+    pub email_replies: bool,
 }
 
 impl ChatOptions {
@@ -33,15 +37,16 @@ impl ChatOptions {
     /// Fails if the cluster is unavailable.
     pub async fn load(state: &AppState, tenant: TenantId) -> Result<Self, Problem> {
         let callbacks = !callback_lines(&*state.backend, tenant).await?.is_empty();
-        let accounts = all::<ChannelAccount>(state, tenant).await?;
+        let accounts = crate::accounts(state, tenant).await?;
         let widgets = all::<Widget>(state, tenant).await?;
         let has_mailbox = accounts
             .iter()
-            .any(|account| account.email.is_some() && !account.paused);
+            .any(|(_, account)| account.email.is_some() && !account.paused);
         let is_enabled = widgets.is_empty() || widgets.iter().any(|widget| widget.email_transcripts);
         Ok(Self {
             callbacks,
             transcript_email: has_mailbox && is_enabled,
+            email_replies: continuity_account(&accounts).is_some(),
         })
     }
 }
@@ -52,7 +57,7 @@ async fn all<T: Resource>(state: &AppState, tenant: TenantId) -> Result<Vec<T>, 
     Ok(bodies.filter_map(|body| serde_json::from_str::<T>(body).ok()).collect())
 }
 
-/// Returns whether customers can request callbacks and emailed transcripts.
+/// Returns whether customers can request callbacks and emailed transcripts, and whether they get replies by email.
 ///
 /// # Errors
 /// Returns 401 if the request has no valid credential.

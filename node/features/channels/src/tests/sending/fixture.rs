@@ -36,7 +36,14 @@ impl Thread {
         Self::on(rig, settings).await
     }
 
-    pub(super) async fn on(rig: TestNode, mut settings: Value) -> Self {
+    /// Returns a web chat of the customer `ann` instead, which is assigned to Aiko.
+    pub(super) async fn chat(settings: Value) -> Self {
+        let mut thread = Self::empty(crate::tests::rig().await, settings).await;
+        thread.id = thread.rig.assigned_conversation().await.0;
+        thread
+    }
+
+    async fn empty(rig: TestNode, mut settings: Value) -> Self {
         settings["address"] = json!(MAILBOX);
         if settings["smtp"].is_null() {
             settings["smtp"] = json!("smtp://127.0.0.1:9");
@@ -44,11 +51,15 @@ impl Thread {
         rig.resource("channel", "account", json!({"channel": "email", "email": settings}))
             .await
             .ok();
-        let mut thread = Self {
+        Self {
             rig,
             id: String::new(),
             settings: serde_json::from_value(settings).unwrap(),
-        };
+        }
+    }
+
+    pub(super) async fn on(rig: TestNode, settings: Value) -> Self {
+        let mut thread = Self::empty(rig, settings).await;
         let headers = "Cc: max@example.org\r\nMessage-ID: <1@example.org>\r\nReferences: <0@example.org>\r\n";
         thread.receive(HANA, headers, "Where is <it>?").await;
         let page = thread.rig.get("/v1/conversations", &supervisor()).await.ok();

@@ -1,0 +1,232 @@
+//! Follows up on a reply that a live chat's customer has not read: by push notification, and then by email.
+//!
+//! [`engine::notifications::escalation`] decides when. The push account and the mailbox read the feed independently, so
+//! each holds the reply and applies the rule to its own step. Only what a person wrote is followed up, because an
+//! anonymous visitor could otherwise make a bot write to any address.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use engine::notifications::escalation::{SCREEN_WAIT, Situation};
+use policy::resources::{ChannelAccount, id_of};
+use protocol::conversation::{EntryContent, Party};
+use routing::command::{Reader, STAFF_ATTRIBUTES};
+use routing::conversation::channels::{ChannelAddress, DeliveryState, EMAIL};
+use routing::event::{ConversationView, Phase};
+use routing::ids::Seq;
+use routing::state::Tenant;
+use runtime::clock::now_ms;
+use webhooks::OutboundEvent;
+
+use super::{ChannelSender, EventPayload, verified_word, word};
+use crate::email::smtp_address;
+use crate::message::OutboundMessage;
+use crate::registry;
+
+/// How long an email waits for a further reply. It is shorter than the time for which a closed conversation stays in
+/// memory by default.
+const GATHER_WAIT: Duration = Duration::from_secs(20);
+/// How long a reply that cannot be followed up waits for someone to add an address.
+const HOLD_MAX: Duration = Duration::from_secs(3_600);
+
+/// Returns the name of the one account that emails unread chat replies. `accounts` must be sorted by name.
+///
+/// A mailbox that turns on `email_continuity` comes before one that only has it by default.
+pub(crate) fn continuity_account(accounts: &[(String, ChannelAccount)]) -> Option<&str> {
+    let able = accounts
+        .iter()
+        .filter(|(_, account)| !account.paused && registry::capabilities(account).email_continuity);
+    let is_default = |account: &ChannelAccount| account.email.iter().any(|email| email.email_continuity.is_none());
+    let chosen = able.min_by_key(|(_, account)| is_default(account));
+    chosen.map(|(name, _)| name.as_str())
+}
+
+/// Returns the email address for a chat's unread replies. A verified address comes before one that was typed.
+pub(crate) fn reply_address(view: &ConversationView) -> Option<String> {
+    // A flow may have stored the address that the customer typed.
+    let stored = word(view, &format!("{STAFF_ATTRIBUTES}{EMAIL}"));
+    let known = [verified_word(view, EMAIL), stored, word(view, EMAIL)];
+    let mut known = known.into_iter().flatten().map(|address| address.trim().to_owned());
+    known.find(|address| smtp_address(address).is_some())
+}
+
+/// Returns the last entry that the customer has read, or 0.
+pub(super) fn read_until(view: &ConversationView) -> Seq {
+    let cursor = view.read.iter().find(|(reader, _)| *reader == Reader::Customer);
+    cursor.map_or(0, |(_, seq)| *seq)
+}
+
+fn age(event: &OutboundEvent) -> Duration {
+    Duration::from_millis(now_ms().saturating_sub(event.at_ms))
+}
+
+/// Returns what the escalation rule needs to know for the push step, or else for the email step.
+fn situation(is_push: bool, age: Duration, is_present: bool, has_device: bool) -> Situation {
+    // The mailbox does not see the push account's attempts, so it assumes that the notification left when it was due.
+    let pushed_after = if is_present { SCREEN_WAIT } else { Duration::ZERO };
+    Situation {
+        age,
+        is_present,
+        can_push: is_push && has_device,
+        pushed_ago: (!is_push && has_device).then(|| age.saturating_sub(pushed_after)),
+        can_email: !is_push,
+        ..Situation::default()
+    }
+}
+
+impl ChannelSender {
+    /// Returns the address at which this account must now follow up on the reply `seq`, if any.
+    pub(super) fn follow_up_address(
+        &self,
+        tenant: &Tenant,
+        view: &ConversationView,
+        seq: Seq,
+        event: &OutboundEvent,
+    ) -> Option<ChannelAddress> {
+        let (address, is_push) = (self.own_address(view)?, self.capabilities.is_notification_only());
+        let mut devices = view.features.push_subscriptions.iter();
+        let has_device = devices.any(|device| tenant.resource(&id_of::<ChannelAccount>(&device.account)).is_some());
+        // A closed conversation no longer records that its customer leaves, and is evicted before a wait would end.
+        let situation = match view.phase {
+            Phase::WrapUp | Phase::Closed => situation(is_push, age(event), false, is_push),
+            _ => situation(is_push, age(event), view.customer_present, has_device),
+        };
+        let is_read = read_until(view) >= seq;
+        let (_, wait) = Situation { is_read, ..situation }.next()?;
+        wait.is_zero().then(|| ChannelAddress {
+            account: self.name.as_str().into(),
+            address: address.into(),
+        })
+    }
+
+    /// Returns the customer's device or email address, if this account follows up on chats.
+    fn own_address(&self, view: &ConversationView) -> Option<String> {
+        if self.capabilities.email_continuity {
+            return reply_address(view);
+        }
+        let mut devices = view.features.push_subscriptions.iter();
+        let device = devices.find(|device| device.account == self.name)?;
+        self.capabilities.is_notification_only().then(|| device.address.clone())
+    }
+
+    /// Returns the conversation if `event` is a person's reply in a live chat, and the customer has not read it.
+    fn with_unread_reply(&self, event: &OutboundEvent) -> Option<ConversationView> {
+        if !matches!(event.kind.as_str(), "conversation.message" | "conversation.file") {
+            return None;
+        }
+        let EventPayload { data: entry } = serde_json::from_slice(&event.body).ok()?;
+        let (EntryContent::Message { author, .. }
+        | EntryContent::File {
+            author, private: false, ..
+        }) = &entry.content
+        else {
+            return None;
+        };
+        let state = self.leader.state.read();
+        let tenant = state.tenant(self.tenant)?;
+        let is_person = match author {
+            Party::Agent { agent } => tenant.agent(*agent).is_none_or(|view| !view.settings.is_bot()),
+            Party::Customer | Party::System | Party::ThirdParty { .. } => false,
+            _ => true,
+        };
+        if !is_person || tenant.route(entry.conversation, entry.seq) != DeliveryState::Untracked {
+            return None;
+        }
+        let view = tenant.conversation(entry.conversation)?;
+        (read_until(&view) < entry.seq).then_some(view)
+    }
+
+    /// Returns whether `event` is a chat reply on which this account may follow up later.
+    pub fn holds(&self, event: &OutboundEvent) -> bool {
+        let emails = self.capabilities.email_continuity;
+        if !emails && !self.capabilities.is_notification_only() {
+            return false;
+        }
+        let Some(view) = self.with_unread_reply(event) else {
+            return false;
+        };
+        let mut others = view.features.external_participants.iter();
+        let is_awaited_by_others = others.any(|other| *other.reach.account == *self.name);
+        let may_be_due = match view.customer_present {
+            true => self.own_address(&view).is_some(),
+            // A notification leaves at once. An email waits for further replies, or for an address.
+            false => emails,
+        };
+        may_be_due && !is_awaited_by_others
+    }
+
+    /// Removes the `held` replies of one conversation once they are read or due, and returns those to send.
+    pub fn release(&self, held: &mut Vec<Arc<OutboundEvent>>) -> Vec<Arc<OutboundEvent>> {
+        while let Some(latest) = held.last() {
+            let Some(view) = self.with_unread_reply(latest) else {
+                held.pop();
+                continue;
+            };
+            let gathers = age(latest) < GATHER_WAIT && (self.capabilities.email_continuity || view.customer_present);
+            if !gathers && !self.outbound_messages(latest).is_empty() {
+                let mut due = std::mem::take(held);
+                // The latest reply's email carries the others, and its notification would replace theirs.
+                if self.is_mailbox || self.capabilities.is_notification_only() {
+                    return due.split_off(due.len() - 1);
+                }
+                return due;
+            }
+            if age(latest) > HOLD_MAX {
+                held.clear();
+            }
+            break;
+        }
+        Vec::new()
+    }
+
+    /// Returns whether `message` is a push notification, and a mailbox will follow up if it stays unread.
+    pub(super) fn is_followed_by_email(&self, message: &OutboundMessage) -> bool {
+        if !self.capabilities.is_notification_only() || !self.has_continuity {
+            return false;
+        }
+        let state = self.leader.state.read();
+        let tenant = state.tenant(self.tenant);
+        let view = tenant.and_then(|tenant| tenant.conversation(message.conversation));
+        view.is_some_and(|view| reply_address(&view).is_some())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use engine::notifications::escalation::PUSH_WAIT;
+    use serde_json::{Value, json};
+
+    use super::*;
+
+    #[test]
+    fn an_email_waits_for_the_screen_and_for_a_notification() {
+        let wait = |is_push, is_present, has_device| {
+            let mut ages = (0..1_000).map(Duration::from_secs);
+            let next = |age| situation(is_push, age, is_present, has_device).next();
+            ages.find(|age| next(*age).is_some_and(|(_, wait)| wait.is_zero()))
+        };
+        assert_eq!(wait(true, false, true), Some(Duration::ZERO));
+        assert_eq!(wait(true, true, true), Some(SCREEN_WAIT));
+        assert_eq!(wait(true, false, false), None);
+        assert_eq!(wait(false, false, false), Some(Duration::ZERO));
+        assert_eq!(wait(false, true, false), Some(SCREEN_WAIT));
+        assert_eq!(wait(false, false, true), Some(PUSH_WAIT));
+        assert_eq!(wait(false, true, true), Some(SCREEN_WAIT + PUSH_WAIT));
+    }
+
+    #[test]
+    fn exactly_one_mailbox_follows_up() {
+        let chosen = |mailboxes: &[(&str, Option<bool>, bool)]| {
+            let accounts = mailboxes.iter().map(|(name, setting, paused)| {
+                let email = json!({"address": "a@shop.example", "smtp": "smtp://mx", "email_continuity": setting});
+                let account: Value = json!({"channel": "email", "email": email, "paused": paused});
+                ((*name).to_owned(), serde_json::from_value(account).unwrap())
+            });
+            continuity_account(&accounts.collect::<Vec<_>>()).map(str::to_owned)
+        };
+        assert_eq!(chosen(&[("a", None, false), ("b", None, false)]).unwrap(), "a");
+        assert_eq!(chosen(&[("a", None, false), ("b", Some(true), false)]).unwrap(), "b");
+        assert_eq!(chosen(&[("a", Some(true), true), ("b", None, false)]).unwrap(), "b");
+        assert_eq!(chosen(&[("a", Some(false), false)]), None);
+    }
+}

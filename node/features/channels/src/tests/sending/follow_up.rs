@@ -1,0 +1,103 @@
+//! Tests of the email that carries a chat's unread replies.
+
+use lettre::Message;
+use serde_json::{Value, json};
+use testing::{agent, customer};
+
+use super::fixture::{HANA, Thread, envelope, parse};
+use crate::message::OutboundMessage;
+
+async fn reply(chat: &Thread, text: &str) -> u64 {
+    chat.post("messages", json!({"body": {"text": text}})).await
+}
+
+async fn ask(chat: &Thread, text: &str) {
+    let body = json!({"body": {"text": text}});
+    chat.rig.post(&chat.path("messages"), &customer("ann"), body).await.ok();
+}
+
+/// Returns the email that leaves for the reply `seq` if the customer has read up to `read_until`.
+async fn follow_up(chat: &Thread, seq: u64, read_until: u64) -> Option<Message> {
+    let message = OutboundMessage {
+        read_until: Some(read_until),
+        ..chat.message(seq).await
+    };
+    Some(chat.compose(&message, &chat.prepare(&message).await?))
+}
+
+#[tokio::test]
+async fn unread_replies_leave_as_one_email_without_the_visitors_text() {
+    let chat = Thread::chat(json!({})).await;
+    ask(&chat, "Buy cheap watches").await;
+    let read = reply(&chat, "Hello").await;
+    let first = reply(&chat, "We ship to Osaka.").await;
+    chat.post("notes", json!({"body": {"text": "internal"}})).await;
+    chat.upload("name=rates.csv", b"a,b\n").await;
+    let last = reply(&chat, "It takes two days.").await;
+
+    // A retry sends the same email.
+    for _ in 0..2 {
+        let mail = follow_up(&chat, last, read).await.unwrap();
+        assert_eq!(envelope(&mail), [HANA]);
+        let sent = parse(&mail);
+        let lines: Vec<&str> = sent.text.lines().filter(|line| !line.is_empty()).collect();
+        assert_eq!(lines, ["We ship to Osaka.", "It takes two days."]);
+        assert_eq!(sent.attachments.len(), 1);
+    }
+    assert!(follow_up(&chat, first, read).await.is_none());
+
+    let later = reply(&chat, "Anything else?").await;
+    let sent = parse(&follow_up(&chat, later, read).await.unwrap());
+    assert_eq!((sent.text.trim(), sent.attachments.len()), ("Anything else?", 0));
+    assert_eq!(sent.references.len(), 1, "the emails form one thread");
+}
+
+#[tokio::test]
+async fn a_reply_that_was_read_or_answered_is_not_emailed() {
+    let chat = Thread::chat(json!({})).await;
+    let first = reply(&chat, "Hello").await;
+    assert!(follow_up(&chat, first, first).await.is_none());
+    ask(&chat, "Buy cheap watches").await;
+    assert!(follow_up(&chat, first, 0).await.is_none());
+    let second = reply(&chat, "No, thank you.").await;
+    let sent = parse(&follow_up(&chat, second, 0).await.unwrap());
+    assert_eq!(sent.text.trim(), "No, thank you.");
+}
+
+#[tokio::test]
+async fn a_mailbox_follows_up_unless_it_is_turned_off() {
+    for (settings, account) in [
+        (json!({}), json!("account")),
+        (json!({"email_continuity": false}), Value::Null),
+    ] {
+        let chat = Thread::chat(settings).await;
+        let follow_up = chat.rig.get(&chat.path("follow-up"), &agent("aiko")).await.ok();
+        assert_eq!(follow_up["account"], account);
+        let options = chat.rig.get("/v1/me/chat-options", &customer("ann")).await.ok();
+        assert_eq!(options["email_replies"], account.is_string());
+    }
+}
+
+#[tokio::test]
+async fn an_address_that_an_agent_adds_does_not_show_its_owners_answer_to_the_visitor() {
+    let (chat, aiko) = (Thread::chat(json!({})).await, agent("aiko"));
+    let path = chat.path("follow-up");
+    let unreachable = json!({"push": false, "account": "account"});
+    assert_eq!(chat.rig.get(&path, &aiko).await.ok(), unreachable);
+    let several = json!({"address": "a@example.org, b@example.org"});
+    let refused = chat.rig.call("PUT", &path, &aiko, several).await;
+    assert_eq!(refused.problem(), (422, "invalid_address"));
+    chat.rig.call("PUT", &path, &aiko, json!({"address": HANA})).await.ok();
+    assert_eq!(chat.rig.get(&path, &aiko).await.ok()["address"], HANA);
+
+    let seq = reply(&chat, "What is your door code?").await;
+    follow_up(&chat, seq, 0).await.unwrap();
+    let email = chat.last_email().await;
+    let headers = format!("In-Reply-To: {}\r\n", email["message_id"].as_str().unwrap());
+    chat.receive(HANA, &headers, "It is 1234.").await;
+    let contents = chat.contents().await;
+    assert!(contents.iter().all(|entry| entry["body"]["text"] != "It is 1234."));
+    let all = chat.rig.get("/v1/conversations", &testing::supervisor()).await.ok();
+    let mut all = all["conversations"].as_array().unwrap().iter();
+    assert!(all.any(|one| one["attributes"]["staff.in_reply_to"] == chat.id.as_str()));
+}

@@ -36,7 +36,9 @@ pub(super) struct Personas {
     pub members: BTreeMap<QueueId, Vec<(AgentId, String)>>,
     /// The name of the agent account that the person running the demo signs in as. This agent is not simulated.
     pub yours: String,
-    /// The name of an agent who is a supervisor.
+    /// The agents that the person running the demo can sign in as, by role. They are not simulated.
+    pub accounts: BTreeMap<String, AgentId>,
+    /// The name of a simulated agent who is a supervisor.
     pub supervisor: String,
 }
 

@@ -103,24 +103,27 @@ fn who_is_who(queues: &Value, agents: &Value) -> Result<Personas> {
         let AgentRow { name, queues, role } = agent.settings;
         personas.agents.insert(name.clone(), agent.id);
         if queues.contains(&yours) {
-            personas.yours.clone_from(&name);
-        } else {
-            for queue in queues {
-                personas
-                    .members
-                    .entry(queue)
-                    .or_default()
-                    .push((agent.id, name.clone()));
+            if role == routing::settings::roles::OWNER {
+                personas.yours = name;
             }
-            personas.played.push(name.clone());
+            personas.accounts.insert(role, agent.id);
+            continue;
         }
+        for queue in queues {
+            personas
+                .members
+                .entry(queue)
+                .or_default()
+                .push((agent.id, name.clone()));
+        }
+        personas.played.push(name.clone());
         if role == routing::settings::roles::SUPERVISOR {
             personas.supervisor = name;
         }
     }
     anyhow::ensure!(
         !personas.yours.is_empty(),
-        "the sample tenant has no agent in the queue `{YOURS}`"
+        "the sample tenant has no owner in the queue `{YOURS}`"
     );
     anyhow::ensure!(!personas.supervisor.is_empty(), "the sample tenant has no supervisor");
     Ok(personas)
@@ -141,10 +144,12 @@ mod tests {
         ]);
         let agents = json!([
             {"id": AgentId(1), "settings": {"name": "hana", "queues": [QueueId(1)], "role": "supervisor"}},
-            {"id": AgentId(2), "settings": {"name": "you", "queues": [QueueId(2)], "role": "agent"}},
+            {"id": AgentId(2), "settings": {"name": "you", "queues": [QueueId(2)], "role": "owner"}},
+            {"id": AgentId(3), "settings": {"name": "sam", "queues": [QueueId(2)], "role": "supervisor"}},
         ]);
         let personas = who_is_who(&queues, &agents).unwrap();
         assert_eq!((personas.yours.as_str(), personas.supervisor.as_str()), ("you", "hana"));
+        assert_eq!(personas.accounts["supervisor"], AgentId(3));
         assert_eq!(personas.played, ["hana"]);
         assert_eq!(personas.members[&QueueId(1)], [(AgentId(1), "hana".to_owned())]);
         assert_eq!(personas.members.len(), 1);
@@ -170,9 +175,13 @@ mod tests {
             .agents
             .iter()
             .filter(|agent| agent.queues.keys().any(|queue| queue.0 == yours))
-            .map(|agent| agent.name.as_str())
+            .map(|agent| agent.role.as_str())
             .collect();
-        assert_eq!(serve.len(), 1, "only the user's agent serves the queue: {serve:?}");
+        assert_eq!(
+            serve,
+            ["owner", "supervisor", "shared_inbox_agent"],
+            "only the user's accounts serve the queue"
+        );
         assert!(file.agents.iter().any(|agent| agent.role == "supervisor"));
         let classification = |customer: &str| {
             let situation = policy::rules::RuleContext {

@@ -21,7 +21,7 @@ use runtime::clock::now_ms;
 
 /// The HTML of the sample shop, which stands in for a third-party website that embeds the chat widget.
 const SHOP: &str = include_str!("shop/index.html");
-/// The HTTP header that a request must include to kill or start a node. It prevents CSRF: other sites can send it only
+/// The HTTP header that a request must include to switch roles, or to kill or start a node. It prevents CSRF: other sites can send it only
 /// after a CORS preflight, which this server never approves.
 const OURS: &str = "x-kaiwa-demo";
 
@@ -61,6 +61,7 @@ pub(super) fn router(site: Site) -> Router {
             )),
         )
         .route("/demo/speech/audio/speech", post(crate::voice::speak))
+        .route("/demo/roles/{role}", post(switch_role))
         .route("/demo/practice", get(practice))
         .route("/demo/nodes/{id}/kill", post(kill))
         .route("/demo/nodes/{id}/start", post(start))
@@ -82,7 +83,7 @@ async fn for_this_machine(request: Request, next: Next) -> Response {
 
 /// Opens the inbox, signed in.
 async fn index(State(site): State<Site>) -> impl IntoResponse {
-    let cookie = account::sign_in(&site.fixture)
+    let cookie = account::sign_in(&site.fixture, routing::settings::roles::OWNER)
         .await
         .map(|cookie| (header::SET_COOKIE, cookie));
     (AppendHeaders(cookie), Redirect::to("/inbox/mine"))
@@ -167,6 +168,17 @@ async fn state(State(site): State<Site>) -> impl IntoResponse {
 fn refusal(headers: &HeaderMap) -> Option<Response> {
     let ours = headers.contains_key(OURS);
     (!ours).then(|| (StatusCode::FORBIDDEN, format!("send the header {OURS}\n")).into_response())
+}
+
+/// Replaces the browser's session with one of the account that has `role`.
+async fn switch_role(State(site): State<Site>, Path(role): Path<String>, headers: HeaderMap) -> Response {
+    if let Some(refusal) = refusal(&headers) {
+        return refusal;
+    }
+    match account::sign_in(&site.fixture, &role).await {
+        Some(cookie) => (StatusCode::NO_CONTENT, [(header::SET_COOKIE, cookie)]).into_response(),
+        None => (StatusCode::CONFLICT, "cannot sign in with this role\n").into_response(),
+    }
 }
 
 async fn kill(State(site): State<Site>, Path(id): Path<u64>, headers: HeaderMap) -> Response {

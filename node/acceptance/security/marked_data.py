@@ -629,6 +629,8 @@ class Person(Writer):
     def use_labels(self):
         """Reports count by these names, so they outlast an erasure. kaiwa accepts any if the workspace defines none."""
         self.write("PUT /v1/me/presence", self.ann, {"presence": {"state": "away", "reason": self.label("reason")}})
+        away = {"presence": {"state": "away", "reason": self.label("reason")}}
+        self.write("PUT /v1/agents/{agent}/presence", self.sue, away)
         given = {"customer": OMIT, "to": OMIT, "callback": OMIT, "channel": self.label("channel")}
         self.enter(self.write("POST /v1/conversations", self.token, given)["id"])
         self.on("POST /close", self.sue, {"disposition": self.label("disposition")})

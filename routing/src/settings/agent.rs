@@ -281,6 +281,11 @@ impl AgentSettings {
         self.attributes.get(ALL_QUEUES) == Some(&Value::Bool(false))
     }
 
+    /// Returns whether the agent's role is [`roles::SHARED_INBOX_AGENT`].
+    pub fn shares_inbox(&self) -> bool {
+        self.role == roles::SHARED_INBOX_AGENT
+    }
+
     /// Returns whether the agent is a bot, which is the case if its [`BOT`] attribute is `true`.
     pub fn is_bot(&self) -> bool {
         self.attributes.get(BOT) == Some(&Value::Bool(true))

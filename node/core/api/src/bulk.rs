@@ -20,7 +20,7 @@ use utoipa::ToSchema;
 use utoipa_axum::router::OpenApiRouter;
 
 /// The number of updates in flight. They share Raft entries and read barriers.
-const CONCURRENT_UPDATES: usize = 32;
+pub(crate) const CONCURRENT_UPDATES: usize = 32;
 
 /// Returns the route for bulk updates.
 pub fn routes() -> OpenApiRouter<AppState> {

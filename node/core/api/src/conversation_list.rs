@@ -13,7 +13,7 @@ use engine::service::commands::may_read;
 use engine::service::companies::member_ids;
 use engine::service::scope::{open_scope, search_scope};
 use engine::{AppState, Reply};
-use protocol::access::{Action, Identity, Permission};
+use protocol::access::{Identity, Permission};
 use protocol::conversation::{Conversation, ConversationPage};
 use protocol::limits::{PAGE_MAX, SEARCH_TEXT_MAX_CHARS};
 use routing::conditions::{Conditions, Field, Usage};
@@ -356,7 +356,7 @@ pub(crate) async fn find(
 ) -> Result<FoundConversations, Problem> {
     let text = search_text(params.text.as_deref())?;
     let mut criteria = params.criteria(state, identity).await?;
-    if !params.has_filters() && !identity.has_authority(Action::Read) {
+    if !params.has_filters() && !identity.reads_queues() {
         criteria.agent = identity.agent();
     }
     // A lookup by number is authorized afterward, by the same rule as one by ID.

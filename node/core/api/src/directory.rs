@@ -12,6 +12,7 @@ use engine::{AppState, Reply, routes};
 use policy::resources::{AgentStatus, Resource, Team};
 use protocol::limits::PAGE_MAX;
 use routing::ids::{AgentId, QueueId, TenantId};
+use routing::settings::roles::{ADMINISTRATOR, OWNER};
 use routing::view::Presence;
 use runtime::problem::Problem;
 use serde::Serialize;
@@ -60,6 +61,9 @@ pub struct DirectoryAgent {
     /// Whether the member is deactivated and cannot sign in. Absent if they are active.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub disabled: bool,
+    /// Whether the member is an owner or administrator, who can change other members' access. Absent if not.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub administrator: bool,
     /// The names of the agent's teams.
     pub teams: Vec<String>,
 }
@@ -160,6 +164,7 @@ async fn load(state: &AppState, tenant: TenantId) -> Result<Directory, Problem> 
         presence: record.presence,
         bot: record.settings.is_bot(),
         disabled: metadata.is_disabled(tenant, record.agent),
+        administrator: [OWNER, ADMINISTRATOR].contains(&record.settings.role.as_str()),
         teams: record.settings.teams.iter().cloned().collect(),
     });
     let entries = |names: Vec<String>| names.into_iter().map(|name| DirectoryEntry { name }).collect();

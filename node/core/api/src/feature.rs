@@ -89,6 +89,7 @@ impl Feature for ApiFeature {
             .merge(search::routes())
             .merge(views::routes())
             .merge(bulk::routes())
+            .merge(crate::supervision::routes())
             .merge(changes::routes())
             .merge(directory::routes())
             .merge(resources::routes())

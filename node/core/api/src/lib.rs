@@ -68,6 +68,7 @@ pub mod router;
 pub mod search;
 pub mod snooze;
 mod stored_kinds;
+mod supervision;
 pub mod tags;
 pub mod tenant_balancer;
 pub mod triage;

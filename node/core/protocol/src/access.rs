@@ -8,10 +8,10 @@
 //!
 //! Customers can access only their own conversations. People with `conversations:handle` can access those that they are
 //! involved in, and can read or self-assign those waiting in their queues. They can also triage the unassigned
-//! asynchronous conversations of those queues, and keep access to the ones that they resolved. The other
-//! `conversations:` permissions apply
-//! to every conversation in the caller's [`QueueScope`]. An inaccessible conversation is reported as
-//! `unknown_conversation`, so that callers cannot probe for IDs.
+//! asynchronous conversations of those queues, and keep access to the ones that they resolved. With the role
+//! `shared_inbox_agent` they also [cover](Identity::covers) for their colleagues in those queues. The other
+//! `conversations:` permissions apply to every conversation in the caller's [`QueueScope`]. An inaccessible conversation
+//! is reported as `unknown_conversation`, so that callers cannot probe for IDs.
 //!
 //! An agent's command carries an *epoch*, a number that identifies the agent's offer or assignment. Such a command is
 //! *fenced*: it skips the second check, and the state machine verifies the agent and epoch
@@ -42,7 +42,9 @@ mod visibility;
 pub use routing::ids::SessionId;
 
 pub use self::audit::Audit;
-pub use self::permission::{BUILT_IN_ROLES, Permission, Permissions, QueueScope, UnknownPermission, built_in_role};
+pub use self::permission::{
+    BUILT_IN_ROLES, Permission, Permissions, QueueScope, UnknownPermission, built_in_role, needed_to_grant,
+};
 pub use self::requirement::Requirement;
 pub use self::rights::RightsVersion;
 pub use self::visibility::{MessageAuthor, Viewer, changes_assignee};
@@ -347,6 +349,44 @@ impl Identity {
         self.has_authority(action) && self.queues.covers(view.queue)
     }
 
+    /// Returns whether the caller handles conversations in a shared inbox.
+    pub fn shares_inbox(&self) -> bool {
+        matches!(&self.who, IdentityKind::Agent { settings, .. } if settings.shares_inbox())
+            && self.has(Permission::ConversationsHandle)
+    }
+
+    /// Returns the permissions with which another caller gains nothing by acting as this one. See [`needed_to_grant`].
+    pub fn needed_to_act_as(&self) -> Permissions {
+        match &self.who {
+            IdentityKind::Agent { settings, .. } => needed_to_grant(&settings.role, self.permissions),
+            _ => self.permissions,
+        }
+    }
+
+    /// Returns whether the caller reads whole queues, by permission or in a shared inbox.
+    pub fn reads_queues(&self) -> bool {
+        self.has(Permission::ConversationsRead) || self.shares_inbox()
+    }
+
+    /// Returns whether the conversation is in the caller's shared inbox, which has their own queues and those of their
+    /// teams. They may read it, and add notes and tags.
+    pub fn covers(&self, view: &ConversationView) -> bool {
+        let (IdentityKind::Agent { settings, .. }, Some(queue)) = (&self.who, view.queue) else {
+            return false;
+        };
+        let is_served = settings.queues.contains_key(&queue) || (!self.queues.is_all() && self.queues.contains(queue));
+        is_served && self.shares_inbox()
+    }
+
+    /// Returns whether the caller may update the conversation in place of a colleague, which includes taking it over.
+    ///
+    /// That excludes a call in progress. A conversation that waits for routing needs `can_self_assign`.
+    pub fn may_take_over(&self, view: &ConversationView) -> bool {
+        let may_pick = matches!(&self.who, IdentityKind::Agent { settings, .. } if settings.can_self_assign);
+        let is_available = !view.channel.is_spoken() && (may_pick || view.assignee.is_some());
+        self.covers(view) && (view.phase == Phase::Closed || is_available)
+    }
+
     /// Returns the user or key to record as the source of the caller's commands.
     pub fn principal(&self) -> Principal {
         match &self.who {
@@ -458,7 +498,7 @@ impl Identity {
         let handles = self.has(Permission::ConversationsHandle);
         match &self.who {
             IdentityKind::Customer(_) => self.is_party_to(view),
-            _ if self.has_authority_over(Action::Read, view) => true,
+            _ if self.has_authority_over(Action::Read, view) || self.covers(view) => true,
             IdentityKind::Agent { settings, .. } => {
                 let is_in_own_queue = (matches!(view.phase, Phase::Waiting | Phase::Scheduled)
                     || view.is_open_to_triage())
@@ -579,6 +619,8 @@ pub fn permit_on(identity: &Identity, action: Action, view: &ConversationView) -
         Action::Update | Action::Tag | Action::SetAttributes | Action::PostNote | Action::MarkRead if may_edit => {
             Ok(())
         }
+        Action::Tag | Action::PostNote | Action::MarkRead if identity.covers(view) => Ok(()),
+        Action::Update | Action::SetAttributes if identity.may_take_over(view) => Ok(()),
         // An offer is not enough to give a conversation away or resolve it.
         _ if owns(*agent, view) && action != Action::Update => Ok(()),
         // A typing indicator would reveal a participant who is hidden from the customer.

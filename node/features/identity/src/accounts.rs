@@ -3,7 +3,7 @@
 //! Credentials are stored in the cluster metadata and changed by compare-and-swap, so a link, code or ceremony works
 //! once, whichever node receives it. Only the rate limits are local to a node.
 
-mod defaults;
+pub(crate) mod defaults;
 mod email;
 mod factors;
 mod invitations;

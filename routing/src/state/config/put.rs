@@ -11,7 +11,8 @@ use crate::ids::{AgentId, QueueId, SkillName};
 use crate::limits;
 use crate::rejection::Rejection;
 use crate::settings::references::of_queue;
-use crate::settings::resources::Needed;
+use crate::settings::resources::{Needed, ResourceId};
+use crate::settings::roles;
 use crate::settings::{AgentSettings, Classification, QueueSettings, Requirement, Rule, Rules};
 use crate::state::conversation::{participants, relax};
 use crate::state::draft::Draft;
@@ -187,8 +188,7 @@ pub(crate) fn agent(d: &mut Draft<'_>, id: AgentId, settings: &AgentSettings) ->
     match d.agent(id).is_ok() {
         true => {
             let row = d.agent_mut(id)?;
-            let keeps_role =
-                row.settings.role == settings.role || crate::settings::roles::is_supervisory(&settings.role);
+            let keeps_role = row.settings.role == settings.role || roles::is_supervisory(&settings.role);
             let keeps_rights = keeps_role && row.settings.teams == settings.teams;
             row.settings = settings;
             row.trim_recent();
@@ -236,7 +236,13 @@ fn agent_settings(d: &Draft<'_>, id: AgentId, s: &AgentSettings) -> Result<(), R
     }
     validate::name("role", &s.role)?;
     validate::at_most("number of teams", s.teams.len(), limits::AGENT_TEAMS_MAX)?;
-    if let Some(missing) = s.resources().find(|resource| d.resource(resource).is_none()) {
+    let is_custom = s.shares_inbox() && d.version < roles::SHARED_INBOX_SINCE;
+    let custom = is_custom.then(|| ResourceId {
+        kind: roles::ROLE_KIND.to_owned(),
+        name: s.role.clone(),
+    });
+    let mut needed = custom.into_iter().chain(s.resources());
+    if let Some(missing) = needed.find(|resource| d.resource(resource).is_none()) {
         return Err(Rejection::UnknownResource(missing.to_string()));
     }
     validate::agent_attributes(&s.attributes, d.version)?;

@@ -216,7 +216,9 @@ fn named(resource: &ResourceId) -> Result<(), Rejection> {
             return Err(validate::invalid(what, "must not contain control characters"));
         }
     }
-    if resource.kind == roles::ROLE_KIND && roles::BUILT_IN.contains(&resource.name.as_str()) {
+    // Logs of version 1 can have a custom role with the newer name, so the service layer reserves that one.
+    let is_reserved = roles::BUILT_IN.contains(&resource.name.as_str()) && resource.name != roles::SHARED_INBOX_AGENT;
+    if resource.kind == roles::ROLE_KIND && is_reserved {
         let why = format!("`{}` is a built-in role and cannot be changed", resource.name);
         return Err(validate::invalid("resource name", why));
     }

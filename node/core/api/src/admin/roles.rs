@@ -25,8 +25,12 @@ const BUILT_IN: [(&str, &str); roles::BUILT_IN.len()] = [
     ),
     (roles::SUPERVISOR, "Oversees conversations, and reads reports."),
     (
+        roles::SHARED_INBOX_AGENT,
+        "Handles conversations, and reads, searches and takes over those of colleagues in the same queues.",
+    ),
+    (
         roles::AGENT,
-        "Handles the conversations that are offered or assigned to them.",
+        "Handles only the conversations that are offered or assigned to them.",
     ),
     (roles::READ_ONLY, "Reads conversations, contacts, reports and settings."),
 ];
@@ -91,6 +95,8 @@ pub async fn list(
     for current in list_resources(&*state.backend, tenant, roles::ROLE_KIND).await? {
         let body = current.body.as_deref().unwrap_or_default();
         let role: CustomRole = serde_json::from_str(body).map_err(|_| Problem::internal())?;
+        // See `roles::SHARED_INBOX_AGENT`.
+        all.retain(|listed| listed.name != current.resource.name);
         all.push(RoleSummary {
             name: current.resource.name,
             built_in: false,

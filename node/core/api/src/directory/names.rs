@@ -59,6 +59,9 @@ struct DirectoryName {
     /// Whether the member is deactivated and cannot sign in. Absent if they are active.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     disabled: bool,
+    /// Whether the member is an owner or administrator, who can change other members' access. Absent if not.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    administrator: bool,
     /// The names of the agent's teams.
     teams: Vec<String>,
 }
@@ -70,6 +73,7 @@ impl DirectoryNames {
             name: agent.name,
             bot: agent.bot,
             disabled: agent.disabled,
+            administrator: agent.administrator,
             teams: agent.teams,
         });
         Self {

@@ -55,16 +55,21 @@ impl Access {
             };
             let settings = tenant.agent(agent)?.settings;
             let fingerprint = access_fingerprint(&settings, |id| tenant.resource(id));
-            Some((agent, settings, fingerprint))
+            let is_hidden = settings.shares_inbox() && tenant.resource(&id_of::<CustomRole>(&settings.role)).is_some();
+            Some((agent, settings, fingerprint, is_hidden))
         })?;
-        let Some((agent, settings, fingerprint)) = found else {
+        let Some((agent, mut settings, fingerprint, is_hidden)) = found else {
             return Ok(None);
         };
-        let permissions = match built_in_role(&settings.role) {
+        let permissions = match built_in_role(&settings.role).filter(|_| !is_hidden) {
             Some(permissions) => permissions,
             None => read::<CustomRole>(replica, &settings.role)?
                 .map_or(Permissions::NONE, |role| role.permissions.into_iter().collect()),
         };
+        if is_hidden {
+            // A custom role from 1.0 has the built-in role's name. An upgrade must not give its members a shared inbox.
+            Arc::make_mut(&mut settings).role.push_str(" (custom)");
+        }
         let own = || -> BTreeSet<QueueId> { settings.queues.keys().copied().collect() };
         let mut queues = settings.is_always_limited().then(own);
         for name in &settings.teams {

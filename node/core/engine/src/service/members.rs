@@ -10,12 +10,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use policy::resources::{CustomRole, Team};
-use protocol::access::{Identity, IdentityKind, Permission, Permissions, QueueScope, built_in_role};
+use protocol::access::{Identity, IdentityKind, Permission, Permissions, QueueScope, built_in_role, needed_to_grant};
 use routing::command::{Command, Value};
 use routing::ids::{AgentId, QueueId, TenantId};
 use routing::rejection::Rejection;
 use routing::settings::resources::{ResourceChange, ResourceId};
-use routing::settings::roles::{OWNER, ROLE_KIND, TEAM_KIND};
+use routing::settings::roles::{OWNER, ROLE_KIND, SHARED_INBOX_AGENT, SHARED_INBOX_SINCE, TEAM_KIND};
 use routing::settings::{ALL_QUEUES, AgentSettings};
 use runtime::error::EngineError;
 use runtime::problem::Problem;
@@ -86,7 +86,12 @@ impl Definitions {
             limit.get_or_insert_with(own).extend(queues);
         }
         let scope = limit.map_or(QueueScope::All, QueueScope::only);
-        let permissions = built_in_role(&settings.role).or_else(|| self.roles.get(&settings.role).copied());
+        let custom = self.roles.get(&settings.role).copied();
+        let permissions = match built_in_role(&settings.role) {
+            Some(_) if settings.shares_inbox() && custom.is_some() => custom,
+            Some(permissions) => Some(needed_to_grant(&settings.role, permissions)),
+            None => custom,
+        };
         (scope.confine(permissions.unwrap_or_default()), scope)
     }
 }
@@ -119,6 +124,12 @@ fn is_operator(by: &Identity) -> bool {
 pub(super) async fn check_command(state: &AppState, by: &Identity, command: &mut Command) -> Result<(), Problem> {
     match command {
         Command::PutAgent { agent, settings } => {
+            if settings.shares_inbox() {
+                let custom = state.resource::<CustomRole>(by.tenant, SHARED_INBOX_AGENT).await?;
+                if custom.is_none() {
+                    state.backend.require_version(by.tenant, SHARED_INBOX_SINCE).await?;
+                }
+            }
             let lifts_limit = keep_limit(state, by.tenant, *agent, settings).await?;
             check_agent_change(state, by, *agent, settings).await?;
             match lifts_limit {
@@ -128,6 +139,11 @@ pub(super) async fn check_command(state: &AppState, by: &Identity, command: &mut
         }
         Command::RemoveAgent { agent } => check_can_disable(state, by, *agent).await,
         Command::ChangeResources { changes, .. } => {
+            let is_reserved = |id: &ResourceId| id.kind == ROLE_KIND && id.name == SHARED_INBOX_AGENT;
+            if (changes.iter()).any(|change| change.content.is_some() && is_reserved(&change.resource)) {
+                let detail = format!("`{SHARED_INBOX_AGENT}` is a built-in role and cannot be changed");
+                return Err(Problem::invalid("invalid", "/name", detail));
+            }
             check_resource_changes(state, by, changes).await?;
             keep_limits_of_members(state, by, changes).await
         }
@@ -198,7 +214,8 @@ pub async fn check_can_manage(state: &AppState, by: &Identity, agent: AgentId) -
         return Ok(());
     };
     let scope = access.scope();
-    require_within(by, &(scope.confine(access.permissions), scope), MANAGE)
+    let permissions = needed_to_grant(&access.settings.role, access.permissions);
+    require_within(by, &(scope.confine(permissions), scope), MANAGE)
 }
 
 /// Checks that the caller may disable or remove `agent`.

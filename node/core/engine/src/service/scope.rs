@@ -153,7 +153,7 @@ fn scope_without_history(identity: &Identity, queues: QueueScope) -> Option<Sear
         conversations: BTreeSet::new(),
         customers: BTreeSet::new(),
         queues,
-        reads_queues: identity.has(Permission::ConversationsRead),
+        reads_queues: identity.reads_queues(),
     })
 }
 

@@ -72,7 +72,8 @@ pub fn authorize_update(
 ) -> Result<bool, Problem> {
     let narrow = narrowest_action(identity, update);
     permit_on(identity, Action::Update, view).or_else(|_| permit_on(identity, narrow, view))?;
-    Ok(identity.has_authority_over(Action::Update, view) || identity.has_authority_over(narrow, view))
+    let is_covering = identity.may_take_over(view) || (narrow == Action::Tag && identity.covers(view));
+    Ok(is_covering || identity.has_authority_over(Action::Update, view) || identity.has_authority_over(narrow, view))
 }
 
 /// Converts `update` to its form in a command. It does not check access.
@@ -130,7 +131,7 @@ pub async fn merge_conversations(
         let view = state.authorize(identity, Action::Update, id).await?;
         // A merge lets the target's readers read the source.
         permit_on(identity, Action::Read, &view)?;
-        supervising &= identity.has_authority_over(Action::Update, &view);
+        supervising &= identity.has_authority_over(Action::Update, &view) || identity.may_take_over(&view);
     }
     let editor = Editor {
         by: identity.principal(),

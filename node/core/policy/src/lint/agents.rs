@@ -10,7 +10,7 @@ impl Linter<'_> {
         let agents = self.agents;
         for (id, agent) in agents {
             self.capacity(*id, agent);
-            if agent.queues.is_empty() && agent.role == routing::settings::roles::AGENT {
+            if agent.queues.is_empty() && (agent.shares_inbox() || agent.role == routing::settings::roles::AGENT) {
                 self.warning(
                     "agent_without_queues",
                     spot(FindingSubject::Agent(*id), "queues"),

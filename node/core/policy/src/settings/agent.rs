@@ -31,7 +31,8 @@ pub struct AgentBody {
     pub capacity: Capacity,
     /// Whether the agent may pick a waiting conversation and assign it to themselves.
     pub can_self_assign: bool,
-    /// The agent's role: `owner`, `administrator`, `supervisor`, `agent`, `read_only` or the name of a `role` resource.
+    /// The agent's role: `owner`, `administrator`, `supervisor`, `shared_inbox_agent`, `agent`, `read_only` or the name
+    /// of a `role` resource. Unlike `agent`, `shared_inbox_agent` also works on colleagues' conversations in its queues.
     #[schema(min_length = 1, max_length = 64)]
     pub role: String,
     /// The names of the agent's teams. Teams that list queues limit the agent to those queues and their own. An agent who

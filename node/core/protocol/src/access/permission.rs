@@ -207,7 +207,7 @@ impl<'de> Deserialize<'de> for Permissions {
 }
 
 /// The names of the built-in roles. A custom role cannot have one of them.
-pub const BUILT_IN_ROLES: [&str; 5] = routing::settings::roles::BUILT_IN;
+pub const BUILT_IN_ROLES: [&str; 6] = routing::settings::roles::BUILT_IN;
 
 /// Returns the permissions of the built-in role `name`, or `None` if there is no such role.
 pub fn built_in_role(name: &str) -> Option<Permissions> {
@@ -235,7 +235,7 @@ pub fn built_in_role(name: &str) -> Option<Permissions> {
             QualityReview,
             QualityManage,
         ]),
-        "agent" => Permissions::of(&[ConversationsHandle, ContactsRead, ContactsWrite]),
+        "shared_inbox_agent" | "agent" => Permissions::of(&[ConversationsHandle, ContactsRead, ContactsWrite]),
         "read_only" => Permissions::of(&[
             ConversationsRead,
             ContactsRead,
@@ -246,6 +246,18 @@ pub fn built_in_role(name: &str) -> Option<Permissions> {
         ]),
         _ => return None,
     })
+}
+
+/// Returns what a caller needs in order to grant `role`, or to manage a member who has it. `permissions` are the role's.
+///
+/// A shared inbox is not a permission, because credentials that were saved with every permission would lack a new one.
+/// It counts as the permissions that it is a part of.
+pub fn needed_to_grant(role: &str, permissions: Permissions) -> Permissions {
+    use Permission::{ConversationsManage, ConversationsRead};
+    match role == routing::settings::roles::SHARED_INBOX_AGENT {
+        true => permissions.with(ConversationsRead).with(ConversationsManage),
+        false => permissions,
+    }
 }
 
 /// The queues whose conversations, contacts and reports a caller may see.

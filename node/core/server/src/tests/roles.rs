@@ -75,7 +75,7 @@ async fn roles_are_listed_audited_and_kept_while_in_use() {
 
     let list = rig.admin("GET", &path("/roles"), None).await.ok();
     assert_eq!(list["roles"][0]["name"], "owner");
-    assert_eq!(list["roles"][5]["permissions"], json!(["audit:read"]));
+    assert_eq!(list["roles"][6]["permissions"], json!(["audit:read"]));
     assert_eq!(list["permissions"].as_array().unwrap().len(), Permission::ALL.len());
     let audit = rig.admin("GET", &path("/audit"), None).await.text;
     assert!(audit.contains(r#""from":"agent","to":"auditor""#), "{audit}");

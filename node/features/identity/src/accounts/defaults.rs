@@ -4,19 +4,30 @@ use engine::service::request_key::RequestKey;
 use engine::{AppState, query};
 use policy::calendars::day_starts;
 use policy::resources::{Widget, id_of};
+use policy::settings::AgentBody;
 use protocol::access::Identity;
 use routing::command::Command;
 use routing::ids::{AgentId, QueueId, TenantId};
+use routing::limits::PRIORITY_DEFAULT;
 use routing::settings::resources::{ResourceChange, ResourceContent};
 use routing::settings::{AgentSettings, Classification, QueueSettings};
 use runtime::clock::now_ms;
 use runtime::problem::Problem;
 use serde_json::json;
 
+use super::mail::AccountEmailLanguage;
 use super::service::{settings_of, workspace_name};
 
-const QUEUE_NAME: &str = "Support";
 const WIDGET_NAME: &str = "website";
+
+/// Returns the settings of a new member who has `role`, or the API's default role.
+pub(crate) fn new_member(role: Option<String>) -> AgentSettings {
+    let mut settings = AgentSettings::from(AgentBody::default());
+    settings.role = role.unwrap_or(settings.role);
+    // It would be odd to take over a colleague's conversation, but not one that is waiting.
+    settings.can_self_assign = settings.shares_inbox();
+    settings
+}
 
 /// Gives a workspace a time zone, a default queue that its owner serves, and a chat widget for the node's own test page.
 ///
@@ -26,6 +37,7 @@ pub(super) async fn create(
     tenant: TenantId,
     owner: AgentId,
     time_zone: Option<&str>,
+    language: AccountEmailLanguage,
 ) -> Result<(), Problem> {
     // The ID is the same each time, so that a repeated setup completes an interrupted one.
     let queue = QueueId(owner.0);
@@ -40,13 +52,17 @@ pub(super) async fn create(
     let mut commands = vec![
         Command::PutQueue {
             queue,
-            settings: QueueSettings::named(QUEUE_NAME),
+            settings: QueueSettings::named(match language {
+                AccountEmailLanguage::En => "Support",
+                AccountEmailLanguage::Ja => "サポート",
+            }),
         },
         // Without an explicit fallback, adding a second queue would leave new conversations without one.
         Command::PutRules {
             rules: policy.rules.clone(),
             fallback: Some(Classification {
                 queues: vec![queue],
+                priority: PRIORITY_DEFAULT,
                 ..Classification::default()
             }),
         },

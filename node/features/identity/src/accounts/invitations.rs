@@ -16,7 +16,6 @@ use engine::metadata::accounts::{Account, SignInMethod, TokenPurpose};
 use engine::service::members::check_can_manage;
 use engine::service::request_key::RequestKey;
 use engine::{AppState, Reply, query, routes};
-use policy::settings::AgentBody;
 use protocol::access::{Identity, IdentityKind};
 use routing::command::Command;
 use routing::ids::{AgentId, QueueId, TenantId};
@@ -121,7 +120,8 @@ struct InvitationRequest {
     /// The person's name, which is unique in the workspace. Required for a new agent.
     #[schema(min_length = 1, max_length = 64)]
     name: Option<String>,
-    /// The name of the person's role. A new agent defaults to `agent`.
+    /// The name of the person's role. A new agent defaults to `agent`, who sees only their own conversations. A new
+    /// `shared_inbox_agent` also sees those of colleagues, and may pick waiting ones.
     role: Option<String>,
     /// The names of the person's teams.
     #[schema(value_type = Option<Vec<String>>)]
@@ -198,7 +198,7 @@ async fn create_invitation(
     let current: AgentSettings = before
         .as_deref()
         .cloned()
-        .unwrap_or_else(|| AgentBody::default().into());
+        .unwrap_or_else(|| defaults::new_member(body.role.clone()));
     let mut settings = AgentSettings {
         name: body.name.unwrap_or(current.name),
         role: body.role.unwrap_or(current.role),
@@ -490,7 +490,8 @@ async fn accept(state: &AppState, request: &Parts, body: &InvitationAcceptance) 
     if is_setup {
         // This comes first, so that the link still works if a name is refused.
         apply_names(state, tenant, agent, body).await?;
-        Box::pin(defaults::create(state, tenant, agent, body.time_zone.as_deref())).await?;
+        let (time_zone, language) = (body.time_zone.as_deref(), AccountEmailLanguage::of(&request.headers));
+        Box::pin(defaults::create(state, tenant, agent, time_zone, language)).await?;
     }
     state.audit_change(&identity, "accept_invitation", agent).await?;
     let activate = |account: &mut Account| {

@@ -145,6 +145,12 @@ async fn an_invited_agent_has_the_default_capacity_and_grace_period() {
     let settings = settings_of(&node.state, (OWN_TENANT, agent)).await.unwrap();
     assert!(settings.capacity.total > 0 && settings.capacity.other_channels);
     assert!(settings.disconnect_grace_ms > 0);
+    assert!(!settings.shares_inbox() && !settings.can_self_assign, "as in 1.0");
+
+    let shared = json!({"email": "ken@example.org", "name": "Ken", "role": "shared_inbox_agent"});
+    let agent: AgentId = serde_json::from_value(invite(&node, shared).await.ok()["agent"].clone()).unwrap();
+    let settings = settings_of(&node.state, (OWN_TENANT, agent)).await.unwrap();
+    assert!(settings.shares_inbox() && settings.can_self_assign);
 }
 
 #[tokio::test]
@@ -245,6 +251,10 @@ async fn setup_gives_an_empty_workspace_a_queue_and_a_widget() {
     assert_eq!(widget["resource"]["title"]["en"], "Tea Shop");
     let queues = json!([read("queues").await["queues"][0]["id"]]);
     assert_eq!(read("rules").await["fallback"]["queues"], queues);
+    assert_eq!(
+        read("rules").await["fallback"]["priority"],
+        routing::limits::PRIORITY_DEFAULT
+    );
     add(json!({"name": "Mia", "email": "mia@example.org", "queues": queues})).await;
     let (agents, accounts) = (read("agents").await, read("accounts").await);
     for index in 0..2 {

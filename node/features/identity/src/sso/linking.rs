@@ -168,8 +168,8 @@ impl<'a> Admission<'a> {
             }
         }
         let person = staff_identity(&*self.state.backend, self.tenant, agent).await?;
-        let is_within_reach =
-            self.delegate.has(Permission::SecurityWrite) && self.delegate.includes(person.permissions, &person.queues);
+        let is_within_reach = self.delegate.has(Permission::SecurityWrite)
+            && self.delegate.includes(person.needed_to_act_as(), &person.queues);
         // If single sign-on is required, people cannot use their password to start a session from which to link.
         let overrides_credentials = self.login.required && self.delegate.has(Permission::MembersWrite);
         let update = self.state.update_account(self.tenant, agent, |account| {

@@ -9,7 +9,7 @@ use engine::metadata::{MetadataCommand, SsoConfig};
 use engine::service::members::check_can_manage;
 use engine::{AppState, Reply, routes};
 use policy::resources::CustomRole;
-use protocol::access::{Identity, Permission, built_in_role};
+use protocol::access::{Identity, Permission, built_in_role, needed_to_grant};
 use protocol::login::Login;
 use routing::ids::{AgentId, Millis, TenantId};
 use runtime::problem::Problem;
@@ -270,7 +270,7 @@ async fn check_grants(state: &AppState, author: &Identity, login: &Login) -> Res
     }
     for (pointer, role) in roles {
         let permissions = match built_in_role(role) {
-            Some(permissions) => permissions,
+            Some(permissions) => needed_to_grant(role, permissions),
             None => {
                 let unknown = || Problem::invalid("invalid", pointer, format!("the role `{role}` does not exist"));
                 let custom = state.resource::<CustomRole>(author.tenant, role).await?;

@@ -18,35 +18,42 @@ pub(super) const NAME: &str = "sample";
 /// The only queue of the team and of every person. It has no conversations.
 const SALES: QueueId = QueueId(8);
 
-pub(super) const ROLES: [&str; 5] = ["owner", "administrator", "supervisor", "agent", "read_only"];
+pub(super) const ROLES: [&str; 6] = [
+    "owner",
+    "administrator",
+    "supervisor",
+    "agent",
+    "read_only",
+    "shared_inbox_agent",
+];
 
 /// Each permission, with an `x` for each of [`ROLES`] that has it.
 pub(super) const PERMISSIONS: &[(&str, &str)] = &[
-    ("conversations:handle", "xxxx-"),
-    ("conversations:read", "xxx-x"),
-    ("conversations:write", "xxx--"),
-    ("conversations:manage", "xxx--"),
-    ("contacts:read", "xxxxx"),
-    ("contacts:write", "xxxx-"),
-    ("contacts:merge", "xxx--"),
-    ("reports:read", "xxx-x"),
-    ("data:export", "xxx--"),
-    ("data:erase", "xxx--"),
-    ("content:write", "xxx--"),
-    ("settings:read", "xxx-x"),
-    ("settings:write", "xx---"),
-    ("members:read", "xxx-x"),
-    ("members:write", "xx---"),
-    ("security:write", "xx---"),
-    ("blocklist:write", "xxx--"),
-    ("audit:read", "xx---"),
-    ("events:read", "xx---"),
-    ("campaigns:send", "xx---"),
-    ("workforce:read", "xxx-x"),
-    ("workforce:manage", "xxx--"),
-    ("quality:review", "xxx--"),
-    ("quality:manage", "xxx--"),
-    ("workspace:own", "x----"),
+    ("conversations:handle", "xxxx-x"),
+    ("conversations:read", "xxx-x-"),
+    ("conversations:write", "xxx---"),
+    ("conversations:manage", "xxx---"),
+    ("contacts:read", "xxxxxx"),
+    ("contacts:write", "xxxx-x"),
+    ("contacts:merge", "xxx---"),
+    ("reports:read", "xxx-x-"),
+    ("data:export", "xxx---"),
+    ("data:erase", "xxx---"),
+    ("content:write", "xxx---"),
+    ("settings:read", "xxx-x-"),
+    ("settings:write", "xx----"),
+    ("members:read", "xxx-x-"),
+    ("members:write", "xx----"),
+    ("security:write", "xx----"),
+    ("blocklist:write", "xxx---"),
+    ("audit:read", "xx----"),
+    ("events:read", "xx----"),
+    ("campaigns:send", "xx----"),
+    ("workforce:read", "xxx-x-"),
+    ("workforce:manage", "xxx---"),
+    ("quality:review", "xxx---"),
+    ("quality:manage", "xxx---"),
+    ("workspace:own", "x-----"),
 ];
 
 /// The permissions that a caller loses when a team limits them.

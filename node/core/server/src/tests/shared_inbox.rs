@@ -1,0 +1,145 @@
+//! Tests of the role `shared_inbox_agent`, and that other roles gain nothing from it.
+
+use protocol::access::Permission;
+use routing::command::Command;
+use routing::ids::{AgentId, QueueId};
+use routing::settings::resources::{ResourceChange, ResourceContent, ResourceId};
+use routing::settings::roles::SHARED_INBOX_AGENT;
+use routing::settings::{AgentSettings, Capacity, Membership, QueueSettings};
+use serde_json::{Value, json};
+use testing::{AIKO, BERT, OWN_TENANT, QUEUE, TestNode, agent, supervisor};
+
+fn path(id: &str) -> String {
+    format!("/v1/conversations/{id}")
+}
+
+/// Gives Bert a role and one queue.
+fn set_bert(rig: &TestNode, role: &str, queue: QueueId) {
+    let settings = AgentSettings {
+        name: "bert".to_owned(),
+        role: role.to_owned(),
+        queues: Membership::plain([queue]),
+        capacity: Capacity::every_channel(3),
+        ..AgentSettings::default()
+    };
+    rig.run(OWN_TENANT, Command::PutAgent { agent: BERT, settings });
+}
+
+/// Returns an email about matcha that is assigned to Aiko.
+async fn colleagues_email(rig: &TestNode) -> String {
+    let start = json!({"customer": "eve", "channel": "email", "to": {"external": true}, "message": {"text": "matcha"}});
+    let started = rig.post("/v1/conversations", &supervisor(), start).await.ok();
+    let id = started["receipt"]["conversation"].as_str().unwrap();
+    let assign = json!({"assignee": AIKO});
+    rig.call("PATCH", &path(id), &supervisor(), assign).await.ok();
+    id.to_owned()
+}
+
+/// Returns whether Bert finds the conversation by link, in lists, by search and in the count of the view "All".
+async fn found(rig: &TestNode, id: &str) -> [bool; 5] {
+    let bert = agent("bert");
+    let lists = async |path: &str| rig.get(path, &bert).await.ok().to_string().contains(id);
+    let views = rig.get("/v1/views", &bert).await.ok();
+    let is_counted = |view: &Value| view["id"] == "all" && view["count"] == 1;
+    [
+        rig.get(&format!("{}/entries", path(id)), &bert).await.status == 200,
+        lists("/v1/conversations").await,
+        lists("/v1/conversations?status=open").await,
+        lists("/v1/search?text=matcha").await,
+        views["views"].as_array().unwrap().iter().any(is_counted),
+    ]
+}
+
+#[tokio::test]
+async fn only_the_shared_role_finds_colleagues_conversations_and_only_in_its_queues() {
+    let rig = super::rig().await;
+    let (id, sales) = (colleagues_email(&rig).await, QueueId(8));
+    let settings = QueueSettings::named("sales");
+    rig.run(OWN_TENANT, Command::PutQueue { queue: sales, settings });
+    for (role, queue, expected) in [
+        ("agent", QUEUE, false),
+        (SHARED_INBOX_AGENT, sales, false),
+        (SHARED_INBOX_AGENT, QUEUE, true),
+    ] {
+        set_bert(&rig, role, queue);
+        assert_eq!(found(&rig, &id).await, [expected; 5], "{role} in {queue}");
+    }
+    let audit = format!("/v1/admin/tenants/{OWN_TENANT}/audit");
+    let log = rig.admin("GET", &audit, None).await.text;
+    assert!(log.contains(r#""action":"view""#), "{log}");
+}
+
+#[tokio::test]
+async fn an_agent_covers_for_a_colleague() {
+    let (rig, bert) = (super::rig().await, agent("bert"));
+    let id = colleagues_email(&rig).await;
+    set_bert(&rig, SHARED_INBOX_AGENT, QUEUE);
+    let (text, messages) = (json!({"body": {"text": "on it"}}), format!("{}/messages", path(&id)));
+    rig.post(&format!("{}/notes", path(&id)), &bert, text.clone())
+        .await
+        .ok();
+    let early = rig.post(&messages, &bert, text.clone()).await;
+    assert!(
+        early.status.is_client_error(),
+        "only the assignee replies: {}",
+        early.text
+    );
+    let taken = rig.call("PATCH", &path(&id), &bert, json!({"assignee": BERT})).await;
+    assert_eq!(taken.ok()["assignee_name"], "bert");
+    rig.post(&messages, &bert, text).await.ok();
+}
+
+#[tokio::test]
+async fn a_shared_inbox_does_not_bypass_routing() {
+    let rig = super::rig().await;
+    set_bert(&rig, SHARED_INBOX_AGENT, QUEUE);
+    let chat = path(&rig.waiting_conversation().await);
+    for update in [json!({"assignee": BERT}), json!({"assignee": BERT, "priority": 9})] {
+        assert_eq!(rig.call("PATCH", &chat, &agent("bert"), update).await.problem().0, 403);
+    }
+}
+
+#[tokio::test]
+async fn granting_the_role_takes_access_to_colleagues_conversations() {
+    use Permission::{ContactsRead, ContactsWrite, ConversationsHandle, MembersWrite};
+    let rig = super::rig().await;
+    let scopes = [MembersWrite, ConversationsHandle, ContactsRead, ContactsWrite];
+    let key = rig.api_key(&scopes).await;
+    let member = format!("/v1/admin/tenants/{OWN_TENANT}/agents/{}", AgentId(50));
+    let put = async |role: &str| {
+        rig.call("PUT", &member, &key, json!({"name": "new", "role": role}))
+            .await
+    };
+    put("agent").await.ok();
+    assert_eq!(put(SHARED_INBOX_AGENT).await.problem().0, 403);
+}
+
+#[tokio::test]
+async fn a_custom_role_that_had_the_name_keeps_its_meaning() {
+    let rig = super::rig().await;
+    let (id, body) = (
+        colleagues_email(&rig).await,
+        json!({"permissions": ["conversations:handle"]}),
+    );
+    let refused = rig.resource("role", SHARED_INBOX_AGENT, body.clone()).await;
+    assert_eq!(refused.problem().1, "invalid");
+    let change = ResourceChange {
+        resource: ResourceId {
+            kind: "role".to_owned(),
+            name: SHARED_INBOX_AGENT.to_owned(),
+        },
+        expected: None,
+        content: Some(ResourceContent {
+            body: body.to_string().into(),
+            needs: Vec::new(),
+        }),
+    };
+    let command = Command::ChangeResources {
+        changes: vec![change],
+        by: routing::command::Principal::Admin("operator".to_owned()),
+        note: String::new(),
+    };
+    rig.run(OWN_TENANT, command);
+    set_bert(&rig, SHARED_INBOX_AGENT, QUEUE);
+    assert_eq!(found(&rig, &id).await, [false; 5]);
+}

@@ -79,7 +79,10 @@ async fn settings(WatchRequest { state, identity, .. }: &WatchRequest) -> Result
     items.insert("configuration", &format!("{:016x}", version.configuration));
     items.insert("members", &format!("{:016x}", version.members));
     let own = match &identity.who {
-        IdentityKind::Agent { settings, .. } => Some((&settings.name, &settings.role, &settings.teams)),
+        IdentityKind::Agent { settings, .. } => {
+            let inbox = (Vec::from_iter(settings.queues.keys()), settings.can_self_assign);
+            Some((&settings.name, &settings.role, &settings.teams, inbox))
+        }
         _ => None,
     };
     let access = cluster::codec::encode(&(own, &identity.queues, identity.fingerprint));

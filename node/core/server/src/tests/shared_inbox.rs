@@ -74,6 +74,8 @@ async fn an_agent_covers_for_a_colleague() {
     let (rig, bert) = (super::rig().await, agent("bert"));
     let id = colleagues_email(&rig).await;
     set_bert(&rig, SHARED_INBOX_AGENT, QUEUE);
+    let session = rig.get("/v1/session", &bert).await.ok();
+    assert_eq!(session["inbox"]["shared_queues"], json!([QUEUE]));
     let (text, messages) = (json!({"body": {"text": "on it"}}), format!("{}/messages", path(&id)));
     rig.post(&format!("{}/notes", path(&id)), &bert, text.clone())
         .await

@@ -191,6 +191,7 @@ pub(super) async fn start_session(
         permissions: identity.permissions.iter().filter(|_| !must_enroll).collect(),
         all_queues: identity.queues.is_all(),
         queues: identity.queues.limit(),
+        inbox: crate::sessions::routes::InboxAccess::of(&identity).filter(|_| !must_enroll),
         csrf_token: Some(verified.csrf_token()),
         must_enroll,
         has_idle_timeout,

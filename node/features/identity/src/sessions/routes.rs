@@ -62,6 +62,32 @@ fn session_required(detail: &str) -> Problem {
     Problem::bad_request("session_required", detail)
 }
 
+/// The queues in which a person handles conversations.
+#[derive(Debug, Serialize, ToSchema)]
+pub struct InboxAccess {
+    /// The queues from which the person receives conversations.
+    pub queues: Vec<routing::ids::QueueId>,
+    /// The queues in which the person's role lets them read and take over colleagues' conversations, whatever their
+    /// permissions. It is `null` unless the role is `shared_inbox_agent`.
+    pub shared_queues: Option<Vec<routing::ids::QueueId>>,
+    /// Whether the person may pick a chat or call that is waiting in their queues.
+    pub can_self_assign: bool,
+}
+
+impl InboxAccess {
+    pub(crate) fn of(identity: &Identity) -> Option<Self> {
+        let IdentityKind::Agent { settings, .. } = &identity.who else {
+            return None;
+        };
+        let served = engine::service::scope::served_queues(identity).limit();
+        identity.has(Permission::ConversationsHandle).then(|| Self {
+            queues: settings.queues.keys().copied().collect(),
+            shared_queues: served.filter(|_| identity.shares_inbox()),
+            can_self_assign: settings.can_self_assign,
+        })
+    }
+}
+
 /// The signed-in person.
 #[derive(Debug, Serialize, ToSchema)]
 pub struct CurrentSession {
@@ -81,6 +107,8 @@ pub struct CurrentSession {
     pub all_queues: bool,
     /// The queues to which the person is limited, or `null` if they have all queues.
     pub queues: Option<Vec<routing::ids::QueueId>>,
+    /// The person's place in the inbox, or `null` if they do not handle conversations.
+    pub inbox: Option<InboxAccess>,
     /// The value to send in `X-CSRF-Token` along with the session cookie, or `null` if the caller has no session.
     pub csrf_token: Option<String>,
     /// Whether the person must enroll a second factor. Until then, the session can do nothing else.
@@ -120,6 +148,7 @@ pub async fn current_session(State(state): State<AppState>, Caller(identity): Ca
         permissions: identity.permissions.iter().collect(),
         all_queues: identity.queues.is_all(),
         queues: identity.queues.limit(),
+        inbox: InboxAccess::of(&identity),
         csrf_token: session.map(|session| session.csrf_token()),
         must_enroll: status == Some(SecondFactorStatus::MustEnroll),
         has_idle_timeout: metadata.sign_in_policy(tenant).idle_timeout_minutes.is_some(),

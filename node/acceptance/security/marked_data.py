@@ -361,6 +361,8 @@ class Person(Writer):
             self.on("PATCH /attributes", token)
             self.files.append(self.on("POST /files", token)["file"])
         self.on("PUT /follow-up", self.ann, {"address": self.new("follow-up address", "email")})
+        self.on("PUT /visit", self.token)
+        self.look(f"/v1/conversations/{chat}/visit")
         # Reports and the search index treat these attributes specially.
         for key in ("topic", "unanswered", "subject"):
             self.on("PATCH /attributes", self.token, {"attributes.{key}": key})

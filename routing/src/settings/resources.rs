@@ -135,6 +135,8 @@ pub const RETENTION_POLICY_NAME: &str = "default";
 /// introduced it. A field is given by its path, which passes through arrays. An empty path stands for the whole kind.
 const ADDED: &[(&str, &[&str], u16)] = &[
     ("automation_rule", &["ignore_before_ms"], 2),
+    ("canned_response", &["files"], 2),
+    ("canned_response", &["markdown"], 2),
     ("channel", &["sending_limits"], 2),
     ("flow", &["steps", "vouch"], 2),
     ("flow", &["steps", "http_request", "vouch"], 2),
@@ -142,6 +144,8 @@ const ADDED: &[(&str, &[&str], u16)] = &[
     (RETENTION_POLICY_KIND, &[], 2),
     ("voice_line", &["calls_per_day"], 2),
     ("voice_line", &["trunk", "certificate_name"], 2),
+    ("widget", &["file_max_mib"], 2),
+    ("widget", &["file_types"], 2),
 ];
 
 fn has_path(value: &serde_json::Value, path: &[&str]) -> bool {

@@ -123,6 +123,10 @@ impl Tenant {
             row.checkpoints[slot as usize] = checkpoint;
         }
         if let Some(records) = changes.records {
+            let ids = records.heads.keys().filter(|id| id.is_of_conversation());
+            for conversation in ids.filter_map(|id| id.key.parse().ok()) {
+                self.record_change(Change::RecordOf(conversation));
+            }
             self.stored.records.commit(*records);
         }
         for id in changes.deleted_files {

@@ -77,7 +77,7 @@ pub use blocklist::{Blocklist, BlocklistEntry};
 pub use bot::Bot;
 pub use call_campaign::CallCampaign;
 pub use campaign::{Campaign, CampaignMessage, fill_template};
-pub use canned_response::CannedResponse;
+pub use canned_response::{CannedFile, CannedResponse};
 pub use channel::{
     ChannelAccount, ChannelDriver, ChoiceLimits, Dkim, EmailService, HttpService, InboundMapping, OutboundMapping,
     ReceiptMapping, RequestEncoding, Signature, SignatureAlgorithm, SignatureFormat, variables,

@@ -6,6 +6,8 @@ use axum::http::Extensions;
 use engine::actors::sink::Sink;
 use engine::feature::Dependency;
 use engine::service::addresses::ChannelDrivers;
+use engine::service::subjects::StoredKind;
+use engine::watch::Topic;
 use engine::{AppState, Engine, Feature};
 use files::FileService;
 use runtime::workers::Workers;
@@ -72,6 +74,14 @@ impl Feature for ChannelsFeature {
         setup::admin_routes()
             .merge(crate::messaging::setup::admin_routes())
             .merge(widget::admin_routes())
+    }
+
+    fn topics(&self) -> Vec<Topic> {
+        vec![widget::visit::TOPIC]
+    }
+
+    fn stored_kinds(&self) -> Vec<StoredKind> {
+        vec![widget::visit::STORED_KIND]
     }
 
     fn sinks(&self, state: &AppState) -> Vec<Arc<dyn Sink>> {

@@ -8,6 +8,7 @@ mod images;
 mod options;
 mod profiles;
 mod segments;
+pub(crate) mod visit;
 
 use std::sync::Arc;
 
@@ -57,6 +58,7 @@ pub fn routes() -> OpenApiRouter<AppState> {
         .merge(history::routes())
         .merge(options::routes())
         .merge(profiles::routes())
+        .merge(visit::routes())
 }
 
 /// The data that a web page needs to display the chat widget.

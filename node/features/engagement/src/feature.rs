@@ -7,10 +7,12 @@ use engine::actors::sink::Sink;
 use engine::feature::Dependency;
 use engine::service::addresses::ChannelDrivers;
 use engine::service::privacy::EntryRedactor;
+use engine::service::profiles::PERSONAL_RESPONSES;
 use engine::service::subjects::{About, Export, Retention, Store, StoredKind};
 use engine::{AppState, Feature};
 use utoipa_axum::router::OpenApiRouter;
 
+use crate::canned_responses::{self, attachments};
 use crate::integrations::Integrations;
 use crate::redact::third_party;
 use crate::surveys::scheduler::DelayedSurveys;
@@ -36,6 +38,10 @@ impl Feature for EngagementFeature {
         let messages = About::Mentioned(third_party::erase, Export::Records(third_party::export));
         vec![
             StoredKind::internal_records("transcripts.requests", requests),
+            StoredKind::internal_records(PERSONAL_RESPONSES.name(), About::Staff).kept_for(Retention::UNTIL_DELETED),
+            StoredKind::internal_records(attachments::FILES.name(), About::Staff)
+                .kept_for(Retention::Other("Seven days after its last use")),
+            StoredKind::internal_records(attachments::UNUSED.name(), About::Nobody),
             StoredKind::new(Store::Part, third_party::MESSAGES, messages).kept_for(Retention::Conversation),
         ]
     }
@@ -47,6 +53,7 @@ impl Feature for EngagementFeature {
             .merge(surveys::routes())
             .merge(conversions::routes())
             .merge(sidebar::routes())
+            .merge(canned_responses::routes())
     }
 
     fn admin_routes(&self) -> OpenApiRouter<AppState> {
@@ -55,6 +62,7 @@ impl Feature for EngagementFeature {
 
     fn sinks(&self, state: &AppState) -> Vec<Arc<dyn Sink>> {
         vec![
+            Arc::new(attachments::UnusedFiles(state.clone())),
             Arc::new(DelayedSurveys { state: state.clone() }),
             Arc::new(redact::repeat::RepeatedRedaction(state.clone())),
         ]

@@ -4,6 +4,7 @@
 //! - [`surveys`] collects satisfaction (CSAT) and Net Promoter Score (NPS) responses.
 //! - [`conversions`] attributes orders to conversations.
 //! - [`integrations`] and [`sidebar`] show customer data from external systems, such as a CRM.
+//! - `canned_responses` stores agents' personal canned responses, and the files of all canned responses.
 //! - [`export`] renders transcripts as JSON, plain text or vCon.
 //!
 //! # Example
@@ -29,6 +30,7 @@
 //! outbound messages, and the `reports` crate reports on survey responses and conversions.
 
 pub mod campaigns;
+mod canned_responses;
 pub mod conversions;
 mod emails;
 pub mod export;

@@ -1,5 +1,6 @@
 //! Tests of this crate's routes on the in-memory backend.
 
+mod canned_responses;
 mod sidebar;
 mod surveys;
 mod transcript;

@@ -50,14 +50,18 @@ pub mod scanner;
 pub mod store;
 #[cfg(test)]
 mod tests;
+mod widget_limits;
 
 pub use self::feature::FilesFeature;
 
 use std::time::Duration;
 
+use routing::conversation::files::Blob;
+use routing::limits::FILE_PART_MAX_BYTES;
 use runtime::config::FileSettings;
 use runtime::error::EngineError;
 use runtime::limits::FILE_CONCURRENCY;
+use runtime::problem::Problem;
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::timeout;
 
@@ -89,6 +93,19 @@ impl FileService {
             store: FileStore::new(settings)?,
             permits: Semaphore::new(FILE_CONCURRENCY),
         })
+    }
+
+    /// Scans a file that belongs to no conversation, if a virus scanner is configured.
+    ///
+    /// # Errors
+    ///
+    /// Returns `file_infected` (422) or `scanner_unavailable` (503).
+    pub async fn scan(&self, content: &[u8]) -> Result<(), Problem> {
+        let Some(scanner) = &self.scanner else {
+            return Ok(());
+        };
+        let parts = Vec::from_iter(content.chunks(FILE_PART_MAX_BYTES).map(|part| Blob(part.into())));
+        routes::verdict(scanner, &scanner.scan(&parts).await)
     }
 
     /// Waits for a permit to buffer a whole file in memory.

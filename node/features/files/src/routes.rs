@@ -43,8 +43,9 @@ use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::router::OpenApiRouter;
 
 use crate::FileService;
-use crate::scanner::ScanResult;
+use crate::scanner::{ScanResult, Scanner};
 use crate::store::StoredFileReader;
+use crate::widget_limits;
 
 /// The supported version of the tus protocol.
 const TUS_VERSION: &str = "1.0.0";
@@ -177,7 +178,9 @@ fn with_tus_headers(status: StatusCode, headers: impl IntoIterator<Item = (Heade
 ///
 /// - 400 `body_unreadable` if the body is shorter than its declared length.
 /// - 411 `length_required` if the length header is missing.
-/// - 413 `body_too_large` if the file exceeds 10 MiB, or 25 MiB if it is staged.
+/// - 413 `body_too_large` if the file exceeds 10 MiB, or 25 MiB if it is staged. Widgets can lower the limit for
+///   customers.
+/// - 422 `file_type_not_allowed` if the caller is a customer and no widget accepts the file's type.
 /// - 422 `file_infected` if the virus scanner detects malware.
 /// - 503 `scanner_unavailable` if the file cannot be scanned.
 #[utoipa::path(
@@ -215,12 +218,14 @@ pub async fn create_upload(
         let detail = format!("the file exceeds the size limit of {} bytes", role.max_bytes());
         return Err(Problem::new(StatusCode::PAYLOAD_TOO_LARGE, "body_too_large", detail));
     }
+    let name = clean_name(&name.or_else(|| metadata_filename(headers)).unwrap_or_default());
+    widget_limits::check(&state, &identity, &name, bytes, None).await?;
     let file = FileId(clock::new_id());
     let command = Command::BeginFile {
         file,
         conversation,
         by: identity.principal(),
-        name: clean_name(&name.or_else(|| metadata_filename(headers)).unwrap_or_default()),
+        name,
         bytes,
         role: role.clone(),
     };
@@ -385,9 +390,16 @@ async fn finish_once(
         conversation: upload.conversation,
         file,
     };
+    let first: &[u8] = kept.first().map_or(&[], |Blob(first)| first);
+    if let Err(problem) = widget_limits::check(state, identity, &upload.name, upload.bytes, Some(first)).await {
+        if problem.retry_after_ms.is_none() {
+            abort_upload(state, identity, file).await;
+        }
+        return Err(problem);
+    }
     scan(state, identity, &whose, &kept).await?;
     let elsewhere = copy_to_store(state, &whose, &kept).await?;
-    let media_type = media_type(kept.first().map_or(&[], |Blob(first)| first));
+    let media_type = media_type(first);
     drop((kept, turn));
     let command = Command::FinishFile {
         file,
@@ -423,21 +435,36 @@ pub(crate) async fn scan(
         return Ok(());
     };
     let FileRef { tenant, file, .. } = whose;
-    match scanner.scan(parts).await {
-        ScanResult::Clean => Ok(()),
+    let result = scanner.scan(parts).await;
+    match &result {
+        ScanResult::Clean => {}
         ScanResult::Infected(found) => {
             tracing::warn!(%tenant, conversation = %whose.conversation, %file, found, "rejected an infected file");
             abort_upload(state, identity, *file).await;
+        }
+        ScanResult::Unavailable(why) => {
+            tracing::warn!(%tenant, %file, why, taken = scanner.clamd_fail_open, "virus scan failed");
+        }
+    }
+    verdict(scanner, &result)
+}
+
+/// Returns the error, if any, with which a scan's result rejects an upload.
+pub(crate) fn verdict(scanner: &Scanner, result: &ScanResult) -> Result<(), Problem> {
+    match result {
+        ScanResult::Infected(found) => {
             let detail = format!("the file was rejected because the virus scanner detected {found}");
             Err(Problem::unprocessable("file_infected", detail))
         }
-        ScanResult::Unavailable(why) => {
-            let taken = scanner.clamd_fail_open;
-            tracing::warn!(%tenant, %file, why, taken, "virus scan failed");
+        ScanResult::Unavailable(_) if !scanner.clamd_fail_open => {
             let detail = "the virus scanner is unavailable; try again later";
-            let refusal = Problem::new(StatusCode::SERVICE_UNAVAILABLE, SCANNER_UNAVAILABLE, detail);
-            if taken { Ok(()) } else { Err(refusal) }
+            Err(Problem::new(
+                StatusCode::SERVICE_UNAVAILABLE,
+                SCANNER_UNAVAILABLE,
+                detail,
+            ))
         }
+        ScanResult::Clean | ScanResult::Unavailable(_) => Ok(()),
     }
 }
 
@@ -512,6 +539,7 @@ pub async fn upload_state(
 /// - 404 `unknown_file` if the upload does not exist or belongs to another caller.
 /// - 409 `wrong_offset` if `Upload-Offset` differs from the number of bytes stored.
 /// - 413 `body_too_large` if the data exceeds the upload's `Upload-Length`.
+/// - 422 `file_type_not_allowed` if widgets limit the types of files, and the content does not match the file's name.
 /// - 422 `file_infected` if the virus scanner detects malware.
 /// - 503 `scanner_unavailable` if the file cannot be scanned.
 #[utoipa::path(

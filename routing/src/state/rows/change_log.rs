@@ -22,6 +22,8 @@ pub enum Change {
     Contact(CustomerNumber),
     /// Feedback on a conversation was recorded.
     FeedbackOn(ConversationId),
+    /// A feature stored or deleted its record of a conversation in memory.
+    RecordOf(ConversationId),
     /// An agent saved or deleted a view.
     ViewsOf(AgentId),
     /// Conversations that are not in memory were imported, redacted or erased.

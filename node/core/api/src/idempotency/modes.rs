@@ -64,6 +64,9 @@ const IGNORED: &[&str] = &[
     "/v1/files/{file}",
     "/v1/voice-lines/*",
     "~/import/*",
+    // A repetition changes nothing.
+    "/v1/canned-responses/files",
+    "/v1/conversations/{conversation}/visit",
     // They must work while the tenant accepts no commands.
     "~",
     "~/move",

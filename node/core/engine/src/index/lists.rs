@@ -272,7 +272,9 @@ impl Table {
             match change {
                 Change::Conversation(id) => changed.push(id),
                 Change::Contact(number) => self.note_contact(number, true),
-                Change::FeedbackOn(id) => self.views.get(&id).into_iter().for_each(|view| self.activity.row(view)),
+                Change::FeedbackOn(id) | Change::RecordOf(id) => {
+                    self.views.get(&id).into_iter().for_each(|view| self.activity.row(view));
+                }
                 Change::ViewsOf(agent) => self.activity.views_of(agent),
                 Change::History => self.activity.history(),
             }

@@ -1,17 +1,33 @@
-//! The names and pictures under which agents appear to customers.
+//! The names and pictures under which agents appear to customers, and their personal canned responses.
 //!
 //! A profile is a record. Its picture is a small `data:` URL, so it needs no file storage or cleanup.
 
+use policy::resources::CannedResponse;
 use protocol::access::Viewer;
 use routing::ids::{AgentId, TenantId};
 use runtime::problem::Problem;
 use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
 
 use super::AppState;
 use super::records::Collection;
 
 /// The profiles by agent ID. [`AppState::remove_agent`] deletes an agent's profile.
 pub const PROFILES: Collection<StoredProfile> = Collection::new("agents.profiles");
+
+/// Each agent's personal canned responses, by agent ID. [`AppState::remove_agent`] deletes them too.
+pub const PERSONAL_RESPONSES: Collection<Vec<PersonalCannedResponse>> = Collection::new("agents.canned_responses");
+
+/// A canned response that only its author sees.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct PersonalCannedResponse {
+    /// The ID that the client chose.
+    pub id: String,
+    /// The name by which the agent finds the response.
+    pub name: String,
+    /// The content.
+    pub response: CannedResponse,
+}
 
 /// What an agent chose to show to customers.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

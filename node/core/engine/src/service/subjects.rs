@@ -262,7 +262,8 @@ pub struct ExportedRecord {
     pub kind: String,
     /// The record. For `ai_trace`, it has `conversation` and an `AiTrace` in `trace`. For `third_party_message`, it has
     /// `conversation`, `at_ms` and `text`. For `call_campaign`, it has the name in `campaign` and a `CallListContact` in
-    /// `contact`. For `do_not_call`, it has `number`, `reason` and `added_at_ms`.
+    /// `contact`. For `do_not_call`, it has `number`, `reason` and `added_at_ms`. For `visit`, it has `conversation` and a
+    /// `Visit` in `visit`.
     pub data: serde_json::Value,
 }
 

@@ -27,6 +27,13 @@ pub struct CannedResponse {
         example = "Good day, {{ customer }}. How can I help you?"
     )]
     pub text: String,
+    /// Whether `text` is Markdown instead of plain text.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub markdown: bool,
+    /// The files that are attached when the response is inserted.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schema(max_items = 10)]
+    pub files: Vec<CannedFile>,
     /// Quick replies that the customer can select with one click.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schema(max_items = 12, example = json!(["Yes", "No"]))]
@@ -45,6 +52,24 @@ pub struct CannedResponse {
     pub queues: Vec<QueueId>,
 }
 
+/// An attachment of a canned response.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct CannedFile {
+    /// The SHA-256 digest of the content, as `POST /v1/canned-responses/files` returns it.
+    pub sha256: String,
+    /// The file name that the customer sees.
+    #[schema(min_length = 1, max_length = 255, example = "returns.pdf")]
+    pub name: String,
+}
+
+impl CannedFile {
+    /// Returns whether `text` is a SHA-256 digest in lowercase hexadecimal.
+    pub fn is_digest(text: &str) -> bool {
+        text.len() == 64 && text.bytes().all(|byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f'))
+    }
+}
+
 impl Resource for CannedResponse {
     const KIND: &'static str = "canned_response";
     const WRITE_PERMISSION: Permission = Permission::ContentWrite;
@@ -52,6 +77,10 @@ impl Resource for CannedResponse {
     const STAFF_FIELDS: StaffFields = StaffFields::All;
 
     fn validation_error(&self) -> Option<(&'static str, String)> {
+        if !self.files.iter().all(|file| CannedFile::is_digest(&file.sha256)) {
+            let error = "`sha256` must be the digest that the upload of the file returned";
+            return Some(("files", error.to_owned()));
+        }
         if let Err(error) = Template::parse(&self.text) {
             return Some(("text", error.to_string()));
         }

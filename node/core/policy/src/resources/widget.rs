@@ -42,6 +42,14 @@ pub struct Widget {
     /// Whether the chat has a dictation button. Most browsers send the audio to their vendor for recognition.
     #[serde(default = "enabled_by_default")]
     pub dictation: bool,
+    /// The size limit of a customer's file, in MiB. Defaults to 10. With 0, customers cannot attach files.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(maximum = 10)]
+    pub file_max_mib: Option<u32>,
+    /// The file name extensions that customers may send, in lowercase and without a dot. Empty allows all.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schema(max_items = 64, example = json!(["png", "jpg", "pdf"]))]
+    pub file_types: Vec<String>,
     /// The fields of the pre-chat form. Answers become conversation attributes, which routing rules and agents can see.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schema(max_items = 16)]
@@ -223,6 +231,14 @@ impl Resource for Widget {
     fn validation_error(&self) -> Option<(&'static str, String)> {
         if let Some(Err(error)) = self.logo.as_deref().map(InlineImage::parse) {
             return Some(("logo", error.to_string()));
+        }
+        let is_extension = |text: &str| {
+            (1..=16).contains(&text.len()) && text.bytes().all(|byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9'))
+        };
+        if let Some(wrong) = self.file_types.iter().find(|text| !is_extension(text)) {
+            let message =
+                format!("invalid file type `{wrong}`; use an extension in lowercase without a dot, such as `pdf`");
+            return Some(("file_types", message));
         }
         let is_origin = |origin: &String| {
             let rest = ["https://", "http://"]

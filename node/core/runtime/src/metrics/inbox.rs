@@ -33,6 +33,16 @@ pub fn watch_retried(code: &'static str) {
     counter!("kaiwa_watch_retries_total", "code" => code).increment(1);
 }
 
+/// Counts a widget's report of a visitor's pages: `stored`, `unchanged` or `limited`.
+pub fn visit_reported(outcome: &'static str) {
+    counter!("kaiwa_visit_reports_total", "outcome" => outcome).increment(1);
+}
+
+/// Counts a file of a canned response that was `stored`, or `deleted` because no response uses it.
+pub fn canned_file(outcome: &'static str) {
+    counter!("kaiwa_canned_files_total", "outcome" => outcome).increment(1);
+}
+
 /// Counts one conversation of a bulk update.
 pub fn bulk_updated(is_ok: bool) {
     counter!("kaiwa_bulk_updates_total", "outcome" => if is_ok { "ok" } else { "failed" }).increment(1);

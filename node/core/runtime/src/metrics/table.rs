@@ -760,6 +760,14 @@ pub const METRICS: &[Metric] = &[
         "Bytes of co-browsing and call signaling for this node's clients, by outcome: delivered, dropped.",
     ),
     counter(
+        "kaiwa_visit_reports_total",
+        "Reports of a visitor's pages and device, by outcome: stored, unchanged, limited.",
+    ),
+    counter(
+        "kaiwa_canned_files_total",
+        "Files of canned responses, by outcome: stored, deleted.",
+    ),
+    counter(
         "kaiwa_bulk_updates_total",
         "Conversations in bulk updates, by outcome: ok, failed.",
     ),

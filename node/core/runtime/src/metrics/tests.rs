@@ -148,6 +148,8 @@ fn report_everything() {
     index_error("write");
     index_query("conversations", ms);
     inbox::queried("memory");
+    inbox::visit_reported("stored");
+    inbox::canned_file("stored");
     inbox::notified();
     inbox::scanned("table");
     inbox::watches_changed(1);

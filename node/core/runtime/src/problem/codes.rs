@@ -78,6 +78,7 @@ const CODES: &[(&str, &[u16], Retry, &str)] = &[
     ("feature_not_enabled", &[409], Later, "The command requires a log version that the cluster has not enabled yet."),
     ("file_infected", &[422], No, "The virus scanner rejected the file."),
     ("file_store_unavailable", &[503], Yes, "The object store that holds the file did not respond."),
+    ("file_type_not_allowed", &[422], No, "The widget does not accept files of this type from customers."),
     ("forbidden", &[403], No, "The caller is authenticated but is not allowed to perform this operation."),
     ("grant_revoked", &[422], No, "Staff have revoked a recipient's copies of the conversation. Remove the recipient, or set its `regrant`."),
     ("hello_expected", &[], No, "The first frame on the connection was not `hello`."),

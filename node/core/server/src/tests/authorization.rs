@@ -43,6 +43,7 @@ pub(crate) fn body_for(path: &str, epoch: u64) -> Value {
         "callback" => json!({"contact": "+81 3 1234 5678"}),
         "hold" => json!({"reason": "Case 114"}),
         "entries/{seq}/redact" => json!({}),
+        "visit" => json!({"pages": [{"url": "https://shop.example/"}]}),
         "rating" => json!({"rating": 5}),
         "wrap-up/extend" => json!({"epoch": epoch, "by_ms": 1}),
         _ => panic!("no body known for {path}; add it"),

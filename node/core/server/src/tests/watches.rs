@@ -384,15 +384,41 @@ async fn settings_change_with_settings_and_not_with_presence() {
     );
 }
 
+#[tokio::test(start_paused = true)]
+async fn a_visit_is_pushed_to_its_assignee_and_to_a_supervisor() {
+    let rig = crate::tests::rig().await;
+    let (id, _) = rig.assigned_conversation().await;
+    let (chat, query) = (format!("/v1/conversations/{id}"), format!("conversation={id}"));
+    let mut clients = Vec::new();
+    for token in [agent("aiko"), supervisor()] {
+        let mut client = Client::open(&rig, &token, "visit", &query).await.unwrap();
+        client.settle().await;
+        clients.push(client);
+    }
+    for url in ["https://shop.example/", "https://shop.example/pricing"] {
+        let report = json!({"pages": [{"url": url}]});
+        rig.call("PUT", &format!("{chat}/visit"), &customer("ann"), report)
+            .await
+            .ok();
+        for client in &mut clients {
+            assert_eq!(client.settle().await, ["visit"]);
+            assert_eq!(client.items["visit"]["pages"][0]["url"], url);
+        }
+    }
+}
+
 #[tokio::test]
 async fn topic_needs_the_permission_of_its_route() {
     let rig = crate::tests::rig().await;
+    let id = rig.waiting_conversation().await;
+    let (visit, of_conversation) = (format!("/v1/conversations/{id}/visit"), format!("conversation={id}"));
     let routes = BTreeMap::from([
         ("adherence", "/v1/workforce/adherence/live"),
         ("conversations", "/v1/conversations"),
         ("presence", "/v1/directory"),
         ("settings", "/v1/directory/names"),
         ("views", "/v1/views"),
+        ("visit", visit.as_str()),
         ("wallboard", "/v1/reports/wallboard"),
     ]);
     let mut tokens = vec![agent("aiko"), supervisor()];
@@ -401,7 +427,12 @@ async fn topic_needs_the_permission_of_its_route() {
     }
     for topic in rig.state.extension::<Watches>().topics() {
         for token in &tokens {
-            let watched = Client::open(&rig, token, topic.name, "").await;
+            let query = if topic.name == "visit" {
+                of_conversation.as_str()
+            } else {
+                ""
+            };
+            let watched = Client::open(&rig, token, topic.name, query).await;
             let status = watched.map_or_else(|problem| problem.status, |_| 200);
             assert_eq!(
                 rig.get(routes[topic.name], token).await.status,
@@ -414,6 +445,7 @@ async fn topic_needs_the_permission_of_its_route() {
     for (topic, query, code) in [
         ("weather", "", "unknown_topic"),
         ("views", "limit=1", "bad_parameter"),
+        ("visit", "", "bad_parameter"),
         ("conversations", "cursor=1", "bad_parameter"),
         ("conversations", "limit=501", "bad_parameter"),
         ("conversations", "colour=red", "bad_parameter"),

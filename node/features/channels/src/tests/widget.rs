@@ -255,3 +255,49 @@ async fn the_history_includes_archived_chats_and_previews_no_notes() {
     let foreign = rig.get("/v1/me/conversations", &customer("bob")).await.ok();
     assert_eq!(foreign["conversations"], json!([]));
 }
+
+#[tokio::test]
+async fn a_visit_lists_recent_pages_without_touching_the_conversation() {
+    let rig = crate::tests::rig().await;
+    rig.resource("redaction_rule", "orders", json!({"pattern": "KD-[0-9]+"}))
+        .await
+        .ok();
+    let (id, epoch) = rig.assigned_conversation().await;
+    let (chat, aiko) = (format!("/v1/conversations/{id}"), agent("aiko"));
+    let path = format!("{chat}/visit");
+    let report = async |pages: &[&str]| {
+        let page = |name: &&str| json!({"url": format!("https://shop.example/{name}?key=1"), "title": name});
+        let body = json!({"pages": Vec::from_iter(pages.iter().map(page)), "time_zone": "Asia/Tokyo"});
+        let mut request = TestNode::request("PUT", &path, Some(&customer("ann")), Some(body.to_string()));
+        request.headers_mut().insert("user-agent", "Firefox".parse().unwrap());
+        TestNode::send(&rig.public, request).await
+    };
+    let before = rig.get(&chat, &aiko).await.ok();
+    report(&["home", "KD-17"]).await.ok();
+    report(&["pricing", "home"]).await.ok();
+    let visit = rig.get(&path, &aiko).await.ok();
+    let pages = visit["pages"].as_array().unwrap().iter();
+    let urls = Vec::from_iter(pages.map(|page| page["url"].as_str().unwrap().replace("https://shop.example", "")));
+    assert_eq!(urls, ["/home", "/pricing", "/***"]);
+    assert_eq!(visit["pages"][2]["title"], "***");
+    assert_eq!(visit["user_agent"], "Firefox");
+    assert_eq!(visit["time_zone"], "Asia/Tokyo");
+    let after = rig.get(&chat, &aiko).await.ok();
+    assert_eq!(after, before);
+
+    let rows = rig.node.rows_hash();
+    report(&["home"]).await.ok();
+    assert!(rows == rig.node.rows_hash(), "a reload was written");
+    let mut accepted = 0;
+    while report(&[accepted.to_string().as_str()]).await.status != 429 {
+        accepted += 1;
+        assert!(accepted < 30, "the reports are not limited");
+    }
+    assert!(accepted >= 8, "{accepted}");
+    assert_eq!(rig.get(&path, &aiko).await.ok()["pages"].as_array().unwrap().len(), 10);
+
+    rig.post(&format!("{chat}/close"), &aiko, json!({"epoch": epoch}))
+        .await
+        .ok();
+    assert_eq!(report(&["late"]).await.problem(), (409, "wrong_state"));
+}

@@ -249,3 +249,40 @@ async fn private_file_is_for_staff_only() {
         assert_eq!(entries.to_string().contains("internal.png"), status == 200);
     }
 }
+
+#[tokio::test]
+async fn widgets_limit_the_files_of_customers() {
+    let (rig, chat) = rig().await;
+    let limits = json!({"origins": ["*"], "file_max_mib": 1, "file_types": ["jpg", "txt"]});
+    rig.resource("widget", "shop", limits).await.ok();
+    let upload = async |token: &str, name: &str, content: &[u8]| {
+        let sent = send(&rig, "POST", &format!("{chat}/files?name={name}"), token, &[], content).await;
+        let body: serde_json::Value = serde_json::from_slice(&bytes(sent).await).unwrap();
+        body["code"].as_str().unwrap_or("ok").to_owned()
+    };
+    let (ann, large) = (customer("ann"), vec![b'x'; (1 << 20) + 1]);
+    let ogg = b"OggS and what follows";
+    let cases: [(&str, &[u8], &str); 8] = [
+        ("cat.JPG", PNG, "ok"),
+        ("cat.png", PNG, "file_type_not_allowed"),
+        ("txt", b"no extension", "file_type_not_allowed"),
+        ("page.jpg", b"<html></html>", "file_type_not_allowed"),
+        ("setup.txt", b"MZ\x90\x00 a program", "file_type_not_allowed"),
+        ("log.txt", &large, "body_too_large"),
+        ("voice-message.ogg", ogg, "ok"),
+        ("voice-message.ogg", PNG, "file_type_not_allowed"),
+    ];
+    for (name, content, expected) in cases {
+        assert_eq!(upload(&ann, name, content).await, expected, "{name}");
+    }
+    let entries = rig.get(&format!("{chat}/entries"), &ann).await;
+    assert!(entries.text.contains("cat.JPG") && !entries.text.contains("setup.txt"));
+    assert_eq!(upload(&agent("aiko"), "cat.png", PNG).await, "ok");
+
+    let off = json!({"origins": ["*"], "file_max_mib": 0, "voice_messages": false});
+    rig.resource("widget", "shop", off).await.ok();
+    assert_eq!(upload(&ann, "cat.jpg", PNG).await, "file_type_not_allowed");
+    assert_eq!(upload(&ann, "voice-message.ogg", ogg).await, "file_type_not_allowed");
+    rig.resource("widget", "blog", json!({"origins": ["*"]})).await.ok();
+    assert_eq!(upload(&ann, "cat.png", PNG).await, "ok");
+}

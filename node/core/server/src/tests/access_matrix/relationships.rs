@@ -28,6 +28,8 @@ GET export                .                   +         +         +          +  
 GET transcript            .                   +         +         +          +      +
 GET suggestion            .                   -         +         +          +      +
 GET explanation           .                   -         +         +          +      +
+GET visit                 .                   -         +         +          +      +
+PUT visit                 .                   +         -         -          -      -
 POST messages             message             +         +         -          -      +
 POST files                .                   +         +         -          -      +
 POST notes                note                -         +         -          +      +

@@ -108,6 +108,7 @@ impl MailboxDraft {
         (settings.smtp, settings.imap, settings.folder) = (input.smtp, input.imap, input.folder);
         settings.signature = input.signature.unwrap_or(before.signature);
         settings.plus_addressing = input.plus_addressing.or(before.plus_addressing);
+        settings.email_continuity = input.email_continuity.or(before.email_continuity);
         settings.authserv_id = input.authserv_id.or(before.authserv_id).filter(|id| !id.is_empty());
         match self.resource().validation_error() {
             Some((path, reason)) => Err(Problem::invalid(
@@ -280,6 +281,7 @@ impl From<EmailService> for MailboxSettings {
             }),
             signature: Some(settings.signature),
             plus_addressing: settings.plus_addressing,
+            email_continuity: settings.email_continuity,
             authserv_id: settings.authserv_id,
         }
     }

@@ -99,6 +99,10 @@ pub(super) struct MailboxSettings {
     /// Where outbound email uses plus addresses. Omit it to keep the stored setting.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub plus_addressing: Option<PlusAddressing>,
+    /// Whether the mailbox may email the chat replies that a customer has not read. Omit it to keep the stored setting,
+    /// which is on at first.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub email_continuity: Option<bool>,
     /// The mail server's name in `Authentication-Results` headers. Omit it to keep the stored one, or send an empty
     /// string to verify no senders.
     #[serde(default, skip_serializing_if = "Option::is_none")]

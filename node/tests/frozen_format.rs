@@ -97,8 +97,12 @@ const ADDED: &[(&str, &str)] = &[
         "routing::ClockState.Extended",
         "needs a target that `SlaPolicy::since` gates",
     ),
-    ("routing::EntryKind.feature", "only a transaction writes it"),
+    (
+        "routing::EntryKind.feature",
+        "only a transaction or a revision writes it",
+    ),
     ("routing::FeedItem.Feature", "only a transaction writes it"),
+    ("routing::Reader.inbox", "`CORRECTIONS_SINCE`"),
     ("routing::Rejection.LastOwner", "`LAST_OWNER_SINCE`"),
     ("routing::SlaMetric.periodic_update", "`SlaPolicy::since`"),
     ("routing::SlaMetric.team_time", "`SlaPolicy::since`"),

@@ -28,7 +28,7 @@ use crate::settings::{
 pub use self::email::{RecordEmail, SendEmail};
 pub use self::import::{Import, ImportSummary, ImportedConversation, ImportedEntry, OpenImport};
 pub use self::privacy::PrivacyCommand;
-pub use self::redaction::{RedactedKind, Redaction};
+pub use self::redaction::{RedactedKind, Redaction, Revision};
 pub use self::timer::{Due, Timer};
 pub use self::transaction::Transaction;
 pub use crate::payload::{Author, Body, Principal, Schedule, ScheduleUntil, Value};
@@ -62,7 +62,7 @@ pub const FORMAT: u16 = 15;
 /// | Version | Release | Adds |
 /// |---|---|---|
 /// | 1 | 1.0 | |
-/// | 2 | 1.1 | [`Transaction`], with the records of conversations and the entries and events of features; [`Command::CustomerConnected`]; [`Command::ChangeGrant`]; [`Command::Privacy`]; a compact encoding of messages and read receipts |
+/// | 2 | 1.1 | [`Transaction`], with the records of conversations and the entries and events of features; [`Command::CustomerConnected`]; [`Command::ChangeGrant`]; [`Command::Privacy`]; [`Command::Revise`]; [`Reader::Inbox`]; a compact encoding of messages and read receipts |
 pub const VERSION: u16 = 2;
 
 /// The log version that introduced [`Transaction`].
@@ -1157,6 +1157,8 @@ pub enum Command {
     },
     /// Maintains the indexes and legal holds on which erasure depends.
     Privacy(PrivacyCommand),
+    /// Edits or deletes a message or note for its author, and keeps the previous version.
+    Revise(Box<Revision>),
 }
 
 impl Command {
@@ -1173,10 +1175,16 @@ impl Command {
                 TRANSACTIONS_VERSION
             }
             Self::CustomerConnected { .. } | Self::ChangeGrant { .. } => 2,
+            Self::Revise(_) => CORRECTIONS_SINCE,
+            Self::MarkRead {
+                reader: Reader::Inbox(_),
+                ..
+            } => CORRECTIONS_SINCE,
             Self::Automation(command) => command.since(),
             Self::Privacy(_) => APPEARANCES_SINCE,
             Self::Redact(redaction) => match redaction.kind {
                 RedactedKind::Undelivered { .. } | RedactedKind::ExternalParticipant { .. } => APPEARANCES_SINCE,
+                RedactedKind::Feature(_) => CORRECTIONS_SINCE,
                 _ => 1,
             },
             Self::Fire {
@@ -1225,4 +1233,14 @@ pub enum Reader {
     Provider,
     /// The customer's device, whose cursor marks the last message that was delivered to it.
     Device,
+    /// An agent's list of conversations. Its cursor is not a read receipt, and no client sees it. The conversation
+    /// counts as read up to the cursor, or is marked as unread if the cursor is [`MARKED_UNREAD`].
+    ///
+    /// [`Command::MarkRead`] sets this cursor in either direction, and limits it to the last entry.
+    Inbox(AgentId),
 }
+
+/// The cursor of a [`Reader::Inbox`] whose agent has marked the conversation as unread.
+pub const MARKED_UNREAD: Seq = 0;
+/// The log version that adds [`Command::Revise`] and [`Reader::Inbox`].
+pub const CORRECTIONS_SINCE: u16 = 2;

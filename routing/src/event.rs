@@ -699,6 +699,8 @@ impl Role {
 
 /// The text that takes the place of redacted content.
 pub const PLACEHOLDER: &str = "[redacted]";
+/// The text that takes the place of a message or note that its author deleted.
+pub const DELETED: &str = "[deleted]";
 
 impl From<ImportedEntry> for EntryKind {
     fn from(entry: ImportedEntry) -> Self {
@@ -740,13 +742,26 @@ impl EntryKind {
         )
     }
 
+    /// Returns whether this is what remains of a message, note or whisper that a member of staff deleted.
+    pub fn is_deleted(&self) -> bool {
+        match self {
+            Self::Message {
+                author: Author::Agent { .. } | Author::Participant { .. } | Author::Supervisor(_),
+                body,
+            }
+            | Self::Note { body, .. }
+            | Self::Whisper { body, .. } => body.text == DELETED,
+            _ => false,
+        }
+    }
+
     /// Returns whether this entry can name a third party, and is therefore redactable from log version 2.
     pub fn names_third_party(&self) -> bool {
         matches!(self, Self::Undelivered { .. } | Self::ExternalParticipant { .. })
     }
 
     /// Returns what [`EntryKind::Redacted`] reports if this entry replaces a redacted one: its text, the subject of
-    /// an email, or the [`PLACEHOLDER`] for a channel event.
+    /// an email, or the [`PLACEHOLDER`] for a channel event or a feature's entry.
     pub fn replacement_body(&self) -> Option<Body> {
         match self {
             Self::Message { body, .. } | Self::Note { body, .. } | Self::Whisper { body, .. } => Some(body.clone()),
@@ -759,7 +774,7 @@ impl EntryKind {
                 media_type: "text/plain".to_owned(),
             }),
             // The report cannot be redacted, so it must not repeat what is left of the event's text.
-            Self::ChannelEvent(_) => Some(Body {
+            Self::ChannelEvent(_) | Self::Feature(_) => Some(Body {
                 text: PLACEHOLDER.to_owned(),
                 media_type: "text/plain".to_owned(),
             }),

@@ -729,6 +729,7 @@ fn execute(d: &mut Draft<'_>, command: &Command) -> Result<Receipt, Rejection> {
         Command::DeleteFile { file, by } => files::delete(d, *file, by),
         Command::ReleaseFiles { files } => files::release(d, files),
         Command::Redact(request) => redaction::redact(d, request),
+        Command::Revise(request) => redaction::revise(d, request),
         Command::PlaceHold {
             target,
             reason,

@@ -371,6 +371,9 @@ class Person(Writer):
         self.files.append(upload.rpartition("/")[2])
         self.write("PATCH /v1/files/{file}", self.token, {"Upload-Offset": 0}, headers=TUS, file=self.files[-1])
         self.on("POST /notes", self.ann, {"mentions": [tenant.agents["bob"]]})
+        draft = tenant.post(chat, "/notes", self.ann, {"body": {"text": self.text("edited note")}}).require()["seq"]
+        self.on("PATCH /entries/{seq}", self.ann, {"body.media_type": "text/plain", "mentions": []}, seq=draft)
+        self.look(f"/v1/conversations/{chat}/entries/{draft}/versions")
         self.on("PATCH", self.sue, {"fields.{key}": "order"})
         self.on("POST /integration/notes", self.ann, {"integration": "shop"})
         self.on("POST /external-participants", self.ann, {"at.account": "mail"})

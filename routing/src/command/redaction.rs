@@ -1,4 +1,4 @@
-//! The arguments of the command that redacts a transcript entry.
+//! The arguments of the commands that redact or revise a transcript entry.
 
 use std::collections::BTreeMap;
 
@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use super::Author;
 use crate::ids::{AgentId, ConversationId, Millis, Seq};
 use crate::payload::{Body, Principal};
+use crate::platform::feature_history::FeatureEntry;
 use crate::platform::keys::Slot;
 
 /// A request to replace a transcript entry and destroy the key of its current content.
@@ -69,4 +70,20 @@ pub enum RedactedKind {
         /// Whether the participant joined or left.
         joined: bool,
     },
+    /// What remains of an entry that a feature defines. The redaction's `body` is not used.
+    Feature(Box<FeatureEntry>),
+}
+
+/// A request to replace a message or note with its author's correction.
+///
+/// The entry is replaced as in a redaction, so that everything that reads it gets the new text. Nothing is lost, so a
+/// legal hold does not prevent it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Revision {
+    /// The new version. Its `attributes` are not used.
+    pub replacement: Redaction,
+    /// The entry that records the revision and holds the previous version.
+    pub record: FeatureEntry,
+    /// The agents to notify of a mention in the new version of a note.
+    pub mentions: Vec<AgentId>,
 }

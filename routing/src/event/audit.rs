@@ -121,6 +121,9 @@ pub(crate) fn actions<'a>(command: &'a Command, emitted: &[Event]) -> Vec<AuditA
         Command::Redact(redaction) => AuditAction::new("redact")
             .to("conversation", redaction.conversation)
             .on("seq", redaction.seq),
+        Command::Revise(revision) => AuditAction::new("revise_entry")
+            .to("conversation", revision.replacement.conversation)
+            .on("seq", revision.replacement.seq),
         Command::PlaceHold { target, .. } => hold("place_hold", target),
         Command::ReleaseHold { target, .. } => hold("release_hold", target),
         Command::Erase { customers, .. } | Command::Privacy(PrivacyCommand::EraseContacts { customers, .. }) => {
@@ -219,6 +222,7 @@ fn actor_json(envelope: &Envelope) -> Value {
     let by = match envelope.command.inner() {
         Command::JoinAs { agent, .. } => return agent.to_string().into(),
         Command::Redact(redaction) => Some(&redaction.by),
+        Command::Revise(revision) => Some(&revision.replacement.by),
         Command::UpdateConversation { editor, .. } | Command::MergeConversations { editor, .. } => Some(&editor.by),
         Command::ActivatePolicy { by, .. }
         | Command::DeleteFile { by, .. }

@@ -29,4 +29,5 @@ pub(super) mod start;
 pub(super) mod status;
 pub(super) mod transfer;
 pub(super) mod transfer_exclusion;
+mod unread;
 pub(super) mod update;

@@ -419,8 +419,13 @@ impl<'a> Draft<'a> {
 
     /// Appends an entry to a conversation's transcript and returns its sequence number.
     pub(super) fn entry(&mut self, id: ConversationId, kind: EntryKind) -> Result<Seq, Rejection> {
-        let at_ms = self.at_ms;
-        let entry = self.conversation_mut(id)?.append(kind, at_ms);
+        let (at_ms, version) = (self.at_ms, self.version);
+        let row = self.conversation_mut(id)?;
+        let before = row.last_seq_for_customer;
+        let entry = row.append(kind, at_ms);
+        if version >= crate::command::CORRECTIONS_SINCE {
+            row.skip_notice(&entry.kind, before);
+        }
         let seq = entry.seq;
         self.emit(Event::Entry(entry));
         Ok(seq)

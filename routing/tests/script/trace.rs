@@ -414,7 +414,7 @@ impl Names {
             } => {
                 let reader = match reader {
                     Reader::Customer => "customer",
-                    Reader::Agent(agent) => self.a(*agent),
+                    Reader::Agent(agent) | Reader::Inbox(agent) => self.a(*agent),
                     Reader::Provider => "the provider",
                     Reader::Device => "the device",
                 };

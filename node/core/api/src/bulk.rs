@@ -1,8 +1,9 @@
-//! Applies one update to many conversations.
+//! Applies one update to many conversations, or marks them as read or unread.
 
 use std::collections::BTreeSet;
 
 use axum::extract::State;
+use axum::http::StatusCode;
 use engine::http::caller::Staff;
 use engine::http::input::JsonBody;
 use engine::service::records::Batch;
@@ -10,9 +11,11 @@ use engine::service::request_key::RequestKey;
 use engine::service::update::update_conversation;
 use engine::{AppState, Reply, routes};
 use futures::{StreamExt, stream};
+use protocol::access::{Action, Identity};
 use protocol::update::ConversationUpdate;
-use routing::command::IdempotencyKey;
-use routing::ids::ConversationId;
+use routing::command::{Command, IdempotencyKey, MARKED_UNREAD, Reader};
+use routing::helpdesk::ConversationStatus;
+use routing::ids::{AgentId, ConversationId};
 use runtime::metrics;
 use runtime::problem::Problem;
 use serde::{Deserialize, Serialize};
@@ -22,9 +25,11 @@ use utoipa_axum::router::OpenApiRouter;
 /// The number of updates in flight. They share Raft entries and read barriers.
 pub(crate) const CONCURRENT_UPDATES: usize = 32;
 
-/// Returns the route for bulk updates.
+/// Returns the routes for bulk updates.
 pub fn routes() -> OpenApiRouter<AppState> {
-    OpenApiRouter::new().routes(routes!(update_many))
+    OpenApiRouter::new()
+        .routes(routes!(update_many))
+        .routes(routes!(mark_many))
 }
 
 /// A request to apply one update to several conversations.
@@ -127,4 +132,77 @@ pub async fn update_many(
         });
     let results = updates.buffered(CONCURRENT_UPDATES).collect().await;
     Ok(axum::Json(BulkUpdateResponse { results }))
+}
+
+/// A request to mark conversations as read or unread.
+#[derive(Debug, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct MarkUnreadRequest {
+    /// The conversations to mark. A repeated ID counts once.
+    #[schema(min_items = 1, max_items = 200)]
+    pub conversations: Vec<ConversationId>,
+    /// `true` marks them as unread, and `false` as read.
+    pub unread: bool,
+}
+
+/// Marks up to 200 conversations as read or unread for yourself.
+///
+/// It changes only the `unread` field of your own lists. Colleagues, the read receipts that the customer sees and SLAs
+/// are not affected. Your next read receipt in a conversation also removes the mark.
+///
+/// # Errors
+/// Errors are reported per conversation: `unknown_conversation`, or `wrong_state` for a resolved conversation, which
+/// cannot be unread.
+#[utoipa::path(
+    post, path = "/v1/conversations/unread", tag = "conversations", request_body = MarkUnreadRequest,
+    responses((status = 200, body = BulkUpdateResponse)),
+    extensions(("x-permission" = json!("staff")), ("x-audit" = json!("none")))
+)]
+pub async fn mark_many(
+    State(state): State<AppState>,
+    Staff(identity): Staff,
+    JsonBody(MarkUnreadRequest {
+        mut conversations,
+        unread,
+    }): JsonBody<MarkUnreadRequest>,
+) -> Reply<BulkUpdateResponse> {
+    let agent = identity.agent();
+    let agent = agent.ok_or_else(|| Problem::forbidden("only a member of the workspace has unread conversations"))?;
+    let mut seen = BTreeSet::new();
+    conversations.retain(|id| seen.insert(*id));
+    let (state, identity) = (&state, &identity);
+    let marks = stream::iter(conversations).map(|conversation| async move {
+        let marked = mark(state, identity, agent, conversation, unread).await;
+        BulkUpdateResult {
+            conversation,
+            ok: marked.is_ok(),
+            error: marked.err().map(Into::into),
+        }
+    });
+    let results = marks.buffered(CONCURRENT_UPDATES).collect().await;
+    Ok(axum::Json(BulkUpdateResponse { results }))
+}
+
+async fn mark(
+    state: &AppState,
+    identity: &Identity,
+    agent: AgentId,
+    conversation: ConversationId,
+    unread: bool,
+) -> Result<(), Problem> {
+    let view = state.authorize(identity, Action::Read, conversation).await?;
+    if view.status == ConversationStatus::Resolved {
+        let detail = "a resolved conversation cannot be unread; reopen it first";
+        return match unread {
+            true => Err(Problem::new(StatusCode::CONFLICT, "wrong_state", detail)),
+            false => Ok(()),
+        };
+    }
+    let command = Command::MarkRead {
+        conversation,
+        reader: Reader::Inbox(agent),
+        // A message that arrives in the meantime stays unread.
+        seq: if unread { MARKED_UNREAD } else { view.last_seq.max(1) },
+    };
+    state.submit(identity, RequestKey::own(), command).await.map(drop)
 }

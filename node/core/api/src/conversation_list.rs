@@ -88,6 +88,9 @@ pub struct ConversationListParams {
     pub quarantine: Option<bool>,
     /// Whether a running SLA clock has passed its warning threshold or its deadline.
     pub sla_at_risk: Option<bool>,
+    /// Set to `true` for the conversations that are unread for you. Resolved conversations are never unread.
+    #[param(pattern = "^true$")]
+    pub unread: Option<String>,
     /// The lowest priority to include, from 0 to 9.
     #[param(maximum = 9)]
     pub priority_min: Option<u8>,
@@ -291,7 +294,7 @@ impl ConversationListParams {
             return Err(bad_parameter(format!("`tag` can list at most {TAGS_MAX} tags")));
         }
         let bounds = |from_ms, until_ms| TimeBounds { from_ms, until_ms };
-        Ok(SearchCriteria {
+        let mut criteria = SearchCriteria {
             statuses: enum_list("status", self.status.as_deref())?,
             phases: enum_list("phase", self.phase.as_deref())?,
             number: self.number,
@@ -314,7 +317,17 @@ impl ConversationListParams {
             started: bounds(self.started_from_ms, self.started_until_ms),
             updated: bounds(self.updated_from_ms, self.updated_until_ms),
             closed: bounds(self.closed_from_ms, self.closed_until_ms),
-        })
+        };
+        match (self.unread.as_deref(), identity.agent()) {
+            (None, _) => {}
+            (Some("true"), Some(agent)) => criteria.require_unread(agent),
+            _ => {
+                return Err(bad_parameter(
+                    "`unread` must be `true`, and needs a person's credential",
+                ));
+            }
+        }
+        Ok(criteria)
     }
 
     fn sort(&self) -> Sort {

@@ -10,6 +10,7 @@ use engine::http::caller::Staff;
 use engine::query::{self, is_full};
 use engine::{AppState, Reply, routes};
 use policy::resources::{AgentStatus, Resource, Team};
+use protocol::access::{Permission, built_in_role};
 use protocol::limits::PAGE_MAX;
 use routing::ids::{AgentId, QueueId, TenantId};
 use routing::settings::roles::{ADMINISTRATOR, OWNER};
@@ -64,6 +65,9 @@ pub struct DirectoryAgent {
     /// Whether the member is an owner or administrator, who can change other members' access. Absent if not.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub administrator: bool,
+    /// Whether the member has a built-in role that can redact messages. Absent if not.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub can_redact: bool,
     /// The names of the agent's teams.
     pub teams: Vec<String>,
 }
@@ -165,6 +169,7 @@ async fn load(state: &AppState, tenant: TenantId) -> Result<Directory, Problem> 
         bot: record.settings.is_bot(),
         disabled: metadata.is_disabled(tenant, record.agent),
         administrator: [OWNER, ADMINISTRATOR].contains(&record.settings.role.as_str()),
+        can_redact: built_in_role(&record.settings.role).is_some_and(|role| role.contains(Permission::DataErase)),
         teams: record.settings.teams.iter().cloned().collect(),
     });
     let entries = |names: Vec<String>| names.into_iter().map(|name| DirectoryEntry { name }).collect();

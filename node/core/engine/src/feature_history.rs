@@ -11,7 +11,8 @@ use utoipa::openapi::{RefOr, Schema};
 /// with [`crate::service::records::Transaction::add_entry`].
 ///
 /// The API shows the struct's fields beside `kind`, and the feed has a `conversation.KIND` event for each entry. Stored
-/// entries are never converted, so a field that is added later must be optional.
+/// entries are never converted, so a field that is added later must be optional. A stored field whose name begins with
+/// `_` is left out of the API and the feed.
 pub trait EntryType: Serialize + DeserializeOwned + ToSchema {
     /// The entry's `kind` in the API, such as `refund_issued`.
     const KIND: &'static str;

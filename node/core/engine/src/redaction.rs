@@ -260,6 +260,8 @@ pub(crate) fn user_text(command: &mut Command) -> Vec<UserText<'_>> {
             &mut start.callback,
         ),
         Command::SendEmail(request) => vec![UserText::Body(&mut request.body), UserText::Email(&mut request.email)],
+        // The previous version has passed the rules of its time, and a legal hold may need it unchanged.
+        Command::Revise(revision) => vec![UserText::Body(&mut revision.replacement.body)],
         Command::RecordEmail(request) => vec![UserText::Email(&mut request.email)],
         Command::SetAttributes { attributes, .. } => vec![AttributeChanges(attributes)],
         Command::UpdateContacts { updates, .. } => updates

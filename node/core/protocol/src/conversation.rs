@@ -98,12 +98,15 @@ impl From<Reader> for Party {
     fn from(reader: Reader) -> Self {
         match reader {
             Reader::Customer => Self::Customer,
-            Reader::Agent(agent) => Self::Agent { agent },
+            Reader::Agent(agent) | Reader::Inbox(agent) => Self::Agent { agent },
             Reader::Provider => Self::Provider,
             Reader::Device => Self::Device,
         }
     }
 }
+
+/// The `kind` of the entry that records an author's edit or deletion of an earlier entry.
+pub const ENTRY_REVISED: &str = "entry_revised";
 
 /// A stored entry in a conversation's transcript, such as a message, a note or a change of assignee.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
@@ -300,7 +303,8 @@ pub enum EntryContent {
         /// The reason for the failure.
         why: String,
     },
-    /// An earlier entry was redacted. Clients must replace their copy of it. A redacted file becomes a message. For
+    /// An earlier entry was redacted, or revised by its author if this directly follows an `entry_revised` entry about
+    /// it. Clients must replace their copy of it. A redacted file becomes a message. For
     /// an `email` entry, `replacement` is its new subject. Clients should read an `email` or `channel_event` entry again.
     Redacted {
         /// The sequence number of the redacted entry.
@@ -421,6 +425,8 @@ impl TranscriptEntry {
             },
             EntryKind::Feature(entry) => {
                 let mut fields: serde_json::Map<_, _> = serde_json::from_str(&entry.json).unwrap_or_default();
+                // Such a field is stored for the feature's own routes.
+                fields.retain(|name, _| !name.starts_with('_'));
                 fields.insert("kind".to_owned(), entry.kind.as_str().into());
                 EntryContent::Feature(fields)
             }
@@ -698,8 +704,8 @@ pub struct Conversation {
     /// The latest message or note. It appears in the same responses as `contact_name`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub preview: Option<crate::inbox::MessagePreview>,
-    /// Whether the conversation is unresolved and has an unanswered customer message that the caller has not read. It
-    /// appears in the same responses as `contact_name`.
+    /// Whether the conversation is unresolved and either has an unanswered customer message that the caller has not
+    /// read, or was marked as unread by the caller. It appears in the same responses as `contact_name`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unread: Option<bool>,
 }
@@ -834,6 +840,7 @@ impl Conversation {
                 .collect(),
             mentioned: view.features.mentioned.iter().copied().collect(),
             read: (view.read.iter())
+                .filter(|(reader, _)| !matches!(reader, Reader::Inbox(_)))
                 .map(|&(reader, seq)| ReadCursor {
                     reader: reader.into(),
                     seq,

@@ -15,6 +15,7 @@ mod bad_input;
 mod changes;
 mod conditions;
 mod contact_directory;
+mod corrections;
 mod customers;
 mod deleted_queue;
 mod erasure;

@@ -15,7 +15,7 @@ use engine::query::{self, is_full};
 use engine::service::reads::visible_entries;
 use engine::{AppState, routes};
 use protocol::access::Identity;
-use protocol::conversation::{Conversation, EntryContent, Party, TranscriptEntry};
+use protocol::conversation::{Conversation, ENTRY_REVISED, EntryContent, Party, TranscriptEntry};
 use protocol::email::EmailEntry;
 use protocol::frames::Text;
 use protocol::messaging::{ChannelEventEntry, ChatAction};
@@ -285,6 +285,7 @@ impl ConversationExport {
         let began = written(*started_at_ms);
         let heading = format!("{conversation}, {customer} via {}, {began}", channel.0);
         let mut text = heading.replace(['\r', '\n'], " ") + "\n";
+        let mut revised_at = None;
         for entry in &self.entries {
             let who = |agent: &AgentId| self.name(&Party::Agent { agent: *agent }, &name_of);
             let line = match &entry.content {
@@ -342,6 +343,13 @@ impl ConversationExport {
                 EntryContent::ExternalParticipant { name, joined } => {
                     format!("* {name} {}", if *joined { "joined" } else { "left" })
                 }
+                EntryContent::Feature(fields) if fields.get("kind").is_some_and(|kind| kind == ENTRY_REVISED) => {
+                    revised_at = Some(entry.seq);
+                    let is_deletion = fields.get("deleted") == Some(&json!(true));
+                    let of = fields.get("of").cloned().unwrap_or_default();
+                    format!("* entry {of} was {}", if is_deletion { "deleted" } else { "edited" })
+                }
+                EntryContent::Redacted { .. } if revised_at == Some(entry.prev) => continue,
                 EntryContent::Redacted { of, .. } => format!("* entry {of} was redacted"),
                 EntryContent::Feature(fields) => feature_line(fields),
                 EntryContent::Unknown => continue,

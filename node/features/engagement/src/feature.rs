@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use axum::http::Extensions;
 use engine::actors::sink::Sink;
-use engine::feature::Dependency;
+use engine::feature::{Dependency, EntryType, HistoryType};
 use engine::service::addresses::ChannelDrivers;
 use engine::service::privacy::EntryRedactor;
 use engine::service::profiles::PERSONAL_RESPONSES;
@@ -15,8 +15,9 @@ use utoipa_axum::router::OpenApiRouter;
 use crate::canned_responses::{self, attachments};
 use crate::integrations::Integrations;
 use crate::redact::third_party;
+use crate::revisions::EntryRevised;
 use crate::surveys::scheduler::DelayedSurveys;
-use crate::{campaigns, conversions, export, redact, sidebar, surveys, transcript};
+use crate::{campaigns, conversions, export, redact, revisions, sidebar, surveys, transcript};
 
 /// The node feature that provides campaigns, surveys, conversion tracking, integrations and transcript export. It
 /// requires the channels feature.
@@ -36,7 +37,11 @@ impl Feature for EngagementFeature {
     fn stored_kinds(&self) -> Vec<StoredKind> {
         let requests = About::Conversation(Export::Withheld("only a count of the emailed transcripts"));
         let messages = About::Mentioned(third_party::erase, Export::Records(third_party::export));
+        let versions = About::Conversation(Export::Withheld(
+            "earlier versions of what staff wrote are for auditors",
+        ));
         vec![
+            StoredKind::new(Store::History, EntryRevised::KIND, versions),
             StoredKind::internal_records("transcripts.requests", requests),
             StoredKind::internal_records(PERSONAL_RESPONSES.name(), About::Staff).kept_for(Retention::UNTIL_DELETED),
             StoredKind::internal_records(attachments::FILES.name(), About::Staff)
@@ -46,10 +51,15 @@ impl Feature for EngagementFeature {
         ]
     }
 
+    fn history_types(&self) -> Vec<HistoryType> {
+        vec![HistoryType::entry::<EntryRevised>()]
+    }
+
     fn public_routes(&self) -> OpenApiRouter<AppState> {
         export::routes()
             .merge(transcript::routes())
             .merge(redact::routes())
+            .merge(revisions::routes())
             .merge(surveys::routes())
             .merge(conversions::routes())
             .merge(sidebar::routes())

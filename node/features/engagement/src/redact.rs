@@ -13,7 +13,7 @@ use channels::inbound::redaction::{PLACEHOLDER, Removal, redact_copies};
 use engine::http::caller::Caller;
 use engine::http::input::{JsonBody, PathParams};
 use engine::message_text::full_text;
-use engine::query::{self, FileState};
+use engine::query;
 use engine::service::privacy;
 use engine::service::receipt::ReceiptBody;
 use engine::service::request_key::RequestKey;
@@ -27,7 +27,7 @@ use routing::command::{Author, Body, Command, RedactedKind, Redaction, Value};
 use routing::conversation::channels::TRANSCRIPT_OF;
 use routing::conversation::files::ORIGINAL_EMAIL;
 use routing::event::{ConversationView, Entry, EntryKind};
-use routing::ids::{ConversationId, FileId, Seq};
+use routing::ids::{ConversationId, Seq};
 use routing::limits::{ATTRIBUTE_VALUE_MAX_BYTES, BODY_MAX_BYTES};
 use routing::platform::holds::HoldTarget;
 use routing::platform::keys::Slot;
@@ -35,6 +35,8 @@ use runtime::problem::Problem;
 use serde::Deserialize;
 use utoipa::ToSchema;
 use utoipa_axum::router::OpenApiRouter;
+
+use crate::revisions::{StoredRevision, current_version, delete_file, revisions_of};
 
 /// The maximum number of substrings in one request.
 const SUBSTRINGS_MAX: usize = 32;
@@ -61,7 +63,8 @@ pub struct RedactEntryRequest {
 /// stored originals of emails that can contain the text are deleted, and emailed copies of the transcript are redacted.
 /// An email also loses its HTML, and its subject is redacted like its text. Redact an `email` entry to remove text from
 /// the subject alone. A message from a messaging service also loses its details and edits, and a `channel_event` entry
-/// such as an echo can be redacted itself. The conversation may be open, closed or archived.
+/// such as an echo can be redacted itself. The earlier versions of an edited or deleted entry are redacted with it, and
+/// a substring may occur in any of them. The conversation may be open, closed or archived.
 ///
 /// # Errors
 ///
@@ -107,9 +110,21 @@ async fn redact(
     removes_author: bool,
 ) -> Reply<ReceiptBody> {
     let (tenant, conversation) = (identity.tenant, view.conversation);
-    let found = state.query(tenant, query::EntryVersion { conversation, seq }).await?;
-    let unknown = || Problem::not_found("unknown_entry", format!("the conversation has no entry {seq}"));
-    let (entry, slot) = found.ok_or_else(unknown)?;
+    let (entry, slot) = current_version(state, tenant, conversation, seq).await?;
+    let mut versions = Vec::new();
+    // Only an entry that was replaced can have earlier versions.
+    if slot.is_some() {
+        for record in revisions_of(state, tenant, &entry).await? {
+            versions.push(current_version(state, tenant, conversation, record.seq).await?);
+        }
+    }
+    if let Some(parts) = substrings {
+        check_substrings(
+            identity,
+            versions.iter().map(|(version, _)| version).chain([&entry]),
+            parts,
+        )?;
+    }
     let (mut command, removed) = redaction(identity, view, (&entry, slot), substrings)?;
     if !removes_author && matches!(&entry.kind, EntryKind::File { name, .. } if name == ORIGINAL_EMAIL) {
         let detail = "redact the email's message instead, or delete this file";
@@ -148,6 +163,10 @@ async fn redact(
     }
 
     // The entry itself comes last, so that an interrupted request can be retried.
+    for (version, slot) in &versions {
+        let (command, _) = redaction(identity, view, (version, *slot), substrings)?;
+        let _ = state.submit(identity, RequestKey::own(), command).await?;
+    }
     if let EntryKind::File { file, .. } = entry.kind {
         delete_file(state, identity, file).await?;
     }
@@ -185,9 +204,32 @@ fn invalid(detail: &str) -> Problem {
     Problem::invalid("invalid_value", "/substrings", detail)
 }
 
+/// Checks that each of `parts` occurs in one of the versions of an entry.
+fn check_substrings<'a>(
+    identity: &Identity,
+    versions: impl Iterator<Item = &'a Entry>,
+    parts: &[String],
+) -> Result<(), Problem> {
+    if parts.is_empty() || parts.len() > SUBSTRINGS_MAX {
+        return Err(invalid("list between 1 and 32 substrings"));
+    }
+    let mut texts = Vec::new();
+    for version in versions {
+        texts.push(full_text(&content(identity, version, Some(&[]))?.1));
+    }
+    let occurs = |part: &String| !part.is_empty() && texts.iter().any(|text| text.contains(part.as_str()));
+    match parts.iter().all(occurs) {
+        true => Ok(()),
+        false => Err(invalid("each substring must occur in the entry")),
+    }
+}
+
 /// Returns the type of the entry that replaces `entry`, and the text of `entry`. A channel event is returned without
 /// `substrings`, or without any content if they are `None`.
 fn content(identity: &Identity, entry: &Entry, substrings: Option<&[String]>) -> Result<(RedactedKind, Text), Problem> {
+    if let (EntryKind::Feature(stored), Some(revision)) = (&entry.kind, StoredRevision::from_entry(&entry.kind)) {
+        return Ok((RedactedKind::Feature(stored.clone()), revision.previous));
+    }
     Ok(match &entry.kind {
         EntryKind::Message { author, body } => (RedactedKind::Message(author.clone()), Text::from(body)),
         EntryKind::Note { by, body } => (RedactedKind::Note(by.clone()), Text::from(body)),
@@ -254,16 +296,6 @@ fn redaction(
     let original = full_text(&body);
     let text = match substrings {
         None => PLACEHOLDER.to_owned(),
-        Some(parts) if parts.is_empty() || parts.len() > SUBSTRINGS_MAX => {
-            return Err(invalid("list between 1 and 32 substrings"));
-        }
-        Some(parts)
-            if parts
-                .iter()
-                .any(|part| part.is_empty() || !original.contains(part.as_str())) =>
-        {
-            return Err(invalid("each substring must occur in the entry"));
-        }
         Some(parts) => remove(&original, parts, BODY_MAX_BYTES),
     };
     let mut removed = substrings.map_or_else(|| vec![original.trim().to_owned()], <[String]>::to_vec);
@@ -272,6 +304,10 @@ fn redaction(
     if let RedactedKind::Email { email, .. } = &mut kind {
         (email.subject, email.original) = (text.clone(), None);
         **email = std::mem::take(&mut **email).fit();
+    }
+    if let Some(mut revision) = StoredRevision::from_entry(&entry.kind) {
+        revision.previous = Text::plain(text.as_str());
+        kind = RedactedKind::Feature(Box::new(revision.to_entry(entry.kind.for_customer())));
     }
     let mut replacement = Body::from(Text::plain(text.as_str()));
     // A transcript keeps the link to its audio, so that redacting the audio removes the rest of it.
@@ -332,13 +368,6 @@ fn attributes_without(view: &ConversationView, removed: &[String]) -> BTreeMap<S
         (new != *old && name != TRANSCRIPT_OF).then(|| (name.clone(), new))
     });
     changed.collect()
-}
-
-async fn delete_file(state: &AppState, identity: &Identity, file: FileId) -> Result<(), Problem> {
-    match state.query(identity.tenant, query::File(file)).await? {
-        Some(FileState::Whole(head)) => files::routes::delete_file(state, identity, &head).await,
-        _ => Ok(()),
-    }
 }
 
 #[cfg(test)]

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use super::{close, idle, ownership, participants, reopening, response, resume, snooze, start};
+use super::{close, idle, ownership, participants, reopening, response, resume, snooze, start, unread};
 use crate::command::{Author, Body, Principal, Reader, Value};
 use crate::conversation::channels::CALL_ANSWERED;
 use crate::conversation::turn::INFERRED_LABELS;
@@ -262,8 +262,12 @@ pub(crate) fn note(d: &mut Draft<'_>, id: ConversationId, by: &Principal, body: 
 }
 
 pub(crate) fn read(d: &mut Draft<'_>, id: ConversationId, reader: Reader, seq: Seq) -> Result<Receipt, Rejection> {
+    if let Reader::Agent(agent) = reader {
+        unread::clear_mark(d, id, agent)?;
+    }
     let row = d.conversation(id)?;
     let last = match reader {
+        Reader::Inbox(agent) => return unread::mark(d, id, agent, seq),
         Reader::Customer | Reader::Provider | Reader::Device => row.last_seq_for_customer,
         Reader::Agent(agent) => d.agent(agent).map(|_| row.last_seq)?,
     };
@@ -287,7 +291,8 @@ pub(crate) fn read(d: &mut Draft<'_>, id: ConversationId, reader: Reader, seq: S
             });
         }
         Err(at) => {
-            validate::at_most("number of readers", row.notes.read.len() + 1, limits::READERS_MAX)?;
+            let receipts = (row.notes.read.iter()).filter(|(who, _)| !matches!(who, Reader::Inbox(_)));
+            validate::at_most("number of readers", receipts.count() + 1, limits::READERS_MAX)?;
             d.conversation_mut(id)?.notes.read.insert(at, (reader, seq));
             d.emit(Event::Read {
                 conversation: id,

@@ -30,13 +30,25 @@ pub(crate) fn mention(
     by: AgentId,
     (body, recipients): (&Body, &[AgentId]),
 ) -> Result<Receipt, Rejection> {
-    validate::at_most(
-        "number of agents mentioned in the note",
-        recipients.len(),
-        limits::MENTIONED_MAX,
-    )?;
+    check_number(recipients)?;
     let receipt = message::note(d, id, &Principal::Agent(by), body)?;
-    let seq = receipt.seq.unwrap_or_default();
+    add_all(d, (id, receipt.seq.unwrap_or_default()), by, recipients)?;
+    Ok(receipt)
+}
+
+fn check_number(recipients: &[AgentId]) -> Result<(), Rejection> {
+    let what = "number of agents mentioned in the note";
+    validate::at_most(what, recipients.len(), limits::MENTIONED_MAX)
+}
+
+/// Notifies `recipients` that the note `seq` mentions them, and gives them read access to the conversation.
+pub(super) fn add_all(
+    d: &mut Draft<'_>,
+    (id, seq): (ConversationId, Seq),
+    by: AgentId,
+    recipients: &[AgentId],
+) -> Result<(), Rejection> {
+    check_number(recipients)?;
     // Otherwise two agents could keep their access forever by mentioning each other.
     let row = d.conversation(id)?;
     let is_involved = row.assignee() == Some(by) || row.involved().any(|agent| agent == by);
@@ -50,8 +62,7 @@ pub(crate) fn mention(
         add(d, *agent, (id, seq), by)?;
         grants::extend(d, id, Grantee::Agent(*agent), until_ms);
     }
-    features::update_granting_until(d, id, until_ms, |state| state.mentioned.extend(recipients))?;
-    Ok(receipt)
+    features::update_granting_until(d, id, until_ms, |state| state.mentioned.extend(recipients))
 }
 
 /// Adds a message delivery failure to an agent's list of unread mentions. Like a mention, this lets the agent read the

@@ -1,13 +1,16 @@
-//! Redaction of a single transcript entry.
+//! Redaction and revision of a single transcript entry.
 
 use std::sync::Arc;
 
 use super::erasure::{self, KeyChange};
 use super::files::{HIDDEN_PREFIX, hidden_sender};
-use super::{chat, downloads, features, holds};
-use crate::command::{Author, RedactedKind, Redaction, Value};
+use super::{chat, downloads, features, holds, mentions};
+use crate::command::{Author, Principal, RedactedKind, Redaction, Revision, Value};
 use crate::event::{Entry, EntryKind, Event, PLACEHOLDER, Receipt};
 use crate::ids::ConversationId;
+use crate::limits::BODY_MAX_BYTES;
+use crate::platform::feature_history::FeatureEntry;
+use crate::platform::keys::Slot;
 use crate::rejection::Rejection;
 use crate::state::conversation::message;
 use crate::state::draft::Draft;
@@ -15,18 +18,59 @@ use crate::state::validate;
 
 /// The log version from which a redaction hides the other senders that a conversation remembers.
 const HIDDEN_SENDERS_SINCE: u16 = 2;
+/// The maximum size of an entry that holds a previous version: a body in which JSON escapes every character.
+const RECORD_MAX_BYTES: usize = 2 * BODY_MAX_BYTES + 1_024;
 
 pub(crate) fn redact(d: &mut Draft<'_>, request: &Redaction) -> Result<Receipt, Rejection> {
-    let (id, seq, keys) = (request.conversation, request.seq, &d.stored().keys);
+    let id = request.conversation;
+    check_request(d, request)?;
+    holds::must_not_be_held(d, id)?;
+    let slot = next_slot(d, request)?;
+    let kind = replacement(d, request)?;
+    remove_copies(d, id, request)?;
+    replace(d, request, kind, slot)?;
+    Ok(d.receipt_for(id))
+}
+
+/// Replaces an entry with its author's correction. The receipt has the sequence number of the revision's record.
+pub(crate) fn revise(d: &mut Draft<'_>, revision: &Revision) -> Result<Receipt, Rejection> {
+    let (request, id) = (&revision.replacement, revision.replacement.conversation);
+    check_request(d, request)?;
+    let slot = next_slot(d, request)?;
+    let kind = replacement(d, request)?;
+    // The record comes first, so that a client knows that the notice after it is not about a redaction.
+    let seq = Some(d.entry(id, feature_entry(&revision.record)?)?);
+    if let (EntryKind::Note { .. }, Principal::Agent(by)) = (&kind, &request.by) {
+        mentions::add_all(d, (id, request.seq), *by, &revision.mentions)?;
+    }
+    replace(d, request, kind, slot)?;
+    Ok(Receipt {
+        seq,
+        ..d.receipt_for(id)
+    })
+}
+
+fn feature_entry(entry: &FeatureEntry) -> Result<EntryKind, Rejection> {
+    validate::name("kind", &entry.kind)?;
+    validate::at_most("size of an entry in bytes", entry.json.len(), RECORD_MAX_BYTES)?;
+    Ok(EntryKind::Feature(Box::new(entry.clone())))
+}
+
+fn check_request(d: &Draft<'_>, request: &Redaction) -> Result<(), Rejection> {
+    let id = request.conversation;
     validate::staff(d, &request.by)?;
     validate::body(&request.body)?;
     erasure::has_keys(d)?;
-    if keys.is_erased(id) {
+    if d.stored().keys.is_erased(id) {
         return Err(Rejection::UnknownConversation(id));
     }
-    let last_seq = d.conversation(id)?.last_seq;
-    holds::must_not_be_held(d, id)?;
-    if seq == 0 || seq > last_seq {
+    d.conversation(id).map(drop)
+}
+
+/// Checks that the request is based on the entry's current version, and returns the slot for the next one.
+fn next_slot(d: &Draft<'_>, request: &Redaction) -> Result<Slot, Rejection> {
+    let (id, seq, keys) = (request.conversation, request.seq, &d.stored().keys);
+    if seq == 0 || seq > d.conversation(id)?.last_seq {
         return Err(validate::invalid("seq", "the conversation has no such entry"));
     }
     let current = keys.replacement(id, seq);
@@ -37,9 +81,13 @@ pub(crate) fn redact(d: &mut Draft<'_>, request: &Redaction) -> Result<Receipt, 
         });
     }
     let exhausted = || validate::invalid("conversation", "has reached its limit of redactions; erase it instead");
-    let slot = keys.next_replacement(id).ok_or_else(exhausted)?;
-    let body = request.body.clone();
-    let kind = match request.kind.clone() {
+    keys.next_replacement(id).ok_or_else(exhausted)
+}
+
+/// Returns the entry that takes the old one's place, and removes what the state keeps for the old one.
+fn replacement(d: &mut Draft<'_>, request: &Redaction) -> Result<EntryKind, Rejection> {
+    let (id, seq, body) = (request.conversation, request.seq, request.body.clone());
+    Ok(match request.kind.clone() {
         RedactedKind::Message(author) => EntryKind::Message { author, body },
         RedactedKind::Note(by) => EntryKind::Note { by, body },
         RedactedKind::Whisper(agent) => EntryKind::Whisper { agent, body },
@@ -65,8 +113,13 @@ pub(crate) fn redact(d: &mut Draft<'_>, request: &Redaction) -> Result<Receipt, 
             let name = body.text;
             EntryKind::ExternalParticipant { name, joined }
         }
-    };
-    remove_copies(d, id, request)?;
+        RedactedKind::Feature(entry) => feature_entry(&entry)?,
+    })
+}
+
+/// Stores `kind` under the key in `slot`, destroys the key of the old content, and tells connected clients.
+fn replace(d: &mut Draft<'_>, request: &Redaction, kind: EntryKind, slot: Slot) -> Result<(), Rejection> {
+    let (id, seq) = (request.conversation, request.seq);
     let notice = EntryKind::Redacted {
         of: seq,
         for_customer: kind.for_customer(),
@@ -84,7 +137,7 @@ pub(crate) fn redact(d: &mut Draft<'_>, request: &Redaction) -> Result<Receipt, 
         }),
         slot,
     });
-    Ok(d.receipt_for(id))
+    Ok(())
 }
 
 /// Removes the IDs, names and addresses of the other senders that a conversation remembers, because the redaction may

@@ -43,7 +43,7 @@ impl Tenant {
                 check_cursors(row)?;
                 check_relaxed(row)?;
                 bounded("exclusions", row.offers.excluded.len(), limits::DECLINES_MAX)?;
-                bounded("readers", row.notes.read.len(), limits::READERS_MAX)?;
+                bounded("readers", row.notes.read.len(), 2 * limits::READERS_MAX)?;
                 let within_limits = crate::state::platform::features::check(row.features());
                 holds('L', within_limits.is_ok(), || format!("{id}: {within_limits:?}"))?;
                 bounded("attributes", row.attributes.len(), limits::ALL_ATTRIBUTES_MAX)

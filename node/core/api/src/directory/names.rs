@@ -62,6 +62,9 @@ struct DirectoryName {
     /// Whether the member is an owner or administrator, who can change other members' access. Absent if not.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     administrator: bool,
+    /// Whether the member has a built-in role that can redact messages. Absent if not.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    can_redact: bool,
     /// The names of the agent's teams.
     teams: Vec<String>,
 }
@@ -74,6 +77,7 @@ impl DirectoryNames {
             bot: agent.bot,
             disabled: agent.disabled,
             administrator: agent.administrator,
+            can_redact: agent.can_redact,
             teams: agent.teams,
         });
         Self {

@@ -102,6 +102,7 @@ const EXCEPTIONS: &[(Mode, &[&str])] = &[
         &[
             "DELETE /v1/companies/{company}",
             "PUT /v1/contacts/{customer}/hold",
+            "/v1/conversations/{conversation}/entries/{seq}",
             "/v1/conversations/{conversation}/entries/{seq}/redact",
             "/v1/conversations/{conversation}/grants/{grant}",
             "PUT ~/calendars/{calendar}",

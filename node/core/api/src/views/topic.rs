@@ -53,9 +53,10 @@ async fn open(request: &WatchRequest) -> Result<Box<dyn Source>, Problem> {
     let WatchRequest { state, identity, .. } = request;
     let views = views_of(state, identity).await?;
     let searches = searches_of(state, identity, &views).await?.into_iter();
-    let (in_index, in_memory) = searches.partition(uses_index);
+    let (in_index, in_memory): (Vec<_>, Vec<_>) = searches.partition(uses_index);
+    let counts_unread = in_memory.iter().any(|(_, (_, criteria))| criteria.requires_unread());
     let interest = Interest {
-        impact: Impact::Membership,
+        impact: if counts_unread { Impact::Row } else { Impact::Membership },
         agent: identity.agent(),
         others: Some(Others {
             scope: open_scope(identity),

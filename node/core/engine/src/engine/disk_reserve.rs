@@ -26,7 +26,7 @@ pub(super) fn admits(command: &Command) -> bool {
     match command {
         // Reading. An audited read fails unless its record is committed.
         Command::RecordView { .. } | Command::RecordChange { .. } | Command::MarkMentionsSeen { .. } => true,
-        Command::MarkRead { reader, .. } => matches!(reader, Reader::Agent(_)),
+        Command::MarkRead { reader, .. } => matches!(reader, Reader::Agent(_) | Reader::Inbox(_)),
         // Access. Single sign-on may create an agent or change their role.
         Command::SignIn { .. }
         | Command::ChangeGrant { .. }

@@ -20,7 +20,7 @@ use super::source::ReplicaSource;
 use super::tracker::Progress;
 use super::writer::TenantIndex;
 use super::{filter, hits, properties};
-use crate::query::{FoundConversations, Replica, Search, SearchCriteria};
+use crate::query::{FoundConversations, Replica, Search, SearchCriteria, has_search_terms};
 
 /// The most contacts through which a text, or one of its words, finds conversations.
 const CONTACTS_MAX: usize = 100;
@@ -119,7 +119,10 @@ impl Indexer {
         let shared = Arc::clone(&request);
         let prepared = self.lists.in_turn(source, tenant, move |replica, lists| {
             let filter = filter::conversations(replica, &shared.criteria)?;
-            let mut all = vec![filter.clone()];
+            let mut all = vec![match has_search_terms(&shared.text) {
+                true => lists.for_index(replica, &shared.criteria, filter.clone(), shared.scope.as_ref())?,
+                false => filter.clone(),
+            }];
             all.extend(shared.scope.iter().map(filter::readable));
             let mut query = index_query(
                 &shared.text,

@@ -53,6 +53,7 @@ fn from_memory(
             filter => filter?,
         };
         if criteria.count_needs_index(text) {
+            let filter = lists.for_index(replica, &criteria, filter, scope)?;
             let query = Query {
                 text: TextQuery::parse(text),
                 filter: Filter::And(vec![filter, scope.map_or(Filter::All, filter::readable)]),

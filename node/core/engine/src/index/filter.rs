@@ -13,7 +13,7 @@ use search::{Filter, TimeField};
 
 use super::documents::{EMAIL_DOMAIN, IS_COMPANY};
 use super::properties::{
-    DISPOSITION, MENTIONED, NUMBER, QUARANTINE, SLA_AT_RISK, SPAM, STATUS, TEAM, VISIBLE_TO_QUEUE, is,
+    DISPOSITION, MENTIONED, NUMBER, QUARANTINE, SLA_AT_RISK, SPAM, STATUS, TEAM, UNREAD, VISIBLE_TO_QUEUE, is,
 };
 use crate::query::{self, AssigneeFilter, ContactSelection, Replica, SearchContacts, SearchCriteria, SearchScope};
 
@@ -108,7 +108,10 @@ pub(super) fn conversations(replica: &Replica<'_>, criteria: &SearchCriteria) ->
     all.extend(criteria.channel.clone().map(Filter::Channel));
     all.extend(criteria.tags.iter().cloned().map(Filter::Tag));
     for (name, value) in &criteria.fields {
-        all.push(any(stored_names(name), |name| field(&(name, value.clone()))));
+        all.push(match name == query::UNREAD_FIELD {
+            true => is(UNREAD, value),
+            false => any(stored_names(name), |name| field(&(name, value.clone()))),
+        });
     }
     all.extend(criteria.disposition.as_ref().map(|code| is(DISPOSITION, code)));
     all.extend(criteria.mentioned.map(|agent| is(MENTIONED, agent)));

@@ -32,7 +32,9 @@ use self::selections::Selections;
 use super::memory::{self, CHUNK};
 use super::properties;
 use super::source::ReplicaSource;
-use crate::query::{ActivityPosition, ActivityReport, Audience, FairLimit, Replica, SearchScope, involved_agents};
+use crate::query::{
+    ActivityPosition, ActivityReport, Audience, FairLimit, Replica, SearchCriteria, SearchScope, involved_agents,
+};
 use crate::store::provided_details::provided_in;
 
 /// How long a table or a selection is kept after its last use.
@@ -110,6 +112,32 @@ impl Lists {
         let mut table = table.lock();
         table.catch_up(replica)?;
         read(&mut table)
+    }
+
+    /// Returns a filter with the same matches that the index can apply. It lists them if only memory knows them.
+    pub(super) fn for_index(
+        &self,
+        replica: &Replica<'_>,
+        criteria: &SearchCriteria,
+        filter: Filter,
+        scope: Option<&SearchScope>,
+    ) -> Result<Filter, EngineError> {
+        if !criteria.requires_unread() {
+            return Ok(filter);
+        }
+        let wanted = Wanted {
+            filter: &filter,
+            agent: criteria.agent,
+            scope,
+        };
+        self.read(replica, |table| {
+            let matches = table.find(replica, wanted, SortKey::Updated)?;
+            let shared = matches.shared.iter().flat_map(|members| members.iter());
+            let all = shared.filter(|member| !matches.overruled.contains(*member));
+            Ok(Filter::Or(
+                all.chain(&matches.own).map(|(_, id)| Filter::Id(*id)).collect(),
+            ))
+        })
     }
 
     /// Returns whose conversations have changed since `after`. It reads contacts without the table's lock, so that no

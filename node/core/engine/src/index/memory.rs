@@ -9,7 +9,7 @@ use search::{Filter, SortKey, TimeField};
 
 use super::documents::{closed_at_ms, value_text};
 use super::{conditions, properties};
-use crate::query::involved_agents;
+use crate::query::{involved_agents, is_unread};
 
 /// The number of conversations that are copied at a time while the state is locked.
 pub(super) const CHUNK: usize = 128;
@@ -55,6 +55,7 @@ pub(super) fn follows_messages(filter: &Filter) -> bool {
         Filter::And(parts) | Filter::Or(parts) => parts.iter().any(follows_messages),
         Filter::Not(excluded) => follows_messages(excluded),
         Filter::Time { field, .. } => *field == TimeField::Updated,
+        Filter::Property { name, .. } => name == properties::UNREAD,
         _ => false,
     }
 }
@@ -81,6 +82,9 @@ pub(super) fn matches(filter: &Filter, view: &ConversationView) -> bool {
             .is_some_and(|stored| value_text(stored) == *value),
         Filter::Property { name, value } if name.starts_with(conditions::PREFIX) => {
             conditions::has_property(view, name, value)
+        }
+        Filter::Property { name, value } if name == properties::UNREAD => {
+            value.parse().is_ok_and(|agent| is_unread(view, agent))
         }
         Filter::Property { name, value } => properties::values(view, name).any(|stored| stored == value.as_str()),
         Filter::Customer(customer) => view.customer == *customer,

@@ -16,6 +16,8 @@ pub(super) const SPAM: &str = "spam";
 pub(super) const STATUS: &str = "status";
 /// The team's name, which is empty if there is no team.
 pub(super) const TEAM: &str = "team";
+/// The agents for whom the conversation is unread. The index lacks it, because a read receipt causes no indexing.
+pub(super) const UNREAD: &str = "unread";
 pub(super) const VISIBLE_TO_QUEUE: &str = "visible_to_queue";
 
 /// Returns the filter for one value of a property.

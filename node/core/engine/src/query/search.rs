@@ -125,7 +125,21 @@ pub struct SearchCriteria {
     pub closed: TimeBounds,
 }
 
+/// The name under which [`SearchCriteria::fields`] holds the condition of [`SearchCriteria::require_unread`], because
+/// the struct's encoding is frozen. No `field` parameter can have a name with a colon.
+pub(crate) const UNREAD_FIELD: &str = ":unread";
+
 impl SearchCriteria {
+    /// Accepts only the conversations that are unread for `agent`, as in [`RowSummary::unread`].
+    pub fn require_unread(&mut self, agent: AgentId) {
+        self.fields.push((UNREAD_FIELD.to_owned(), agent.to_string()));
+    }
+
+    /// Returns whether [`Self::require_unread`] was called, so that any message or read receipt can change the result.
+    pub fn requires_unread(&self) -> bool {
+        self.fields.iter().any(|(name, _)| name == UNREAD_FIELD)
+    }
+
     /// Returns whether a [`Search`] with these conditions and `text` may need the index.
     pub fn list_needs_index(&self, text: &str) -> bool {
         !self.excludes_closed() || !TextQuery::parse(text).is_empty()
@@ -142,6 +156,7 @@ impl SearchCriteria {
         let by_status = !self.statuses.is_empty() && !self.statuses.contains(&ConversationStatus::Resolved);
         by_status
             || self.sla_at_risk == Some(true)
+            || self.requires_unread()
             || self.agent.is_some()
             || (!self.phases.is_empty() && !self.phases.contains(&Phase::Closed))
     }

@@ -6,12 +6,12 @@ use std::io;
 
 use protocol::access::{Identity, Permission};
 use protocol::inbox::{MessagePreview, PreviewSource};
-use routing::command::{Author, Body, Reader, Value};
+use routing::command::{Author, Body, MARKED_UNREAD, Reader, Value};
 use routing::conversation::files::ORIGINAL_EMAIL;
 use routing::conversation::rich::RICH;
 use routing::event::{ConversationView, Entry, EntryKind};
 use routing::helpdesk::ConversationStatus;
-use routing::ids::{AgentId, ConversationId};
+use routing::ids::{AgentId, ConversationId, Seq};
 use routing::platform::contacts::NAME;
 use runtime::error::EngineError;
 use serde::{Deserialize, Serialize};
@@ -49,7 +49,8 @@ pub struct RowSummary {
     pub contact_name: Option<String>,
     /// The latest message or note, or `None` if there is none or its archive segment cannot be read.
     pub preview: Option<MessagePreview>,
-    /// Whether the conversation is unresolved and has an unanswered customer message that the reader has not read.
+    /// Whether the conversation is unresolved, and is marked as unread or has an unanswered customer message that the
+    /// reader has not read.
     pub unread: bool,
 }
 
@@ -88,13 +89,18 @@ impl Replica<'_> {
                 break;
             }
         }
+        // A client may send its receipt for the customer's message, and not for the notices after it.
+        let question = tail.iter().rev().find(|entry| is_from_customer(entry));
+        let latest = question
+            .map_or(Seq::MAX, |entry| entry.seq)
+            .min(view.last_seq_for_customer);
         Ok(RowSummary {
             contact_name: match reader.reads_contacts {
                 true => self.contact_name(view).map_err(internal)?,
                 false => given_name(view),
             },
             preview: preview.map(|(preview, _)| preview),
-            unread: reader.agent.is_some_and(|agent| is_unread(view, &tail, agent)),
+            unread: reader.agent.is_some_and(|agent| is_unread_at(view, agent, latest)),
         })
     }
 
@@ -154,19 +160,26 @@ fn is_from_customer(entry: &Entry) -> bool {
     source(entry) == Some(PreviewSource::Customer)
 }
 
-fn is_unread(view: &ConversationView, tail: &[Entry], agent: AgentId) -> bool {
-    let read = view.read.iter().find(|(reader, _)| *reader == Reader::Agent(agent));
-    let latest = match tail.iter().rev().find(|entry| is_from_customer(entry)) {
-        Some(entry) => entry.seq,
-        None => view.last_seq.saturating_sub(tail.len() as u64),
-    };
-    view.awaiting_reply && view.status != ConversationStatus::Resolved && latest > read.map_or(0, |(_, seq)| *seq)
+/// Returns [`RowSummary::unread`] without reading the transcript. It depends only on the agent's own cursors, so a
+/// colleague's reading changes nothing.
+pub(crate) fn is_unread(view: &ConversationView, agent: AgentId) -> bool {
+    is_unread_at(view, agent, view.last_seq_for_customer)
+}
+
+/// Like [`is_unread`], if `latest` is the last entry that needs reading.
+fn is_unread_at(view: &ConversationView, agent: AgentId, latest: Seq) -> bool {
+    let own = [Reader::Agent(agent), Reader::Inbox(agent)];
+    let mut cursors = view.read.iter().filter(|(reader, _)| own.contains(reader));
+    let has_news = view.awaiting_reply && !cursors.any(|(_, seq)| *seq >= latest);
+    let is_marked = view.read.contains(&(Reader::Inbox(agent), MARKED_UNREAD));
+    view.status != ConversationStatus::Resolved && (has_news || is_marked)
 }
 
 /// Returns the side that wrote an entry, or `None` if a person would not call the entry a message.
 fn source(entry: &Entry) -> Option<PreviewSource> {
     match &entry.kind {
         EntryKind::File { name, .. } if name == ORIGINAL_EMAIL => None,
+        kind if kind.is_deleted() => None,
         kind if protocol::audio_notes::transcript_of(kind).is_some() => Some(PreviewSource::Customer),
         // An automatic note would hide the customer's question.
         EntryKind::Note {

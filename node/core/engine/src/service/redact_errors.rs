@@ -155,6 +155,7 @@ pub fn named(command: &Command) -> Option<ConversationId> {
         | Command::BeginOutbound { conversation, .. } => Some(*conversation),
         Command::SendEmail(request) => Some(request.conversation),
         Command::RecordEmail(request) => Some(request.conversation),
+        Command::Revise(revision) => Some(revision.replacement.conversation),
         Command::RecordChatEvent(request) => request.conversation,
         Command::ChangeChannel(change) => Some(change.conversation),
         Command::ApplyTurn(turn) => Some(turn.conversation),

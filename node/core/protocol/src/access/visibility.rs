@@ -120,6 +120,7 @@ impl Viewer {
             Reader::Customer => true,
             Reader::Agent(agent) => self.can_see_participant(agent, view),
             Reader::Provider | Reader::Device => self == Self::Staff,
+            Reader::Inbox(_) => false,
         }
     }
 

@@ -47,3 +47,8 @@ pub fn canned_file(outcome: &'static str) {
 pub fn bulk_updated(is_ok: bool) {
     counter!("kaiwa_bulk_updates_total", "outcome" => if is_ok { "ok" } else { "failed" }).increment(1);
 }
+
+/// Counts an author's correction of a message or note: an `edit` or a `delete`.
+pub fn entry_revised(action: &'static str) {
+    counter!("kaiwa_entry_revisions_total", "action" => action).increment(1);
+}

@@ -734,6 +734,10 @@ pub const METRICS: &[Metric] = &[
         "Duration of index queries, including the wait for the index, by kind: conversations, contacts, counts, reports, churn_risk.",
     ),
     counter(
+        "kaiwa_entry_revisions_total",
+        "Messages and notes that their authors corrected, by action: edit, delete.",
+    ),
+    counter(
         "kaiwa_inbox_queries_total",
         "Conversation lists, searches and sets of view counts, by source: memory, index.",
     ),
@@ -1206,6 +1210,8 @@ pub const INITIAL_COUNTERS: &[(&str, &[(&str, &str)])] = &[
     ("kaiwa_conversations_restored_total", &[]),
     ("kaiwa_conversation_restores_skipped_total", &[]),
     ("kaiwa_repeat_contacts_total", &[]),
+    ("kaiwa_entry_revisions_total", &[("action", "edit")]),
+    ("kaiwa_entry_revisions_total", &[("action", "delete")]),
     ("kaiwa_inbox_queries_total", &[("source", "memory")]),
     ("kaiwa_inbox_queries_total", &[("source", "index")]),
     ("kaiwa_inbox_notifications_total", &[]),

@@ -150,6 +150,7 @@ fn report_everything() {
     inbox::queried("memory");
     inbox::visit_reported("stored");
     inbox::canned_file("stored");
+    inbox::entry_revised("edit");
     inbox::notified();
     inbox::scanned("table");
     inbox::watches_changed(1);

@@ -138,6 +138,7 @@ const CODES: &[(&str, &[u16], Retry, &str)] = &[
     ("not_following", &[], No, "The client sent a `typing` or `signal` frame for a conversation that it does not follow or cannot signal in."),
     ("not_permitted", &[403], No, "The caller's role in the conversation, or the agent's settings, do not allow the command."),
     ("not_ready", &[503], Yes, "The node is not ready for traffic, for the reasons in `detail`."),
+    ("not_recallable", &[409], No, "The message was sent by email or through another service, so it cannot be edited or unsent."),
     ("notes_not_supported", &[422], No, "The integration is not configured to accept notes."),
     ("nothing_outstanding", &[409], No, "There is no pending offer, transfer or timer for the command to act on."),
     ("offer_over", &[409], No, "The offer or invitation is no longer open."),

@@ -163,7 +163,7 @@ fn violation(
         return Some("reached a company outside its teams");
     }
     // This route reports a refusal in its body.
-    if operation.path == "/v1/conversations/bulk"
+    if matches!(operation.path, "/v1/conversations/bulk" | "/v1/conversations/unread")
         && (outcome.has_changed_state || !outcome.text.contains(r#""ok":false"#))
     {
         return Some("was not refused a conversation outside its queues");

@@ -38,7 +38,7 @@ pub(crate) fn body_for(path: &str, epoch: u64) -> Value {
         "join" => json!({"role": "monitor"}),
         "participants/remove" => json!({"epoch": epoch, "agent": BERT}),
         "transfer/complete" => json!({"epoch": epoch, "to": BERT}),
-        "whispers" => json!({"body": {"text": "x"}}),
+        "whispers" | "entries/{seq}" => json!({"body": {"text": "x"}}),
         "snooze" => json!({"epoch": epoch, "schedule": {"at_ms": 90_000}}),
         "callback" => json!({"contact": "+81 3 1234 5678"}),
         "hold" => json!({"reason": "Case 114"}),

@@ -3,6 +3,8 @@
 //! Samples are generated from each schema, parsed into the Rust type and serialized as a node or client does. A new
 //! frame or event is therefore covered without a sample of its own.
 
+use std::sync::LazyLock;
+
 use api::openapi::SchemaForm;
 use api::openapi::schemas::members;
 use boon::{Compiler, Schemas};
@@ -58,12 +60,28 @@ fn resolve(reference: &Value) -> &'static Value {
     openapi_document().pointer(&pointer[1..]).expect(pointer)
 }
 
+/// Returns whether a schema is that of an entry that a feature defines. `EntryContent` parses one as `unknown`, and the
+/// node sends it as it is stored, so it has no round trip to test.
+fn is_feature_entry(schema: &Value) -> bool {
+    static KINDS: LazyLock<Vec<&str>> = LazyLock::new(|| {
+        let features = super::features().into_iter();
+        let types = features.flat_map(|feature| feature.history_types());
+        types.filter(|it| it.is_entry).map(|it| it.name).collect()
+    });
+    let is_entry = (schema["$ref"].as_str()).is_some_and(|pointer| pointer.contains("/EntryContent"));
+    is_entry
+        && KINDS
+            .iter()
+            .any(|kind| resolve(schema)["properties"]["kind"]["enum"][0] == *kind)
+}
+
 fn sample(schema: &Value, rng: &mut SmallRng) -> Value {
     if schema.get("$ref").is_some() {
         return sample(resolve(schema), rng);
     }
     if let Some(alternatives) = schema["oneOf"].as_array() {
-        return sample(alternatives.choose(rng).unwrap(), rng);
+        let parsable = Vec::from_iter(alternatives.iter().filter(|one| !is_feature_entry(one)));
+        return sample(parsable.choose(rng).unwrap(), rng);
     }
     if let Some(values) = schema["enum"].as_array().or(schema["examples"].as_array()) {
         return values.choose(rng).unwrap().clone();

@@ -35,14 +35,14 @@ async fn start(rig: &TestNode) -> (String, u64) {
     (path, posted["seq"].as_u64().unwrap())
 }
 
-async fn close(rig: &TestNode, path: &str) {
+pub(super) async fn close(rig: &TestNode, path: &str) {
     rig.post(&format!("{path}/close"), &customer("ann"), json!({}))
         .await
         .ok();
 }
 
 /// Advances the clock by a year, and archives the closed conversation.
-fn archive(rig: &TestNode, path: &str) {
+pub(super) fn archive(rig: &TestNode, path: &str) {
     rig.node.began_ms.fetch_add(365 * 86_400_000, Ordering::Relaxed);
     let conversation = path.rsplit('/').next().unwrap().parse().unwrap();
     let timer = Timer::Archive { conversation };
@@ -65,7 +65,7 @@ async fn tenant_text(rig: &TestNode, what: &str) -> String {
 }
 
 /// Returns everything that the API shows of a conversation, and all entries that the remaining keys can decrypt.
-async fn everything(rig: &TestNode, path: &str) -> String {
+pub(super) async fn everything(rig: &TestNode, path: &str) -> String {
     let mut all = tenant_text(rig, "feed").await + &tenant_text(rig, "audit").await;
     for path in [
         &format!("{path}/export")[..],

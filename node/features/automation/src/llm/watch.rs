@@ -13,6 +13,7 @@ use futures::future::BoxFuture;
 use futures::{StreamExt, stream};
 use policy::resources::{Assistant, Resource, Tag};
 use protocol::attribute::reserved::{MODEL_SUMMARY, MODEL_TAGS};
+use protocol::conversation::ENTRY_REVISED;
 use routing::command::{Author, Command, Value};
 use routing::conversation::turn::{RAISED, SENTIMENT, Turn};
 use routing::event::{ConversationView, Entry, EntryKind, Phase, UnassignReason};
@@ -43,6 +44,8 @@ const SUBMISSIONS_MAX: usize = 10;
 struct PendingWork {
     /// Whether the conversation was transferred or closed, and is therefore due for a summary and tags.
     review: bool,
+    /// Whether an agent edited or unsent a message, which an existing summary may repeat.
+    is_revised: bool,
     /// The customer's new messages, for sentiment analysis.
     messages: Vec<Entry>,
 }
@@ -202,6 +205,11 @@ impl LlmClient<'_> {
                 {
                     due.entry(entry.conversation).or_default().review = true;
                 }
+                EntryKind::Feature(ref stored)
+                    if stored.kind == ENTRY_REVISED && entry.kind.for_customer() && self.settings.summaries =>
+                {
+                    due.entry(entry.conversation).or_default().is_revised = true;
+                }
                 EntryKind::Message {
                     author: Author::Customer,
                     ..
@@ -222,13 +230,16 @@ impl LlmClient<'_> {
             return false;
         };
         let has_felt = with_retries(|| self.analyze_sentiment(&view, &due.messages)).await != Some(false);
-        if due.review
+        let is_outdated = due.is_revised && view.attributes.contains_key(MODEL_SUMMARY);
+        if (due.review || is_outdated)
             && let Some(entries) = with_retries(|| recent(core, tenant, &view)).await
         {
             with_retries(|| self.summarize(&view, &entries)).await;
-            with_retries(|| self.tag(&view, &entries)).await;
+            if due.review {
+                with_retries(|| self.tag(&view, &entries)).await;
+            }
         }
-        has_felt || due.review
+        has_felt || due.review || is_outdated
     }
 
     /// Raises the conversation's priority if the customer's new messages are angry. Returns whether the model was

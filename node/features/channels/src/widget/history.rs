@@ -15,7 +15,7 @@ use protocol::frames::web_chat;
 use protocol::inbox::{MessagePreview, PreviewSource};
 use routing::command::Reader;
 use routing::conversation::channels::TRANSCRIPT_OF;
-use routing::event::{ConversationView, Phase};
+use routing::event::{ConversationView, DELETED, Phase};
 use routing::ids::{AgentId, ConversationId};
 use runtime::problem::Problem;
 use serde::{Deserialize, Serialize};
@@ -136,6 +136,7 @@ async fn summarize(state: &AppState, identity: &Identity, view: &ConversationVie
     };
     for entry in &tail {
         let (author, text) = match &entry.content {
+            EntryContent::Message { author, body } if *author != Party::Customer && body.text == DELETED => continue,
             EntryContent::Message { author, body } => (author, text_and_choices(body).0),
             EntryContent::File { author, name, .. } => (author, name.clone()),
             _ => continue,

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use super::Conversation;
-use crate::command::Command;
+use crate::command::{Command, Reader};
 use crate::conversation::channels::{ChannelAddress, ProviderId};
 use crate::conversation::chat::ChatSummary;
 use crate::conversation::features::Features;
@@ -50,6 +50,8 @@ impl Conversation {
             (view.selectors, view.explanation) = (Vec::new(), None);
             Arc::make_mut(&mut row.needs).selectors = Arc::from([]);
             row.notes.explanation = None;
+            row.notes.read.retain(|(reader, _)| !matches!(reader, Reader::Inbox(_)));
+            view.read = row.notes.read.to_vec();
             row.update_delivery(|delivery| {
                 delivery.keep_latest_received(limits::INBOUND_DEDUP_WINDOW);
                 delivery.last_message = None;

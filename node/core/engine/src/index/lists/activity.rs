@@ -78,8 +78,10 @@ impl ActivityLog {
         if before.last_seq != after.last_seq || before.sla != after.sla {
             self.row(after);
         }
-        for (reader, _) in after.read.iter().filter(|cursor| !before.read.contains(cursor)) {
-            if let Reader::Agent(agent) = reader {
+        let added = after.read.iter().filter(|cursor| !before.read.contains(cursor));
+        let removed = before.read.iter().filter(|cursor| !after.read.contains(cursor));
+        for (reader, _) in added.chain(removed) {
+            if let Reader::Agent(agent) | Reader::Inbox(agent) = reader {
                 self.agents
                     .entry(*agent)
                     .or_default()

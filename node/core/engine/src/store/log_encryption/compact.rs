@@ -168,7 +168,7 @@ fn lay_out(key: Option<&IdempotencyKey>, command: &Command) -> Option<Vec<u8>> {
             let agent = match reader {
                 Reader::Customer => None,
                 Reader::Agent(agent) => Some(*agent),
-                Reader::Provider | Reader::Device => return None,
+                Reader::Provider | Reader::Device | Reader::Inbox(_) => return None,
             };
             (IS_RECEIPT, *conversation, agent, *seq, "", "")
         }

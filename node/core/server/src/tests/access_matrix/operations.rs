@@ -169,6 +169,9 @@ impl Operation {
         if self.path == "/v1/conversations/bulk" {
             return Some(json!({"conversations": [subject.conversation], "update": {"priority": 9}}));
         }
+        if self.path == "/v1/conversations/unread" {
+            return Some(json!({"conversations": [subject.conversation], "unread": true}));
+        }
         // The minimal instance would change nothing.
         if self.path == "/v1/contacts/{customer}" {
             return Some(json!({"add_addresses": [{"channel": "email", "address": "new@example.org"}]}));

@@ -1,0 +1,247 @@
+//! Tests of marking conversations as unread, and of authors' edits and deletions.
+
+use serde_json::{Value, json};
+use testing::{BERT, OWN_TENANT, TestNode, TestResponse, agent, customer, supervisor};
+
+use super::inbox::{numbers, staffed_rig, start, update};
+use super::privacy::{archive, close, everything};
+
+const MARKER: &str = "zebra-4711";
+
+async fn assigned(rig: &TestNode) -> (String, String) {
+    let id = rig.assigned_conversation().await.0;
+    (format!("/v1/conversations/{id}"), id)
+}
+
+/// Posts to `route`, such as `notes`, and returns the entry's sequence number.
+async fn write(rig: &TestNode, path: &str, route: &str, token: &str, text: &str) -> u64 {
+    let (url, body) = (format!("{path}/{route}"), json!({"body": {"text": text}}));
+    rig.post(&url, token, body).await.ok()["seq"].as_u64().unwrap()
+}
+
+async fn edit(rig: &TestNode, path: &str, seq: u64, token: &str, text: &str) -> TestResponse {
+    let (url, body) = (format!("{path}/entries/{seq}"), json!({"body": {"text": text}}));
+    rig.call("PATCH", &url, token, body).await
+}
+
+async fn delete(rig: &TestNode, path: &str, seq: u64, token: &str) -> TestResponse {
+    let request = TestNode::request("DELETE", &format!("{path}/entries/{seq}"), Some(token), None);
+    TestNode::send(&rig.public, request).await
+}
+
+async fn versions(rig: &TestNode, path: &str, seq: u64) -> Vec<Value> {
+    let (url, owner) = (
+        format!("{path}/entries/{seq}/versions"),
+        rig.session_with_role("owner").await,
+    );
+    let history = rig.get(&url, &owner.bearer).await.ok();
+    let all = history["versions"].as_array().unwrap().iter();
+    all.map(|version| version["body"]["text"].clone()).collect()
+}
+
+async fn mark(rig: &TestNode, token: &str, id: &str, unread: bool) -> Value {
+    let body = json!({"conversations": [id], "unread": unread});
+    rig.post("/v1/conversations/unread", token, body).await.ok()["results"][0].take()
+}
+
+/// Returns whether the only conversation is unread, and checks that its row and the filter agree.
+async fn is_unread(rig: &TestNode, token: &str) -> bool {
+    let is_listed = !numbers(rig, token, "unread=true").await.is_empty();
+    let page = rig.get("/v1/conversations?number=1", token).await.ok();
+    assert_eq!(page["conversations"][0]["unread"], is_listed);
+    is_listed
+}
+
+#[tokio::test]
+async fn a_mark_is_personal_and_changes_no_receipt() {
+    let (rig, aiko, ann, sue) = (staffed_rig().await, agent("aiko"), customer("ann"), supervisor());
+    let (path, id) = assigned(&rig).await;
+    let seq = write(&rig, &path, "messages", &ann, "Is my kettle on its way?").await;
+    let receipt = async |token: &str| {
+        rig.call("PUT", &format!("{path}/read"), token, json!({"seq": seq}))
+            .await
+            .ok()
+    };
+    let shown = async || json!([rig.get(&path, &ann).await.ok(), rig.get(&path, &sue).await.ok()]);
+
+    receipt(&sue).await;
+    assert!(is_unread(&rig, &aiko).await && !is_unread(&rig, &sue).await);
+    let before = shown().await;
+    assert_eq!(mark(&rig, &aiko, &id, false).await["ok"], true);
+    assert!(!is_unread(&rig, &aiko).await);
+    assert_eq!(shown().await, before);
+
+    receipt(&aiko).await;
+    write(&rig, &path, "messages", &aiko, "Yes, since Monday.").await;
+    let before = shown().await;
+    mark(&rig, &aiko, &id, true).await;
+    assert!(is_unread(&rig, &aiko).await && !is_unread(&rig, &sue).await);
+    assert_eq!(shown().await, before);
+    assert_eq!(numbers(&rig, &aiko, "unread=true&text=kettle").await, [1]);
+    assert!(numbers(&rig, &sue, "unread=true&text=kettle").await.is_empty());
+    receipt(&aiko).await;
+    assert!(!is_unread(&rig, &aiko).await);
+
+    mark(&rig, &aiko, &id, true).await;
+    update(&rig, &id, json!({"status": "resolved"})).await;
+    assert!(!is_unread(&rig, &aiko).await);
+    assert_eq!(mark(&rig, &aiko, &id, true).await["error"]["code"], "wrong_state");
+}
+
+#[tokio::test]
+async fn only_a_message_makes_a_read_conversation_unread_again() {
+    let (rig, sue) = (staffed_rig().await, supervisor());
+    let id = start(&rig, "ann").await;
+    let view = json!({"name": "To read", "filter": {"unread": "true"}});
+    rig.post("/v1/views", &sue, view).await.ok();
+    let count = async || {
+        let views = rig.get("/v1/views", &sue).await.ok();
+        let mut all = views["views"].as_array().unwrap().iter();
+        all.find(|view| view["name"] == "To read").unwrap()["count"].clone()
+    };
+    assert_eq!(count().await, 1);
+    mark(&rig, &sue, &id, false).await;
+    rig.assign(&id).await;
+    assert!(!is_unread(&rig, &sue).await && is_unread(&rig, &agent("aiko")).await);
+    assert_eq!(count().await, 0);
+    write(
+        &rig,
+        &format!("/v1/conversations/{id}"),
+        "messages",
+        &customer("ann"),
+        "Hello?",
+    )
+    .await;
+    assert_eq!(count().await, 1);
+}
+
+#[tokio::test]
+async fn an_edit_and_a_deletion_reach_every_reader_and_leave_a_history() {
+    let (rig, aiko, ann) = (staffed_rig().await, agent("aiko"), customer("ann"));
+    let (path, _) = assigned(&rig).await;
+    let question = write(&rig, &path, "messages", &ann, "Which code?").await;
+    let seq = write(&rig, &path, "messages", &aiko, MARKER).await;
+    let preview = async || rig.get("/v1/conversations", &aiko).await.ok()["conversations"][0]["preview"]["text"].take();
+    assert_eq!(numbers(&rig, &aiko, "text=zebra").await, [1]);
+    for (token, seq) in [(&aiko, question), (&supervisor(), seq), (&ann, question)] {
+        assert_eq!(edit(&rig, &path, seq, token, "x").await.problem(), (403, "forbidden"));
+        assert_eq!(delete(&rig, &path, seq, token).await.problem(), (403, "forbidden"));
+    }
+
+    for _retry in 0..2 {
+        edit(&rig, &path, seq, &aiko, "okapi-42").await.ok();
+    }
+    assert_eq!(preview().await, "okapi-42");
+    assert!(numbers(&rig, &aiko, "text=zebra").await.is_empty());
+    assert_eq!(numbers(&rig, &aiko, "text=okapi").await, [1]);
+    let seen = rig.get(&format!("{path}/entries?after={seq}"), &ann).await.ok();
+    let contents = Vec::from_iter(
+        seen["entries"]
+            .as_array()
+            .unwrap()
+            .iter()
+            .map(|entry| entry["content"].clone()),
+    );
+    let replacement = json!({"text": "okapi-42", "media_type": "text/plain"});
+    let expected = [
+        json!({"kind": "entry_revised", "of": seq, "deleted": false}),
+        json!({"kind": "redacted", "of": seq, "replacement": replacement}),
+    ];
+    assert_eq!(contents, expected);
+
+    delete(&rig, &path, seq, &aiko).await.ok();
+    assert_eq!(preview().await, "Which code?");
+    assert_eq!(
+        edit(&rig, &path, seq, &aiko, "again").await.problem(),
+        (422, "invalid_value")
+    );
+    let mut shown = rig
+        .admin("GET", &format!("/v1/admin/tenants/{OWN_TENANT}/feed"), None)
+        .await
+        .text;
+    for route in [
+        "entries",
+        "export",
+        "export?format=text",
+        "export?format=vcon",
+        "transcript",
+    ] {
+        shown += &rig.get(&format!("{path}/{route}"), &supervisor()).await.text;
+    }
+    assert!(shown.contains("conversation.entry_revised") && shown.contains(&format!("entry {seq} was deleted")));
+    assert!(
+        !shown.contains(MARKER) && !shown.contains("okapi") && !shown.contains("was redacted"),
+        "{shown}"
+    );
+    assert_eq!(versions(&rig, &path, seq).await, [MARKER, "okapi-42", "[deleted]"]);
+    assert_eq!(
+        rig.get(&format!("{path}/entries/{seq}/versions"), &aiko).await.status,
+        403
+    );
+}
+
+#[tokio::test]
+async fn an_edited_note_stays_internal_and_notifies_a_new_mention() {
+    let (rig, aiko) = (staffed_rig().await, agent("aiko"));
+    let (path, _) = assigned(&rig).await;
+    let seq = write(&rig, &path, "notes", &aiko, "Refund?").await;
+    let visible = async || rig.get(&format!("{path}/entries"), &customer("ann")).await.ok();
+    let before = visible().await;
+    let body = json!({"body": {"text": "Refund, @bert?"}, "mentions": [BERT]});
+    rig.call("PATCH", &format!("{path}/entries/{seq}"), &aiko, body)
+        .await
+        .ok();
+    let mentions = rig.get("/v1/me/mentions", &agent("bert")).await.ok();
+    assert_eq!(mentions["mentions"][0]["entry"]["seq"], seq, "{mentions}");
+    assert_eq!(visible().await, before);
+}
+
+#[tokio::test]
+async fn a_hold_keeps_every_version_and_a_redaction_reaches_them() {
+    for is_archived in [false, true] {
+        let (rig, aiko, sue) = (staffed_rig().await, agent("aiko"), supervisor());
+        let (path, _) = assigned(&rig).await;
+        let seq = write(&rig, &path, "messages", &aiko, &format!("Use {MARKER} today")).await;
+        if is_archived {
+            close(&rig, &path).await;
+            archive(&rig, &path);
+        }
+        let (hold, redact) = (format!("{path}/hold"), format!("{path}/entries/{seq}/redact"));
+        rig.call("PUT", &hold, &sue, json!({"reason": "Case 114"})).await.ok();
+        edit(&rig, &path, seq, &aiko, "Use the code that I emailed").await.ok();
+        let part = json!({"substrings": [MARKER]});
+        assert_eq!(
+            rig.post(&redact, &sue, part.clone()).await.problem(),
+            (409, "legal_hold")
+        );
+        assert!(everything(&rig, &path).await.contains(MARKER));
+
+        TestNode::send(&rig.public, TestNode::request("DELETE", &hold, Some(&sue), None))
+            .await
+            .ok();
+        rig.post(&redact, &sue, part).await.ok();
+        assert!(!everything(&rig, &path).await.contains(MARKER));
+        assert_eq!(
+            versions(&rig, &path, seq).await,
+            ["Use [redacted] today", "Use the code that I emailed"]
+        );
+        rig.post(&redact, &sue, json!({})).await.ok();
+        assert_eq!(versions(&rig, &path, seq).await, ["[redacted]", "[redacted]"]);
+    }
+}
+
+#[tokio::test]
+async fn a_message_that_a_service_delivers_cannot_be_recalled() {
+    let (rig, sue) = (staffed_rig().await, supervisor());
+    rig.with_pigeons().await;
+    rig.writes(1, "loft-7", "Coo").await;
+    let id = rig.get("/v1/conversations?number=1", &sue).await.ok()["conversations"][0]["conversation"].take();
+    let path = format!("/v1/conversations/{}", id.as_str().unwrap());
+    let reply = write(&rig, &path, "messages", &sue, "On its way").await;
+    assert_eq!(
+        delete(&rig, &path, reply, &sue).await.problem(),
+        (409, "not_recallable")
+    );
+    let note = write(&rig, &path, "notes", &sue, "Check the loft").await;
+    delete(&rig, &path, note, &sue).await.ok();
+}

@@ -25,6 +25,9 @@ use super::requests::{Action, Phase, Request, Requests, Watch};
 use super::socket::{Listener, Socket};
 use crate::run::record::Measure;
 
+/// The number of the watch of the topic `visit`. The other watches count up from 1.
+const VISIT_WATCH: u32 = u32::MAX;
+
 /// What the people of a generator share.
 pub(super) struct Workspace {
     pub network: Rc<Network>,
@@ -295,6 +298,12 @@ impl Person {
                 self.page.borrow_mut().watches_inbox = true;
                 drop(self.socket.request(ClientFrame::WatchInbox {}));
             }
+            (Action::WatchVisit, Some(conversation)) => drop(self.socket.request(ClientFrame::Watch {
+                watch: VISIT_WATCH,
+                topic: "visit".to_owned(),
+                params: BTreeMap::from([("conversation".to_owned(), conversation.to_string())]),
+            })),
+            (Action::UnwatchVisit, _) => drop(self.socket.request(ClientFrame::Unwatch { watch: VISIT_WATCH })),
             (Action::Follow, Some(conversation)) => drop(self.follow(conversation)),
             (Action::Read, Some(conversation)) => {
                 if let seq @ 1.. = self.cursor(conversation) {
@@ -336,7 +345,7 @@ impl Person {
         let timer = self.recorder().begin(request.measure, intended);
         self.requests_in_flight.update(|count| count + 1);
         spawn_local(async move {
-            let succeeded = person.http.send(request, &target, "{}").await;
+            let succeeded = person.http.send(request, &target, request.body()).await;
             person.recorder().end_timer(timer, succeeded);
             person.requests_in_flight.update(|count| count - 1);
             person.progress.notify_waiters();

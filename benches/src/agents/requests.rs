@@ -83,6 +83,14 @@ impl Request {
             method,
         }
     }
+
+    /// Returns the JSON to send if the method has a body.
+    pub(super) fn body(&self) -> &'static str {
+        match self.route.ends_with("/visit") {
+            true => r#"{"pages":[{"url":"https://shop.example/","title":"Shop"}],"time_zone":"UTC"}"#,
+            false => "{}",
+        }
+    }
 }
 
 /// A subscription to a topic.
@@ -107,6 +115,9 @@ pub(super) enum Action {
     Http(Request),
     Watch(Watch),
     WatchInbox,
+    /// Watches the visit of the open conversation. A page has one such watch at most.
+    WatchVisit,
+    UnwatchVisit,
     Follow,
     Read,
     Typing,
@@ -135,6 +146,9 @@ impl Action {
             // Staff have signed tokens, which cannot be renewed. This request is about as large and as costly.
             ("POST", "/v1/session/token") => Self::Http(Request::new(Method::GET, "/v1/session", &[])),
             ("POST", "/v1/widgets/{tenant}/shop") => Self::Http(Request::new(Method::POST, name, &query)),
+            ("PUT", "/v1/conversations/{conversation}/visit") => Self::Http(Request::new(Method::PUT, name, &query)),
+            ("frame", "watch visit") => Self::WatchVisit,
+            ("frame", "unwatch") => Self::UnwatchVisit,
             ("frame", "watch_inbox") => Self::WatchInbox,
             ("frame", "follow") => Self::Follow,
             ("frame", "read") => Self::Read,
@@ -164,7 +178,9 @@ impl Action {
             Self::Http(request) if has(request, &["{agent}"]) => Needs::Agent,
             Self::Http(request) if has(request, &["{conversation}", "{customer}", "{number}"]) => Needs::Conversation,
             Self::Http(_) | Self::Watch(_) | Self::WatchInbox => Needs::Nothing,
-            Self::Follow | Self::Read | Self::Typing | Self::Viewing => Needs::Conversation,
+            Self::Follow | Self::Read | Self::Typing | Self::Viewing | Self::WatchVisit | Self::UnwatchVisit => {
+                Needs::Conversation
+            }
         }
     }
 

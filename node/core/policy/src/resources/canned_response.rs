@@ -61,6 +61,9 @@ pub struct CannedFile {
     /// The file name that the customer sees.
     #[schema(min_length = 1, max_length = 255, example = "returns.pdf")]
     pub name: String,
+    /// The size that clients show before they download the file, in bytes.
+    #[schema(maximum = 10_485_760)]
+    pub bytes: u32,
 }
 
 impl CannedFile {

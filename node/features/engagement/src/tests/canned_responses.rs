@@ -73,7 +73,8 @@ async fn a_file_is_kept_while_a_response_has_it() {
     let large = Vec::from_iter((0..600_000_u32).map(|n| (n.wrapping_mul(2_654_435_761) >> 13) as u8));
     let (shared, personal) = (upload(&rig, &large).await, upload(&rig, b"personal").await);
     let (unused, again) = (upload(&rig, b"unused").await, upload(&rig, b"again").await);
-    let response = |sha256: &str| json!({"text": "Here it is.", "files": [{"sha256": sha256, "name": "a.txt"}]});
+    let response =
+        |sha256: &str| json!({"text": "Here it is.", "files": [{"sha256": sha256, "name": "a.txt", "bytes": 8}]});
     let refused = rig.resource("canned_response", "form", response("x")).await;
     assert_eq!(refused.problem(), (422, "invalid_value"));
     rig.resource("canned_response", "form", response(&shared)).await.ok();

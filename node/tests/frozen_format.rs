@@ -82,6 +82,7 @@ const ADDED: &[(&str, &str)] = &[
     ("engine::WireQuery.RuleBacklog", "`AnyQuery::since`"),
     ("engine::WireQuery.Versions", "`AnyQuery::since`"),
     ("field periodic_update_ms", "`SlaPolicy::since`"),
+    ("field requires_disposition", "`QueueSettings::since`"),
     ("field service_level_goal_percent", "`QueueSettings::since`"),
     ("field team_time_ms", "`SlaPolicy::since`"),
     ("frame kind 13", "`QUERY_STALE_SINCE`"),

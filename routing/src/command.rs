@@ -29,6 +29,7 @@ pub use self::email::{RecordEmail, SendEmail};
 pub use self::import::{Import, ImportSummary, ImportedConversation, ImportedEntry, OpenImport};
 pub use self::privacy::PrivacyCommand;
 pub use self::redaction::{RedactedKind, Redaction, Revision};
+pub use self::ticket::{CustomerChange, NewTicket, TICKETS_SINCE, TicketCommand, TicketOrigin};
 pub use self::timer::{Due, Timer};
 pub use self::transaction::Transaction;
 pub use crate::payload::{Author, Body, Principal, Schedule, ScheduleUntil, Value};
@@ -39,6 +40,7 @@ pub mod factor;
 mod import;
 mod privacy;
 mod redaction;
+mod ticket;
 mod timer;
 mod transaction;
 
@@ -62,7 +64,7 @@ pub const FORMAT: u16 = 15;
 /// | Version | Release | Adds |
 /// |---|---|---|
 /// | 1 | 1.0 | |
-/// | 2 | 1.1 | [`Transaction`], with the records of conversations and the entries and events of features; [`Command::CustomerConnected`]; [`Command::ChangeGrant`]; [`Command::Privacy`]; [`Command::Revise`]; [`Reader::Inbox`]; a compact encoding of messages and read receipts |
+/// | 2 | 1.1 | [`Transaction`], with the records of conversations and the entries and events of features; [`Command::CustomerConnected`]; [`Command::ChangeGrant`]; [`Command::Privacy`]; [`Command::Revise`]; [`Command::Ticket`]; [`Reader::Inbox`]; a compact encoding of messages and read receipts |
 pub const VERSION: u16 = 2;
 
 /// The log version that introduced [`Transaction`].
@@ -1159,6 +1161,8 @@ pub enum Command {
     Privacy(PrivacyCommand),
     /// Edits or deletes a message or note for its author, and keeps the previous version.
     Revise(Box<Revision>),
+    /// Logs or splits a conversation, or corrects its customer.
+    Ticket(TicketCommand),
 }
 
 impl Command {
@@ -1181,6 +1185,7 @@ impl Command {
                 ..
             } => CORRECTIONS_SINCE,
             Self::Automation(command) => command.since(),
+            Self::Ticket(_) => TICKETS_SINCE,
             Self::Privacy(_) => APPEARANCES_SINCE,
             Self::Redact(redaction) => match redaction.kind {
                 RedactedKind::Undelivered { .. } | RedactedKind::ExternalParticipant { .. } => APPEARANCES_SINCE,

@@ -431,6 +431,13 @@ pub enum Event {
         /// An email address or an international phone number.
         address: String,
     },
+    /// Staff gave a conversation to another customer.
+    CustomerChanged {
+        /// The conversation.
+        conversation: ConversationId,
+        /// The customer IDs to whose history it no longer belongs.
+        former: Vec<CustomerId>,
+    },
 }
 
 /// An entry in a conversation's transcript, such as a message, a note or a status change.
@@ -1043,6 +1050,11 @@ impl ConversationView {
             sla: self.sla.as_ref().and_then(|sla| sla.condition_value()),
             ..crate::conditions::Facts::default()
         }
+    }
+
+    /// Returns whether the conversation is [hidden from its customer](crate::conversation::channels::INTERNAL).
+    pub fn is_internal(&self) -> bool {
+        self.attributes.contains_key(crate::conversation::channels::INTERNAL)
     }
 
     /// Returns the conversation's subject, if it has one.

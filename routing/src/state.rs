@@ -764,6 +764,7 @@ fn execute(d: &mut Draft<'_>, command: &Command) -> Result<Receipt, Rejection> {
             grantee,
             expires_at_ms,
         } => features::change_grant(d, *conversation, *grantee, *expires_at_ms),
+        Command::Ticket(command) => conversation::ticket::apply(d, command),
         Command::Privacy(command) => platform::privacy::apply(d, command),
         Command::MarkMentionsSeen { agent, until } => mentions::seen(d, *agent, *until),
         Command::RequestHuman { conversation } => handoff::request(d, *conversation),

@@ -352,7 +352,7 @@ class Person(Writer):
 
     def chat_by_requests(self, ends_grants=True):
         tenant, visitor = self.tenant, self.tenant.visitor()
-        staff_only = {"customer": OMIT, "to": OMIT, "callback": OMIT}
+        staff_only = {"note": OMIT, "customer": OMIT, "to": OMIT, "callback": OMIT}
         chat = self.enter(self.write("POST /v1/conversations", visitor, staff_only)["receipt"]["conversation"])
         self.server.call("POST", "/v1/me/identify", self.token, {"visitor": visitor}).require()
         tenant.assign(chat)
@@ -471,7 +471,7 @@ class Person(Writer):
             self.close_all()
             self.frame("start", socket, {"customer": OMIT})
             self.close_all()
-        self.write("POST /v1/conversations", self.token, {"customer": OMIT, "to": OMIT})
+        self.write("POST /v1/conversations", self.token, {"customer": OMIT, "to": OMIT, "note": OMIT})
         self.close_all()
         with self.server.connect(self.staff) as socket:
             self.frame("start", socket, {"customer": self.id, "callback": OMIT})
@@ -528,8 +528,20 @@ class Person(Writer):
         self.on("POST /emails", self.ann, {"mode": "side", "body.media_type": OMIT})
         until("the reply is sent", lambda: self.server.smtp.to(self.email))
         self.files += tenant.files(thread).values()
+        later = {"send_at_ms": int(time.time() + 86_400) * 1000, "body.media_type": OMIT}
+        later |= {"email.to[].address": self.email}
+        reply = self.on("POST /scheduled-replies", self.ann, later)["seq"]
+        self.on("PUT /scheduled-replies/{seq}", self.ann, later, seq=reply)
+        self.on("POST /entries/{seq}/split", self.ann, seq=1)
         self.close_all()
-        outbound = {"customer": self.id, "channel": "email", "to.address": self.email, "callback": OMIT}
+        ticket = {"customer": self.id, "channel": "web_chat", "to": OMIT, "message": OMIT, "callback": OMIT}
+        self.enter(self.write("POST /v1/conversations", self.ann, ticket)["receipt"]["conversation"])
+        alias = self.new("the ID of a duplicate contact")
+        self.server.call("POST", "/v1/conversations", self.sue, {"customer": alias, "note": {"text": "A call"}}).require()
+        self.on("POST /customer", self.sue, {"customer": alias})
+        self.merge(alias)
+        self.close_all()
+        outbound = {"note": OMIT, "customer": self.id, "channel": "email", "to.address": self.email, "callback": OMIT}
         self.write("POST /v1/conversations", self.ann, outbound)
 
     def join_other_threads(self):
@@ -637,7 +649,7 @@ class Person(Writer):
         away = {"presence": {"state": "away", "reason": self.label("reason")}}
         self.write("PUT /v1/agents/{agent}/presence", self.sue, away)
         given = {"customer": OMIT, "to": OMIT, "callback": OMIT, "channel": self.label("channel")}
-        self.enter(self.write("POST /v1/conversations", self.token, given)["id"])
+        self.enter(self.write("POST /v1/conversations", self.token, given | {"note": OMIT})["id"])
         self.on("POST /close", self.sue, {"disposition": self.label("disposition")})
 
     def ask(self, names):

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use super::Command;
-use crate::ids::ConversationId;
+use crate::ids::{ConversationId, Seq};
 use crate::platform::feature_history::{FeatureEntry, FeatureEvent};
 use crate::platform::records::{RecordPart, RecordWrite};
 use crate::trust::Trust;
@@ -21,6 +21,8 @@ use crate::trust::Trust;
 pub struct Transaction {
     /// A command for which [`Command::is_transactional`] holds.
     pub command: Option<Command>,
+    /// A conversation and the sequence number that its last entry must have, as a further condition.
+    pub last_entry: Option<(ConversationId, Seq)>,
     /// The trust in `staff.` attributes of the conversation of `command`, by stored name. Other names are ignored.
     pub trust: BTreeMap<String, Trust>,
     /// The records to check, store and delete.
@@ -43,6 +45,7 @@ impl Transaction {
                 Some(*conversation)
             }
             Command::StartOutbound(start) => Some(start.conversation),
+            Command::Ticket(super::TicketCommand::Open(ticket)) => Some(ticket.conversation),
             _ => None,
         }
     }

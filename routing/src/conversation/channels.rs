@@ -33,6 +33,10 @@ pub const RECIPIENT: &str = "staff.recipient";
 /// The conversation attribute that holds the ID of the conversation that the first email replied to but could not join.
 pub const IN_REPLY_TO: &str = "staff.in_reply_to";
 
+/// The read-only attribute of a conversation that staff logged or split off, until staff or the customer send a message
+/// in it. The customer cannot see such a conversation, and is sent nothing about it.
+pub const INTERNAL: &str = "staff.internal_ticket";
+
 /// The conversation attribute that holds the name of the outbound campaign that started the conversation.
 pub const CAMPAIGN: &str = "staff.campaign";
 

@@ -20,7 +20,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use sha2::{Digest, Sha256};
 
-use crate::command::{Command, Envelope, Override, Principal, PrivacyCommand};
+use crate::command::{Command, Envelope, Override, Principal, PrivacyCommand, TicketCommand, TicketOrigin};
 use crate::event::feed::FeedCount;
 use crate::event::{AuditRecord, Event};
 use crate::helpdesk::Update;
@@ -111,6 +111,15 @@ pub(crate) fn actions<'a>(command: &'a Command, emitted: &[Event]) -> Vec<AuditA
         } => AuditAction::new("merge_conversations")
             .to("conversation", conversation)
             .to("source", source),
+        Command::Ticket(TicketCommand::ChangeCustomer(change)) => {
+            AuditAction::new("change_customer").to("conversation", change.conversation)
+        }
+        Command::Ticket(TicketCommand::Open(ticket)) => match &ticket.origin {
+            TicketOrigin::Split { source, .. } => AuditAction::new("split_conversation")
+                .to("conversation", ticket.conversation)
+                .to("source", source),
+            TicketOrigin::Note(_) => return Vec::new(),
+        },
         Command::RecordView { conversation, .. } => AuditAction::new("view").to("conversation", conversation),
         Command::RecordChange { did, to, .. } => AuditAction::new(did).to("to", to),
         // One record per resource, because a single record for a large batch would exceed the size of a row.

@@ -496,6 +496,9 @@ pub struct QueueSettings {
     #[serde(skip_serializing_if = "is_default_goal")]
     #[schema(minimum = 1, maximum = 100)]
     pub service_level_goal_percent: u8,
+    /// Whether a person must select a disposition before they resolve a conversation. `true` needs log version 2.
+    #[serde(default, skip_serializing_if = "json_encoding::is_default")]
+    pub requires_disposition: bool,
 }
 
 const DEFAULT_GOAL_PERCENT: u8 = 80;
@@ -548,12 +551,13 @@ impl QueueSettings {
             pick_only: false,
             absent_assignee: AbsentAssignee::Keep,
             service_level_goal_percent: DEFAULT_GOAL_PERCENT,
+            requires_disposition: false,
         }
     }
 
     /// Returns the log version from which every node can decode these settings.
     pub(crate) fn since(&self) -> u16 {
-        match is_default_goal(&self.service_level_goal_percent) {
+        match is_default_goal(&self.service_level_goal_percent) && !self.requires_disposition {
             true => 1,
             false => 2,
         }

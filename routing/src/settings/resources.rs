@@ -138,6 +138,7 @@ const ADDED: &[(&str, &[&str], u16)] = &[
     ("canned_response", &["files"], 2),
     ("canned_response", &["markdown"], 2),
     ("channel", &["sending_limits"], 2),
+    ("conversation_field", &["required"], 2),
     ("flow", &["steps", "vouch"], 2),
     ("flow", &["steps", "http_request", "vouch"], 2),
     ("modules", &[], 2),

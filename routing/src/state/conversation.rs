@@ -27,6 +27,7 @@ pub(super) mod sla;
 pub(super) mod snooze;
 pub(super) mod start;
 pub(super) mod status;
+pub(super) mod ticket;
 pub(super) mod transfer;
 pub(super) mod transfer_exclusion;
 mod unread;

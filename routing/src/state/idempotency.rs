@@ -155,6 +155,10 @@ fn without_node_fields(mut canonical: Command) -> Command {
                 (run.editor.supervising, run.may_write) = (false, false);
             }
         }
+        Command::Ticket(crate::command::TicketCommand::Open(ticket)) => {
+            (ticket.conversation, ticket.classification) = (ConversationId(0), Classification::default());
+            ticket.attributes.retain(|name, _| is_from_caller(name));
+        }
         Command::StartOutbound(start) => {
             (start.conversation, start.classification) = (ConversationId(0), Classification::default());
             start.attributes.retain(|name, _| is_from_caller(name));

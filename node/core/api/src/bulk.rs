@@ -17,7 +17,7 @@ use routing::command::{Command, IdempotencyKey, MARKED_UNREAD, Reader};
 use routing::helpdesk::ConversationStatus;
 use routing::ids::{AgentId, ConversationId};
 use runtime::metrics;
-use runtime::problem::Problem;
+use runtime::problem::{FieldProblem, Problem};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 use utoipa_axum::router::OpenApiRouter;
@@ -72,6 +72,9 @@ pub struct BulkUpdateError {
     /// The delay in milliseconds after which to retry. Absent if the error is permanent.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub retry_after_ms: Option<u64>,
+    /// The fields of the update that are invalid or missing. Absent if the error does not concern specific fields.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub errors: Vec<FieldProblem>,
 }
 
 impl From<Problem> for BulkUpdateError {
@@ -80,6 +83,7 @@ impl From<Problem> for BulkUpdateError {
             code: problem.code.to_owned(),
             detail: problem.detail,
             retry_after_ms: problem.retry_after_ms,
+            errors: problem.errors,
         }
     }
 }

@@ -64,6 +64,10 @@ pub struct StartBody {
     pub tags: Vec<String>,
     /// The first message. It is attributed to the caller, whether that is the customer or a staff member.
     pub message: Option<Text>,
+    /// An internal note to start with instead of `message`, for example about a call, a visit or a task. The customer
+    /// cannot see the conversation and is sent nothing until staff reply. A person who starts it becomes its assignee.
+    /// It cannot be combined with `schedule` or `callback`, and needs log version 2. Staff only.
+    pub note: Option<Text>,
     /// Where to send outbound messages. Required only if the destination cannot be inferred from the channel and the
     /// customer. Staff only.
     pub to: Option<Destination>,
@@ -156,6 +160,11 @@ pub async fn start(
         reject_staff_only_field(!body.queues.is_empty(), "/queues")?;
         reject_staff_only_field(!body.tags.is_empty(), "/tags")?;
         reject_staff_only_field(body.to.is_some(), "/to")?;
+        reject_staff_only_field(body.note.is_some(), "/note")?;
+    }
+    if body.note.is_some() && (body.message.is_some() || body.schedule.is_some() || body.callback.is_some()) {
+        let detail = "`note` cannot be combined with `message`, `schedule` or `callback`";
+        return Err(Problem::invalid("invalid_value", "/note", detail));
     }
     abuse::charge(Budget::Conversations)?;
     if let Some(typed) = &body.callback {
@@ -192,15 +201,20 @@ pub async fn start(
     };
     let classification = state.classify(&identity, &mut start, &wishes).await?;
     let conversation = start.conversation;
-    let command = match recipient {
+    let to = match recipient {
         Some(recipient) => {
-            let to = state
-                .channel_drivers()
-                .register_recipient(&state, &identity, &start, recipient)
-                .await?;
-            start.outbound_command(classification, to)
+            let drivers = state.channel_drivers();
+            Some(drivers.register_recipient(&state, &identity, &start, recipient).await?)
         }
-        None => start.command(classification),
+        None => None,
+    };
+    let command = match (body.note, to) {
+        (Some(note), to) => {
+            let origin = routing::command::TicketOrigin::Note(note.into());
+            start.ticket_command(&identity, classification, to, identity.agent(), origin)
+        }
+        (None, Some(to)) => start.outbound_command(classification, to),
+        (None, None) => start.command(classification),
     };
     let axum::Json(receipt) = state.submit(&identity, key, command).await?;
     // The receipt says which: after a repeat it is not the one proposed now.

@@ -37,7 +37,8 @@ pub struct ConversationMerge {
 /// # Errors
 /// Returns `already_assigned` if another agent took the conversation first. Returns `wrong_presence` or `no_capacity` if
 /// the new assignee cannot take a live conversation, and `too_late_to_reopen` for a call that has ended. Returns
-/// `unknown_tag`, `unknown_resource`, `unknown_agent` or `unknown_queue` if a name or ID does not exist.
+/// `unknown_tag`, `unknown_resource`, `unknown_agent` or `unknown_queue` if a name or ID does not exist. Returns
+/// `required_fields_missing` if a person resolves a conversation that lacks a required field or disposition.
 #[utoipa::path(
     patch, path = "/v1/conversations/{conversation}", tag = "conversations", request_body = ConversationUpdate,
     params(("conversation" = String, Path, description = "The ID of the conversation.")),

@@ -5,7 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use policy::resources::{RedactionRule, Redactor, Resource};
 use protocol::attribute::reserved::SURVEY_INVITATION;
 use protocol::messaging::{ChatAction, ChatDetails, ChatItem};
-use routing::command::{Body, Command, ImportedConversation, ImportedEntry, PresenceChange, TOKEN_ATTRIBUTES, Value};
+use routing::command::{
+    Body, Command, ImportedConversation, ImportedEntry, NewTicket, PresenceChange, TOKEN_ATTRIBUTES, TicketCommand,
+    TicketOrigin, Value,
+};
 use routing::conversation::channels::DeliveryStatus;
 use routing::conversation::rich::{RICH, RichMessage};
 use routing::conversation::turn::Turn;
@@ -259,6 +262,22 @@ pub(crate) fn user_text(command: &mut Command) -> Vec<UserText<'_>> {
             &mut start.message,
             &mut start.callback,
         ),
+        Command::Ticket(TicketCommand::Open(ticket)) => {
+            let NewTicket {
+                attributes,
+                tags,
+                origin,
+                ..
+            } = &mut **ticket;
+            let body = match origin {
+                TicketOrigin::Note(body) => Some(body),
+                TicketOrigin::Split { message, .. } => message.as_mut(),
+            };
+            let mut all = vec![Attributes(attributes), Tags(tags)];
+            all.extend(body.map(UserText::Body));
+            all
+        }
+        Command::Ticket(TicketCommand::ChangeCustomer(_) | TicketCommand::FollowUp { .. }) => Vec::new(),
         Command::SendEmail(request) => vec![UserText::Body(&mut request.body), UserText::Email(&mut request.email)],
         // The previous version has passed the rules of its time, and a legal hold may need it unchanged.
         Command::Revise(revision) => vec![UserText::Body(&mut revision.replacement.body)],

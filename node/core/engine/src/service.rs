@@ -44,6 +44,7 @@ pub mod redact_errors;
 pub mod references;
 pub mod report_cutoff;
 pub mod request_key;
+mod required_fields;
 pub mod resource_checks;
 pub mod scope;
 pub mod sign_in_policy;
@@ -548,6 +549,7 @@ impl AppState {
             if let Command::UpdateContacts { updates, .. } = &command {
                 Box::pin(privacy::check_held_fields(self, identity.tenant, updates)).await?;
             }
+            Box::pin(required_fields::check(&*self.backend, identity, &command)).await?;
             Box::pin(members::check_command(self, identity, &mut command)).await?;
             references::check_command(self, identity, &mut command).await?;
             let key = Some(identity.key(key.instance, key.number));

@@ -107,6 +107,7 @@ impl Traffic {
                 command,
                 Command::StartConversation { .. }
                     | Command::StartOutbound { .. }
+                    | Command::Ticket(routing::command::TicketCommand::Open(_))
                     | Command::PostMessage { .. }
                     | Command::PostNote { .. }
                     | Command::PostWhisper { .. }

@@ -479,7 +479,7 @@ impl Identity {
     /// or have been offered the conversation. So is an agent that a snoozed conversation is waiting for.
     pub fn is_party_to(&self, view: &ConversationView) -> bool {
         match &self.who {
-            IdentityKind::Customer(customer) => *customer == view.customer,
+            IdentityKind::Customer(customer) => *customer == view.customer && !view.is_internal(),
             IdentityKind::Agent { agent, .. } => {
                 owns(*agent, view)
                     || view.assignee == Some(*agent)

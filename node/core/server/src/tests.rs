@@ -54,6 +54,7 @@ mod stored_kinds;
 mod supervision;
 mod tags;
 mod tenant_lifecycle;
+mod tickets;
 mod transactions;
 mod triage;
 mod unroutable;

@@ -4,9 +4,9 @@ use std::sync::Arc;
 
 use axum::http::Extensions;
 use engine::actors::sink::Sink;
-use engine::feature::Dependency;
+use engine::feature::{Dependency, EntryType, HistoryType};
 use engine::service::addresses::ChannelDrivers;
-use engine::service::subjects::StoredKind;
+use engine::service::subjects::{About, Export, Store, StoredKind};
 use engine::watch::Topic;
 use engine::{AppState, Engine, Feature};
 use files::FileService;
@@ -16,6 +16,7 @@ use tokio::runtime::Handle;
 use utoipa_axum::router::OpenApiRouter;
 use webhooks::pages::FeedCaches;
 
+use crate::customer_change::{self, CustomerChanged};
 use crate::delivery::OutboundChannels;
 use crate::email::mailboxes::MailboxCache;
 use crate::email::monitor::MailboxMonitor;
@@ -25,6 +26,8 @@ use crate::media::MediaDownloads;
 use crate::messaging::health::RecentObservations;
 use crate::messaging::templates::{self, TemplateCache};
 use crate::recipient::RegisteredDrivers;
+use crate::scheduled::sender::ScheduledReplies;
+use crate::scheduled::{self, ScheduledReplyChanged};
 use crate::widget::{self, WidgetCache};
 use crate::{ChannelCache, continuation, routes};
 
@@ -59,11 +62,28 @@ impl Feature for ChannelsFeature {
         vec![Dependency::on::<Arc<FileService>>(), Dependency::on::<FeedCaches>()]
     }
 
+    fn stored_kinds(&self) -> Vec<StoredKind> {
+        let about = About::Conversation(Export::Included);
+        let mut kinds = Vec::from(scheduled::stored_kinds());
+        kinds.push(widget::visit::STORED_KIND);
+        kinds.push(StoredKind::new(Store::History, CustomerChanged::KIND, about));
+        kinds
+    }
+
+    fn history_types(&self) -> Vec<HistoryType> {
+        vec![
+            HistoryType::entry::<ScheduledReplyChanged>(),
+            HistoryType::entry::<CustomerChanged>(),
+        ]
+    }
+
     fn public_routes(&self) -> OpenApiRouter<AppState> {
         routes::routes()
             .merge(widget::routes())
             .merge(crate::push::router())
             .merge(continuation::routes())
+            .merge(customer_change::routes())
+            .merge(scheduled::routes::routes())
             .merge(crate::grants::routes())
             .merge(templates::routes())
             .merge(crate::email::routes::routes())
@@ -80,16 +100,13 @@ impl Feature for ChannelsFeature {
         vec![widget::visit::TOPIC]
     }
 
-    fn stored_kinds(&self) -> Vec<StoredKind> {
-        vec![widget::visit::STORED_KIND]
-    }
-
     fn sinks(&self, state: &AppState) -> Vec<Arc<dyn Sink>> {
         vec![
             Arc::new(OutboundChannels {
                 state: state.clone(),
                 pages: state.extension::<FeedCaches>().clone(),
             }),
+            Arc::new(ScheduledReplies(state.clone())),
             Arc::new(MailboxMonitor(state.clone())),
             Arc::new(MediaDownloads::new(state.clone())),
         ]

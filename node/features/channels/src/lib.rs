@@ -96,6 +96,7 @@ mod challenge;
 pub mod channel;
 mod connection;
 mod continuation;
+mod customer_change;
 pub mod delivery;
 pub mod email;
 mod feature;
@@ -110,6 +111,7 @@ pub mod push;
 pub mod recipient;
 pub mod registry;
 pub mod routes;
+pub mod scheduled;
 mod service_driver;
 #[cfg(test)]
 mod tests;

@@ -16,6 +16,7 @@ use crate::canned_responses::{self, attachments};
 use crate::integrations::Integrations;
 use crate::redact::third_party;
 use crate::revisions::EntryRevised;
+use crate::split::{self, ConversationSplit};
 use crate::surveys::scheduler::DelayedSurveys;
 use crate::{campaigns, conversions, export, redact, revisions, sidebar, surveys, transcript};
 
@@ -42,6 +43,11 @@ impl Feature for EngagementFeature {
         ));
         vec![
             StoredKind::new(Store::History, EntryRevised::KIND, versions),
+            StoredKind::new(
+                Store::History,
+                ConversationSplit::KIND,
+                About::Conversation(Export::Included),
+            ),
             StoredKind::internal_records("transcripts.requests", requests),
             StoredKind::internal_records(PERSONAL_RESPONSES.name(), About::Staff).kept_for(Retention::UNTIL_DELETED),
             StoredKind::internal_records(attachments::FILES.name(), About::Staff)
@@ -52,7 +58,10 @@ impl Feature for EngagementFeature {
     }
 
     fn history_types(&self) -> Vec<HistoryType> {
-        vec![HistoryType::entry::<EntryRevised>()]
+        vec![
+            HistoryType::entry::<EntryRevised>(),
+            HistoryType::entry::<ConversationSplit>(),
+        ]
     }
 
     fn public_routes(&self) -> OpenApiRouter<AppState> {
@@ -60,6 +69,7 @@ impl Feature for EngagementFeature {
             .merge(transcript::routes())
             .merge(redact::routes())
             .merge(revisions::routes())
+            .merge(split::routes())
             .merge(surveys::routes())
             .merge(conversions::routes())
             .merge(sidebar::routes())

@@ -40,6 +40,7 @@ pub mod integrations;
 pub mod redact;
 pub mod revisions;
 pub mod sidebar;
+mod split;
 pub mod surveys;
 #[cfg(test)]
 mod tests;

@@ -64,7 +64,8 @@ pub struct RedactEntryRequest {
 /// An email also loses its HTML, and its subject is redacted like its text. Redact an `email` entry to remove text from
 /// the subject alone. A message from a messaging service also loses its details and edits, and a `channel_event` entry
 /// such as an echo can be redacted itself. The earlier versions of an edited or deleted entry are redacted with it, and
-/// a substring may occur in any of them. The conversation may be open, closed or archived.
+/// a substring may occur in any of them. A message that was moved to a new conversation is redacted in both. The
+/// conversation may be open, closed or archived.
 ///
 /// # Errors
 ///
@@ -86,7 +87,37 @@ pub async fn redact_entry(
     JsonBody(RedactEntryRequest { substrings }): JsonBody<RedactEntryRequest>,
 ) -> Reply<ReceiptBody> {
     let view = state.authorize(&identity, Action::Read, conversation).await?;
+    Box::pin(redact_moved(&state, &identity, &view, seq, substrings.as_deref())).await?;
     Box::pin(redact(&state, &identity, &view, seq, substrings.as_deref(), false)).await
+}
+
+/// Redacts the copies of an entry that splits have left in other conversations. They come before the entry itself, so
+/// that an interrupted request can be retried.
+async fn redact_moved(
+    state: &AppState,
+    identity: &Identity,
+    view: &ConversationView,
+    seq: Seq,
+    substrings: Option<&[String]>,
+) -> Result<(), Problem> {
+    let copies = crate::split::copies_of(state, identity.tenant, view.conversation, seq).await?;
+    if copies.is_empty() {
+        return Ok(());
+    }
+    let mut affected = Vec::new();
+    for one in copies.iter().map(|(copy, _)| copy).chain([view]) {
+        affected.push(HoldTarget::Conversation(one.conversation));
+        affected.push(HoldTarget::Contact(one.customer.clone()));
+    }
+    privacy::must_not_be_held(state, identity.tenant, &affected).await?;
+    for (copy, seq) in &copies {
+        match Box::pin(redact(state, identity, copy, *seq, substrings, false)).await {
+            // An earlier attempt has removed the text, or the entry itself is about to be refused.
+            Err(problem) if problem.code == "invalid_value" => {}
+            result => result.map(drop)?,
+        }
+    }
+    Ok(())
 }
 
 /// Implements [`privacy::EntryRedactor`].

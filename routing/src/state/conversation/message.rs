@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::{close, idle, ownership, participants, reopening, response, resume, snooze, start, unread};
-use crate::command::{Author, Body, Principal, Reader, Value};
-use crate::conversation::channels::CALL_ANSWERED;
+use crate::command::{Author, Body, Principal, Reader, TICKETS_SINCE, Value};
+use crate::conversation::channels::{CALL_ANSWERED, INTERNAL};
 use crate::conversation::turn::INFERRED_LABELS;
 use crate::event::{EntryKind, Event, Receipt};
 use crate::ids::{AgentId, Channel, ConversationId, Seq};
@@ -116,6 +116,9 @@ pub(crate) fn post(d: &mut Draft<'_>, id: ConversationId, content: EntryKind) ->
         // A customer's message reopens a closed conversation.
         close::reopen(d, id, &author)?;
     }
+    if (is_staff || author == Author::Customer) && is_internal(d, id) {
+        update_attributes(d, id, &[(INTERNAL.to_owned(), None)].into(), AttributeSource::Client)?;
+    }
     let action = Action::of(&content).map_or(Action::Note, |(_, action)| action);
     let seq = match &author {
         Author::Customer => post_from_customer(d, id, content)?,
@@ -140,6 +143,13 @@ pub(crate) fn post(d: &mut Draft<'_>, id: ConversationId, content: EntryKind) ->
         seq: Some(seq),
         ..d.receipt_for(id)
     })
+}
+
+/// Returns whether the conversation is [hidden from its customer](INTERNAL).
+pub(crate) fn is_internal(d: &Draft<'_>, id: ConversationId) -> bool {
+    d.version >= TICKETS_SINCE
+        && d.conversation(id)
+            .is_ok_and(|row| row.attributes.contains_key(INTERNAL))
 }
 
 /// Records a customer's message, and resumes the conversation if it is paused or snoozed.
@@ -398,6 +408,9 @@ pub(crate) fn post_system_text(d: &mut Draft<'_>, id: ConversationId, text: Stri
 }
 
 pub(crate) fn post_system_message(d: &mut Draft<'_>, id: ConversationId, body: Body) -> Result<(), Rejection> {
+    if is_internal(d, id) {
+        return Ok(());
+    }
     let author = Author::System;
     d.entry(id, EntryKind::Message { author, body }).map(drop)
 }

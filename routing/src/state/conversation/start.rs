@@ -272,7 +272,9 @@ fn existing_conversation(d: &Draft<'_>, who: &NewConversation<'_>) -> Option<Con
         |row: &Conversation| row.customer_phase() == Phase::Scheduled && row.queueing().pending_queue.is_none();
     let is_open = |row: &Conversation| row.open() && !has_its_time(row) && *row.channel == *who.channel;
     let theirs = d.base().conversations_of_customer(who.customer);
-    let open: Vec<_> = theirs.filter(|id| d.conversation(*id).is_ok_and(is_open)).collect();
+    let open: Vec<_> = theirs
+        .filter(|id| d.conversation(*id).is_ok_and(is_open) && !message::is_internal(d, *id))
+        .collect();
     let most = usize::from(d.routing().open_per_channel.max(1));
     open.last().copied().filter(|_| open.len() >= most)
 }

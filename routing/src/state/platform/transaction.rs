@@ -21,6 +21,12 @@ pub(crate) fn apply(
     validate::at_most("number of events", transaction.events.len(), TRANSACTION_ITEMS_MAX)?;
     // A writer that was fenced must learn that, and not why its command no longer fits.
     records::check_conditions(d, &transaction.records)?;
+    if let Some((id, expected)) = transaction.last_entry {
+        let current = d.conversation(id)?.last_seq;
+        if current != expected {
+            return Err(Rejection::StaleVersion { expected, current });
+        }
+    }
     let of_command = match &transaction.command {
         Some(command) if !command.is_transactional() => {
             return Err(validate::invalid("command", "cannot be part of a transaction"));

@@ -91,6 +91,7 @@ const EXCEPTIONS: &[(Mode, &[&str])] = &[
             "/v1/conversations",
             "/v1/conversations/bulk",
             "PATCH /v1/conversations/{conversation}",
+            "/v1/conversations/{conversation}/entries/{seq}/split",
             "/v1/conversations/{conversation}/macros",
             "/v1/conversations/{conversation}/merge",
             "/v1/views",

@@ -13,7 +13,7 @@ use policy::rules::{Classified, RuleContext};
 use protocol::access::{Action, Identity, permit, permit_keep_age, permit_on};
 use protocol::attribute::{Attributes, attributes_in};
 use protocol::frames::{ClientFrame, ScheduledFor, Text};
-use routing::command::{Command, IdempotencyKey};
+use routing::command::{Command, IdempotencyKey, NewTicket, TicketCommand, TicketOrigin};
 use routing::conversation::channels::OutboundStart;
 use routing::conversation::rich::RICH;
 use routing::event::{ConversationView, Phase, Receipt};
@@ -30,7 +30,7 @@ use runtime::problem::Problem;
 use self::on_conversation::{OnConversation, current_epoch};
 use super::request_key::RequestKey;
 use super::scope::search_scope;
-use super::{abuse, redact_errors};
+use super::{abuse, redact_errors, required_fields};
 use crate::access_log::ReadTarget;
 use crate::executor::CommandExecutor;
 use crate::query;
@@ -157,6 +157,30 @@ impl Start {
             schedule: self.schedule.map(Into::into),
             callback: self.callback,
         }
+    }
+
+    /// Returns the command with which `by` starts an internal ticket. Replies will be sent to `to`. The message, the
+    /// schedule and the callback are not used.
+    pub fn ticket_command(
+        self,
+        by: &Identity,
+        classification: Classification,
+        to: Option<routing::conversation::channels::ChannelAddress>,
+        assignee: Option<routing::ids::AgentId>,
+        origin: TicketOrigin,
+    ) -> Command {
+        Command::Ticket(TicketCommand::Open(Box::new(NewTicket {
+            conversation: self.conversation,
+            channel: self.channel,
+            customer: self.customer,
+            to,
+            attributes: self.attributes,
+            tags: self.tags,
+            classification,
+            by: by.principal(),
+            assignee,
+            origin,
+        })))
     }
 
     /// Returns the command that starts an outbound conversation on behalf of staff. Its messages are sent to the
@@ -491,6 +515,8 @@ enum Preparation {
     NeedsView(ConversationId, CommandRequest, ViewCheck),
     /// The command posts a rich message, whose check may read the transcript.
     Rich(Keyed),
+    /// The command resolves a conversation, which may lack required fields.
+    Resolving(Keyed),
 }
 
 /// What is checked when a conversation is read for a command.
@@ -555,6 +581,10 @@ fn complete<'a>(
                     };
                     on_conversation(identity, conversation, request, found.map(Arc::new))?
                 }
+                Preparation::Resolving((key, command)) => {
+                    required_fields::check(core, identity, &command).await?;
+                    Preparation::Ready((key, command))
+                }
                 Preparation::Rich((key, mut command)) => {
                     if let Command::PostMessage {
                         conversation,
@@ -598,6 +628,7 @@ fn on_conversation(
     let is_rich = matches!(&command, Command::PostMessage { body, .. } if body.media_type == RICH);
     Ok(match is_rich {
         true => Preparation::Rich((key, command)),
+        false if required_fields::applies(identity, &command) => Preparation::Resolving((key, command)),
         false => Preparation::Ready((key, command)),
     })
 }

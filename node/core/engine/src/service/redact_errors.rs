@@ -161,6 +161,7 @@ pub fn named(command: &Command) -> Option<ConversationId> {
         Command::ApplyTurn(turn) => Some(turn.conversation),
         Command::StartConversation { .. }
         | Command::StartOutbound(_)
+        | Command::Ticket(_)
         | Command::UpdateConversation { .. }
         | Command::MergeConversations { .. }
         | Command::Automation(_)

@@ -152,6 +152,7 @@ async fn commit(
     conversation: ConversationId,
     command: Command,
 ) -> Result<ConversationView, Problem> {
+    Box::pin(super::required_fields::check(&*state.backend, identity, &command)).await?;
     let key = Some(identity.key(key.instance, key.number));
     commands::submit(&*state.backend, identity, key, command).await?;
     load(state, identity.tenant, conversation).await

@@ -642,6 +642,11 @@ impl RowWriter<'_> {
                     let sealed = self.encrypt(tenant, KeyPath::customer(number), customer);
                     self.put(CUSTOMERS, visit_key(tenant, number, *conversation), sealed);
                 }
+                Event::CustomerChanged { conversation, former } => {
+                    for customer in former {
+                        self.put(CUSTOMERS, visit_key(tenant, number(customer), *conversation), None);
+                    }
+                }
                 // The conversation may have passed to the contact of the new address.
                 Event::Entry(entry) if matches!(entry.kind, routing::event::EntryKind::ChannelChanged { .. }) => {
                     if let Some(view) = of.conversation(entry.conversation) {

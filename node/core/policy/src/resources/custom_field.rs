@@ -23,6 +23,10 @@ pub struct CustomField {
     #[serde(default, skip_serializing_if = "String::is_empty")]
     #[schema(max_length = 1000, example = "The customer's subscription plan.")]
     pub description: String,
+    /// Whether a person must fill in the field before they resolve a conversation. Only conversation fields can be
+    /// required. `true` needs log version 2.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub required: bool,
 }
 
 /// The type of a custom field.
@@ -91,6 +95,9 @@ macro_rules! field_kind {
             const STAFF_FIELDS: StaffFields = StaffFields::All;
 
             fn validation_error(&self) -> Option<(&'static str, String)> {
+                if self.0.required && Self::KIND != CONVERSATION_FIELD_KIND {
+                    return Some(("required", "only conversation fields can be required".to_owned()));
+                }
                 let is_invalid = self.0.r#type != FieldType::Text && !self.0.choices.is_empty();
                 is_invalid.then(|| ("choices", "`choices` is allowed only for fields of type `text`".to_owned()))
             }

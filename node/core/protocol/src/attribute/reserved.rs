@@ -83,6 +83,8 @@ table! {
             "The conversation's custom fields, which the API returns as `fields`.";
         SUMMARY = "staff.summary", TRUSTED, HIDDEN, "The agent's wrap-up notes.";
         SUBJECT = channels::SUBJECT, ANYONE, HIDDEN, "The subject of the conversation and of its emails.";
+        INTERNAL = channels::INTERNAL, OWNER_ONLY, HIDDEN,
+            "Present while a ticket that staff logged or split off is hidden from the customer.";
         RENAMED_CLAIMS = "token.claim_", &[Token], SHOWN, "A signed token's claim whose own name is reserved.";
     }
     "Contacts" {

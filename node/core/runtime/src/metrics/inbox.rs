@@ -52,3 +52,8 @@ pub fn bulk_updated(is_ok: bool) {
 pub fn entry_revised(action: &'static str) {
     counter!("kaiwa_entry_revisions_total", "action" => action).increment(1);
 }
+
+/// Counts a change of a scheduled reply by its new status, such as `scheduled`, `sent` or `held`.
+pub fn scheduled_reply(status: &'static str) {
+    counter!("kaiwa_scheduled_replies_total", "status" => status).increment(1);
+}

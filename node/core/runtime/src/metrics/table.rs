@@ -772,6 +772,10 @@ pub const METRICS: &[Metric] = &[
         "Files of canned responses, by outcome: stored, deleted.",
     ),
     counter(
+        "kaiwa_scheduled_replies_total",
+        "Changes of scheduled replies, by their new status: scheduled, sent, held, failed or canceled.",
+    ),
+    counter(
         "kaiwa_bulk_updates_total",
         "Conversations in bulk updates, by outcome: ok, failed.",
     ),
@@ -1222,6 +1226,7 @@ pub const INITIAL_COUNTERS: &[(&str, &[(&str, &str)])] = &[
     ("kaiwa_watch_retries_total", &[("code", "no_leader")]),
     ("kaiwa_signal_bytes_total", &[("outcome", "delivered")]),
     ("kaiwa_signal_bytes_total", &[("outcome", "dropped")]),
+    ("kaiwa_scheduled_replies_total", &[("status", "failed")]),
     ("kaiwa_bulk_updates_total", &[("outcome", "ok")]),
     ("kaiwa_bulk_updates_total", &[("outcome", "failed")]),
     ("kaiwa_import_lines_total", &[("status", "imported")]),

@@ -68,6 +68,7 @@ fn report_everything() {
     rate_limited("connections");
     expensive_request();
     grant_expiry("ended");
+    inbox::scheduled_reply("sent");
     budget_exhausted("connections", "address");
     blocked("email");
     frame_rejected("too_large");

@@ -24,6 +24,11 @@ pub(crate) fn body_for(path: &str, epoch: u64) -> Value {
         "macros" => json!({"macro": "escalate"}),
         "merge" => json!({"source": "conv_00000000000000000000000000000098"}),
         "channel" => json!({"account": "mail", "address": "ann@example.org"}),
+        "customer" => json!({"customer": "bob"}),
+        "entries/{seq}/split" | "scheduled-replies/{seq}/send" => json!({}),
+        "scheduled-replies" | "scheduled-replies/{seq}" => {
+            json!({"send_at_ms": runtime::clock::now_ms() + 3_600_000, "body": {"text": "x"}})
+        }
         "tags" => json!({"remove": ["press"]}),
         "transcript" | "follow-up" => json!({"address": "ann@example.org"}),
         "external-participants" => json!({"name": "driver"}),

@@ -2,7 +2,7 @@
 
 mod context;
 mod input;
-mod model;
+pub(crate) mod model;
 
 use axum::extract::State;
 use engine::http::action::ActionRequest;
@@ -89,16 +89,33 @@ async fn send_email(
     if matches!(author, Author::Supervisor(_)) {
         action.authorize(Action::PostMessage).await?;
     }
+    let (command, audit_action) = compose_email(&state, identity, view, author, request).await?;
+    if let Some(name) = audit_action {
+        // The audit log cannot be erased, so it does not get the addresses. The email's entry has them.
+        state.audit_change(identity, name, action.conversation).await?;
+    }
+    action.submit(command).await
+}
+
+/// Validates a request, without checking access. Returns the command that sends the email, and the action to audit.
+pub(crate) async fn compose_email(
+    state: &AppState,
+    identity: &Identity,
+    view: ConversationView,
+    author: Author,
+    request: SendEmailRequest,
+) -> Result<(Command, Option<&'static str>), Problem> {
+    let conversation = view.conversation;
     let mode = match request.mode {
         EmailMode::Reply => DraftMode::ReplyAll,
         EmailMode::Forward => DraftMode::Forward,
         EmailMode::Side => DraftMode::Side,
     };
-    let context = DraftContext::load(&state, identity.tenant, view, request.in_reply_to).await?;
+    let context = DraftContext::load(state, identity.tenant, view, request.in_reply_to).await?;
     let (account, mut draft) = context.draft(mode, request.account.as_deref())?;
     let [to, cc, bcc] = input::recipients(&request, &context.accounts)?;
     input::check_grants(&request, &draft.revoked)?;
-    let files = input::files(&state, identity, &request, &context, account).await?;
+    let files = input::files(state, identity, &request, &context, account).await?;
     input::check_text(&request)?;
 
     // Answering the people who are already in the thread is ordinary traffic.
@@ -111,7 +128,7 @@ async fn send_email(
     };
 
     let starts_side = request.mode != EmailMode::Reply && draft.side.is_none();
-    let agent = agent_name(&state, identity.tenant, identity.agent());
+    let agent = agent_name(state, identity.tenant, identity.agent());
     if !request.quote.unwrap_or(!starts_side) && !draft.composition.is_forward {
         draft.composition.quoted.clear();
     }
@@ -131,23 +148,19 @@ async fn send_email(
             "the names of the recipients or files are too long",
         ));
     }
-    if let Some(name) = audit_action {
-        // The audit log cannot be erased, so it does not get the addresses. The email's entry has them.
-        state.audit_change(identity, name, action.conversation).await?;
-    }
     let command = SendEmail {
-        conversation: action.conversation,
+        conversation,
         author,
         body: request.body.into(),
         email,
         starts_side,
         staged: files.staged,
     };
-    action.submit(Command::SendEmail(Box::new(command))).await
+    Ok((Command::SendEmail(Box::new(command)), audit_action))
 }
 
 /// Returns the same author as an ordinary message by the caller would have.
-fn author(identity: &Identity, view: &ConversationView, epoch: Option<Epoch>) -> Result<Author, Problem> {
+pub(crate) fn author(identity: &Identity, view: &ConversationView, epoch: Option<Epoch>) -> Result<Author, Problem> {
     if let Ok(participant @ Author::Participant { .. }) = identity.speaker(epoch, Some(view)) {
         return Ok(participant);
     }

@@ -313,7 +313,7 @@ impl InvitationSender {
         // A reopened conversation is surveyed after its next close instead.
         let is_over = matches!(view.phase, Phase::WrapUp | Phase::Closed) && view.ended_at_ms <= Some(ended_at_ms);
         let is_a_reply = view.attributes.contains_key(SURVEY_INVITATION);
-        let is_discarded = view.spam || view.merged_into.is_some();
+        let is_discarded = view.spam || view.merged_into.is_some() || view.is_internal();
         // An outbound call has an assignee even if the customer never picked up.
         let dial_status = view.attributes.get(routing::conversation::channels::DIAL_STATUS);
         let was_served = view.answered_at_ms.is_some()

@@ -27,6 +27,8 @@ const REPLY_WINDOW_MS: u64 = 7 * 24 * 3_600_000;
 const START_ACTION: &str = "start_conversation";
 /// The code of a reply that was withheld from a program. This is routine, so it does not count as a failure.
 const AUTOMATED_SENDER: &str = "automated_sender";
+/// The code of a reply that was withheld from the customer of an internal ticket. It is not a failure either.
+const INTERNAL_TICKET: &str = "internal_ticket";
 
 impl From<Rejection> for ActionError {
     fn from(rejection: Rejection) -> Self {
@@ -203,6 +205,12 @@ fn admit_message(
                 "rules do not answer automated messages, to prevent mail loops",
             ));
         }
+        if message::is_internal(d, id) {
+            return Err(ActionError::new(
+                INTERNAL_TICKET,
+                "rules do not write to the customer of an internal ticket before staff do",
+            ));
+        }
         if let Some(reach) = &row.delivery().reach {
             recipient = reach.address.to_string();
         }
@@ -276,7 +284,10 @@ fn success(step: &Step) -> ActionResult {
 }
 
 fn failure(result: &ActionResult) -> Option<&ActionError> {
-    result.error.as_ref().filter(|error| error.code != AUTOMATED_SENDER)
+    result
+        .error
+        .as_ref()
+        .filter(|error| error.code != AUTOMATED_SENDER && error.code != INTERNAL_TICKET)
 }
 
 /// Appends the run's entry, and notifies the assignee if an action failed.

@@ -3,7 +3,7 @@
 use std::marker::PhantomData;
 
 use routing::command::{self, Command};
-use routing::ids::ConversationId;
+use routing::ids::{ConversationId, Seq};
 use routing::platform::feature_history::{FeatureEntry, FeatureEvent};
 use routing::platform::records::{CONVERSATION_COLLECTIONS, RecordId, RecordWrite};
 use routing::trust::Trust;
@@ -77,6 +77,12 @@ impl Transaction {
         version: u64,
     ) -> &mut Self {
         self.records.expect_id(collection.id(conversation), version);
+        self
+    }
+
+    /// Requires that the last entry of a conversation's transcript is `seq`.
+    pub fn expect_last_entry(&mut self, conversation: ConversationId, seq: Seq) -> &mut Self {
+        self.rest.last_entry = Some((conversation, seq));
         self
     }
 

@@ -9,7 +9,7 @@ use utoipa::{IntoParams, ToSchema};
 /// The thread that an outbound email belongs to.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
-pub(super) enum EmailMode {
+pub(crate) enum EmailMode {
     /// The customer's thread, including its first email.
     #[default]
     Reply,
@@ -20,9 +20,9 @@ pub(super) enum EmailMode {
 }
 
 /// A recipient of an outbound email.
-#[derive(Debug, Deserialize, ToSchema)]
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
-pub(super) struct EmailRecipient {
+pub(crate) struct EmailRecipient {
     /// One email address, without a name or angle brackets.
     #[schema(max_length = 254, example = "hana@example.org")]
     pub address: String,
@@ -36,7 +36,7 @@ pub(super) struct EmailRecipient {
 /// An email to send. It can have 50 recipients in total.
 #[derive(Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
-pub(super) struct SendEmailRequest {
+pub(crate) struct SendEmailRequest {
     /// The thread of the email. Defaults to `reply`. Only staff see forwards, side conversations and their replies.
     #[serde(default)]
     pub mode: EmailMode,

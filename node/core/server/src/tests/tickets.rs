@@ -1,0 +1,323 @@
+//! Tests of scheduled replies, tickets that begin with a note, splits, changes of customer and required fields.
+
+use channels::scheduled::sender::review;
+use routing::command::Command;
+use runtime::clock::now_ms;
+use serde_json::{Value, json};
+use testing::uploads::send;
+use testing::{AIKO, OWN_TENANT, QUEUE, TestNode, TestResponse, agent, customer, supervisor};
+
+use super::rig;
+
+const HOUR_MS: u64 = 3_600_000;
+const MISSING: (u16, &str) = (422, "required_fields_missing");
+
+fn path(id: &str) -> String {
+    format!("/v1/conversations/{id}")
+}
+
+async fn entries(rig: &TestNode, id: &str, token: &str, kind: &str) -> Vec<Value> {
+    let page = rig.get(&format!("{}/entries", path(id)), token).await.ok();
+    let all = page["entries"].as_array().unwrap().iter();
+    let contents = all.map(|entry| entry["content"].clone());
+    contents.filter(|content| content["kind"] == kind).collect()
+}
+
+async fn texts(rig: &TestNode, id: &str) -> Vec<String> {
+    let messages = entries(rig, id, &supervisor(), "message").await;
+    let text = |entry: &Value| entry["body"]["text"].as_str().unwrap().to_owned();
+    messages.iter().map(text).collect()
+}
+
+async fn say(rig: &TestNode, id: &str, token: &str, text: &str) -> u64 {
+    let (url, message) = (format!("{}/messages", path(id)), json!({"body": {"text": text}}));
+    rig.post(&url, token, message).await.ok()["seq"].as_u64().unwrap()
+}
+
+/// Schedules a reply by Aiko in an hour, and returns its path.
+async fn schedule(rig: &TestNode, id: &str, text: &str) -> String {
+    let url = format!("{}/scheduled-replies", path(id));
+    let request = json!({"send_at_ms": now_ms() + HOUR_MS, "body": {"text": text}});
+    let receipt = rig.post(&url, &agent("aiko"), request).await.ok();
+    format!("{url}/{}", receipt["seq"])
+}
+
+async fn review_after(rig: &TestNode, id: &str, hours: u64) {
+    let at_ms = now_ms() + hours * HOUR_MS;
+    (review(&rig.state, OWN_TENANT, id.parse().unwrap(), at_ms).await).unwrap();
+}
+
+/// Returns the status and the reason of each unsent reply.
+async fn unsent(rig: &TestNode, id: &str) -> Value {
+    let url = format!("{}/scheduled-replies", path(id));
+    let list = rig.get(&url, &supervisor()).await.ok();
+    let replies = list["replies"].as_array().unwrap().iter();
+    replies.map(|it| json!([it["status"], it["reason"]])).collect()
+}
+
+async fn add_mailbox(rig: &TestNode) {
+    let mailbox =
+        json!({"channel": "email", "email": {"address": "support@shop.example", "smtp": "smtp://127.0.0.1:9"}});
+    rig.resource("channel", "mail", mailbox).await.ok();
+}
+
+async fn log_ticket(rig: &TestNode, mut request: Value) -> String {
+    request["note"] = json!({"text": "Called about a refund."});
+    let started = rig.post("/v1/conversations", &agent("aiko"), request).await.ok();
+    started["id"].as_str().unwrap().to_owned()
+}
+
+#[tokio::test]
+async fn a_scheduled_reply_is_sent_once_at_its_time_although_its_author_signed_out() {
+    let rig = rig().await;
+    let (id, _) = rig.assigned_conversation().await;
+    say(&rig, &id, &customer("ann"), "Hello?").await;
+    schedule(&rig, &id, "Good morning").await;
+    rig.run(OWN_TENANT, Command::SignOut { agent: AIKO });
+    review_after(&rig, &id, 0).await;
+    assert_eq!(texts(&rig, &id).await, ["Hello?"]);
+    let view = rig.state.view(OWN_TENANT, id.parse().unwrap()).await.unwrap();
+    assert_eq!((view.awaiting_reply, view.assignee), (true, Some(AIKO)));
+    assert!(entries(&rig, &id, &customer("ann"), "scheduled_reply").await.is_empty());
+
+    // An old and a new leader can overlap.
+    tokio::join!(review_after(&rig, &id, 2), review_after(&rig, &id, 2));
+    assert_eq!(texts(&rig, &id).await, ["Hello?", "Good morning"]);
+    assert_eq!(unsent(&rig, &id).await, json!([]));
+    let view = rig.state.view(OWN_TENANT, view.conversation).await.unwrap();
+    assert!(!view.awaiting_reply);
+}
+
+#[tokio::test]
+async fn a_scheduled_reply_is_held_when_the_customer_writes_first() {
+    let (rig, aiko) = (rig().await, agent("aiko"));
+    let (id, _) = rig.assigned_conversation().await;
+    let reply = schedule(&rig, &id, "Any news?").await;
+    // The message arrives after the sender has read the transcript.
+    *rig.node.overtaking_command.lock() = Some(Command::PostMessage {
+        conversation: id.parse().unwrap(),
+        author: routing::command::Author::Customer,
+        body: protocol::frames::Text::plain("It works now").into(),
+    });
+    review_after(&rig, &id, 2).await;
+    assert_eq!(texts(&rig, &id).await, ["It works now"]);
+    assert_eq!(unsent(&rig, &id).await, json!([["held", "customer_replied"]]));
+
+    let edited = json!({"send_at_ms": now_ms() + HOUR_MS, "body": {"text": "Glad to hear it"}});
+    rig.call("PUT", &reply, &aiko, edited).await.ok();
+    review_after(&rig, &id, 0).await;
+    assert_eq!(unsent(&rig, &id).await, json!([["scheduled", null]]));
+    rig.post(&format!("{reply}/send"), &aiko, json!({})).await.ok();
+    assert_eq!(texts(&rig, &id).await, ["It works now", "Glad to hear it"]);
+    let canceled = rig.call("DELETE", &reply, &aiko, json!({})).await;
+    assert_eq!(canceled.problem(), (404, "unknown_scheduled_reply"));
+}
+
+#[tokio::test]
+async fn a_scheduled_reply_fails_visibly_and_is_exported_and_erased() {
+    let (rig, sue) = (rig().await, supervisor());
+    let (id, _) = rig.assigned_conversation().await;
+    schedule(&rig, &id, "first draft").await;
+    rig.call("PATCH", &path(&id), &sue, json!({"assignee": null}))
+        .await
+        .ok();
+    review_after(&rig, &id, 2).await;
+    assert_eq!(unsent(&rig, &id).await, json!([["failed", "access_lost"]]));
+    assert!(texts(&rig, &id).await.is_empty());
+    let export = rig.get("/v1/contacts/ann/export", &sue).await;
+    assert!(export.text.contains("first draft"), "{export:?}");
+
+    let url = format!("{}/scheduled-replies", path(&id));
+    let request = json!({"send_at_ms": now_ms() + 2 * HOUR_MS, "body": {"text": "second draft"}});
+    rig.post(&url, &sue, request).await.ok();
+    rig.call("PATCH", &path(&id), &sue, json!({"status": "resolved"}))
+        .await
+        .ok();
+    review_after(&rig, &id, 0).await;
+    assert_eq!(unsent(&rig, &id).await[1], json!(["failed", "conversation_resolved"]));
+
+    rig.call("DELETE", &path(&id), &sue, json!({})).await.ok();
+    let replies = engine::service::records::Collection::<Value>::new("replies.scheduled");
+    let all = engine::service::records::KeyRange::all();
+    assert!(
+        rig.state
+            .records(OWN_TENANT)
+            .all(replies, all)
+            .await
+            .unwrap()
+            .is_empty()
+    );
+}
+
+#[tokio::test]
+async fn a_scheduled_email_keeps_its_recipients_and_files() {
+    let (rig, aiko) = (rig().await, agent("aiko"));
+    add_mailbox(&rig).await;
+    let id = log_ticket(&rig, json!({"channel": "email", "to": {"address": "eve@example.org"}})).await;
+    let upload = format!("{}/files?name=invoice.txt&staged=true", path(&id));
+    let staged = send(&rig, "POST", &upload, &aiko, &[], b"100 yen").await;
+    let file = staged.headers()["location"].to_str().unwrap().rsplit('/').next();
+    let request = |to: &str| {
+        let email = json!({"to": [{"address": to}], "cc": [{"address": "boss@example.org"}], "attachments": [file]});
+        json!({"send_at_ms": now_ms() + HOUR_MS, "body": {"text": "Attached"}, "email": email})
+    };
+    let url = format!("{}/scheduled-replies", path(&id));
+    let refused = rig.post(&url, &aiko, request("eve")).await;
+    assert_eq!(refused.problem(), (422, "invalid_address"));
+    rig.post(&url, &aiko, request("eve@example.org")).await.ok();
+    review_after(&rig, &id, 2).await;
+    assert_eq!(texts(&rig, &id).await, ["Attached"]);
+    let sent = json!(entries(&rig, &id, &aiko, "email").await).to_string();
+    assert!(
+        sent.contains("boss@example.org") && sent.contains("invoice.txt"),
+        "{sent}"
+    );
+}
+
+#[tokio::test]
+async fn a_ticket_is_hidden_from_its_customer_until_staff_reply() {
+    let (rig, ann) = (rig().await, customer("ann"));
+    let id = log_ticket(&rig, json!({"customer": "ann"})).await;
+    let view = rig.state.view(OWN_TENANT, id.parse().unwrap()).await.unwrap();
+    assert_eq!((view.assignee, view.awaiting_reply), (Some(AIKO), false));
+    assert_eq!(entries(&rig, &id, &agent("aiko"), "note").await.len(), 1);
+    assert_eq!(rig.get(&path(&id), &ann).await.problem().0, 404);
+    assert_ne!(rig.waiting_conversation().await, id, "a new chat must not continue it");
+
+    say(&rig, &id, &agent("aiko"), "Your refund is on its way").await;
+    assert_eq!(entries(&rig, &id, &ann, "message").await.len(), 1);
+    assert!(entries(&rig, &id, &ann, "note").await.is_empty());
+    let own = rig
+        .post("/v1/conversations", &ann, json!({"note": {"text": "x"}}))
+        .await;
+    assert_eq!(own.problem(), (403, "forbidden"));
+}
+
+#[tokio::test]
+async fn a_split_copies_the_message_and_its_files_and_redaction_and_erasure_reach_both() {
+    let (rig, ann, aiko, sue) = (rig().await, customer("ann"), agent("aiko"), supervisor());
+    let (id, _) = rig.assigned_conversation().await;
+    let own = say(&rig, &id, &aiko, "Anything else?").await;
+    let seq = say(&rig, &id, &ann, "Also, my PIN is 471100").await;
+    let upload = format!("{}/files?name=card.txt", path(&id));
+    assert_eq!(send(&rig, "POST", &upload, &ann, &[], b"a card").await.status(), 201);
+    let action = |id: &str, seq: u64, verb: &str| format!("{}/entries/{seq}/{verb}", path(id));
+    let refused = rig.post(&action(&id, own, "split"), &aiko, json!({})).await;
+    assert_eq!(refused.problem(), (404, "unknown_entry"));
+    let split = (rig
+        .post(&action(&id, seq, "split"), &aiko, json!({"subject": "PIN"}))
+        .await)
+        .ok();
+    let copy = split["id"].as_str().unwrap();
+
+    let view = rig.state.view(OWN_TENANT, copy.parse().unwrap()).await.unwrap();
+    assert_eq!(
+        (view.subject(), view.assignee, view.awaiting_reply),
+        (Some("PIN"), Some(AIKO), true)
+    );
+    assert_eq!(entries(&rig, &id, &aiko, "split").await[0]["other"], copy);
+    assert_eq!(entries(&rig, copy, &aiko, "split").await[0]["other"], id.as_str());
+    let file = entries(&rig, copy, &aiko, "file").await.remove(0);
+    let download = format!("/v1/files/{}", file["file"].as_str().unwrap());
+    assert_eq!(rig.get(&download, &aiko).await.text, "a card");
+
+    let pin = json!({"substrings": ["471100"]});
+    rig.post(&action(copy, 1, "redact"), &sue, pin).await.ok();
+    assert_eq!(texts(&rig, &id).await[1], "Also, my PIN is [redacted]");
+    assert_eq!(texts(&rig, copy).await, ["Also, my PIN is [redacted]"]);
+    rig.post(&action(&id, seq + 1, "redact"), &sue, json!({})).await.ok();
+    assert_eq!(rig.get(&download, &aiko).await.problem(), (404, "unknown_file"));
+
+    rig.post(&format!("{}/close", path(&id)), &ann, json!({})).await.ok();
+    rig.run(OWN_TENANT, Command::SignOut { agent: AIKO });
+    rig.call("PATCH", &path(copy), &sue, json!({"status": "resolved"}))
+        .await
+        .ok();
+    let erased = rig.call("DELETE", &path(&id), &sue, json!({})).await.ok();
+    assert_eq!(erased["conversations"], 2);
+}
+
+#[tokio::test]
+async fn a_conversation_leaves_its_previous_customer_entirely() {
+    let (rig, aiko, sue) = (rig().await, agent("aiko"), supervisor());
+    let (id, _) = rig.assigned_conversation().await;
+    let details = json!({"attributes": {"email": "ann@example.org", "order": "17"}});
+    let attributes = format!("{}/attributes", path(&id));
+    rig.call("PATCH", &attributes, &customer("ann"), details).await.ok();
+    schedule(&rig, &id, "Dear Ann").await;
+    rig.post("/v1/conversations", &customer("bob"), json!({})).await.ok();
+    let url = format!("{}/customer", path(&id));
+    let unknown = rig.post(&url, &aiko, json!({"customer": "nobody"})).await;
+    assert_eq!(unknown.problem(), (404, "unknown_customer"));
+    rig.post(&url, &aiko, json!({"customer": "bob"})).await.ok();
+
+    assert_eq!(rig.get(&path(&id), &customer("ann")).await.problem().0, 404);
+    let shown = rig.get(&path(&id), &customer("bob")).await.ok();
+    assert_eq!(shown["attributes"], json!({"order": "17"}));
+    review_after(&rig, &id, 2).await;
+    assert_eq!(unsent(&rig, &id).await, json!([["held", "recipient_changed"]]));
+    let erased = rig.call("DELETE", "/v1/contacts/ann", &sue, json!({})).await.ok();
+    assert_eq!(erased["conversations"], 0);
+    assert!(rig.get("/v1/contacts/bob/export", &sue).await.text.contains(&id));
+}
+
+#[tokio::test]
+async fn replies_go_to_the_new_customer() {
+    let (rig, aiko) = (rig().await, agent("aiko"));
+    add_mailbox(&rig).await;
+    let id = log_ticket(&rig, json!({"channel": "email", "to": {"address": "eve@example.org"}})).await;
+    let email = json!({"to": [{"address": "eve@example.org"}], "body": {"text": "for Eve"}});
+    rig.post(&format!("{}/emails", path(&id)), &aiko, email).await.ok();
+    rig.post("/v1/conversations", &customer("bob"), json!({})).await.ok();
+    let url = format!("{}/customer", path(&id));
+    let unreachable = rig.post(&url, &aiko, json!({"customer": "bob"})).await;
+    assert_eq!(unreachable.problem(), (422, "no_address"));
+    let change = json!({"customer": "bob", "address": "bob@example.org"});
+    rig.post(&url, &aiko, change).await.ok();
+    let draft = rig.get(&format!("{}/emails/draft", path(&id)), &aiko).await;
+    assert_eq!(draft.json["to"][0]["address"], "bob@example.org");
+    assert!(!draft.text.contains("eve@") && !draft.text.contains("for Eve"));
+}
+
+fn pointers(response: &TestResponse) -> Vec<&str> {
+    let errors = response.json["errors"].as_array().unwrap().iter();
+    errors.map(|error| error["pointer"].as_str().unwrap()).collect()
+}
+
+#[tokio::test]
+async fn a_person_cannot_resolve_a_conversation_without_its_required_values() {
+    let (rig, aiko) = (rig().await, agent("aiko"));
+    (rig.resource("conversation_field", "order", json!({"required": true}))
+        .await)
+        .ok();
+    rig.resource("conversation_field", "size", json!({})).await.ok();
+    let queue = format!("/v1/admin/tenants/{OWN_TENANT}/queues/{QUEUE}");
+    let settings = json!({"name": "support", "requires_disposition": true});
+    rig.admin("PUT", &queue, Some(settings)).await.ok();
+    let (id, epoch) = rig.assigned_conversation().await;
+
+    let resolve = json!({"status": "resolved"});
+    let refused = rig.call("PATCH", &path(&id), &aiko, resolve.clone()).await;
+    assert_eq!(refused.problem(), MISSING);
+    assert_eq!(pointers(&refused), ["/fields/order", "/disposition"]);
+    let close = json!({"epoch": epoch, "disposition": "refunded"});
+    let refused = rig.post(&format!("{}/close", path(&id)), &aiko, close).await;
+    assert_eq!(pointers(&refused), ["/fields/order"]);
+    let bulk = json!({"conversations": [id], "update": resolve});
+    let results = rig.post("/v1/conversations/bulk", &aiko, bulk).await.ok();
+    assert_eq!(results["results"][0]["error"]["errors"][0]["pointer"], "/fields/order");
+    let done = json!({"title": "Done", "actions": [{"type": "set_status", "status": "resolved"}]});
+    rig.resource("macro", "done", done).await.ok();
+    let macros = format!("{}/macros", path(&id));
+    assert_eq!(
+        rig.post(&macros, &aiko, json!({"macro": "done"})).await.problem(),
+        MISSING
+    );
+
+    let complete = json!({"status": "resolved", "fields": {"order": "17"}, "disposition": "refunded"});
+    rig.call("PATCH", &path(&id), &aiko, complete).await.ok();
+    // A customer cannot be asked for these values.
+    let other = rig.post("/v1/conversations", &customer("bob"), json!({})).await.ok();
+    let close = format!("{}/close", path(other["id"].as_str().unwrap()));
+    rig.post(&close, &customer("bob"), json!({})).await.ok();
+}

@@ -25,6 +25,9 @@ const SHOP: &str = include_str!("shop/index.html");
 /// after a CORS preflight, which this server never approves.
 const OURS: &str = "x-kaiwa-demo";
 
+/// The start of the cookie that remembers the role. Other tabs return to `/` when the user changes, and must not undo that.
+const ROLE_COOKIE: &str = "kaiwa_demo_role=";
+
 /// The shared state of the handlers.
 #[derive(Clone)]
 pub(super) struct Site {
@@ -81,9 +84,11 @@ async fn for_this_machine(request: Request, next: Next) -> Response {
     (StatusCode::MISDIRECTED_REQUEST, "open http://127.0.0.1 instead\n").into_response()
 }
 
-/// Opens the inbox, signed in.
-async fn index(State(site): State<Site>) -> impl IntoResponse {
-    let cookie = account::sign_in(&site.fixture, routing::settings::roles::OWNER)
+/// Opens the inbox, signed in with the role that the browser chose last.
+async fn index(State(site): State<Site>, headers: HeaderMap) -> impl IntoResponse {
+    let cookies = headers.get(header::COOKIE).and_then(|value| value.to_str().ok());
+    let chosen = cookies.and_then(|all| all.split("; ").find_map(|one| one.strip_prefix(ROLE_COOKIE)));
+    let cookie = account::sign_in(&site.fixture, chosen.unwrap_or(routing::settings::roles::OWNER))
         .await
         .map(|cookie| (header::SET_COOKIE, cookie));
     (AppendHeaders(cookie), Redirect::to("/inbox/mine"))
@@ -176,7 +181,17 @@ async fn switch_role(State(site): State<Site>, Path(role): Path<String>, headers
         return refusal;
     }
     match account::sign_in(&site.fixture, &role).await {
-        Some(cookie) => (StatusCode::NO_CONTENT, [(header::SET_COOKIE, cookie)]).into_response(),
+        Some(session) => {
+            let chosen = format!("{ROLE_COOKIE}{role}; Path=/; HttpOnly; SameSite=Lax");
+            let (session, chosen) = ([(header::SET_COOKIE, session)], [(header::SET_COOKIE, chosen)]);
+            (
+                StatusCode::NO_CONTENT,
+                AppendHeaders(session),
+                AppendHeaders(chosen),
+                (),
+            )
+                .into_response()
+        }
         None => (StatusCode::CONFLICT, "cannot sign in with this role\n").into_response(),
     }
 }

@@ -51,11 +51,11 @@ fn declared(suite: Suite) -> (&'static str, &'static str) {
         Suite::Workforce => ("backup reports workforce", ""),
         // The web application's types come from the API description, to which every feature contributes.
         Suite::Web => (
-            "analytics automation backup channels engagement files identity knowledge quality reports streams voice web webhooks workforce",
+            "analytics automation backup channels engagement files identity knowledge notifications quality reports streams voice web webhooks workforce",
             "ops/bots",
         ),
         Suite::Browser => (
-            "analytics automation channels demo engagement files identity import knowledge quality reports streams voice web webhooks workforce",
+            "analytics automation channels demo engagement files identity import knowledge notifications quality reports streams voice web webhooks workforce",
             "docs/developers/interactive-messages.md docs/getting-started node/acceptance/security/simplesamlphp ops/bots ops/channels ops/nginx ops/practice.toml",
         ),
         Suite::Channels => (
@@ -74,11 +74,11 @@ fn declared(suite: Suite) -> (&'static str, &'static str) {
             "docs/supervisors/analytics.md",
         ),
         Suite::Api => (
-            "analytics automation backup channels engagement files identity knowledge mcp quality reports streams voice webhooks workforce",
+            "analytics automation backup channels engagement files identity knowledge mcp notifications quality reports streams voice webhooks workforce",
             "docs/developers docs/reference/api node/acceptance/mail/messages.py node/sdk node/web/package-lock.json node/web/scripts node/web/sdk node/web/vite.sdk.config.ts",
         ),
         Suite::Security => (
-            "analytics automation backup channels engagement files identity knowledge mcp quality reports streams voice web webhooks workforce",
+            "analytics automation backup channels engagement files identity knowledge mcp notifications quality reports streams voice web webhooks workforce",
             "",
         ),
         Suite::Ops => (
@@ -86,7 +86,7 @@ fn declared(suite: Suite) -> (&'static str, &'static str) {
             ".cargo/deny.toml docs/operators node/acceptance/history/sample_traffic.py ops/compose ops/grafana ops/helm ops/release/image-setup.sh ops/telephone",
         ),
         Suite::Upgrade => (
-            "analytics automation backup channels engagement files identity import knowledge quality reports streams voice webhooks workforce",
+            "analytics automation backup channels engagement files identity import knowledge notifications quality reports streams voice webhooks workforce",
             "",
         ),
         Suite::Release => (

@@ -382,6 +382,9 @@ class Person(Writer):
         browser = {"subscription.account": "push", "subscription.p256dh": key, "subscription.auth": "A" * 22}
         self.on("PUT /push-subscription", self.token, browser | {"device": OMIT, "remove": OMIT})
         self.on("PUT /push-subscription", self.token, {"device": OMIT, "subscription": OMIT})
+        # A member's device stays after the erasure.
+        device = {"endpoint": "https://fcm.googleapis.com/fcm/send/marked", "p256dh": key, "auth": "A" * 22}
+        self.write("POST /v1/me/push-devices", self.staff, device, owner=WORKSPACE)
         self.server.call("POST", "/v1/me/sign-in", self.sue, AWAY).require()
         tenant.post(chat, "/join", self.sue, {"role": "whisper"}).require()
         self.on("POST /whispers", self.sue)

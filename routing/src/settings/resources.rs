@@ -134,6 +134,7 @@ pub const RETENTION_POLICY_NAME: &str = "default";
 /// The kinds of resources, and their fields, that an earlier release cannot read. Each has the log version that
 /// introduced it. A field is given by its path, which passes through arrays. An empty path stands for the whole kind.
 const ADDED: &[(&str, &[&str], u16)] = &[
+    ("automation_rule", &["actions", "recipients"], 2),
     ("automation_rule", &["ignore_before_ms"], 2),
     ("canned_response", &["files"], 2),
     ("canned_response", &["markdown"], 2),

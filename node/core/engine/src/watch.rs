@@ -168,7 +168,7 @@ impl Watch {
             absent => {
                 self.request.identity.check(self.topic.requirement)?;
                 let source = (self.topic.open)(&self.request).await?;
-                self.registration.set_interest(source.interest());
+                self.registration.set_interest(source.interest(), source.record());
                 absent.insert(source)
             }
         };

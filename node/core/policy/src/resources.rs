@@ -71,7 +71,7 @@ pub use ai_agent::{AiAgent, AiOutcome, AiTestCase};
 pub use ai_tool::{AiParameterType, AiTool, AiToolApproval, AiToolHttp, AiToolMcp, AiToolParameter};
 pub use article::{Article, ArticleCategory};
 pub use assistant::Assistant;
-pub use automation_action::AutomationAction;
+pub use automation_action::{AutomationAction, NotifyRecipient};
 pub use automation_rule::{AutomationRule, AutomationTrigger, Macro};
 pub use blocklist::{Blocklist, BlocklistEntry};
 pub use bot::Bot;

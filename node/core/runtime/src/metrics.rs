@@ -480,6 +480,11 @@ pub fn quality_samples(outcome: &'static str, count: usize) {
     counter!("kaiwa_quality_samples_total", "outcome" => outcome).increment(count as u64);
 }
 
+/// Counts the notifications of staff on a `channel`: `app`, `push` or `email`.
+pub fn staff_notifications(channel: &'static str, outcome: &'static str, count: usize) {
+    counter!("kaiwa_staff_notifications_total", "channel" => channel, "outcome" => outcome).increment(count as u64);
+}
+
 /// Counts a change to a quality review.
 pub fn quality_review_changed(status: &'static str) {
     counter!("kaiwa_quality_review_changes_total", "status" => status).increment(1);

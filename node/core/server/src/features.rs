@@ -37,6 +37,7 @@ pub(crate) fn all(config: &NodeConfig, lmtp: Option<(TcpListener, Handle)>) -> a
         Arc::new(engagement::EngagementFeature),
         Arc::new(reports::KpiFeature),
         Arc::new(reports::ReportsFeature),
+        Arc::new(notifications::NotificationsFeature),
         Arc::new(quality::QualityFeature),
         Arc::new(workforce::WorkforceFeature),
         Arc::new(analytics::AnalyticsFeature::new(&config.analytics).context("analytics.url")?),

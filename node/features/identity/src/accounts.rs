@@ -29,7 +29,7 @@ use engine::{AppState, Feature};
 use runtime::config::MailSettings;
 use utoipa_axum::router::OpenApiRouter;
 
-use self::mail::Mailer;
+pub use self::mail::Mailer;
 use self::service::AccountService;
 
 /// The node feature that provides built-in accounts.
@@ -46,6 +46,11 @@ impl AccountsFeature {
         let service = Arc::new(AccountService::new(Mailer::new(mail)?));
         Ok(Self { service })
     }
+}
+
+/// Returns the operator's mail server, or `None` if the node has none.
+pub fn mailer(state: &AppState) -> Option<&Mailer> {
+    state.extensions.get::<Arc<AccountService>>()?.mailer.as_ref()
 }
 
 impl Feature for AccountsFeature {

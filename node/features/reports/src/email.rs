@@ -1,6 +1,6 @@
 //! The email of a scheduled report.
 
-use channels::email::notification::{Notification, escape};
+use channels::email::notification::{Notification, NotificationFile, escape};
 use policy::resources::ReportSchedule;
 use runtime::problem::Problem;
 
@@ -85,8 +85,10 @@ pub(crate) fn compose(name: &str, schedule: &ReportSchedule, summary: &ReportSum
         subject: format!("{name}: {dates}"),
         text: text + &footer,
         html,
-        file_name: export::file_name(schedule.report, summary),
-        file_type: export::MEDIA_TYPE,
-        file: export::rows(summary, schedule.language)?,
+        file: Some(NotificationFile {
+            name: export::file_name(schedule.report, summary),
+            media_type: export::MEDIA_TYPE,
+            content: export::rows(summary, schedule.language)?,
+        }),
     })
 }

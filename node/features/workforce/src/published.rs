@@ -19,6 +19,9 @@ use crate::period::date_at;
 /// The published weeks, by their first day. They do not overlap.
 pub(crate) const PUBLISHED: Collection<PublishedWeek> = Collection::new("workforce.published");
 
+/// The page of the web application on which agents see their shifts and requests.
+pub(crate) const MY_SCHEDULE_PATH: &str = "/workforce/my-schedule";
+
 /// A copy of a schedule's shifts. It outlasts the schedule, so that adherence reports keep their basis.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct PublishedWeek {

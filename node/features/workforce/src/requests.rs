@@ -7,6 +7,7 @@ mod agent_routes;
 mod approval;
 mod creation;
 mod model;
+mod notices;
 mod planner_routes;
 mod storage;
 mod swap_options;

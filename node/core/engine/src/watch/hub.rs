@@ -1,6 +1,6 @@
 //! Finds out once per node and tenant what has changed, and wakes the watches that it affects.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -8,6 +8,7 @@ use foldhash::HashMap;
 use parking_lot::Mutex;
 use protocol::access::Identity;
 use routing::ids::{AgentId, TenantId};
+use routing::platform::records::KeyRange;
 use routing::state::SettingsVersion;
 use runtime::error::EngineError;
 use runtime::metrics;
@@ -18,7 +19,7 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::topic::Interest;
 use crate::freshness;
-use crate::query::{Activity, ActivityPosition, ActivityReport, Versions};
+use crate::query::{Activity, ActivityPosition, ActivityReport, RecordHeads, Versions};
 use crate::service::backend::Backend;
 
 /// The time between two looks at a tenant in which something is happening. Short ticks keep bursts of loads small.
@@ -31,6 +32,12 @@ const REOPENED_PER_TICK: usize = 30;
 const PACE_PER_WATCH: Duration = Duration::from_millis(50);
 const PACE_MIN: Duration = Duration::from_millis(250);
 const PACE_MAX: Duration = Duration::from_secs(5);
+
+/// The number of a collection's keys that one query reads.
+const PAGE_KEYS: usize = 256;
+
+/// A record's collection and key.
+type RecordName = (&'static str, String);
 
 /// How urgently a watch must be loaded, in ascending order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -47,6 +54,7 @@ pub(super) enum Due {
 struct Watcher {
     agent: Option<AgentId>,
     interest: Option<Interest>,
+    record: Option<RecordName>,
     due: Due,
     is_queued: bool,
     wake: Arc<Notify>,
@@ -153,6 +161,7 @@ impl Hub {
         let watcher = Watcher {
             agent: identity.agent(),
             interest: None,
+            record: None,
             due: Due::Reopen,
             is_queued: false,
             wake: Arc::clone(&wake),
@@ -180,6 +189,7 @@ impl Hub {
                     News::None
                 }
             };
+            freshness::recent(seen.wake_for_records(&*backend, tenant, &watches)).await;
             let is_busy = {
                 let mut watches = watches.lock();
                 watches.tell(&news);
@@ -200,9 +210,37 @@ impl Hub {
 struct Seen {
     settings: Option<SettingsVersion>,
     activity: Option<((u64, u64), ActivityPosition)>,
+    /// The revision of each watched collection, and the versions of its records.
+    records: HashMap<&'static str, (u64, HashMap<String, u64>)>,
 }
 
 impl Seen {
+    /// Wakes the watches whose records have changed. After a failure, the next call finds the same changes.
+    async fn wake_for_records(&mut self, backend: &dyn Backend, tenant: TenantId, watches: &Mutex<TenantWatches>) {
+        let collections: BTreeSet<&'static str> = {
+            let watches = watches.lock();
+            let records = watches.watchers.values().filter_map(|one| one.record.as_ref());
+            records.map(|(collection, _)| *collection).collect()
+        };
+        for collection in collections {
+            let (revision, before) = self.records.entry(collection).or_default();
+            match record_versions(backend, tenant, collection, *revision).await {
+                Ok(None) => {}
+                Ok(Some((newer, after))) => {
+                    let has_changed =
+                        |(name, key): &RecordName| *name == collection && before.get(key) != after.get(key);
+                    for watcher in watches.lock().watchers.values_mut() {
+                        if watcher.record.as_ref().is_some_and(has_changed) {
+                            watcher.raise(Due::Now);
+                        }
+                    }
+                    (*revision, *before) = (newer, after);
+                }
+                Err(error) => metrics::inbox::watch_retried(Problem::from(error).code),
+            }
+        }
+    }
+
     async fn advance(
         &mut self,
         backend: &dyn Backend,
@@ -226,6 +264,34 @@ impl Seen {
         } else {
             News::Anything
         })
+    }
+}
+
+/// Returns a collection's revision and the versions of its records, or `None` if it still has the revision `known`.
+async fn record_versions(
+    backend: &dyn Backend,
+    tenant: TenantId,
+    collection: &str,
+    known: u64,
+) -> Result<Option<(u64, HashMap<String, u64>)>, EngineError> {
+    let page = |range, limit| RecordHeads {
+        collection: collection.to_owned(),
+        range,
+        limit,
+    };
+    let (revision, _) = backend.query(tenant, page(KeyRange::all(), 0)).await?;
+    if revision == known {
+        return Ok(None);
+    }
+    let (mut range, mut versions) = (KeyRange::all(), HashMap::default());
+    loop {
+        let (_, heads) = backend.query(tenant, page(range.clone(), PAGE_KEYS)).await?;
+        let last = heads.get(PAGE_KEYS - 1).map(|(key, _)| key.clone());
+        versions.extend(heads.into_iter().map(|(key, head)| (key, head.version)));
+        match last {
+            Some(last) => range = range.after(last),
+            None => return Ok(Some((revision, versions))),
+        }
     }
 }
 
@@ -267,8 +333,8 @@ impl Registration {
     }
 
     /// Sets the changes that make the watch due. Call it before loading, so that none is missed.
-    pub(super) fn set_interest(&self, interest: Option<Interest>) {
-        self.with(|watcher| watcher.interest = interest);
+    pub(super) fn set_interest(&self, interest: Option<Interest>, record: Option<RecordName>) {
+        self.with(|watcher| (watcher.interest, watcher.record) = (interest, record));
     }
 
     /// Returns the least time between two loads for other people's changes.

@@ -56,6 +56,12 @@ pub trait Source: Send {
     /// Returns the changes of conversations after which to load again.
     fn interest(&self) -> Option<Interest>;
 
+    /// Returns the collection and key of a record after whose changes to load again. Each change of the collection lists
+    /// its keys, so it must be small, such as one record per agent.
+    fn record(&self) -> Option<(&'static str, String)> {
+        None
+    }
+
     /// Returns the current items. `pace` is the interval at which changes of other people's conversations are loaded.
     ///
     /// # Errors

@@ -115,6 +115,39 @@ pub enum AutomationAction {
         #[schema(min_length = 1, max_length = 64)]
         webhook: String,
     },
+    /// Notifies members who may see the conversation, as their preferences say. Not available in macros.
+    Notify {
+        /// Who is notified.
+        #[schema(min_items = 1, max_items = 32)]
+        recipients: Vec<NotifyRecipient>,
+        /// A text to show with the rule's title and the conversation. It is not a template.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        #[schema(max_length = 200)]
+        message: Option<String>,
+    },
+}
+
+/// Who is notified by a rule, tagged by `type`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(tag = "type", rename_all = "snake_case", deny_unknown_fields)]
+pub enum NotifyRecipient {
+    /// The conversation's assignee, if it has one.
+    Assignee,
+    /// The members of the conversation's queue.
+    QueueMembers,
+    /// The members who have `conversations:manage`.
+    Supervisors,
+    /// One member.
+    Agent {
+        /// The member.
+        agent: AgentId,
+    },
+    /// The members of a team.
+    Team {
+        /// The name of a `team` resource.
+        #[schema(min_length = 1, max_length = 64)]
+        team: String,
+    },
 }
 
 impl AutomationAction {
@@ -162,8 +195,10 @@ impl AutomationAction {
         };
         let (field, message) = match self {
             Self::AssignToMe if !is_macro => ("type", "this action is available only in macros"),
-            Self::StartConversation { .. } if is_macro => ("type", "this action is available only in rules"),
-            Self::Reply { .. } | Self::StartConversation { .. } if is_repeated() => {
+            Self::StartConversation { .. } | Self::Notify { .. } if is_macro => {
+                ("type", "this action is available only in rules")
+            }
+            Self::Reply { .. } | Self::StartConversation { .. } | Self::Notify { .. } if is_repeated() => {
                 ("type", "this action can be used only once")
             }
             Self::Reply { text } | Self::AddNote { text } | Self::StartConversation { text, .. }

@@ -42,6 +42,7 @@ const FIELD: Target = Named("conversation_field");
 const REQUIRED: &[Row] = &[
     (WITH_ACTIONS, "/actions/*/type=add_tags/tags/*", Named("tag")),
     (WITH_ACTIONS, "/actions/*/team", Named("team")),
+    (WITH_ACTIONS, "/actions/*/recipients/*/team", Named("team")),
     (WITH_ACTIONS, "/actions/*/field", FIELD),
     (WITH_ACTIONS, "/actions/*/webhook", Named("webhook")),
     (WITH_ACTIONS, "/actions/*/account", Named("channel")),
@@ -105,6 +106,7 @@ const REQUIRED: &[Row] = &[
 /// The references that may dangle, because release 1.0 allowed that. They still prevent a deletion.
 const OPTIONAL: &[Row] = &[
     (WITH_ACTIONS, "/actions/*/agent", Agent),
+    (WITH_ACTIONS, "/actions/*/recipients/*/agent", Agent),
     (WITH_ACTIONS, "/actions/*/type=remove_tags/tags/*", Named("tag")),
     ("ai_agent", "/tests/*/tool", Named("ai_tool")),
     ("automation_rule", "/trigger/calendar", Calendar),

@@ -156,7 +156,7 @@ pub enum ClientFrame {
     Watch {
         /// A client-chosen number that identifies the watch on this connection. Using it again replaces the watch.
         watch: u32,
-        /// The topic: `views`, `conversations`, `presence`, `settings`, `wallboard` or `adherence`.
+        /// The topic: `views`, `conversations`, `presence`, `settings`, `notifications`, `wallboard` or `adherence`.
         topic: String,
         /// The topic's parameters.
         #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]

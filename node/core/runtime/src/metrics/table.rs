@@ -265,6 +265,10 @@ pub const METRICS: &[Metric] = &[
         "Messages and notes that were imported through this node.",
     ),
     counter(
+        "kaiwa_staff_notifications_total",
+        "Notifications of staff, by channel (app, push, email) and outcome: sent, retried, failed, no_access.",
+    ),
+    counter(
         "kaiwa_quality_samples_total",
         "Conversations that a sampling rule selected for a quality review, by outcome: queued, queue_full.",
     ),

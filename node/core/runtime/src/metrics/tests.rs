@@ -119,6 +119,7 @@ fn report_everything() {
     log_archive::progress(1, ms, 0);
     log_archive::uploaded(1);
     log_archive::unpreserved(1);
+    staff_notifications("push", "sent", 1);
     quality_samples("queued", 1);
     quality_review_changed("submitted");
     retrieval::model_up(true);

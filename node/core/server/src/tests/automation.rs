@@ -103,3 +103,18 @@ async fn dry_run(rig: &TestNode, rule: Value) -> TestResponse {
     rig.admin("POST", &admin_path("automation/dry-run"), Some(json!({"rule": rule})))
         .await
 }
+
+#[tokio::test]
+async fn a_notify_action_records_the_success_that_notifications_act_on() {
+    let rig = crate::tests::rig().await;
+    let actions = json!([{"type": "notify", "recipients": [{"type": "supervisors"}]}]);
+    put_rule(&rig, "tell", json!({"type": "message_received"}), actions).await;
+    let (id, _) = rig.assigned_conversation().await;
+    write(&rig, &id, "Hello").await;
+    settle(&rig).await;
+    let results = entries(&rig, &id, "automation", "/results/0").await;
+    assert_eq!(
+        json!([results[0]["action"], results[0]["error"]]),
+        json!(["notify", null])
+    );
+}

@@ -415,6 +415,7 @@ async fn topic_needs_the_permission_of_its_route() {
     let routes = BTreeMap::from([
         ("adherence", "/v1/workforce/adherence/live"),
         ("conversations", "/v1/conversations"),
+        ("notifications", "/v1/me/notifications"),
         ("presence", "/v1/directory"),
         ("settings", "/v1/directory/names"),
         ("views", "/v1/views"),

@@ -242,6 +242,8 @@ impl<'a> Planner<'a> {
             | Action::AddNote { .. }
             | Action::StartConversation { .. }
             | Action::CallWebhook { .. } => {}
+            // The empty update succeeds, and the `notifications` feature acts on that result in the run's entry.
+            Action::Notify { .. } => {}
         }
         Ok(update)
     }

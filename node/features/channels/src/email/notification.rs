@@ -15,7 +15,7 @@ use super::smtp::SmtpClient;
 use crate::Account;
 use crate::channel::SendResult;
 
-/// An automatic email with one attachment.
+/// An automatic email.
 pub struct Notification {
     /// The recipients' addresses.
     pub to: Vec<String>,
@@ -25,12 +25,18 @@ pub struct Notification {
     pub text: String,
     /// The body as HTML.
     pub html: String,
-    /// The attachment's file name.
-    pub file_name: String,
-    /// The attachment's media type.
-    pub file_type: &'static str,
-    /// The attachment.
-    pub file: Vec<u8>,
+    /// The attachment, if there is one.
+    pub file: Option<NotificationFile>,
+}
+
+/// The attachment of a [`Notification`].
+pub struct NotificationFile {
+    /// The file name.
+    pub name: String,
+    /// The media type.
+    pub media_type: &'static str,
+    /// The content.
+    pub content: Vec<u8>,
 }
 
 impl Notification {
@@ -88,10 +94,14 @@ impl Notification {
         for address in &self.to {
             builder = builder.to(Mailbox::new(None, with_ascii_domain(address).parse()?));
         }
-        let content = Body::new_with_encoding(self.file, ContentTransferEncoding::Base64).unwrap_or_else(Body::new);
-        let attachment = Attachment::new(self.file_name).body(content, ContentType::parse(self.file_type)?);
-        let body = MultiPart::mixed().multipart(MultiPart::alternative_plain_html(self.text, self.html));
-        let mut mail = builder.multipart(body.singlepart(attachment))?;
+        let mut body = MultiPart::alternative_plain_html(self.text, self.html);
+        if let Some(file) = self.file {
+            let content =
+                Body::new_with_encoding(file.content, ContentTransferEncoding::Base64).unwrap_or_else(Body::new);
+            let attachment = Attachment::new(file.name).body(content, ContentType::parse(file.media_type)?);
+            body = MultiPart::mixed().multipart(body).singlepart(attachment);
+        }
+        let mut mail = builder.multipart(body)?;
         if let Some(signing) = &settings.dkim {
             let key = account.secrets.get(&signing.secret).map_or("", String::as_str);
             mail.sign(&dkim::config(signing, key)?);

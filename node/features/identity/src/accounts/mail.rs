@@ -1,12 +1,12 @@
-//! Invitation and password reset emails, sent through the operator's mail server.
+//! Invitations, password resets and notifications, sent through the operator's mail server.
 
 use std::time::Duration;
 
 use anyhow::Context as _;
 use axum::http::HeaderMap;
 use axum::http::header::ACCEPT_LANGUAGE;
-use lettre::message::Mailbox;
 use lettre::message::header::{ContentType, HeaderName, HeaderValue};
+use lettre::message::{Mailbox, MessageBuilder, MultiPart};
 use lettre::transport::smtp::authentication::Credentials;
 use lettre::{AsyncSmtpTransport, AsyncTransport as _, Message, Tokio1Executor};
 use runtime::config::MailSettings;
@@ -97,7 +97,7 @@ impl Email<'_> {
 }
 
 /// The operator's mail server. Tenants cannot choose its address, so it is not subject to the egress rules.
-pub(super) struct Mailer {
+pub struct Mailer {
     transport: AsyncSmtpTransport<Tokio1Executor>,
     from: Mailbox,
 }
@@ -120,19 +120,39 @@ impl Mailer {
 
     pub(super) async fn send(&self, workspace: &str, email: &Email<'_>) -> anyhow::Result<()> {
         let (subject, body) = email.render(workspace);
+        let message = self
+            .builder(email.to, subject)?
+            .header(ContentType::TEXT_PLAIN)
+            .body(body)?;
+        self.submit(message).await
+    }
+
+    /// Makes one attempt to send an automatic email with a plain text and an HTML body.
+    ///
+    /// # Errors
+    /// Fails if the address is invalid, or the server is unreachable or refuses the email. The error can name the
+    /// server, so it must not be shown to a tenant.
+    pub async fn send_html(&self, to: &str, subject: String, text: String, html: String) -> anyhow::Result<()> {
+        let body = MultiPart::alternative_plain_html(text, html);
+        let message = self.builder(to, subject)?.multipart(body)?;
+        self.submit(message).await
+    }
+
+    fn builder(&self, to: &str, subject: String) -> anyhow::Result<MessageBuilder> {
         let id = format!("<{:032x}@{}>", rand::random::<u128>(), self.from.email.domain());
         let automatic = HeaderValue::new(
             HeaderName::new_from_ascii_str("Auto-Submitted"),
             "auto-generated".to_owned(),
         );
-        let message = Message::builder()
+        Ok(Message::builder()
             .from(self.from.clone())
-            .to(Mailbox::new(None, email.to.parse()?))
+            .to(Mailbox::new(None, to.parse()?))
             .subject(subject)
             .message_id(Some(id))
-            .raw_header(automatic)
-            .header(ContentType::TEXT_PLAIN)
-            .body(body)?;
+            .raw_header(automatic))
+    }
+
+    async fn submit(&self, message: Message) -> anyhow::Result<()> {
         let sent = tokio::time::timeout(SEND_TIMEOUT, self.transport.send(message)).await;
         sent.context("the mail server did not respond in time")??;
         Ok(())

@@ -1,9 +1,10 @@
 //! Stores reviews together with their index entries and their result for reports.
 
 use engine::AppState;
+use engine::notifications::{Notice, NotificationKind, Recipients};
 use engine::service::records::{Batch, Collection, KeyRange, Record, RecordStore};
 use futures::future::try_join_all;
-use protocol::access::Identity;
+use protocol::access::{Identity, Permission};
 use routing::ids::{AgentId, ConversationId};
 use routing::platform::contacts::{Feedback, FeedbackKind, ReviewResult};
 use runtime::problem::Problem;
@@ -99,6 +100,21 @@ pub(super) async fn replace(
 ) -> Result<u64, Problem> {
     let mut batch = Batch::default();
     stage(&mut batch, id, old, new);
+    let [was, is] =
+        [old.map(|old| &old.value), new].map(|review| review.filter(|it| it.status == ReviewStatus::Disputed));
+    if let (Some(review), None) | (None, Some(review)) = (was, is) {
+        let managers = Recipients::Permission(Permission::QualityManage);
+        let notice = Notice {
+            by: Some(review.conversation.agent),
+            about: vec![review.conversation.agent],
+            reference: id.to_string(),
+            detail: Some(format!("#{}", review.conversation.number)),
+            path: Some("/quality/disputes".to_owned()),
+            is_withdrawal: is.is_none(),
+            ..Notice::new(managers, NotificationKind::ReviewDisputed)
+        };
+        notice.add_to(&mut batch);
+    }
     let result: Option<ReviewResult> = new.and_then(QualityReview::result);
     if result.is_some() || old.is_some_and(|old| old.value.result().is_some()) {
         let view = state.view(caller.tenant, id).await?;

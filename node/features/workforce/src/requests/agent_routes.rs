@@ -145,7 +145,7 @@ async fn respond(
     retry_on_conflict(|| async {
         let (mut request, batch) = storage::load(&store, Some(agent), &id).await?;
         if request.respond(agent, body.action, now_ms())? {
-            storage::save(&store, batch, &request).await?;
+            storage::save(&store, batch, &request, Some(agent)).await?;
         }
         Ok(Json(request))
     })

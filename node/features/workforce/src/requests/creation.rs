@@ -179,7 +179,7 @@ impl<'a> Requester<'a> {
                 return Err(Problem::unprocessable("too_large", detail));
             }
             storage::require_new(&mut batch, &request.id);
-            storage::save(&store, batch, &request).await?;
+            storage::save(&store, batch, &request, None).await?;
             Ok(request.clone())
         })
         .await

@@ -177,7 +177,7 @@ async fn decide(
         state
             .audit_change(&identity, audit_action, format!("{id} ({})", request.agent))
             .await?;
-        storage::save(&workspace.store, batch, &request).await?;
+        storage::save(&workspace.store, batch, &request, identity.agent()).await?;
         Ok(Json(request))
     })
     .await

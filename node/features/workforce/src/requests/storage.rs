@@ -92,8 +92,16 @@ pub(super) async fn load(
     Ok((record.value.at(now_ms()), batch))
 }
 
-/// Commits `batch` with all records of a request, including the time off that it grants.
-pub(super) async fn save(store: &RecordStore, mut batch: Batch, request: &AgentRequest) -> Result<(), Problem> {
+/// Commits `batch` with all records of a request, including the time off that it grants and the notices about its status.
+pub(super) async fn save(
+    store: &RecordStore,
+    mut batch: Batch,
+    request: &AgentRequest,
+    by: Option<AgentId>,
+) -> Result<(), Problem> {
+    for notice in super::notices::of(request, by) {
+        notice.add_to(&mut batch);
+    }
     for party in request.parties().map(Some).chain([None]) {
         batch.put(REQUESTS, &key(party, &request.id), request);
     }

@@ -1,8 +1,12 @@
 //! Publishing and withdrawing a schedule.
 
+use std::collections::BTreeMap;
+
 use axum::http::StatusCode;
+use engine::notifications::{Notice, NotificationKind, Recipients};
 use engine::service::records::Batch;
-use planning::schedule::{ScheduleRule, ScheduleViolation};
+use planning::schedule::{ScheduleRule, ScheduleViolation, Shift};
+use routing::ids::AgentId;
 use runtime::problem::Problem;
 use serde::Deserialize;
 use utoipa::ToSchema;
@@ -12,7 +16,7 @@ use super::view::ScheduleView;
 use crate::catalog::PlanKind;
 use crate::compute::REQUEST_SLOTS;
 use crate::planner::{Planner, check_version};
-use crate::published::{PUBLISHED, PublishedWeek};
+use crate::published::{MY_SCHEDULE_PATH, PUBLISHED, PublishedWeek};
 use crate::time_off::TIME_OFF;
 
 /// The rules that a planner cannot waive, because agents' calendars and adherence depend on them.
@@ -67,6 +71,9 @@ impl PublishScheduleRequest {
                 schedule: view.summary.id.clone(),
                 shifts: view.shifts.clone(),
             };
+            let before = surroundings.weeks.iter().find(|(other, _)| *other == start);
+            let before = before.map_or(&[][..], |(_, week)| week.shifts.as_slice());
+            notify_changed(&mut batch, start.to_string(), before, &week.shifts);
             batch.put(PUBLISHED, &start.to_string(), &week);
             Ok::<_, Problem>((view, batch))
         };
@@ -94,6 +101,27 @@ impl PublishScheduleRequest {
     }
 }
 
+/// Notifies the agents whose shifts differ in the week from `start`.
+fn notify_changed(batch: &mut Batch, start: String, before: &[Shift], after: &[Shift]) {
+    let mut by_agent = BTreeMap::<&str, [Vec<&Shift>; 2]>::new();
+    for (side, shifts) in [before, after].into_iter().enumerate() {
+        for shift in shifts {
+            by_agent.entry(&shift.agent).or_default()[side].push(shift);
+        }
+    }
+    by_agent.retain(|_, [old, new]| old.len() != new.len() || old.iter().any(|shift| !new.contains(shift)));
+    let agents: Vec<AgentId> = by_agent.keys().filter_map(|agent| agent.parse().ok()).collect();
+    if !agents.is_empty() {
+        let notice = Notice {
+            reference: start.clone(),
+            detail: Some(start),
+            path: Some(MY_SCHEDULE_PATH.to_owned()),
+            ..Notice::new(Recipients::Agents(agents), NotificationKind::ScheduleChanged)
+        };
+        notice.add_to(batch);
+    }
+}
+
 /// Hides a schedule from agents. Does nothing if it is not published.
 pub(crate) async fn unpublish(planner: &Planner, id: &str) -> Result<(), Problem> {
     let (summaries, mut batch) = (PlanKind::Schedule.summaries(), Batch::default());
@@ -102,7 +130,11 @@ pub(crate) async fn unpublish(planner: &Planner, id: &str) -> Result<(), Problem
         batch
             .expect(summaries, id, summary.version)
             .put(summaries, id, &summary.value);
-        batch.delete(PUBLISHED, &summary.value.start.to_string());
+        let start = summary.value.start.to_string();
+        batch.delete(PUBLISHED, &start);
+        if let Some(week) = planner.store.get(PUBLISHED, &start).await? {
+            notify_changed(&mut batch, start, &week.value.shifts, &[]);
+        }
         planner.commit(batch, "unpublish_schedule", id).await?;
     }
     Ok(())

@@ -113,6 +113,28 @@ async fn approved_time_off_removes_shifts_and_binds_the_planner() {
 }
 
 #[tokio::test]
+async fn a_request_notifies_the_planners_and_its_decision_notifies_the_agent() {
+    use engine::notifications::NotificationKind::{RequestApproved, TimeOffRequested};
+    use engine::notifications::{OUTBOX, Recipients};
+
+    let week = Week::new().await;
+    let request = week.me("aiko", "POST", "time-off", week.vacation(0, 1)).await.ok();
+    week.decide(&request, "approve").await.ok();
+    let store = week.planner.node.state.records(OWN_TENANT);
+    let all = store.all(OUTBOX, KeyRange::all()).await.unwrap();
+    let notices = all.into_iter().map(|record| record.value);
+    let notices = Vec::from_iter(notices.map(|notice| (notice.kind, notice.recipients, notice.is_withdrawal)));
+    let planners = Recipients::Permission(WorkforceManage);
+    for expected in [
+        (TimeOffRequested, planners.clone(), false),
+        (TimeOffRequested, planners, true),
+        (RequestApproved, Recipients::Agents(vec![AIKO]), false),
+    ] {
+        assert!(notices.contains(&expected), "{expected:?} in {notices:?}");
+    }
+}
+
+#[tokio::test]
 async fn a_planner_cannot_approve_their_own_request_even_with_an_api_key() {
     let week = Week::new().await;
     let node = &week.planner.node;

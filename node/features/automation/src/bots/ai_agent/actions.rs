@@ -9,6 +9,9 @@ use std::time::Duration;
 use axum::http::StatusCode;
 use backon::{ConstantBuilder, Retryable};
 use engine::AppState;
+use engine::notifications::{Notice, NotificationKind, Recipients};
+use engine::service::records::Batch;
+use policy::resources::AiToolApproval;
 use protocol::frames::Text;
 use routing::command::{Command, Principal};
 use routing::event::ConversationView;
@@ -52,6 +55,22 @@ impl Actions<'_> {
         TraceStore::new(self.state.records(self.tenant), self.view.conversation)
     }
 
+    /// Tells staff that an action awaits their approval, or that it no longer does.
+    pub(super) async fn notify_approvers(&self, is_withdrawal: bool) {
+        let notice = Notice {
+            conversation: Some(self.view.conversation),
+            is_withdrawal,
+            ..Notice::new(Recipients::Responsible, NotificationKind::AiApproval)
+        };
+        let mut batch = Batch::default();
+        // The handoff, which decides who is responsible, is committed after the turn.
+        notice.add_delayed(&mut batch, Duration::from_secs(5));
+        // A failure must not repeat the turn or stop the action. The handoff is notified by itself.
+        if let Err(problem) = self.state.records(self.tenant).commit(batch).await {
+            tracing::warn!(tenant = %self.tenant, code = problem.code, "failed to notify the approvers of an action");
+        }
+    }
+
     /// Runs or declines a pending action. It expires instead if its tool or the customer's identity has changed.
     ///
     /// Fails with `action_not_pending` if another decision came first.
@@ -65,6 +84,9 @@ impl Actions<'_> {
         action.started_seq = tool.is_some().then_some(self.view.last_seq);
         action.updated_at_ms = now_ms();
         self.replace(action, &[AiCallStatus::Pending]).await?;
+        if action.approval == AiToolApproval::Agent {
+            self.notify_approvers(true).await;
+        }
         match tool {
             Some(tool) => self.finish(action, Some(tool)).await,
             None => Ok(()),

@@ -94,6 +94,9 @@ async fn run(
             Ok(turn.handoff.as_ref().map(|handoff| handoff_note(handoff, trace)))
         })
         .await?;
+    if proposed.iter().any(|action| action.approval == AiToolApproval::Agent) {
+        actions.notify_approvers(false).await;
+    }
     if let Err(problem) = AiUsage::add(state, tenant, name, turn.tokens, contact.is_identified()).await {
         // Repeating the turn would only use more tokens.
         tracing::warn!(%tenant, code = problem.code, tokens = turn.tokens, "failed to count an AI agent's tokens");

@@ -1,0 +1,389 @@
+//! Derives notifications from the tenant's event feed.
+
+use std::collections::BTreeSet;
+use std::time::{Duration, Instant};
+
+use engine::actors::sink::Subscription;
+use engine::notifications::{NotificationKind as Kind, Recipients};
+use engine::query::FeedRecord;
+use engine::service::records::{Batch, Collection, KeyRange, is_conflict};
+use engine::{AppState, query};
+use policy::resources::{AutomationAction, AutomationRule, NotifyRecipient};
+use protocol::access::Permission;
+use routing::command::{Author, Principal};
+use routing::event::feed::FeedItem;
+use routing::event::{ConversationChange, ConversationView, Entry, EntryKind, Phase};
+use routing::helpdesk::FieldChange;
+use routing::ids::{AgentId, ConversationId, Millis, TenantId};
+use routing::platform::automation::RunRecord;
+use routing::sla::SlaAlert;
+use runtime::clock::now_ms;
+use runtime::problem::Problem;
+
+use crate::following;
+use crate::inbox::{self, DUE, INBOXES, Item};
+use crate::intake::Intake;
+use crate::preferences::PEOPLE;
+use crate::reading::THIRD_PARTY;
+
+/// The number of the last event that has taken effect.
+pub(crate) const POSITION: Collection<u64> = Collection::new("notifications.position");
+const KEY: &str = "current";
+
+const PAGE_EVENTS: usize = 500;
+/// The pause before new events are handled. It makes batches, and lets an agent who is in a chat read a message first.
+const PAUSE: Duration = Duration::from_secs(1);
+/// The time after which the position is saved even if no event notified anyone.
+const SAVE_INTERVAL: Duration = Duration::from_secs(60);
+/// The least time between two looks for the records of removed members.
+const SWEEP_INTERVAL: Duration = Duration::from_secs(3_600);
+
+/// Makes the tenant's events cause notifications from now on, unless they already do.
+pub(crate) async fn activate(state: &AppState, tenant: TenantId) -> Result<(), Problem> {
+    let store = state.records(tenant);
+    if store.version(POSITION, KEY).await? != 0 {
+        return Ok(());
+    }
+    let last = state.query(tenant, query::Feed { after: 0, limit: 1 }).await?.last;
+    let mut batch = Batch::default();
+    batch.expect(POSITION, KEY, 0).put(POSITION, KEY, &last);
+    match store.commit(batch).await {
+        Err(problem) if !is_conflict(&problem) => Err(problem),
+        _ => Ok(()),
+    }
+}
+
+pub(crate) async fn run(state: &AppState, subscription: &mut Subscription) -> Result<(), Problem> {
+    let mut follower = Follower::load(state, subscription.tenant).await?;
+    let mut swept_at: Option<Instant> = None;
+    while !subscription.is_stopping() {
+        if swept_at.is_none_or(|at| at.elapsed() >= SWEEP_INTERVAL) {
+            forget_removed_members(state, subscription.tenant).await?;
+            swept_at = Some(Instant::now());
+        }
+        if follower.step(now_ms()).await? {
+            tokio::task::yield_now().await;
+        } else {
+            subscription.changed().await;
+            subscription.sleep(PAUSE).await;
+        }
+    }
+    Ok(())
+}
+
+async fn forget_removed_members(state: &AppState, tenant: TenantId) -> Result<(), Problem> {
+    let store = state.records(tenant);
+    let mut keys = store.keys(INBOXES, KeyRange::all()).await?;
+    keys.extend(store.keys(PEOPLE, KeyRange::all()).await?);
+    for (key, _) in keys {
+        if let Ok(agent) = key.parse::<AgentId>()
+            && state.query(tenant, query::Agent(agent)).await?.is_none()
+        {
+            let mut batch = Batch::default();
+            batch.delete(INBOXES, &key).delete(DUE, &key).delete(PEOPLE, &key);
+            store.commit(batch).await?;
+        }
+    }
+    Ok(())
+}
+
+/// A reader of the feed.
+pub(crate) struct Follower<'a> {
+    intake: Intake<'a>,
+    position: u64,
+    saved_at: Instant,
+    now_ms: Millis,
+    /// The conversations that members took themselves in this step.
+    taken: BTreeSet<(ConversationId, AgentId)>,
+}
+
+impl<'a> Follower<'a> {
+    pub(crate) async fn load(state: &'a AppState, tenant: TenantId) -> Result<Self, Problem> {
+        let intake = Intake::new(state, tenant);
+        let saved = intake.store.get(POSITION, KEY).await?;
+        Ok(Self {
+            intake,
+            position: saved.ok_or_else(Problem::internal)?.value,
+            saved_at: Instant::now(),
+            now_ms: 0,
+            taken: BTreeSet::new(),
+        })
+    }
+
+    /// Handles the next page of the feed, and returns whether more events are waiting.
+    pub(crate) async fn step(&mut self, now_ms: Millis) -> Result<bool, Problem> {
+        let next = query::Feed {
+            after: self.position,
+            limit: PAGE_EVENTS,
+        };
+        let page = self.intake.state.query(self.intake.tenant, next).await?;
+        let Some(position) = page.items.last().map(|record| record.number) else {
+            return Ok(false);
+        };
+        self.intake.begin().await?;
+        (self.now_ms, self.taken) = (now_ms, page.items.iter().filter_map(taken_by).collect());
+        let mut erased = BTreeSet::new();
+        for record in &page.items {
+            match (&record.item, &record.entry) {
+                (FeedItem::Entry { .. }, Some(entry)) => self.on_entry(entry).await?,
+                (FeedItem::Updated { conversation, changes }, _) if changes.iter().any(may_start_wait) => {
+                    self.on_waiting(*conversation).await?;
+                }
+                (FeedItem::Erased { conversation }, _) => _ = erased.insert(*conversation),
+                _ => {}
+            }
+        }
+        self.intake.commit().await?;
+        if !erased.is_empty() {
+            self.forget(&erased).await?;
+        }
+        if self.intake.has_changes() || self.saved_at.elapsed() >= SAVE_INTERVAL {
+            self.intake.store.put(POSITION, KEY, &position).await?;
+            self.saved_at = Instant::now();
+        }
+        self.position = position;
+        Ok(position < page.last)
+    }
+
+    /// Removes the items about erased conversations, which are already hidden.
+    async fn forget(&self, erased: &BTreeSet<ConversationId>) -> Result<(), Problem> {
+        let keep = |inbox: &mut inbox::Inbox| {
+            let is_kept = |item: &Item| item.conversation.is_none_or(|id| !erased.contains(&id));
+            inbox.items.retain(is_kept);
+        };
+        for (key, _) in self.intake.store.keys(INBOXES, KeyRange::all()).await? {
+            if let Ok(agent) = key.parse::<AgentId>() {
+                inbox::update(&self.intake.store, agent, &keep).await?;
+            }
+        }
+        Ok(())
+    }
+
+    async fn on_waiting(&mut self, id: ConversationId) -> Result<(), Problem> {
+        let Some(view) = self.intake.view(Some(id)).await? else {
+            return Ok(());
+        };
+        let Some(queue) = view
+            .queue
+            .filter(|_| matches!(view.phase, Phase::Waiting | Phase::Offered))
+        else {
+            return Ok(());
+        };
+        let now_ms = self.now_ms;
+        let item = |kind| Item {
+            stamp: view.last_seq,
+            conversation: Some(id),
+            ..Item::new(kind, now_ms)
+        };
+        let mut told = BTreeSet::new();
+        if view.phase == Phase::Waiting && !self.intake.is_attended(queue).await? {
+            for agent in self.intake.resolve(&Recipients::Responsible, Some(&*view)).await? {
+                if self.intake.add(agent, item(Kind::Unattended)).await? {
+                    told.insert(agent);
+                }
+            }
+        }
+        for agent in self.intake.resolve(&Recipients::Queue(queue), None).await? {
+            if !told.contains(&agent) {
+                self.intake.add(agent, item(Kind::Waiting)).await?;
+            }
+        }
+        Ok(())
+    }
+
+    async fn on_entry(&mut self, entry: &Entry) -> Result<(), Problem> {
+        let (id, now_ms) = (entry.conversation, self.now_ms);
+        let view = self.intake.view(Some(id)).await?;
+        let Some(view) = view.filter(|view| !view.spam && view.quarantine.is_none()) else {
+            return Ok(());
+        };
+        let item = |kind| Item::of_entry(kind, now_ms, id, entry.seq);
+        match &entry.kind {
+            EntryKind::Message { author, .. }
+            | EntryKind::File {
+                author, private: false, ..
+            } => self.on_message(entry, author, &view).await?,
+            EntryKind::Note { by, .. } => {
+                let told = self.on_mention(Kind::Mention, entry, &view).await?;
+                let note = Item {
+                    by: agent_of(by),
+                    ..item(Kind::Followed)
+                };
+                self.tell_followers(&note, &told).await?;
+            }
+            EntryKind::Undelivered { .. } => _ = self.on_mention(Kind::DeliveryFailed, entry, &view).await?,
+            EntryKind::Automation(run) => {
+                if run.results.iter().any(|result| result.error.is_some()) {
+                    self.on_mention(Kind::AutomationFailed, entry, &view).await?;
+                }
+                self.on_rule(run, entry, &view).await?;
+            }
+            EntryKind::Joined { agent }
+            | EntryKind::Updated {
+                change: FieldChange::Assignee(Some(agent)),
+                ..
+            } if !self.taken.contains(&(id, *agent)) => _ = self.intake.add(*agent, item(Kind::Assigned)).await?,
+            EntryKind::Sla { alert, policy, .. } => {
+                let kind = match alert {
+                    SlaAlert::Warning => Kind::SlaWarning,
+                    SlaAlert::Breach => Kind::SlaBreach,
+                };
+                let alert = Item {
+                    detail: Some(policy.clone()),
+                    ..item(kind)
+                };
+                let mut told = BTreeSet::new();
+                for agent in self.intake.resolve(&Recipients::Responsible, Some(&*view)).await? {
+                    self.intake.add(agent, alert.clone()).await?;
+                    told.insert(agent);
+                }
+                self.tell_followers(&alert, &told).await?;
+            }
+            EntryKind::Merged { .. } => {
+                if let Some(target) = self.intake.view(view.merged_into).await? {
+                    let followers = following::followers(&self.intake.store, id).await?;
+                    let add = |all: &mut BTreeSet<AgentId>| all.extend(followers.iter().copied());
+                    following::update(&self.intake.store, target.conversation, &add).await?;
+                }
+            }
+            _ => {}
+        }
+        Ok(())
+    }
+
+    async fn on_message(&mut self, entry: &Entry, author: &Author, view: &ConversationView) -> Result<(), Problem> {
+        let (id, now_ms) = (entry.conversation, self.now_ms);
+        let item = |kind| Item::of_entry(kind, now_ms, id, entry.seq);
+        let (by, reference) = match author {
+            Author::System => return Ok(()),
+            Author::Customer => (None, Some("")),
+            Author::External { .. } | Author::ThirdParty { .. } => (None, Some(THIRD_PARTY)),
+            Author::Agent { agent, .. } | Author::Participant { agent } => (Some(*agent), None),
+            Author::Supervisor(by) => (agent_of(by), None),
+        };
+        let mut told = BTreeSet::new();
+        if let Some((reference, assignee)) = reference.zip(view.assignee) {
+            let reply = Item {
+                reference: reference.to_owned(),
+                ..item(Kind::Reply)
+            };
+            // The text of a message says more than the name of its attachment.
+            let is_attachment =
+                matches!(entry.kind, EntryKind::File { .. }) && self.intake.has_added(assignee, Kind::Reply, id);
+            if is_attachment || self.intake.add(assignee, reply).await? {
+                told.insert(assignee);
+            }
+        }
+        let followed = Item {
+            by,
+            ..item(Kind::Followed)
+        };
+        self.tell_followers(&followed, &told).await
+    }
+
+    /// Notifies the members on whose list of mentions the state has put an entry, and returns them.
+    async fn on_mention(
+        &mut self,
+        kind: Kind,
+        entry: &Entry,
+        view: &ConversationView,
+    ) -> Result<BTreeSet<AgentId>, Problem> {
+        let mut candidates = view.features.mentioned.clone();
+        candidates.extend(view.assignee);
+        let mut told = BTreeSet::new();
+        for agent in candidates {
+            let Some(member) = self.intake.member(agent).await? else {
+                continue;
+            };
+            let found = member.unseen.iter().rfind(|mention| {
+                // The list holds only the first unseen failure of a conversation.
+                let is_earlier_failure = kind == Kind::DeliveryFailed && mention.by == agent && mention.seq < entry.seq;
+                mention.conversation == entry.conversation && (mention.seq == entry.seq || is_earlier_failure)
+            });
+            let Some(mention) = found else { continue };
+            let item = Item {
+                stamp: entry.seq,
+                seq: Some(entry.seq),
+                ..Item::of_mention(kind, self.now_ms, mention)
+            };
+            if self.intake.add(agent, item).await? {
+                told.insert(agent);
+            }
+        }
+        Ok(told)
+    }
+
+    async fn on_rule(&mut self, run: &RunRecord, entry: &Entry, view: &ConversationView) -> Result<(), Problem> {
+        if !(run.results.iter()).any(|result| result.action == "notify" && result.error.is_none()) {
+            return Ok(());
+        }
+        let (state, tenant) = (self.intake.state, self.intake.tenant);
+        let rule = state.resource::<AutomationRule>(tenant, &run.name).await?;
+        for action in rule.map(|rule| rule.actions).unwrap_or_default() {
+            let AutomationAction::Notify { recipients, message } = action else {
+                continue;
+            };
+            let mut agents = BTreeSet::new();
+            for recipient in recipients {
+                let recipients = match (recipient, view.queue) {
+                    (NotifyRecipient::Assignee, _) => Recipients::Agents(Vec::from_iter(view.assignee)),
+                    (NotifyRecipient::QueueMembers, Some(queue)) => Recipients::Queue(queue),
+                    (NotifyRecipient::QueueMembers, None) => continue,
+                    (NotifyRecipient::Supervisors, _) => Recipients::Permission(Permission::ConversationsManage),
+                    (NotifyRecipient::Agent { agent }, _) => Recipients::Agents(vec![agent]),
+                    (NotifyRecipient::Team { team }, _) => Recipients::Team(team),
+                };
+                agents.extend(self.intake.resolve(&recipients, Some(view)).await?);
+            }
+            // It has no `seq`, because the transcript does not show the message.
+            let item = Item {
+                stamp: entry.seq,
+                conversation: Some(entry.conversation),
+                reference: run.name.clone(),
+                title: Some(run.title.clone()).filter(|title| !title.is_empty()),
+                detail: message.filter(|message| !message.trim().is_empty()),
+                ..Item::new(Kind::Rule, self.now_ms)
+            };
+            for agent in agents {
+                self.intake.add(agent, item.clone()).await?;
+            }
+        }
+        Ok(())
+    }
+
+    async fn tell_followers(&mut self, item: &Item, except: &BTreeSet<AgentId>) -> Result<(), Problem> {
+        let Some(id) = item.conversation else { return Ok(()) };
+        for agent in following::followers(&self.intake.store, id).await? {
+            if !except.contains(&agent) {
+                self.intake.add(agent, item.clone()).await?;
+            }
+        }
+        Ok(())
+    }
+}
+
+fn may_start_wait(change: &ConversationChange) -> bool {
+    matches!(
+        change,
+        ConversationChange::Phase(Phase::Waiting) | ConversationChange::Queue(Some(_))
+    )
+}
+
+fn agent_of(principal: &Principal) -> Option<AgentId> {
+    match principal {
+        Principal::Agent(agent) => Some(*agent),
+        _ => None,
+    }
+}
+
+/// Returns the conversation and the member, if the record says that they assigned it to themselves.
+fn taken_by(record: &FeedRecord) -> Option<(ConversationId, AgentId)> {
+    let entry = record.entry.as_ref()?;
+    match &entry.kind {
+        EntryKind::Updated {
+            by: Some(Principal::Agent(by)),
+            change: FieldChange::Assignee(Some(agent)),
+        } if by == agent => Some((entry.conversation, *agent)),
+        _ => None,
+    }
+}

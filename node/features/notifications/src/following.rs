@@ -1,0 +1,49 @@
+//! The members who follow each conversation. Following grants no access.
+
+use std::collections::BTreeSet;
+
+use engine::service::records::{Batch, Collection, RecordStore, retry_on_conflict};
+use routing::ids::{AgentId, ConversationId};
+use runtime::problem::Problem;
+
+/// The followers, by conversation ID.
+pub(crate) const FOLLOWERS: Collection<BTreeSet<AgentId>> = Collection::new("notifications.followers");
+
+pub(crate) async fn followers(store: &RecordStore, id: ConversationId) -> Result<BTreeSet<AgentId>, Problem> {
+    let key = id.to_string();
+    // Most conversations have none, and reading a version needs no blocking thread.
+    if store.version(FOLLOWERS, &key).await? == 0 {
+        return Ok(BTreeSet::new());
+    }
+    Ok(store
+        .get(FOLLOWERS, &key)
+        .await?
+        .map(|record| record.value)
+        .unwrap_or_default())
+}
+
+/// Changes a conversation's followers, and returns them.
+pub(crate) async fn update(
+    store: &RecordStore,
+    id: ConversationId,
+    change: &(dyn Fn(&mut BTreeSet<AgentId>) + Sync),
+) -> Result<BTreeSet<AgentId>, Problem> {
+    let key = id.to_string();
+    retry_on_conflict(|| async {
+        let found = store.get(FOLLOWERS, &key).await?;
+        let (version, before) = found.map(|record| (record.version, record.value)).unwrap_or_default();
+        let mut after = before.clone();
+        change(&mut after);
+        if after != before {
+            let mut batch = Batch::default();
+            batch.expect(FOLLOWERS, &key, version);
+            match after.is_empty() {
+                true => batch.delete(FOLLOWERS, &key),
+                false => batch.put_for_conversation(FOLLOWERS, &key, &after, id),
+            };
+            store.commit(batch).await?;
+        }
+        Ok(after)
+    })
+    .await
+}

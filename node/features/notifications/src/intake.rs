@@ -1,0 +1,323 @@
+//! Puts new items into the inboxes of their recipients.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use engine::actors::sink::Subscription;
+use engine::notifications::{Notice, NotificationKind as Kind, OUTBOX, Recipients, outbox_time};
+use engine::query::AgentRecord;
+use engine::service::records::{Batch, KeyRange, RecordStore, retry_on_conflict};
+use engine::{AppState, query};
+use protocol::access::Permission;
+use protocol::limits::PAGE_MAX;
+use routing::event::ConversationView;
+use routing::ids::{AgentId, ConversationId, Millis, QueueId, TenantId};
+use routing::view::Presence;
+use runtime::clock::now_ms;
+use runtime::metrics;
+use runtime::problem::Problem;
+
+use crate::inbox::{Inbox, Item, NotificationDelivery};
+use crate::preferences::{PEOPLE, Person};
+use crate::reading::{Member, Views};
+
+/// The most members of a queue who are all told about a conversation that nobody owns. In a larger queue, only its
+/// supervisors are.
+const SMALL_QUEUE_MAX: usize = 10;
+/// The inboxes per write. Each takes three of a batch's 500 changes and conditions.
+const INBOXES_PER_BATCH: usize = 100;
+const NOTICES_PER_STEP: usize = 100;
+const NOTICES_PAUSE: Duration = Duration::from_millis(500);
+
+enum Change {
+    Add(Item, Option<Arc<ConversationView>>),
+    Withdraw(Item),
+}
+
+/// Collects the changes to inboxes that one step causes, and commits them together.
+pub(crate) struct Intake<'a> {
+    pub state: &'a AppState,
+    pub tenant: TenantId,
+    pub store: RecordStore,
+    /// The revision of [`PEOPLE`] and its records. Unlike the fields below, they are kept between steps.
+    people: (u64, BTreeMap<String, Person>),
+    agents: Option<Arc<Vec<AgentRecord>>>,
+    members: BTreeMap<AgentId, Option<Arc<Member>>>,
+    views: Views,
+    changes: BTreeMap<AgentId, Vec<Change>>,
+}
+
+impl<'a> Intake<'a> {
+    pub(crate) fn new(state: &'a AppState, tenant: TenantId) -> Self {
+        Self {
+            state,
+            tenant,
+            store: state.records(tenant),
+            people: Default::default(),
+            agents: None,
+            members: BTreeMap::new(),
+            views: Views::default(),
+            changes: BTreeMap::new(),
+        }
+    }
+
+    /// Starts a step, which sees the current state.
+    pub(crate) async fn begin(&mut self) -> Result<(), Problem> {
+        (self.agents, self.members, self.views, self.changes) = Default::default();
+        let revision = self.store.revision(PEOPLE).await?;
+        if revision != self.people.0 {
+            let all = self.store.all(PEOPLE, KeyRange::all()).await?;
+            self.people = (revision, all.into_iter().map(|one| (one.key, one.value)).collect());
+        }
+        Ok(())
+    }
+
+    pub(crate) async fn view(&mut self, id: Option<ConversationId>) -> Result<Option<Arc<ConversationView>>, Problem> {
+        self.views.get(self.state, self.tenant, id).await
+    }
+
+    pub(crate) async fn member(&mut self, agent: AgentId) -> Result<Option<Arc<Member>>, Problem> {
+        if let Some(known) = self.members.get(&agent) {
+            return Ok(known.clone());
+        }
+        let member = Member::load(self.state, self.tenant, agent).await?.map(Arc::new);
+        self.members.insert(agent, member.clone());
+        Ok(member)
+    }
+
+    /// Returns the people, as opposed to bots, who meet a condition.
+    async fn agents(&mut self, is_wanted: &(dyn Fn(&AgentRecord) -> bool + Sync)) -> Result<Vec<AgentId>, Problem> {
+        if self.agents.is_none() {
+            let mut all: Vec<AgentRecord> = Vec::new();
+            loop {
+                let (after, limit) = (all.last().map(|record| record.agent), PAGE_MAX);
+                let page = self.state.query(self.tenant, query::Agents { after, limit }).await?;
+                if page.is_empty() {
+                    break;
+                }
+                all.extend(page);
+            }
+            let metadata = self.state.backend.metadata();
+            all.retain(|record| !record.settings.is_bot() && !metadata.is_disabled(self.tenant, record.agent));
+            self.agents = Some(Arc::new(all));
+        }
+        let all = self.agents.iter().flat_map(|all| all.iter());
+        Ok(all
+            .filter(|record| is_wanted(record))
+            .map(|record| record.agent)
+            .collect())
+    }
+
+    pub(crate) async fn is_attended(&mut self, queue: QueueId) -> Result<bool, Problem> {
+        let is_available = |record: &AgentRecord| {
+            record.presence == Presence::Available && record.settings.queues.contains_key(&queue)
+        };
+        Ok(!self.agents(&is_available).await?.is_empty())
+    }
+
+    async fn of_queue(&mut self, queue: QueueId) -> Result<Vec<AgentId>, Problem> {
+        let is_member = |record: &AgentRecord| record.settings.queues.contains_key(&queue);
+        self.agents(&is_member).await
+    }
+
+    async fn holders(&mut self, permission: Permission, among: Option<Vec<AgentId>>) -> Result<Vec<AgentId>, Problem> {
+        let candidates = match among {
+            Some(agents) => agents,
+            None => self.agents(&|_: &AgentRecord| true).await?,
+        };
+        let mut holders = Vec::new();
+        for agent in candidates {
+            let member = self.member(agent).await?;
+            holders.extend(member.filter(|member| member.identity.has(permission)).map(|_| agent));
+        }
+        Ok(holders)
+    }
+
+    pub(crate) async fn resolve(
+        &mut self,
+        recipients: &Recipients,
+        view: Option<&ConversationView>,
+    ) -> Result<Vec<AgentId>, Problem> {
+        match recipients {
+            Recipients::Agents(agents) => Ok(agents.clone()),
+            Recipients::Queue(queue) => self.of_queue(*queue).await,
+            Recipients::Team(team) => {
+                let is_member = |record: &AgentRecord| record.settings.teams.contains(team);
+                self.agents(&is_member).await
+            }
+            Recipients::Permission(permission) => self.holders(*permission, None).await,
+            Recipients::Responsible => {
+                if let Some(assignee) = view.and_then(|view| view.assignee)
+                    && self.member(assignee).await?.is_some()
+                {
+                    return Ok(vec![assignee]);
+                }
+                let mut agents = match view.and_then(|view| view.queue) {
+                    Some(queue) => self.of_queue(queue).await?,
+                    None => Vec::new(),
+                };
+                if agents.len() > SMALL_QUEUE_MAX {
+                    agents = self.holders(Permission::ConversationsManage, Some(agents)).await?;
+                }
+                match agents.is_empty() {
+                    true => self.holders(Permission::ConversationsManage, None).await,
+                    false => Ok(agents),
+                }
+            }
+        }
+    }
+
+    /// Adds `item` for a member who wants it, may see it and has not read it yet. Returns whether they want it.
+    pub(crate) async fn add(&mut self, agent: AgentId, mut item: Item) -> Result<bool, Problem> {
+        let (app, push, email) = match self.people.1.get(&agent.to_string()) {
+            Some(person) => person.wants(item.kind),
+            None => Person::default().wants(item.kind),
+        };
+        if !(app || push || email) || item.by == Some(agent) {
+            return Ok(false);
+        }
+        let Some(member) = self.member(agent).await? else {
+            return Ok(false);
+        };
+        let view = self.view(item.conversation).await?;
+        if !member.may_see(self.state, &item, view.as_deref()) {
+            metrics::staff_notifications("app", "no_access", 1);
+            return Ok(true);
+        }
+        for (attempts, is_wanted) in [(&mut item.push, push), (&mut item.email, email)] {
+            attempts.state = NotificationDelivery::Pending;
+            attempts.require(is_wanted);
+        }
+        if member.is_done_with(&item, view.as_deref()) {
+            // An agent who is in a chat causes no writes. Mentions and failures are kept, so that they can be found again.
+            if item.mention.is_none() {
+                return Ok(true);
+            }
+            item.mark_read();
+        }
+        metrics::staff_notifications("app", "sent", 1);
+        self.changes.entry(agent).or_default().push(Change::Add(item, view));
+        Ok(true)
+    }
+
+    /// Returns whether this step has added an item of `kind` about a conversation for `agent`.
+    pub(crate) fn has_added(&self, agent: AgentId, kind: Kind, conversation: ConversationId) -> bool {
+        let mut changes = self.changes.get(&agent).into_iter().flatten();
+        changes.any(|change| matches!(change, Change::Add(item, _) if item.kind == kind && item.conversation == Some(conversation)))
+    }
+
+    pub(crate) fn has_changes(&self) -> bool {
+        !self.changes.is_empty()
+    }
+
+    /// Writes the changed inboxes.
+    pub(crate) async fn commit(&self) -> Result<(), Problem> {
+        let agents: Vec<AgentId> = self.changes.keys().copied().collect();
+        for agents in agents.chunks(INBOXES_PER_BATCH) {
+            retry_on_conflict(|| self.commit_for(agents)).await?;
+        }
+        Ok(())
+    }
+
+    async fn commit_for(&self, agents: &[AgentId]) -> Result<(), Problem> {
+        let (mut batch, mut is_changed) = (Batch::default(), false);
+        for agent in agents {
+            let (version, before) = Inbox::load(&self.store, *agent).await?;
+            let mut inbox = before.clone();
+            for change in &self.changes[agent] {
+                self.apply(*agent, change, &mut inbox);
+            }
+            if inbox != before {
+                inbox.stage(&mut batch, *agent, version);
+                is_changed = true;
+            }
+        }
+        if is_changed {
+            self.store.commit(batch).await?;
+        }
+        Ok(())
+    }
+
+    fn apply(&self, agent: AgentId, change: &Change, inbox: &mut Inbox) {
+        let member = self.members.get(&agent).and_then(Option::as_ref);
+        for old in &mut inbox.items {
+            let is_done = match change {
+                Change::Withdraw(item) => item.replaces(old) && old.stamp <= item.stamp,
+                Change::Add(item, view) if item.conversation.is_some() && item.conversation == old.conversation => {
+                    // The assignment already tells them about the messages before it.
+                    let is_covered = (item.kind, old.kind) == (Kind::Assigned, Kind::Reply) && old.stamp < item.stamp;
+                    is_covered || member.is_some_and(|member| member.is_done_with(old, view.as_deref()))
+                }
+                Change::Add(..) => false,
+            };
+            if is_done {
+                old.mark_read();
+            }
+        }
+        if let Change::Add(item, _) = change {
+            inbox.add(item.clone());
+        }
+    }
+
+    async fn add_notice(&mut self, notice: Notice, stamp: u64, now_ms: Millis) -> Result<(), Problem> {
+        let view = self.view(notice.conversation).await?;
+        let mut agents = self.resolve(&notice.recipients, view.as_deref()).await?;
+        // The conversation may have been assigned since its queue was told.
+        if let (true, Some(queue)) = (notice.is_withdrawal, view.and_then(|view| view.queue)) {
+            agents.extend(self.of_queue(queue).await?);
+        }
+        let item = Item {
+            stamp,
+            conversation: notice.conversation,
+            by: notice.by,
+            about: notice.about,
+            requires: match notice.recipients {
+                Recipients::Permission(permission) => Some(permission),
+                _ => None,
+            },
+            reference: notice.reference,
+            detail: notice.detail,
+            path: notice.path,
+            ..Item::new(notice.kind, now_ms)
+        };
+        for agent in agents {
+            if notice.is_withdrawal {
+                let changes = self.changes.entry(agent).or_default();
+                changes.push(Change::Withdraw(item.clone()));
+            } else {
+                self.add(agent, item.clone()).await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Handles the notices that are due at `now_ms`, and returns whether there were any.
+    pub(crate) async fn take_notices(&mut self, now_ms: Millis) -> Result<bool, Problem> {
+        let due = KeyRange::between("", outbox_time(now_ms + 1));
+        let notices = self.store.list(OUTBOX, due, NOTICES_PER_STEP).await?;
+        if notices.is_empty() {
+            return Ok(false);
+        }
+        self.begin().await?;
+        let mut batch = Batch::default();
+        for record in notices {
+            batch.delete(OUTBOX, &record.key);
+            self.add_notice(record.value, record.version, now_ms).await?;
+        }
+        self.commit().await?;
+        self.store.commit(batch).await?;
+        Ok(true)
+    }
+}
+
+/// Empties a tenant's outbox. The subscription is stopped once that is done.
+pub(crate) async fn run(state: &AppState, subscription: &mut Subscription) -> Result<(), Problem> {
+    let mut intake = Intake::new(state, subscription.tenant);
+    while !subscription.is_stopping() {
+        if !intake.take_notices(now_ms()).await? {
+            subscription.sleep(NOTICES_PAUSE).await;
+        }
+    }
+    Ok(())
+}

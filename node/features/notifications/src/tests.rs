@@ -1,0 +1,491 @@
+//! Tests from an event to the bell, a push service and a mail server. They run the sinks' steps at chosen times.
+
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicU16, Ordering};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use axum::http::{HeaderMap, StatusCode};
+use engine::metadata::accounts::{Account, AccountCommand};
+use engine::notifications::{Notice, NotificationKind, Recipients, send};
+use engine::service::records::KeyRange;
+use engine::watch::Watch;
+use protocol::access::Permission;
+use routing::command::Command;
+use routing::ids::{AgentId, Millis};
+use runtime::clock::now_ms;
+use serde_json::{Value, json};
+use testing::{AIKO, BERT, OWN_TENANT, SUE, TestNode, agent, customer, supervisor};
+use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
+use tokio::net::{TcpListener, TcpStream};
+
+use crate::delivery::deliver;
+use crate::feed::Follower;
+use crate::inbox::{DUE, Inbox};
+use crate::intake::Intake;
+use crate::reading::Member;
+
+const MINUTE_MS: Millis = 60_000;
+const PREFERENCES: &str = "/v1/me/notification-preferences";
+/// The generator of the curve P-256.
+const BROWSER_KEY: &str = "BGsX0fLhLEJH-Lzm5WOkQPJ3A32BLeszoPShOUXYmMKWT-NC4v4af5uO5-tKfA-eFivOM1drMV7Oy7ZAaDe_UfU";
+
+/// What a fake server has received, and the status with which it answers.
+#[derive(Default)]
+struct Server {
+    received: Mutex<Vec<String>>,
+    status: AtomicU16,
+}
+
+impl Server {
+    fn receive(&self, text: String) -> u16 {
+        self.received.lock().unwrap().push(text);
+        self.status.load(Ordering::Relaxed)
+    }
+
+    fn take(&self) -> Vec<String> {
+        std::mem::take(&mut *self.received.lock().unwrap())
+    }
+}
+
+async fn serve_smtp(stream: TcpStream, server: Arc<Server>) -> std::io::Result<()> {
+    let (reader, mut writer) = stream.into_split();
+    let mut lines = BufReader::new(reader).lines();
+    writer.write_all(b"220 test\r\n").await?;
+    while let Some(command) = lines.next_line().await? {
+        let mut status = 250;
+        if command == "DATA" {
+            writer.write_all(b"354 Continue\r\n").await?;
+            let mut email = String::new();
+            while let Some(line) = lines.next_line().await?.filter(|line| line != ".") {
+                email.extend([line.as_str(), "\n"]);
+            }
+            status = server.receive(email.replace("=\n", ""));
+        }
+        writer.write_all(format!("{status} done\r\n").as_bytes()).await?;
+    }
+    Ok(())
+}
+
+struct Fixture {
+    rig: TestNode,
+    mail: Arc<Server>,
+    push: Arc<Server>,
+    push_url: String,
+}
+
+impl Fixture {
+    async fn new() -> Self {
+        let features: Vec<Arc<dyn engine::Feature>> = vec![
+            Arc::new(webhooks::WebhooksFeature),
+            Arc::new(files::FilesFeature::new(&runtime::config::settings::blank().files).unwrap()),
+            Arc::new(channels::ChannelsFeature::default()),
+            Arc::new(crate::NotificationsFeature),
+        ];
+        let rig = TestNode::new(features).await;
+        let (mail, push) = (Arc::new(Server::default()), Arc::new(Server::default()));
+        mail.status.store(250, Ordering::Relaxed);
+        push.status.store(201, Ordering::Relaxed);
+
+        let (listener, server) = (TcpListener::bind("127.0.0.1:0").await.unwrap(), Arc::clone(&mail));
+        let smtp = format!("smtp://{}", listener.local_addr().unwrap());
+        runtime::task::spawn(async move {
+            while let Ok((stream, _)) = listener.accept().await {
+                runtime::task::spawn(serve_smtp(stream, Arc::clone(&server)));
+            }
+        });
+        let mailbox = json!({"channel": "email", "email": {"address": "help@shop.example", "smtp": smtp}});
+        rig.resource("channel", "help", mailbox).await.ok();
+
+        let (listener, server) = (TcpListener::bind("127.0.0.1:0").await.unwrap(), Arc::clone(&push));
+        let push_url = format!("http://{}/", listener.local_addr().unwrap());
+        let service = axum::Router::new().fallback(move |headers: HeaderMap| {
+            let status = server.receive(headers["authorization"].to_str().unwrap().to_owned());
+            std::future::ready(StatusCode::from_u16(status).unwrap())
+        });
+        runtime::task::spawn(async move { axum::serve(listener, service).await });
+        let secret = json!({"value": channels::push::web::generate_key()});
+        rig.resource("secret", "vapid", secret).await.ok();
+        let settings = json!({"title": "Shop", "key": "vapid", "contact": "mailto:a@shop.example", "allowed_endpoints": [push_url]});
+        let account = json!({"channel": "web_chat", "push": settings});
+        rig.resource("channel", "push", account).await.ok();
+
+        for (agent, name) in [(AIKO, "aiko"), (BERT, "bert")] {
+            let account = Account {
+                email: Some(format!("{name}@shop.example")),
+                email_verified: true,
+                ..Account::default()
+            };
+            let put = AccountCommand::PutAccount {
+                agent,
+                account,
+                write_id: 1,
+            };
+            rig.state.change_accounts(OWN_TENANT, put).await.unwrap();
+        }
+        rig.call("PATCH", PREFERENCES, &supervisor(), json!({})).await.ok();
+        Self {
+            rig,
+            mail,
+            push,
+            push_url,
+        }
+    }
+
+    /// Handles the feed and the outbox from their saved state, as a new leader does.
+    async fn settle(&self) {
+        let mut follower = Follower::load(&self.rig.state, OWN_TENANT).await.unwrap();
+        while follower.step(now_ms()).await.unwrap() {}
+        let mut intake = Intake::new(&self.rig.state, OWN_TENANT);
+        while intake.take_notices(now_ms()).await.unwrap() {}
+    }
+
+    /// Sends what is due `after_ms` from now, and returns the number of pushes and the emails.
+    async fn deliver(&self, to: AgentId, after_ms: Millis) -> (usize, Vec<String>) {
+        self.settle().await;
+        let at_ms = now_ms() + after_ms;
+        while deliver(&self.rig.state, OWN_TENANT, to, at_ms).await.unwrap() <= at_ms {}
+        (self.push.take().len(), self.mail.take())
+    }
+
+    async fn bell(&self, token: &str) -> Vec<Value> {
+        self.settle().await;
+        let list = self.rig.get("/v1/me/notifications", token).await.ok();
+        list["notifications"].as_array().unwrap().clone()
+    }
+
+    /// Returns the kinds of the unread notifications, newest first.
+    async fn unread(&self, token: &str) -> Value {
+        let all = self.bell(token).await;
+        let unread = all.iter().filter(|one| one["read"] == false);
+        unread.map(|one| one["kind"].clone()).collect()
+    }
+
+    async fn add_device(&self, token: &str) {
+        let endpoint = format!("{}browser", self.push_url);
+        let device = json!({"name": "Phone", "endpoint": endpoint, "p256dh": BROWSER_KEY, "auth": "A".repeat(22)});
+        self.rig.post("/v1/me/push-devices", token, device).await.ok();
+    }
+
+    /// Returns the path of a conversation of Aiko's, who has read her notifications.
+    async fn conversation(&self) -> String {
+        let (id, _) = self.rig.assigned_conversation().await;
+        self.read_all(&agent("aiko")).await;
+        format!("/v1/conversations/{id}")
+    }
+
+    async fn read_all(&self, token: &str) {
+        let ids = Vec::from_iter(self.bell(token).await.iter().map(|one| one["id"].clone()));
+        let marked = self
+            .rig
+            .call("PATCH", "/v1/me/notifications", token, json!({"read": ids}));
+        assert_eq!(marked.await.status, 204);
+    }
+
+    async fn write(&self, path: &str, text: &str) -> Value {
+        let (path, body) = (format!("{path}/messages"), json!({"body": {"text": text}}));
+        self.rig.post(&path, &customer("ann"), body).await.ok()["seq"].clone()
+    }
+
+    async fn mention_bert(&self, path: &str) {
+        let note = json!({"body": {"text": "In blue?"}, "mentions": [BERT]});
+        self.rig.post(&format!("{path}/notes"), &agent("aiko"), note).await.ok();
+    }
+}
+
+#[tokio::test]
+async fn an_unread_reply_moves_from_the_screen_to_push_to_email() {
+    let (fixture, aiko) = (Fixture::new().await, agent("aiko"));
+    fixture.add_device(&aiko).await;
+    let path = fixture.conversation().await;
+    fixture.write(&path, "Hello").await;
+    fixture.write(&path, "Is it in stock?").await;
+    assert_eq!(fixture.unread(&aiko).await, json!(["reply"]));
+    assert_eq!(fixture.deliver(AIKO, 10_000).await, (0, Vec::new()), "she is online");
+
+    let key = fixture.rig.post("/v1/me/push-key", &aiko, json!({})).await.ok();
+    let at_ms = now_ms() + MINUTE_MS;
+    deliver(&fixture.rig.state, OWN_TENANT, AIKO, at_ms).await.unwrap();
+    let pushes = fixture.push.take();
+    assert_eq!(pushes.len(), 1);
+    assert!(pushes[0].ends_with(key["key"].as_str().unwrap()), "{pushes:?}");
+    assert_eq!(fixture.deliver(AIKO, 2 * MINUTE_MS).await, (0, Vec::new()));
+
+    let (pushes, emails) = fixture.deliver(AIKO, 7 * MINUTE_MS).await;
+    assert_eq!((pushes, emails.len()), (0, 1));
+    for part in [
+        "To: aiko@shop.example",
+        "Is it in stock?",
+        "https://kaiwa.example/conversations/1",
+    ] {
+        assert!(emails[0].contains(part), "{part}: {}", emails[0]);
+    }
+    let newest = &fixture.bell(&aiko).await[0];
+    assert_eq!(json!([newest["push"], newest["email"]]), json!(["sent", "sent"]));
+    let store = fixture.rig.state.records(OWN_TENANT);
+    assert_eq!(store.keys(DUE, KeyRange::all()).await.unwrap(), []);
+}
+
+#[tokio::test]
+async fn what_was_read_in_the_conversation_is_not_sent() {
+    let (fixture, aiko) = (Fixture::new().await, agent("aiko"));
+    let path = fixture.conversation().await;
+    let seq = fixture.write(&path, "Hello").await;
+    assert_eq!(fixture.unread(&aiko).await, json!(["reply"]));
+    let read = format!("{path}/read");
+    fixture.rig.call("PUT", &read, &aiko, json!({"seq": seq})).await.ok();
+    assert_eq!(fixture.unread(&aiko).await, json!([]));
+    assert_eq!(fixture.deliver(AIKO, 10 * MINUTE_MS).await, (0, Vec::new()));
+}
+
+#[tokio::test]
+async fn a_team_with_nobody_online_gets_one_email_about_waiting_customers() {
+    let fixture = Fixture::new().await;
+    let first = fixture.rig.waiting_conversation().await;
+    fixture
+        .write(&format!("/v1/conversations/{first}"), "Anyone there?")
+        .await;
+    let chat = json!({"channel": "web_chat"});
+    fixture.rig.post("/v1/conversations", &customer("ben"), chat).await.ok();
+    let (_, emails) = fixture.deliver(AIKO, 10_000).await;
+    assert_eq!(emails.len(), 1);
+    assert!(
+        emails[0].contains("Subject: You have 2 unread") && emails[0].contains("Anyone there?"),
+        "{emails:?}"
+    );
+    assert_eq!(
+        fixture.unread(&agent("bert")).await,
+        json!([]),
+        "he is not in the queue"
+    );
+
+    fixture.rig.assign(&first).await;
+    assert_eq!(fixture.unread(&agent("aiko")).await, json!(["assigned", "unattended"]));
+}
+
+#[tokio::test]
+async fn every_waiting_conversation_is_announced_only_on_request() {
+    let (fixture, aiko) = (Fixture::new().await, agent("aiko"));
+    fixture.rig.post("/v1/me/sign-in", &aiko, json!({})).await.ok();
+    fixture.rig.waiting_conversation().await;
+    assert_eq!(fixture.unread(&aiko).await, json!([]));
+    let events = json!({"events": [{"event": "waiting", "app": true, "push": false, "email": false}]});
+    fixture.rig.call("PATCH", PREFERENCES, &aiko, events).await.ok();
+    let chat = json!({"channel": "web_chat"});
+    fixture.rig.post("/v1/conversations", &customer("ben"), chat).await.ok();
+    assert_eq!(fixture.unread(&aiko).await[0], "waiting");
+    assert_eq!(fixture.deliver(AIKO, 10 * MINUTE_MS).await, (0, Vec::new()));
+}
+
+#[tokio::test]
+async fn a_mention_is_read_in_both_lists_and_survives_a_replay_of_the_feed_once() {
+    let (fixture, bert) = (Fixture::new().await, agent("bert"));
+    let path = fixture.conversation().await;
+    let mut deposed = Follower::load(&fixture.rig.state, OWN_TENANT).await.unwrap();
+    fixture.mention_bert(&path).await;
+    fixture.settle().await;
+    deposed.step(now_ms()).await.unwrap();
+    let bell = fixture.bell(&bert).await;
+    assert_eq!(bell.len(), 1);
+    assert_eq!(
+        json!([bell[0]["title"], bell[0]["text"]]),
+        json!(["aiko mentioned you", "In blue?"])
+    );
+    fixture.read_all(&bert).await;
+    assert_eq!(
+        fixture.rig.get("/v1/me/mentions", &bert).await.ok()["mentions"],
+        json!([])
+    );
+
+    fixture.mention_bert(&path).await;
+    assert_eq!(fixture.unread(&bert).await, json!(["mention"]));
+    let seen = json!({"until": 1_000});
+    fixture.rig.post("/v1/me/mentions/seen", &bert, seen).await.ok();
+    assert_eq!(fixture.deliver(BERT, MINUTE_MS).await, (0, Vec::new()));
+}
+
+#[tokio::test]
+async fn mentions_from_before_the_first_use_are_listed() {
+    let rig = TestNode::new(vec![Arc::new(crate::NotificationsFeature)]).await;
+    let ((id, _), bert) = (rig.assigned_conversation().await, agent("bert"));
+    let note = json!({"body": {"text": "In blue?"}, "mentions": [BERT]});
+    let path = format!("/v1/conversations/{id}/notes");
+    rig.post(&path, &agent("aiko"), note).await.ok();
+    rig.call("PATCH", PREFERENCES, &bert, json!({"language": "ja"}))
+        .await
+        .ok();
+    let list = rig.get("/v1/me/notifications", &bert).await.ok();
+    assert_eq!(
+        list["notifications"][0]["title"],
+        "aikoさんがあなたをメンションしました"
+    );
+}
+
+#[tokio::test]
+async fn nothing_is_sent_or_listed_after_access_has_ended() {
+    let (fixture, bert) = (Fixture::new().await, agent("bert"));
+    let path = fixture.conversation().await;
+    fixture.mention_bert(&path).await;
+    assert_eq!(fixture.unread(&bert).await, json!(["mention"]));
+    let grant = format!("{path}/grants/{BERT}");
+    let revoked = fixture.rig.call("DELETE", &grant, &supervisor(), json!({})).await;
+    assert!(revoked.status.is_success());
+    assert_eq!(fixture.bell(&bert).await.len(), 0);
+    assert_eq!(fixture.deliver(BERT, MINUTE_MS).await, (0, Vec::new()));
+}
+
+#[tokio::test]
+async fn a_follower_hears_of_replies_until_the_conversation_is_erased() {
+    let (fixture, sue) = (Fixture::new().await, supervisor());
+    let path = fixture.conversation().await;
+    let following = path.replace("/conversations/", "/me/following/");
+    assert_eq!(
+        fixture
+            .rig
+            .call("PUT", &following, &agent("bert"), json!({}))
+            .await
+            .status,
+        404
+    );
+    let followed = fixture.rig.call("PUT", &following, &sue, json!({})).await.ok();
+    assert_eq!(followed, json!({"following": true, "followers": [SUE]}));
+    fixture.write(&path, "Hello").await;
+    assert_eq!(fixture.unread(&sue).await, json!(["followed"]));
+
+    let resolved = json!({"status": "resolved"});
+    fixture.rig.call("PATCH", &path, &sue, resolved).await.ok();
+    fixture.rig.call("DELETE", &path, &sue, json!(null)).await.ok();
+    assert_eq!(fixture.bell(&sue).await.len(), 0);
+    let store = fixture.rig.state.records(OWN_TENANT);
+    assert_eq!(Inbox::load(&store, SUE).await.unwrap().1.items, []);
+    assert_eq!(
+        store.keys(crate::following::FOLLOWERS, KeyRange::all()).await.unwrap(),
+        []
+    );
+}
+
+#[tokio::test]
+async fn quiet_hours_hold_everything_back_until_they_end() {
+    let (fixture, bert) = (Fixture::new().await, agent("bert"));
+    fixture.add_device(&bert).await;
+    // Tokyo is nine hours ahead of UTC all year.
+    let minute = now_ms() / MINUTE_MS + 9 * 60;
+    let (start, end) = ((minute - 5) % 1_440, (minute + 120) % 1_440);
+    let quiet = json!({"enabled": true, "start_minute": start, "end_minute": end, "days": []});
+    let update = json!({"time_zone": "Asia/Tokyo", "quiet_hours": quiet});
+    fixture.rig.call("PATCH", PREFERENCES, &bert, update).await.ok();
+    let path = fixture.conversation().await;
+    for _ in 0..4 {
+        fixture.mention_bert(&path).await;
+    }
+    assert_eq!(fixture.deliver(BERT, 100 * MINUTE_MS).await, (0, Vec::new()));
+    assert_eq!(
+        fixture.deliver(BERT, 121 * MINUTE_MS).await,
+        (1, Vec::new()),
+        "one summary"
+    );
+    assert_eq!(fixture.deliver(BERT, 127 * MINUTE_MS).await.1.len(), 1);
+
+    let refused = fixture
+        .rig
+        .call("PATCH", PREFERENCES, &bert, json!({"time_zone": "Mars"}));
+    assert_eq!(refused.await.problem(), (422, "invalid_value"));
+}
+
+#[tokio::test]
+async fn failed_deliveries_are_retried_and_then_shown_to_the_member() {
+    let (fixture, bert) = (Fixture::new().await, agent("bert"));
+    fixture.add_device(&bert).await;
+    fixture.mention_bert(&fixture.conversation().await).await;
+    fixture.push.status.store(410, Ordering::Relaxed);
+    fixture.mail.status.store(451, Ordering::Relaxed);
+    let (pushes, emails) = fixture.deliver(BERT, MINUTE_MS).await;
+    assert_eq!((pushes, emails.len()), (1, 1));
+    assert_eq!(fixture.unread(&bert).await, json!(["push_failed", "mention"]));
+    assert_eq!(fixture.rig.get(PREFERENCES, &bert).await.ok()["devices"], json!([]));
+
+    fixture.mail.status.store(550, Ordering::Relaxed);
+    assert_eq!(fixture.deliver(BERT, 2 * MINUTE_MS).await.1.len(), 1);
+    assert_eq!(
+        fixture.unread(&bert).await,
+        json!(["email_failed", "push_failed", "mention"])
+    );
+}
+
+#[tokio::test]
+async fn a_device_gets_nothing_after_its_session_is_revoked() {
+    let fixture = Fixture::new().await;
+    let session = fixture.rig.session(BERT).await;
+    fixture.add_device(&session.bearer).await;
+    let other = json!({"name": "x", "endpoint": "http://127.0.0.1:1/", "p256dh": BROWSER_KEY, "auth": "A".repeat(22)});
+    let refused = fixture.rig.post("/v1/me/push-devices", &session.bearer, other).await;
+    assert_eq!(refused.problem(), (422, "destination_not_allowed"));
+    let end = AccountCommand::EndSession(session.id);
+    fixture.rig.state.change_accounts(OWN_TENANT, end).await.unwrap();
+    fixture.mention_bert(&fixture.conversation().await).await;
+    let (pushes, emails) = fixture.deliver(BERT, MINUTE_MS).await;
+    assert_eq!((pushes, emails.len()), (0, 1));
+}
+
+#[tokio::test]
+async fn a_notice_reaches_the_holders_of_a_permission_and_wakes_their_watch() {
+    let (fixture, sue) = (Fixture::new().await, supervisor());
+    let state = &fixture.rig.state;
+    let member = Member::load(state, OWN_TENANT, SUE).await.unwrap().unwrap();
+    let mut watch = Watch::new(state, member.identity, 1, "notifications", BTreeMap::new()).unwrap();
+    assert!(!watch.next().await.unwrap().concat().contains("time_off_requested"));
+
+    let planners = Recipients::Permission(Permission::WorkforceManage);
+    let mut notice = Notice {
+        by: Some(AIKO),
+        about: vec![AIKO],
+        ..Notice::new(planners, NotificationKind::TimeOffRequested)
+    };
+    send(state, OWN_TENANT, &notice).await.unwrap();
+    assert_eq!(fixture.bell(&sue).await[0]["title"], "aiko requested time off");
+    assert_eq!(fixture.unread(&agent("bert")).await, json!([]));
+    let frames = tokio::time::timeout(Duration::from_secs(30), watch.next()).await;
+    assert!(frames.unwrap().unwrap().concat().contains("time_off_requested"));
+
+    notice.is_withdrawal = true;
+    send(state, OWN_TENANT, &notice).await.unwrap();
+    assert_eq!(fixture.unread(&sue).await, json!([]));
+}
+
+#[tokio::test]
+async fn a_rule_notifies_only_the_recipients_who_may_see_the_conversation() {
+    use routing::platform::automation::{AutomationCommand, MacroRun, Operation, Plan, Step};
+
+    let fixture = Fixture::new().await;
+    let recipients = json!([{"type": "supervisors"}, {"type": "agent", "agent": BERT}]);
+    let action = json!({"type": "notify", "recipients": recipients, "message": "Call back today"});
+    let rule = json!({"title": "VIP", "trigger": {"type": "message_received"}, "actions": [action]});
+    fixture.rig.resource("automation_rule", "vip", rule).await.ok();
+    let path = fixture.conversation().await;
+    // A macro writes the same entry as a rule, and needs no runner.
+    let step = Step {
+        action: "notify".to_owned(),
+        operation: Operation::Update(Box::default()),
+    };
+    let run = MacroRun {
+        plan: Plan {
+            name: "vip".to_owned(),
+            title: "VIP".to_owned(),
+            steps: vec![step],
+        },
+        conversation: path.rsplit('/').next().unwrap().parse().unwrap(),
+        editor: routing::helpdesk::Editor {
+            by: routing::command::Principal::Agent(SUE),
+            supervising: true,
+        },
+        may_write: false,
+    };
+    let run = AutomationCommand::RunMacro(run);
+    fixture.rig.run(OWN_TENANT, Command::Automation(Box::new(run)));
+    let bell = fixture.bell(&supervisor()).await;
+    assert_eq!(
+        json!([bell[0]["title"], bell[0]["text"]]),
+        json!(["VIP", "Call back today"])
+    );
+    assert_eq!(fixture.unread(&agent("bert")).await, json!([]));
+}

@@ -3,6 +3,7 @@
 use axum::extract::State;
 use engine::http::caller::Staff;
 use engine::http::input::{JsonBody, PathParams};
+use engine::notifications::{self, Notice, NotificationKind, Recipients};
 use engine::service::receipt::ReceiptBody;
 use engine::service::request_key::RequestKey;
 use engine::service::update::update_conversation;
@@ -48,6 +49,18 @@ async fn supervised(state: &AppState, by: &Identity, agent: AgentId) -> Result<P
     }
 }
 
+/// Tells the agent what the caller did. The change has taken effect, so a failure must not fail the request.
+async fn tell(state: &AppState, by: &Identity, agent: AgentId, kind: NotificationKind) {
+    let notice = Notice {
+        by: by.agent(),
+        path: Some("/inbox/mine".to_owned()),
+        ..Notice::new(Recipients::Agents(vec![agent]), kind)
+    };
+    if let Err(problem) = notifications::send(state, by.tenant, &notice).await {
+        tracing::warn!(tenant = %by.tenant, %agent, code = %problem.code, "failed to tell an agent of a supervisor's change");
+    }
+}
+
 /// Sets another agent's presence.
 ///
 /// The agent is notified, and can change it again. An agent who is offline must sign in themselves.
@@ -76,6 +89,7 @@ async fn set_agent_presence(
     state.audit_change(&identity, "set_agent_status", agent).await?;
     let presence = presence.into();
     let receipt = (state.submit(&identity, key, Command::SetPresence { agent, presence })).await?;
+    tell(&state, &identity, agent, NotificationKind::StatusChanged).await;
     Ok(receipt)
 }
 
@@ -104,6 +118,9 @@ async fn sign_out_agent(
         state.audit_change(&identity, "sign_out_agent", agent).await?;
     }
     let receipt = state.submit(&identity, key, Command::SignOut { agent }).await?;
+    if is_signed_in {
+        tell(&state, &identity, agent, NotificationKind::StatusChanged).await;
+    }
     Ok(receipt)
 }
 
@@ -167,5 +184,8 @@ async fn reassign_work(
         }
     });
     let results: Vec<BulkUpdateResult> = updates.buffered(CONCURRENT_UPDATES).collect().await;
+    if results.iter().any(|result| result.ok) {
+        tell(state, identity, agent, NotificationKind::WorkReassigned).await;
+    }
     Ok(axum::Json(BulkUpdateResponse { results }))
 }

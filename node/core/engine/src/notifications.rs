@@ -54,6 +54,8 @@ pub enum NotificationKind {
     Followed,
     /// A message could not be delivered.
     DeliveryFailed,
+    /// A scheduled reply was held or has failed.
+    ScheduledReplyStopped,
     /// An action of an automation rule failed in their conversation.
     AutomationFailed,
     /// An SLA deadline is near.

@@ -98,7 +98,7 @@ impl NotificationEvent {
             Kind::Mention => Self::Mention,
             Kind::Reply => Self::Reply,
             Kind::Followed => Self::Followed,
-            Kind::DeliveryFailed | Kind::AutomationFailed => Self::Failure,
+            Kind::DeliveryFailed | Kind::ScheduledReplyStopped | Kind::AutomationFailed => Self::Failure,
             Kind::SlaWarning => Self::SlaWarning,
             Kind::SlaBreach => Self::SlaBreach,
             Kind::TimeOffRequested

@@ -1,6 +1,8 @@
 //! Tests of scheduled replies, tickets that begin with a note, splits, changes of customer and required fields.
 
 use channels::scheduled::sender::review;
+use engine::notifications::{OUTBOX, Recipients};
+use engine::service::records::{Collection, KeyRange};
 use routing::command::Command;
 use runtime::clock::now_ms;
 use serde_json::{Value, json};
@@ -102,6 +104,13 @@ async fn a_scheduled_reply_is_held_when_the_customer_writes_first() {
     review_after(&rig, &id, 2).await;
     assert_eq!(texts(&rig, &id).await, ["It works now"]);
     assert_eq!(unsent(&rig, &id).await, json!([["held", "customer_replied"]]));
+    let notices = rig
+        .state
+        .records(OWN_TENANT)
+        .all(OUTBOX, KeyRange::all())
+        .await
+        .unwrap();
+    assert_eq!(notices[0].value.recipients, Recipients::Agents(vec![AIKO]));
 
     let edited = json!({"send_at_ms": now_ms() + HOUR_MS, "body": {"text": "Glad to hear it"}});
     rig.call("PUT", &reply, &aiko, edited).await.ok();
@@ -137,8 +146,8 @@ async fn a_scheduled_reply_fails_visibly_and_is_exported_and_erased() {
     assert_eq!(unsent(&rig, &id).await[1], json!(["failed", "conversation_resolved"]));
 
     rig.call("DELETE", &path(&id), &sue, json!({})).await.ok();
-    let replies = engine::service::records::Collection::<Value>::new("replies.scheduled");
-    let all = engine::service::records::KeyRange::all();
+    let replies = Collection::<Value>::new("replies.scheduled");
+    let all = KeyRange::all();
     assert!(
         rig.state
             .records(OWN_TENANT)

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use engine::actors::sink::{Sink, Subscription};
 use engine::http::caller::author_identity;
+use engine::notifications::{Notice, NotificationKind, Recipients};
 use engine::service::records::{Batch, KeyRange, Record, Transaction, is_conflict, retry_on_conflict};
 use engine::service::request_key::RequestKey;
 use engine::{AppState, query};
@@ -234,6 +235,17 @@ async fn stop(
     (stopped.reply.status, stopped.reply.reason, stopped.reply.detail) = (status, Some(reason), detail);
     let author = stopped.reply.author;
     record_change(&mut transaction, view.conversation, Some(record), &stopped, author);
+    // An author who has lost their access cannot be told, and could do nothing.
+    let recipients = match author.filter(|_| reason != Reason::AccessLost) {
+        Some(author) => Recipients::Agents(vec![author]),
+        None => Recipients::Responsible,
+    };
+    let notice = Notice {
+        conversation: Some(view.conversation),
+        reference: stopped.reply.id.to_string(),
+        ..Notice::new(recipients, NotificationKind::ScheduledReplyStopped)
+    };
+    notice.add_to(&mut transaction.records);
     let command = state.records(tenant).prepare(transaction).await?;
     state.backend.command(tenant, None, command).await?;
     metrics::inbox::scheduled_reply(status.as_str());

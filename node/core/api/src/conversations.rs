@@ -18,10 +18,12 @@ use engine::service::tags;
 use engine::{AppState, Reply, routes};
 use policy::rules::RoutingOverrides;
 use protocol::access::{Action, Identity, IdentityKind, permit};
+use protocol::attribute::origin::unprefixed;
 use protocol::attribute::{AttributeOrNull, Attributes, without_nulls};
 use protocol::conversation::{Conversation, ConversationPage};
 use protocol::frames::{ScheduledFor, Text, web_chat};
 use protocol::limits::PAGE_MAX;
+use routing::conversation::channels::SUBJECT;
 use routing::event::{ConversationView, Phase};
 use routing::ids::{AgentId, Channel, ConversationId, CustomerId, QueueId};
 use routing::settings::Requirement;
@@ -210,6 +212,9 @@ pub async fn start(
     };
     let command = match (body.note, to) {
         (Some(note), to) => {
+            // A ticket has no message that lists could show instead.
+            let subject = unprefixed(&start.attributes).get(SUBJECT).copied().cloned();
+            (start.attributes).extend(subject.map(|subject| (SUBJECT.to_owned(), subject)));
             let origin = routing::command::TicketOrigin::Note(note.into());
             start.ticket_command(&identity, classification, to, identity.agent(), origin)
         }

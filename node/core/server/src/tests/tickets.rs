@@ -186,8 +186,9 @@ async fn a_scheduled_email_keeps_its_recipients_and_files() {
 #[tokio::test]
 async fn a_ticket_is_hidden_from_its_customer_until_staff_reply() {
     let (rig, ann) = (rig().await, customer("ann"));
-    let id = log_ticket(&rig, json!({"customer": "ann"})).await;
+    let id = log_ticket(&rig, json!({"customer": "ann", "attributes": {"subject": "Refund"}})).await;
     let view = rig.state.view(OWN_TENANT, id.parse().unwrap()).await.unwrap();
+    assert_eq!(view.subject(), Some("Refund"));
     assert_eq!((view.assignee, view.awaiting_reply), (Some(AIKO), false));
     assert_eq!(entries(&rig, &id, &agent("aiko"), "note").await.len(), 1);
     assert_eq!(rig.get(&path(&id), &ann).await.problem().0, 404);

@@ -46,6 +46,8 @@ pub enum NotificationKind {
     Unattended,
     /// A conversation was assigned to them.
     Assigned,
+    /// The snooze of their conversation ended.
+    SnoozeEnded,
     /// A note mentions them.
     Mention,
     /// The customer or a third party wrote in their conversation.

@@ -1,6 +1,6 @@
 //! Derives notifications from the tenant's event feed.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use engine::actors::sink::Subscription;
@@ -10,6 +10,7 @@ use engine::service::records::{Batch, Collection, KeyRange, is_conflict};
 use engine::{AppState, query};
 use policy::resources::{AutomationAction, AutomationRule, NotifyRecipient};
 use protocol::access::Permission;
+use routing::command::factor::Factor;
 use routing::command::{Author, Principal};
 use routing::event::feed::FeedItem;
 use routing::event::{ConversationChange, ConversationView, Entry, EntryKind, Phase};
@@ -93,8 +94,11 @@ pub(crate) struct Follower<'a> {
     position: u64,
     saved_at: Instant,
     now_ms: Millis,
-    /// The conversations that members took themselves in this step.
-    taken: BTreeSet<(ConversationId, AgentId)>,
+    causes: Causes,
+    /// The conversations that are on offer. A new leader starts without them, and may report one accepted offer each.
+    offered: BTreeSet<ConversationId>,
+    /// Who was told about each waiting conversation, so that their bells clear as soon as it is taken.
+    announced: BTreeMap<ConversationId, BTreeSet<AgentId>>,
 }
 
 impl<'a> Follower<'a> {
@@ -106,7 +110,9 @@ impl<'a> Follower<'a> {
             position: saved.ok_or_else(Problem::internal)?.value,
             saved_at: Instant::now(),
             now_ms: 0,
-            taken: BTreeSet::new(),
+            causes: Causes::default(),
+            offered: BTreeSet::new(),
+            announced: BTreeMap::new(),
         })
     }
 
@@ -121,13 +127,18 @@ impl<'a> Follower<'a> {
             return Ok(false);
         };
         self.intake.begin().await?;
-        (self.now_ms, self.taken) = (now_ms, page.items.iter().filter_map(taken_by).collect());
+        (self.now_ms, self.causes) = (now_ms, Causes::of(&page.items, &mut self.offered));
         let mut erased = BTreeSet::new();
         for record in &page.items {
             match (&record.item, &record.entry) {
                 (FeedItem::Entry { .. }, Some(entry)) => self.on_entry(entry).await?,
                 (FeedItem::Updated { conversation, changes }, _) if changes.iter().any(may_start_wait) => {
                     self.on_waiting(*conversation).await?;
+                }
+                (FeedItem::Updated { conversation, .. }, _)
+                    if phase_of(record).is_some_and(|phase| phase != Phase::Offered) =>
+                {
+                    self.on_wait_ended(*conversation);
                 }
                 (FeedItem::Erased { conversation }, _) => _ = erased.insert(*conversation),
                 _ => {}
@@ -184,11 +195,27 @@ impl<'a> Follower<'a> {
             }
         }
         for agent in self.intake.resolve(&Recipients::Queue(queue), None).await? {
-            if !told.contains(&agent) {
-                self.intake.add(agent, item(Kind::Waiting)).await?;
+            if !told.contains(&agent) && self.intake.add(agent, item(Kind::Waiting)).await? {
+                told.insert(agent);
             }
         }
+        if !told.is_empty() {
+            self.announced.entry(id).or_default().extend(told);
+        }
         Ok(())
+    }
+
+    fn on_wait_ended(&mut self, id: ConversationId) {
+        for agent in self.announced.remove(&id).unwrap_or_default() {
+            for kind in [Kind::Waiting, Kind::Unattended] {
+                let item = Item {
+                    stamp: u64::MAX,
+                    conversation: Some(id),
+                    ..Item::new(kind, self.now_ms)
+                };
+                self.intake.withdraw(agent, item);
+            }
+        }
     }
 
     async fn on_entry(&mut self, entry: &Entry) -> Result<(), Problem> {
@@ -218,11 +245,27 @@ impl<'a> Follower<'a> {
                 }
                 self.on_rule(run, entry, &view).await?;
             }
-            EntryKind::Joined { agent }
-            | EntryKind::Updated {
-                change: FieldChange::Assignee(Some(agent)),
-                ..
-            } if !self.taken.contains(&(id, *agent)) => _ = self.intake.add(*agent, item(Kind::Assigned)).await?,
+            EntryKind::Joined { agent } if self.is_news(*agent, &view) => {
+                self.intake.add(*agent, item(Kind::Assigned)).await?;
+            }
+            // A message that ends a snooze is announced as a reply.
+            EntryKind::Updated {
+                by,
+                change: FieldChange::SnoozedUntil(None),
+            } if !self.causes.written.contains(&id) => {
+                if let Some(assignee) = view.assignee {
+                    let by = by.as_ref().and_then(agent_of);
+                    self.intake
+                        .add(
+                            assignee,
+                            Item {
+                                by,
+                                ..item(Kind::SnoozeEnded)
+                            },
+                        )
+                        .await?;
+                }
+            }
             EntryKind::Sla { alert, policy, .. } => {
                 let kind = match alert {
                     SlaAlert::Warning => Kind::SlaWarning,
@@ -249,6 +292,22 @@ impl<'a> Follower<'a> {
             _ => {}
         }
         Ok(())
+    }
+
+    /// Returns whether `agent` did not cause their own assignment, and is not told of it in another way.
+    fn is_news(&self, agent: AgentId, view: &ConversationView) -> bool {
+        let how = view.explanation.as_ref().map_or("", |why| why.tie_break.as_str());
+        // The first assignee of an outbound call placed it.
+        let has_placed = view.epoch.0 == 1 && view.attributes.contains_key("token.callee");
+        match Factor::parse(how).first() {
+            _ if has_placed => false,
+            Some((Factor::SelfAssigned | Factor::Started | Factor::Resumed | Factor::Reopened, _)) => false,
+            Some((Factor::Manual, by)) => {
+                let own = self.intake.state.backend.agent_name(self.intake.tenant, agent);
+                *by != own.as_deref()
+            }
+            _ => !self.causes.expected.contains(&view.conversation),
+        }
     }
 
     async fn on_message(&mut self, entry: &Entry, author: &Author, view: &ConversationView) -> Result<(), Problem> {
@@ -376,14 +435,55 @@ fn agent_of(principal: &Principal) -> Option<AgentId> {
     }
 }
 
-/// Returns the conversation and the member, if the record says that they assigned it to themselves.
-fn taken_by(record: &FeedRecord) -> Option<(ConversationId, AgentId)> {
-    let entry = record.entry.as_ref()?;
-    match &entry.kind {
-        EntryKind::Updated {
-            by: Some(Principal::Agent(by)),
-            change: FieldChange::Assignee(Some(agent)),
-        } if by == agent => Some((entry.conversation, *agent)),
-        _ => None,
+/// Why conversations changed hands in one page of the feed. An entry alone does not say.
+#[derive(Default)]
+struct Causes {
+    /// The conversations whose offer was accepted, or whose snooze ended.
+    expected: BTreeSet<ConversationId>,
+    /// The conversations in which the customer wrote.
+    written: BTreeSet<ConversationId>,
+}
+
+impl Causes {
+    /// `offered` has the conversations that are on offer, before and after `page`.
+    fn of(page: &[FeedRecord], offered: &mut BTreeSet<ConversationId>) -> Self {
+        let mut causes = Self::default();
+        for record in page {
+            let Some(id) = record.item.conversation() else { continue };
+            match (phase_of(record), record.entry.as_ref().map(|entry| &entry.kind)) {
+                (Some(Phase::Offered), _) => _ = offered.insert(id),
+                (Some(phase), _) => {
+                    let is_accepted = offered.remove(&id) && phase == Phase::Assigned;
+                    causes.expected.extend(is_accepted.then_some(id));
+                }
+                (
+                    _,
+                    Some(EntryKind::Updated {
+                        change: FieldChange::SnoozedUntil(None),
+                        ..
+                    }),
+                ) => _ = causes.expected.insert(id),
+                (
+                    _,
+                    Some(EntryKind::Message {
+                        author: Author::Customer,
+                        ..
+                    }),
+                ) => _ = causes.written.insert(id),
+                _ => {}
+            }
+        }
+        causes
     }
+}
+
+/// Returns the phase that a conversation has entered.
+fn phase_of(record: &FeedRecord) -> Option<Phase> {
+    let FeedItem::Updated { changes, .. } = &record.item else {
+        return None;
+    };
+    changes.iter().find_map(|change| match change {
+        ConversationChange::Phase(phase) => Some(*phase),
+        _ => None,
+    })
 }

@@ -201,6 +201,11 @@ impl<'a> Intake<'a> {
         Ok(true)
     }
 
+    /// Marks the item that `item` would replace as read.
+    pub(crate) fn withdraw(&mut self, agent: AgentId, item: Item) {
+        self.changes.entry(agent).or_default().push(Change::Withdraw(item));
+    }
+
     /// Returns whether this step has added an item of `kind` about a conversation for `agent`.
     pub(crate) fn has_added(&self, agent: AgentId, kind: Kind, conversation: ConversationId) -> bool {
         let mut changes = self.changes.get(&agent).into_iter().flatten();
@@ -283,8 +288,7 @@ impl<'a> Intake<'a> {
         };
         for agent in agents {
             if notice.is_withdrawal {
-                let changes = self.changes.entry(agent).or_default();
-                changes.push(Change::Withdraw(item.clone()));
+                self.withdraw(agent, item.clone());
             } else {
                 self.add(agent, item.clone()).await?;
             }

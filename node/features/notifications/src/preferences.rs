@@ -44,7 +44,7 @@ pub(crate) struct Device {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum NotificationEvent {
-    /// A conversation is assigned to you, or your work is reassigned.
+    /// A conversation is assigned to you or returns from a snooze, or your work is reassigned.
     Assigned,
     /// A note mentions you.
     Mention,
@@ -94,7 +94,7 @@ impl NotificationEvent {
         Some(match kind {
             Kind::Waiting => Self::Waiting,
             Kind::Unattended => Self::Unattended,
-            Kind::Assigned | Kind::WorkReassigned => Self::Assigned,
+            Kind::Assigned | Kind::SnoozeEnded | Kind::WorkReassigned => Self::Assigned,
             Kind::Mention => Self::Mention,
             Kind::Reply => Self::Reply,
             Kind::Followed => Self::Followed,

@@ -117,7 +117,7 @@ impl Member {
         let is_theirs = view.assignee == Some(self.agent) && !is_resolved;
         let is_obsolete = match item.kind {
             Kind::Waiting | Kind::Unattended => !matches!(view.phase, Phase::Waiting | Phase::Offered),
-            Kind::Assigned => !is_theirs,
+            Kind::Assigned | Kind::SnoozeEnded => !is_theirs,
             Kind::Reply => !is_theirs || !(view.awaiting_reply || item.reference == THIRD_PARTY),
             Kind::SlaWarning | Kind::SlaBreach | Kind::AiApproval => is_resolved,
             _ => false,

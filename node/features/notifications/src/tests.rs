@@ -260,7 +260,32 @@ async fn a_team_with_nobody_online_gets_one_email_about_waiting_customers() {
     );
 
     fixture.rig.assign(&first).await;
-    assert_eq!(fixture.unread(&agent("aiko")).await, json!(["assigned", "unattended"]));
+    let unread = fixture.unread(&agent("aiko")).await;
+    assert_eq!(unread, json!(["unattended"]), "she accepted the first one herself");
+}
+
+#[tokio::test]
+async fn an_assignment_notifies_unless_the_member_made_it() {
+    let (fixture, aiko, sue) = (Fixture::new().await, agent("aiko"), supervisor());
+    fixture.rig.post("/v1/me/sign-in", &aiko, json!({})).await.ok();
+    let path = format!("/v1/conversations/{}", fixture.rig.waiting_conversation().await);
+    fixture
+        .rig
+        .call("PATCH", &path, &aiko, json!({"assignee": AIKO}))
+        .await
+        .ok();
+    assert_eq!(fixture.unread(&aiko).await, json!([]));
+    fixture
+        .rig
+        .call("PATCH", &path, &sue, json!({"assignee": null}))
+        .await
+        .ok();
+    fixture
+        .rig
+        .call("PATCH", &path, &sue, json!({"assignee": AIKO}))
+        .await
+        .ok();
+    assert_eq!(fixture.unread(&aiko).await, json!(["assigned"]));
 }
 
 #[tokio::test]

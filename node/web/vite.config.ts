@@ -1,13 +1,20 @@
 import react from "@vitejs/plugin-react";
 import { defineConfig } from "vite";
-import { addLicense, compileMessages, listChunks, omitUnusedLocales } from "./scripts/vite-plugins";
+import { addLicense, compileMessages, deferMessages, listChunks, omitUnusedLocales } from "./scripts/vite-plugins";
 
 /** The node that the development server forwards API requests to. */
 const node = process.env.KAIWA_URL ?? "http://127.0.0.1:7400";
 
 export default defineConfig({
   root: "app",
-  plugins: [react(), compileMessages(), omitUnusedLocales(), listChunks(), addLicense("@radix-ui/colors")],
+  plugins: [
+    react(),
+    compileMessages(),
+    deferMessages(),
+    omitUnusedLocales(),
+    listChunks(),
+    addLicense("@radix-ui/colors"),
+  ],
   resolve: { tsconfigPaths: true },
   // The server replaces the placeholder in each response.
   html: { cspNonce: "__CSP_NONCE__" },

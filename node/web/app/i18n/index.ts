@@ -5,7 +5,7 @@ import type english from "./en";
 export const LANGUAGES = { en: "English", ja: "日本語" } as const;
 export type Language = keyof typeof LANGUAGES;
 
-/** The areas that are left out of the first load. */
+/** The areas that only some screens need. Each screen loads its own. */
 export const LAZY_CATALOGS = {
   audio: { en: () => import("./en/audio.json"), ja: () => import("./ja/audio.json") },
   account: { en: () => import("./en/account.json"), ja: () => import("./ja/account.json") },
@@ -71,7 +71,6 @@ export const language: Language =
 export const locale: string =
   browserLocales.find((tag) => languageOf(tag) === language && /^[a-z]{2}-[A-Z]{2}$/.test(tag)) ?? language;
 
-const { default: catalog } = await (language === "ja" ? import("./ja") : import("./en"));
 /** The source of each message. A build replaces those that have arguments with their syntax tree. */
 const messages = new Map<string, ConstructorParameters<typeof IntlMessageFormat>[0]>();
 const formats = new Map<string, IntlMessageFormat>();
@@ -79,7 +78,18 @@ const formats = new Map<string, IntlMessageFormat>();
 function addMessages(area: string, entries: Record<string, string>): void {
   for (const [key, message] of Object.entries(entries)) messages.set(`${area}.${key}`, message);
 }
-for (const [area, entries] of Object.entries(catalog)) addMessages(area, entries);
+function addAreas({ default: areas }: { default: Record<string, Record<string, string>> }): void {
+  for (const [area, entries] of Object.entries(areas)) addMessages(area, entries);
+}
+addAreas(await (language === "ja" ? import("./ja/first") : import("./en/first")));
+
+let deferred: Promise<void> | undefined;
+
+/** Loads the messages that the first load omits. A build inserts a call before each `import()` of the first load. */
+export function loadDeferredMessages(): Promise<void> {
+  deferred ??= (language === "ja" ? import("./ja") : import("./en")).then(addAreas);
+  return deferred;
+}
 
 /** Loads one of the `LAZY_CATALOGS`. Await it along with the code that uses its messages. */
 export async function loadCatalog(area: keyof Lazy): Promise<void> {

@@ -5,7 +5,7 @@ import { useCobrowsing } from "@/calls/cobrowse/state";
 import { ApiError, customerName, useConversation, useConversationByNumber } from "@/data";
 import { t, withCatalogs } from "@/i18n";
 import { useCommands } from "@/navigation/commands";
-import { lazyPage } from "@/navigation/lazyPage";
+import { lazyPage, preloadOnInput } from "@/navigation/lazyPage";
 import {
   EmptyState,
   ErrorBoundary,
@@ -25,19 +25,6 @@ import { ROOM_FOR, useLayout } from "./layout";
 
 const ConversationPane = lazyPage(() => import("./pane/ConversationPane"), "ConversationPane");
 const SidePanel = lazyPage(() => withCatalogs(import("@/panel/SidePanel"), "explanation", "insights"), "SidePanel");
-
-/** Loads the code of a conversation at the user's first input, so that it delays neither the list nor the first click. */
-function preloadOnInput() {
-  const controller = new AbortController();
-  const preload = () => {
-    controller.abort();
-    void ConversationPane.preload();
-    void SidePanel.preload();
-  };
-  for (const type of ["pointermove", "pointerdown", "keydown"])
-    addEventListener(type, preload, { capture: true, signal: controller.signal });
-  return () => controller.abort();
-}
 
 function Placeholder() {
   const hints = [
@@ -170,7 +157,7 @@ export function ConversationColumns({
   const conversation = useConversationByNumber(active).data;
   usePageTitle(conversation ? `#${conversation.number} ${customerName(conversation)}` : viewName);
 
-  useEffect(preloadOnInput, []);
+  useEffect(() => preloadOnInput(ConversationPane, SidePanel), []);
   const isPhone = useIsPhone();
   const cobrowsing = useCobrowsing().find((session) => session.conversation === conversation?.conversation);
   const panelFits = useMediaQuery(ROOM_FOR.panel(columns.length)) && !cobrowsing;

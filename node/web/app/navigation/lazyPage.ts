@@ -27,3 +27,18 @@ export function lazyPage<Module, Name extends keyof Module>(load: () => Promise<
   };
   return LazyPage;
 }
+
+/**
+ * Loads components at the user's first input, so that they delay neither the first paint nor the first click. Returns a
+ * function that cancels this.
+ */
+export function preloadOnInput(...components: { preload: () => Promise<void> }[]): () => void {
+  const controller = new AbortController();
+  const preload = () => {
+    controller.abort();
+    for (const component of components) void component.preload();
+  };
+  for (const type of ["pointermove", "pointerdown", "keydown"])
+    addEventListener(type, preload, { capture: true, signal: controller.signal });
+  return () => controller.abort();
+}

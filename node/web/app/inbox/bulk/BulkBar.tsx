@@ -7,7 +7,8 @@ import { t } from "@/i18n";
 import { useCommands } from "@/navigation/commands";
 import { Button, ConfirmDialog } from "@/ui";
 import styles from "./Bulk.module.css";
-import { type BulkAction, runBulk } from "./run";
+import { runBulk } from "./run";
+import type { BulkAction } from "./state";
 
 const ENDINGS = { resolve: { status: "resolved" }, spam: { spam: true } } as const;
 type Ending = keyof typeof ENDINGS;

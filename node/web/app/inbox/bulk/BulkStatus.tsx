@@ -3,7 +3,8 @@ import { customerName, errorMessage, referenceOf } from "@/data";
 import { t } from "@/i18n";
 import { Button, Dialog, Progress } from "@/ui";
 import styles from "./Bulk.module.css";
-import { type BulkAction, type Outcome, runBulk, undoFor, useBulk } from "./run";
+import { runBulk, undoFor } from "./run";
+import { type BulkAction, type Outcome, useBulk } from "./state";
 
 function Report({ action, outcomes }: { action: BulkAction; outcomes: Outcome[] }) {
   const failed = outcomes.filter(({ error }) => error);

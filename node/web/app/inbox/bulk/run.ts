@@ -1,35 +1,16 @@
 /** Runs bulk updates. Their state is outside React, so that they continue when the user leaves the view. */
-import { type Conversation, type ConversationUpdate, randomId, sleep } from "@kaiwa/sdk";
-import { create } from "zustand";
+import { type ConversationUpdate, randomId, sleep } from "@kaiwa/sdk";
 import { waitForSends } from "@/conversation/drafts/pending";
 import { affectsReplies, reopenIfUnseen, setsAside } from "@/conversation/unseen";
 import { api, keys, refresh, refreshLists, serverNow, unwrap } from "@/data";
 import { t } from "@/i18n";
 import { toast } from "@/ui";
 import { inverseOf } from "./changes";
+import { type BulkAction, type Change, type Outcome, useBulk } from "./state";
 
 /** Below the API's limit of 200, so that progress is visible. */
 const BATCH_SIZE = 50;
 const ATTEMPTS_MAX = 8;
-
-export type BulkAction =
-  "assign" | "unassign" | "update" | "snooze" | "resolve" | "reopen" | "release" | "spam" | "restore";
-
-export interface Change {
-  /** The state before the update. */
-  conversation: Conversation;
-  update: ConversationUpdate;
-}
-
-export type Outcome = Change & { error?: unknown };
-
-interface BulkState {
-  progress?: { done: number; total: number };
-  /** The result of the last run, if any conversation failed. */
-  report?: { action: BulkAction; outcomes: Outcome[] };
-}
-
-export const useBulk = create<BulkState>(() => ({}));
 
 const instance = randomId();
 let batchNumber = 0;

@@ -1,12 +1,15 @@
 import { ListFilter } from "lucide-react";
-import { useState } from "react";
+import { useEffect, useState } from "react";
 import { t } from "@/i18n";
 import { useCommands } from "@/navigation/commands";
-import { Button, DialogTrigger, PickerList, Popover } from "@/ui";
+import { Isolated } from "@/navigation/Isolated";
+import { lazyPage, preloadOnInput } from "@/navigation/lazyPage";
+import { Button, DialogTrigger, Popover } from "@/ui";
 import { ConditionsDialog } from "./conditions";
 import styles from "./Filters.module.css";
-import { selectedValues, useFacets } from "./facets";
-import { type Overrides, toggleInList } from "./filter";
+import type { Overrides } from "./filter";
+
+const FilterSteps = lazyPage(() => import("./FilterSteps"), "FilterSteps");
 
 interface FilterMenuProps {
   filter: Overrides;
@@ -15,40 +18,11 @@ interface FilterMenuProps {
   onChange: (change: Overrides) => void;
 }
 
-function Steps({ filter, onChange, onAdvanced }: FilterMenuProps & { onAdvanced: () => void }) {
-  const facets = useFacets().filter(({ items }) => items.length > 0);
-  const [chosen, setChosen] = useState<string>();
-  const facet = facets.find(({ key }) => key === chosen);
-  if (!facet) {
-    const items = facets.map(({ key, label, icon: Icon }) => ({ id: key, label, leading: <Icon /> }));
-    items.push({ id: "conditions", label: t("inbox.filter.conditions"), leading: <ListFilter /> });
-    return (
-      <PickerList
-        label={t("inbox.filter.by")}
-        placeholder={t("inbox.filter.by")}
-        items={items}
-        onSelect={(id) => (id === "conditions" ? onAdvanced() : setChosen(id))}
-      />
-    );
-  }
-  const value = filter[facet.key];
-  return (
-    <PickerList
-      key={facet.key}
-      label={facet.label}
-      placeholder={facet.label}
-      items={facet.items}
-      multiple={facet.multiple}
-      selected={selectedValues(facet, value)}
-      onSelect={(id) => onChange({ [facet.key]: facet.multiple ? toggleInList(value, id) : id })}
-    />
-  );
-}
-
 /** Adds a condition in two steps: the property, and then its value. */
 export function FilterMenu({ filter, viewConditions, onChange }: FilterMenuProps) {
   const [isOpen, setOpen] = useState(false);
   const [isAdvanced, setAdvanced] = useState(false);
+  useEffect(() => preloadOnInput(FilterSteps), []);
   useCommands([
     {
       id: "inbox.filter",
@@ -66,17 +40,19 @@ export function FilterMenu({ filter, viewConditions, onChange }: FilterMenuProps
           {t("inbox.filter.title")}
         </Button>
         <Popover label={t("inbox.filter.title")} className={styles.menu}>
-          <Steps
-            filter={filter}
-            onAdvanced={() => {
-              setOpen(false);
-              setAdvanced(true);
-            }}
-            onChange={(change) => {
-              setOpen(false);
-              onChange(change);
-            }}
-          />
+          <Isolated onError={() => setOpen(false)}>
+            <FilterSteps
+              filter={filter}
+              onAdvanced={() => {
+                setOpen(false);
+                setAdvanced(true);
+              }}
+              onChange={(change) => {
+                setOpen(false);
+                onChange(change);
+              }}
+            />
+          </Isolated>
         </Popover>
       </DialogTrigger>
       {isAdvanced && (

@@ -6,7 +6,7 @@ import { t } from "@/i18n";
 import { useCommands } from "@/navigation/commands";
 import { lazyPage } from "@/navigation/lazyPage";
 import { Banner, Button, Checkbox, ErrorState, SkeletonRows } from "@/ui";
-import { BulkStatus } from "../bulk/BulkStatus";
+import { useBulk } from "../bulk/state";
 import { useSelection } from "../bulk/useSelection";
 import { FilterMenu } from "../filters/FilterMenu";
 import { applyOverrides, diffFilter, type Overrides } from "../filters/filter";
@@ -19,6 +19,7 @@ import styles from "./List.module.css";
 import { useConversationList } from "./queries";
 
 const BulkBar = lazyPage(() => import("../bulk/BulkBar"), "BulkBar");
+const BulkStatus = lazyPage(() => import("../bulk/BulkStatus"), "BulkStatus");
 const SelectionSummary = lazyPage(() => import("../bulk/SelectionSummary"), "SelectionSummary");
 const FilterChips = lazyPage(() => import("../filters/FilterChips"), "FilterChips");
 
@@ -40,6 +41,7 @@ export function ListPane({ view, overrides, current, onOverridesChange, onEditVi
   const { query, rows } = useConversationList(filter, listKey, view.id === "mine" && !isFiltered);
   const selection = useSelection(rows, listKey);
   const count = selection.selected.size;
+  const hasBulkStatus = useBulk(({ progress, report }) => Boolean(progress || report));
   const canSelect = useCan("conversations:handle", "conversations:manage", "conversations:write");
 
   const sortBy = (change: Overrides) => onOverridesChange(diffFilter(view.filter, applyOverrides(filter, change)));
@@ -162,7 +164,7 @@ export function ListPane({ view, overrides, current, onOverridesChange, onEditVi
       <Suspense>
         {count > 0 && <BulkBar conversations={[...selection.selected.values()]} onStart={selection.clear} />}
       </Suspense>
-      <BulkStatus />
+      <Suspense>{hasBulkStatus && <BulkStatus />}</Suspense>
     </>
   );
 }

@@ -17,7 +17,7 @@ use engine::{AppState, Reply, query, routes};
 use futures::future::BoxFuture;
 use protocol::access::{Action, Identity, Requirement};
 use routing::command::Command;
-use routing::event::EntryKind;
+use routing::event::{ConversationView, EntryKind};
 use routing::ids::{AgentId, ConversationId};
 use runtime::clock::now_ms;
 use runtime::problem::Problem;
@@ -36,6 +36,8 @@ use crate::{feed, following};
 
 /// The most devices of one member. A new one replaces the oldest.
 const DEVICES_MAX: usize = 10;
+/// The most notifications that the topic has in full.
+const LATEST_MAX: usize = 3;
 /// How often the topic looks whether an unread notification has become obsolete.
 const RECHECK_INTERVAL: Duration = Duration::from_secs(60);
 
@@ -82,6 +84,32 @@ struct StaffNotification {
     email: NotificationDelivery,
 }
 
+impl StaffNotification {
+    async fn of(
+        state: &AppState,
+        member: &Member,
+        language: &str,
+        item: &Item,
+        view: Option<&ConversationView>,
+    ) -> Result<Self, Problem> {
+        let wording = member.word(state, language, item, view).await?;
+        Ok(Self {
+            id: item.id,
+            kind: item.kind,
+            at_ms: item.at_ms,
+            title: wording.title,
+            context: wording.context,
+            text: wording.text,
+            path: wording.path,
+            conversation: item.conversation,
+            by: item.by,
+            read: member.is_done_with(item, view),
+            push: item.push.state,
+            email: item.email.state,
+        })
+    }
+}
+
 /// A member's notifications.
 #[derive(Serialize, ToSchema)]
 struct StaffNotificationList {
@@ -124,27 +152,14 @@ async fn list(
         if !member.may_see(&state, &item, view.as_deref()) {
             continue;
         }
-        let wording = member.word(&state, language, &item, view.as_deref()).await?;
-        notifications.push(StaffNotification {
-            id: item.id,
-            kind: item.kind,
-            at_ms: item.at_ms,
-            title: wording.title,
-            context: wording.context,
-            text: wording.text,
-            path: wording.path,
-            conversation: item.conversation,
-            by: item.by,
-            read: member.is_done_with(&item, view.as_deref()),
-            push: item.push.state,
-            email: item.email.state,
-        });
+        notifications.push(StaffNotification::of(&state, &member, language, &item, view.as_deref()).await?);
     }
     Ok(Json(StaffNotificationList { notifications }))
 }
 
-/// Has one item, `summary`, with `unread` and `language`. The former lists the `id`, `kind` and `conversation` of each
-/// unread notification. The latter is `null` until the member has saved one.
+/// Has one item, `summary`. Its `unread` lists the `id`, `kind` and `conversation` of each unread notification. `latest`
+/// has the newest of them in full, so that a client announces them without a request. `language` is `null` until the
+/// member has saved one.
 pub(crate) const TOPIC: Topic = Topic {
     name: "notifications",
     requirement: Requirement::Staff,
@@ -176,15 +191,26 @@ impl Source for Unread {
             let member = Member::of(state, request.identity.clone()).await?;
             let person = Person::load(&store, self.0).await?.unwrap_or_default();
             inbox.items.retain(|item| !item.is_read && person.wants(item.kind).0);
-            let (mut views, mut unread) = (Views::default(), Vec::new());
+            inbox.items.reverse();
+            let (mut views, mut unread, mut latest) = (Views::default(), Vec::new(), Vec::new());
             for item in inbox.items {
                 let view = views.get(state, tenant, item.conversation).await?;
                 if member.may_see(state, &item, view.as_deref()) && !member.is_done_with(&item, view.as_deref()) {
                     unread.push(json!({"id": item.id, "kind": item.kind, "conversation": item.conversation}));
+                    let is_fresh = now_ms() < item.at_ms + RECHECK_INTERVAL.as_millis() as u64;
+                    // A client that follows the conversation already has a reply.
+                    if is_fresh && item.kind != NotificationKind::Reply && latest.len() < LATEST_MAX {
+                        latest.push(
+                            StaffNotification::of(state, &member, person.language(), &item, view.as_deref()).await?,
+                        );
+                    }
                 }
             }
             let mut items = Items::default();
-            items.insert("summary", &json!({"unread": unread, "language": person.language}));
+            items.insert(
+                "summary",
+                &json!({"unread": unread, "latest": latest, "language": person.language}),
+            );
             Ok(Loaded {
                 items: Arc::new(items),
                 reload_after: (!unread.is_empty()).then_some(RECHECK_INTERVAL),

@@ -226,7 +226,8 @@ impl ChannelSender {
         };
         let began_so = (view.attributes.get(AUTOMATIC)).is_some_and(|why| *why != Value::Bool(false));
         // Answering an automatic message automatically could loop forever.
-        let is_for_customer = author != Party::Customer && is_forwardable && !(is_automatic && began_so);
+        let is_deleted = content.text == routing::event::DELETED;
+        let is_for_customer = !is_deleted && author != Party::Customer && is_forwardable && !(is_automatic && began_so);
         let route = tenant.route(entry.conversation, entry.seq);
         let customer = match route {
             DeliveryState::Unsent(to) => Some(to.clone()),

@@ -155,7 +155,8 @@ impl Outgoing<'_> {
         // A mailbox that was paused reads the replies that another one has sent meanwhile.
         let is_taken = recorded.is_some_and(|email| email.account != self.account.name);
         let mut later = history.0.iter().filter(|later| later.seq > entry.seq);
-        if is_taken || entry.seq <= read_until || later.any(|later| settles_earlier(history, later)) {
+        let is_obsolete = entry.seq <= read_until || entry.kind.is_deleted();
+        if is_taken || is_obsolete || later.any(|later| settles_earlier(history, later)) {
             return Ok(None);
         }
         let bots = self.state.query(self.tenant, query::Rules).await?.bots;

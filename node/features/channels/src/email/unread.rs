@@ -35,7 +35,10 @@ impl<'a> EarlierReplies<'a> {
         };
         let earlier = history.0.iter().rev().skip_while(|entry| entry.seq >= seq);
         let unread = earlier.take_while(|entry| entry.seq > read_until && !settles_earlier(history, entry));
-        let mut replies: Vec<_> = (unread.filter(|entry| entry.kind.for_customer()).filter(is_by_person)).collect();
+        let mut replies: Vec<_> = (unread
+            .filter(|entry| entry.kind.for_customer() && !entry.kind.is_deleted())
+            .filter(is_by_person))
+        .collect();
         replies.reverse();
         Self(replies)
     }

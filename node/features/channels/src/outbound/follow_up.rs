@@ -12,7 +12,7 @@ use policy::resources::{ChannelAccount, id_of};
 use protocol::conversation::{EntryContent, Party};
 use routing::command::{Reader, STAFF_ATTRIBUTES};
 use routing::conversation::channels::{ChannelAddress, DeliveryState, EMAIL};
-use routing::event::{ConversationView, Phase};
+use routing::event::{ConversationView, DELETED, Phase};
 use routing::ids::Seq;
 use routing::state::Tenant;
 use runtime::clock::now_ms;
@@ -129,7 +129,8 @@ impl ChannelSender {
             Party::Customer | Party::System | Party::ThirdParty { .. } => false,
             _ => true,
         };
-        if !is_person || tenant.route(entry.conversation, entry.seq) != DeliveryState::Untracked {
+        let is_deleted = matches!(&entry.content, EntryContent::Message { body, .. } if body.text == DELETED);
+        if !is_person || is_deleted || tenant.route(entry.conversation, entry.seq) != DeliveryState::Untracked {
             return None;
         }
         let view = tenant.conversation(entry.conversation)?;

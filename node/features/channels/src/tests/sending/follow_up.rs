@@ -32,6 +32,8 @@ async fn unread_replies_leave_as_one_email_without_the_visitors_text() {
     let read = reply(&chat, "Hello").await;
     let first = reply(&chat, "We ship to Osaka.").await;
     chat.post("notes", json!({"body": {"text": "internal"}})).await;
+    // This is what remains of a reply that was unsent.
+    reply(&chat, routing::event::DELETED).await;
     chat.upload("name=rates.csv", b"a,b\n").await;
     let last = reply(&chat, "It takes two days.").await;
 

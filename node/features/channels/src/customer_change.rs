@@ -143,7 +143,7 @@ async fn change_customer(
         conversation,
         editor: Editor {
             by: identity.principal(),
-            supervising: identity.has_authority_over(Action::Update, &view),
+            supervising: identity.has_authority_over(Action::Update, &view) || identity.may_take_over(&view),
         },
         customer: start.customer,
         earlier,

@@ -5,5 +5,5 @@ import { withCatalogs } from "@/i18n";
 const load = () => withCatalogs(import("./phone"), "softphone", "dialer");
 
 export const PhonePanel = lazy(async () => ({ default: (await load()).PhonePanel }));
-export const CallerHistory = lazy(async () => ({ default: (await load()).CallerHistory }));
+export const CallerMatches = lazy(async () => ({ default: (await load()).CallerMatches }));
 export const AudioSettingsDialog = lazy(async () => ({ default: (await load()).AudioSettingsDialog }));

@@ -1,7 +1,7 @@
 import type { JSONContent } from "@tiptap/core";
 import { expect, test } from "vitest";
 import { paragraphs, stagedUrl } from "@/conversation/drafts/document";
-import { fillPlaceholders } from "./canned";
+import { fillPlaceholders } from "./canned/placeholders";
 import { serialize, serializeDocument } from "./serialize";
 
 const doc = (...content: JSONContent[]) => ({ type: "doc", content });

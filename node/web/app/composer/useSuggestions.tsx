@@ -9,7 +9,7 @@ import { useDirectory, usePresence, useSession } from "@/data";
 import { t } from "@/i18n";
 import type { OptionItem } from "@/ui";
 import styles from "./Composer.module.css";
-import { fillPlaceholders } from "./canned";
+import { fillPlaceholders } from "./canned/placeholders";
 
 const MAX_SUGGESTIONS = 50;
 /** A `/` or `@`, also full-width, at the start of a word, and the text from there to the cursor. */

@@ -1,7 +1,7 @@
 import type { Conversation, Schemas } from "@kaiwa/sdk";
 import { keepPreviousData, skipToken, useInfiniteQuery, useQuery } from "@tanstack/react-query";
 import { useEffect, useState } from "react";
-import { api, keys, queryClient, refresh, refreshLists, unwrap } from "@/data";
+import { api, customerName, keys, queryClient, refresh, refreshLists, unwrap } from "@/data";
 
 export type Contact = Schemas["Contact"];
 export type Company = Schemas["Company"];
@@ -59,13 +59,34 @@ export function useContact(customer: string | undefined) {
 }
 
 /** Returns a conversation's contact, and fetches it again when the conversation suggests that it has changed. */
-export function useContactOf({ conversation, customer, contact_name, channel, attributes }: Conversation) {
+export function useContactOf(view: Conversation) {
+  const { conversation, customer, channel, attributes } = view;
   const addresses = Object.entries(attributes ?? {}).filter(([name]) => /(^|\.)(email|phone)$/.test(name));
-  const source = { conversation, contact_name, channel, addresses: Object.fromEntries(addresses) };
+  // `contact_name` arrives only with a list's row, and mostly repeats the name that the customer gave.
+  const source = { conversation, name: customerName(view), channel, addresses: Object.fromEntries(addresses) };
   return useQuery({
     queryKey: [ROOT, "record", "contact", customer, source],
     queryFn: () => fetchContact(customer),
     placeholderData: keepPreviousData,
+    ...BESIDE_CONVERSATION,
+  });
+}
+
+/** The number of a contact's other conversations that the side panel lists. */
+export const HISTORY_MAX = 5;
+
+/** Returns the most recent conversations of a conversation's contact, apart from itself. */
+export function useOtherConversations({
+  conversation: id,
+  customer,
+  merged,
+}: Pick<Conversation, "conversation" | "customer" | "merged">) {
+  // One more for the conversation itself, and one to learn whether there are others.
+  const params = { path: { customer }, query: { limit: HISTORY_MAX + 2, previews: true } };
+  return useQuery({
+    queryKey: [...keys.history, id, customer, merged],
+    queryFn: () => unwrap(api.GET("/v1/contacts/{customer}/conversations", { params })),
+    select: ({ conversations }) => conversations.filter(({ conversation }) => conversation !== id),
     ...BESIDE_CONVERSATION,
   });
 }

@@ -5,7 +5,7 @@ import { VerificationMark } from "@/contacts/VerificationMark";
 import { customerName } from "@/data";
 import { isMessageKey, locale, t } from "@/i18n";
 import { Badge, Identifier, Properties, Property, Section } from "@/ui";
-import { attributeLabel, isWebUrl, type VisibleAttribute, visibleAttributes } from "./attributes";
+import { attributeLabel, claimsIdentity, isWebUrl, type VisibleAttribute, visibleAttributes } from "./attributes";
 import styles from "./Panel.module.css";
 
 const languages = new Intl.DisplayNames(locale, { type: "language" });
@@ -32,6 +32,13 @@ function Value({ attribute: { key, name, value } }: { attribute: VisibleAttribut
   );
 }
 
+/** A warning on every value would teach agents to overlook it, so other unverified values just lack the check mark. */
+function Trust({ attribute: { name, verification } }: { attribute: VisibleAttribute }) {
+  if (!verification) return null;
+  if (verification.verified || claimsIdentity(name)) return <VerificationMark compact verification={verification} />;
+  return <span className="sr-only">{t("contacts.unverified")}</span>;
+}
+
 /** What came with the conversation: form answers, the page, signed attributes and the findings of bots. */
 export function Context({ conversation }: { conversation: Conversation }) {
   const attributes = visibleAttributes(conversation).filter(
@@ -47,7 +54,7 @@ export function Context({ conversation }: { conversation: Conversation }) {
               <span>
                 <Value attribute={attribute} />
               </span>
-              {attribute.verification && <VerificationMark compact verification={attribute.verification} />}
+              <Trust attribute={attribute} />
             </div>
           </Property>
         ))}

@@ -1,10 +1,9 @@
 import type { Conversation } from "@kaiwa/sdk";
-import { useQuery } from "@tanstack/react-query";
 import { Link } from "@tanstack/react-router";
 import { Suspense } from "react";
-import { CallerHistory } from "@/calls/lazy";
-import { BESIDE_CONVERSATION } from "@/contacts/queries";
-import { ApiError, api, keys, referenceOf, unwrap } from "@/data";
+import { CallerMatches } from "@/calls/lazy";
+import { HISTORY_MAX, useOtherConversations } from "@/contacts/queries";
+import { ApiError, referenceOf } from "@/data";
 import { describePreview } from "@/data/callMarker";
 import { t } from "@/i18n";
 import {
@@ -19,8 +18,6 @@ import {
   statusLabel,
 } from "@/ui";
 import styles from "./Panel.module.css";
-
-const SHOWN_MAX = 5;
 
 function Item({ conversation }: { conversation: Conversation }) {
   const { channel, subject, preview, status, disposition, attributes, started_at_ms, tags = [] } = conversation;
@@ -44,43 +41,29 @@ function Item({ conversation }: { conversation: Conversation }) {
 }
 
 /** The contact's most recent other conversations, on any channel. */
-export function History({
-  conversation: { conversation: id, customer, merged, channel },
-}: {
-  conversation: Conversation;
-}) {
-  const { data, error, isPending, refetch } = useQuery({
-    queryKey: [...keys.history, id, customer, merged],
-    // One more for the open conversation, and one to learn whether there are others.
-    queryFn: () =>
-      unwrap(
-        api.GET("/v1/contacts/{customer}/conversations", {
-          params: { path: { customer }, query: { limit: SHOWN_MAX + 2, previews: true } },
-        }),
-      ),
-    ...BESIDE_CONVERSATION,
-  });
-  const others = data?.conversations.filter(({ conversation }) => conversation !== id) ?? [];
+export function History({ conversation }: { conversation: Conversation }) {
+  const { customer, channel } = conversation;
+  const { data: others = [], error, isPending, refetch } = useOtherConversations(conversation);
   function content() {
     if (isPending) return <Skeleton />;
     if (error && !(error instanceof ApiError && error.status === 404))
       return <ErrorState compact title={t("panel.history.error")} onRetry={refetch} />;
     if (others.length === 0) return <p className={styles.muted}>{t("panel.history.none")}</p>;
-    return others.slice(0, SHOWN_MAX).map((other) => <Item key={other.conversation} conversation={other} />);
+    return others.slice(0, HISTORY_MAX).map((other) => <Item key={other.conversation} conversation={other} />);
   }
   return (
     <Section
       title={t("panel.history.title")}
       collapsible
       action={
-        others.length > SHOWN_MAX && (
+        others.length > HISTORY_MAX && (
           <Link to="/contacts/$id" params={{ id: customer }}>
             {t("panel.history.all")}
           </Link>
         )
       }
     >
-      <Suspense>{channel === "voice" && <CallerHistory call={{ conversation: id, customer }} onlyMatches />}</Suspense>
+      <Suspense>{channel === "voice" && <CallerMatches call={conversation} />}</Suspense>
       {content()}
     </Section>
   );

@@ -13,6 +13,13 @@ const isShown = (key: string) =>
 /** Returns whether kaiwa keeps the attribute with this stored name for itself, or shows it in a place of its own. */
 export const isTechnical = (key: string): boolean => !(isShown(key) ?? isShown(withoutSource(key)) ?? true);
 
+const IDENTITY =
+  /^(name|(first|last|full)_?name|user_?name)$|e_?mail|phone|(^|_)(id|account|customer|member|user|login|verified)(_|$)/;
+
+/** Returns whether an attribute says who the customer is. An agent who believes a false one may disclose an account. */
+export const claimsIdentity = (name: string): boolean =>
+  IDENTITY.test(name.replace(/([a-z])([A-Z])|[ -]/g, "$1_$2").toLowerCase());
+
 export function attributeLabel(name: string): string {
   const key = `panel.attribute.${name}`;
   return isMessageKey(key) ? t(key) : humanize(name);

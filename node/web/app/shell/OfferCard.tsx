@@ -1,12 +1,14 @@
 import { useQuery } from "@tanstack/react-query";
 import { Suspense, useEffect } from "react";
 import { notifyDesktop } from "@/agent/alerts";
-import { CallerHistory } from "@/calls/lazy";
 import { conversationQuery, customerName, getConnection, type Offer, serverNow, useCan, useNames } from "@/data";
 import { describePreview } from "@/data/callMarker";
 import { t } from "@/i18n";
+import { lazyPage } from "@/navigation/lazyPage";
 import { Avatar, Button, ErrorBoundary, formatClock, Identifier, Kbd, Skeleton, useNow } from "@/ui";
 import styles from "./Offers.module.css";
+
+const OfferProfile = lazyPage(() => import("./OfferProfile"), "OfferProfile");
 
 export const ACCEPT_SHORTCUT = "alt+a";
 const URGENT_MS = 5000;
@@ -85,10 +87,11 @@ export function OfferCard({ offer, isNext, isAnswering, onAnswer }: OfferCardPro
           {t(offer.kind === "offer" ? "agent.offer.accept" : "agent.offer.join")}
         </Button>
       </div>
-      {isCall && canReadContacts && (
-        <ErrorBoundary>
+      {/* This comes last, so that the buttons stay in place while it loads. */}
+      {conversation && canReadContacts && (
+        <ErrorBoundary fallback={null}>
           <Suspense>
-            <CallerHistory call={known} />
+            <OfferProfile conversation={conversation} />
           </Suspense>
         </ErrorBoundary>
       )}

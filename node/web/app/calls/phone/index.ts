@@ -1,3 +1,3 @@
 export { AudioSettingsDialog } from "./AudioSettingsDialog";
-export { CallerHistory } from "./CallerHistory";
+export { CallerMatches } from "./CallerMatches";
 export { PhonePanel } from "./PhonePanel";

@@ -2,6 +2,7 @@ import type { Conversation } from "@kaiwa/sdk";
 import clsx from "clsx";
 import { AlarmClock, Lock, Reply } from "lucide-react";
 import { type MouseEvent, memo } from "react";
+import { CallBadge, callStateOf } from "@/conversation/CallBadge";
 import { useHasDraft } from "@/conversation/drafts/drafts";
 import { mostUrgentTarget, SlaCountdown } from "@/conversation/SlaCountdown";
 import { customerName, referenceOf, useSession } from "@/data";
@@ -54,6 +55,7 @@ function State({ conversation }: { conversation: Conversation }) {
   if (role) return <Badge tone="accent">{t(`conversation.role.${role}`)}</Badge>;
   if (spam) return <Badge tone="danger">{t("inbox.view.spam")}</Badge>;
   if (quarantine) return <Badge tone="warning">{t("inbox.row.quarantine", { reason: quarantine })}</Badge>;
+  if (callStateOf(conversation)) return <CallBadge conversation={conversation} />;
   if (live && (phase === "waiting" || phase === "offered"))
     return <Badge tone="warning">{t(`inbox.row.${phase}`)}</Badge>;
   if (status === "snoozed" && until)

@@ -5,6 +5,7 @@ import { Fragment, lazy, type ReactNode, useState } from "react";
 import { CallControls } from "@/calls";
 import { CobrowseButton } from "@/calls/cobrowse/CobrowseButton";
 import { accessTo } from "@/conversation/access";
+import { CallBadge } from "@/conversation/CallBadge";
 import { attempt, updateWithUndo } from "@/conversation/operations";
 import { SnoozeMenu } from "@/conversation/pickers";
 import { mostUrgentTarget, SlaCountdown } from "@/conversation/SlaCountdown";
@@ -155,6 +156,7 @@ export function Header({ conversation, isActive, start, end }: HeaderProps) {
         {live && conversation.status === "open" && !conversation.customer_present && (
           <Badge>{t("conversation.customerAway")}</Badge>
         )}
+        <CallBadge conversation={conversation} />
         {slaTarget && <SlaCountdown target={slaTarget} />}
         {conversation.spam ? (
           <Badge tone="danger">{t("conversation.spam.badge")}</Badge>

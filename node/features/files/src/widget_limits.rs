@@ -1,8 +1,8 @@
 //! The limits that widgets set on the files of customers.
 //!
 //! A customer's token does not name a widget, and anyone can get a visitor token from any of a tenant's widgets. The
-//! server therefore accepts a file that at least one widget accepts. `node/web/widget/chat/limits.ts` applies one
-//! widget's limits before the upload.
+//! server therefore accepts a file that at least one widget accepts. `node/web/widget/views/attachments.ts` applies
+//! one widget's limits before the upload.
 
 use axum::http::StatusCode;
 use engine::AppState;

@@ -11,7 +11,7 @@ use utoipa::ToSchema;
 use super::{Resource, ResourceScope, StaffFields};
 
 /// Matches the `{{ customer }}` and `{{ agent }}` placeholders in a canned response. The agent workspace substitutes
-/// them without a template engine, so keep this in sync with `node/web/app/composer/canned.ts`.
+/// them without a template engine, so keep this in sync with `node/web/app/composer/canned/placeholders.ts`.
 static PLACEHOLDER: LazyLock<Regex> =
     LazyLock::new(|| Regex::new(r"\{\{ *(customer|agent) *\}\}").expect("the pattern is valid"));
 

@@ -155,7 +155,56 @@ pub(super) fn triage() -> impl Strategy<Value = Command> {
         }
     });
     let disable = (agent(), any::<bool>()).prop_map(|(agent, disabled)| Command::SetAgentDisabled { agent, disabled });
-    prop_oneof![8 => update, 4 => run, 2 => merge, 1 => disable].boxed()
+    prop_oneof![8 => update, 4 => run, 2 => merge, 1 => disable, 3 => ticket().prop_map(Command::Ticket)].boxed()
+}
+
+fn ticket() -> BoxedStrategy<TicketCommand> {
+    let by = || Principal::Admin("root".to_owned());
+    let customer = || (0u8..4).prop_map(|n| CustomerId(format!("customer {n}")));
+    let to = || {
+        option::of(Just(ChannelAddress {
+            account: "line".into(),
+            address: "someone".into(),
+        }))
+    };
+    let split = (conversation(), option::of(body())).prop_map(|(source, message)| TicketOrigin::Split {
+        source,
+        message,
+        email: None,
+    });
+    let origin = prop_oneof![body().prop_map(TicketOrigin::Note), split];
+    let routing = (super::channel(), super::classification(), option::of(agent()));
+    let open = (conversation(), customer(), to(), routing, origin).prop_map(
+        move |(conversation, customer, to, (channel, classification, assignee), origin)| {
+            TicketCommand::Open(Box::new(NewTicket {
+                conversation,
+                channel,
+                customer,
+                to,
+                attributes: Default::default(),
+                tags: Default::default(),
+                classification,
+                by: by(),
+                assignee,
+                origin,
+            }))
+        },
+    );
+    let change = (conversation(), customer(), to()).prop_map(move |(conversation, customer, to)| {
+        TicketCommand::ChangeCustomer(Box::new(CustomerChange {
+            conversation,
+            editor: Editor {
+                by: by(),
+                supervising: true,
+            },
+            customer,
+            earlier: Vec::new(),
+            to,
+            attributes: Default::default(),
+        }))
+    });
+    let follow_up = conversation().prop_map(|conversation| TicketCommand::FollowUp { conversation });
+    prop_oneof![open, change, follow_up].boxed()
 }
 
 fn role() -> impl Strategy<Value = Role> {

@@ -78,6 +78,7 @@ async function timeRequests(sue: Staff, record: Recorder) {
 }
 
 async function timeNavigation(page: Page, tickets: Tickets, record: Recorder) {
+  await page.getByRole("button", { name: "Show views" }).click();
   await page.locator(`${ROWS} a`).first().click();
   await conversationPane(page).editor().waitFor();
   // Rows that scroll under the pointer would be preloaded.

@@ -38,7 +38,7 @@ test("task 14: see unassigned work, sort it, filter it and pick one", { tag: "@s
   await filterBy(page, "Channel", "Email");
   await expect(rows(page)).toHaveCount(2);
   await page.reload();
-  await expect(rows(page)).toHaveText([/Priya Raman.*Charged twice.*Please refund one/, /Jonas/]);
+  await expect(rows(page)).toHaveText([/Charged twice.*Priya Raman.*Please refund one/, /Jonas/]);
 
   await rows(page)
     .filter({ has: page.getByRole("img", { name: "Urgent priority" }) })
@@ -123,7 +123,7 @@ test("task 30: mark a range as spam, and undo it", async ({ workspace, mia, open
   await checkScreen(page, "inbox-bulk");
   await bulk(page, "Spam").click();
   await expect(rows(page)).toHaveText([/Real question/]);
-  await view(page, "Spam").click();
+  await agentInbox(page).openView("Spam");
   await expect(rows(page)).toHaveCount(3);
   await button(page, "Undo").click();
   await expect(view(page, "Unassigned")).toHaveText("Unassigned 4");
@@ -184,7 +184,7 @@ test("B5: waiting conversations are listed after the oldest 105 are resolved", a
   }).toPass();
   expect(await rows(page).count()).toBeLessThan(30);
 
-  await view(page, "SMS").click();
+  await agentInbox(page).openView("SMS");
   await expect(page.getByRole("heading", { name: "SMS" })).toBeVisible();
   await selectAll(page);
   await button(page, "Select all 105").click();
@@ -339,8 +339,7 @@ test("the inbox fits every window, and recovers from a failed list", async ({ wo
 
   watches.refuse = true;
   await page.route(/\/v1\/conversations\?/, (route) => route.fulfill({ status: 500, json: { code: "internal" } }));
-  await button(page, "Show views").click();
-  await view(page, "Snoozed").click();
+  await agentInbox(page).openView("Snoozed");
   await expect(page.getByText("Could not load conversations")).toBeVisible();
   await checkScreen(page, "inbox-error", { sizes: [DESKTOP] });
   watches.refuse = false;

@@ -16,12 +16,12 @@ import {
   Skeleton,
   SkeletonGrid,
   SkeletonMessages,
-  useIsPhone,
   useMediaQuery,
   usePageTitle,
 } from "@/ui";
 import styles from "./Inbox.module.css";
 import { ROOM_FOR, useLayout } from "./layout";
+import { ResizablePane } from "./ResizablePane";
 
 const ConversationPane = lazyPage(() => import("./pane/ConversationPane"), "ConversationPane");
 const SidePanel = lazyPage(() => withCatalogs(import("@/panel/SidePanel"), "explanation", "insights"), "SidePanel");
@@ -135,7 +135,8 @@ interface ConversationColumnsProps {
   pins: string[];
   /** Absent if the window is too narrow for a split view. */
   onTogglePin?: (reference: string) => void;
-  onBack: () => void;
+  /** Absent if the list is on screen. */
+  onBack?: () => void;
 }
 
 /** The open conversations side by side. Shortcuts and the side panel apply to the one that was used last. */
@@ -158,7 +159,6 @@ export function ConversationColumns({
   usePageTitle(conversation ? `#${conversation.number} ${customerName(conversation)}` : viewName);
 
   useEffect(() => preloadOnInput(ConversationPane, SidePanel), []);
-  const isPhone = useIsPhone();
   const cobrowsing = useCobrowsing().find((session) => session.conversation === conversation?.conversation);
   const panelFits = useMediaQuery(ROOM_FOR.panel(columns.length)) && !cobrowsing;
   const showPanel = useLayout((layout) => layout.showPanel) && panelFits;
@@ -180,6 +180,19 @@ export function ConversationColumns({
     [{ id: "inbox.pin", group, ...pinAction(active), run: () => active && onTogglePin?.(active) }],
     Boolean(active && onTogglePin),
   );
+  useCommands(
+    [
+      {
+        id: "inbox.back",
+        group,
+        label: t("inbox.command.back"),
+        hidden: true,
+        shortcut: "escape",
+        run: () => onBack?.(),
+      },
+    ],
+    Boolean(current && onBack),
+  );
 
   // The transcript is painted first, and the panel follows a moment later.
   const panelId = useDeferredValue(conversation?.conversation);
@@ -200,7 +213,9 @@ export function ConversationColumns({
             reference={reference}
             isActive={reference === active}
             onActivate={() => reference !== active && setFocus({ current, reference })}
-            headerStart={isPhone && <IconButton icon={ArrowLeft} label={t("common.back")} onPress={onBack} />}
+            headerStart={
+              onBack && <IconButton icon={ArrowLeft} label={t("common.back")} shortcut="escape" onPress={onBack} />
+            }
             headerEnd={
               <>
                 {onTogglePin && <IconButton {...pinAction(reference)} onPress={() => onTogglePin(reference)} />}
@@ -211,9 +226,9 @@ export function ConversationColumns({
         ))}
       </div>
       {showPanel && panel && (
-        <aside aria-label={t("panel.title")} className={styles.panel} inert={panelId !== conversation.conversation}>
+        <ResizablePane pane="panel" aria-label={t("panel.title")} inert={panelId !== conversation.conversation}>
           {panel}
-        </aside>
+        </ResizablePane>
       )}
       <Sheet title={t("panel.title")} isOpen={isSheetOpen && !panelFits} onOpenChange={setSheetOpen}>
         {panel}

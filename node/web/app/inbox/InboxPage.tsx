@@ -1,5 +1,5 @@
 import { useNavigate, useParams, useSearch } from "@tanstack/react-router";
-import { BookmarkX, PanelLeft } from "lucide-react";
+import { BookmarkX, PanelLeft, Rows3, Table2 } from "lucide-react";
 import { useEffect, useState } from "react";
 import { t } from "@/i18n";
 import { useCommands } from "@/navigation/commands";
@@ -12,15 +12,16 @@ import {
   IconButton,
   LinkButton,
   PageHeader,
-  Sheet,
   SkeletonRows,
+  useIsPhone,
   useMediaQuery,
 } from "@/ui";
 import { ConversationColumns } from "./ConversationColumns";
 import { applyOverrides, readOverrides, splitList, toggleInList } from "./filters/filter";
 import styles from "./Inbox.module.css";
-import { ROOM_FOR, useLayout } from "./layout";
+import { ROOM_FOR, useIsTable, useLayout } from "./layout";
 import { ListPane } from "./list/ListPane";
+import { ResizablePane } from "./ResizablePane";
 import { useViews, viewName } from "./views/queries";
 import { useViewCommands } from "./views/useViewCommands";
 import type { ViewDraft } from "./views/ViewDialog";
@@ -49,7 +50,7 @@ function MissingView() {
   );
 }
 
-/** The views, the list and the open conversations. A phone shows either the list or one conversation. */
+/** The views, the list and the open conversations. A phone or a table shows either the list or conversations. */
 export function InboxPage() {
   const viewId = useParams({ from: "/app/inbox/$view" }).view;
   const { number } = useParams({ strict: false });
@@ -62,20 +63,34 @@ export function InboxPage() {
   const [draft, setDraft] = useState<ViewDraft>();
 
   const canSplit = useMediaQuery(ROOM_FOR.split);
-  const pins = canSplit ? splitList(search.pin) : [];
+  const isPhone = useIsPhone();
+  const isTable = useIsTable();
+  const isSingle = isPhone || isTable;
+  const pins = canSplit && (number || !isTable) ? splitList(search.pin) : [];
   const columns = number && !pins.includes(number) ? [...pins, number] : pins;
   useEffect(() => void useLayout.setState({ lastPins: search.pin }), [search.pin]);
   const togglePin = (reference: string) =>
     navigate({ to: ".", search: { ...search, pin: toggleInList(search.pin, reference) || undefined } });
 
   const viewsFit = useMediaQuery(ROOM_FOR.views(columns.length));
-  const showViews = useLayout((layout) => layout.showViews) && viewsFit;
-  const [isSheetOpen, setSheetOpen] = useState(false);
-  const toggleViews = () => (viewsFit ? useLayout.setState({ showViews: !showViews }) : setSheetOpen(true));
+  const isWide = useMediaQuery(ROOM_FOR.viewsByDefault);
+  const showViews = (useLayout((layout) => layout.hasViewsColumn) ?? (isWide || isTable)) && viewsFit;
+  const [isMenuOpen, setMenuOpen] = useState(false);
+  const toggleViews = () => (viewsFit ? useLayout.setState({ hasViewsColumn: !showViews }) : setMenuOpen(true));
   const toggleLabel = t(showViews ? "inbox.views.hide" : "inbox.views.show");
   function createView() {
-    setSheetOpen(false);
+    setMenuOpen(false);
     setDraft(NEW_VIEW);
+  }
+  const close = () => navigate({ to: "/inbox/$view", params: { view: viewId }, search });
+  const layoutAction = {
+    icon: isTable ? Rows3 : Table2,
+    label: t(isTable ? "inbox.layout.list" : "inbox.layout.table"),
+  };
+  function toggleLayout() {
+    useLayout.setState({ prefersTable: !isTable });
+    // An open conversation would cover the table that the user asked for.
+    if (!isTable && number) void close();
   }
 
   useViewCommands(views);
@@ -89,24 +104,28 @@ export function InboxPage() {
       run: toggleViews,
     },
   ]);
+  useCommands([{ id: "inbox.layout", group: t("inbox.title"), ...layoutAction, run: toggleLayout }], !isPhone);
 
   return (
-    <div className={styles.inbox} data-reading={number ? "" : undefined}>
+    <div className={styles.inbox} data-single={isSingle || undefined} data-reading={number ? "" : undefined}>
       {showViews && (
-        <div className={styles.views}>
+        <ResizablePane pane="views">
           <p className={styles.heading}>{t("inbox.title")}</p>
           <ViewNav onCreate={createView} />
-        </div>
+        </ResizablePane>
       )}
-      <div className={styles.list}>
+      <ResizablePane pane="list" isFixed={isSingle}>
         <PageHeader
           title={title}
           className={styles.listHeader}
-          start={<IconButton icon={PanelLeft} label={toggleLabel} shortcut="[" onPress={toggleViews} />}
+          start={viewsFit && <IconButton icon={PanelLeft} label={toggleLabel} shortcut="[" onPress={toggleViews} />}
         >
+          {!isPhone && <IconButton {...layoutAction} onPress={toggleLayout} />}
           {view && <ViewMenu view={view} filter={applyOverrides(view.filter, overrides)} onEdit={setDraft} />}
         </PageHeader>
-        {!showViews && <ViewTabs />}
+        {!showViews && (
+          <ViewTabs current={viewId} isMenuOpen={isMenuOpen} onMenuOpenChange={setMenuOpen} onCreate={createView} />
+        )}
         <ErrorBoundary resetKey={viewId}>
           {view ? (
             <ListPane
@@ -120,18 +139,15 @@ export function InboxPage() {
             <MissingView />
           )}
         </ErrorBoundary>
-      </div>
+      </ResizablePane>
       <ConversationColumns
         viewName={title}
         columns={columns}
         current={number}
         pins={pins}
         onTogglePin={canSplit ? togglePin : undefined}
-        onBack={() => navigate({ to: "/inbox/$view", params: { view: viewId }, search })}
+        onBack={isSingle ? close : undefined}
       />
-      <Sheet title={t("inbox.views.title")} side="left" isOpen={isSheetOpen && !viewsFit} onOpenChange={setSheetOpen}>
-        <ViewNav onNavigate={() => setSheetOpen(false)} onCreate={createView} />
-      </Sheet>
       {draft && (
         <Isolated onError={() => setDraft(undefined)}>
           <ViewDialog draft={draft} onClose={() => setDraft(undefined)} />

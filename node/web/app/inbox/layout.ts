@@ -1,20 +1,34 @@
 import { create } from "zustand";
 import { persist } from "zustand/middleware";
+import { useIsPhone } from "@/ui";
 
+export type Pane = "views" | "list" | "panel";
+
+/** The user's arrangement of the inbox. It is stored in the browser. */
 interface Layout {
-  /** Whether the sidebars are shown when the window has room for them. Stored in the browser. */
-  showViews: boolean;
+  /** Whether the views have a column when the window has room for it. Unset, they have one only in a wide window. */
+  hasViewsColumn?: boolean;
+  /** Whether the side panel is shown when the window has room for it. */
   showPanel: boolean;
+  prefersTable: boolean;
+  /** The widths in pixels of the panes that the user has resized. */
+  widths: Partial<Record<Pane, number>>;
   /** The inbox's latest `pin` parameter, so that following a permalink or accepting an offer keeps the split view. */
   lastPins?: string;
 }
 
 export const useLayout = create<Layout>()(
-  persist((): Layout => ({ showViews: true, showPanel: true }), {
+  persist((): Layout => ({ showPanel: true, prefersTable: false, widths: {} }), {
     name: "kaiwa:inbox-layout",
-    partialize: ({ showViews, showPanel }) => ({ showViews, showPanel }),
+    partialize: ({ lastPins, ...stored }) => stored,
   }),
 );
+
+/** Returns whether conversations are listed in a table. A phone has no room for one. */
+export function useIsTable(): boolean {
+  const isPhone = useIsPhone();
+  return useLayout((layout) => layout.prefersTable) && !isPhone;
+}
 
 const COLUMN_PX = 420;
 
@@ -23,4 +37,6 @@ export const ROOM_FOR = {
   split: "(min-width: 1100px)",
   panel: (columns: number) => `(min-width: ${780 + Math.max(1, columns) * COLUMN_PX}px)`,
   views: (columns: number) => `(min-width: ${940 + Math.max(1, columns) * COLUMN_PX}px)`,
+  /** From this width, the conversation has half of the window even beside the views. */
+  viewsByDefault: "(min-width: 2000px)",
 };

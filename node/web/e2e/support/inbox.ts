@@ -14,6 +14,12 @@ export function agentInbox(page: Page) {
     panel: page.getByRole("complementary", { name: "Conversation details" }),
     goOnline: () => button("Go online").first().click(),
     accept: () => offers.getByRole("button", { name: "Accept" }).click({ timeout: 30_000 }),
+    /** Opens any view, through the menu of the folded views. */
+    async openView(name: string) {
+      await page.getByRole("button", { name: "More views" }).click();
+      await page.getByRole("dialog", { name: "Views" }).getByRole("link", { name }).click();
+      await page.getByRole("dialog", { name: "Views" }).waitFor({ state: "detached" });
+    },
     select: (text: string) => rows.filter({ hasText: text }).click(),
   };
 }

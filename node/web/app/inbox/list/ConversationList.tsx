@@ -1,20 +1,25 @@
 import type { Conversation } from "@kaiwa/sdk";
 import { useNavigate } from "@tanstack/react-router";
 import { useVirtualizer } from "@tanstack/react-virtual";
-import { type KeyboardEvent, useCallback, useEffect, useEffectEvent, useRef } from "react";
+import { type KeyboardEvent, Suspense, useCallback, useEffect, useEffectEvent, useRef } from "react";
 import { focusComposer } from "@/conversation/drafts/focus";
 import { referenceOf } from "@/data";
 import { t } from "@/i18n";
 import { useCommands } from "@/navigation/commands";
+import { lazyPage } from "@/navigation/lazyPage";
 import { ErrorBoundary, SkeletonRows } from "@/ui";
 import type { Selection } from "../bulk/useSelection";
-import type { Filter } from "../filters/filter";
+import type { Filter, Overrides } from "../filters/filter";
 import { ConversationRow } from "./ConversationRow";
 import styles from "./List.module.css";
 import type { useConversationList } from "./queries";
 import { usePreload } from "./usePreload";
 
+const ConversationTable = lazyPage(() => import("./ConversationTable"), "ConversationTable");
+
 const ROW_HEIGHT_PX = 81;
+const TABLE_ROW_HEIGHT_PX = 40;
+const TABLE_HEADER_PX = 32;
 const LOAD_AHEAD_ROWS = 10;
 const PRELOAD_DELAY_MS = 60;
 
@@ -24,16 +29,29 @@ interface ConversationListProps extends ReturnType<typeof useConversationList> {
   /** The number of the open conversation. */
   current?: string;
   selection?: Selection;
+  /** Must not change while the list is mounted, because row heights are cached. */
+  isTable: boolean;
+  onSort: (change: Overrides) => void;
 }
 
-/** A virtualized list that loads more rows as it scrolls, with its keyboard navigation. */
-export function ConversationList({ viewId, filter, rows, query, current, selection }: ConversationListProps) {
+/** A virtualized list or table that loads more rows as it scrolls, with its keyboard navigation. */
+export function ConversationList({
+  viewId,
+  filter,
+  rows,
+  query,
+  current,
+  selection,
+  isTable,
+  onSort,
+}: ConversationListProps) {
   const scroller = useRef<HTMLDivElement>(null);
   const virtualizer = useVirtualizer({
     count: rows.length,
     getScrollElement: () => scroller.current,
     getItemKey: useCallback((index: number) => rows[index]?.conversation ?? index, [rows]),
-    estimateSize: () => ROW_HEIGHT_PX,
+    estimateSize: () => (isTable ? TABLE_ROW_HEIGHT_PX : ROW_HEIGHT_PX),
+    scrollPaddingEnd: isTable ? TABLE_HEADER_PX : 0,
     overscan: 2,
   });
   const items = virtualizer.getVirtualItems();
@@ -61,14 +79,32 @@ export function ConversationList({ viewId, filter, rows, query, current, selecti
   useEffect(() => {
     if (index >= 0) lastIndex.current = index;
   }, [index]);
+  const focusRow = (target: number) =>
+    scroller.current?.querySelector<HTMLElement>(`[data-index="${target}"] a`)?.focus({ preventScroll: true });
+
+  // An open conversation covers the table, so there the keys move only the focus until the user opens a row.
+  const isBrowsing = isTable && !current;
+  function cursor(): number {
+    if (!isBrowsing) return index;
+    return Number(scroller.current?.querySelector<HTMLElement>("[data-index]:focus-within")?.dataset.index ?? -1);
+  }
+  const wasOpen = useRef(false);
+  const returnFocus = useEffectEvent(() => focusRow(Math.min(lastIndex.current, rows.length - 1)));
+  useEffect(() => {
+    if (isBrowsing && wasOpen.current) returnFocus();
+    wasOpen.current = !isBrowsing;
+  }, [isBrowsing]);
+
   function step(direction: 1 | -1) {
-    const wanted = index >= 0 ? index + direction : lastIndex.current + Math.min(direction, 0);
+    const from = cursor();
+    const wanted = from >= 0 ? from + direction : lastIndex.current + Math.min(direction, 0);
     const target = Math.max(0, Math.min(wanted, rows.length - 1));
     const [row, following] = [rows[target], rows[target + direction]];
     if (!row) return;
     virtualizer.scrollToIndex(target);
     if (document.activeElement?.matches("[contenteditable]")) focusComposer(row.conversation);
-    else scroller.current?.querySelector<HTMLElement>(`[data-index="${target}"] a`)?.focus({ preventScroll: true });
+    else focusRow(target);
+    if (isBrowsing) return preload(row.conversation, PRELOAD_DELAY_MS);
     open(row);
     if (following) preload(following.conversation, PRELOAD_DELAY_MS);
   }
@@ -97,7 +133,10 @@ export function ConversationList({ viewId, filter, rows, query, current, selecti
       run: () => step(-1),
     },
   ]);
-  const currentId = rows[index]?.conversation;
+  function toggleCurrent() {
+    const row = rows[cursor()];
+    if (row) selection?.toggle(row.conversation, false);
+  }
   useCommands(
     [
       {
@@ -105,48 +144,60 @@ export function ConversationList({ viewId, filter, rows, query, current, selecti
         id: "inbox.select",
         label: t("inbox.command.select"),
         shortcut: "x",
-        run: () => currentId && selection?.toggle(currentId, false),
+        run: toggleCurrent,
       },
     ],
     Boolean(selection),
   );
 
+  const rowProps = (row: Conversation) => ({
+    conversation: row,
+    isCurrent: row === rows[index],
+    isSelected: selection?.selected.has(row.conversation) ?? false,
+    onOpen: open,
+    onToggle: selection?.toggle,
+  });
+  const onHover = (row: Conversation) => preload(row.conversation, PRELOAD_DELAY_MS);
+
   return (
     <div ref={scroller} className={styles.scroller} data-selecting={selection?.selected.size ? "" : undefined}>
-      <ul
-        aria-label={t("inbox.list.label")}
-        className={styles.rows}
-        style={{ height: virtualizer.getTotalSize() }}
-        onKeyDown={onKeyDown}
-      >
-        {items.map((item) => {
-          const row = rows[item.index];
-          return (
-            row && (
-              <li
-                key={item.key}
-                ref={virtualizer.measureElement}
-                data-index={item.index}
-                aria-posinset={item.index + 1}
-                aria-setsize={hasNextPage ? -1 : rows.length}
-                style={{ top: item.start }}
-                onPointerEnter={() => preload(row.conversation, PRELOAD_DELAY_MS)}
-              >
-                <ErrorBoundary resetKey={row}>
-                  <ConversationRow
-                    conversation={row}
-                    isCurrent={item.index === index}
-                    isSelected={selection?.selected.has(row.conversation) ?? false}
-                    showStart={(filter.sort ?? "started") === "started"}
-                    onOpen={open}
-                    onToggle={selection?.toggle}
-                  />
-                </ErrorBoundary>
-              </li>
-            )
-          );
-        })}
-      </ul>
+      {isTable ? (
+        <Suspense fallback={<SkeletonRows count={8} />}>
+          <ConversationTable
+            {...{ rows, items, filter, rowProps, onSort, onHover, onKeyDown }}
+            hasMore={hasNextPage}
+            height={virtualizer.getTotalSize()}
+          />
+        </Suspense>
+      ) : (
+        <ul
+          aria-label={t("inbox.list.label")}
+          className={styles.rows}
+          style={{ height: virtualizer.getTotalSize() }}
+          onKeyDown={onKeyDown}
+        >
+          {items.map((item) => {
+            const row = rows[item.index];
+            return (
+              row && (
+                <li
+                  key={item.key}
+                  ref={virtualizer.measureElement}
+                  data-index={item.index}
+                  aria-posinset={item.index + 1}
+                  aria-setsize={hasNextPage ? -1 : rows.length}
+                  style={{ top: item.start }}
+                  onPointerEnter={() => onHover(row)}
+                >
+                  <ErrorBoundary resetKey={row}>
+                    <ConversationRow {...rowProps(row)} sort={filter.sort ?? "started"} />
+                  </ErrorBoundary>
+                </li>
+              )
+            );
+          })}
+        </ul>
+      )}
       {hasNextPage && !isError && <SkeletonRows count={2} />}
     </div>
   );

@@ -1,105 +1,39 @@
 import type { Conversation } from "@kaiwa/sdk";
 import clsx from "clsx";
-import { AlarmClock, Lock, Reply } from "lucide-react";
-import { type MouseEvent, memo } from "react";
-import { CallBadge, callStateOf } from "@/conversation/CallBadge";
-import { useHasDraft } from "@/conversation/drafts/drafts";
+import { memo } from "react";
 import { mostUrgentTarget, SlaCountdown } from "@/conversation/SlaCountdown";
-import { customerName, referenceOf, useSession } from "@/data";
-import { describePreview } from "@/data/callMarker";
+import { customerName, serverNow } from "@/data";
 import { t } from "@/i18n";
 import {
   Avatar,
-  Badge,
   channelLabel,
   Identifier,
   PriorityIcon,
   priorityLabel,
   priorityLevel,
   RelativeTime,
-  StatusBadge,
-  Tag,
+  useNow,
 } from "@/ui";
 import styles from "./Row.module.css";
+import { Preview, type RowProps, State, Tags, useRow } from "./rowParts";
 
-/** The server's mark for content that is not text, such as `[image]` or `[location] Soho Studio`. */
-const CONTENT_MARK = /^\[(image|video|audio|document|sticker|location|contact|order|form|link|unsupported)\](?:\s+|$)/;
+/** A deadline is near this long before it, or earlier if its policy already warns of it. */
+const SLA_NEAR_MS = 15 * 60_000;
 
-function previewText(text: string): string {
-  const [mark, kind] = CONTENT_MARK.exec(text) ?? [];
-  return mark ? [t("inbox.row.content", { kind }), text.slice(mark.length)].filter(Boolean).join(" · ") : text;
+function Deadline({ conversation, isAlwaysShown }: { conversation: Conversation; isAlwaysShown: boolean }) {
+  useNow();
+  const target = mostUrgentTarget(conversation);
+  if (!target) return null;
+  const isNear = target.status !== "active" || Number(target.due_ms) - serverNow() <= SLA_NEAR_MS;
+  return (isNear || isAlwaysShown) && <SlaCountdown target={target} />;
 }
 
-function Preview({ conversation }: { conversation: Conversation }) {
-  const hasDraft = useHasDraft(conversation.conversation);
-  const { preview } = conversation;
-  return (
-    <>
-      {hasDraft && <span className={styles.draft}>{t("inbox.row.draft")}</span>}
-      {preview?.from === "staff" && <Reply size={13} role="img" aria-label={t("inbox.row.reply")} />}
-      {preview?.from === "note" && (
-        <Lock size={12} role="img" aria-label={t("inbox.row.note")} className={styles.note} />
-      )}
-      <span className={clsx("truncate", styles.grow, !conversation.subject && styles.subject)}>
-        {previewText(describePreview(preview) ?? "")}
-      </span>
-    </>
-  );
-}
-
-/** The most important fact about a conversation's state. An ordinary open conversation has none. */
-function State({ conversation }: { conversation: Conversation }) {
-  const me = useSession().agent;
-  const { status, spam, quarantine, live, phase, snoozed_until_ms: until, participants } = conversation;
-  const role = participants?.find(({ agent }) => agent === me)?.role;
-  if (role) return <Badge tone="accent">{t(`conversation.role.${role}`)}</Badge>;
-  if (spam) return <Badge tone="danger">{t("inbox.view.spam")}</Badge>;
-  if (quarantine) return <Badge tone="warning">{t("inbox.row.quarantine", { reason: quarantine })}</Badge>;
-  if (callStateOf(conversation)) return <CallBadge conversation={conversation} />;
-  if (live && (phase === "waiting" || phase === "offered"))
-    return <Badge tone="warning">{t(`inbox.row.${phase}`)}</Badge>;
-  if (status === "snoozed" && until)
-    return (
-      <Badge icon={AlarmClock}>
-        <RelativeTime at={until} />
-      </Badge>
-    );
-  return status !== "open" && <StatusBadge status={status} />;
-}
-
-interface ConversationRowProps {
-  conversation: Conversation;
-  isCurrent: boolean;
-  isSelected: boolean;
-  /** Shows the age of the conversation instead of the time since its last activity. */
-  showStart: boolean;
-  onOpen: (conversation: Conversation) => void;
-  /** Absent for users who cannot change conversations. */
-  onToggle?: (id: string, isRange: boolean) => void;
-}
-
-export const ConversationRow = memo(function ConversationRow({
-  conversation,
-  isCurrent,
-  isSelected,
-  showStart,
-  onOpen,
-  onToggle,
-}: ConversationRowProps) {
-  const { conversation: id, number, channel, subject, priority, started_at_ms, assignee_name: assignee } = conversation;
+/** A conversation in the list. `sort` is the list's order, whose value the row shows. */
+export const ConversationRow = memo(function ConversationRow({ sort, ...props }: RowProps & { sort: string }) {
+  const { conversation, isCurrent, isSelected } = props;
+  const { channel, subject, priority, started_at_ms, assignee_name: assignee } = conversation;
+  const { isUnread, link, checkbox } = useRow(props);
   const name = customerName(conversation);
-  const me = useSession().agent;
-  const slaTarget = mostUrgentTarget(conversation);
-  const isUnread = Boolean(conversation.unread) && (conversation.assignee ?? me) === me && !isCurrent;
-
-  // The `href` is the permalink, for copying and new tabs. A plain click stays in the current view.
-  function click(event: MouseEvent) {
-    if (event.ctrlKey || event.metaKey || event.altKey) return;
-    event.preventDefault();
-    if (event.shiftKey && onToggle) onToggle(id, true);
-    else onOpen(conversation);
-  }
-
   return (
     <div
       className={clsx(
@@ -109,27 +43,19 @@ export const ConversationRow = memo(function ConversationRow({
         isUnread && styles.unread,
       )}
     >
-      <a
-        href={`/conversations/${referenceOf(conversation)}`}
-        aria-current={isCurrent || undefined}
-        className={styles.link}
-        onClick={click}
-      >
+      <a {...link} className={styles.link}>
         <span className={styles.avatar}>
           <Avatar name={name} channel={channel} />
         </span>
         <span className={styles.content}>
+          <span className={styles.title} title={subject ?? undefined}>
+            {subject || <Identifier>{name}</Identifier>}
+          </span>
           <span className={styles.line}>
-            <span className={clsx("truncate", styles.name)}>
-              <Identifier>{name}</Identifier>
+            <span className={clsx("truncate", subject && styles.name)}>
+              {subject ? <Identifier>{name}</Identifier> : channelLabel(channel)}
             </span>
-            <span className={styles.tags} title={conversation.tags?.join(", ")}>
-              {conversation.tags?.map((tag) => (
-                <Tag key={tag} className={styles.tag}>
-                  {tag}
-                </Tag>
-              ))}
-            </span>
+            <Tags conversation={conversation} />
             <span className="sr-only">
               {subject && channelLabel(channel)} {isUnread && t("inbox.row.unread")}
             </span>
@@ -144,19 +70,14 @@ export const ConversationRow = memo(function ConversationRow({
             )}
             <RelativeTime
               compact
-              at={showStart ? started_at_ms : (conversation.updated_at_ms ?? started_at_ms)}
+              at={sort === "started" ? started_at_ms : (conversation.updated_at_ms ?? started_at_ms)}
               className={styles.time}
             />
           </span>
           <span className={styles.line}>
-            <span className={clsx("truncate", styles.grow, subject ? styles.subject : styles.channel)}>
-              {subject || channelLabel(channel)}
-            </span>
-            {slaTarget && <SlaCountdown target={slaTarget} />}
-          </span>
-          <span className={styles.line}>
             <Preview conversation={conversation} />
             <State conversation={conversation} />
+            <Deadline conversation={conversation} isAlwaysShown={sort === "sla_due"} />
             {assignee && (
               <span role="img" className={styles.icon} title={t("inbox.row.assignee", { name: assignee })}>
                 <Avatar name={assignee} size="xs" kind={conversation.with_bot ? "bot" : "person"} />
@@ -165,14 +86,9 @@ export const ConversationRow = memo(function ConversationRow({
           </span>
         </span>
       </a>
-      {onToggle && (
+      {checkbox && (
         <label className={styles.select}>
-          <input
-            type="checkbox"
-            aria-label={t("inbox.row.select", { name, number: String(number) })}
-            checked={isSelected}
-            onChange={({ nativeEvent }) => onToggle(id, "shiftKey" in nativeEvent && nativeEvent.shiftKey === true)}
-          />
+          <input {...checkbox} />
         </label>
       )}
     </div>

@@ -11,6 +11,7 @@ import { useSelection } from "../bulk/useSelection";
 import { FilterMenu } from "../filters/FilterMenu";
 import { applyOverrides, diffFilter, type Overrides } from "../filters/filter";
 import { SortMenu } from "../filters/SortMenu";
+import { useIsTable } from "../layout";
 import type { View } from "../views/queries";
 import type { ViewDraft } from "../views/ViewDialog";
 import { ConversationList } from "./ConversationList";
@@ -42,6 +43,7 @@ export function ListPane({ view, overrides, current, onOverridesChange, onEditVi
   const selection = useSelection(rows, listKey);
   const count = selection.selected.size;
   const hasBulkStatus = useBulk(({ progress, report }) => Boolean(progress || report));
+  const isTable = useIsTable();
   const canSelect = useCan("conversations:handle", "conversations:manage", "conversations:write");
 
   const sortBy = (change: Overrides) => onOverridesChange(diffFilter(view.filter, applyOverrides(filter, change)));
@@ -86,7 +88,9 @@ export function ListPane({ view, overrides, current, onOverridesChange, onEditVi
       return <EmptyList view={view} onReset={isFiltered ? reset : undefined} />;
     return (
       <ConversationList
-        key={listKey}
+        key={`${listKey} ${isTable}`}
+        isTable={isTable}
+        onSort={sortBy}
         viewId={view.id}
         filter={filter}
         query={query}

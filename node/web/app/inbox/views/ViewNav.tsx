@@ -2,7 +2,7 @@ import { Link } from "@tanstack/react-router";
 import { ChevronDown, Plus } from "lucide-react";
 import { memo } from "react";
 import { t } from "@/i18n";
-import { ChannelIcon, ErrorState, formatNumber, Skeleton } from "@/ui";
+import { Button, ChannelIcon, DialogTrigger, ErrorState, formatNumber, Popover, Skeleton } from "@/ui";
 import { prefetchList } from "../list/queries";
 import { keepPins } from "../location";
 import { viewIcon } from "./icons";
@@ -74,15 +74,46 @@ export function ViewNav({ onNavigate, onCreate }: { onNavigate?: () => void; onC
   );
 }
 
-/** The most used views in one row, for windows that have no room for `ViewNav`. */
-export function ViewTabs() {
-  const views = useViews().data?.filter(({ id }) => ["mine", "unassigned", "all"].includes(id));
+const ALWAYS_SHOWN = ["mine", "unassigned", "all"];
+/** The most other views that `ViewTabs` shows for their count. */
+const COUNTED_MAX = 6;
+
+interface ViewTabsProps {
+  /** The ID of the open view. */
+  current: string;
+  isMenuOpen: boolean;
+  onMenuOpenChange: (isOpen: boolean) => void;
+  onCreate: () => void;
+}
+
+/** The folded form of `ViewNav`: the most used views, those that have work in them, and a menu with all of them. */
+export function ViewTabs({ current, isMenuOpen, onMenuOpenChange, onCreate }: ViewTabsProps) {
+  const views = useViews().data;
   if (!views) return null;
+  const main = views.filter(({ id }) => ALWAYS_SHOWN.includes(id));
+  // Queues, teams and channels only divide up what All counts.
+  const counted = views
+    .filter((view) => view.count && ["built_in", "saved"].includes(view.kind) && !main.includes(view))
+    .slice(0, COUNTED_MAX);
   return (
     <nav aria-label={t("inbox.views.title")} className={styles.tabs}>
-      {views.map((view) => (
+      {[...new Set([...main, ...counted, ...views.filter(({ id }) => id === current)])].map((view) => (
         <ViewLink key={view.id} view={view} />
       ))}
+      <DialogTrigger isOpen={isMenuOpen} onOpenChange={onMenuOpenChange}>
+        <Button
+          variant="ghost"
+          size="sm"
+          iconEnd={ChevronDown}
+          aria-label={t("inbox.views.more")}
+          className={styles.more}
+        >
+          {t("common.more")}
+        </Button>
+        <Popover label={t("inbox.views.title")} className={styles.menu}>
+          <ViewNav onNavigate={() => onMenuOpenChange(false)} onCreate={onCreate} />
+        </Popover>
+      </DialogTrigger>
     </nav>
   );
 }

@@ -63,7 +63,7 @@ export function Details({ conversation }: { conversation: Conversation }) {
   }
 
   return (
-    <Section title={t("panel.details")} className={styles.first}>
+    <Section title={t("panel.details")}>
       <Properties>
         <Property label={t("inbox.filter.assignee")}>
           <AssigneePicker

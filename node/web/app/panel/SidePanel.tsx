@@ -1,19 +1,27 @@
 import type { Conversation } from "@kaiwa/sdk";
-import { startTransition, useEffect, useState } from "react";
+import { ArrowUpDown } from "lucide-react";
+import { type ReactNode, startTransition, useEffect, useState } from "react";
 import { AiPart } from "@/ai/lazy";
 import { BESIDE_CONVERSATION } from "@/contacts/queries";
 import { useCan, useResources } from "@/data";
-import { ContactCard } from "@/profile/ContactCard";
+import { t } from "@/i18n";
+import { Isolated } from "@/navigation/Isolated";
+import { lazyPage } from "@/navigation/lazyPage";
+import { ContactCard, CustomerCard } from "@/profile/ContactCard";
 import { RiskSection } from "@/reports/insights/RiskSection";
-import { ErrorBoundary, SkeletonRows } from "@/ui";
+import { Button, ErrorBoundary, humanize, SkeletonRows } from "@/ui";
 import { Articles } from "./Articles";
 import { Context, Summary } from "./Context";
 import { Details } from "./Details";
 import { History } from "./History";
 import { Integration } from "./Integration";
+import { inOrder, useSectionOrder } from "./order";
+import styles from "./Panel.module.css";
 import { Routing } from "./Routing";
 import { SharedWith } from "./SharedWith";
 import { Sla } from "./Sla";
+
+const ReorderDialog = lazyPage(() => import("./ReorderDialog"), "ReorderDialog");
 
 /** Lets the transcript load first, and spares external systems while an agent skims through a list. */
 const LOOKUP_DELAY_MS = 150;
@@ -25,31 +33,73 @@ const LOOKUP_DELAY_MS = 150;
 export function SidePanel({ conversation, onInsert }: { conversation: Conversation; onInsert?: () => void }) {
   const canReadContacts = useCan("contacts:read");
   const integrations = useResources("integration").data ?? [];
+  const [isReordering, setReordering] = useState(false);
   const [isSettled, setSettled] = useState(false);
   useEffect(() => {
     const timer = setTimeout(() => startTransition(() => setSettled(true)), LOOKUP_DELAY_MS);
     return () => clearTimeout(timer);
   }, []);
-  const lookups = [
-    canReadContacts && <ContactCard key="contact" conversation={conversation} />,
-    canReadContacts && (
-      <RiskSection key="risk" hidesLow customer={conversation.customer} caching={BESIDE_CONVERSATION} />
+
+  // The user's order is stored by `id`, so it must not change.
+  const section = (id: string, title: string, content: ReactNode) => ({ id, title, content });
+  const lookup = (id: string, title: string, content: ReactNode) => section(id, title, isSettled && content);
+  const defaults = [
+    section(
+      "contact",
+      t("contacts.contact"),
+      canReadContacts && isSettled ? (
+        <ContactCard conversation={conversation} />
+      ) : (
+        <CustomerCard conversation={conversation} isLoading={canReadContacts} />
+      ),
     ),
-    <SharedWith key="shared" conversation={conversation} />,
-    <Context key="context" conversation={conversation} />,
-    ...integrations.map(({ name }) => (
-      <Integration key={`integration ${name}`} name={name} conversation={conversation} />
-    )),
-    canReadContacts && <History key="history" conversation={conversation} />,
-    <Articles key="articles" conversation={conversation} onInsert={onInsert} />,
-    <Routing key="routing" conversation={conversation} />,
+    section("details", t("panel.details"), <Details conversation={conversation} />),
+    section("sla", t("panel.sla.title"), <Sla conversation={conversation} />),
+    section("summary", t("panel.summary"), <Summary conversation={conversation} />),
+    section("ai", t("panel.aiTrace"), <AiPart part="trace" conversation={conversation} />),
+    canReadContacts &&
+      lookup(
+        "risk",
+        t("insights.risk.score"),
+        <RiskSection hidesLow customer={conversation.customer} caching={BESIDE_CONVERSATION} />,
+      ),
+    lookup("shared", t("explanation.sharing.title"), <SharedWith conversation={conversation} />),
+    lookup("context", t("panel.context"), <Context conversation={conversation} />),
+    ...integrations.map(({ name }) =>
+      lookup(`integration ${name}`, humanize(name), <Integration name={name} conversation={conversation} />),
+    ),
+    canReadContacts && lookup("history", t("panel.history.title"), <History conversation={conversation} />),
+    lookup("articles", t("panel.articles.title"), <Articles conversation={conversation} onInsert={onInsert} />),
+    lookup("routing", t("explanation.routing.title"), <Routing conversation={conversation} />),
   ];
-  const sections = [
-    <Details key="details" conversation={conversation} />,
-    <Sla key="sla" conversation={conversation} />,
-    <Summary key="summary" conversation={conversation} />,
-    <AiPart key="ai" part="trace" conversation={conversation} />,
-    ...(isSettled ? lookups : [<SkeletonRows key="loading" count={2} />]),
-  ];
-  return sections.map((section) => section && <ErrorBoundary key={section.key}>{section}</ErrorBoundary>);
+  const order = useSectionOrder(({ ids }) => ids);
+  const sections = inOrder(
+    defaults.filter((item) => item !== false),
+    order,
+  );
+  return (
+    <>
+      {sections.map(({ id, content }) => (
+        <ErrorBoundary key={id}>{content}</ErrorBoundary>
+      ))}
+      {isSettled ? (
+        <Button
+          variant="ghost"
+          size="sm"
+          icon={ArrowUpDown}
+          className={styles.reorder}
+          onPress={() => setReordering(true)}
+        >
+          {t("panel.order.title")}
+        </Button>
+      ) : (
+        <SkeletonRows count={2} />
+      )}
+      {isReordering && (
+        <Isolated onError={() => setReordering(false)}>
+          <ReorderDialog sections={sections} onClose={() => setReordering(false)} />
+        </Isolated>
+      )}
+    </>
+  );
 }

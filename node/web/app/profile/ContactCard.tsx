@@ -1,31 +1,56 @@
 import type { Conversation } from "@kaiwa/sdk";
+import clsx from "clsx";
 import { Pencil } from "lucide-react";
 import { lazy, useState } from "react";
 import { ContactHeading } from "@/contacts/ContactHeading";
 import { Duplicates } from "@/contacts/Duplicates";
 import styles from "@/contacts/Profile.module.css";
 import { BESIDE_CONVERSATION, type Contact, useContactOf } from "@/contacts/queries";
-import { ApiError, useCan } from "@/data";
+import { ApiError, customerName, useCan } from "@/data";
 import { t } from "@/i18n";
 import { Isolated } from "@/navigation/Isolated";
-import { ErrorState, IconButton, SkeletonRows } from "@/ui";
+import { Avatar, ErrorState, IconButton, Identifier, Skeleton } from "@/ui";
 import { ContactDetails } from "./ContactDetails";
 
 const ContactDialog = lazy(async () => ({ default: (await import("@/contacts/ContactDialog")).ContactDialog }));
 const MergeDialog = lazy(async () => ({ default: (await import("@/contacts/MergeDialog")).MergeDialog }));
 
+/**
+ * What the conversation itself says about its customer, in place of a contact that is loading or cannot be read. While
+ * `isLoading`, it is as high as a contact with one address, so that the sections below it seldom move.
+ */
+export function CustomerCard({ conversation, isLoading }: { conversation: Conversation; isLoading: boolean }) {
+  const name = customerName(conversation);
+  return (
+    <div className={styles.card}>
+      <div className={styles.heading}>
+        <Avatar name={name} size="lg" />
+        <div className={clsx(styles.grow, styles.name)}>
+          <Identifier>{name}</Identifier>
+        </div>
+      </div>
+      {isLoading && (
+        <ul className={styles.facts} aria-hidden>
+          <li>
+            <Skeleton width="70%" />
+          </li>
+        </ul>
+      )}
+    </div>
+  );
+}
+
 /** The editable contact of a conversation, for a user with `contacts:read`. It has its own padding and bottom border. */
 export function ContactCard({ conversation }: { conversation: Conversation }) {
   const { data, error, refetch } = useContactOf(conversation);
-  if (error instanceof ApiError && error.status === 404) return null;
+  const isMissing = error instanceof ApiError && error.status === 404;
+  if (isMissing || (!data && !error)) return <CustomerCard conversation={conversation} isLoading={!isMissing} />;
   return (
     <section aria-label={t("contacts.contact")} className={styles.card}>
       {data ? (
         <Content key={conversation.customer} contact={data} />
-      ) : error ? (
-        <ErrorState compact title={t("contacts.error.contacts")} error={error} onRetry={refetch} />
       ) : (
-        <SkeletonRows count={1} />
+        <ErrorState compact title={t("contacts.error.contacts")} error={error} onRetry={refetch} />
       )}
     </section>
   );

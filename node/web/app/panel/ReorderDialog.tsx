@@ -1,0 +1,71 @@
+import { ArrowDown, ArrowUp, GripVertical } from "lucide-react";
+import { GridList, GridListItem, useDragAndDrop } from "react-aria-components";
+import { t } from "@/i18n";
+import { Button, Dialog } from "@/ui";
+import { useSectionOrder } from "./order";
+import styles from "./Panel.module.css";
+
+/** Reorders the side panel by dragging, or with buttons. Each move applies at once. */
+export function ReorderDialog({
+  sections,
+  onClose,
+}: {
+  sections: { id: string; title: string }[];
+  onClose: () => void;
+}) {
+  const ids = sections.map(({ id }) => id);
+  function move(id: string, to: number) {
+    if (to >= 0) useSectionOrder.setState({ ids: ids.filter((other) => other !== id).toSpliced(to, 0, id) });
+  }
+  const { dragAndDropHooks } = useDragAndDrop({
+    getItems: (keys) => [...keys].map((key) => ({ "text/plain": String(key) })),
+    onReorder({ keys, target }) {
+      const id = String([...keys][0]);
+      const index = ids.filter((other) => other !== id).indexOf(String(target.key));
+      if (index >= 0) move(id, target.dropPosition === "after" ? index + 1 : index);
+    },
+  });
+  return (
+    <Dialog
+      isOpen
+      size="sm"
+      title={t("panel.order.title")}
+      description={t("panel.order.hint")}
+      onOpenChange={onClose}
+      footer={
+        <>
+          <Button variant="ghost" onPress={() => useSectionOrder.setState({ ids: [] })}>
+            {t("panel.order.reset")}
+          </Button>
+          <Button slot="close" variant="primary">
+            {t("common.done")}
+          </Button>
+        </>
+      }
+    >
+      <GridList aria-label={t("panel.order.title")} dragAndDropHooks={dragAndDropHooks} className={styles.order}>
+        {sections.map(({ id, title }, index) => (
+          <GridListItem key={id} id={id} textValue={title}>
+            <Button slot="drag" variant="ghost" size="sm" icon={GripVertical} />
+            <span className="truncate">{title}</span>
+            {/* They stay enabled at the ends, because a disabled button would lose the focus. */}
+            <Button
+              variant="ghost"
+              size="sm"
+              icon={ArrowUp}
+              aria-label={t("panel.order.up", { title })}
+              onPress={() => move(id, index - 1)}
+            />
+            <Button
+              variant="ghost"
+              size="sm"
+              icon={ArrowDown}
+              aria-label={t("panel.order.down", { title })}
+              onPress={() => move(id, index + 1)}
+            />
+          </GridListItem>
+        ))}
+      </GridList>
+    </Dialog>
+  );
+}

@@ -1,13 +1,14 @@
 import { type Conversation, isMalformed } from "@kaiwa/sdk";
-import { type ComponentProps, memo, Suspense, useMemo } from "react";
+import { ChevronDown, ChevronUp } from "lucide-react";
+import { type ComponentProps, Fragment, memo, type ReactNode, Suspense, useMemo, useState } from "react";
 import { customerName, useConversation, useNames, useTranscript } from "@/data";
 import { t } from "@/i18n";
 import { ErrorBoundary, ErrorState, formatDay, SkeletonRows } from "@/ui";
 import { useChannelAccounts, useForeignLanguage } from "../queries";
 import { ChatEvent } from "./chat";
-import { describeEvent, hasFailed } from "./events";
+import { describeEvent } from "./events";
 import { AudioNote, Message, Time } from "./Message";
-import { audioNote, authorOf, buildRows, foldEvents, receiptOf, toneOf } from "./rows";
+import { audioNote, authorOf, buildRows, type Fold, foldEvents, hasFailed, receiptOf, toneOf } from "./rows";
 import styles from "./Transcript.module.css";
 import type { Row } from "./types";
 
@@ -45,35 +46,49 @@ const Entry = memo(function Entry({ customer, channel, receipt, translates, show
   const { content, at_ms } = row.entry;
   const author = authorOf(row.entry);
   const tone = toneOf(row.entry);
-  return (
-    <>
-      {row.startsDay && <p className={styles.day}>{formatDay(at_ms)}</p>}
-      {author && tone ? (
-        <Message {...{ row, author, tone, customer, channel, receipt, translates }} />
-      ) : content.kind === "channel_event" ? (
+  return author && tone ? (
+    <Message {...{ row, author, tone, customer, channel, receipt, translates }} />
+  ) : content.kind === "channel_event" ? (
+    <Suspense>
+      <ChatEvent event={content} customer={customer} time={<Time at={at_ms} />} />
+    </Suspense>
+  ) : showsMerged && content.kind === "merged" ? (
+    <MergedConversation id={content.conversation} title={describeEvent(content, names)} />
+  ) : (
+    <p
+      className={styles.event}
+      data-failed={(content.kind === "automation" && content.results.some(hasFailed)) || undefined}
+    >
+      {content.kind === "note" ? (
         <Suspense>
-          <ChatEvent event={content} customer={customer} time={<Time at={at_ms} />} />
+          <AudioNote entry={row.entry} event={audioNote(row.entry, "event")} />
         </Suspense>
-      ) : showsMerged && content.kind === "merged" ? (
-        <MergedConversation id={content.conversation} title={describeEvent(content, names)} />
       ) : (
-        <p
-          className={styles.event}
-          data-failed={(content.kind === "automation" && content.results.some(hasFailed)) || undefined}
-        >
-          {content.kind === "note" ? (
-            <Suspense>
-              <AudioNote entry={row.entry} event={audioNote(row.entry, "event")} />
-            </Suspense>
-          ) : (
-            describeEvent(content, names)
-          )}{" "}
-          · <Time at={at_ms} />
-        </p>
-      )}
-    </>
+        describeEvent(content, names)
+      )}{" "}
+      · <Time at={at_ms} />
+    </p>
   );
 });
+
+/** Several events as one line, which expands to all of them in order. */
+function FoldedEvents({ fold: { rows, lead }, elements }: { fold: Fold; elements: Map<Row, ReactNode> }) {
+  const [isExpanded, setExpanded] = useState(false);
+  const Icon = isExpanded ? ChevronUp : ChevronDown;
+  return (
+    <div className={styles.fold} data-expanded={isExpanded || undefined}>
+      {rows.map((row) => (
+        <div key={row.entry.seq} hidden={!isExpanded && row !== lead}>
+          {elements.get(row)}
+        </div>
+      ))}
+      <button type="button" aria-expanded={isExpanded} onClick={() => setExpanded(!isExpanded)}>
+        {isExpanded ? t("conversation.fewerEvents") : t("conversation.foldedEvents", { count: rows.length - 1 })}
+        <Icon size={12} />
+      </button>
+    </div>
+  );
+}
 
 /** Renders transcript rows. One that fails to render does not affect the others. */
 export function Entries({ conversation, rows }: { conversation: Conversation; rows: Row[] }) {
@@ -86,28 +101,29 @@ export function Entries({ conversation, rows }: { conversation: Conversation; ro
     rows.findLast(({ entry: { content } }) => content.kind === "merged" && content.conversation === id),
   );
   const customer = customerName(conversation);
-  const elements = rows.map((row, index) => (
-    <ErrorBoundary key={row.entry.seq} resetKey={row.entry} fallback={<BrokenEntry />}>
-      <Entry
-        {...row}
-        startsDay={row.startsDay || index === 0}
-        startsGroup={row.startsGroup || index === 0}
-        customer={customer}
-        receipt={receipts.lastIndexOf(receipts[index]) === index ? receipts[index] : undefined}
-        channel={conversation.channel}
-        translates={translates && index >= rows.length - TRANSLATED_ROWS}
-        showsMerged={Boolean(merges?.includes(row))}
-      />
-    </ErrorBoundary>
-  ));
-  return foldEvents(rows).map(([start, end]) =>
-    end - start === 1 ? (
-      elements[start]
-    ) : (
-      <details key={rows[start]?.entry.seq} className={styles.event}>
-        <summary>{t("conversation.foldedEvents", { count: end - start })}</summary>
-        {elements.slice(start, end)}
-      </details>
-    ),
+  const elements = new Map(
+    rows.map((row, index) => [
+      row,
+      <ErrorBoundary key={row.entry.seq} resetKey={row.entry} fallback={<BrokenEntry />}>
+        <Entry
+          {...row}
+          startsGroup={row.startsGroup || index === 0}
+          customer={customer}
+          receipt={receipts.lastIndexOf(receipts[index]) === index ? receipts[index] : undefined}
+          channel={conversation.channel}
+          translates={translates && index >= rows.length - TRANSLATED_ROWS}
+          showsMerged={Boolean(merges?.includes(row))}
+        />
+      </ErrorBoundary>,
+    ]),
   );
+  return foldEvents(rows).map((fold, index) => {
+    const [{ entry, startsDay } = fold.lead] = fold.rows;
+    return (
+      <Fragment key={entry.seq}>
+        {(startsDay || index === 0) && !isMalformed(entry) && <p className={styles.day}>{formatDay(entry.at_ms)}</p>}
+        {fold.rows.length === 1 ? elements.get(fold.lead) : <FoldedEvents fold={fold} elements={elements} />}
+      </Fragment>
+    );
+  });
 }

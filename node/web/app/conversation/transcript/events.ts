@@ -3,7 +3,7 @@ import type { useNames } from "@/data";
 import { isMessageKey, t } from "@/i18n";
 import { channelLabel, formatDateTime, humanize, priorityLabel } from "@/ui";
 import { isEcho } from "./chat/model";
-import { authorOf } from "./rows";
+import { authorOf, hasFailed } from "./rows";
 import type { Row } from "./types";
 
 type Names = ReturnType<typeof useNames>;
@@ -62,10 +62,6 @@ export function actionLabel(type: string): string {
   const key = `conversation.automation.${type}`;
   return isMessageKey(key) ? t(key) : humanize(type);
 }
-
-/** Returns whether an action failed. Leaving an automated email unanswered is intended. */
-export const hasFailed = ({ error }: Pick<Schemas["ActionResult"], "error">) =>
-  Boolean(error && error.code !== "automated_sender");
 
 /** Says why an action was not applied. */
 export function describeActionError(action: string, error: Schemas["ActionError"]): string {

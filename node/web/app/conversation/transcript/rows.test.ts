@@ -24,10 +24,51 @@ test("a note, a pause and midnight each start a group", () => {
   expect(result.map((row) => row.startsDay)).toEqual([true, false, false, false, true]);
 });
 
-test("three events in a row are folded, except for the last", () => {
-  const event: Content = { kind: "paused" };
-  const timeline = rows([0, reply], [0, event], [0, event], [0, note], [0, event], [0, event], [0, event]);
-  expect(foldEvents(timeline).map(([start, end]) => end - start)).toEqual([1, 1, 1, 1, 2, 1]);
+const by = { role: "system" } as const;
+const paused: Content = { kind: "paused" };
+const raised: Content = { kind: "updated", by, change: { field: "priority", value: 9 } };
+const sla = (alert: "warning" | "breach") =>
+  ({ kind: "sla", alert, metric: "first_response", policy: "Gold" }) as Content;
+const rule = (error?: Schemas["ActionError"]): Content => ({
+  kind: "automation",
+  name: "escalate",
+  title: "Escalate",
+  is_macro: false,
+  by,
+  results: [{ action: "set_priority", error }],
+});
+/** Returns the sequence number of each group's lead, and the group's size. */
+const folded = (...timeline: Parameters<typeof rows>) =>
+  foldEvents(rows(...timeline)).map((fold) => [fold.lead.entry.seq, fold.rows.length]);
+
+test("a run of events is one line, which a message or midnight ends", () => {
+  expect(folded([0, paused], [0, raised], [0, note], [1, paused], [59, raised], [60, paused])).toEqual([
+    [2, 2],
+    [3, 1],
+    [5, 2],
+    [6, 1],
+  ]);
+});
+
+test("an SLA breach leads its warning and its rule, but not what people do next", () => {
+  expect(folded([0, paused], [1, sla("warning")], [5, sla("breach")], [5, raised], [5, rule()], [6, paused])).toEqual([
+    [1, 1],
+    [3, 4],
+    [6, 1],
+  ]);
+  expect(folded([0, sla("breach")], [30, raised], [30, rule()])).toEqual([
+    [1, 1],
+    [3, 2],
+  ]);
+});
+
+test("a rule that failed is never folded", () => {
+  const failed = rule({ code: "not_found", detail: "" });
+  expect(folded([0, sla("breach")], [0, failed], [0, paused])).toEqual([
+    [1, 1],
+    [2, 1],
+    [3, 1],
+  ]);
 });
 
 test("notes and failed messages never look delivered", () => {

@@ -128,12 +128,14 @@ export function buildRows(entries: readonly TranscriptEntry[]): Row[] {
   return rows;
 }
 
-/** Events that carry something an agent must not miss. */
+/** Returns whether an action failed. Leaving an automated email unanswered is intended. */
+export const hasFailed = ({ error }: Pick<Schemas["ActionResult"], "error">) =>
+  Boolean(error && error.code !== "automated_sender");
+
+/** Events that carry something an agent must not miss. They are never folded. */
 const PROMINENT = [
-  "automation",
   "merged",
   "rated",
-  "sla",
   "undelivered",
   "callback_requested",
   "channel_changed",
@@ -141,23 +143,49 @@ const PROMINENT = [
   "download_failed",
   "note",
 ];
-const isRoutine = (row?: Row) =>
-  row &&
-  !row.startsDay &&
-  !authorOf(row.entry) &&
-  !isMalformed(row.entry) &&
-  !PROMINENT.includes(row.entry.content.kind);
+/** How long after an SLA alert a rule's run counts as its effect. Entries do not record their trigger. */
+const EFFECT_MS = 60_000;
 
-/** Splits rows into `[start, end)` ranges. A range of several rows is a run of routine events without its last one. */
-export function foldEvents(rows: Row[]): [start: number, end: number][] {
-  const ranges: [number, number][] = [];
-  for (let start = 0; start < rows.length; ) {
-    let end = start + 1;
-    while (isRoutine(rows[start]) && isRoutine(rows[end]) && isRoutine(rows[end + 1])) end++;
-    ranges.push([start, end]);
-    start = end;
+function isFoldable({ entry }: Row): boolean {
+  if (authorOf(entry) || isMalformed(entry)) return false;
+  const { content } = entry;
+  return content.kind === "automation" ? !content.results.some(hasFailed) : !PROMINENT.includes(content.kind);
+}
+
+/** Rows that take one line until the user expands them. */
+export interface Fold {
+  rows: Row[];
+  /** The row that stands for the others. */
+  lead: Row;
+}
+
+/**
+ * Groups consecutive events of one day. An SLA alert leads its earlier warning and what rules did about it. Any other
+ * run of events is led by its last one. A message or a prominent event is a group of its own.
+ */
+export function foldEvents(rows: Row[]): Fold[] {
+  // A rule's changes have the time of the entry that records its run.
+  const ruleTimes = new Set(
+    rows.flatMap(({ entry: { content, at_ms } }) => (content.kind === "automation" && !content.is_macro ? at_ms : [])),
+  );
+  function belongsTo({ entry: lead }: Row, { entry: { content, at_ms } }: Row): boolean {
+    if (lead.content.kind !== "sla") return content.kind !== "sla";
+    if (content.kind === "sla") return lead.content.alert === "warning" && lead.content.metric === content.metric;
+    return ruleTimes.has(at_ms) && at_ms - lead.at_ms <= EFFECT_MS;
   }
-  return ranges;
+  const folds: Fold[] = [];
+  for (const row of rows) {
+    const fold = folds.at(-1);
+    if (!fold || row.startsDay || !isFoldable(row) || !isFoldable(fold.lead) || !belongsTo(fold.lead, row)) {
+      folds.push({ rows: [row], lead: row });
+      continue;
+    }
+    fold.rows.push(row);
+    const { content } = row.entry;
+    const isEffect = fold.lead.entry.content.kind === "sla" || (content.kind === "left" && content.reason === "closed");
+    if (content.kind === "sla" || !isEffect) fold.lead = row;
+  }
+  return folds;
 }
 
 /** The progress of an outgoing message. `queued` means stored, but not yet accepted by the channel's provider. */

@@ -8,11 +8,12 @@ import { queryClient } from "@/data";
 import { language, locale } from "@/i18n";
 import { followLink, setRouter } from "@/navigation/links";
 import { watchPreferences } from "@/navigation/preferences";
-import { Toaster } from "@/ui";
+import { Toaster, watchPrinting } from "@/ui";
 import { router } from "./router";
 
 document.documentElement.lang = language;
 watchPreferences();
+watchPrinting();
 setRouter(router);
 
 createRoot(document.getElementById("root") as HTMLElement).render(

@@ -1,8 +1,12 @@
 import { useEffect, useLayoutEffect, useRef, useState } from "react";
 import uPlot from "uplot";
 import "uplot/dist/uPlot.min.css";
+import { PAPER_WIDTH_PX, usePrintJob } from "@/ui";
 import { colorToken, plotData, plotOptions } from "./plot";
 import type { ChartProps } from "./types";
+
+/** The padding and border of the card around a chart. */
+const PRINT_INSET_PX = 34;
 
 /** Draws a chart in the element that gets the `host` ref, and follows its width, the theme and the data. */
 export function usePlot(props: ChartProps) {
@@ -27,12 +31,17 @@ export function usePlot(props: ChartProps) {
     if (!element) return;
     const options = plotOptions(element, () => latest.current);
     const created = new uPlot(options, plotData(latest.current), element);
-    const size = new ResizeObserver(() => created.setSize({ width: element.clientWidth, height: options.height }));
+    // The browser prints before an observer could report the paper's width.
+    const width = () => (usePrintJob.getState() ? PAPER_WIDTH_PX - PRINT_INSET_PX : element.clientWidth);
+    const resize = () => created.setSize({ width: width(), height: options.height });
+    const size = new ResizeObserver(resize);
+    const unsubscribe = usePrintJob.subscribe(resize);
     const theme = new MutationObserver(() => created.redraw());
     size.observe(element);
     theme.observe(document.documentElement, { attributeFilter: ["class"] });
     setPlot(created);
     return () => {
+      unsubscribe();
       size.disconnect();
       theme.disconnect();
       created.destroy();

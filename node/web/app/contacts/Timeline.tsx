@@ -12,6 +12,7 @@ import {
   channelLabel,
   EmptyState,
   ErrorState,
+  PrintNote,
   RelativeTime,
   SkeletonRows,
   StatusBadge,
@@ -80,6 +81,7 @@ export function Timeline({ of }: { of: { customer: string } | { company: string 
         ),
       )}
       {query.error && <ErrorState compact error={query.error} onRetry={() => query.refetch()} />}
+      {query.hasNextPage && <PrintNote />}
       {query.hasNextPage && (
         <Button isPending={query.isFetchingNextPage} onPress={() => query.fetchNextPage()}>
           {t("common.loadMore")}

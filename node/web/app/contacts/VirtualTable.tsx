@@ -1,8 +1,8 @@
 import type { UseInfiniteQueryResult } from "@tanstack/react-query";
-import { useVirtualizer } from "@tanstack/react-virtual";
+import { defaultRangeExtractor, useVirtualizer } from "@tanstack/react-virtual";
 import { type KeyboardEvent, type MouseEvent, type ReactNode, useEffect, useRef } from "react";
 import { t } from "@/i18n";
-import { Banner, ErrorState, SkeletonGrid, useIsPhone } from "@/ui";
+import { allRows, Banner, ErrorState, PrintNote, SkeletonGrid, useIsPhone, usePrintJob } from "@/ui";
 import styles from "./Lists.module.css";
 
 export interface Column<Row> {
@@ -42,15 +42,18 @@ function moveFocus(event: KeyboardEvent) {
 export function VirtualTable<Row>({ label, query, rows, rowKey, columns: allColumns, empty }: VirtualTableProps<Row>) {
   const columns = useIsPhone() ? allColumns.slice(0, 1) : allColumns;
   const scroller = useRef<HTMLDivElement>(null);
+  const isPrinting = usePrintJob(Boolean);
   const virtualizer = useVirtualizer({
     count: rows.length,
     getScrollElement: () => scroller.current,
     estimateSize: () => ROW_HEIGHT,
     overscan: 8,
+    rangeExtractor: isPrinting ? allRows : defaultRangeExtractor,
   });
   const items = virtualizer.getVirtualItems();
   const { data, error, hasNextPage, isFetching, isPlaceholderData, fetchNextPage } = query;
-  const needsMore = hasNextPage && !isFetching && !error && (items.at(-1)?.index ?? 0) >= rows.length - PREFETCH_ROWS;
+  const needsMore =
+    hasNextPage && !isPrinting && !isFetching && !error && (items.at(-1)?.index ?? 0) >= rows.length - PREFETCH_ROWS;
   useEffect(() => {
     if (needsMore && data) void fetchNextPage();
   }, [needsMore, data, fetchNextPage]);
@@ -117,8 +120,9 @@ export function VirtualTable<Row>({ label, query, rows, rowKey, columns: allColu
             onRetry={() => query.refetch()}
           />
         )}
+        {hasNextPage && <PrintNote />}
         {!error &&
-          (!data || hasNextPage ? (
+          (!data || (hasNextPage && !isPrinting) ? (
             <SkeletonGrid rows={data ? 2 : 8} columns={columns.length} rowHeight={ROW_HEIGHT} />
           ) : (
             rows.length === 0 && empty

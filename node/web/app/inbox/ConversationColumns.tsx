@@ -1,3 +1,4 @@
+import clsx from "clsx";
 import { ArrowLeft, MessagesSquare, PanelRight, Pin, PinOff, SearchX } from "lucide-react";
 import { memo, type ReactNode, Suspense, useCallback, useDeferredValue, useEffect, useRef, useState } from "react";
 import { CobrowseViewer } from "@/calls/cobrowse/lazy";
@@ -34,7 +35,7 @@ function Placeholder() {
   ] as const;
   return (
     <EmptyState
-      className={styles.placeholder}
+      className={clsx(styles.placeholder, "no-print")}
       icon={MessagesSquare}
       title={t("inbox.placeholder.title")}
       description={t("inbox.placeholder.description")}
@@ -91,7 +92,7 @@ function Column({ reference, isActive, onActivate, headerStart, headerEnd }: Col
   return (
     <div
       ref={element}
-      className={styles.column}
+      className={clsx(styles.column, !isActive && "no-print")}
       data-active={isActive || undefined}
       onFocusCapture={onActivate}
       onPointerDownCapture={onActivate}
@@ -226,7 +227,12 @@ export function ConversationColumns({
         ))}
       </div>
       {showPanel && panel && (
-        <ResizablePane pane="panel" aria-label={t("panel.title")} inert={panelId !== conversation.conversation}>
+        <ResizablePane
+          pane="panel"
+          className="no-print"
+          aria-label={t("panel.title")}
+          inert={panelId !== conversation.conversation}
+        >
           {panel}
         </ResizablePane>
       )}

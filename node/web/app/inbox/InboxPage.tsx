@@ -109,12 +109,12 @@ export function InboxPage() {
   return (
     <div className={styles.inbox} data-single={isSingle || undefined} data-reading={number ? "" : undefined}>
       {showViews && (
-        <ResizablePane pane="views">
+        <ResizablePane pane="views" className="no-print">
           <p className={styles.heading}>{t("inbox.title")}</p>
           <ViewNav onCreate={createView} />
         </ResizablePane>
       )}
-      <ResizablePane pane="list" isFixed={isSingle}>
+      <ResizablePane pane="list" isFixed={isSingle} className={columns.length > 0 ? "no-print" : undefined}>
         <PageHeader
           title={title}
           className={styles.listHeader}

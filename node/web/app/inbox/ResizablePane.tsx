@@ -1,3 +1,4 @@
+import clsx from "clsx";
 import { type HTMLAttributes, type KeyboardEvent, type PointerEvent, useEffect, useRef, useState } from "react";
 import { t } from "@/i18n";
 import styles from "./Inbox.module.css";
@@ -17,7 +18,7 @@ interface ResizablePaneProps extends HTMLAttributes<HTMLElement> {
  * A pane with a handle on the side of the conversation, which follows the WAI-ARIA window splitter pattern. Enter or a
  * double click restores the default width.
  */
-export function ResizablePane({ pane, isFixed, children, ...props }: ResizablePaneProps) {
+export function ResizablePane({ pane, isFixed, className, children, ...props }: ResizablePaneProps) {
   const [min, max] = LIMITS[pane];
   const direction = pane === "panel" ? -1 : 1;
   const element = useRef<HTMLDivElement>(null);
@@ -70,7 +71,7 @@ export function ResizablePane({ pane, isFixed, children, ...props }: ResizablePa
       aria-valuemin={min}
       aria-valuemax={max}
       aria-valuenow={actual}
-      className={styles.handle}
+      className={clsx(styles.handle, "no-print")}
       onDoubleClick={() => setWidth()}
       {...{ onPointerDown, onPointerMove, onKeyDown }}
     />
@@ -78,7 +79,12 @@ export function ResizablePane({ pane, isFixed, children, ...props }: ResizablePa
   return (
     <>
       {direction < 0 && handle}
-      <Element {...props} ref={element} className={styles[pane]} style={isFixed ? undefined : { width, minWidth: min }}>
+      <Element
+        {...props}
+        ref={element}
+        className={clsx(styles[pane], className)}
+        style={isFixed ? undefined : { width, minWidth: min }}
+      >
         {children}
       </Element>
       {direction > 0 && handle}

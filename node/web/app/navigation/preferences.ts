@@ -1,5 +1,6 @@
 import { create } from "zustand";
 import { persist } from "zustand/middleware";
+import { usePrintJob } from "@/ui";
 
 export const THEMES = ["system", "light", "dark"] as const;
 
@@ -17,9 +18,14 @@ export const usePreferences = create<Preferences>()(
   persist((): Preferences => ({ theme: "system", singleKeyShortcuts: true }), { name: STORAGE_KEY }),
 );
 
-/** Applies changes to the preferences, including those made in other tabs. */
+/** Applies changes to the preferences, including those made in other tabs. Paper always gets the light theme. */
 export function watchPreferences(): void {
-  usePreferences.subscribe(({ theme }) => dispatchEvent(new CustomEvent("kaiwa:theme", { detail: theme })));
+  function applyTheme() {
+    const theme = usePrintJob.getState() ? "light" : usePreferences.getState().theme;
+    dispatchEvent(new CustomEvent("kaiwa:theme", { detail: theme }));
+  }
+  usePreferences.subscribe(applyTheme);
+  usePrintJob.subscribe(applyTheme);
   addEventListener("storage", (event) => {
     if (event.key === STORAGE_KEY) void usePreferences.persist.rehydrate();
   });

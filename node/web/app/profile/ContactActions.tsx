@@ -1,5 +1,5 @@
 import { useNavigate } from "@tanstack/react-router";
-import { Ban, Download, Ellipsis, Merge, Pencil, SquarePen, Trash2 } from "lucide-react";
+import { Ban, Download, Ellipsis, Merge, Pencil, Printer, SquarePen, Trash2 } from "lucide-react";
 import { lazy, useState } from "react";
 import { exportContact, showError, withUndo } from "@/contacts/actions";
 import { ContactDialog } from "@/contacts/ContactDialog";
@@ -11,7 +11,7 @@ import { api, unwrap, useCan } from "@/data";
 import { t } from "@/i18n";
 import { useCommands } from "@/navigation/commands";
 import { Isolated } from "@/navigation/Isolated";
-import { Button, ConfirmDialog, IconButton, Menu, MenuItem, MenuTrigger, toast, useIsPhone } from "@/ui";
+import { Button, ConfirmDialog, IconButton, Menu, MenuItem, MenuTrigger, printPage, toast, useIsPhone } from "@/ui";
 
 const NewConversationDialog = lazy(async () => ({
   default: (await import("@/composer/NewConversationDialog")).NewConversationDialog,
@@ -57,6 +57,7 @@ export function ContactActions({ contact }: { contact: Contact }) {
   const items = [
     { isShown: canMessage && isPhone, label: t("directory.message"), icon: SquarePen, run: () => setDialog("message") },
     { isShown: useCan("contacts:merge"), label: t("directory.merge"), icon: Merge, run: () => setDialog("merge") },
+    { isShown: true, label: t("ui.print"), icon: Printer, run: () => printPage() },
     {
       isShown: useCan("data:export"),
       label: t("contacts.export.one"),
@@ -90,18 +91,16 @@ export function ContactActions({ contact }: { contact: Contact }) {
           {t("directory.message")}
         </Button>
       )}
-      {items.length > 0 && (
-        <MenuTrigger>
-          <IconButton icon={Ellipsis} label={t("directory.moreActions")} />
-          <Menu placement="bottom end">
-            {items.map(({ label, icon, isDanger, run }) => (
-              <MenuItem key={label} id={label} icon={icon} isDanger={isDanger} onAction={run}>
-                {label}
-              </MenuItem>
-            ))}
-          </Menu>
-        </MenuTrigger>
-      )}
+      <MenuTrigger>
+        <IconButton icon={Ellipsis} label={t("directory.moreActions")} />
+        <Menu placement="bottom end">
+          {items.map(({ label, icon, isDanger, run }) => (
+            <MenuItem key={label} id={label} icon={icon} isDanger={isDanger} onAction={run}>
+              {label}
+            </MenuItem>
+          ))}
+        </Menu>
+      </MenuTrigger>
       {dialog === "edit" && <ContactDialog contact={contact} onClose={close} />}
       {dialog === "merge" && <MergeDialog contact={contact} onClose={close} />}
       {dialog === "message" && (

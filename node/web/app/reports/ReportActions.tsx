@@ -1,11 +1,23 @@
 import { useMutation } from "@tanstack/react-query";
-import { BookOpen, CalendarClock, ChartLine, Code, Download, Table2 } from "lucide-react";
+import { BookOpen, CalendarClock, ChartLine, Code, Download, Printer, Table2 } from "lucide-react";
 import { useState } from "react";
 import { saveFile } from "@/contacts/actions";
 import { apiFetch, errorMessage } from "@/data";
 import { CopyField, useCanWrite } from "@/forms";
 import { language, t } from "@/i18n";
-import { Button, Dialog, IconButton, Menu, MenuItem, MenuSeparator, MenuTrigger, Sheet, toast, useIsPhone } from "@/ui";
+import {
+  Button,
+  Dialog,
+  IconButton,
+  Menu,
+  MenuItem,
+  MenuSeparator,
+  MenuTrigger,
+  printPage,
+  Sheet,
+  toast,
+  useIsPhone,
+} from "@/ui";
 import type { Summary } from "./model";
 import styles from "./Reports.module.css";
 import { toSearch, useReportUrl } from "./useReportUrl";
@@ -62,6 +74,9 @@ export function ExportMenu({ summary }: { summary: Summary }) {
           </MenuItem>
           <MenuItem id="series" icon={ChartLine} onAction={() => download.mutate("series_csv")}>
             {t("reports.export.series")}
+          </MenuItem>
+          <MenuItem id="print" icon={Printer} onAction={() => printPage()}>
+            {t("ui.print")}
           </MenuItem>
           <MenuSeparator />
           {canSchedule && (

@@ -15,6 +15,7 @@ import {
   Select,
   Tag,
   TextField,
+  usePrintJob,
 } from "@/ui";
 import { isDate } from "@/workforce/calendar";
 import { formatPeriod } from "./format";
@@ -32,12 +33,13 @@ interface ToolbarProps {
 
 export function Toolbar({ summary, dimensions, children }: ToolbarProps) {
   const { report, query, period, timeZone, go } = useReportUrl();
+  const isPrinting = usePrintJob(Boolean);
   const [isChoosingDates, setChoosingDates] = useState(false);
   return (
     <div className={styles.toolbar}>
       <MenuTrigger>
         <Button size="sm" icon={Calendar}>
-          {period === "custom" && isDate(query.from) && isDate(query.to)
+          {(period === "custom" || isPrinting) && isDate(query.from) && isDate(query.to)
             ? formatPeriod(summary?.current ?? query)
             : t(`reports.period.${period}`)}
         </Button>
@@ -146,7 +148,7 @@ function Filters({ summary, dimensions }: { summary?: Summary; dimensions: reado
   return (
     <>
       <Picker label={t("reports.filter")} items={items} selected={active.map(idOf)} onSelect={select}>
-        <Button size="sm" icon={ListFilter}>
+        <Button size="sm" icon={ListFilter} className="no-print">
           {t("reports.filter")}
         </Button>
       </Picker>

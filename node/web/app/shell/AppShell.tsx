@@ -1,11 +1,13 @@
 import { Outlet, useLocation } from "@tanstack/react-router";
+import { Printer } from "lucide-react";
 import { type ReactElement, useEffect } from "react";
 import { ConnectionBanner } from "@/agent";
 import { watchOutbox } from "@/composer/email/watchOutbox";
 import { t } from "@/i18n";
-import { listenForShortcuts } from "@/navigation/commands";
+import { listenForShortcuts, useCommands } from "@/navigation/commands";
 import { Isolated } from "@/navigation/Isolated";
 import { CommandMenu } from "@/search/CommandMenu";
+import { printPage } from "@/ui";
 import styles from "./AppShell.module.css";
 import { NavigationRail } from "./NavigationRail";
 import { Offers } from "./Offers";
@@ -20,6 +22,10 @@ export function AppShell(): ReactElement {
   useEffect(listenForShortcuts, []);
   useEffect(watchOutbox, []);
   useEffect(prefetchChunks, []);
+  const group = t("shell.group.general");
+  useCommands([
+    { id: "print", label: t("ui.print.page"), group, icon: Printer, shortcut: "mod+p", run: () => printPage() },
+  ]);
   return (
     <div className={styles.shell} data-conversation={showsConversation || undefined}>
       <a href="#main" className={styles.skip}>

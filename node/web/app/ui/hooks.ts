@@ -5,8 +5,10 @@ export function useMediaQuery(query: string): boolean {
   const media = useMemo(() => matchMedia(query), [query]);
   const subscribe = useCallback(
     (notify: () => void) => {
-      media.addEventListener("change", notify);
-      return () => media.removeEventListener("change", notify);
+      // Paper is as narrow as a phone, but printing must not unmount the panes of a wide window.
+      const onChange = () => matchMedia("print").matches || notify();
+      media.addEventListener("change", onChange);
+      return () => media.removeEventListener("change", onChange);
     },
     [media],
   );

@@ -22,6 +22,7 @@ export * from "./Pager";
 export * from "./Panel";
 export * from "./Picker";
 export * from "./Popover";
+export * from "./print";
 export * from "./Radio";
 export * from "./RelativeTime";
 export * from "./recovery";

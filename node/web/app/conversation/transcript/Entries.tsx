@@ -3,12 +3,22 @@ import { ChevronDown, ChevronUp } from "lucide-react";
 import { type ComponentProps, Fragment, memo, type ReactNode, Suspense, useMemo, useState } from "react";
 import { customerName, useConversation, useNames, useTranscript } from "@/data";
 import { t } from "@/i18n";
-import { ErrorBoundary, ErrorState, formatDay, SkeletonRows } from "@/ui";
+import { ErrorBoundary, ErrorState, formatDate, formatDay, PrintNote, SkeletonRows, usePrintJob } from "@/ui";
 import { useChannelAccounts, useForeignLanguage } from "../queries";
 import { ChatEvent } from "./chat";
 import { describeEvent } from "./events";
 import { AudioNote, Message, Time } from "./Message";
-import { audioNote, authorOf, buildRows, type Fold, foldEvents, hasFailed, receiptOf, toneOf } from "./rows";
+import {
+  audioNote,
+  authorOf,
+  buildRows,
+  type Fold,
+  foldEvents,
+  hasFailed,
+  receiptOf,
+  toneOf,
+  withoutInternal,
+} from "./rows";
 import styles from "./Transcript.module.css";
 import type { Row } from "./types";
 
@@ -30,6 +40,7 @@ function MergedConversation({ id, title }: { id: string; title: string }) {
     <details open className={styles.merged}>
       <summary>{[title, source.data?.subject].filter(Boolean).join(" · ")}</summary>
       {failure ? <ErrorState compact error={failure} onRetry={retry} /> : isLoading && <SkeletonRows count={1} />}
+      {isLoading && <PrintNote>{t("conversation.print.incomplete")}</PrintNote>}
       {source.data && <Entries conversation={source.data} rows={rows} />}
     </details>
   );
@@ -73,7 +84,8 @@ const Entry = memo(function Entry({ customer, channel, receipt, translates, show
 
 /** Several events as one line, which expands to all of them in order. */
 function FoldedEvents({ fold: { rows, lead }, elements }: { fold: Fold; elements: Map<Row, ReactNode> }) {
-  const [isExpanded, setExpanded] = useState(false);
+  const [isOpen, setOpen] = useState(false);
+  const isExpanded = usePrintJob(Boolean) || isOpen;
   const Icon = isExpanded ? ChevronUp : ChevronDown;
   return (
     <div className={styles.fold} data-expanded={isExpanded || undefined}>
@@ -82,7 +94,7 @@ function FoldedEvents({ fold: { rows, lead }, elements }: { fold: Fold; elements
           {elements.get(row)}
         </div>
       ))}
-      <button type="button" aria-expanded={isExpanded} onClick={() => setExpanded(!isExpanded)}>
+      <button type="button" className="no-print" aria-expanded={isExpanded} onClick={() => setOpen(!isOpen)}>
         {isExpanded ? t("conversation.fewerEvents") : t("conversation.foldedEvents", { count: rows.length - 1 })}
         <Icon size={12} />
       </button>
@@ -91,7 +103,9 @@ function FoldedEvents({ fold: { rows, lead }, elements }: { fold: Fold; elements
 }
 
 /** Renders transcript rows. One that fails to render does not affect the others. */
-export function Entries({ conversation, rows }: { conversation: Conversation; rows: Row[] }) {
+export function Entries({ conversation, rows: all }: { conversation: Conversation; rows: Row[] }) {
+  const job = usePrintJob();
+  const rows = job && !job.withNotes ? withoutInternal(all) : all;
   const translates = Boolean(useForeignLanguage(conversation));
   const hasAccount = useChannelAccounts().data?.some(({ channel }) => channel === conversation.channel);
   const usesProvider = Boolean(hasAccount) && conversation.channel !== "web_chat" && conversation.status !== "resolved";
@@ -121,7 +135,9 @@ export function Entries({ conversation, rows }: { conversation: Conversation; ro
     const [{ entry, startsDay } = fold.lead] = fold.rows;
     return (
       <Fragment key={entry.seq}>
-        {(startsDay || index === 0) && !isMalformed(entry) && <p className={styles.day}>{formatDay(entry.at_ms)}</p>}
+        {(startsDay || index === 0) && !isMalformed(entry) && (
+          <p className={styles.day}>{(job ? formatDate : formatDay)(entry.at_ms)}</p>
+        )}
         {fold.rows.length === 1 ? elements.get(fold.lead) : <FoldedEvents fold={fold} elements={elements} />}
       </Fragment>
     );

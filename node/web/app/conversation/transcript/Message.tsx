@@ -30,6 +30,7 @@ import {
   MenuTrigger,
   SkeletonRows,
   useNow,
+  usePrintJob,
 } from "@/ui";
 import { accessTo } from "../access";
 import { RedactDialog } from "../dialogs/RedactDialog";
@@ -217,11 +218,24 @@ export function Message({ row, author, tone, customer, channel, receipt, transla
   const failure = row.failures?.at(-1);
   const names = useNames();
   const name = authorName(row, names, { customer, channel });
+  const isPrinting = usePrintJob(Boolean);
+  const emailText = email && "body" in content ? <MessageBody body={content.body} isExternal /> : undefined;
   if (email)
     return (
       <article className={styles.email} data-kind={tone} data-email={email.of} aria-label={name}>
-        <ErrorBoundary fallback={"body" in content ? <MessageBody body={content.body} isExternal /> : undefined}>
-          <Suspense fallback={<SkeletonRows count={2} />}>
+        <ErrorBoundary fallback={emailText}>
+          <Suspense
+            fallback={
+              isPrinting ? (
+                <div aria-busy>
+                  <strong>{name}</strong> <Time at={at_ms} />
+                  {emailText}
+                </div>
+              ) : (
+                <SkeletonRows count={2} />
+              )
+            }
+          >
             <EmailCard
               {...{ tone, name, translates }}
               row={{ ...row, email }}

@@ -4,7 +4,7 @@ import { useEffect, useMemo, useState } from "react";
 import { flushSync } from "react-dom";
 import { customerName, keys, refresh, useSession, useTranscript, useTyping } from "@/data";
 import { t } from "@/i18n";
-import { Button, ErrorState, SkeletonMessages } from "@/ui";
+import { Button, ErrorState, PAPER_WIDTH_PX, PrintNote, SkeletonMessages, usePrintJob } from "@/ui";
 import { isEcho } from "./chat/model";
 import { Entries } from "./Entries";
 import { PendingMessage } from "./Message";
@@ -33,6 +33,7 @@ export function Transcript({ conversation }: { conversation: Conversation }) {
   const rows = useMemo(() => buildRows(entries), [entries]);
   const { ref, start, isAtEnd, hasNew, onScroll, showEarlier, include, scrollToEnd } = useScrollWindow(rows.length);
 
+  const job = usePrintJob();
   const showUnseen = useReadMarker(ref, conversation, entries, start);
 
   const latest = rows.findLast(({ entry }) => authorOf(entry));
@@ -77,11 +78,11 @@ export function Transcript({ conversation }: { conversation: Conversation }) {
         role="log"
         aria-label={t("conversation.messages")}
         aria-busy={isLoading}
-        aria-live={isAtEnd ? "polite" : "off"}
+        aria-live={isAtEnd && !job ? "polite" : "off"}
         className={styles.scroller}
         onScroll={trackScroll}
       >
-        <div className={styles.content}>
+        <div className={styles.content} style={job ? { width: PAPER_WIDTH_PX } : undefined}>
           {isLoading && <SkeletonMessages />}
           {error && rows.length === 0 && <ErrorState error={error} onRetry={retry} />}
           {!isLoading && !error && rows.length === 0 && <p className={styles.event}>{t("conversation.noMessages")}</p>}
@@ -91,15 +92,17 @@ export function Transcript({ conversation }: { conversation: Conversation }) {
             </Button>
           )}
           <RevealMessage value={reveal}>
-            <Entries conversation={conversation} rows={rows.slice(start)} />
+            <Entries conversation={conversation} rows={job ? rows : rows.slice(start)} />
           </RevealMessage>
-          {unsent.map((message, index) => (
-            <PendingMessage
-              key={message.id}
-              message={message}
-              startsGroup={index === 0 && !(endsWithReply && message.type === "message")}
-            />
-          ))}
+          {!job?.withNotes && <PrintNote>{t("conversation.print.withoutNotes")}</PrintNote>}
+          {!job &&
+            unsent.map((message, index) => (
+              <PendingMessage
+                key={message.id}
+                message={message}
+                startsGroup={index === 0 && !(endsWithReply && message.type === "message")}
+              />
+            ))}
         </div>
       </div>
       <Typing conversation={conversation} />

@@ -128,6 +128,17 @@ export function buildRows(entries: readonly TranscriptEntry[]): Row[] {
   return rows;
 }
 
+/** Keeps the messages between the customer and the team, and the merged conversations that hold more of them. */
+export function withoutInternal(rows: Row[]): Row[] {
+  return rows
+    .filter(
+      ({ entry, email }) =>
+        entry.content.kind === "merged" ||
+        (["incoming", "outgoing"].includes(toneOf(entry) ?? "") && email?.side == null),
+    )
+    .map((row, index, kept) => ({ ...row, startsDay: dayOf(row.entry) !== dayOf((kept[index - 1] ?? row).entry) }));
+}
+
 /** Returns whether an action failed. Leaving an automated email unanswered is intended. */
 export const hasFailed = ({ error }: Pick<Schemas["ActionResult"], "error">) =>
   Boolean(error && error.code !== "automated_sender");

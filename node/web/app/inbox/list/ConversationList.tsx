@@ -1,13 +1,13 @@
 import type { Conversation } from "@kaiwa/sdk";
 import { useNavigate } from "@tanstack/react-router";
-import { useVirtualizer } from "@tanstack/react-virtual";
+import { defaultRangeExtractor, useVirtualizer } from "@tanstack/react-virtual";
 import { type KeyboardEvent, Suspense, useCallback, useEffect, useEffectEvent, useRef } from "react";
 import { focusComposer } from "@/conversation/drafts/focus";
 import { referenceOf } from "@/data";
 import { t } from "@/i18n";
 import { useCommands } from "@/navigation/commands";
 import { lazyPage } from "@/navigation/lazyPage";
-import { ErrorBoundary, SkeletonRows } from "@/ui";
+import { allRows, ErrorBoundary, PrintNote, SkeletonRows, usePrintJob } from "@/ui";
 import type { Selection } from "../bulk/useSelection";
 import type { Filter, Overrides } from "../filters/filter";
 import { ConversationRow } from "./ConversationRow";
@@ -46,6 +46,7 @@ export function ConversationList({
   onSort,
 }: ConversationListProps) {
   const scroller = useRef<HTMLDivElement>(null);
+  const isPrinting = usePrintJob(Boolean) && !current;
   const virtualizer = useVirtualizer({
     count: rows.length,
     getScrollElement: () => scroller.current,
@@ -53,10 +54,12 @@ export function ConversationList({
     estimateSize: () => (isTable ? TABLE_ROW_HEIGHT_PX : ROW_HEIGHT_PX),
     scrollPaddingEnd: isTable ? TABLE_HEADER_PX : 0,
     overscan: 2,
+    rangeExtractor: isPrinting ? allRows : defaultRangeExtractor,
   });
   const items = virtualizer.getVirtualItems();
   const { hasNextPage, isError, isLoadingMore } = query;
-  const needsMore = hasNextPage && !isError && (items.at(-1)?.index ?? 0) >= rows.length - LOAD_AHEAD_ROWS;
+  const needsMore =
+    hasNextPage && !isPrinting && !isError && (items.at(-1)?.index ?? 0) >= rows.length - LOAD_AHEAD_ROWS;
   const loadMore = useEffectEvent(query.loadMore);
   useEffect(() => {
     if (needsMore && !isLoadingMore) loadMore();
@@ -198,7 +201,7 @@ export function ConversationList({
           })}
         </ul>
       )}
-      {hasNextPage && !isError && <SkeletonRows count={2} />}
+      {hasNextPage && (isPrinting ? <PrintNote /> : !isError && <SkeletonRows count={2} />)}
     </div>
   );
 }

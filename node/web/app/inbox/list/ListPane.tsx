@@ -1,4 +1,5 @@
 import { hashKey } from "@tanstack/react-query";
+import clsx from "clsx";
 import { CheckCheck } from "lucide-react";
 import { Suspense } from "react";
 import { useCan } from "@/data";
@@ -103,7 +104,7 @@ export function ListPane({ view, overrides, current, onOverridesChange, onEditVi
 
   return (
     <>
-      <div className={styles.toolbar}>
+      <div className={clsx(styles.toolbar, "no-print")}>
         {canSelect && (
           <Checkbox
             className={styles.selectAll}

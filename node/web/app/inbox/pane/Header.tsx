@@ -27,6 +27,7 @@ import {
   MenuSeparator,
   MenuTrigger,
   StatusBadge,
+  usePrintJob,
 } from "@/ui";
 import styles from "./Conversation.module.css";
 import { Viewers } from "./Participants";
@@ -48,6 +49,7 @@ interface HeaderProps {
 /** The customer, subject and status of a conversation, and all actions on it. */
 export function Header({ conversation, isActive, start, end }: HeaderProps) {
   const session = useSession();
+  const isPrinting = usePrintJob(Boolean);
   const [overlay, setOverlay] = useState<Overlay>();
   const { sections, primary, snooze, transfer, end: ending } = useActions(conversation, setOverlay);
   useCommands(sections.flat(), isActive);
@@ -152,12 +154,12 @@ export function Header({ conversation, isActive, start, end }: HeaderProps) {
         >
           {subject ?? channelLabel(channel)}
         </button>
-        <Viewers conversationId={conversation.conversation} />
+        {!isPrinting && <Viewers conversationId={conversation.conversation} />}
         {live && conversation.status === "open" && !conversation.customer_present && (
           <Badge>{t("conversation.customerAway")}</Badge>
         )}
         <CallBadge conversation={conversation} />
-        {slaTarget && <SlaCountdown target={slaTarget} />}
+        {slaTarget && !isPrinting && <SlaCountdown target={slaTarget} />}
         {conversation.spam ? (
           <Badge tone="danger">{t("conversation.spam.badge")}</Badge>
         ) : conversation.quarantine ? (

@@ -20,6 +20,7 @@ import {
   MessageCircleQuestion,
   NotebookPen,
   Pencil,
+  Printer,
   RotateCcw,
   ShieldAlert,
   ShieldCheck,
@@ -35,7 +36,7 @@ import { useChannelAccounts, useQueueResources } from "@/conversation/queries";
 import { command, updateConversation, useCan, useSession } from "@/data";
 import { isMessageKey, t } from "@/i18n";
 import type { Command } from "@/navigation/commands";
-import { copyText, toast } from "@/ui";
+import { copyText, printPage, toast } from "@/ui";
 
 export type Overlay = DialogName | "snooze";
 type ActionName = keyof typeof import("@/i18n/en/conversation.json") extends infer Key
@@ -134,6 +135,8 @@ export function useActions(current: Conversation, open: (overlay: Overlay) => vo
       reviews && isResolved && assignee && action("review", ClipboardCheck, review),
       action("copyLink", Link, copyLink),
       canUpdate && accounts.some(({ email }) => email) && action("emailTranscript", Mail, "emailTranscript"),
+      action("print", Printer, () => printPage()),
+      action("printWithNotes", Printer, () => printPage({ withNotes: true })),
       action("download", Download, () => downloadTranscript(current)),
       !live && accounts.length > 0 && action("health", Activity, "health"),
     ],

@@ -1,6 +1,6 @@
 import { useMutation, useQuery } from "@tanstack/react-query";
 import { useBlocker, useNavigate } from "@tanstack/react-router";
-import { Ellipsis, EyeOff, FileQuestion, Trash2, Undo2 } from "lucide-react";
+import { Ellipsis, EyeOff, FileQuestion, Printer, Trash2, Undo2 } from "lucide-react";
 import { useEffect, useState } from "react";
 import { queryClient, useCan } from "@/data";
 import {
@@ -17,7 +17,7 @@ import {
 } from "@/forms";
 import { t, language as userLanguage } from "@/i18n";
 import { useCommands } from "@/navigation/commands";
-import { Banner, Button, EmptyState, IconButton, Menu, MenuItem, MenuTrigger, toast } from "@/ui";
+import { Banner, Button, EmptyState, IconButton, Menu, MenuItem, MenuTrigger, printPage, toast } from "@/ui";
 import {
   ARTICLES_PATH,
   deleteArticle,
@@ -156,23 +156,28 @@ function Editor(props: { name: string; stored: Editable; language: string }) {
           }
         />
       )}
-      {canEdit && name && (
+      {name && (
         <MenuTrigger>
           <IconButton icon={Ellipsis} label={t("settings.moreActions")} />
           <Menu>
-            {isPublished && hasChanges && (
+            <MenuItem icon={Printer} onAction={() => printPage()}>
+              {t("ui.print")}
+            </MenuItem>
+            {canEdit && isPublished && hasChanges && (
               <MenuItem icon={Undo2} onAction={() => run(discard)}>
                 {t("knowledge.discard")}
               </MenuItem>
             )}
-            {isPublished && (
+            {canEdit && isPublished && (
               <MenuItem icon={EyeOff} onAction={() => run(() => draft.saveAnd(unpublishArticle))}>
                 {t("knowledge.unpublish")}
               </MenuItem>
             )}
-            <MenuItem icon={Trash2} isDanger onAction={() => run(remove)}>
-              {t("common.delete")}
-            </MenuItem>
+            {canEdit && (
+              <MenuItem icon={Trash2} isDanger onAction={() => run(remove)}>
+                {t("common.delete")}
+              </MenuItem>
+            )}
           </Menu>
         </MenuTrigger>
       )}

@@ -2,7 +2,7 @@ import { ChevronDown, ChevronRight, Download, FileX, Mail } from "lucide-react";
 import { useMemo, useState } from "react";
 import { MARKDOWN } from "@/data/body";
 import { t } from "@/i18n";
-import { ErrorState, formatBytes, IconButton, SkeletonRows, Spinner } from "@/ui";
+import { ErrorState, formatBytes, IconButton, SkeletonRows, Spinner, usePrintJob } from "@/ui";
 import { Attachment, downloadFile } from "../Attachment";
 import { InlineImages } from "../Markdown";
 import { MessageBody } from "../MessageBody";
@@ -110,7 +110,7 @@ export function EmailBody({
   const showsHtml = html && !hasFrameFailed;
   const images = useInlineImages(showsHtml || (isOutbound && mediaType === MARKDOWN) ? files : []);
   const listed = files.filter((file) => !isEmbedded(file) || !images.has(`cid:${file.content_id}`));
-  const shown = showsAllFiles ? listed : listed.slice(0, FILES_SHOWN);
+  const shown = usePrintJob(Boolean) || showsAllFiles ? listed : listed.slice(0, FILES_SHOWN);
   const plain = text && (
     <div>
       <InlineImages value={images}>

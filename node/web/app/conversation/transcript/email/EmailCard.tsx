@@ -3,7 +3,7 @@ import { type ReactNode, useCallback, useMemo, useState } from "react";
 import { VerificationMark } from "@/contacts/VerificationMark";
 import { serverNow, useConversation } from "@/data";
 import { isMessageKey, t } from "@/i18n";
-import { Avatar, Badge, Banner, Button, useNow } from "@/ui";
+import { Avatar, Badge, Banner, Button, PrintNote, useNow, usePrintJob } from "@/ui";
 import { quoteMatters } from "../quotes";
 import { authorOf, fileEntryOf, type Tone } from "../rows";
 import type { EmailRow } from "../types";
@@ -86,10 +86,12 @@ export function EmailCard({ row: received, tone, name, time, receipt, translates
   const isOutbound = tone !== "incoming" && tone !== "thirdParty";
   const isSystem = authorOf(entry)?.role === "system";
   const isSubdued = isSystem || email.automatic === "auto-reply";
-  const [isExpanded, setExpanded] = useState(!isSubdued);
+  const isPrinting = usePrintJob(Boolean);
+  const [isOpen, setOpen] = useState(!isSubdued);
+  const isExpanded = isOpen || isPrinting;
   const [prefersPlain, setPrefersPlain] = useState<boolean>();
   const { ref, isNear } = useIsNear();
-  const content = useEmailContent(row, isNear && isExpanded);
+  const content = useEmailContent(row, isPrinting || (isNear && isOpen));
   const conversationSubject = useConversation(entry.conversation).data?.subject;
   // Attachments stop being expected without an event.
   useNow();
@@ -151,7 +153,7 @@ export function EmailCard({ row: received, tone, name, time, receipt, translates
             sender={from.name || from.address}
           />
         ) : (
-          <button type="button" className={styles.excerpt} aria-expanded={false} onClick={() => setExpanded(true)}>
+          <button type="button" className={styles.excerpt} aria-expanded={false} onClick={() => setOpen(true)}>
             <span className="truncate">
               {(stored?.media_type !== "text/html" && text.slice(0, 200)) || email.subject}
             </span>
@@ -166,6 +168,7 @@ export function EmailCard({ row: received, tone, name, time, receipt, translates
             </Button>
           </p>
         )}
+        {email.truncated && !content.data && <PrintNote>{t("conversation.print.incomplete")}</PrintNote>}
         {Boolean(email.omitted?.attachments) && (
           <p className={styles.hint}>{t("email.omitted.attachments", { count: email.omitted?.attachments })}</p>
         )}

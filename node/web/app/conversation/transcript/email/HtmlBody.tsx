@@ -2,7 +2,7 @@ import { ChevronDown, ChevronRight, ImageOff } from "lucide-react";
 import { type ReactNode, useEffect, useLayoutEffect, useState } from "react";
 import { t } from "@/i18n";
 import { usePreferences } from "@/navigation/preferences";
-import { Button, useMediaQuery } from "@/ui";
+import { Button, useMediaQuery, usePrintJob } from "@/ui";
 import styles from "./Email.module.css";
 import { type Findings, FrameDocument } from "./frameDocument";
 
@@ -26,17 +26,19 @@ function useIsDark(): boolean {
 
 /** An HTML email in a frame that runs no scripts, and loads remote images only on request. */
 export function HtmlBody({ html, images, sender, foldsQuotes, onError, children }: HtmlBodyProps) {
-  const isDark = useIsDark();
+  const isPrinting = usePrintJob(Boolean);
+  const isDark = useIsDark() && !isPrinting;
   const [wantsRemoteImages, setWantsRemoteImages] = useState(false);
   const [showsQuotes, setShowsQuotes] = useState(!foldsQuotes);
   const [loaded, setLoaded] = useState<{ page: FrameDocument; showsRemoteImages: boolean }>();
   const [findings, setFindings] = useState<Findings>();
 
+  // biome-ignore lint/correctness/useExhaustiveDependencies: the frame must fit the paper before the browser prints.
   useLayoutEffect(() => {
     setFindings(
       loaded?.page.render({ html, images, showsQuotes, isDark, showsRemoteImages: loaded.showsRemoteImages }),
     );
-  }, [loaded, html, images, showsQuotes, isDark]);
+  }, [loaded, html, images, showsQuotes, isDark, isPrinting]);
   useEffect(() => loaded?.page.watch(), [loaded]);
 
   // A document's policy cannot be relaxed, so remote images need a second frame. The first stays until it has loaded.

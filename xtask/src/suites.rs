@@ -465,6 +465,7 @@ impl Suites<'_> {
             match name.as_str() {
                 "calls" => check.needs(&[FULL_CHROMIUM, Debian("turnserver", "coturn")]),
                 "failover" => check.load(Load::Exclusive),
+                "print" => check.needs(&[Debian("pdftotext", "poppler-utils")]),
                 "saml" => check.needs(&[OPENSSL, SIMPLESAMLPHP]),
                 "transports" => check.needs(&[Debian("nginx", "nginx")]),
                 "away" | "install" | "widget/push" | "widget/voice" => check.needs(&[FULL_CHROMIUM]),

@@ -74,7 +74,7 @@ export function InboxPage() {
 
   const viewsFit = useMediaQuery(ROOM_FOR.views(columns.length));
   const isWide = useMediaQuery(ROOM_FOR.viewsByDefault);
-  const showViews = (useLayout((layout) => layout.hasViewsColumn) ?? (isWide || isTable)) && viewsFit;
+  const showViews = (useLayout((layout) => layout.hasViewsColumn) ?? isWide) && viewsFit;
   const [isMenuOpen, setMenuOpen] = useState(false);
   const toggleViews = () => (viewsFit ? useLayout.setState({ hasViewsColumn: !showViews }) : setMenuOpen(true));
   const toggleLabel = t(showViews ? "inbox.views.hide" : "inbox.views.show");

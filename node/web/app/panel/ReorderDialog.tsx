@@ -1,5 +1,5 @@
 import { ArrowDown, ArrowUp, GripVertical } from "lucide-react";
-import { GridList, GridListItem, useDragAndDrop } from "react-aria-components";
+import { useState } from "react";
 import { t } from "@/i18n";
 import { Button, Dialog } from "@/ui";
 import { useSectionOrder } from "./order";
@@ -17,14 +17,7 @@ export function ReorderDialog({
   function move(id: string, to: number) {
     if (to >= 0) useSectionOrder.setState({ ids: ids.filter((other) => other !== id).toSpliced(to, 0, id) });
   }
-  const { dragAndDropHooks } = useDragAndDrop({
-    getItems: (keys) => [...keys].map((key) => ({ "text/plain": String(key) })),
-    onReorder({ keys, target }) {
-      const id = String([...keys][0]);
-      const index = ids.filter((other) => other !== id).indexOf(String(target.key));
-      if (index >= 0) move(id, target.dropPosition === "after" ? index + 1 : index);
-    },
-  });
+  const [dragged, setDragged] = useState<string>();
   return (
     <Dialog
       isOpen
@@ -43,10 +36,24 @@ export function ReorderDialog({
         </>
       }
     >
-      <GridList aria-label={t("panel.order.title")} dragAndDropHooks={dragAndDropHooks} className={styles.order}>
+      <ol
+        className={styles.order}
+        onDragOver={(event) => dragged && event.preventDefault()}
+        onDrop={(event) => event.preventDefault()}
+      >
         {sections.map(({ id, title }, index) => (
-          <GridListItem key={id} id={id} textValue={title}>
-            <Button slot="drag" variant="ghost" size="sm" icon={GripVertical} />
+          <li
+            key={id}
+            draggable
+            data-dragged={id === dragged || undefined}
+            onDragStart={({ dataTransfer }) => {
+              dataTransfer.setData("text/plain", title);
+              setDragged(id);
+            }}
+            onDragEnter={() => dragged && move(dragged, index)}
+            onDragEnd={() => setDragged(undefined)}
+          >
+            <GripVertical />
             <span className="truncate">{title}</span>
             {/* They stay enabled at the ends, because a disabled button would lose the focus. */}
             <Button
@@ -63,9 +70,9 @@ export function ReorderDialog({
               aria-label={t("panel.order.down", { title })}
               onPress={() => move(id, index + 1)}
             />
-          </GridListItem>
+          </li>
         ))}
-      </GridList>
+      </ol>
     </Dialog>
   );
 }

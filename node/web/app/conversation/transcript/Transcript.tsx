@@ -86,7 +86,7 @@ export function Transcript({ conversation }: { conversation: Conversation }) {
           {isLoading && <SkeletonMessages />}
           {error && rows.length === 0 && <ErrorState error={error} onRetry={retry} />}
           {!isLoading && !error && rows.length === 0 && <p className={styles.event}>{t("conversation.noMessages")}</p>}
-          {start > 0 && (
+          {start > 0 && !job && (
             <Button size="sm" variant="ghost" className={styles.earlier} onPress={showEarlier}>
               {t("conversation.earlier")}
             </Button>

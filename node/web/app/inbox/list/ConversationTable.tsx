@@ -16,7 +16,7 @@ import {
   priorityLabel,
   priorityLevel,
   RelativeTime,
-  StatusBadge,
+  statusLabel,
 } from "@/ui";
 import type { Filter, Overrides } from "../filters/filter";
 import { Preview, type RowProps, State, Tags, useRow } from "./rowParts";
@@ -83,7 +83,7 @@ const Cells = memo(function Cells(props: RowProps) {
         <Identifier>{customerName(conversation)}</Identifier>
       </td>
       <td {...cell("status")}>
-        <State conversation={conversation} fallback={<StatusBadge status="open" />} />
+        <State conversation={conversation} fallback={statusLabel("open")} />
       </td>
       <td {...cell("assignee")}>
         {assignee && (

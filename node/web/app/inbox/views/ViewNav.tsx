@@ -95,9 +95,10 @@ export function ViewTabs({ current, isMenuOpen, onMenuOpenChange, onCreate }: Vi
   const counted = views
     .filter((view) => view.count && ["built_in", "saved"].includes(view.kind) && !main.includes(view))
     .slice(0, COUNTED_MAX);
+  const others = views.filter((view) => counted.includes(view) || (view.id === current && !main.includes(view)));
   return (
     <nav aria-label={t("inbox.views.title")} className={styles.tabs}>
-      {[...new Set([...main, ...counted, ...views.filter(({ id }) => id === current)])].map((view) => (
+      {main.map((view) => (
         <ViewLink key={view.id} view={view} />
       ))}
       <DialogTrigger isOpen={isMenuOpen} onOpenChange={onMenuOpenChange}>
@@ -114,6 +115,9 @@ export function ViewTabs({ current, isMenuOpen, onMenuOpenChange, onCreate }: Vi
           <ViewNav onNavigate={() => onMenuOpenChange(false)} onCreate={onCreate} />
         </Popover>
       </DialogTrigger>
+      {others.map((view) => (
+        <ViewLink key={view.id} view={view} />
+      ))}
     </nav>
   );
 }

@@ -68,8 +68,10 @@ export function HtmlBody({ html, images, sender, foldsQuotes, onError, children 
         </div>
       )}
       {!loaded && children}
-      {!loaded?.showsRemoteImages && frame(false)}
-      {wantsRemoteImages && frame(true)}
+      <div className={styles.frames}>
+        {!loaded?.showsRemoteImages && frame(false)}
+        {wantsRemoteImages && frame(true)}
+      </div>
       {findings?.hasQuotes && (
         <button
           type="button"

@@ -10,6 +10,8 @@ import defaults from "./frame.css?inline";
 const ZOOM_MIN = 0.4;
 /** A taller email scrolls within its frame. */
 const HEIGHT_MAX_PX = 100_000;
+/** A taller email is split between printed pages. */
+const LONG_PX = 500;
 /** Images up to this size are spacers or tracking pixels. */
 const SPACER_PX = 3;
 const REMOTE = /^\s*(https?:)?\/\//i;
@@ -191,5 +193,7 @@ export class FrameDocument {
     const scrollbar = viewport.offsetHeight - viewport.clientHeight;
     const height = Math.min(HEIGHT_MAX_PX, viewport.scrollHeight + scrollbar + 1);
     viewport.style.minHeight = this.#frame.style.height = `${height}px`;
+    this.#frame.parentElement?.style.setProperty("--height", `${height}px`);
+    this.#frame.toggleAttribute("data-long", height > LONG_PX);
   }
 }

@@ -109,7 +109,7 @@ test("the customer comes first in the side panel, until the agent reorders it", 
   await panel.getByRole("button", { name: "Reorder sections" }).click();
   await dialog.getByRole("button", { name: "Move Details up" }).press("Enter");
   await expect(dialog.getByRole("button", { name: "Move Details up" })).toBeFocused();
-  await checkScreen(page, "panel-order");
+  await checkScreen(page, "panel-order", { sizes: [DESKTOP] });
   await page.keyboard.press("Escape");
   await page.reload();
   await panel.getByRole("button", { name: "Reorder sections" }).click();

@@ -6,7 +6,7 @@ import { agentInbox } from "./support/inbox";
 /** Prints as the browser's own menu does, and returns the PDF's text. A form feed ends each page. */
 async function printed(page: Page, name: string): Promise<string> {
   const shots = process.env.KAIWA_SHOTS;
-  const input = await page.pdf({ format: "A4", path: shots && join(shots, `${name}.pdf`) });
+  const input = await page.pdf({ format: "A4", preferCSSPageSize: true, path: shots && join(shots, `${name}.pdf`) });
   return execFileSync("pdftotext", ["-layout", "-", "-"], { input, encoding: "utf8" });
 }
 

@@ -8,12 +8,13 @@ import { queryClient } from "@/data";
 import { language, locale } from "@/i18n";
 import { followLink, setRouter } from "@/navigation/links";
 import { watchPreferences } from "@/navigation/preferences";
-import { Toaster, watchPrinting } from "@/ui";
+import { Toaster, watchPrinting, watchValidation } from "@/ui";
 import { router } from "./router";
 
 document.documentElement.lang = language;
 watchPreferences();
 watchPrinting();
+watchValidation();
 setRouter(router);
 
 createRoot(document.getElementById("root") as HTMLElement).render(

@@ -34,7 +34,10 @@ function NoteForm({ conversation, integration }: { conversation: string; integra
         placeholder={label}
         maxLength={4000}
         value={text}
-        onChange={setText}
+        onChange={(next) => {
+          if (send.error) send.reset();
+          setText(next);
+        }}
         isReadOnly={send.isPending}
         errorMessage={send.error ? errorMessage(send.error) : undefined}
         action={

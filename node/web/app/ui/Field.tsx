@@ -20,6 +20,39 @@ export function invalidProps(errorMessage?: string) {
   return errorMessage ? ({ isInvalid: true, validationBehavior: "aria" } as const) : {};
 }
 
+/** React Aria validates a field on this event, which browsers send only when the field loses the focus. */
+const revalidate = (input: EventTarget) => input.dispatchEvent(new Event("change"));
+
+/**
+ * Makes the errors of all text fields follow typing, and keeps them from changing during a press. Pressing a button
+ * takes the focus from a field, and an error that came or went would move the button before it is released.
+ */
+export function watchValidation(): void {
+  const listen = (types: string, listener: (event: Event, target: Element) => void) => {
+    for (const type of types.split(" ")) addEventListener(type, (e) => listener(e, e.target as Element), true);
+  };
+  let isPressed = false;
+  let postponed: Element | undefined;
+  listen("input", (_, target) => {
+    // React has the new value by then.
+    if (target.ariaInvalid === "true") setTimeout(revalidate, 0, target);
+  });
+  listen("change", (event, target) => {
+    if (!isPressed || !target.matches(`.${styles.input}`)) return;
+    event.stopPropagation();
+    postponed = target;
+  });
+  // A tap moves the focus only with the mouse events that follow its pointer events.
+  listen("pointerdown mousedown", () => {
+    isPressed = true;
+  });
+  listen("pointerup pointercancel mouseup", () => {
+    isPressed = false;
+    if (postponed) setTimeout(revalidate, 0, postponed);
+    postponed = undefined;
+  });
+}
+
 /** Puts the label above a control, and the description and error below it. */
 export function FieldLayout({ label, description, errorMessage, children }: FieldProps & { children: ReactNode }) {
   return (

@@ -8,7 +8,7 @@ export { Checkbox, Switch } from "./Choice";
 export * from "./CopyButton";
 export * from "./Dialog";
 export * from "./Feedback";
-export { Form, SearchField, TextField, type TextFieldProps } from "./Field";
+export { Form, SearchField, TextField, type TextFieldProps, watchValidation } from "./Field";
 export * from "./format";
 export * from "./hooks";
 export * from "./Identifier";

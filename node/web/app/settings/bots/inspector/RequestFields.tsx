@@ -53,7 +53,10 @@ function CredentialDialog({ title, onClose }: { title: string; onClose: (name?: 
         isRequired
         errorMessage={create.error ? errorMessage(create.error) : undefined}
         value={value}
-        onChange={setValue}
+        onChange={(next) => {
+          if (create.error) create.reset();
+          setValue(next);
+        }}
       />
     </Dialog>
   );

@@ -99,7 +99,7 @@ function Versions<V extends Version>(props: HistoryProps<V> & { onClose: () => v
               </HistoryEntry>
             );
           })}
-          {!versions.length && <li>{t("settings.empty")}</li>}
+          {!versions.length && <li>{t("settings.history.none")}</li>}
           {versions.length > limit && (
             <li>
               <Button onPress={() => setLimit(limit + PAGE_SIZE)}>{t("common.loadMore")}</Button>

@@ -36,7 +36,7 @@ export function ItemTable<Row>({ label, items, rowKey, columns, href, searchText
   const [limit, setLimit] = useState(PAGE_SIZE);
   const { contains } = useFilter({ sensitivity: "base" });
   if (!items.length) {
-    if (!empty || typeof empty === "string") return <Hint>{empty || t("settings.empty")}</Hint>;
+    if (!empty || typeof empty === "string") return <Hint>{empty || t("common.noResults")}</Hint>;
     return <div className={styles.frame}>{empty}</div>;
   }
   const matches = searchText && search ? items.filter((item) => contains(searchText(item), search.trim())) : items;

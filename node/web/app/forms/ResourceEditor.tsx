@@ -11,6 +11,7 @@ import { SecretsContext, type StagedSecrets } from "./SecretField";
 import { SettingsForm } from "./SettingsForm";
 import { saveResource } from "./saveResource";
 import type { Scope } from "./scope";
+import { startersOf } from "./starters";
 import { useConfirm } from "./useConfirm";
 import { type FormOptions, type FormState, useForm } from "./useForm";
 import { uniqueName } from "./values";
@@ -74,13 +75,17 @@ function Editor<K extends Kind>(props: ResourceEditorProps<K> & { items: Item<K>
   const [dialog, ask] = useConfirm();
   const [secrets] = useState<StagedSecrets>(() => new Map());
   const createdName = useRef("");
+  const starter = startersOf(kind).find(({ id }) => id === search.get("template"));
+  // A resource that has a title is named after it.
+  const suggestedName = search.get("name") ?? (titleOf ? undefined : starter?.name) ?? "";
   const [defaults] = useState(() => {
     const original = items.find(({ name }) => name === search.get("copy"));
-    return (original?.resource ?? (typeof initial === "function" ? initial(search) : initial)) as Resource<K>;
+    const blank = typeof initial === "function" ? initial(search) : initial;
+    return (original?.resource ?? { ...blank, ...starter?.resource }) as Resource<K>;
   });
 
   const draft = useForm({
-    saved: { name: saved?.name ?? search.get("name") ?? "", resource: saved?.resource ?? defaults },
+    saved: { name: saved?.name ?? suggestedName, resource: saved?.resource ?? defaults },
     canEdit,
     isNew: !saved,
     validate: ({ name, resource }) => ({

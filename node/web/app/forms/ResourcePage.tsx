@@ -8,6 +8,8 @@ import { Loaded, SettingsPage } from "./layout";
 import { useCanWrite } from "./permissions";
 import { ResourceEditor, type ResourceEditorProps } from "./ResourceEditor";
 import { type Item, type Kind, useResourceList } from "./resources";
+import { emptyTextsOf, startersOf } from "./starters";
+import { Tiles } from "./Tiles";
 
 export interface ResourceListProps<K extends Kind>
   extends Pick<ResourceEditorProps<K>, "kind" | "newLabel" | "nameLabel" | "titleOf"> {
@@ -22,12 +24,28 @@ export interface ResourceListProps<K extends Kind>
   below?: ReactNode;
 }
 
+/** The unused templates. They go away once the workspace has an item of its own. */
+function Starters<K extends Kind>(props: Pick<ResourceListProps<K>, "kind" | "titleOf"> & { items: Item<K>[] }) {
+  const { base } = usePageLocation();
+  const starters = startersOf(props.kind);
+  const used = props.items.map(({ name, resource }) => props.titleOf?.(resource) || name);
+  const unused = starters.filter(({ name }) => !used.includes(name));
+  if (!unused.length || starters.length - unused.length < used.length) return null;
+  const tiles = unused.map(({ id, icon: Icon, title, hint }) => ({
+    href: `${base}/new?template=${id}`,
+    icon: <Icon />,
+    title,
+    description: hint,
+  }));
+  return <Tiles title={t("settings.starters")} items={tiles} />;
+}
+
 export function ResourceList<K extends Kind>(props: ResourceListProps<K>) {
   const { kind, newLabel, titleOf, columns = [], filter = () => true, sort = () => 0 } = props;
   const { base, title, icon } = usePageLocation();
   const canWrite = useCanWrite(kind);
   const query = useResourceList(kind);
-  const emptyHint = props.emptyHint ?? (canWrite ? t("settings.empty.hint", { action: newLabel }) : undefined);
+  const empty = emptyTextsOf(kind);
   const actions = (
     <>
       {props.actions}
@@ -49,7 +67,7 @@ export function ResourceList<K extends Kind>(props: ResourceListProps<K>) {
             rowKey={({ name }) => name}
             href={({ name }) => editPath(base, name)}
             searchText={({ name, resource }) => `${name} ${JSON.stringify(Object.values(resource))}`}
-            empty={<EmptyState icon={icon} title={t("settings.empty")} description={emptyHint} />}
+            empty={<EmptyState icon={icon} title={empty.title ?? title} description={props.emptyHint ?? empty.hint} />}
             columns={[
               { label: props.nameLabel ?? t("common.name"), cell: (item) => titleOf?.(item.resource) || item.name },
               ...columns,
@@ -67,6 +85,7 @@ export function ResourceList<K extends Kind>(props: ResourceListProps<K>) {
           />
         )}
       </Loaded>
+      {canWrite && query.data && <Starters kind={kind} items={query.data} titleOf={titleOf} />}
       {props.below}
     </SettingsPage>
   );

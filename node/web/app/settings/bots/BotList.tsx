@@ -82,6 +82,7 @@ export function BotList({ entries }: { entries: BotEntry[] }) {
       <ItemTable
         label={title}
         items={entries}
+        empty={t("bots.none")}
         rowKey={({ name }) => name}
         searchText={({ name }) => name}
         href={(entry) => (entry.type === "ai" ? aiAgentPath(entry) : editPath(base, entry.name))}

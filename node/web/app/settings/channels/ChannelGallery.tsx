@@ -1,4 +1,5 @@
 import { Bell, Code } from "lucide-react";
+import { siInstagram, siKakaotalk, siLine, siMessenger, siTelegram, siViber, siWechat, siWhatsapp, siX, siXmpp } from "simple-icons";
 import {
   Actions,
   editPath,
@@ -26,10 +27,20 @@ const BUILT_IN = [
   ["voice", "/settings/phone-lines/new"],
 ] as const;
 
+/** Their slugs are the names of the channels. Simple Icons has no logo of Slack or Twilio. */
+const LOGOS = [siInstagram, siKakaotalk, siLine, siMessenger, siTelegram, siViber, siWechat, siWhatsapp, siX, siXmpp];
+
 function Logo({ channel }: { channel: string }) {
+  const logo = LOGOS.find(({ slug }) => slug === channel);
   return (
-    <span className={styles.logo} data-channel={channel}>
-      <ChannelIcon channel={channel} size={20} />
+    <span className={styles.logo} data-channel={channel} style={logo && { background: `#${logo.hex}` }}>
+      {logo ? (
+        <svg aria-hidden="true" viewBox="0 0 24 24" width={20} height={20} fill={logo === siKakaotalk ? "#000" : "#fff"}>
+          <path d={logo.path} />
+        </svg>
+      ) : (
+        <ChannelIcon channel={channel} size={20} />
+      )}
     </span>
   );
 }
@@ -100,6 +111,7 @@ export function ChannelGallery() {
           <ItemTable
             label={title}
             items={rows}
+            empty={t("settings.noneHint.channel")}
             rowKey={({ href }) => href}
             href={({ href }) => href}
             searchText={({ name, channel }) => `${name} ${channelLabel(channel)}`}

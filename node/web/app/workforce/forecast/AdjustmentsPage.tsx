@@ -122,7 +122,7 @@ function Sends({ sends, today, canManage }: { sends: Send[]; today: string; canM
         label={t("planning.sends")}
         items={sends}
         rowKey={(send) => sends.indexOf(send)}
-        empty={campaign ? undefined : t("planning.sends.noCampaigns")}
+        empty={t(campaign ? "planning.sends.none" : "planning.sends.noCampaigns")}
         columns={[
           { label: t("planning.kind.campaign"), cell: (send) => send.campaign },
           { label: t("planning.day"), cell: ({ date }) => formatDateRange(date, date) },

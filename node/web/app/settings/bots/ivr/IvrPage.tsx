@@ -35,6 +35,7 @@ function IvrList({ entries }: { entries: BotEntry[] }) {
         <ItemTable
           label={title}
           items={entries}
+          empty={t("ivr.none")}
           rowKey={({ name }) => name}
           searchText={({ name, routes }) => `${name} ${routes?.map(routeLabel)}`}
           href={({ name }) => editPath(base, name)}

@@ -1,5 +1,6 @@
 import react from "@vitejs/plugin-react";
 import { defineConfig } from "vite";
+import { settingsIndex } from "./scripts/settings-index";
 import { addLicense, compileMessages, deferMessages, listChunks, omitUnusedLocales } from "./scripts/vite-plugins";
 
 /** The node that the development server forwards API requests to. */
@@ -9,6 +10,7 @@ export default defineConfig({
   root: "app",
   plugins: [
     react(),
+    settingsIndex(),
     compileMessages(),
     deferMessages(),
     omitUnusedLocales(),

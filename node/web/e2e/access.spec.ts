@@ -1,7 +1,7 @@
 import type { Page } from "@playwright/test";
 import { checkScreen, DESKTOP, expect, PHONE, type Schemas, test } from "./support";
 import { fromMenu } from "./support/auth";
-import { controls, deleteItem } from "./support/settings";
+import { controls, deleteItem, openSetting } from "./support/settings";
 
 const DAY_MS = 86_400_000;
 
@@ -121,7 +121,7 @@ test("an administrator reviews what a colleague has left behind", async ({ works
   await page.goto("/settings/access-review");
   await expect(page.getByText("Nothing needs a review")).toBeVisible();
 
-  await link("Audit log").click();
+  await openSetting(page, "Audit log");
   await expect(page.getByText("Took responsibility for “CRM sync” in Webhooks")).toBeVisible();
   await expect(page.getByText("Dismissed the revoked API key “Warehouse”")).toBeVisible();
   await expect(notice).toHaveCount(0);

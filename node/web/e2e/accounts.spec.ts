@@ -1,5 +1,6 @@
 import { Api, checkScreen, expect, test } from "./support";
 import { fromMenu, linkIn, press, readSecret, signOut, submit, totp, userMenu } from "./support/auth";
+import { openSetting } from "./support/settings";
 
 const OLGA = { email: "olga@staff.test", password: "plum tractor 47 velvet" };
 const MIA = { email: "mia@staff.test", password: "quiet harbor 81 lantern" };
@@ -47,7 +48,7 @@ test("from the first-run link to an invited agent with a passkey", async ({ firs
   });
 
   await test.step("the owner exports the workspace", async () => {
-    await page.getByRole("link", { name: "Data requests" }).click();
+    await openSetting(page, "Data requests");
     const [download] = await Promise.all([page.waitForEvent("download"), press(page, "Export workspace")]);
     expect(download.suggestedFilename()).toBe("workspace.jsonl");
   });

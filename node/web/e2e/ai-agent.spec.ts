@@ -75,7 +75,6 @@ test("an administrator builds and tests an AI agent, and an agent approves its a
   });
 
   await test.step("try the agent, save the question and publish", async () => {
-    await link("Automation").click();
     await link("AI agents").click();
     await link("New AI agent").click();
     await field("Name").fill("Robin");

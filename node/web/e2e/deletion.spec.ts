@@ -1,7 +1,7 @@
 import { checkScreen, expect, test } from "./support";
 import { fromMenu } from "./support/auth";
 import { publish } from "./support/policy";
-import { controls } from "./support/settings";
+import { controls, openSetting } from "./support/settings";
 
 test.use({
   tenantExtra: `
@@ -58,7 +58,7 @@ test("a deletion says what it affects, and how much", async ({ workspace, ada, k
   }
   async function goTo(list: string, item: string) {
     if (await dialog.isVisible()) await button("Cancel").click();
-    await page.getByRole("navigation", { name: "Settings" }).getByRole("link", { name: list, exact: true }).click();
+    await openSetting(page, list);
     await page.getByRole("table").getByRole("link", { name: item }).click();
     await expect(page.getByRole("heading", { level: 1 })).toHaveText(item);
   }
@@ -115,7 +115,7 @@ test("a deletion says what it affects, and how much", async ({ workspace, ada, k
     await page.goto(`${workspace.url}/settings/channels/edit?name=support`);
     await ask(["1 open conversation arrived in this mailbox", "No deliveries are pending or have failed"]);
     await button("Cancel").click();
-    await link("Skills").click();
+    await openSetting(page, "Skills");
     await ask(["No one has this skill"]);
     await expect(confirm).toBeEnabled();
   });

@@ -1,6 +1,6 @@
 import { readFile } from "node:fs/promises";
 import { checkScreen, DESKTOP, expect, test } from "./support";
-import { save } from "./support/settings";
+import { openSetting, save } from "./support/settings";
 
 test("caller IDs, the do-not-call list and a campaign's list", async ({ workspace, ada, open }) => {
   test.slow();
@@ -38,7 +38,7 @@ test("caller IDs, the do-not-call list and a campaign's list", async ({ workspac
       },
     });
 
-  await page.getByRole("link", { name: "Do-not-call list" }).click();
+  await openSetting(page, "Do-not-call list");
   await button("Add number").click();
   await page.getByLabel("Phone number").fill("090-1111-0003");
   await page.getByLabel("Reason").fill("Asked by email");

@@ -14,7 +14,7 @@ async function pressSlowly(button: Locator) {
 }
 
 test("an error follows typing, so the next click on Create counts", async ({ ada, open }) => {
-  const page = await open(ada, "/automation/bots/new?template=order-status");
+  const page = await open(ada, "/automation/bots/new?template=order-status", { account: true });
   const { button, field } = controls(page);
   await button("Create").click();
   await expect(field("Name")).toHaveAccessibleDescription(/required/);
@@ -26,7 +26,7 @@ test("an error follows typing, so the next click on Create counts", async ({ ada
 });
 
 test("a new error waits until the press has ended", async ({ ada, open }) => {
-  const page = await open(ada, "/automation/bots/new?template=order-status");
+  const page = await open(ada, "/automation/bots/new?template=order-status", { account: true });
   const { button, field } = controls(page);
   await field("Name").pressSequentially("Ada Novak");
   await pressSlowly(page.getByRole("dialog").getByRole("heading"));
@@ -40,7 +40,7 @@ test("a new error waits until the press has ended", async ({ ada, open }) => {
 });
 
 test("the browser's own errors clear while typing too", async ({ ada, open }) => {
-  const page = await open(ada, "/settings/mcp-servers/new");
+  const page = await open(ada, "/settings/mcp-servers/new", { account: true });
   const { button, field } = controls(page);
   await field("URL").fill("shop");
   await button("Create").click();

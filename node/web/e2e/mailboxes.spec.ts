@@ -109,7 +109,7 @@ test("task 40, B4, B10: connect a mailbox and answer its first email", async ({
 });
 
 test("the wizard knows providers, and saves nothing that fails its check", async ({ workspace, ada, server, open }) => {
-  const page = await open(ada, "/settings", { account: true });
+  const page = await open(ada, "/settings/get-started", { account: true });
   await enterAddress(page, "hanatea@gmail.com");
   await expect(page.getByRole("radio", { name: "Google" })).toBeChecked();
   await press(page, "Next");

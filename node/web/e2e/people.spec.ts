@@ -2,7 +2,7 @@ import { execFileSync } from "node:child_process";
 import { Api, checkScreen, DESKTOP, expect, KAIWA, type Page, type Schemas, test } from "./support";
 import { fromMenu, linkIn, readSecret } from "./support/auth";
 import { choose } from "./support/policy";
-import { controls, save, saveButton } from "./support/settings";
+import { controls, openSetting, save, saveButton } from "./support/settings";
 
 /** Adds an item in a list that allows several. */
 async function pick(page: Page, control: string, name: string) {
@@ -152,7 +152,7 @@ test("single sign-on keeps its secrets, and a signing key signs tokens", async (
   await expect(historyOf(page).first()).toContainText(/Ada Novak.*single sign-on with https:\/\/login.example/);
   await button("Close").click();
 
-  await link("API keys").click();
+  await openSetting(page, "API keys");
   await button("New signing key").click();
   await field("Key ID").fill("backend");
   await button("Create").click();

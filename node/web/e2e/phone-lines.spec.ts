@@ -3,7 +3,7 @@
 import { readFileSync } from "node:fs";
 import { checkScreen, DESKTOP, expect, type Page, PHONE, test } from "./support";
 import { speechReply, watchPlayback } from "./support/playback";
-import { controls, save, saveButton } from "./support/settings";
+import { controls, openSetting, save, saveButton } from "./support/settings";
 
 const LINES = "/settings/phone-lines";
 const wholePage = { sizes: [{ ...DESKTOP, height: 2000 }, PHONE] };
@@ -118,7 +118,7 @@ test("speech, voicemail, recording and transcription are set up", async ({
   });
   await checkScreen(page, "line-settings", wholePage);
 
-  await link("Transcription").click();
+  await openSetting(page, "Transcription");
   await hears();
   await link("New transcription rule").click();
   await field("Name").fill("all");

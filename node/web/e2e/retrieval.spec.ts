@@ -10,7 +10,7 @@ test.use({
 });
 
 test("an author sees what a bot would answer", async ({ ada, open }) => {
-  const page = await open(ada, "/knowledge/search");
+  const page = await open(ada, "/settings/article-search");
   const { field, button, link } = controls(page);
   await expect(page.getByText("Search matches keywords only")).toBeVisible();
   await field("Test a question").fill("How do I return an item?");
@@ -54,7 +54,7 @@ test.describe("with a model that does not load", () => {
   test.use({ nodeEnv: { KAIWA_EMBEDDINGS__MODEL: "/missing/model" } });
 
   test("the page says why, and keywords still match", async ({ ada, open }) => {
-    const page = await open(ada, "/knowledge/search");
+    const page = await open(ada, "/settings/article-search");
     await expect(page.getByText("cannot load /missing/model")).toBeVisible();
     await controls(page).field("Test a question").fill("Do you run tea ceremony classes?");
     await page.keyboard.press("Enter");

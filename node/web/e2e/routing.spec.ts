@@ -1,7 +1,7 @@
 import { checkScreen, expect, type Schemas, test, type Workspace } from "./support";
 import { choose, publish, review } from "./support/policy";
 import { DESKTOP } from "./support/screen";
-import { controls, deleteItem, saveBar } from "./support/settings";
+import { controls, deleteItem, openSetting, saveBar } from "./support/settings";
 
 const policyOf = async ({ admin }: Workspace) => (await admin.get<Schemas["PolicyView"]>("/policy")).policy;
 
@@ -137,10 +137,10 @@ test("one draft spans skills, queues and the workspace, and survives concurrent 
   await field("Name").fill("refunds");
   await button("Add").click();
   await checkScreen(page, "skills", { sizes: [DESKTOP] });
-  await link("Workspace").click();
+  await openSetting(page, "Workspace");
   await choose(main, "Queue priority", "Longest wait");
   await checkScreen(page, "workspace", { sizes: [DESKTOP] });
-  await link("Queues").click();
+  await openSetting(page, "Queues");
   await button("New queue").click();
   await field("Name").fill("Returns");
   await page.getByRole("spinbutton", { name: "Service-level target" }).fill("90");

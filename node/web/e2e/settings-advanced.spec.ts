@@ -1,6 +1,6 @@
 import { checkScreen, DESKTOP, expect, type Page, type Schemas, test } from "./support";
 import { fromMenu } from "./support/auth";
-import { controls, save } from "./support/settings";
+import { controls, openSetting, save } from "./support/settings";
 
 const SECRET = "c1f0a7d94be2486f9d3b57e08a6c2d41";
 
@@ -59,7 +59,7 @@ test("a channel from the gallery stores its credentials as secrets", async ({ wo
   });
   expect(delivered.status).toBe(200);
   expect(JSON.stringify(await workspace.admin.get("/resources/channel/telegram"))).not.toContain(SECRET);
-  await link("Credentials").click();
+  await openSetting(page, "Credentials");
   await link("channel telegram bot_token").click();
   await fromMenu(page, "More actions", "Delete");
   await expect(page.getByRole("alertdialog").getByRole("listitem")).toHaveText(["Used by 1 channeltelegram"]);

@@ -15,7 +15,7 @@ test("an empty list explains itself, and its templates save as they are", async 
     macro: "/automation/macros",
     article_category: "/knowledge/categories",
   };
-  const page = await open(ada, "/settings/tags");
+  const page = await open(ada, "/settings/tags", { account: true });
   const templates = page.getByRole("region", { name: "Start from a template" }).getByRole("link");
   // A workspace that has items of its own needs no templates.
   await expect(controls(page).link("vip")).toBeVisible();
@@ -42,8 +42,8 @@ test("an empty list explains itself, and its templates save as they are", async 
 });
 
 test("the channel gallery shows each service's logo", async ({ ada, open }) => {
-  const page = await open(ada, "/settings/channels");
-  const logo = page.getByRole("region", { name: "Add a channel" }).locator("span[data-channel=whatsapp]");
+  const page = await open(ada, "/settings/channels", { account: true });
+  const logo = page.getByRole("region", { name: "Add channel" }).locator("span[data-channel=whatsapp]");
   await expect(logo).toHaveCSS("background-color", "rgb(37, 211, 102)");
   await logo.scrollIntoViewIfNeeded();
   await checkScreen(page, "settings-gallery");

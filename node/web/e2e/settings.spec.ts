@@ -1,6 +1,6 @@
 import { checkScreen, DESKTOP, expect, PHONE, test } from "./support";
 import { conversationPane } from "./support/conversation";
-import { controls, deleteItem, save, saveBar, saveButton } from "./support/settings";
+import { controls, deleteItem, openSetting, save, saveBar, saveButton } from "./support/settings";
 
 test("task 33: a team lead adds a canned response and a tag", async ({ workspace, sue, mia, open }) => {
   const chat = await workspace.chat("Ann Lee", "Can I return this?");
@@ -9,8 +9,9 @@ test("task 33: a team lead adds a canned response and a tag", async ({ workspace
   const page = await open(sue);
   const { button, link, field } = controls(page);
   await link("Settings").click();
-  await link("Canned responses").click();
+  await expect(link("Canned responses")).toBeVisible();
   await expect(link("API keys")).toHaveCount(0);
+  await link("Canned responses").click();
   await expect(link("greeting")).toBeVisible();
   await checkScreen(page, "settings-list");
   await link("New canned response").click();
@@ -21,7 +22,7 @@ test("task 33: a team lead adds a canned response and a tag", async ({ workspace
   await checkScreen(page, "settings-editor");
   await save(page);
 
-  await page.getByRole("searchbox", { name: "Find a page" }).fill("label");
+  await page.getByRole("searchbox", { name: "Search settings" }).fill("label");
   await page.keyboard.press("Enter");
   await link("New tag").click();
   await field("Name").fill("vip");
@@ -120,10 +121,10 @@ test("every page opens with its catalogs", async ({ ada, open }) => {
   const main = page.getByRole("main");
   for (const area of ["Settings", "Automation"]) {
     await controls(page).link(area).click();
-    const links = main.getByRole("navigation", { name: area }).getByRole("link");
+    const links = main.getByRole("navigation", { name: area }).getByRole("link", { includeHidden: true });
     await expect(links.first()).toHaveAttribute("aria-current", "page");
     for (const [index, title] of (await links.allTextContents()).entries()) {
-      await links.nth(index).click();
+      await (area === "Settings" && index > 0 ? openSetting(page, title) : links.nth(index).click());
       await expect(main.getByRole("heading", { level: 1 })).toHaveText(title);
       await expect(main.getByRole("progressbar", { name: "Loading" })).toHaveCount(0);
       // A message whose catalog is not loaded appears as its key. "llama.cpp" is an AI provider.

@@ -45,7 +45,7 @@ const EDITORS: Partial<Record<string, string>> = {
 
 /** The pages that only list a kind, because its editor has no URL by name. */
 const LISTS: Partial<Record<string, string>> = {
-  ai_agent: "/automation/ai-agents",
+  ai_agent: "/settings/ai-agents",
   flow: "/automation/bots",
   help_center: "/knowledge/help-center",
   redaction_rule: "/settings/redaction",

@@ -1,3 +1,4 @@
+import type { Schemas } from "@kaiwa/sdk";
 import { useQuery } from "@tanstack/react-query";
 import type { JSONContent } from "@tiptap/core";
 import clsx from "clsx";
@@ -15,13 +16,29 @@ interface ArticleReaderProps {
   onInsert?: (content: JSONContent[]) => void;
 }
 
-/** A formatted article in the inbox. */
-export function ArticleReader({ name, language, onInsert }: ArticleReaderProps) {
-  const { data, isError, refetch } = useQuery({
+export function useArticleContent(name: string, language: string) {
+  return useQuery({
     queryKey: ["article-content", name, language],
     queryFn: () => unwrap(api.GET("/v1/articles/{name}/content", { params: { path: { name }, query: { language } } })),
     staleTime: 0,
   });
+}
+
+export function ArticleBody({ content, isCompact }: { content: Schemas["ArticleContent"]; isCompact?: boolean }) {
+  return (
+    <div
+      lang={content.language}
+      dir="auto"
+      className={clsx(styles.prose, isCompact && styles.compact)}
+      // biome-ignore lint/security/noDangerouslySetInnerHtml: the server generates it from Markdown, and escapes raw HTML.
+      dangerouslySetInnerHTML={{ __html: content.html.replaceAll("<a ", '<a target="_blank" rel="noreferrer" ') }}
+    />
+  );
+}
+
+/** A formatted article in the inbox. */
+export function ArticleReader({ name, language, onInsert }: ArticleReaderProps) {
+  const { data, isError, refetch } = useArticleContent(name, language);
   if (isError) return <ErrorState compact title={t("panel.articles.error")} onRetry={refetch} />;
   if (!data) return <Skeleton />;
   const link = { type: "text", text: data.title, marks: [{ type: "link", attrs: { href: data.url } }] };
@@ -39,13 +56,7 @@ export function ArticleReader({ name, language, onInsert }: ArticleReaderProps) 
           </Button>
         </div>
       )}
-      <div
-        lang={data.language}
-        dir="auto"
-        className={clsx(styles.prose, styles.compact)}
-        // biome-ignore lint/security/noDangerouslySetInnerHtml: the server generates it from Markdown, and escapes raw HTML.
-        dangerouslySetInnerHTML={{ __html: data.html.replaceAll("<a ", '<a target="_blank" rel="noreferrer" ') }}
-      />
+      <ArticleBody content={data} isCompact />
     </>
   );
 }

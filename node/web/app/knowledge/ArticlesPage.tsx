@@ -34,11 +34,13 @@ import { ARTICLES_PATH, listArticles, useCategoryOptions, useHelpCenter } from "
 import { StatusBadge } from "./StatusBadge";
 
 const EditorPage = lazyPage(() => import("./editor/EditorPage"), "EditorPage");
+const Library = lazyPage(() => import("./Library"), "Library");
 const VIEWS = ["published", "drafts", "internal", "unhelpful"] as const;
 const PAGE_SIZE = 50;
 
 export function ArticlesPage() {
   const { segments, search } = usePageLocation();
+  if (!useCan("content:write", "settings:read")) return <Library />;
   return segments.length ? <EditorPage key={String(search)} /> : <ArticleList />;
 }
 

@@ -8,6 +8,8 @@ import { findShortcut } from "./shortcuts";
 export interface Command {
   id: string;
   label: string;
+  /** Secondary text, such as where the command leads. */
+  detail?: string;
   /** The translated heading that the command is listed under. */
   group: string;
   icon?: LucideIcon;
@@ -34,6 +36,9 @@ const useRegistry = create<{ commands: Command[] }>(() => ({ commands: [] }));
 
 /** Whether the command menu is open. Commands that depend on data which is costly to keep current need it only then. */
 export const useCommandMenuOpen = create(() => false);
+
+/** Loads a search for commands that are too many to register. The routes set it, because it knows every page. */
+export const commandSearch: { load?: () => Promise<(text: string) => Command[]> } = {};
 
 function publish() {
   const byId = new Map([...owners.values()].flat().map((command) => [command.id, command]));

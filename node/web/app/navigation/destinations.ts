@@ -83,7 +83,7 @@ const DESTINATIONS: Destination[] = [
     id: "knowledge",
     href: "/knowledge",
     icon: BookOpen,
-    permissions: ["settings:read", "content:write"],
+    permissions: ["settings:read", "content:write", "conversations:handle"],
     sections: ["knowledge"],
   },
   {

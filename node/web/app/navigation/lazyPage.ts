@@ -25,6 +25,7 @@ export function lazyPage<Module, Name extends keyof Module>(load: () => Promise<
   LazyPage.preload = async () => {
     await Promise.allSettled([start()]);
   };
+  LazyPage.displayName = String(name);
   return LazyPage;
 }
 

@@ -1,4 +1,4 @@
-import { createRoute } from "@tanstack/react-router";
+import { createRoute, redirect } from "@tanstack/react-router";
 import { withCatalogs } from "@/i18n";
 import { lazyPage } from "@/navigation/lazyPage";
 import { appRoute } from "./root";
@@ -8,5 +8,8 @@ const load = () => withCatalogs(import("@/knowledge/KnowledgeLayout"), "knowledg
 export const knowledgeRoute = createRoute({
   getParentRoute: () => appRoute,
   path: "/knowledge/$",
+  beforeLoad: ({ params }) => {
+    if (params._splat === "search") throw redirect({ href: "/settings/article-search", replace: true });
+  },
   component: lazyPage(load, "KnowledgeLayout"),
 });

@@ -4,7 +4,7 @@ import { useEffect, useState } from "react";
 import * as Aria from "react-aria-components";
 import { customerName, getConversation, referenceOf, useAgentState } from "@/data";
 import { t } from "@/i18n";
-import { type Command, useCommandList, useCommandMenuOpen, useCommands } from "@/navigation/commands";
+import { type Command, commandSearch, useCommandList, useCommandMenuOpen, useCommands } from "@/navigation/commands";
 import { ConfirmDialog, Kbd, MenuItem, MenuSection, Modal } from "@/ui";
 import styles from "./CommandMenu.module.css";
 
@@ -12,6 +12,11 @@ function CommandList({ onChoose }: { onChoose: (command: Command) => void }) {
   const [input, setInput] = useState("");
   const { contains } = Aria.useFilter({ sensitivity: "base" });
   const navigate = useNavigate();
+  const [findSettings, setFindSettings] = useState<(text: string) => Command[]>();
+  useEffect(() => {
+    // The other commands work without it.
+    commandSearch.load?.().then((find) => setFindSettings(() => find), console.warn);
+  }, []);
   const conversations = Object.values(useAgentState((state) => state.active)).map(
     (conversation): Command => ({
       id: conversation.conversation,
@@ -26,11 +31,14 @@ function CommandList({ onChoose }: { onChoose: (command: Command) => void }) {
     ({ label, keywords = "", hidden, searchOnly }) =>
       !hidden && (text || !searchOnly) && text.split(/\s+/).every((word) => contains(`${label} ${keywords}`, word)),
   );
+  const settings = (text && findSettings?.(text)) || [];
+  // These may arrive after the last keystroke. A new menu then moves the focus from "Search for" to the first of them.
+  const hasOnlySettings = matches.length === 0 && settings.length > 0;
   if (matches.length === 0) {
-    matches.push({
+    settings.push({
       id: "search",
       label: t("search.commands.searchFor", { text }),
-      group: t("search.commands.none"),
+      group: t(settings.length ? "shell.nav.search" : "search.commands.none"),
       icon: Search,
       run: () => navigate({ to: "/search", search: { text } }),
     });
@@ -41,13 +49,19 @@ function CommandList({ onChoose }: { onChoose: (command: Command) => void }) {
   const groups = [...Map.groupBy(matches, ({ group }) => group)].sort(
     ([a], [b]) => rank(a) - rank(b) || a.localeCompare(b),
   );
+  groups.push(...Map.groupBy(settings, ({ group }) => group));
   return (
     <Aria.Autocomplete inputValue={input} onInputChange={setInput}>
       <Aria.TextField aria-label={t("search.commands.input")} autoFocus className={styles.input}>
         <CommandIcon />
         <Aria.Input role="combobox" aria-expanded aria-haspopup="menu" placeholder={t("search.commands.placeholder")} />
       </Aria.TextField>
-      <Aria.Menu aria-label={t("search.commands.title")} className={styles.menu}>
+      <Aria.Menu
+        key={String(hasOnlySettings)}
+        autoFocus={Boolean(text) && "first"}
+        aria-label={t("search.commands.title")}
+        className={styles.menu}
+      >
         {groups.map(([group, commands]) => (
           <MenuSection key={group} title={group}>
             {commands.map((command) => (
@@ -56,6 +70,7 @@ function CommandList({ onChoose }: { onChoose: (command: Command) => void }) {
                 id={command.id}
                 icon={command.icon ?? ChevronRight}
                 shortcut={command.shortcut}
+                description={command.detail}
                 onAction={() => onChoose(command)}
               >
                 {command.label}

@@ -51,6 +51,15 @@ export function UserMenu() {
       icon: THEME_ICONS[theme],
       run: () => usePreferences.setState({ theme }),
     })),
+    ...(Object.keys(LANGUAGES) as Language[])
+      .filter((code) => code !== language)
+      .map((code) => ({
+        id: `language.${code}`,
+        label: `${t("shell.language")}: ${LANGUAGES[code]}`,
+        group,
+        searchOnly: true,
+        run: () => setLanguage(code),
+      })),
     { id: "signOut", label: t("shell.signOut"), group, icon: LogOut, destructive: true, run: requestSignOut },
   ]);
 

@@ -28,3 +28,11 @@ export function controls(page: Page) {
     group: named("group"),
   };
 }
+
+/** Opens a page through the navigation of Settings, after unfolding its area. */
+export async function openSetting(page: Page, title: string) {
+  const link = page.getByRole("link", { name: title, exact: true, includeHidden: true });
+  const area = page.getByRole("navigation", { name: "Settings" }).locator("details").filter({ has: link });
+  if ((await area.getAttribute("open")) === null) await area.locator("summary").click();
+  await area.locator(link).click();
+}

@@ -2,6 +2,7 @@ import { useMatch, useNavigate } from "@tanstack/react-router";
 import { Lock } from "lucide-react";
 import { type ReactElement, Suspense, useEffect } from "react";
 import { useSession } from "@/data";
+import { SettingsPage } from "@/forms";
 import { t } from "@/i18n";
 import styles from "@/navigation/AreaLayout.module.css";
 import { PageContext } from "@/navigation/location";
@@ -9,7 +10,8 @@ import { LoadingPage, NotFoundPage } from "@/navigation/StatusPages";
 import { useAccessReview } from "@/settings/security/accessReview";
 import { Banner, EmptyState, ErrorBoundary, LinkButton, useIsPhone } from "@/ui";
 import { Navigation } from "./Navigation";
-import { PAGES } from "./pages";
+import { Overview } from "./Overview";
+import { allowedPages, PAGES } from "./pages";
 
 /** The navigation and the current page of Settings or Automation. A phone shows one of the two at a time. */
 export function SettingsLayout(): ReactElement {
@@ -17,29 +19,39 @@ export function SettingsLayout(): ReactElement {
   const match = useMatch({ strict: false });
   const area = match.pathname.startsWith("/automation") ? "automation" : "settings";
   const [id, ...segments] = ((match.params as { _splat?: string })._splat ?? "").split("/").filter(Boolean);
-  const { permissions, all_queues } = useSession();
+  const session = useSession();
   const navigate = useNavigate();
   const isPhone = useIsPhone();
   const toReview = useAccessReview().data?.items.length ?? 0;
-  const allowed = PAGES[area]
-    .filter(({ needs }) => needs.some((permission) => permissions.includes(permission)))
-    // These lists name customers of all queues.
-    .filter((page) => all_queues || (page.id !== "blocklist" && page.id !== "do-not-call"));
+  const allowed = allowedPages(area, session);
   const page = PAGES[area].find((page) => page.id === id);
-  const first = !id && !isPhone && allowed[0]?.id;
+  const search = new URLSearchParams(match.search as Record<string, string>);
+  // A link to a page that has moved from Automation to Settings still works.
+  const hasMoved = !page && PAGES.settings.some((page) => page.id === id);
+  const moved = hasMoved && `/settings/${[id, ...segments].join("/")}${search.size ? `?${search}` : ""}`;
+  const first = area === "automation" && !id && !isPhone && allowed[0] && `/automation/${allowed[0].id}`;
+  const redirect = moved || first;
   useEffect(() => {
-    if (first) void navigate({ href: `/${area}/${first}`, replace: true });
-  }, [area, first, navigate]);
+    if (redirect) void navigate({ href: redirect, replace: true });
+  }, [redirect, navigate]);
+  const overview = area === "settings" && !id ? <Overview pages={allowed} /> : undefined;
 
   function content() {
     if (page ? !allowed.includes(page) : !allowed.length) {
       return <EmptyState icon={Lock} title={t("settings.forbidden")} description={t("settings.forbidden.hint")} />;
     }
-    if (!page) return id && <NotFoundPage />;
+    if (overview && !isPhone) {
+      return (
+        <SettingsPage title={t("settings.overview")} wide>
+          {overview}
+        </SettingsPage>
+      );
+    }
+    if (!page) return id && !moved && <NotFoundPage />;
     const location = {
       base: `/${area}/${page.id}`,
       segments,
-      search: new URLSearchParams(match.search as Record<string, string>),
+      search,
       title: t(`settings.page.${page.id}`),
       description: t(`settings.about.${page.id}`),
       icon: page.icon,
@@ -57,7 +69,11 @@ export function SettingsLayout(): ReactElement {
 
   return (
     <div data-toasts="end" className={styles.layout}>
-      {allowed.length > 0 && !(isPhone && id) && <Navigation key={area} area={area} pages={allowed} current={page} />}
+      {allowed.length > 0 && !(isPhone && id) && (
+        <Navigation key={area} area={area} pages={allowed} current={page}>
+          {isPhone ? overview : undefined}
+        </Navigation>
+      )}
       <div className={styles.content}>
         {toReview > 0 && id && id !== "access-review" && (
           <Banner

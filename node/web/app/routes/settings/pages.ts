@@ -27,6 +27,7 @@ import {
   Megaphone,
   MessageCircle,
   MessageSquareText,
+  MessagesSquare,
   Phone,
   PhoneOff,
   PhoneOutgoing,
@@ -34,6 +35,7 @@ import {
   Radio,
   Rocket,
   Scale,
+  ScanSearch,
   ScrollText,
   ShieldCheck,
   ShieldUser,
@@ -48,15 +50,17 @@ import {
   Users,
   UsersRound,
   Video,
+  WandSparkles,
   Webhook,
   Wrench,
   Zap,
 } from "lucide-react";
 import type { ComponentType } from "react";
+import type { Session } from "@/data";
 import { type LAZY_CATALOGS, type MessageKey, withCatalogs } from "@/i18n";
 import { lazyPage } from "@/navigation/lazyPage";
 
-type Suffix<Key, Prefix extends string> = Key extends `${Prefix}${infer Rest}` ? Rest : never;
+export type Suffix<Key, Prefix extends string> = Key extends `${Prefix}${infer Rest}` ? Rest : never;
 
 export interface Page {
   /** The path segment, and the key of the title and the description in the `settings` catalog. */
@@ -73,10 +77,7 @@ function lazy<Name extends string>(
   name: Name,
   ...catalogs: (keyof typeof LAZY_CATALOGS)[]
 ): Page["component"] {
-  return lazyPage(async (): Promise<{ Page: ComponentType }> => {
-    const module = await withCatalogs(load(), ...catalogs);
-    return { Page: module[name] };
-  }, "Page");
+  return lazyPage<Record<string, ComponentType>, string>(() => withCatalogs(load(), ...catalogs), name);
 }
 
 function page(id: Page["id"], icon: LucideIcon, needs: Permission[], component: Page["component"]) {
@@ -131,9 +132,12 @@ export const PAGES = {
       page("agent-statuses", Coffee, CONTENT, lazy(() => import("@/settings/content"), "AgentStatusesPage", "resources")),
       page("surveys", Smile, READ, lazy(() => import("@/settings/surveys/SurveysPage"), "SurveysPage", "outbound")),
     ]),
-    ...group("knowledge", [
-      page("assistants", Sparkles, READ, lazy(() => import("@/settings/knowledge"), "AssistantsPage", "resources")),
+    ...group("ai", [
+      page("ai", Sparkles, READ, lazy(() => import("@/ai/settings"), "AiHomePage", "ai")),
+      page("ai-agents", Sparkles, READ, lazy(() => import("@/ai/settings"), "AgentsPage", "ai", "bots")),
+      page("assistants", WandSparkles, READ, lazy(() => import("@/settings/knowledge"), "AssistantsPage", "resources")),
       page("transcription", AudioLines, READ, lazy(() => import("@/settings/phone/TranscriptionPage"), "TranscriptionPage", "phoneLines")),
+      page("article-search", ScanSearch, CONTENT, lazy(() => import("@/knowledge/search/SearchPage"), "SearchPage", "knowledge")),
       page("ai-providers", Cpu, READ, lazy(() => import("@/ai/settings"), "ProvidersPage", "ai")),
       page("ai-tools", Wrench, READ, lazy(() => import("@/ai/settings"), "ToolsPage", "ai")),
       page("mcp-servers", Plug, READ, lazy(() => import("@/ai/settings"), "McpServersPage", "ai")),
@@ -167,9 +171,34 @@ export const PAGES = {
     ...group("outreach", [
       page("bots", Bot, READ, lazy(() => import("@/settings/bots/BotsPage"), "BotsPage", "bots")),
       page("ivr", Grip, READ, lazy(() => import("@/settings/bots/ivr/IvrPage"), "IvrPage", "bots", "ivr")),
-      page("ai-agents", Sparkles, READ, lazy(() => import("@/ai/settings"), "AgentsPage", "ai", "bots")),
       page("campaigns", Megaphone, READ, lazy(() => import("@/automation/campaigns/CampaignsPage"), "CampaignsPage", "outbound")),
       page("call-campaigns", PhoneOutgoing, READ, lazy(() => import("@/outbound/CallCampaignsPage"), "CallCampaignsPage", "dialer")),
     ]),
   ],
 };
+
+export type Area = keyof typeof PAGES;
+
+/** The icons of the areas of Settings. */
+export const GROUP_ICONS: Partial<Record<Page["group"], LucideIcon>> = {
+  general: Building2,
+  people: Users,
+  channels: LayoutGrid,
+  service: Layers,
+  conversations: MessagesSquare,
+  ai: Sparkles,
+  developers: Blocks,
+  privacy: ShieldCheck,
+};
+
+export type Access = Pick<Session, "permissions" | "all_queues">;
+
+/** Returns the pages that a user may open. */
+export function allowedPages(area: Area, { permissions, all_queues }: Access): Page[] {
+  return (
+    PAGES[area]
+      .filter(({ needs }) => needs.some((permission) => permissions.includes(permission)))
+      // These lists name customers of all queues.
+      .filter((page) => all_queues || (page.id !== "blocklist" && page.id !== "do-not-call"))
+  );
+}

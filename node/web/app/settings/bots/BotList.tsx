@@ -24,8 +24,7 @@ import { ToneIcon } from "./ToneIcon";
 const ICONS = { flow: Workflow, ai: Sparkles, webhook: Webhook, ivr: Phone };
 const METRICS = ["bot_conversations", "bot_resolution_rate", "bot_handoff_rate"] as const;
 
-export const aiAgentPath = ({ name, bot }: BotEntry) =>
-  editPath("/automation/ai-agents", bot?.resource.ai_agent ?? name);
+export const aiAgentPath = ({ name, bot }: BotEntry) => editPath("/settings/ai-agents", bot?.resource.ai_agent ?? name);
 
 /** Returns the columns with the results of the last 30 days, if the user may read reports. */
 function useResultColumns(): Column<BotEntry>[] {

@@ -34,7 +34,7 @@ export function Gallery() {
   const { base } = usePageLocation();
   const types = [
     ["flow", Workflow, `${base}/new?template=blank`],
-    ["ai", Sparkles, "/automation/ai-agents/new"],
+    ["ai", Sparkles, "/settings/ai-agents/new"],
     ["webhook", Webhook, `${base}/new?type=webhook`],
   ] as const;
   return (

@@ -1,5 +1,16 @@
 import { Bell, Code } from "lucide-react";
-import { siInstagram, siKakaotalk, siLine, siMessenger, siTelegram, siViber, siWechat, siWhatsapp, siX, siXmpp } from "simple-icons";
+import {
+  siInstagram,
+  siKakaotalk,
+  siLine,
+  siMessenger,
+  siTelegram,
+  siViber,
+  siWechat,
+  siWhatsapp,
+  siX,
+  siXmpp,
+} from "simple-icons";
 import {
   Actions,
   editPath,
@@ -35,7 +46,13 @@ function Logo({ channel }: { channel: string }) {
   return (
     <span className={styles.logo} data-channel={channel} style={logo && { background: `#${logo.hex}` }}>
       {logo ? (
-        <svg aria-hidden="true" viewBox="0 0 24 24" width={20} height={20} fill={logo === siKakaotalk ? "#000" : "#fff"}>
+        <svg
+          aria-hidden="true"
+          viewBox="0 0 24 24"
+          width={20}
+          height={20}
+          fill={logo === siKakaotalk ? "#000" : "#fff"}
+        >
           <path d={logo.path} />
         </svg>
       ) : (

@@ -1,5 +1,5 @@
 import type { Schemas } from "@kaiwa/sdk";
-import { useMutation, useQuery } from "@tanstack/react-query";
+import { queryOptions, useMutation, useQuery } from "@tanstack/react-query";
 import { api, apiFetch, errorMessage, getSession, keys, unwrap, useCan } from "@/data";
 import { Actions, Loaded, refreshSettings } from "@/forms";
 import { t } from "@/i18n";
@@ -21,19 +21,27 @@ const TONES = {
   no_agents: "warning",
 } as const;
 
-export function useDeliveryStatus({ source, name }: Sender) {
-  return useQuery({
+export const deliveryQuery = (source: Sender["source"]) =>
+  queryOptions({
     queryKey: [...keys.settings, "delivery", source],
     queryFn: async (): Promise<Schemas["WebhookStatus"][]> =>
       (await (await apiFetch(`/v1/admin/tenants/${getSession().tenant}/${source}`)).json())[source],
+  });
+
+export function useDeliveryStatus({ source, name }: Sender) {
+  return useQuery({
+    ...deliveryQuery(source),
     select: (all) => all.find((status) => status.name === name),
     refetchInterval: POLL_MS,
   });
 }
 
+export const stateOf = ({ mailbox, state }: Schemas["WebhookStatus"]) =>
+  mailbox?.receiving || mailbox?.sending ? "failing" : state;
+
 export function DeliveryBadge(sender: Sender) {
   const status = useDeliveryStatus(sender).data;
-  const state = status?.mailbox?.receiving || status?.mailbox?.sending ? "failing" : status?.state;
+  const state = status && stateOf(status);
   // A messaging account's own problem, such as an expired token, is not retried.
   if (state === "failing" && status?.health && !status.next_attempt_ms)
     return <Badge tone="danger">{t("resources.delivery.broken")}</Badge>;

@@ -70,7 +70,13 @@ export function RecordingsPage({ entries }: { entries: BotEntry[] }) {
             items={recordings}
             rowKey={({ name }) => name}
             searchText={({ name }) => name}
-            empty={<EmptyState icon={AudioLines} title={t("ivr.recordings.none")} description={t("ivr.recordings.noneHint")} />}
+            empty={
+              <EmptyState
+                icon={AudioLines}
+                title={t("ivr.recordings.none")}
+                description={t("ivr.recordings.noneHint")}
+              />
+            }
             columns={[
               {
                 label: t("common.name"),

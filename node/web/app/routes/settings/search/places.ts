@@ -1,0 +1,79 @@
+import type { Permission } from "@kaiwa/sdk";
+import { CalendarClock, CalendarRange, ClipboardCheck, Coins, type LucideIcon, Upload, UserRound } from "lucide-react";
+import { isMessageKey, type MessageKey, t } from "@/i18n";
+import { KNOWLEDGE_PAGES } from "@/knowledge/pages";
+import { type Access, allowedPages, type Suffix } from "../pages";
+
+/** A page that the search can find. */
+export interface Place {
+  href: string;
+  title: string;
+  /** The sections above it, such as Channels or Automation. */
+  trail: string[];
+  about: string;
+  /** Other words for it. */
+  synonyms: string;
+  icon: LucideIcon;
+  /** The name of its component in the index of fields. */
+  source?: string;
+}
+
+type Row = [id: Suffix<MessageKey, "finder.page.">, href: string, LucideIcon, trail: MessageKey, needs: Permission[]];
+
+/** The settings that are part of other screens. The user needs all of the permissions. */
+const ELSEWHERE: Row[] = [
+  ["contact-import", "/contacts", Upload, "shell.nav.contacts", ["contacts:write", "contacts:merge"]],
+  ["schedules", "/reports/schedules", CalendarClock, "shell.nav.reports", ["reports:read", "settings:read"]],
+  ["costs", "/reports/costs", Coins, "shell.nav.reports", ["reports:read", "settings:read"]],
+  ["workforce", "/workforce", CalendarRange, "shell.nav.workforce", ["workforce:read"]],
+  ["quality", "/quality/scorecards", ClipboardCheck, "shell.nav.quality", ["quality:manage"]],
+];
+
+function synonymsOf(id: string): string {
+  const key = `finder.words.${id}`;
+  return isMessageKey(key) ? t(key) : "";
+}
+
+/** Returns the pages that a user may open. It needs the catalogs `settings`, `knowledge` and `finder`. */
+export function placesFor(access: Access): Place[] {
+  const can = (permission: Permission) => access.permissions.includes(permission);
+  const settings = (["settings", "automation"] as const).flatMap((area) =>
+    allowedPages(area, access).map(({ id, group, icon, component }) => ({
+      href: `/${area}/${id}`,
+      title: t(`settings.page.${id}`),
+      trail: [t(area === "settings" ? `settings.group.${group}` : "shell.nav.automation")],
+      about: t(`settings.about.${id}`),
+      synonyms: synonymsOf(id),
+      icon,
+      source: component.displayName,
+    })),
+  );
+  const knowledge = KNOWLEDGE_PAGES.filter(({ needs }) => needs.some(can)).map((page) => ({
+    href: `/knowledge/${page.id}`,
+    title: t(page.title),
+    trail: [t("shell.nav.knowledge")],
+    about: page.description ? t(page.description) : "",
+    synonyms: synonymsOf(page.id),
+    icon: page.icon,
+    // Agents get a reader without these fields.
+    source: can("content:write") || can("settings:read") ? page.component.displayName : undefined,
+  }));
+  const account = {
+    href: "/account",
+    title: t("shell.account"),
+    trail: [],
+    about: "",
+    synonyms: synonymsOf("account"),
+    icon: UserRound,
+    source: "AccountPage",
+  };
+  const elsewhere = ELSEWHERE.filter(([, , , , needs]) => needs.every(can)).map(([id, href, icon, trail]) => ({
+    href,
+    title: t(`finder.page.${id}`),
+    trail: [t(trail)],
+    about: "",
+    synonyms: synonymsOf(id),
+    icon,
+  }));
+  return [...settings, ...knowledge, account, ...elsewhere];
+}

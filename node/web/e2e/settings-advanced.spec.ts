@@ -66,10 +66,11 @@ test("a channel from the gallery stores its credentials as secrets", async ({ wo
   await expect(controls(page).button("Delete")).toBeDisabled();
 });
 
-test("the other kinds can be created from their defaults", async ({ ada, open }) => {
+test("the other kinds can be created from their defaults", async ({ workspace, ada, open }) => {
   test.slow();
+  await workspace.admin.put("/resources/modules/default", { phone: true });
   const page = await open(ada, "/settings/tags", { account: true });
-  const { link, field } = controls(page);
+  const { field } = controls(page);
   const kinds = {
     "AI providers": { "Base URL": "http://127.0.0.1:9/v1", Model: "small", "API key": SECRET },
     "AI assistants": {},
@@ -83,7 +84,7 @@ test("the other kinds can be created from their defaults", async ({ ada, open })
     "Agent statuses": {},
   };
   for (const [title, values] of Object.entries(kinds)) {
-    await link(title).click();
+    await openSetting(page, title);
     await expect(page.getByRole("heading", { level: 1 })).toHaveText(title);
     await page.getByRole("link", { name: /^New / }).click();
     if (title === "Phone lines") await page.getByText("Configure the trunk by hand").click();

@@ -115,14 +115,16 @@ test("a phone shows the navigation as a page, and a reader gets no write control
   await expect(page.getByText("You don’t have access to this page")).toBeVisible();
 });
 
-test("every page opens with its catalogs", async ({ ada, open }) => {
+test("every page opens with its catalogs", async ({ workspace, ada, open }) => {
   test.slow();
+  await workspace.admin.put("/resources/modules/default", { phone: true, outbound: true });
   const page = await open(ada, "/settings", { account: true });
   const main = page.getByRole("main");
   for (const area of ["Settings", "Automation"]) {
     await controls(page).link(area).click();
     const links = main.getByRole("navigation", { name: area }).getByRole("link", { includeHidden: true });
     await expect(links.first()).toHaveAttribute("aria-current", "page");
+    await expect(links.filter({ hasText: /^(Phone lines|IVR)$/ })).toHaveCount(1);
     for (const [index, title] of (await links.allTextContents()).entries()) {
       await (area === "Settings" && index > 0 ? openSetting(page, title) : links.nth(index).click());
       await expect(main.getByRole("heading", { level: 1 })).toHaveText(title);

@@ -53,7 +53,7 @@ test("navigation follows permissions, and works by keyboard and on a phone", asy
   const page = await open(mia, "/account/nothing");
   const rail = page.getByRole("navigation", { name: "Main" });
   await expect(page).toHaveTitle("Page not found · kaiwa");
-  await expect(rail.getByRole("link")).toHaveText(["Inbox", "Contacts", "Search", "Workforce", "Quality", "Knowledge"]);
+  await expect(rail.getByRole("link")).toHaveText(["Inbox", "Contacts", "Search", "Knowledge"]);
   await page.keyboard.press("Tab");
   await page.keyboard.press("Enter");
   await expect(page.getByRole("main")).toBeFocused();

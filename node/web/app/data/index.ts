@@ -28,7 +28,17 @@ export { type ConversationPage, fetchPage, pageSource } from "./pages";
 export { usePresence } from "./presence";
 export { keys, queryClient, refresh, refreshLists } from "./queries";
 export { fallbackSignInUrl, loadSession, signInUrl, signOut } from "./session";
-export { type NamedResource, type ResourceKinds, useDirectory, useNames, useResources, VERSIONED } from "./settings";
+export {
+  type Module,
+  type NamedResource,
+  type ResourceKinds,
+  useDirectory,
+  useHiddenModules,
+  useIsListed,
+  useNames,
+  useResources,
+  VERSIONED,
+} from "./settings";
 export { useTranscript, useTranscripts } from "./transcripts";
 export { hasUnsent, type OutgoingMessage, type UnsentMessage } from "./unsent";
 export { getSession, type Session, storageKey, useCan, useCanInAllQueues, useSession } from "./user";

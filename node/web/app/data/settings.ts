@@ -66,6 +66,20 @@ export function useDirectory() {
   return useQuery(directoryQuery);
 }
 
+export type Module = Schemas["WorkspaceModule"];
+
+/** Returns the optional modules that the workspace has not turned on, or `undefined` until that is known. */
+export function useHiddenModules(): Module[] | undefined {
+  const { data, isPending } = useDirectory();
+  return isPending ? undefined : (data?.hidden_modules ?? []);
+}
+
+/** Returns a function that tells whether the navigation lists a page, given its module if it has one. */
+export function useIsListed(): (page: { id: string; module?: Module }) => boolean {
+  const hidden = useHiddenModules();
+  return ({ module }) => !module || hidden?.includes(module) === false;
+}
+
 function indexNames(directory?: Schemas["DirectoryNames"]) {
   const agents = new Map(directory?.agents.map((member) => [member.agent, member]));
   const queues = new Map(directory?.queues.map(({ queue, name }) => [queue, name]));

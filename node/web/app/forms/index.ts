@@ -14,6 +14,7 @@ export * from "./kinds";
 export * from "./LocalAddressNotice";
 export * from "./LocalizedField";
 export * from "./layout";
+export * from "./modules";
 export * from "./OAuthClientFields";
 export * from "./permissions";
 export * from "./ResourceEditor";

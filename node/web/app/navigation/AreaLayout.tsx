@@ -1,7 +1,7 @@
 import type { Permission } from "@kaiwa/sdk";
 import { useMatch, useNavigate } from "@tanstack/react-router";
 import { Lock, type LucideIcon } from "lucide-react";
-import { type ComponentType, type ReactElement, Suspense, useEffect } from "react";
+import { type ComponentType, type ReactElement, type ReactNode, Suspense, useEffect } from "react";
 import { Link } from "react-aria-components";
 import { useSession } from "@/data";
 import { type MessageKey, t } from "@/i18n";
@@ -29,10 +29,12 @@ interface AreaLayoutProps {
   pages: readonly AreaPage[];
   /** The URL parameters that carry over from one page to another. */
   sharedParameters?: readonly string[];
+  /** A banner above each page. */
+  notice?: ReactNode;
 }
 
 /** The navigation and the current page of the route `/AREA/$`. A phone shows one of the two at a time. */
-export function AreaLayout({ area, pages, sharedParameters = [] }: AreaLayoutProps): ReactElement {
+export function AreaLayout({ area, pages, sharedParameters = [], notice }: AreaLayoutProps): ReactElement {
   const match = useMatch({ strict: false });
   const [id, ...segments] = ((match.params as { _splat?: string })._splat ?? "").split("/").filter(Boolean);
   const search = new URLSearchParams(match.search as Record<string, string>);
@@ -97,7 +99,10 @@ export function AreaLayout({ area, pages, sharedParameters = [] }: AreaLayoutPro
           </div>
         </nav>
       )}
-      <div className={styles.content}>{content()}</div>
+      <div className={styles.content}>
+        {id && notice}
+        {content()}
+      </div>
     </div>
   );
 }

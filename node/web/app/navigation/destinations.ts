@@ -12,6 +12,7 @@ import {
   Users,
   Zap,
 } from "lucide-react";
+import type { Module } from "@/data";
 
 export interface Destination {
   id:
@@ -32,6 +33,7 @@ export interface Destination {
   /** The first path segments of the pages that belong to it. */
   sections: string[];
   shortcut?: string;
+  module?: Module;
 }
 
 const CONVERSATIONS: Permission[] = ["conversations:handle", "conversations:read", "conversations:manage"];
@@ -70,6 +72,7 @@ const DESTINATIONS: Destination[] = [
     permissions: ["conversations:handle", "workforce:read", "workforce:manage"],
     sections: ["workforce"],
     shortcut: "g w",
+    module: "workforce",
   },
   {
     id: "quality",
@@ -78,6 +81,7 @@ const DESTINATIONS: Destination[] = [
     permissions: ["conversations:handle", "quality:review", "quality:manage"],
     sections: ["quality"],
     shortcut: "g q",
+    module: "quality",
   },
   {
     id: "knowledge",

@@ -1,5 +1,6 @@
 import { ClipboardCheck, ClipboardList, Dices, Flag, ListTodo, MessagesSquare, Scale, UserRound } from "lucide-react";
 import type { ReactElement } from "react";
+import { ModuleNotice } from "@/forms/modules";
 import { AreaLayout, type AreaPage } from "@/navigation/AreaLayout";
 import { lazyPage } from "@/navigation/lazyPage";
 import { CalibrationsPage } from "./CalibrationsPage";
@@ -39,5 +40,7 @@ const PAGES = ROWS.map(
 );
 
 export function QualityLayout(): ReactElement {
-  return <AreaLayout area="quality" pages={PAGES} sharedParameters={["agent"]} />;
+  return (
+    <AreaLayout area="quality" pages={PAGES} sharedParameters={["agent"]} notice={<ModuleNotice module="quality" />} />
+  );
 }

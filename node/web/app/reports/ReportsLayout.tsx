@@ -22,7 +22,7 @@ import {
 } from "lucide-react";
 import { type ReactElement, useEffect } from "react";
 import { Link } from "react-aria-components";
-import { useCan } from "@/data";
+import { useCan, useIsListed } from "@/data";
 import { PageContext } from "@/forms";
 import { t } from "@/i18n";
 import styles from "@/navigation/AreaLayout.module.css";
@@ -48,11 +48,11 @@ const PAGES = [
   { id: "agents", group: "people", icon: User },
   { id: "teams", group: "people", icon: Users },
   { id: "workload", group: "people", icon: Clock },
-  { id: "adherence", group: "people", icon: CalendarCheck },
+  { id: "adherence", group: "people", icon: CalendarCheck, module: "workforce" },
   { id: "bots", group: "people", icon: Bot },
   { id: "sla", group: "results", icon: Timer },
   { id: "satisfaction", group: "results", icon: Smile },
-  { id: "quality", group: "results", icon: ClipboardCheck },
+  { id: "quality", group: "results", icon: ClipboardCheck, module: "quality" },
   { id: "business", group: "results", icon: TrendingUp },
   { id: "schedules", group: "manage", icon: CalendarClock },
   { id: "costs", group: "manage", icon: Coins },
@@ -86,6 +86,8 @@ export function ReportsLayout(): ReactElement {
   };
   const pages = PAGES.filter(({ id, group }) => allowed[id] ?? (canManage || group !== "manage"));
   const page = pages.find((page) => page.id === id);
+  const isListed = useIsListed();
+  const listed = pages.filter((one) => one === page || isListed(one));
   useEffect(() => {
     if (!id && !isPhone) void navigate({ href: "/reports/overview", replace: true });
   }, [id, isPhone, navigate]);
@@ -108,7 +110,7 @@ export function ReportsLayout(): ReactElement {
         <nav aria-label={t("shell.nav.reports")} className={styles.nav}>
           <Heading className={styles.title}>{t("shell.nav.reports")}</Heading>
           <div className={styles.groups}>
-            {[...Map.groupBy(pages, ({ group }) => group)].map(([group, members]) => (
+            {[...Map.groupBy(listed, ({ group }) => group)].map(([group, members]) => (
               <div key={group}>
                 <h2 className={styles.group}>{t(`reports.group.${group}`)}</h2>
                 {members.map((member) => (

@@ -1,6 +1,6 @@
 import { useLocation, useNavigate } from "@tanstack/react-router";
 import { Link } from "react-aria-components";
-import { useSession } from "@/data";
+import { useIsListed, useSession } from "@/data";
 import { t } from "@/i18n";
 import { useCommands } from "@/navigation/commands";
 import { destinationsFor } from "@/navigation/destinations";
@@ -16,8 +16,11 @@ function reveal(link: HTMLElement | null) {
 /** The links to the areas that the user may open: a rail on a desktop, and a tab bar on a phone. */
 export function NavigationRail() {
   const navigate = useNavigate();
-  const destinations = destinationsFor(useSession().permissions);
+  const isListed = useIsListed();
   const section = useLocation({ select: ({ pathname }) => pathname.split("/")[1] ?? "" });
+  const destinations = destinationsFor(useSession().permissions).filter(
+    (one) => isListed(one) || one.sections.includes(section),
+  );
   const current = destinations.find(({ sections }) => sections.includes(section))?.id;
   usePageTitle(current && t(`shell.nav.${current}`));
   useCommands(

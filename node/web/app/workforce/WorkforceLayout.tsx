@@ -1,5 +1,6 @@
 import { CalendarCheck, CalendarDays } from "lucide-react";
 import type { ReactElement } from "react";
+import { ModuleNotice } from "@/forms/modules";
 import { withCatalogs } from "@/i18n";
 import { AreaLayout, type AreaPage } from "@/navigation/AreaLayout";
 import { lazyPage } from "@/navigation/lazyPage";
@@ -27,5 +28,12 @@ const PAGES: AreaPage[] = [
 ];
 
 export function WorkforceLayout(): ReactElement {
-  return <AreaLayout area="workforce" pages={PAGES} sharedParameters={["week"]} />;
+  return (
+    <AreaLayout
+      area="workforce"
+      pages={PAGES}
+      sharedParameters={["week"]}
+      notice={<ModuleNotice module="workforce" />}
+    />
+  );
 }

@@ -1,6 +1,9 @@
 import { Circle, CircleAlert, CircleCheck, Settings, TriangleAlert } from "lucide-react";
 import { Link } from "react-aria-components";
+import { useCanWrite } from "@/forms";
 import { t } from "@/i18n";
+import { ModuleSwitches } from "@/settings/modules/ModulesPage";
+import { Card } from "@/ui";
 import { type Health, useHealth } from "./health";
 import styles from "./Overview.module.css";
 import { GROUP_ICONS, type Page } from "./pages";
@@ -20,6 +23,7 @@ function Status({ health: { tone, text, href } }: { health: Health }) {
 /** A card for each area of Settings, with its health and its pages. */
 export function Overview({ pages }: { pages: Page[] }) {
   const health = useHealth();
+  const canChooseModules = useCanWrite("modules");
   return (
     <div className={styles.areas}>
       {[...Map.groupBy(pages, ({ group }) => group)].map(([group, members]) => {
@@ -48,6 +52,11 @@ export function Overview({ pages }: { pages: Page[] }) {
           </section>
         );
       })}
+      {canChooseModules && (
+        <Card title={t("settings.module.more")}>
+          <ModuleSwitches />
+        </Card>
+      )}
     </div>
   );
 }

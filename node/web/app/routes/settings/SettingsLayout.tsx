@@ -1,8 +1,8 @@
 import { useMatch, useNavigate } from "@tanstack/react-router";
 import { Lock } from "lucide-react";
 import { type ReactElement, Suspense, useEffect } from "react";
-import { useSession } from "@/data";
-import { SettingsPage } from "@/forms";
+import { useIsListed, useSession } from "@/data";
+import { ModuleNotice, SettingsPage } from "@/forms";
 import { t } from "@/i18n";
 import styles from "@/navigation/AreaLayout.module.css";
 import { PageContext } from "@/navigation/location";
@@ -25,6 +25,8 @@ export function SettingsLayout(): ReactElement {
   const toReview = useAccessReview().data?.items.length ?? 0;
   const allowed = allowedPages(area, session);
   const page = PAGES[area].find((page) => page.id === id);
+  const isListed = useIsListed();
+  const listed = allowed.filter((one) => one === page || isListed(one));
   const search = new URLSearchParams(match.search as Record<string, string>);
   // A link to a page that has moved from Automation to Settings still works.
   const hasMoved = !page && PAGES.settings.some((page) => page.id === id);
@@ -34,7 +36,7 @@ export function SettingsLayout(): ReactElement {
   useEffect(() => {
     if (redirect) void navigate({ href: redirect, replace: true });
   }, [redirect, navigate]);
-  const overview = area === "settings" && !id ? <Overview pages={allowed} /> : undefined;
+  const overview = area === "settings" && !id ? <Overview pages={listed} /> : undefined;
 
   function content() {
     if (page ? !allowed.includes(page) : !allowed.length) {
@@ -70,7 +72,7 @@ export function SettingsLayout(): ReactElement {
   return (
     <div data-toasts="end" className={styles.layout}>
       {allowed.length > 0 && !(isPhone && id) && (
-        <Navigation key={area} area={area} pages={allowed} current={page}>
+        <Navigation key={area} area={area} pages={listed} current={page}>
           {isPhone ? overview : undefined}
         </Navigation>
       )}
@@ -88,6 +90,7 @@ export function SettingsLayout(): ReactElement {
             {t("settings.review.notice", { count: toReview })}
           </Banner>
         )}
+        <ModuleNotice module={page?.module} />
         {content()}
       </div>
     </div>

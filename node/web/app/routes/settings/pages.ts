@@ -46,6 +46,7 @@ import {
   Target,
   TextCursorInput,
   Timer,
+  ToggleRight,
   UserCog,
   Users,
   UsersRound,
@@ -56,7 +57,7 @@ import {
   Zap,
 } from "lucide-react";
 import type { ComponentType } from "react";
-import type { Session } from "@/data";
+import type { Module, Session } from "@/data";
 import { type LAZY_CATALOGS, type MessageKey, withCatalogs } from "@/i18n";
 import { lazyPage } from "@/navigation/lazyPage";
 
@@ -69,6 +70,8 @@ export interface Page {
   icon: LucideIcon;
   /** The user needs one of these. */
   needs: Permission[];
+  /** The navigation lists the page only while this module is turned on. */
+  module?: Module;
   component: ComponentType & { preload: () => Promise<void> };
 }
 
@@ -80,8 +83,8 @@ function lazy<Name extends string>(
   return lazyPage<Record<string, ComponentType>, string>(() => withCatalogs(load(), ...catalogs), name);
 }
 
-function page(id: Page["id"], icon: LucideIcon, needs: Permission[], component: Page["component"]) {
-  return { id, icon, needs, component };
+function page(id: Page["id"], icon: LucideIcon, needs: Permission[], component: Page["component"], module?: Module) {
+  return { id, icon, needs, component, module };
 }
 
 const group = (group: Page["group"], pages: Omit<Page, "group">[]): Page[] => pages.map((page) => ({ ...page, group }));
@@ -99,6 +102,7 @@ export const PAGES = {
     ...group("general", [
       page("get-started", Rocket, WRITE, lazy(() => import("@/settings/onboarding/GetStartedPage"), "GetStartedPage", "onboarding")),
       page("workspace", Building2, READ, lazy(() => import("@/settings/policy/WorkspacePage"), "WorkspacePage", "policy", "conditions")),
+      page("modules", ToggleRight, READ, lazy(() => import("@/settings/modules/ModulesPage"), "ModulesPage")),
     ]),
     ...group("people", [
       page("people", Users, MEMBERS, lazy(() => import("@/settings/people/PeoplePage"), "PeoplePage", "people", "audit")),
@@ -113,7 +117,7 @@ export const PAGES = {
       page("channels", LayoutGrid, READ, lazy(() => import("@/settings/channels"), "ChannelsPage", "resources", "messaging", "mailboxes", "templates", "phoneLines")),
       page("email", Mail, READ, lazy(() => import("@/settings/email/EmailPage"), "EmailPage", "mailboxes")),
       page("widgets", MessageCircle, READ, lazy(() => import("@/settings/widgets/WidgetsPage"), "WidgetsPage", "widgets")),
-      page("phone-lines", Phone, READ, lazy(() => import("@/settings/phone/PhoneLinesPage"), "PhoneLinesPage", "phoneLines", "dialer", "mailboxes")),
+      page("phone-lines", Phone, READ, lazy(() => import("@/settings/phone/PhoneLinesPage"), "PhoneLinesPage", "phoneLines", "dialer", "mailboxes"), "phone"),
       page("calls", Video, READ, lazy(() => import("@/settings/channels"), "CallsPage", "resources")),
     ]),
     ...group("service", [
@@ -153,7 +157,7 @@ export const PAGES = {
       page("retention", Archive, ["settings:read", "data:erase"], lazy(() => import("@/settings/privacy/RetentionPage"), "RetentionPage", "privacy")),
       page("redaction", EyeOff, READ, lazy(() => import("@/settings/privacy/RedactionPage"), "RedactionPage", "privacy")),
       page("blocklist", Ban, ["blocklist:write"], lazy(() => import("@/settings/privacy/BlocklistPage"), "BlocklistPage", "privacy")),
-      page("do-not-call", PhoneOff, ["blocklist:write"], lazy(() => import("@/outbound/DoNotCallPage"), "DoNotCallPage", "dialer")),
+      page("do-not-call", PhoneOff, ["blocklist:write"], lazy(() => import("@/outbound/DoNotCallPage"), "DoNotCallPage", "dialer"), "phone"),
       page("legal-holds", Scale, ["data:erase"], lazy(() => import("@/settings/privacy/LegalHoldsPage"), "LegalHoldsPage", "privacy")),
       page("data-requests", FileUser, ["data:erase", "data:export"], lazy(() => import("@/settings/privacy/DataRequestsPage"), "DataRequestsPage", "privacy", "audit")),
       page("audit", ScrollText, ["audit:read"], lazy(() => import("@/settings/privacy/AuditPage"), "AuditPage", "audit", "people")),
@@ -170,9 +174,9 @@ export const PAGES = {
     ]),
     ...group("outreach", [
       page("bots", Bot, READ, lazy(() => import("@/settings/bots/BotsPage"), "BotsPage", "bots")),
-      page("ivr", Grip, READ, lazy(() => import("@/settings/bots/ivr/IvrPage"), "IvrPage", "bots", "ivr")),
-      page("campaigns", Megaphone, READ, lazy(() => import("@/automation/campaigns/CampaignsPage"), "CampaignsPage", "outbound")),
-      page("call-campaigns", PhoneOutgoing, READ, lazy(() => import("@/outbound/CallCampaignsPage"), "CallCampaignsPage", "dialer")),
+      page("ivr", Grip, READ, lazy(() => import("@/settings/bots/ivr/IvrPage"), "IvrPage", "bots", "ivr"), "phone"),
+      page("campaigns", Megaphone, READ, lazy(() => import("@/automation/campaigns/CampaignsPage"), "CampaignsPage", "outbound"), "outbound"),
+      page("call-campaigns", PhoneOutgoing, READ, lazy(() => import("@/outbound/CallCampaignsPage"), "CallCampaignsPage", "dialer"), "phone"),
     ]),
   ],
 };

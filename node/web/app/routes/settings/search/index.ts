@@ -1,6 +1,7 @@
 /** The search of pages and fields across Settings, Automation, Knowledge and Account. */
+import type { Schemas } from "@kaiwa/sdk";
 import { queryOptions } from "@tanstack/react-query";
-import { getSession, queryClient } from "@/data";
+import { getSession, keys, queryClient } from "@/data";
 import { t } from "@/i18n";
 import type { Command } from "@/navigation/commands";
 import { createFinder, type Finder } from "./finder";
@@ -19,10 +20,13 @@ export function finderQuery() {
 
 /** Returns the matches of a query as commands that open them. */
 export function findCommands(find: Finder, ...query: Parameters<Finder>): Command[] {
-  return find(...query).map(({ place: { href, title, trail, icon }, field }) => ({
+  const hidden = queryClient.getQueryData<Schemas["DirectoryNames"]>(keys.directory)?.hidden_modules;
+  return find(...query).map(({ place: { href, title, trail, icon, module }, field }) => ({
     id: `${href} ${field}`,
     label: field ?? title,
-    detail: (field ? [...trail, title] : trail).join(" › "),
+    detail:
+      (field ? [...trail, title] : trail).join(" › ") +
+      (module && hidden?.includes(module) ? ` · ${t("settings.module.off")}` : ""),
     group: t("shell.nav.settings"),
     icon,
     run: () => reveal(href, field),

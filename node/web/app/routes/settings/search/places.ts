@@ -1,5 +1,6 @@
 import type { Permission } from "@kaiwa/sdk";
 import { CalendarClock, CalendarRange, ClipboardCheck, Coins, type LucideIcon, Upload, UserRound } from "lucide-react";
+import type { Module } from "@/data";
 import { isMessageKey, type MessageKey, t } from "@/i18n";
 import { KNOWLEDGE_PAGES } from "@/knowledge/pages";
 import { type Access, allowedPages, type Suffix } from "../pages";
@@ -16,6 +17,7 @@ export interface Place {
   icon: LucideIcon;
   /** The name of its component in the index of fields. */
   source?: string;
+  module?: Module;
 }
 
 type Row = [id: Suffix<MessageKey, "finder.page.">, href: string, LucideIcon, trail: MessageKey, needs: Permission[]];
@@ -38,7 +40,7 @@ function synonymsOf(id: string): string {
 export function placesFor(access: Access): Place[] {
   const can = (permission: Permission) => access.permissions.includes(permission);
   const settings = (["settings", "automation"] as const).flatMap((area) =>
-    allowedPages(area, access).map(({ id, group, icon, component }) => ({
+    allowedPages(area, access).map(({ id, group, icon, component, module }) => ({
       href: `/${area}/${id}`,
       title: t(`settings.page.${id}`),
       trail: [t(area === "settings" ? `settings.group.${group}` : "shell.nav.automation")],
@@ -46,6 +48,7 @@ export function placesFor(access: Access): Place[] {
       synonyms: synonymsOf(id),
       icon,
       source: component.displayName,
+      module,
     })),
   );
   const knowledge = KNOWLEDGE_PAGES.filter(({ needs }) => needs.some(can)).map((page) => ({
@@ -74,6 +77,7 @@ export function placesFor(access: Access): Place[] {
     about: "",
     synonyms: synonymsOf(id),
     icon,
+    module: id === "workforce" || id === "quality" ? id : undefined,
   }));
   return [...settings, ...knowledge, account, ...elsewhere];
 }

@@ -482,6 +482,11 @@ async fn earlier_mentions(state: &AppState, identity: &Identity, store: &RecordS
     Ok(items)
 }
 
+/// An empty object.
+#[derive(Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+struct EmptyNotificationRequest {}
+
 /// The key with which a member's browser subscribes to Web Push.
 #[derive(Serialize, ToSchema)]
 struct StaffPushKey {
@@ -491,10 +496,15 @@ struct StaffPushKey {
 
 /// Returns the workspace's Web Push key for staff, which the first request generates.
 #[utoipa::path(
-    post, path = "/v1/me/push-key", tag = "me", responses((status = 200, body = StaffPushKey)),
+    post, path = "/v1/me/push-key", tag = "me", request_body = EmptyNotificationRequest,
+    responses((status = 200, body = StaffPushKey)),
     extensions(("x-permission" = json!("staff")), ("x-audit" = json!("none")))
 )]
-async fn create_push_key(State(state): State<AppState>, Caller(identity): Caller) -> Reply<StaffPushKey> {
+async fn create_push_key(
+    State(state): State<AppState>,
+    Caller(identity): Caller,
+    JsonBody(EmptyNotificationRequest {}): JsonBody<EmptyNotificationRequest>,
+) -> Reply<StaffPushKey> {
     own_agent(&identity)?;
     let key = push::client(&state, identity.tenant).await?.public_key().to_owned();
     Ok(Json(StaffPushKey { key }))
@@ -662,7 +672,7 @@ async fn get_following(
 /// # Errors
 /// Returns `unknown_conversation` (404) if you may not see it.
 #[utoipa::path(
-    put, path = "/v1/me/following/{conversation}", tag = "me",
+    put, path = "/v1/me/following/{conversation}", tag = "me", request_body = EmptyNotificationRequest,
     params(("conversation" = String, Path, description = "The conversation ID (`conv_…`)")),
     responses((status = 200, body = ConversationFollowing)),
     extensions(("x-permission" = json!("staff")), ("x-audit" = json!("none")))
@@ -671,6 +681,7 @@ async fn follow(
     State(state): State<AppState>,
     Caller(identity): Caller,
     PathParams(conversation): PathParams<ConversationId>,
+    JsonBody(EmptyNotificationRequest {}): JsonBody<EmptyNotificationRequest>,
 ) -> Reply<ConversationFollowing> {
     set_following(&state, &identity, conversation, Some(true)).await
 }

@@ -267,6 +267,12 @@ async fn a_team_with_nobody_online_gets_one_email_about_waiting_customers() {
 #[tokio::test]
 async fn an_assignment_notifies_unless_the_member_made_it() {
     let (fixture, aiko, sue) = (Fixture::new().await, agent("aiko"), supervisor());
+    let before = fixture.rig.state.backend.agent_settings(OWN_TENANT, AIKO).unwrap();
+    let settings = routing::settings::AgentSettings {
+        can_self_assign: true,
+        ..(*before).clone()
+    };
+    fixture.rig.run(OWN_TENANT, Command::PutAgent { agent: AIKO, settings });
     fixture.rig.post("/v1/me/sign-in", &aiko, json!({})).await.ok();
     let path = format!("/v1/conversations/{}", fixture.rig.waiting_conversation().await);
     fixture

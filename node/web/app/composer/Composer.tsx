@@ -1,22 +1,25 @@
 import type { Conversation } from "@kaiwa/sdk";
 import { Ear, Forward, LayoutTemplate, Lock, Reply, Split } from "lucide-react";
-import { type ReactNode, type Ref, useImperativeHandle, useRef, useState } from "react";
+import { type ReactNode, type Ref, Suspense, useImperativeHandle, useRef, useState } from "react";
 import { Tab, TabList, TabPanel, Tabs } from "react-aria-components";
 import { accessTo, isPhoneCall } from "@/conversation/access";
 import { composeEmail } from "@/conversation/drafts/compose";
 import { MODES, type Mode, setMode, useDraftStates } from "@/conversation/drafts/drafts";
 import { stageFiles } from "@/conversation/drafts/files";
-import { useChannelAccounts } from "@/conversation/queries";
+import { hasLeftChat, useChannelAccounts, useEmailedFrom } from "@/conversation/queries";
 import { customerName, serverNow, useSession } from "@/data";
-import { t } from "@/i18n";
+import { t, withCatalogs } from "@/i18n";
 import { useCommands } from "@/navigation/commands";
-import { BesideTabs, Button, channelLabel, formatDateTime, useNow } from "@/ui";
+import { lazyPage } from "@/navigation/lazyPage";
+import { BesideTabs, Button, channelLabel, ErrorBoundary, formatDateTime, useNow } from "@/ui";
 import styles from "./Composer.module.css";
 import { DraftEditor } from "./DraftEditor";
 import { ConversationEmail } from "./email/ConversationEmail";
 import { OutgoingEmails } from "./email/OutgoingEmails";
 import { useTemplates } from "./templates/queries";
 import { TemplateDialog } from "./templates/TemplateDialog";
+
+const FollowUpNotice = lazyPage(() => withCatalogs(import("./FollowUpNotice"), "followUp"), "FollowUpNotice");
 
 const ICONS = { reply: Reply, note: Lock, whisper: Ear, side: Split };
 const SHORTCUTS = { reply: "r", note: "n", whisper: undefined, side: undefined };
@@ -56,7 +59,13 @@ function obstacleTo(mode: Mode, conversation: Conversation, access: Access): str
 }
 
 /** Says who will read a message, or what else sending it does. */
-function hintFor(mode: Mode, conversation: Conversation, { canClaim, isMine, role }: Access, isEmail: boolean): string {
+function hintFor(
+  mode: Mode,
+  conversation: Conversation,
+  { canClaim, isMine, role }: Access,
+  isEmail: boolean,
+  emailedFrom?: string,
+): string {
   if (mode === "side") return "";
   if (mode !== "reply") return t("composer.hint.private");
   if (canClaim) return t("composer.hint.assigns");
@@ -65,8 +74,9 @@ function hintFor(mode: Mode, conversation: Conversation, { canClaim, isMine, rol
     return t("composer.hint.colleague", { name: conversation.assignee_name });
   const deadline = replyDeadline(conversation);
   if (deadline) return t("composer.hint.deadline", { time: formatDateTime(deadline) });
-  // An email lists its own recipients.
-  if (isEmail) return "";
+  if (emailedFrom) return t("composer.hint.to", { name: emailedFrom, channel: channelLabel("email") });
+  // An email lists its own recipients, and a notice says how a customer who has left is reached.
+  if (isEmail || hasLeftChat(conversation)) return "";
   return t("composer.hint.to", { name: customerName(conversation), channel: channelLabel(conversation.channel) });
 }
 
@@ -100,6 +110,7 @@ export function Composer({
   const isEmail =
     !conversation.live &&
     (accounts ? mailboxes.some(({ channel }) => channel === conversation.channel) : conversation.channel === "email");
+  const emailedFrom = useEmailedFrom(conversation);
   const isOffered = { reply: true, note: true, whisper: access.canWhisper, side: isEmail };
   const modes = MODES.filter((one) => isOffered[one] || one === mode || drafts[one] === "filled");
   const writesEmail = mode === "side" || (mode === "reply" && isEmail);
@@ -184,7 +195,7 @@ export function Composer({
             );
           })}
         </TabList>
-        {!obstacle && <span className="truncate">{hintFor(mode, conversation, access, isEmail)}</span>}
+        {!obstacle && <span className="truncate">{hintFor(mode, conversation, access, isEmail, emailedFrom)}</span>}
         {(access.canUpdate || access.canClaim) && <BesideTabs>{actions}</BesideTabs>}
       </div>
       <TabPanel key={mode} id={mode}>
@@ -197,6 +208,13 @@ export function Composer({
               </Button>
             )}
           </div>
+        )}
+        {mode === "reply" && !obstacle && !emailedFrom && hasLeftChat(conversation) && (
+          <ErrorBoundary fallback={null}>
+            <Suspense>
+              <FollowUpNotice conversation={conversation} />
+            </Suspense>
+          </ErrorBoundary>
         )}
         {/* Removing an editor that is in use would turn the next keystrokes into shortcuts. */}
         {(!obstacle || drafts[mode]) &&

@@ -1,6 +1,6 @@
 import type { Conversation } from "@kaiwa/sdk";
 import { useQuery } from "@tanstack/react-query";
-import { api, keys, unwrap, useResources, VERSIONED } from "@/data";
+import { api, keys, unwrap, useResources, useTranscripts, VERSIONED } from "@/data";
 import { language } from "@/i18n";
 
 /** Returns the request parameters that address a conversation. */
@@ -22,6 +22,37 @@ export function useChannelAccounts(stateMaxAgeMs?: number) {
     staleTime: stateMaxAgeMs ?? VERSIONED.staleTime,
     refetchOnWindowFocus: false,
   });
+}
+
+/** Returns whether a conversation is a live chat whose customer has closed the page. */
+export const hasLeftChat = ({ channel, customer_present }: Conversation) => channel === "web_chat" && !customer_present;
+
+/** Returns the address of a live chat's customer if their latest message was an email, to which replies then go. */
+export function useEmailedFrom({ conversation, channel }: Conversation): string | undefined {
+  return useTranscripts((all) => {
+    const entries = (channel === "web_chat" && all[conversation]?.entries) || [];
+    const latest = entries.findLast(({ content }) => content.kind === "message" && content.author.role === "customer");
+    const email = entries.findLast(({ content }) => content.kind === "email" && content.of === latest?.seq)?.content;
+    return email?.kind === "email" ? email.from.address : undefined;
+  });
+}
+
+/** Returns how replies reach a customer who has left a live chat. Nothing is fetched for other conversations. */
+export function useFollowUp(conversation: Conversation) {
+  const { attributes, status } = conversation;
+  const hasLeft = hasLeftChat(conversation) && status !== "resolved";
+  const addresses = ["email", "staff.email", "token.email"].map((name) => attributes?.[name]);
+  const { data, isLoading } = useQuery({
+    // The answer depends on the settings and on what the key has, all of which are pushed.
+    queryKey: [...keys.settings, "follow-up", conversation.conversation, hasLeft, ...addresses],
+    queryFn: () => unwrap(api.GET("/v1/conversations/{conversation}/follow-up", { params: pathOf(conversation) })),
+    enabled: hasLeft,
+    staleTime: VERSIONED.staleTime,
+    refetchOnWindowFocus: false,
+    // The customer can subscribe to notifications whenever they return. The address must not outlast an erasure.
+    gcTime: 0,
+  });
+  return { data, isPending: isLoading, canReach: Boolean(data?.push || (data?.account && data.address)) };
 }
 
 /** Returns the canned responses or dispositions that apply to a conversation's queue. */

@@ -23,6 +23,7 @@ export const LAZY_CATALOGS = {
   email: { en: () => import("./en/email.json"), ja: () => import("./ja/email.json") },
   explanation: { en: () => import("./en/explanation.json"), ja: () => import("./ja/explanation.json") },
   finder: { en: () => import("./en/finder.json"), ja: () => import("./ja/finder.json") },
+  followUp: { en: () => import("./en/followUp.json"), ja: () => import("./ja/followUp.json") },
   interactive: { en: () => import("./en/interactive.json"), ja: () => import("./ja/interactive.json") },
   ivr: { en: () => import("./en/ivr.json"), ja: () => import("./ja/ivr.json") },
   phoneLines: { en: () => import("./en/phoneLines.json"), ja: () => import("./ja/phoneLines.json") },

@@ -4,7 +4,7 @@ import { type ComponentProps, Fragment, memo, type ReactNode, Suspense, useMemo,
 import { customerName, useConversation, useNames, useTranscript } from "@/data";
 import { t } from "@/i18n";
 import { ErrorBoundary, ErrorState, formatDate, formatDay, PrintNote, SkeletonRows, usePrintJob } from "@/ui";
-import { useChannelAccounts, useForeignLanguage } from "../queries";
+import { useChannelAccounts, useFollowUp, useForeignLanguage } from "../queries";
 import { ChatEvent } from "./chat";
 import { describeEvent } from "./events";
 import { AudioNote, Message, Time } from "./Message";
@@ -12,6 +12,7 @@ import {
   audioNote,
   authorOf,
   buildRows,
+  chatReceipts,
   type Fold,
   foldEvents,
   hasFailed,
@@ -110,7 +111,19 @@ export function Entries({ conversation, rows: all }: { conversation: Conversatio
   const hasAccount = useChannelAccounts().data?.some(({ channel }) => channel === conversation.channel);
   const usesProvider = Boolean(hasAccount) && conversation.channel !== "web_chat" && conversation.status !== "resolved";
   const switchedAt = rows.findLastIndex(({ entry }) => entry.content.kind === "channel_changed");
-  const receipts = rows.map((row, index) => receiptOf(row, conversation.read, usesProvider && index > switchedAt));
+  const names = useNames();
+  const followUp = useFollowUp(conversation);
+  const isByEmail = Boolean(rows.findLast(({ entry }) => authorOf(entry)?.role === "customer")?.email);
+  const mayFollow = isByEmail || followUp.isPending || followUp.canReach;
+  const receipts =
+    conversation.channel === "web_chat"
+      ? chatReceipts(rows, {
+          cursors: conversation.read,
+          isPresent: conversation.customer_present && !isByEmail,
+          otherwise: conversation.status === "resolved" ? "unseen" : mayFollow ? "waiting" : "unreached",
+          isBot: (agent) => Boolean(names.member(agent)?.bot),
+        })
+      : rows.map((row, index) => receiptOf(row, conversation.read, usesProvider && index > switchedAt));
   const merges = conversation.merged?.map((id) =>
     rows.findLast(({ entry: { content } }) => content.kind === "merged" && content.conversation === id),
   );

@@ -1,7 +1,19 @@
 import type { Party, TranscriptEntry } from "@kaiwa/sdk";
 import { useMutation } from "@tanstack/react-query";
 import clsx from "clsx";
-import { Check, CheckCheck, CircleAlert, Clock, Copy, Ellipsis, Eraser, Lock } from "lucide-react";
+import {
+  BellRing,
+  Check,
+  CheckCheck,
+  CircleAlert,
+  Clock,
+  Copy,
+  Ellipsis,
+  Eraser,
+  EyeOff,
+  Lock,
+  Mail,
+} from "lucide-react";
 import { type ReactNode, Suspense, useState } from "react";
 import {
   discardMessage,
@@ -54,7 +66,17 @@ export const AudioNote = lazyPage(() => withCatalogs(import("./AudioNote"), "aud
 
 /** How long a reply can wait for its channel before it is marked as delayed. */
 const SENDING_MAX_MS = 30_000;
-const RECEIPT_ICONS = { queued: Clock, sent: Check, delivered: CheckCheck, read: CheckCheck };
+const RECEIPT_ICONS = {
+  queued: Clock,
+  sent: Check,
+  delivered: CheckCheck,
+  read: CheckCheck,
+  pushed: BellRing,
+  emailed: Mail,
+  waiting: Clock,
+  unreached: CircleAlert,
+  unseen: EyeOff,
+};
 
 /** A time of day, with the full date on hover. */
 export function Time({ at, hasDate }: { at: number; hasDate?: boolean }) {
@@ -117,12 +139,18 @@ function SendingLabel({ since }: { since: number }) {
   return t(useNow(10_000) - since > SENDING_MAX_MS ? "conversation.receipt.delayed" : "conversation.receipt.queued");
 }
 
-function ReceiptMark({ receipt, storedAt }: { receipt: Receipt; storedAt?: number }) {
+function ReceiptMark({ receipt, storedAt, address }: { receipt: Receipt; storedAt?: number; address?: string }) {
   const Icon = RECEIPT_ICONS[receipt];
   return (
     <p className={styles.status} data-state={receipt}>
       <Icon size={13} />
-      {receipt === "queued" && storedAt ? <SendingLabel since={storedAt} /> : t(`conversation.receipt.${receipt}`)}
+      {receipt === "queued" && storedAt ? (
+        <SendingLabel since={storedAt} />
+      ) : receipt === "emailed" && address ? (
+        t("conversation.receipt.emailedTo", { address })
+      ) : (
+        t(`conversation.receipt.${receipt}`)
+      )}
     </p>
   );
 }
@@ -220,7 +248,9 @@ export function Message({ row, author, tone, customer, channel, receipt, transla
   const name = authorName(row, names, { customer, channel });
   const isPrinting = usePrintJob(Boolean);
   const emailText = email && "body" in content ? <MessageBody body={content.body} isExternal /> : undefined;
-  if (email)
+  // A chat reply stays a chat message when an email carries it.
+  const isFollowUp = channel === "web_chat" && tone === "outgoing";
+  if (email && !isFollowUp)
     return (
       <article className={styles.email} data-kind={tone} data-email={email.of} aria-label={name}>
         <ErrorBoundary fallback={emailText}>
@@ -249,7 +279,7 @@ export function Message({ row, author, tone, customer, channel, receipt, transla
   const isBot = author.role === "system" || ("agent" in author && names.member(author.agent)?.bot);
   const footer =
     failure === undefined ? (
-      receipt && <ReceiptMark receipt={receipt} storedAt={at_ms} />
+      receipt && <ReceiptMark receipt={receipt} storedAt={at_ms} address={email?.to[0]?.address} />
     ) : (
       <Undelivered entry={row.entry} reason={describeFailure(failure)} />
     );

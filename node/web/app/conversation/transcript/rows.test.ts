@@ -1,6 +1,6 @@
 import type { Schemas } from "@kaiwa/sdk";
 import { expect, test } from "vitest";
-import { authorOf, buildRows, foldEvents, receiptOf } from "./rows";
+import { authorOf, buildRows, chatReceipts, foldEvents, receiptOf } from "./rows";
 
 type Content = Schemas["EntryContent"];
 const body = { text: "Hello" };
@@ -94,6 +94,22 @@ test("notes and failed messages never look delivered", () => {
     "queued",
   ]);
   expect(result[0]?.failures?.[0]?.why).toBe("bounced");
+});
+
+test("a chat reply says how it reached a customer who left", () => {
+  const email = { kind: "email", of: 3, attachments: [] } as unknown as Content;
+  const chat = rows([0, reply], [0, reply], [0, reply], [0, email], [0, reply]);
+  const receipts = (provider: number, isPresent = false) => {
+    const cursors = [
+      { reader: { role: "customer" }, seq: 1 },
+      { reader: { role: "provider" }, seq: provider },
+    ] as const;
+    return chatReceipts(chat, { cursors: [...cursors], isPresent, otherwise: "unreached", isBot: () => false });
+  };
+  expect(receipts(0)).toEqual(["read", "queued", "queued", "unreached"]);
+  expect(receipts(3)).toEqual(["read", "emailed", "emailed", "unreached"]);
+  expect(receipts(3, true)).toEqual(["read", "emailed", "emailed", "delivered"]);
+  expect(receipts(5).at(-1)).toBe("pushed");
 });
 
 test("only kaiwa's own notes become a transcript or an event", () => {

@@ -199,8 +199,12 @@ export function foldEvents(rows: Row[]): Fold[] {
   return folds;
 }
 
-/** The progress of an outgoing message. `queued` means stored, but not yet accepted by the channel's provider. */
-export type Receipt = "queued" | "sent" | "delivered" | "read";
+/**
+ * The progress of an outgoing message. `queued` means stored, but not yet accepted by the channel's provider. The last
+ * five apply to a live chat whose customer has not read the message.
+ */
+export type Receipt =
+  "queued" | "sent" | "delivered" | "read" | "pushed" | "emailed" | "waiting" | "unreached" | "unseen";
 
 /** Returns how far a row's message has come, or `undefined` if it is not outgoing or has failed. */
 export function receiptOf(row: Row, cursors: Schemas["ReadCursor"][], usesProvider: boolean): Receipt | undefined {
@@ -210,4 +214,39 @@ export function receiptOf(row: Row, cursors: Schemas["ReadCursor"][], usesProvid
   if (reached("customer")) return "read";
   if (reached("device")) return "delivered";
   return reached("provider") || !usesProvider ? "sent" : "queued";
+}
+
+/** What is known about the customer of a live chat. */
+interface ChatCustomer {
+  cursors: Schemas["ReadCursor"][];
+  isPresent: boolean;
+  /** The receipt of a reply that has not reached them in any way. */
+  otherwise: "waiting" | "unreached" | "unseen";
+  isBot(agent: string): boolean;
+}
+
+/**
+ * Returns how each message of a live chat has reached the customer. An email belongs to the latest reply that it
+ * carries, and also has the replies by people since the previous email and the customer's last message.
+ */
+export function chatReceipts(rows: Row[], { cursors, isPresent, otherwise, isBot }: ChatCustomer) {
+  const cursor = (role: string) => cursors.find(({ reader }) => reader.role === role)?.seq ?? 0;
+  const answered = rows.findLast(({ entry }) => authorOf(entry)?.role === "customer")?.entry.seq ?? 0;
+  const emails = rows.filter(({ email }) => email && email.side == null);
+  return rows.map((row): Receipt | undefined => {
+    const { seq } = row.entry;
+    const author = authorOf(row.entry);
+    const receipt = receiptOf(row, cursors, false);
+    if (!receipt || !author || receipt === "read") return receipt;
+    const isAutomatic = author.role === "system" || (author.role === "agent" && isBot(author.agent));
+    const email = isAutomatic ? undefined : emails.find(({ entry }) => entry.seq >= seq);
+    if (email && toneOf(email.entry) === "outgoing" && (seq > answered || email.entry.seq < answered)) {
+      if (cursor("provider") >= email.entry.seq) return email.failures && !isPresent ? "unreached" : "emailed";
+      if (!email.failures) return "queued";
+    }
+    if (isPresent || seq < answered) return "delivered";
+    if (isAutomatic) return "unseen";
+    if (email) return "unreached";
+    return cursor("provider") >= seq ? "pushed" : otherwise;
+  });
 }

@@ -2,17 +2,24 @@ import { Markdown } from "@/conversation/transcript/Markdown";
 import { useSession } from "@/data";
 import { SettingsForm, useForm } from "@/forms";
 import { t } from "@/i18n";
-import { Card, TextField } from "@/ui";
+import { Card, Checkbox, TextField } from "@/ui";
 import styles from "./Mailboxes.module.css";
 import { type Mailbox, saveMailbox, useCanEdit } from "./queries";
 
-/** The sender name and the signature. */
+/** The sender name, the signature and whether the mailbox follows up on chats. */
 export function SenderCard({ mailbox }: { mailbox: Mailbox }) {
   const canEdit = useCanEdit();
   const agent = useSession().name;
+  const followsUp = mailbox.settings.email_continuity ?? true;
   const form = useForm({
-    saved: { name: mailbox.settings.name ?? "", signature: mailbox.settings.signature ?? "" },
-    save: (sender) => saveMailbox(mailbox.name, { ...mailbox.settings, ...sender }),
+    saved: { name: mailbox.settings.name ?? "", signature: mailbox.settings.signature ?? "", followsUp },
+    // Setting it explicitly makes this mailbox the preferred one, so it is sent only if it was changed.
+    save: ({ followsUp: next, ...sender }) =>
+      saveMailbox(mailbox.name, {
+        ...mailbox.settings,
+        ...sender,
+        ...(next !== followsUp && { email_continuity: next }),
+      }),
     canEdit,
   });
   const settings = form.value;
@@ -42,6 +49,9 @@ export function SenderCard({ mailbox }: { mailbox: Mailbox }) {
             <Markdown text={preview} />
           </figure>
         )}
+        <Checkbox description={t("mailboxes.sender.followUpHint")} {...form.flag("followsUp")}>
+          {t("mailboxes.sender.followUp")}
+        </Checkbox>
       </Card>
     </SettingsForm>
   );

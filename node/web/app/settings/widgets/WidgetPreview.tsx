@@ -20,6 +20,7 @@ function responseFor(widget: Widget, staffed: boolean): Schemas["WidgetResponse"
     logo_url: widget.logo,
     availability: { open: true, can_wait: true, staffed },
     callbacks: false,
+    email_replies: false,
     transcript_email: false,
     has_segments: false,
   };

@@ -1,0 +1,98 @@
+import type { Conversation } from "@kaiwa/sdk";
+import { useMutation } from "@tanstack/react-query";
+import { BellRing, Mail, TriangleAlert } from "lucide-react";
+import { useState } from "react";
+import { pathOf, useChannelAccounts, useFollowUp } from "@/conversation/queries";
+import { api, customerName, errorMessage, unwrap } from "@/data";
+import { useCanWrite } from "@/forms/permissions";
+import { t } from "@/i18n";
+import { Button, Form, LinkButton, TextField } from "@/ui";
+import styles from "./FollowUpNotice.module.css";
+
+function AddressForm({
+  conversation,
+  initial,
+  onClose,
+}: {
+  conversation: Conversation;
+  initial: string;
+  onClose(): void;
+}) {
+  const [address, setAddress] = useState(initial);
+  const save = useMutation({
+    mutationFn: () =>
+      unwrap(
+        api.PUT("/v1/conversations/{conversation}/follow-up", { params: pathOf(conversation), body: { address } }),
+      ),
+    onSuccess: onClose,
+  });
+  return (
+    <Form className={styles.form} onSubmit={() => save.mutate()}>
+      <TextField
+        autoFocus
+        isRequired
+        type="email"
+        size="sm"
+        maxLength={254}
+        aria-label={t("followUp.address")}
+        placeholder={t("followUp.address")}
+        value={address}
+        onChange={(next) => {
+          setAddress(next);
+          save.reset();
+        }}
+        onKeyDown={({ key }) => key === "Escape" && onClose()}
+        errorMessage={save.error ? errorMessage(save.error) : undefined}
+      />
+      <Button size="sm" variant="primary" type="submit" isPending={save.isPending}>
+        {t("common.save")}
+      </Button>
+      <Button size="sm" variant="ghost" onPress={onClose}>
+        {t("common.cancel")}
+      </Button>
+    </Form>
+  );
+}
+
+/** Says how a reply reaches a customer who has left the chat, or why it cannot and what would change that. */
+export function FollowUpNotice({ conversation }: { conversation: Conversation }) {
+  const { data, canReach } = useFollowUp(conversation);
+  const canConnect = useCanWrite("channel");
+  const hasMailbox = useChannelAccounts().data?.some(({ email }) => email);
+  const [isEditing, setEditing] = useState(false);
+  if (!data) return null;
+  const { push, account } = data;
+  const address = data.address ?? "";
+  const emails = Boolean(account && address);
+  const values = { name: customerName(conversation), address };
+  const obstacle = account ? "noAddress" : hasMailbox ? "mailboxOff" : "noMailbox";
+  const byEmail = values.name === address ? "emailUnnamed" : "email";
+  const way = push ? (emails ? "pushAndEmail" : "push") : emails ? byEmail : obstacle;
+  const Icon = push ? BellRing : emails ? Mail : TriangleAlert;
+  // An address from a token or from staff takes precedence over the one that this form sets.
+  const canEdit = account && (!address || address === conversation.attributes?.email?.toString().trim());
+  return (
+    <div className={styles.notice} data-tone={canReach ? undefined : "warning"}>
+      <p role="status">
+        <Icon size={14} />
+        <span>
+          {t(`followUp.${way}`, values)} {!canReach && !account && !canConnect && t("followUp.askAdministrator")}
+        </span>
+      </p>
+      {isEditing ? (
+        <AddressForm conversation={conversation} initial={address} onClose={() => setEditing(false)} />
+      ) : (
+        canEdit && (
+          <Button size="sm" variant={canReach ? "ghost" : "secondary"} onPress={() => setEditing(true)}>
+            {t(address ? "followUp.changeAddress" : "followUp.addAddress")}
+          </Button>
+        )
+      )}
+      {!canReach && !account && canConnect && (
+        <LinkButton size="sm" href={hasMailbox ? "/settings/email" : "/settings/email/connect"}>
+          {t(hasMailbox ? "followUp.openMailboxes" : "followUp.connect")}
+        </LinkButton>
+      )}
+    </div>
+  );
+}

@@ -1,4 +1,5 @@
 import { Emitter, type TokenSource } from "@kaiwa/sdk";
+import type { IconNode } from "lucide";
 import { Chat } from "./chat/chat";
 import { Draft } from "./chat/draft";
 import type { MessengerOptions, Settings, Theme } from "./context";
@@ -43,11 +44,13 @@ export class Messenger {
   readonly draft: Draft;
   settings: Settings | undefined;
   /** What the workspace offers. The full-page chat knows this without a widget's settings. */
-  features: Pick<Settings, "callbacks" | "transcript_email"> | undefined;
+  features: Pick<Settings, "callbacks" | "transcript_email" | "email_replies"> | undefined;
   /** Overrides the theme in the settings. */
   theme: Theme | undefined;
   chat: Chat | undefined;
   notice: string | undefined;
+  /** Returns the menu item that turns the sound of a reply off or on. Set once `alerts.ts` has loaded. */
+  soundItem: (() => { id: string; icon: IconNode; label: string; run(): void }) | undefined;
   isOpen = false;
   unread = 0;
   readonly #view: View;

@@ -78,7 +78,7 @@ test("a message left while agents are away is answered, and the next visit shows
 }) => {
   await chat.shows(/We're away\s+Leave a message/);
   await chat.start("Is the blue teapot back?");
-  await chat.shows("You're next in line");
+  await chat.shows("Leave your email address", "#away");
   const site = page.url();
   await page.goto("about:blank");
   const id = await mia.accept();
@@ -109,7 +109,7 @@ test("bots and automatic messages are labeled", async ({ chat, page, workspace }
 test("a callback needs a phone line and a valid number", async ({ chat, page, workspace, request }) => {
   const offer = page.getByRole("button", { name: "Request a callback" });
   await chat.start("Please call me.");
-  await chat.shows("You're next in line");
+  await chat.shows("We're away", "#away");
   await expect(offer).toHaveCount(0);
   await workspace.load(`
     secret = [{ name = "line", value = "the-secret-of-the-voice-line" }]

@@ -83,7 +83,7 @@ test("a visitor is served despite a closed shop, two tabs, navigation and a node
     await chat.command("attributes", { language: "de" });
     await chat.start("Do you have so many?");
     await chat.shows("We have your message.");
-    await chat.shows("You're next in line");
+    await chat.shows("We're offline until", "#away");
     expect(await events.evaluate((fired) => [...fired])).toEqual(["open", "entry"]);
     expect(await context.cookies()).toEqual([]);
   });

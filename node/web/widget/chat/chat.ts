@@ -23,7 +23,7 @@ import { parts, report } from "../parts";
 import { Authors } from "./authors";
 import type { Draft } from "./draft";
 import { History } from "./history";
-import { subjectOf } from "./token";
+import { claimsOf, subjectOf } from "./token";
 
 /** How long a typing indicator lasts unless it is repeated. */
 const TYPING_MS = 6000;
@@ -112,6 +112,11 @@ export class Chat implements ChatContext {
     return subjectOf(this.#tokens.token);
   }
 
+  /** Whether the site has signed the customer's email address. */
+  get hasSignedEmail(): boolean {
+    return Boolean(claimsOf(this.#tokens.token)?.attributes?.email);
+  }
+
   get settings() {
     return this.#messenger.settings;
   }
@@ -153,6 +158,16 @@ export class Chat implements ChatContext {
   /** Returns the sequence number up to which a party with `role` has read. */
   readBy(conversation: string, role: Party["role"]): number {
     return this.#receipts.get(conversation + role) ?? 0;
+  }
+
+  /** Returns how far the customer's entry `seq` has come. It is delivered once an agent has had the conversation. */
+  progressOf(conversation: string, seq: number): "sent" | "delivered" | "read" {
+    if (this.readBy(conversation, "agent") >= seq) return "read";
+    const hadAgent = (entry: TranscriptEntry) =>
+      entry.seq > seq && (isReply(entry) || ["joined", "left"].includes(entry.content.kind));
+    return this.conversations.get(conversation)?.agent || this.entries(conversation).some(hadAgent)
+      ? "delivered"
+      : "sent";
   }
 
   unreadIn(conversation: string): TranscriptEntry[] {

@@ -1,13 +1,18 @@
 import { ApiError } from "@kaiwa/sdk";
 
-/** Returns a key for the customer that a JWT names. Only the server verifies the token. */
-export function subjectOf(token = ""): string {
+/** Returns the claims of a JWT, or `undefined` if it is malformed. Only the server verifies the token. */
+export function claimsOf(token = ""): { tenant?: string; sub?: string; attributes?: { email?: unknown } } | undefined {
   try {
-    const { tenant, sub } = JSON.parse(atob(token.split(".")[1]?.replaceAll("-", "+").replaceAll("_", "/") ?? ""));
-    return `${tenant}/${sub}`;
+    return JSON.parse(atob(token.split(".")[1]?.replaceAll("-", "+").replaceAll("_", "/") ?? ""));
   } catch {
-    return "unknown";
+    return undefined;
   }
+}
+
+/** Returns a key for the customer that a JWT names. */
+export function subjectOf(token?: string): string {
+  const claims = claimsOf(token);
+  return claims ? `${claims.tenant}/${claims.sub}` : "unknown";
 }
 
 /** Returns a token source that starts with `token`, and calls `renew` with it before it expires. */

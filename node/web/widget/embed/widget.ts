@@ -243,6 +243,7 @@ export class Widget {
     });
     if (this.#linked) chat.select(this.#linked);
     if (this.identity.signed) this.#linked = undefined;
+    import("../alerts").then(({ mountAlerts }) => mountAlerts(this.messenger, chat), report);
     if (chat.settings?.notifications)
       parts
         .push()

@@ -35,6 +35,11 @@ export default {
   "availability.leaveMessage": "Leave a message and we'll reply as soon as we can.",
   "availability.busy": "We're very busy. Please try again later.",
 
+  "away.ask": "Leave your email address so that we can reach you.",
+  "away.byEmail": "We'll reply to {address} and in this chat.",
+  "away.here": "We'll reply in this chat. We also have your address, {address}.",
+  "away.change": "Change address",
+
   "articles.heading": "Suggested articles",
   "articles.search": "Search for articles",
   "articles.none": "No articles found.",
@@ -69,6 +74,7 @@ export default {
 
   "message.sending": "Sending…",
   "message.sent": "Sent",
+  "message.delivered": "Delivered",
   "message.read": "Read",
   "message.failed": "Not sent. {reason}",
 
@@ -99,6 +105,9 @@ export default {
   "voice.denied": "Allow microphone access in your settings, then try again.",
   "voice.failed": "Nothing was recorded. Check your microphone and try again.",
   "voice.dictationFailed": "Dictation is not available right now.",
+
+  "sound.off": "Turn off sound",
+  "sound.on": "Turn on sound",
 
   "push.enable": "Notify me of replies",
   "push.enabled": "We'll notify you of replies after you leave this site.",

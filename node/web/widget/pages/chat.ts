@@ -121,7 +121,13 @@ async function main(): Promise<void> {
   });
 
   const page = controlsOf(messenger);
-  if (!query.has("bridge")) return signInWithoutBridge(page);
+  if (!query.has("bridge")) {
+    // A native application has its own alerts.
+    messenger.connected.subscribe((chat) =>
+      import("../alerts").then(({ mountAlerts }) => mountAlerts(messenger, chat, { countsInTitle: false }), report),
+    );
+    return signInWithoutBridge(page);
+  }
   document.body.append(messenger.host);
   (await import("../bridge")).connectBridge(page, takeTokenFromUrl());
 }

@@ -48,13 +48,15 @@ export function availabilityView(messenger: Messenger, attributes: () => Attribu
     messenger.update();
   }
 
+  const current = () => routed ?? messenger.settings?.availability;
+
   function update() {
     if (messenger.isOpen && performance.now() - requestedAt > MAX_AGE_MS) void refresh();
-    const availability = routed ?? messenger.settings?.availability;
+    const availability = current();
     if (!availability) return;
     element.classList.toggle("online", availability.staffed && availability.can_wait);
     draw(...describeAvailability(messenger, availability));
   }
 
-  return { element, update, refresh };
+  return { element, update, refresh, current };
 }

@@ -6,13 +6,18 @@ import { formatMoment, formatWait } from "../format";
 import { t } from "../i18n";
 import type { Messenger } from "../messenger";
 import { parts, preloadConversationParts, report } from "../parts";
-import { describeAvailability } from "./availability";
 import { authorView } from "./avatar";
 import { composerView } from "./composer";
-import { callbackForm, downloadTranscript, emailTranscriptForm, ratingForm } from "./forms";
 import { menu } from "./menu";
 import { transcriptView } from "./transcript";
 import type { Screen } from "./view";
+
+type Cards = typeof import("./cards");
+let cards: Cards | undefined;
+const loadCards = async () => {
+  cards = await import("./cards");
+  return cards;
+};
 
 const chip = (id: string, shapes: IconNode, label: string, onclick: () => void) =>
   h("button", { id, className: "chip", onclick }, icon(shapes), label);
@@ -25,12 +30,14 @@ function subtitleOf(messenger: Messenger, state: Conversation | undefined): stri
   return state.agent && messenger.title !== t("home.title") ? messenger.title : "";
 }
 
-/** What follows the last message: the place in the queue, or the rating and survey of an ended chat. */
+/** What follows the last message: the place in the queue, the away card, or the rating and survey of an ended chat. */
 function footerView(messenger: Messenger, chat: Chat, id: string) {
   const element = h("div", { className: "footer stack" });
   const [position, wait] = [h("strong"), h("p", { className: "muted" })];
   const queue = h("div", { id: "queue" }, position, wait);
-  const rating = ratingForm(chat, id);
+  const loaded = memo(
+    (from?: Cards) => from && { rating: from.ratingForm(chat, id), away: from.awayView(messenger, chat, id) },
+  );
   const thanks = h("p", { id: "thanks", className: "card" }, t("rating.thanks"));
   const surveyFor = memo((isDue: boolean) => {
     if (!isDue) return undefined;
@@ -44,15 +51,21 @@ function footerView(messenger: Messenger, chat: Chat, id: string) {
 
   function update(state: Conversation | undefined) {
     const place = state?.phase === "waiting" && chat.positions.get(id);
-    if (place) {
-      const availability = messenger.settings?.availability;
-      const away =
-        availability && !availability.staffed ? describeAvailability(messenger, availability).join("\n") : "";
+    // A cluster that still has a 1.0 node does not report the staffing of a conversation.
+    const isAway = place ? (place.staffed ?? messenger.settings?.availability.staffed) === false : false;
+    const { away, rating } = loaded(cards) ?? {};
+    if (isAway) away?.update();
+    else if (place) {
       setText(position, place.position > 1 ? t("status.position", { position: place.position }) : t("status.next"));
-      setText(wait, formatWait(place) ?? away);
+      setText(wait, formatWait(place));
     }
     const isDue = state?.phase === "closed" && chat.entries(id).some(({ content }) => content.kind.endsWith("joined"));
-    setChildren(element, place && queue, isDue && (state.rating ? thanks : rating), surveyFor(isDue));
+    setChildren(
+      element,
+      isAway ? away?.element : place && queue,
+      isDue && (state.rating ? thanks : rating),
+      surveyFor(isDue),
+    );
   }
   return { element, update };
 }
@@ -60,11 +73,14 @@ function footerView(messenger: Messenger, chat: Chat, id: string) {
 /** One conversation: its header, transcript, actions and composer. */
 export function conversationScreen(messenger: Messenger, chat: Chat, id: string, signal: AbortSignal): Screen {
   preloadConversationParts();
+  if (!cards) loadCards().then(messenger.update, report);
+  const withCards = (run: (loaded: Cards) => unknown) =>
+    cards ? run(cards) : loadCards().then(run, () => messenger.notify(t("error.network")));
   const { draft, options } = messenger;
   const isClosed = () => chat.conversations.get(id)?.phase === "closed";
   const goHome = () => chat.select();
   let prompt: HTMLElement | undefined;
-  function ask(create: typeof callbackForm) {
+  function ask(create: Cards["callbackForm"]) {
     prompt = create(chat, id, () => {
       prompt = undefined;
       messenger.update();
@@ -86,14 +102,15 @@ export function conversationScreen(messenger: Messenger, chat: Chat, id: string,
         id: "save",
         icon: Download,
         label: t("transcript.download"),
-        run: () => downloadTranscript(messenger, chat, id),
+        run: () => withCards(({ downloadTranscript }) => downloadTranscript(messenger, chat, id)),
       },
       messenger.features?.transcript_email && {
         id: "email",
         icon: Mail,
         label: t("transcript.email"),
-        run: () => ask(emailTranscriptForm),
+        run: () => withCards(({ emailTranscriptForm }) => ask(emailTranscriptForm)),
       },
+      messenger.soundItem?.(),
       !isClosed() && { id: "end", icon: CircleX, label: t("chat.end"), run: () => chat.act("close") },
     ]),
     options.close && iconButton(X, t("launcher.close"), { id: "minimize", onclick: options.close }),
@@ -104,7 +121,9 @@ export function conversationScreen(messenger: Messenger, chat: Chat, id: string,
   const composer = composerView(messenger, chat, id, signal);
   const human = chip("person", UserRound, t("chat.human"), () => chat.act("request_human"));
   const rejoin = chip("rejoin", Clock, t("chat.rejoin"), () => chat.act("unsnooze"));
-  const callback = chip("request-callback", Phone, t("callback.request"), () => ask(callbackForm));
+  const callback = chip("request-callback", Phone, t("callback.request"), () =>
+    withCards(({ callbackForm }) => ask(callbackForm)),
+  );
   const shortcuts = h("div", { className: "actions shortcuts" });
   const ended = h(
     "div",

@@ -134,7 +134,7 @@ export function entryView(messenger: Messenger, chat: Chat, entry: TranscriptEnt
     update() {
       body.update?.();
       if (author) author.show(chat.authors.of(content.author));
-      else setText(meta, `${time} · ${t(chat.readBy(conversation, "agent") >= seq ? "message.read" : "message.sent")}`);
+      else setText(meta, `${time} · ${t(`message.${chat.progressOf(conversation, seq)}`)}`);
     },
   };
 }

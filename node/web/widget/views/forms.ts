@@ -9,7 +9,7 @@ import type { Messenger } from "../messenger";
 const COMMENT_MAX_BYTES = 2000;
 
 /** Creates a form that runs one `submit` at a time, and shows its failure as the error of `input`. */
-function requestForm(id: string, input: HTMLElement, submit: () => Promise<unknown>, ...children: Child[]) {
+export function requestForm(id: string, input: HTMLElement, submit: () => Promise<unknown>, ...children: Child[]) {
   const failure = h("p", { id: `${id}-error`, className: "error", role: "alert" });
   const setFailure = (text: string) => {
     failure.textContent = text;
@@ -20,7 +20,8 @@ function requestForm(id: string, input: HTMLElement, submit: () => Promise<unkno
     element.setAttribute("aria-busy", "true");
     setFailure("");
     await submit().catch((error) => {
-      const isAddress = error instanceof ApiError && error.code === "invalid_value" && input.matches("[type=email]");
+      const isAddress =
+        error instanceof ApiError && /^invalid_(value|address)$/.test(error.code) && input.matches("[type=email]");
       setFailure(isAddress ? t("transcript.invalid") : errorText(error));
       input.focus();
     });

@@ -49,6 +49,10 @@ export function homeScreen(messenger: Messenger, signal: AbortSignal): Screen {
   );
   const availability = availabilityView(messenger, () => attributesOf(messenger));
   const fields = (settings?.widget.fields ?? []).map((field) => fieldView(messenger, field));
+  const emailLabel = { en: t("interactive.optional", { label: t("transcript.address") }) };
+  const email = fieldView(messenger, { name: "email", type: "email", label: emailLabel });
+  /** Whether the form asks how to reach the customer. It keeps asking, so that a field does not vanish while in use. */
+  let asksEmail = false;
   const message = draftInput(messenger, "start-text");
   const files = attachmentsView(messenger, signal);
   const label = h("span");
@@ -62,7 +66,9 @@ export function homeScreen(messenger: Messenger, signal: AbortSignal): Screen {
     messenger.notify();
     await options.ensureConnected?.();
     isConnecting = false;
-    if (!signal.aborted) messenger.chat?.start({ ...attributesOf(messenger), ...articles?.attributes() });
+    const address = email.element.isConnected && messenger.draft.answers.email?.trim();
+    const attributes = { ...attributesOf(messenger), ...(address && { email: address }), ...articles?.attributes() };
+    if (!signal.aborted) messenger.chat?.start(attributes);
     messenger.update();
   }
 
@@ -90,6 +96,11 @@ export function homeScreen(messenger: Messenger, signal: AbortSignal): Screen {
     const { chat } = messenger;
     const history = historyOf(chat);
     const isStarting = isConnecting || Boolean(chat?.isStarting);
+    const { staffed = true, can_wait } = availability.current() ?? {};
+    const hasField = settings?.widget.fields?.some(({ name }) => name === "email");
+    asksEmail ||= !staffed && Boolean(can_wait);
+    if (!asksEmail || hasField || chat?.hasSignedEmail || options.attributes?.().email) email.element.remove();
+    else if (!email.element.parentNode) files.element.before(email.element);
     // Disabling the button would drop the focus.
     submit.setAttribute("aria-disabled", String(isStarting));
     setText(label, t(isStarting ? "start.pending" : "start.submit"));
@@ -102,7 +113,7 @@ export function homeScreen(messenger: Messenger, signal: AbortSignal): Screen {
       articles?.element,
       !isHistoryFirst && history?.element,
     );
-    for (const view of [availability, ...fields, message, files, history, articles]) view?.update?.();
+    for (const view of [availability, ...fields, email, message, files, history, articles]) view?.update?.();
   }
 
   return { header, element: h("div", { id: "home" }, hero, cards), update };

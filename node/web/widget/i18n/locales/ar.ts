@@ -35,6 +35,11 @@ export default {
   "availability.leaveMessage": "اترك رسالة وسنرد في أقرب وقت ممكن.",
   "availability.busy": "نحن مشغولون جدًا. يُرجى المحاولة لاحقًا.",
 
+  "away.ask": "اترك بريدك الإلكتروني لنتمكن من التواصل معك.",
+  "away.byEmail": "سنرد على {address} وفي هذه المحادثة.",
+  "away.here": "سنرد في هذه المحادثة. لدينا أيضًا بريدك {address}.",
+  "away.change": "تغيير البريد",
+
   "articles.heading": "مقالات مقترحة",
   "articles.search": "ابحث في المقالات",
   "articles.none": "لم يتم العثور على مقالات.",
@@ -69,6 +74,7 @@ export default {
 
   "message.sending": "جارٍ الإرسال…",
   "message.sent": "تم الإرسال",
+  "message.delivered": "تم التسليم",
   "message.read": "تمت القراءة",
   "message.failed": "لم يتم الإرسال. {reason}",
 
@@ -99,6 +105,9 @@ export default {
   "voice.denied": "اسمح باستخدام الميكروفون في الإعدادات ثم حاول مجددًا.",
   "voice.failed": "لم يُسجَّل شيء. تحقق من الميكروفون وحاول مجددًا.",
   "voice.dictationFailed": "الإملاء غير متاح حاليًا.",
+
+  "sound.off": "إيقاف الصوت",
+  "sound.on": "تشغيل الصوت",
 
   "push.enable": "إشعاري بالردود",
   "push.enabled": "سنُشعرك بالردود بعد مغادرتك هذا الموقع.",

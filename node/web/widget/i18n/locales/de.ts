@@ -35,6 +35,11 @@ export default {
   "availability.leaveMessage": "Hinterlassen Sie eine Nachricht. Wir antworten so bald wie möglich.",
   "availability.busy": "Wir sind gerade ausgelastet. Bitte versuchen Sie es später erneut.",
 
+  "away.ask": "Hinterlassen Sie Ihre E-Mail-Adresse, damit wir Sie erreichen können.",
+  "away.byEmail": "Wir antworten an {address} und in diesem Chat.",
+  "away.here": "Wir antworten in diesem Chat. Ihre Adresse {address} haben wir notiert.",
+  "away.change": "Adresse ändern",
+
   "articles.heading": "Passende Artikel",
   "articles.search": "Artikel suchen",
   "articles.none": "Keine Artikel gefunden.",
@@ -69,6 +74,7 @@ export default {
 
   "message.sending": "Wird gesendet…",
   "message.sent": "Gesendet",
+  "message.delivered": "Zugestellt",
   "message.read": "Gelesen",
   "message.failed": "Nicht gesendet. {reason}",
 
@@ -99,6 +105,9 @@ export default {
   "voice.denied": "Erlauben Sie den Mikrofonzugriff in den Einstellungen und versuchen Sie es erneut.",
   "voice.failed": "Es wurde nichts aufgenommen. Prüfen Sie Ihr Mikrofon und versuchen Sie es erneut.",
   "voice.dictationFailed": "Diktieren ist gerade nicht möglich.",
+
+  "sound.off": "Ton ausschalten",
+  "sound.on": "Ton einschalten",
 
   "push.enable": "Bei Antworten benachrichtigen",
   "push.enabled": "Wir benachrichtigen Sie über Antworten, wenn Sie diese Website verlassen haben.",

@@ -35,6 +35,11 @@ export default {
   "availability.leaveMessage": "Deja un mensaje y responderemos lo antes posible.",
   "availability.busy": "Tenemos muchas consultas. Inténtalo más tarde.",
 
+  "away.ask": "Deja tu correo electrónico para que podamos contactarte.",
+  "away.byEmail": "Responderemos a {address} y en este chat.",
+  "away.here": "Responderemos en este chat. También tenemos tu dirección, {address}.",
+  "away.change": "Cambiar dirección",
+
   "articles.heading": "Artículos sugeridos",
   "articles.search": "Buscar artículos",
   "articles.none": "No se encontraron artículos.",
@@ -69,6 +74,7 @@ export default {
 
   "message.sending": "Enviando…",
   "message.sent": "Enviado",
+  "message.delivered": "Entregado",
   "message.read": "Leído",
   "message.failed": "No enviado. {reason}",
 
@@ -99,6 +105,9 @@ export default {
   "voice.denied": "Permite el acceso al micrófono en los ajustes y vuelve a intentarlo.",
   "voice.failed": "No se grabó nada. Revisa el micrófono y vuelve a intentarlo.",
   "voice.dictationFailed": "El dictado no está disponible ahora.",
+
+  "sound.off": "Desactivar sonido",
+  "sound.on": "Activar sonido",
 
   "push.enable": "Avisarme de las respuestas",
   "push.enabled": "Te avisaremos de las respuestas cuando salgas de este sitio.",

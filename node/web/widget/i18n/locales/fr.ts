@@ -35,6 +35,11 @@ export default {
   "availability.leaveMessage": "Laissez un message, nous répondrons dès que possible.",
   "availability.busy": "Nous sommes très sollicités. Veuillez réessayer plus tard.",
 
+  "away.ask": "Laissez votre adresse e-mail pour que nous puissions vous joindre.",
+  "away.byEmail": "Nous répondrons à {address} et dans ce chat.",
+  "away.here": "Nous répondrons dans ce chat. Nous avons aussi votre adresse, {address}.",
+  "away.change": "Modifier l’adresse",
+
   "articles.heading": "Articles suggérés",
   "articles.search": "Rechercher des articles",
   "articles.none": "Aucun article trouvé.",
@@ -69,6 +74,7 @@ export default {
 
   "message.sending": "Envoi…",
   "message.sent": "Envoyé",
+  "message.delivered": "Distribué",
   "message.read": "Lu",
   "message.failed": "Non envoyé. {reason}",
 
@@ -99,6 +105,9 @@ export default {
   "voice.denied": "Autorisez l’accès au micro dans vos réglages, puis réessayez.",
   "voice.failed": "Rien n’a été enregistré. Vérifiez votre micro et réessayez.",
   "voice.dictationFailed": "La dictée est indisponible pour le moment.",
+
+  "sound.off": "Couper le son",
+  "sound.on": "Activer le son",
 
   "push.enable": "M’avertir des réponses",
   "push.enabled": "Nous vous avertirons des réponses après votre départ du site.",

@@ -35,6 +35,11 @@ export default {
   "availability.leaveMessage": "השאירו הודעה ונענה בהקדם.",
   "availability.busy": "יש כרגע עומס פניות. נסו שוב מאוחר יותר.",
 
+  "away.ask": "השאירו כתובת אימייל כדי שנוכל לחזור אליכם.",
+  "away.byEmail": "נענה לכתובת {address} וגם בצ׳אט הזה.",
+  "away.here": "נענה בצ׳אט הזה. שמרנו גם את הכתובת {address}.",
+  "away.change": "שינוי הכתובת",
+
   "articles.heading": "מאמרים מומלצים",
   "articles.search": "חיפוש מאמרים",
   "articles.none": "לא נמצאו מאמרים.",
@@ -69,6 +74,7 @@ export default {
 
   "message.sending": "בשליחה…",
   "message.sent": "נשלחה",
+  "message.delivered": "נמסרה",
   "message.read": "נקראה",
   "message.failed": "לא נשלחה. {reason}",
 
@@ -99,6 +105,9 @@ export default {
   "voice.denied": "אפשרו גישה למיקרופון בהגדרות ונסו שוב.",
   "voice.failed": "לא הוקלט דבר. בדקו את המיקרופון ונסו שוב.",
   "voice.dictationFailed": "ההכתבה לא זמינה כרגע.",
+
+  "sound.off": "כיבוי הצליל",
+  "sound.on": "הפעלת הצליל",
 
   "push.enable": "קבלת התראות על תשובות",
   "push.enabled": "נודיע לך על תשובות לאחר היציאה מהאתר.",

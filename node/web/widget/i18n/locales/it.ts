@@ -35,6 +35,11 @@ export default {
   "availability.leaveMessage": "Lascia un messaggio e risponderemo al più presto.",
   "availability.busy": "Abbiamo molte richieste. Riprova più tardi.",
 
+  "away.ask": "Lascia il tuo indirizzo email per essere ricontattato.",
+  "away.byEmail": "Risponderemo a {address} e in questa chat.",
+  "away.here": "Risponderemo in questa chat. Abbiamo anche il tuo indirizzo, {address}.",
+  "away.change": "Cambia indirizzo",
+
   "articles.heading": "Articoli suggeriti",
   "articles.search": "Cerca articoli",
   "articles.none": "Nessun articolo trovato.",
@@ -69,6 +74,7 @@ export default {
 
   "message.sending": "Invio…",
   "message.sent": "Inviato",
+  "message.delivered": "Consegnato",
   "message.read": "Letto",
   "message.failed": "Non inviato. {reason}",
 
@@ -99,6 +105,9 @@ export default {
   "voice.denied": "Consenti l’accesso al microfono nelle impostazioni e riprova.",
   "voice.failed": "Non è stato registrato nulla. Controlla il microfono e riprova.",
   "voice.dictationFailed": "La dettatura non è al momento disponibile.",
+
+  "sound.off": "Disattiva suono",
+  "sound.on": "Attiva suono",
 
   "push.enable": "Avvisami delle risposte",
   "push.enabled": "Ti avviseremo delle risposte quando avrai lasciato il sito.",

@@ -35,6 +35,11 @@ export default {
   "availability.leaveMessage": "メッセージをお送りいただければ、できるだけ早く返信します。",
   "availability.busy": "ただいま大変混み合っています。時間をおいてお試しください。",
 
+  "away.ask": "ご連絡先のメールアドレスをご入力ください。",
+  "away.byEmail": "{address} とこのチャットに返信します。",
+  "away.here": "このチャットに返信します。ご連絡先として {address} をお預かりしました。",
+  "away.change": "アドレスを変更",
+
   "articles.heading": "おすすめの記事",
   "articles.search": "記事を検索",
   "articles.none": "記事が見つかりませんでした。",
@@ -69,6 +74,7 @@ export default {
 
   "message.sending": "送信中…",
   "message.sent": "送信済み",
+  "message.delivered": "配信済み",
   "message.read": "既読",
   "message.failed": "送信できませんでした。{reason}",
 
@@ -99,6 +105,9 @@ export default {
   "voice.denied": "設定でマイクの使用を許可して、もう一度お試しください。",
   "voice.failed": "録音できませんでした。マイクを確認して、もう一度お試しください。",
   "voice.dictationFailed": "現在、音声入力はご利用いただけません。",
+
+  "sound.off": "通知音をオフにする",
+  "sound.on": "通知音をオンにする",
 
   "push.enable": "返信の通知を受け取る",
   "push.enabled": "サイトを離れた後の返信は通知でお知らせします。",

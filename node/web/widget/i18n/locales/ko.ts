@@ -35,6 +35,11 @@ export default {
   "availability.leaveMessage": "메시지를 남겨 주시면 최대한 빨리 답변드리겠습니다.",
   "availability.busy": "문의가 많습니다. 나중에 다시 시도해 주세요.",
 
+  "away.ask": "연락받으실 이메일 주소를 남겨 주세요.",
+  "away.byEmail": "{address} 주소와 이 채팅으로 답변드리겠습니다.",
+  "away.here": "이 채팅으로 답변드리겠습니다. {address} 주소도 저장했습니다.",
+  "away.change": "주소 변경",
+
   "articles.heading": "추천 도움말",
   "articles.search": "문서 검색",
   "articles.none": "문서를 찾을 수 없습니다.",
@@ -69,6 +74,7 @@ export default {
 
   "message.sending": "보내는 중…",
   "message.sent": "전송됨",
+  "message.delivered": "전달됨",
   "message.read": "읽음",
   "message.failed": "보내지 못했습니다. {reason}",
 
@@ -99,6 +105,9 @@ export default {
   "voice.denied": "설정에서 마이크 접근을 허용한 후 다시 시도하세요.",
   "voice.failed": "녹음되지 않았습니다. 마이크를 확인한 후 다시 시도하세요.",
   "voice.dictationFailed": "지금은 음성 입력을 사용할 수 없습니다.",
+
+  "sound.off": "알림음 끄기",
+  "sound.on": "알림음 켜기",
 
   "push.enable": "답변 알림 받기",
   "push.enabled": "사이트를 떠난 후에도 답변을 알려드립니다.",

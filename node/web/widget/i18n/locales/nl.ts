@@ -35,6 +35,11 @@ export default {
   "availability.leaveMessage": "Laat een bericht achter, dan reageren we zo snel mogelijk.",
   "availability.busy": "Het is erg druk. Probeer het later opnieuw.",
 
+  "away.ask": "Laat je e-mailadres achter, zodat we je kunnen bereiken.",
+  "away.byEmail": "We antwoorden naar {address} en in deze chat.",
+  "away.here": "We antwoorden in deze chat. We hebben ook je adres, {address}.",
+  "away.change": "Adres wijzigen",
+
   "articles.heading": "Voorgestelde artikelen",
   "articles.search": "Artikelen zoeken",
   "articles.none": "Geen artikelen gevonden.",
@@ -69,6 +74,7 @@ export default {
 
   "message.sending": "Versturen…",
   "message.sent": "Verstuurd",
+  "message.delivered": "Afgeleverd",
   "message.read": "Gelezen",
   "message.failed": "Niet verstuurd. {reason}",
 
@@ -99,6 +105,9 @@ export default {
   "voice.denied": "Sta de microfoon toe in je instellingen en probeer het opnieuw.",
   "voice.failed": "Er is niets opgenomen. Controleer je microfoon en probeer het opnieuw.",
   "voice.dictationFailed": "Dicteren is nu niet beschikbaar.",
+
+  "sound.off": "Geluid uitzetten",
+  "sound.on": "Geluid aanzetten",
 
   "push.enable": "Melding bij antwoorden",
   "push.enabled": "Je krijgt een melding bij antwoorden nadat je deze site verlaat.",

@@ -35,6 +35,11 @@ export default {
   "availability.leaveMessage": "Zostaw wiadomość, a odpowiemy jak najszybciej.",
   "availability.busy": "Mamy teraz dużo zgłoszeń. Spróbuj później.",
 
+  "away.ask": "Zostaw adres e-mail, abyśmy mogli się z Tobą skontaktować.",
+  "away.byEmail": "Odpowiemy na adres {address} i na tym czacie.",
+  "away.here": "Odpowiemy na tym czacie. Mamy też Twój adres: {address}.",
+  "away.change": "Zmień adres",
+
   "articles.heading": "Sugerowane artykuły",
   "articles.search": "Szukaj artykułów",
   "articles.none": "Nie znaleziono artykułów.",
@@ -69,6 +74,7 @@ export default {
 
   "message.sending": "Wysyłanie…",
   "message.sent": "Wysłano",
+  "message.delivered": "Dostarczono",
   "message.read": "Przeczytano",
   "message.failed": "Nie wysłano. {reason}",
 
@@ -99,6 +105,9 @@ export default {
   "voice.denied": "Zezwól na dostęp do mikrofonu w ustawieniach i spróbuj ponownie.",
   "voice.failed": "Nic nie nagrano. Sprawdź mikrofon i spróbuj ponownie.",
   "voice.dictationFailed": "Dyktowanie jest teraz niedostępne.",
+
+  "sound.off": "Wyłącz dźwięk",
+  "sound.on": "Włącz dźwięk",
 
   "push.enable": "Powiadamiaj o odpowiedziach",
   "push.enabled": "Powiadomimy Cię o odpowiedziach, gdy opuścisz tę stronę.",

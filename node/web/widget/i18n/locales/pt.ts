@@ -35,6 +35,11 @@ export default {
   "availability.leaveMessage": "Deixe uma mensagem e responderemos assim que possível.",
   "availability.busy": "Estamos com alta demanda. Tente mais tarde.",
 
+  "away.ask": "Deixe seu e-mail para que possamos entrar em contato.",
+  "away.byEmail": "Responderemos para {address} e neste chat.",
+  "away.here": "Responderemos neste chat. Também temos seu endereço, {address}.",
+  "away.change": "Alterar endereço",
+
   "articles.heading": "Artigos sugeridos",
   "articles.search": "Pesquisar artigos",
   "articles.none": "Nenhum artigo encontrado.",
@@ -69,6 +74,7 @@ export default {
 
   "message.sending": "Enviando…",
   "message.sent": "Enviada",
+  "message.delivered": "Entregue",
   "message.read": "Lida",
   "message.failed": "Não enviada. {reason}",
 
@@ -99,6 +105,9 @@ export default {
   "voice.denied": "Permita o acesso ao microfone nas configurações e tente novamente.",
   "voice.failed": "Nada foi gravado. Verifique o microfone e tente novamente.",
   "voice.dictationFailed": "O ditado não está disponível agora.",
+
+  "sound.off": "Desativar som",
+  "sound.on": "Ativar som",
 
   "push.enable": "Receber avisos de respostas",
   "push.enabled": "Avisaremos sobre respostas depois que você sair do site.",

@@ -35,6 +35,11 @@ export default {
   "availability.leaveMessage": "Mesaj bırakın, en kısa sürede yanıtlayalım.",
   "availability.busy": "Şu anda çok yoğunuz. Lütfen daha sonra deneyin.",
 
+  "away.ask": "Size ulaşabilmemiz için e-posta adresinizi bırakın.",
+  "away.byEmail": "{address} adresine ve bu sohbete yanıt vereceğiz.",
+  "away.here": "Bu sohbette yanıt vereceğiz. {address} adresinizi de kaydettik.",
+  "away.change": "Adresi değiştir",
+
   "articles.heading": "Önerilen makaleler",
   "articles.search": "Makale ara",
   "articles.none": "Makale bulunamadı.",
@@ -69,6 +74,7 @@ export default {
 
   "message.sending": "Gönderiliyor…",
   "message.sent": "Gönderildi",
+  "message.delivered": "İletildi",
   "message.read": "Okundu",
   "message.failed": "Gönderilemedi. {reason}",
 
@@ -99,6 +105,9 @@ export default {
   "voice.denied": "Ayarlardan mikrofon erişimine izin verip tekrar deneyin.",
   "voice.failed": "Ses kaydedilmedi. Mikrofonunuzu kontrol edip tekrar deneyin.",
   "voice.dictationFailed": "Sesle yazma şu anda kullanılamıyor.",
+
+  "sound.off": "Sesi kapat",
+  "sound.on": "Sesi aç",
 
   "push.enable": "Yanıtları bana bildir",
   "push.enabled": "Siteden ayrıldıktan sonra yanıtları size bildireceğiz.",

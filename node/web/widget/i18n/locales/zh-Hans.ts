@@ -35,6 +35,11 @@ export default {
   "availability.leaveMessage": "请留言，我们会尽快回复。",
   "availability.busy": "当前咨询较多，请稍后再试。",
 
+  "away.ask": "请留下电子邮箱，方便我们联系您。",
+  "away.byEmail": "我们会回复到 {address} 和此对话中。",
+  "away.here": "我们会在此对话中回复，并已记下您的邮箱 {address}。",
+  "away.change": "更改邮箱",
+
   "articles.heading": "推荐文章",
   "articles.search": "搜索文章",
   "articles.none": "未找到文章。",
@@ -69,6 +74,7 @@ export default {
 
   "message.sending": "发送中…",
   "message.sent": "已发送",
+  "message.delivered": "已送达",
   "message.read": "已读",
   "message.failed": "未发送。{reason}",
 
@@ -99,6 +105,9 @@ export default {
   "voice.denied": "请在设置中允许使用麦克风，然后重试。",
   "voice.failed": "未录到声音，请检查麦克风后重试。",
   "voice.dictationFailed": "语音输入暂不可用。",
+
+  "sound.off": "关闭提示音",
+  "sound.on": "开启提示音",
 
   "push.enable": "有回复时通知我",
   "push.enabled": "您离开本网站后，我们会通知您新的回复。",

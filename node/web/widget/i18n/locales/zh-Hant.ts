@@ -35,6 +35,11 @@ export default {
   "availability.leaveMessage": "請留言，我們會儘快回覆。",
   "availability.busy": "目前客服忙碌中，請稍後再試。",
 
+  "away.ask": "請留下電子郵件地址，方便我們與您聯絡。",
+  "away.byEmail": "我們會回覆至 {address} 及此對話。",
+  "away.here": "我們會在此對話中回覆，並已記下您的地址 {address}。",
+  "away.change": "變更地址",
+
   "articles.heading": "推薦文章",
   "articles.search": "搜尋文章",
   "articles.none": "找不到文章。",
@@ -69,6 +74,7 @@ export default {
 
   "message.sending": "傳送中…",
   "message.sent": "已傳送",
+  "message.delivered": "已送達",
   "message.read": "已讀",
   "message.failed": "未傳送。{reason}",
 
@@ -99,6 +105,9 @@ export default {
   "voice.denied": "請在設定中允許使用麥克風，然後重試。",
   "voice.failed": "未錄到聲音，請檢查麥克風後重試。",
   "voice.dictationFailed": "目前無法使用語音輸入。",
+
+  "sound.off": "關閉提示音",
+  "sound.on": "開啟提示音",
 
   "push.enable": "有回覆時通知我",
   "push.enabled": "您離開本網站後，我們會通知您新的回覆。",

@@ -1,27 +1,14 @@
 import type { Party, TranscriptEntry } from "@kaiwa/sdk";
 import { useMutation } from "@tanstack/react-query";
 import clsx from "clsx";
-import {
-  BellRing,
-  Check,
-  CheckCheck,
-  CircleAlert,
-  Clock,
-  Copy,
-  Ellipsis,
-  Eraser,
-  EyeOff,
-  Lock,
-  Mail,
-} from "lucide-react";
-import { type ReactNode, Suspense, useState } from "react";
+import { BellRing, Check, CheckCheck, CircleAlert, Clock, EyeOff, Lock, Mail } from "lucide-react";
+import { type ReactNode, Suspense } from "react";
 import {
   discardMessage,
   errorMessage,
   retryMessage,
   sendMessage,
   type UnsentMessage,
-  useCan,
   useConversation,
   useNames,
   useSession,
@@ -32,20 +19,15 @@ import {
   Avatar,
   Button,
   ChannelIcon,
-  copyText,
   ErrorBoundary,
   formatDateTime,
   formatTime,
   Identifier,
-  Menu,
-  MenuItem,
-  MenuTrigger,
   SkeletonRows,
   useNow,
   usePrintJob,
 } from "@/ui";
 import { accessTo } from "../access";
-import { RedactDialog } from "../dialogs/RedactDialog";
 import { prepareReply } from "../drafts/send";
 import { attempt } from "../operations";
 import { Attachment } from "./Attachment";
@@ -61,6 +43,8 @@ const EmailCard = lazyPage(
   async () => (await Promise.all([import("./email/EmailCard"), loadCatalog("email")]))[0],
   "EmailCard",
 );
+
+const MessageActions = lazyPage(() => import("./MessageActions"), "MessageActions");
 
 export const AudioNote = lazyPage(() => withCatalogs(import("./AudioNote"), "audio"), "AudioNote");
 
@@ -188,44 +172,6 @@ function Undelivered({ entry: { conversation, content }, reason }: { entry: Tran
   );
 }
 
-function MessageMenu({ row }: { row: Row }) {
-  const canRedact = useCan("data:erase");
-  const [redacting, setRedacting] = useState<TranscriptEntry>();
-  if (!canRedact) return null;
-  return (
-    <>
-      <MenuTrigger>
-        <Button
-          variant="ghost"
-          size="sm"
-          icon={Ellipsis}
-          className={styles.menu}
-          aria-label={t("conversation.messageActions")}
-        />
-        <Menu>
-          {row.entry.content.kind !== "file" && (
-            <MenuItem icon={Copy} onAction={() => copyText(excerptOf(row))}>
-              {t("common.copy")}
-            </MenuItem>
-          )}
-          <MenuItem icon={Eraser} isDanger onAction={() => setRedacting(row.entry)}>
-            {t("conversation.redact.title")}
-          </MenuItem>
-          {row.files?.map(
-            (file) =>
-              file.content.kind === "file" && (
-                <MenuItem key={file.seq} icon={Eraser} isDanger onAction={() => setRedacting(file)}>
-                  {t("conversation.chat.redactFile", { name: file.content.name })}
-                </MenuItem>
-              ),
-          )}
-        </Menu>
-      </MenuTrigger>
-      {redacting && <RedactDialog entry={redacting} onClose={() => setRedacting(undefined)} />}
-    </>
-  );
-}
-
 interface MessageProps {
   row: Row;
   author: Party;
@@ -306,7 +252,13 @@ export function Message({ row, author, tone, customer, channel, receipt, transla
       icon={isEcho(row.entry) && <ChannelIcon channel={channel} size={14} />}
       startsGroup={row.startsGroup}
       isBot={isBot}
-      menu={<MessageMenu row={row} />}
+      menu={
+        <ErrorBoundary fallback={null}>
+          <Suspense>
+            <MessageActions row={row} />
+          </Suspense>
+        </ErrorBoundary>
+      }
       footer={
         <>
           {(row.reactions || isDelayed(row)) && (

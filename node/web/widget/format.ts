@@ -38,5 +38,5 @@ export function formatWait({ p50_ms, p90_ms }: { p50_ms?: number | null; p90_ms?
 /** Translates the markers for a wholly redacted message and for an agent who joins a call. */
 export function messageText(text: string): string {
   if (text === "☎") return `☎ ${t("call.joined")}`;
-  return text === "[redacted]" ? t("event.redacted") : text;
+  return text === "[redacted]" ? t("event.deleted") : text;
 }

@@ -222,11 +222,14 @@ export function withReceipt(conversation: Conversation, { reader, seq }: Convers
   return { ...conversation, read: [...conversation.read.filter((cursor) => cursor !== old), { reader, seq }] };
 }
 
-/** Marks the entries up to `seq` as read. Has no effect for a user who is only looking at someone else's conversation. */
+/** Sends a read receipt for the entries up to `seq`. A user who may only look at the conversation marks it as read. */
 export function markRead(conversation: string, seq: number): void {
-  if (seq <= readCursor(getConversation(conversation))) return;
   getConnection()
     .request({ type: "read", conversation, seq })
+    .catch(async () => {
+      const body = { conversations: [conversation], unread: false };
+      if (getConversation(conversation)?.unread) await api.POST("/v1/conversations/unread", { body });
+    })
     .catch(() => {});
 }
 

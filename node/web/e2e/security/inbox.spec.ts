@@ -102,7 +102,7 @@ test("redacted text leaves open pages and their storage for good", async ({ work
   await chat.send("The PIN is swordfish");
   await expect(inbox.log).toContainText("swordfish");
   await expect(inbox.rows).toContainText("swordfish");
-  const expectGone = async (secret: RegExp, remainder: string) => {
+  const expectGone = async (secret: RegExp, remainder: string | RegExp) => {
     for (const transcript of [chat.transcript, inbox.log]) {
       await expect(transcript).toContainText(remainder);
       const everything = () =>
@@ -115,7 +115,7 @@ test("redacted text leaves open pages and their storage for good", async ({ work
   };
 
   await redact(workspace, id, "swordfish");
-  await expectGone(/swordfish/, "redacted");
+  await expectGone(/swordfish/, /\[redacted]|Message deleted/);
   await redact(workspace, id, "hunter2", ["hunter2"]);
   await expectGone(/hunter2/, "My password is [redacted], can you check?");
   await Promise.all([page.reload(), inbox.page.reload()]);

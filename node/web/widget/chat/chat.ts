@@ -21,6 +21,7 @@ import { h } from "../dom";
 import { errorText, t } from "../i18n";
 import { parts, report } from "../parts";
 import { Authors } from "./authors";
+import { isDeleted } from "./deleted";
 import type { Draft } from "./draft";
 import { History } from "./history";
 import { claimsOf, subjectOf } from "./token";
@@ -29,7 +30,8 @@ import { claimsOf, subjectOf } from "./token";
 const TYPING_MS = 6000;
 
 const roleOf = ({ content }: TranscriptEntry) => ("author" in content ? content.author.role : undefined);
-const isReply = (entry: TranscriptEntry) => ["agent", "supervisor", "external"].includes(roleOf(entry) ?? "");
+const isReply = (entry: TranscriptEntry) =>
+  ["agent", "supervisor", "external"].includes(roleOf(entry) ?? "") && !isDeleted(entry.content);
 
 /** What a chat uses of the `Messenger` that shows it. */
 interface ChatOwner {

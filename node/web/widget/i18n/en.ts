@@ -84,7 +84,8 @@ export default {
   "event.resumed": "Chat resumed",
   "event.closed": "Chat ended",
   "event.reopened": "Chat reopened",
-  "event.redacted": "A message was redacted",
+  "event.deleted": "Message deleted",
+  "message.edited": "Edited",
 
   "composer.placeholder": "Write a message…",
   "composer.attach": "Attach files",

@@ -2,6 +2,7 @@ import type { EntryContent, Schemas, TranscriptEntry } from "@kaiwa/sdk";
 import { FileText } from "lucide";
 import { parseRich } from "../../sdk/rich";
 import type { Chat } from "../chat/chat";
+import { isDeleted } from "../chat/deleted";
 import { h, icon, setText } from "../dom";
 import { formatMoment, formatSize, formatTime, messageText } from "../format";
 import { t } from "../i18n";
@@ -17,6 +18,7 @@ const LINK_RETRY_MS = 20_000;
 
 /** Describes an entry that is not a message. Returns `undefined` for kinds that customers are not shown. */
 export function eventText(chat: Chat, content: EntryContent): string | undefined {
+  if (isDeleted(content)) return t("event.deleted");
   switch (content.kind) {
     case "joined":
     case "participant_joined":
@@ -100,7 +102,7 @@ function fileView(
 export function entryView(messenger: Messenger, chat: Chat, entry: TranscriptEntry, signal: AbortSignal): View {
   const { content, conversation, seq, at_ms } = entry;
   const element = h("li", { className: "entry" });
-  if (content.kind !== "message" && content.kind !== "file") {
+  if ((content.kind !== "message" && content.kind !== "file") || isDeleted(content)) {
     element.classList.add("event");
     element.title = formatMoment(at_ms);
     return { element, update: () => setText(element, eventText(chat, content)) };
@@ -117,6 +119,13 @@ export function entryView(messenger: Messenger, chat: Chat, entry: TranscriptEnt
     body.element,
     meta,
   );
+
+  // An edit replaces the entry, and so this view.
+  const isRevision = ({ content }: TranscriptEntry) => content.kind === "entry_revised" && content.of === seq;
+  if (author && chat.entries(conversation).some(isRevision)) {
+    meta.append(` · ${t("message.edited")}`);
+    meta.classList.add("edited");
+  }
 
   if (content.kind === "message" && parseRich(content.body)) {
     parts

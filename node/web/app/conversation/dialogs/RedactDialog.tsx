@@ -1,21 +1,55 @@
 import type { TranscriptEntry } from "@kaiwa/sdk";
 import { useState } from "react";
-import { api, refresh, unwrap } from "@/data";
+import { api, refresh, sendMessage, unwrap, useCan, useDirectory } from "@/data";
 import { parseBody } from "@/data/body";
 import { t } from "@/i18n";
-import { TextField } from "@/ui";
+import { formatDateTime, Select, TextField } from "@/ui";
 import { messageOf } from "../transcript/chat/model";
 import styles from "./Dialogs.module.css";
 import { FormDialog } from "./FormDialog";
 
-/** Permanently removes a file, a message or parts of a message. */
-export function RedactDialog({
-  entry: { conversation, seq, content },
-  onClose,
-}: {
+interface RedactDialogProps {
   entry: TranscriptEntry;
+  /** Whether the entry has earlier versions, which only the server can search. */
+  isRevised?: boolean;
   onClose: () => void;
-}) {
+}
+
+/** Permanently removes a file, a message or parts of a message, or asks a colleague who may do so. */
+export function RedactDialog(props: RedactDialogProps) {
+  return useCan("data:erase") ? <RedactForm {...props} /> : <RequestForm {...props} />;
+}
+
+function RequestForm({ entry: { conversation, at_ms }, onClose }: RedactDialogProps) {
+  const people = (useDirectory().data?.agents ?? []).filter(({ can_redact, disabled }) => can_redact && !disabled);
+  const [chosen, setChosen] = useState<string>();
+  const person = people.find(({ agent }) => agent === chosen) ?? people[0];
+  function ask() {
+    if (!person) return;
+    const text = t("conversation.redact.ask.note", { name: person.name, time: formatDateTime(at_ms) });
+    return sendMessage({ type: "note", conversation, body: { text }, mentions: [person.agent] });
+  }
+  return (
+    <FormDialog
+      title={t("conversation.redact.ask.title")}
+      description={t("conversation.redact.ask.description")}
+      submitLabel={t("conversation.redact.ask.submit")}
+      isDisabled={!person}
+      onSubmit={ask}
+      onClose={onClose}
+    >
+      <Select
+        label={t("conversation.redact.ask.who")}
+        description={t("conversation.redact.ask.hint")}
+        items={people.map(({ agent, name }) => ({ id: agent, label: name }))}
+        value={person?.agent}
+        onChange={setChosen}
+      />
+    </FormDialog>
+  );
+}
+
+function RedactForm({ entry: { conversation, seq, content }, isRevised, onClose }: RedactDialogProps) {
   const [input, setInput] = useState("");
   const text =
     "body" in content
@@ -56,7 +90,9 @@ export function RedactDialog({
           description={t("conversation.redact.hint")}
           value={input}
           onChange={setInput}
-          validate={() => (substrings.every((part) => text.includes(part)) ? null : t("conversation.redact.notFound"))}
+          validate={() =>
+            isRevised || substrings.every((part) => text.includes(part)) ? null : t("conversation.redact.notFound")
+          }
         />
       )}
     </FormDialog>

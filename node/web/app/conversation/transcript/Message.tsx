@@ -1,8 +1,8 @@
 import type { Party, TranscriptEntry } from "@kaiwa/sdk";
 import { useMutation } from "@tanstack/react-query";
 import clsx from "clsx";
-import { BellRing, Check, CheckCheck, CircleAlert, Clock, EyeOff, Lock, Mail } from "lucide-react";
-import { type ReactNode, Suspense } from "react";
+import { Ban, BellRing, Check, CheckCheck, CircleAlert, Clock, EyeOff, Lock, Mail } from "lucide-react";
+import { type ReactNode, Suspense, use, useState } from "react";
 import {
   discardMessage,
   errorMessage,
@@ -14,6 +14,7 @@ import {
   useSession,
 } from "@/data";
 import { loadCatalog, t, withCatalogs } from "@/i18n";
+import { Isolated } from "@/navigation/Isolated";
 import { lazyPage } from "@/navigation/lazyPage";
 import {
   Avatar,
@@ -33,10 +34,11 @@ import { attempt } from "../operations";
 import { Attachment } from "./Attachment";
 import { ChatContent, ChatFooter } from "./chat";
 import { excerptOf, isDelayed, isEcho, sentAt } from "./chat/model";
+import { MessageEditorSlot } from "./editing";
 import { authorName, describeFailure } from "./events";
 import styles from "./Message.module.css";
 import { MessageBody } from "./MessageBody";
-import { anchorOf, type Receipt, type Tone } from "./rows";
+import { anchorOf, isUnsent, type Receipt, type Tone } from "./rows";
 import type { Row } from "./types";
 
 const EmailCard = lazyPage(
@@ -191,6 +193,8 @@ export function Message({ row, author, tone, customer, channel, receipt, transla
   } = row;
   const failure = row.failures?.at(-1);
   const names = useNames();
+  const Editor = use(MessageEditorSlot);
+  const [isEditing, setEditing] = useState(false);
   const name = authorName(row, names, { customer, channel });
   const isPrinting = usePrintJob(Boolean);
   const emailText = email && "body" in content ? <MessageBody body={content.body} isExternal /> : undefined;
@@ -224,7 +228,7 @@ export function Message({ row, author, tone, customer, channel, receipt, transla
     );
   const isBot = author.role === "system" || ("agent" in author && names.member(author.agent)?.bot);
   const footer =
-    failure === undefined ? (
+    failure === undefined || isUnsent(row) ? (
       receipt && <ReceiptMark receipt={receipt} storedAt={at_ms} address={email?.to[0]?.address} />
     ) : (
       <Undelivered entry={row.entry} reason={describeFailure(failure)} />
@@ -255,7 +259,7 @@ export function Message({ row, author, tone, customer, channel, receipt, transla
       menu={
         <ErrorBoundary fallback={null}>
           <Suspense>
-            <MessageActions row={row} />
+            <MessageActions row={row} tone={tone} onEdit={Editor && (() => setEditing(true))} />
           </Suspense>
         </ErrorBoundary>
       }
@@ -272,7 +276,16 @@ export function Message({ row, author, tone, customer, channel, receipt, transla
         </>
       }
     >
-      {row.details || row.edits || row.isDeleted ? (
+      {isUnsent(row) ? (
+        <p className={styles.deleted}>
+          <Ban size={13} />
+          {t("conversation.revise.deleted", { tone })}
+        </p>
+      ) : isEditing && Editor ? (
+        <Isolated onError={() => setEditing(false)}>
+          <Editor entry={row.entry} tone={tone} onClose={() => setEditing(false)} />
+        </Isolated>
+      ) : row.details || row.edits || row.isDeleted ? (
         <ErrorBoundary fallback={plain}>
           <Suspense fallback={plain}>
             <ChatContent {...{ row, customer, channel, translates }} />
@@ -280,6 +293,11 @@ export function Message({ row, author, tone, customer, channel, receipt, transla
         </ErrorBoundary>
       ) : (
         plain
+      )}
+      {row.revision && !isUnsent(row) && !isEditing && (
+        <p className={styles.edited} title={formatDateTime(row.revision.at_ms)}>
+          {t("conversation.revise.edited")}
+        </p>
       )}
       {row.transcripts?.map((entry) => (
         <Suspense key={entry.seq}>

@@ -1,18 +1,39 @@
 import type { TranscriptEntry } from "@kaiwa/sdk";
-import { Copy, Ellipsis, Eraser } from "lucide-react";
+import { Copy, Ellipsis, Eraser, History, Pencil, Trash2, Undo2 } from "lucide-react";
 import { useState } from "react";
-import { useCan } from "@/data";
+import { useCan, useConversation, useSession } from "@/data";
+import { MARKDOWN } from "@/data/body";
 import { t } from "@/i18n";
 import { Button, copyText, Menu, MenuItem, MenuTrigger } from "@/ui";
 import { RedactDialog } from "../dialogs/RedactDialog";
+import { DeleteEntryDialog, EntryHistoryDialog } from "../dialogs/revisions";
 import { excerptOf } from "./chat/model";
 import styles from "./Message.module.css";
+import { NotRecallable } from "./NotRecallable";
+import { authorOf, isUnsent, type Tone } from "./rows";
 import type { Row } from "./types";
 
+/** Returns whether an entry has text that the editor can show without loss. */
+const isEditable = ({ content }: TranscriptEntry) =>
+  "body" in content &&
+  ["text/plain", MARKDOWN].includes(content.body.media_type ?? "text/plain") &&
+  content.body.text !== "[redacted]";
+
 /** The menu of a message, note or file that is not an email. */
-export function MessageActions({ row }: { row: Row }) {
-  const canRedact = useCan("data:erase");
+export function MessageActions({ row, tone, onEdit }: { row: Row; tone: Tone; onEdit?: () => void }) {
+  const { entry } = row;
+  const author = authorOf(entry);
+  const me = useSession().agent;
+  const conversation = useConversation(entry.conversation).data;
+  const canWrite = useCan("conversations:handle", "conversations:write");
+  // The dialog tells a user without the permission whom to ask.
+  const canRedact = useCan("data:erase") || canWrite;
+  const canAudit = useCan("audit:read");
+  const isOwn = canWrite && author && "agent" in author && author.agent === me && !isUnsent(row);
+  const canRecall = tone !== "outgoing" || (!row.email && conversation?.live && conversation.channel !== "voice");
+  const [dialog, setDialog] = useState<"delete" | "history">();
   const [redacting, setRedacting] = useState<TranscriptEntry>();
+  if (isUnsent(row) && !canRedact && !canAudit) return null;
   return (
     <>
       <MenuTrigger>
@@ -24,13 +45,36 @@ export function MessageActions({ row }: { row: Row }) {
           aria-label={t("conversation.messageActions")}
         />
         <Menu>
-          {row.entry.content.kind !== "file" && (
+          {entry.content.kind !== "file" && !isUnsent(row) && (
             <MenuItem icon={Copy} onAction={() => copyText(excerptOf(row))}>
               {t("common.copy")}
             </MenuItem>
           )}
+          {isOwn && canRecall && onEdit && isEditable(entry) && (
+            <MenuItem icon={Pencil} onAction={onEdit}>
+              {t("conversation.revise.edit")}
+            </MenuItem>
+          )}
+          {isOwn && canRecall && (
+            <MenuItem icon={tone === "outgoing" ? Undo2 : Trash2} onAction={() => setDialog("delete")}>
+              {t("conversation.revise.delete", { tone })}
+            </MenuItem>
+          )}
+          {isOwn && !canRecall && conversation && (
+            <NotRecallable channel={row.email ? "email" : conversation.channel} />
+          )}
+          {canAudit && row.revision && (
+            <MenuItem icon={History} onAction={() => setDialog("history")}>
+              {t("conversation.revise.history")}
+            </MenuItem>
+          )}
           {canRedact && (
-            <MenuItem icon={Eraser} isDanger onAction={() => setRedacting(row.entry)}>
+            <MenuItem
+              icon={Eraser}
+              isDanger
+              description={t("conversation.redact.purpose")}
+              onAction={() => setRedacting(entry)}
+            >
               {t("conversation.redact.title")}
             </MenuItem>
           )}
@@ -45,7 +89,15 @@ export function MessageActions({ row }: { row: Row }) {
           )}
         </Menu>
       </MenuTrigger>
-      {redacting && <RedactDialog entry={redacting} onClose={() => setRedacting(undefined)} />}
+      {redacting && (
+        <RedactDialog entry={redacting} isRevised={Boolean(row.revision)} onClose={() => setRedacting(undefined)} />
+      )}
+      {dialog === "delete" && (
+        <DeleteEntryDialog entry={entry} tone={tone} excerpt={excerptOf(row)} onClose={() => setDialog(undefined)} />
+      )}
+      {dialog === "history" && (
+        <EntryHistoryDialog entry={entry} isDeleted={isUnsent(row)} onClose={() => setDialog(undefined)} />
+      )}
     </>
   );
 }

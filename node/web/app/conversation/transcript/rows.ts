@@ -39,6 +39,9 @@ export function toneOf(entry: TranscriptEntry): Tone | undefined {
   return role && (role === "customer" || role === "external" ? "incoming" : "outgoing");
 }
 
+/** Returns whether a member of staff deleted their message or note. */
+export const isUnsent = ({ revision }: Row) => revision?.content.kind === "entry_revised" && revision.content.deleted;
+
 /** Returns whether an entry is a message or file from outside the team. */
 export const isInbound = (entry: TranscriptEntry) => ["incoming", "thirdParty"].includes(toneOf(entry) ?? "");
 
@@ -87,8 +90,10 @@ export function buildRows(entries: readonly TranscriptEntry[]): Row[] {
     bySeq.set(entry.seq, row);
     return row;
   }
-  for (const entry of entries) {
+  for (const [index, entry] of entries.entries()) {
     const { content } = entry;
+    // The notice that carries a revision's text reports no redaction.
+    if (content.kind === "redacted" && entries[index - 1]?.content.kind === "entry_revised") continue;
     const target = "of" in content ? bySeq.get(content.of ?? 0) : content.kind === "file" && byFile.get(content.file);
     const spoken = bySeq.get(Number(audioNote(entry, "transcript-of")));
     if (spoken && !spoken.email) {
@@ -111,6 +116,9 @@ export function buildRows(entries: readonly TranscriptEntry[]): Row[] {
       if (!target.email) bySeq.set(entry.seq, target);
     } else if (content.kind === "redacted" && target && (target.entry.seq !== content.of || target.isDeleted)) {
       target.redaction = { seq: entry.seq, of: content.of };
+    } else if (content.kind === "entry_revised" && target) {
+      target.revision = entry;
+      bySeq.set(entry.seq, target);
     } else if (content.kind === "undelivered" && target) {
       target.failures = [...(target.failures ?? []), content];
     } else if (!isOriginalEmail(entry)) {
@@ -209,7 +217,7 @@ export type Receipt =
 /** Returns how far a row's message has come, or `undefined` if it is not outgoing or has failed. */
 export function receiptOf(row: Row, cursors: Schemas["ReadCursor"][], usesProvider: boolean): Receipt | undefined {
   // Cursors only move forward, so a later success would make a failed message look delivered.
-  if (row.failures || isEcho(row.entry) || toneOf(row.entry) !== "outgoing") return undefined;
+  if (row.failures || isUnsent(row) || isEcho(row.entry) || toneOf(row.entry) !== "outgoing") return undefined;
   const reached = (role: string) => cursors.some(({ reader, seq }) => reader.role === role && seq >= row.entry.seq);
   if (reached("customer")) return "read";
   if (reached("device")) return "delivered";

@@ -24,6 +24,8 @@ export interface Row {
   /** The message that this one replies to. */
   quoted?: Row;
   edits?: ChannelEvent[];
+  /** The latest edit or deletion by a member of staff. The row's entry already has the new text. */
+  revision?: TranscriptEntry;
   /** Every change of a reaction, oldest first. */
   reactions?: ChannelEvent[];
   /** Whether the author deleted the message on the messaging service. */

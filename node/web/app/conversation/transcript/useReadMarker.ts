@@ -1,6 +1,7 @@
 import type { Conversation, TranscriptEntry } from "@kaiwa/sdk";
-import { type RefObject, useEffect, useState } from "react";
-import { markRead, readCursor, useSession } from "@/data";
+import { type RefObject, useEffect, useEffectEvent, useRef, useState } from "react";
+import { getConversation, markRead, readCursor, useSession } from "@/data";
+import { useKeptUnread } from "../unread";
 import { seenUntil } from "../unseen";
 import { isInbound } from "./rows";
 
@@ -44,14 +45,27 @@ export function useReadMarker(
   }, [id, openedAt, shown]);
 
   const isShown = shown >= incoming;
+  useEffect(() => () => useKeptUnread.setState({ [id]: undefined }), [id]);
+  // A conversation that was marked as unread needs a receipt on opening, even if it has nothing new.
+  const isOpening = useRef(true);
+  const hasSummary = conversation.unread != null;
+  const mark = useEffectEvent(() => {
+    const last = entries.at(-1)?.seq;
+    if (!document.hasFocus() || !last || incoming <= (useKeptUnread.getState()[id] ?? -1)) return;
+    // The receipt includes the events after the message, which the Unread filter cannot tell from messages.
+    if (seq > readCursor(getConversation(id)) || (isOpening.current && conversation.unread)) markRead(id, last);
+    isOpening.current &&= !hasSummary;
+    useKeptUnread.setState({ [id]: undefined });
+  });
+  const isLoaded = entries.length > 0;
   // biome-ignore lint/correctness/useExhaustiveDependencies: a mark that was refused can succeed after an assignment.
   useEffect(() => {
     if (!isShown) return;
-    const mark = () => document.hasFocus() && markRead(id, seq);
-    mark();
-    addEventListener("focus", mark);
-    return () => removeEventListener("focus", mark);
-  }, [id, seq, isShown, assignee]);
+    const onFocus = () => mark();
+    onFocus();
+    addEventListener("focus", onFocus);
+    return () => removeEventListener("focus", onFocus);
+  }, [id, seq, isShown, isLoaded, hasSummary, assignee]);
 
   const isNew = incoming > openedAt || (isMine && incoming > readCursor(conversation));
   if (isShown || hidden !== incoming || !isNew) return undefined;

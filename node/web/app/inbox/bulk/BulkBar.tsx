@@ -1,11 +1,23 @@
 import type { Conversation, ConversationUpdate } from "@kaiwa/sdk";
-import { AlarmClock, Check, OctagonAlert, RotateCcw, ShieldCheck, Tag, UserRound } from "lucide-react";
+import {
+  AlarmClock,
+  Check,
+  MailOpen,
+  MessageSquareDot,
+  OctagonAlert,
+  RotateCcw,
+  ShieldCheck,
+  Tag,
+  UserRound,
+} from "lucide-react";
 import { useRef, useState } from "react";
 import { Toolbar } from "react-aria-components";
+import { attempt } from "@/conversation/operations";
 import { AssigneePicker, SnoozeMenu, TagPicker } from "@/conversation/pickers";
+import { setUnread } from "@/conversation/unread";
 import { t } from "@/i18n";
 import { useCommands } from "@/navigation/commands";
-import { Button, ConfirmDialog } from "@/ui";
+import { Button, ConfirmDialog, toast } from "@/ui";
 import styles from "./Bulk.module.css";
 import { runBulk } from "./run";
 import type { BulkAction } from "./state";
@@ -33,6 +45,18 @@ export function BulkBar({ conversations, onStart }: { conversations: Conversatio
   }
   // Undo cannot bring back a customer who has left a chat or call.
   const end = (ending: Ending) => (liveCount > 0 ? setConfirming(ending) : run(ending, ENDINGS[ending]));
+
+  // As in a mail client, a selection with any unread conversation is marked as read.
+  const marking = conversations.some(({ unread }) => unread) ? "markRead" : "markUnread";
+  async function mark() {
+    onStart();
+    const unresolved = conversations.filter(({ status }) => status !== "resolved");
+    const unread = marking === "markUnread";
+    const changed = unresolved.filter((conversation) => Boolean(conversation.unread) !== unread);
+    await setUnread(changed, unread);
+    const undo = () => attempt(() => setUnread(changed, !unread));
+    toast.success(t(`inbox.done.${marking}`, { count: changed.length }), { undo });
+  }
 
   useCommands([
     {
@@ -72,6 +96,14 @@ export function BulkBar({ conversations, onStart }: { conversations: Conversatio
           </Button>
         ) : (
           <>
+            <Button
+              {...look}
+              icon={marking === "markRead" ? MailOpen : MessageSquareDot}
+              aria-label={t(`conversation.action.${marking}`)}
+              onPress={() => attempt(mark)}
+            >
+              {t(`inbox.bulk.${marking}`)}
+            </Button>
             <SnoozeMenu onSnooze={(until) => run("snooze", { status: "snoozed", snoozed_until_ms: until })}>
               <Button {...look} icon={AlarmClock}>
                 {t("inbox.bulk.snooze")}

@@ -71,8 +71,8 @@ function ConditionsChip({ json, onChange }: { json?: string; onChange: (json: st
   );
 }
 
-/** Conditions that come from a link or a view, and can only be removed. */
-const FIXED_KEYS = ["text", "mentioned", "spam", "quarantine", "sla_at_risk", "customer", "company"] as const;
+/** Conditions without a choice of values, which can only be removed. */
+const FIXED_KEYS = ["text", "unread", "mentioned", "spam", "quarantine", "sla_at_risk", "customer", "company"] as const;
 
 interface FilterChipsProps {
   filter: Overrides;
@@ -99,6 +99,13 @@ export function FilterChips({ filter, onChange, showUnset, children }: FilterChi
           </Chip>
         );
       })}
+      {showUnset && !filter.unread && (
+        <span className={styles.chip}>
+          <Button className={styles.label} onPress={() => onChange({ unread: "true" })}>
+            {t("inbox.filter.unread")}
+          </Button>
+        </span>
+      )}
       {facets.map((facet) => (
         <FacetChip
           key={facet.key}

@@ -1,4 +1,4 @@
-import { ListFilter } from "lucide-react";
+import { ListFilter, MessageSquareDot } from "lucide-react";
 import { useEffect, useState } from "react";
 import { t } from "@/i18n";
 import { useCommands } from "@/navigation/commands";
@@ -31,6 +31,14 @@ export function FilterMenu({ filter, viewConditions, onChange }: FilterMenuProps
       icon: ListFilter,
       shortcut: "f",
       run: () => setOpen(true),
+    },
+    {
+      id: "inbox.unread",
+      label: t("inbox.command.unread"),
+      group: t("inbox.title"),
+      icon: MessageSquareDot,
+      shortcut: "shift+u",
+      run: () => onChange({ unread: filter.unread ? "" : "true" }),
     },
   ]);
   return (

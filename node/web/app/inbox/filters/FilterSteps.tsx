@@ -1,4 +1,4 @@
-import { ListFilter } from "lucide-react";
+import { ListFilter, MessageSquareDot } from "lucide-react";
 import { useState } from "react";
 import { t } from "@/i18n";
 import { PickerList } from "@/ui";
@@ -18,13 +18,16 @@ export function FilterSteps({ filter, onChange, onAdvanced }: FilterStepsProps) 
   const facet = facets.find(({ key }) => key === chosen);
   if (!facet) {
     const items = facets.map(({ key, label, icon: Icon }) => ({ id: key, label, leading: <Icon /> }));
+    items.unshift({ id: "unread", label: t("inbox.filter.unread"), leading: <MessageSquareDot /> });
     items.push({ id: "conditions", label: t("inbox.filter.conditions"), leading: <ListFilter /> });
     return (
       <PickerList
         label={t("inbox.filter.by")}
         placeholder={t("inbox.filter.by")}
         items={items}
-        onSelect={(id) => (id === "conditions" ? onAdvanced() : setChosen(id))}
+        onSelect={(id) =>
+          id === "conditions" ? onAdvanced() : id === "unread" ? onChange({ unread: "true" }) : setChosen(id)
+        }
       />
     );
   }

@@ -11,6 +11,7 @@ const FILTER_KEYS = [
   "tag",
   "priority_min",
   "field",
+  "unread",
   "mentioned",
   "spam",
   "quarantine",

@@ -15,7 +15,7 @@ import {
   useNow,
 } from "@/ui";
 import styles from "./Row.module.css";
-import { Preview, type RowProps, State, Tags, useRow } from "./rowParts";
+import { Preview, type RowProps, State, Tags, UnreadToggle, useRow } from "./rowParts";
 
 /** A deadline is near this long before it, or earlier if its policy already warns of it. */
 const SLA_NEAR_MS = 15 * 60_000;
@@ -86,6 +86,7 @@ export const ConversationRow = memo(function ConversationRow({ sort, ...props }:
           </span>
         </span>
       </a>
+      <UnreadToggle conversation={conversation} isUnread={isUnread} className={styles.belowAvatar} />
       {checkbox && (
         <label className={styles.select}>
           <input {...checkbox} />

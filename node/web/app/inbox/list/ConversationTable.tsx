@@ -19,7 +19,7 @@ import {
   statusLabel,
 } from "@/ui";
 import type { Filter, Overrides } from "../filters/filter";
-import { Preview, type RowProps, State, Tags, useRow } from "./rowParts";
+import { Preview, type RowProps, State, Tags, UnreadToggle, useRow } from "./rowParts";
 import styles from "./Table.module.css";
 
 /** The columns after the checkbox. `sort` is the server's sort key, and `order` the direction of the first click. */
@@ -108,6 +108,7 @@ const Cells = memo(function Cells(props: RowProps) {
       </td>
       <td {...cell("updated")}>
         <RelativeTime compact at={conversation.updated_at_ms ?? started_at_ms} />
+        <UnreadToggle conversation={conversation} isUnread={isUnread} className={styles.atEnd} />
       </td>
     </>
   );

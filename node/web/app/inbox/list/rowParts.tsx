@@ -1,10 +1,12 @@
 /** What the rows of the list and of the table have in common. */
 import type { Conversation } from "@kaiwa/sdk";
 import clsx from "clsx";
-import { AlarmClock, Lock, Reply } from "lucide-react";
+import { AlarmClock, Lock, MailOpen, MessageSquareDot, Reply } from "lucide-react";
 import type { MouseEvent, ReactNode } from "react";
 import { CallBadge, callStateOf } from "@/conversation/CallBadge";
 import { useHasDraft } from "@/conversation/drafts/drafts";
+import { attempt } from "@/conversation/operations";
+import { setUnread, useKeptUnread } from "@/conversation/unread";
 import { customerName, referenceOf, useSession } from "@/data";
 import { describePreview } from "@/data/callMarker";
 import { t } from "@/i18n";
@@ -23,9 +25,9 @@ export interface RowProps {
 /** Returns whether a row is unread, and the props of its link and checkbox. */
 export function useRow({ conversation, isCurrent, isSelected, onOpen, onToggle }: RowProps) {
   const { conversation: id, number } = conversation;
-  const me = useSession().agent;
+  const isKeptUnread = useKeptUnread((kept) => kept[id] !== undefined);
   return {
-    isUnread: Boolean(conversation.unread) && (conversation.assignee ?? me) === me && !isCurrent,
+    isUnread: isCurrent ? isKeptUnread : Boolean(conversation.unread),
     link: {
       // The `href` is the permalink, for copying and new tabs. A plain click stays in the current view.
       href: `/conversations/${referenceOf(conversation)}`,
@@ -45,6 +47,36 @@ export function useRow({ conversation, isCurrent, isSelected, onOpen, onToggle }
         onToggle(id, "shiftKey" in nativeEvent && nativeEvent.shiftKey === true),
     },
   };
+}
+
+/** Marks a row as read or unread. It is for the pointer: keyboards have a shortcut, and touch screens the bulk actions. */
+export function UnreadToggle({
+  conversation,
+  isUnread,
+  className,
+}: {
+  conversation: Conversation;
+  isUnread: boolean;
+  className?: string;
+}) {
+  if (conversation.status === "resolved") return null;
+  const label = t(isUnread ? "conversation.action.markRead" : "conversation.action.markUnread");
+  const Icon = isUnread ? MailOpen : MessageSquareDot;
+  return (
+    <button
+      type="button"
+      tabIndex={-1}
+      title={label}
+      aria-label={label}
+      className={clsx(styles.toggle, className)}
+      onClick={(event) => {
+        event.stopPropagation();
+        void attempt(() => setUnread([conversation], !isUnread));
+      }}
+    >
+      <Icon size={15} />
+    </button>
+  );
 }
 
 /** As many tags as fit. */

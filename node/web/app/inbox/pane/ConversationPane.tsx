@@ -2,6 +2,7 @@ import { Paperclip } from "lucide-react";
 import { type DragEvent, type ReactNode, Suspense, useRef, useState } from "react";
 import { Macros } from "@/automation/macros/Macros";
 import type { ComposerHandle } from "@/composer/Composer";
+import { MessageEditorSlot } from "@/conversation/transcript/editing";
 import { Transcript } from "@/conversation/transcript/Transcript";
 import { ApiError, customerName, useCan, useConversation } from "@/data";
 import { t } from "@/i18n";
@@ -15,6 +16,8 @@ import { Participants } from "./Participants";
 const Composer = lazyPage(() => import("@/composer/Composer"), "Composer");
 // The transcript does not wait for the editor, but nearly every conversation needs it.
 void Composer.preload();
+
+const MessageEditor = lazyPage(() => import("@/composer/MessageEditor"), "MessageEditor");
 
 interface ConversationPaneProps {
   conversationId: string;
@@ -66,7 +69,9 @@ export function ConversationPane({ conversationId, isActive, headerStart, header
         </>
       )}
       <ErrorBoundary>
-        <Transcript conversation={conversation} />
+        <MessageEditorSlot value={MessageEditor}>
+          <Transcript conversation={conversation} />
+        </MessageEditorSlot>
       </ErrorBoundary>
       {isLost ? (
         <p role="status" className={styles.lost}>

@@ -15,9 +15,11 @@ import {
   LogOut,
   type LucideIcon,
   Mail,
+  MailOpen,
   Megaphone,
   Merge,
   MessageCircleQuestion,
+  MessageSquareDot,
   NotebookPen,
   Pencil,
   Printer,
@@ -33,6 +35,7 @@ import type { DialogName } from "@/conversation/dialogs/ConversationDialog";
 import { waitForSends } from "@/conversation/drafts/pending";
 import { attempt, claim, downloadTranscript, resolve, supervise, updateWithUndo } from "@/conversation/operations";
 import { useChannelAccounts, useQueueResources } from "@/conversation/queries";
+import { setUnread, useKeptUnread } from "@/conversation/unread";
 import { command, updateConversation, useCan, useSession } from "@/data";
 import { isMessageKey, t } from "@/i18n";
 import type { Command } from "@/navigation/commands";
@@ -76,6 +79,7 @@ export function useActions(current: Conversation, open: (overlay: Overlay) => vo
   const { canUpdate, canSupervise, isHost, role } = access;
   const isResolved = status === "resolved";
   const canWork = canUpdate && !isResolved;
+  const isKeptUnread = useKeptUnread((kept) => kept[conversation] !== undefined);
   const isCall = current.channel === "voice";
 
   const action = (name: ActionName, icon: LucideIcon, run: Overlay | (() => unknown), shortcut?: string): Command => ({
@@ -114,6 +118,8 @@ export function useActions(current: Conversation, open: (overlay: Overlay) => vo
       canWork && status !== "open" && action(status === "snoozed" ? "unsnooze" : "markOpen", RotateCcw, reopen),
       canWork && status !== "pending" && action("pending", Hourglass, markPending, "w"),
       canWork && !isCall && action("snooze", AlarmClock, "snooze", "s"),
+      !isResolved && !isKeptUnread && action("markUnread", MessageSquareDot, () => setUnread([current], true), "u"),
+      !isResolved && isKeptUnread && action("markRead", MailOpen, () => setUnread([current], false), "u"),
     ],
     [
       canWork && action("transfer", Forward, "transfer", "a"),

@@ -1,21 +1,25 @@
-import { BookmarkPlus, Ellipsis, Pencil, Trash2 } from "lucide-react";
+import { BookmarkPlus, Download, Ellipsis, Pencil, Trash2 } from "lucide-react";
 import { useState } from "react";
+import { attempt } from "@/conversation/operations";
+import { useCan } from "@/data";
 import { t } from "@/i18n";
 import { ConfirmDialog, IconButton, Menu, MenuItem, MenuTrigger, toast } from "@/ui";
 import type { Filter } from "../filters/filter";
 import { useOpenView } from "../location";
-import { deleteView, type View } from "./queries";
+import { deleteView, saveView, type View, viewName } from "./queries";
 import type { ViewDraft } from "./ViewDialog";
 
-/** Copies, edits or deletes a view. `filter` includes the changes that are not saved yet. */
+/** Copies, exports, edits or deletes a view. `filter` includes the changes that are not saved yet. */
 export function ViewMenu({ view, filter, onEdit }: { view: View; filter: Filter; onEdit: (draft: ViewDraft) => void }) {
   const [isDeleting, setDeleting] = useState(false);
   const openView = useOpenView();
   async function remove() {
     await deleteView(view.id);
     openView("mine");
-    toast(t("inbox.views.deleted"));
+    toast(t("inbox.views.deleted"), { undo: () => attempt(async () => openView((await saveView(view)).id)) });
   }
+  const canExport = useCan("data:export");
+  const download = async () => (await import("./exportView")).exportView(viewName(view), filter);
   return (
     <>
       <MenuTrigger>
@@ -29,6 +33,11 @@ export function ViewMenu({ view, filter, onEdit }: { view: View; filter: Filter;
           <MenuItem icon={BookmarkPlus} onAction={() => onEdit({ filter })}>
             {t("inbox.views.saveAs")}
           </MenuItem>
+          {canExport && (
+            <MenuItem icon={Download} onAction={() => attempt(download)}>
+              {t("inbox.views.export")}
+            </MenuItem>
+          )}
           {view.editable && (
             <MenuItem icon={Trash2} isDanger onAction={() => setDeleting(true)}>
               {t("inbox.views.delete")}

@@ -84,7 +84,8 @@ export default {
   "event.resumed": "استؤنفت الدردشة",
   "event.closed": "انتهت الدردشة",
   "event.reopened": "أُعيد فتح الدردشة",
-  "event.redacted": "تم حجب محتوى رسالة",
+  "event.deleted": "تم حذف الرسالة",
+  "message.edited": "تم التعديل",
 
   "composer.placeholder": "اكتب رسالة…",
   "composer.attach": "إرفاق ملفات",

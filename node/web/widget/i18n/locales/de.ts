@@ -84,7 +84,8 @@ export default {
   "event.resumed": "Chat fortgesetzt",
   "event.closed": "Chat beendet",
   "event.reopened": "Chat wieder geöffnet",
-  "event.redacted": "Eine Nachricht wurde geschwärzt",
+  "event.deleted": "Nachricht gelöscht",
+  "message.edited": "Bearbeitet",
 
   "composer.placeholder": "Nachricht schreiben…",
   "composer.attach": "Dateien anhängen",

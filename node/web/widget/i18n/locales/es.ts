@@ -84,7 +84,8 @@ export default {
   "event.resumed": "Chat reanudado",
   "event.closed": "Chat finalizado",
   "event.reopened": "Chat reabierto",
-  "event.redacted": "Se ocultó un mensaje",
+  "event.deleted": "Mensaje eliminado",
+  "message.edited": "Editado",
 
   "composer.placeholder": "Escribe un mensaje…",
   "composer.attach": "Adjuntar archivos",

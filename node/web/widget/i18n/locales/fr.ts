@@ -84,7 +84,8 @@ export default {
   "event.resumed": "Chat repris",
   "event.closed": "Chat terminé",
   "event.reopened": "Chat rouvert",
-  "event.redacted": "Un message a été masqué",
+  "event.deleted": "Message supprimé",
+  "message.edited": "Modifié",
 
   "composer.placeholder": "Écrivez un message…",
   "composer.attach": "Joindre des fichiers",

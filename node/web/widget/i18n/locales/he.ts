@@ -84,7 +84,8 @@ export default {
   "event.resumed": "הצ׳אט חודש",
   "event.closed": "הצ׳אט הסתיים",
   "event.reopened": "הצ׳אט נפתח מחדש",
-  "event.redacted": "תוכן של הודעה הוסר",
+  "event.deleted": "ההודעה נמחקה",
+  "message.edited": "נערכה",
 
   "composer.placeholder": "כתיבת הודעה…",
   "composer.attach": "צירוף קבצים",

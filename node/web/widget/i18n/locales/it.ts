@@ -84,7 +84,8 @@ export default {
   "event.resumed": "Chat ripresa",
   "event.closed": "Chat terminata",
   "event.reopened": "Chat riaperta",
-  "event.redacted": "Un messaggio è stato oscurato",
+  "event.deleted": "Messaggio eliminato",
+  "message.edited": "Modificato",
 
   "composer.placeholder": "Scrivi un messaggio…",
   "composer.attach": "Allega file",

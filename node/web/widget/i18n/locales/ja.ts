@@ -84,7 +84,8 @@ export default {
   "event.resumed": "チャットを再開しました",
   "event.closed": "チャットが終了しました",
   "event.reopened": "チャットを再開しました",
-  "event.redacted": "メッセージの内容が削除されました",
+  "event.deleted": "メッセージは削除されました",
+  "message.edited": "編集済み",
 
   "composer.placeholder": "メッセージを入力…",
   "composer.attach": "ファイルを添付",

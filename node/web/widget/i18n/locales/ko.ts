@@ -84,7 +84,8 @@ export default {
   "event.resumed": "채팅 재개됨",
   "event.closed": "채팅 종료됨",
   "event.reopened": "채팅 다시 열림",
-  "event.redacted": "메시지 내용이 삭제되었습니다",
+  "event.deleted": "삭제된 메시지입니다",
+  "message.edited": "수정됨",
 
   "composer.placeholder": "메시지 입력…",
   "composer.attach": "파일 첨부",

@@ -84,7 +84,8 @@ export default {
   "event.resumed": "Chat hervat",
   "event.closed": "Chat beëindigd",
   "event.reopened": "Chat heropend",
-  "event.redacted": "Een bericht is onleesbaar gemaakt",
+  "event.deleted": "Bericht verwijderd",
+  "message.edited": "Bewerkt",
 
   "composer.placeholder": "Schrijf een bericht…",
   "composer.attach": "Bestanden bijvoegen",

@@ -84,7 +84,8 @@ export default {
   "event.resumed": "Czat wznowiony",
   "event.closed": "Czat zakończony",
   "event.reopened": "Czat otwarty ponownie",
-  "event.redacted": "Usunięto treść wiadomości",
+  "event.deleted": "Wiadomość usunięta",
+  "message.edited": "Edytowano",
 
   "composer.placeholder": "Napisz wiadomość…",
   "composer.attach": "Załącz pliki",

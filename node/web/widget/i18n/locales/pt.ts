@@ -84,7 +84,8 @@ export default {
   "event.resumed": "Chat retomado",
   "event.closed": "Chat encerrado",
   "event.reopened": "Chat reaberto",
-  "event.redacted": "Uma mensagem foi ocultada",
+  "event.deleted": "Mensagem excluída",
+  "message.edited": "Editada",
 
   "composer.placeholder": "Escreva uma mensagem…",
   "composer.attach": "Anexar arquivos",

@@ -84,7 +84,8 @@ export default {
   "event.resumed": "Sohbet devam ediyor",
   "event.closed": "Sohbet sona erdi",
   "event.reopened": "Sohbet yeniden açıldı",
-  "event.redacted": "Bir mesajın içeriği kaldırıldı",
+  "event.deleted": "Mesaj silindi",
+  "message.edited": "Düzenlendi",
 
   "composer.placeholder": "Bir mesaj yazın…",
   "composer.attach": "Dosya ekle",

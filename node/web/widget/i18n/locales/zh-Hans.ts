@@ -84,7 +84,8 @@ export default {
   "event.resumed": "聊天已继续",
   "event.closed": "聊天已结束",
   "event.reopened": "聊天已重新打开",
-  "event.redacted": "一条消息的内容已被移除",
+  "event.deleted": "消息已删除",
+  "message.edited": "已编辑",
 
   "composer.placeholder": "输入消息…",
   "composer.attach": "添加附件",

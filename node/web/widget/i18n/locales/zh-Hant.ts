@@ -84,7 +84,8 @@ export default {
   "event.resumed": "聊天已繼續",
   "event.closed": "聊天已結束",
   "event.reopened": "聊天已重新開啟",
-  "event.redacted": "一則訊息的內容已被移除",
+  "event.deleted": "訊息已刪除",
+  "message.edited": "已編輯",
 
   "composer.placeholder": "輸入訊息…",
   "composer.attach": "附加檔案",

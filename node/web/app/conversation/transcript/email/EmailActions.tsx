@@ -11,7 +11,8 @@ import { composeEmail } from "../../drafts/compose";
 import type { EmailAction } from "../../drafts/drafts";
 import { prepareReply } from "../../drafts/send";
 import { downloadFile } from "../Attachment";
-import { fileEntryOf, toneOf } from "../rows";
+import { NotRecallable } from "../NotRecallable";
+import { authorOf, fileEntryOf, toneOf } from "../rows";
 import type { EmailRow } from "../types";
 import styles from "./Email.module.css";
 
@@ -39,7 +40,10 @@ interface EmailActionsProps {
 /** The buttons and the menu in an email's header. */
 export function EmailActions({ row, text, format }: EmailActionsProps) {
   const { entry, email, files = [] } = row;
-  const canRedact = useCan("data:erase");
+  // The dialog tells a user without the permission whom to ask.
+  const canRedact = useCan("data:erase", "conversations:handle", "conversations:write");
+  const author = authorOf(entry);
+  const me = useSession().agent;
   const [redacting, setRedacting] = useState<TranscriptEntry>();
   const answers = useAnswers(row);
   const answer = (action: EmailAction) =>
@@ -84,9 +88,16 @@ export function EmailActions({ row, text, format }: EmailActionsProps) {
               {t("email.action.original")}
             </MenuItem>
           )}
+          {author && "agent" in author && author.agent === me && <NotRecallable channel="email" />}
           {canRedact &&
             [entry, ...files.filter((file) => file !== original)].map((target) => (
-              <MenuItem key={target.seq} icon={Eraser} isDanger onAction={() => setRedacting(target)}>
+              <MenuItem
+                key={target.seq}
+                icon={Eraser}
+                isDanger
+                description={target === entry ? t("conversation.redact.purpose") : undefined}
+                onAction={() => setRedacting(target)}
+              >
                 {target.content.kind === "file"
                   ? t("email.action.redactFile", { name: target.content.name })
                   : t("conversation.redact.title")}

@@ -1,0 +1,106 @@
+import { useMutation } from "@tanstack/react-query";
+import { EditorContent, useEditor, useEditorState } from "@tiptap/react";
+import { useLayoutEffect, useRef, useState } from "react";
+import { mentionedAgents, paragraphs } from "@/conversation/drafts/document";
+import type { MessageEditorProps } from "@/conversation/transcript/editing";
+import prose from "@/conversation/transcript/Markdown.module.css";
+import { api, errorMessage, refresh, unwrap } from "@/data";
+import { parseBody } from "@/data/body";
+import { t } from "@/i18n";
+import { Banner, Button, useMediaQuery } from "@/ui";
+import { formatting, mention } from "./extensions";
+import { toReply } from "./html";
+import styles from "./MessageEditor.module.css";
+import { serializeDocument } from "./serialize";
+import { isComposing } from "./useDraftEditor";
+import { useSuggestions } from "./useSuggestions";
+
+/** Edits a stored message or note in its place in the transcript. Enter saves, and Escape cancels. */
+export function MessageEditor({ entry: { conversation, seq, content }, tone, onClose }: MessageEditorProps) {
+  const form = useRef<HTMLFormElement>(null);
+  const keyHandler = useRef(onKeyDown);
+  // An on-screen keyboard has no Shift+Enter.
+  const savesOnEnter = !useMediaQuery("(pointer: coarse)");
+  const [options] = useState(() => {
+    const { text, isMarkdown } = parseBody("body" in content ? content.body : { text: "" });
+    const attributes = {
+      role: "textbox",
+      "aria-multiline": "true",
+      "aria-label": t("conversation.revise.editing", { tone }),
+      dir: "auto",
+      class: `${prose.prose} ${styles.input}`,
+    };
+    return {
+      // Earlier mentions are plain text here, so only those that the edit adds notify anyone.
+      content: { type: "doc", content: isMarkdown ? toReply(text) : paragraphs(text) },
+      extensions: [formatting, mention],
+      editorProps: {
+        attributes,
+        handleKeyDown: (_: unknown, event: KeyboardEvent) => !isComposing(event) && keyHandler.current(event),
+      },
+    };
+  });
+  const editor = useEditor({ ...options, injectCSS: false, enablePasteRules: false, autofocus: "end" });
+  const [original] = useState(editor.state.doc);
+  const isEmpty = useEditorState({ editor, selector: () => !editor.getText().trim() });
+  const suggestions = useSuggestions(editor, undefined, content.kind === "note" ? "note" : "whisper");
+
+  function close() {
+    const message = form.current?.closest("article");
+    onClose();
+    requestAnimationFrame(() => message?.querySelector<HTMLElement>("button[aria-haspopup]")?.focus());
+  }
+  const save = useMutation({
+    async mutationFn() {
+      if (editor.state.doc.eq(original)) return;
+      const doc = editor.getJSON();
+      const body = { body: serializeDocument(doc), mentions: mentionedAgents(doc) };
+      const params = { path: { conversation, seq } };
+      await unwrap(api.PATCH("/v1/conversations/{conversation}/entries/{seq}", { params, body }));
+      refresh({ queryKey: ["entries", conversation] });
+    },
+    onSuccess: close,
+  });
+  const submit = () => isEmpty || save.isPending || save.mutate();
+
+  function onKeyDown(event: KeyboardEvent): boolean {
+    if (suggestions.onKeyDown(event)) return true;
+    if (event.key === "Escape") {
+      close();
+      return true;
+    }
+    if (event.key !== "Enter" || event.shiftKey || event.altKey) return false;
+    const isInBlock = editor.isActive("listItem") || editor.isActive("codeBlock");
+    if (!event.ctrlKey && !event.metaKey && (!savesOnEnter || isInBlock)) return false;
+    submit();
+    return true;
+  }
+  useLayoutEffect(() => {
+    keyHandler.current = onKeyDown;
+  });
+  useLayoutEffect(() => void form.current?.scrollIntoView({ block: "nearest" }), []);
+
+  return (
+    <form
+      ref={form}
+      className={styles.editor}
+      onSubmit={(event) => {
+        event.preventDefault();
+        submit();
+      }}
+    >
+      <EditorContent editor={editor} />
+      {suggestions.list}
+      {save.error && <Banner tone="danger">{errorMessage(save.error)}</Banner>}
+      <div className={styles.footer}>
+        <small>{tone === "outgoing" && t("conversation.revise.editHint")}</small>
+        <Button size="sm" variant="ghost" onPress={close}>
+          {t("common.cancel")}
+        </Button>
+        <Button size="sm" variant="primary" type="submit" isDisabled={isEmpty} isPending={save.isPending}>
+          {t("common.save")}
+        </Button>
+      </div>
+    </form>
+  );
+}

@@ -1,0 +1,198 @@
+// Marking conversations as unread, and correcting what one has written.
+
+import { readFileSync } from "node:fs";
+import type { Page } from "@playwright/test";
+import { checkScreen, expect, test } from "./support";
+import { CustomerChat, checkPage, shopPage } from "./support/chat";
+import { agentInbox } from "./support/inbox";
+
+function inboxOf(page: Page) {
+  const inbox = agentInbox(page);
+  const message = (text: string) => inbox.log.getByRole("article").filter({ hasText: text });
+  const openMenu = (text: string) => message(text).getByRole("button", { name: "Message actions" }).click();
+  const item = (name: string) => page.getByRole("menuitem", { name, exact: true });
+  return {
+    ...inbox,
+    message,
+    openMenu,
+    item,
+    unread: inbox.rows.filter({ hasText: "Unread" }),
+    async choose(text: string, name: string) {
+      await openMenu(text);
+      await item(name).click();
+    },
+  };
+}
+
+test("an agent keeps a conversation unread, and the customer's receipt stays", async ({
+  workspace,
+  mia,
+  ken,
+  open,
+}) => {
+  const ann = await workspace.chat("Ann Lee", "Do you ship to Norway?");
+  await mia.accept(ann.id);
+  const bob = await workspace.chat("Bob Ray", "Where is my kettle?");
+  await mia.accept(bob.id);
+  const receipts = async (chat: typeof ann) =>
+    (await chat.person.conversation(chat.id)).read.filter(({ reader }) => reader.role === "agent");
+  const ui = inboxOf(await open(mia, "/inbox/mine"));
+  await expect(ui.unread).toHaveCount(2);
+
+  await test.step("a colleague's reading changes nothing", async () => {
+    await ken.post("/v1/conversations/unread", { conversations: [ann.id], unread: false });
+    await ui.select("Ann Lee");
+    await expect.poll(() => receipts(ann)).toHaveLength(1);
+    await expect(ui.unread).toHaveText([/Bob Ray/]);
+  });
+  const seen = await receipts(ann);
+
+  await test.step("by shortcut, until it is opened again", async () => {
+    await ui.log.focus();
+    await ui.keys.press("u");
+    await expect(ui.unread).toHaveCount(2);
+    await ui.page.goto(`${workspace.url}/inbox/mine`);
+    await expect(ui.unread).toHaveCount(2);
+    expect(await receipts(ann)).toEqual(seen);
+    await ui.select("Ann Lee");
+    await expect.poll(async () => (await mia.conversation(ann.id)).unread).toBe(false);
+  });
+
+  await test.step("on a row, without a receipt", async () => {
+    await ui.rows.filter({ hasText: "Bob Ray" }).hover();
+    await checkScreen(ui.page, "unread-row");
+    await ui.rows.filter({ hasText: "Bob Ray" }).hover();
+    await ui.page.getByRole("button", { name: "Mark as read" }).click();
+    await expect(ui.unread).toHaveCount(0);
+    expect(await receipts(bob)).toEqual([]);
+  });
+
+  await test.step("in bulk, and in a saved view", async () => {
+    await ui.page.goto(`${workspace.url}/inbox/mine`);
+    await ui.page.getByRole("checkbox", { name: /Select all/ }).check({ force: true });
+    const markUnread = ui.page.getByRole("toolbar").getByRole("button", { name: "Mark as unread" });
+    await expect(markUnread).toBeVisible();
+    await checkScreen(ui.page, "unread-bulk");
+    await markUnread.click();
+    await expect(ui.unread).toHaveCount(2);
+    await ui.page.getByRole("button", { name: "Filter", exact: true }).click();
+    await ui.option("Unread").click();
+    await ui.page.getByRole("button", { name: "Save view" }).click();
+    await ui.dialog.getByRole("textbox", { name: "Name" }).fill("To read");
+    await ui.keys.press("Enter");
+    const view = ui.page.getByRole("link", { name: /To read/ });
+    await expect(view).toContainText("2");
+    await ui.select("Bob Ray");
+    await expect(ui.rows).toHaveText([/Ann Lee/]);
+    await expect(view).toContainText("1");
+  });
+});
+
+test("an agent edits and unsends a chat message, and an auditor reads the history", async ({
+  workspace,
+  mia,
+  ada,
+  page,
+  open,
+  serve,
+}) => {
+  const chat = await CustomerChat.visit(page, await serve(() => shopPage(workspace)));
+  await chat.launcher.click();
+  await chat.start("When does my kettle arrive?");
+  const id = await mia.accept();
+  await mia.send(id, "It arrives on **Monday**", "text/markdown");
+  await mia.send(id, "Your code is 4711, Bob");
+  const ui = inboxOf(await open(mia, `/conversations/${id}`));
+  await expect(chat.transcript).toContainText("4711");
+
+  await ui.choose("Monday", "Edit");
+  await expect(ui.editor("Edit message")).toBeFocused();
+  await ui.keys.insertText(" or Tuesday");
+  await checkScreen(ui.page, "edit-message");
+  await ui.editor("Edit message").press("Enter");
+  await expect(chat.transcript.locator("li", { hasText: "It arrives on Monday or Tuesday" })).toContainText("Edited");
+  await expect(chat.transcript.locator("strong", { hasText: "Monday" })).toBeVisible();
+  await expect(ui.message("Tuesday")).toContainText("Edited");
+
+  await ui.choose("4711", "Unsend");
+  await checkScreen(ui.page, "unsend");
+  await ui.submit("Unsend");
+  await expect(chat.transcript.locator(".event", { hasText: "Message deleted" })).toBeVisible();
+  await expect(ui.message("Message deleted")).toBeVisible();
+  await expect(ui.rows).toContainText("Tuesday");
+  for (const shown of [chat.transcript, ui.log]) await expect(shown).not.toContainText(/4711|redacted/);
+  await checkPage(page, "widget-corrected");
+  await ui.openMenu("Tuesday");
+  await expect(ui.item("Edit history")).toHaveCount(0);
+
+  const audit = inboxOf(await open(ada, `/conversations/${id}`, { account: true }));
+  await expect(audit.message("Message deleted")).toBeVisible();
+  await checkScreen(audit.page, "corrected");
+  await audit.openMenu("Tuesday");
+  await expect(audit.item("Edit")).toHaveCount(0);
+  await audit.keys.press("Escape");
+  await audit.choose("Message deleted", "Edit history");
+  await expect(audit.dialog.getByRole("listitem")).toHaveText([/Original.*Your code is 4711, Bob/, /Deleted/]);
+  await checkScreen(audit.page, "edit-history");
+});
+
+test("a mention that an edit adds notifies, and a note can be deleted", async ({ workspace, mia, ken, open }) => {
+  const chat = await workspace.chat("Ann Lee", "I was charged twice.");
+  await mia.accept(chat.id);
+  await mia.note(chat.id, "Needs a refund");
+  const ui = inboxOf(await open(mia, chat.path));
+  await ui.choose("Needs a refund", "Edit");
+  await expect(ui.editor("Edit note")).toBeFocused();
+  await ui.keys.type(" @Ken");
+  await ui.option("Ken Sato").click();
+  await ui.button("Save").click();
+  await expect(ui.message("Needs a refund @Ken Sato")).toContainText("Edited");
+  expect((await ken.get<{ mentions: unknown[] }>("/v1/me/mentions")).mentions).toHaveLength(1);
+
+  await ui.choose("Needs a refund", "Delete");
+  await ui.submit("Delete");
+  await expect(ui.message("Note deleted")).toBeVisible();
+  await expect(ui.log).not.toContainText("refund");
+});
+
+test("email says that it cannot be recalled, and an agent asks for a redaction", async ({
+  workspace,
+  mia,
+  sue,
+  open,
+}) => {
+  const email = await workspace.email({ subject: "Login", text: "My password is hunter2" });
+  await mia.update(email.id, { assignee: await mia.id() });
+  await mia.send(email.id, "Please change it.");
+  await workspace.mailbox.receive("paula.marsh@example.org", "Please change it.");
+  const ui = inboxOf(await open(mia, email.path));
+  await ui.openMenu("Please change it.");
+  await expect(ui.item("Edit or unsend")).toBeDisabled();
+  await expect(ui.page.getByRole("menu")).toContainText("Email cannot recall a sent message");
+  await ui.item("Redact").click();
+  await ui.dialog.getByRole("button", { name: /Who to ask/ }).click();
+  await expect(ui.page.getByRole("option")).toHaveText(["Ada Novak", "Sue Okafor"]);
+  await ui.option("Sue Okafor").click();
+  await checkScreen(ui.page, "ask-to-redact");
+  await ui.submit("Ask");
+  await expect(ui.log).toContainText("@Sue Okafor Please redact");
+  await expect.poll(async () => (await sue.get<{ mentions: unknown[] }>("/v1/me/mentions")).mentions).toHaveLength(1);
+});
+
+test("a view is exported, and its deletion undone", async ({ workspace, sue, open }) => {
+  await workspace.chat("=Ann Lee", "Do you ship to Norway?");
+  await workspace.email({ subject: "Invoice", text: "Where is it?" });
+  const { id } = await sue.post<{ id: string }>("/v1/views", { name: "Chats", filter: { channel: "web_chat" } });
+  const ui = inboxOf(await open(sue, `/inbox/${id}`));
+  const options = ui.page.getByRole("button", { name: "View options" });
+  await options.click();
+  const [download] = await Promise.all([ui.page.waitForEvent("download"), ui.item("Export as CSV").click()]);
+  const lines = readFileSync(await download.path(), "utf8").split("\r\n");
+  expect(lines).toEqual([expect.stringContaining('"Number","Subject"'), expect.stringContaining(`"'=Ann Lee"`)]);
+
+  await options.click();
+  await ui.item("Delete view").click();
+  await ui.page.getByRole("alertdialog").getByRole("button", { name: "Delete view" }).click();
+  await ui.undo();
+  await expect(ui.page.getByRole("heading", { name: "Chats" })).toBeVisible();
+});

@@ -150,11 +150,41 @@ impl Chat {
         self.conversation = this;
     }
 
-    /// Redacts the message whose text is `text`, with an API key because no token has the permission.
-    async fn redact(&self, text: &str) {
+    /// Checks the entries of an edit, a scheduled reply, a split and a change of customer.
+    async fn is_corrected(&mut self, later_ms: u64) {
+        let conversation = format!("conversations/{}", self.conversation);
+        let (sue, body) = (of("sue"), json!({"text": "welcome back"}));
+        let path = format!(
+            "{conversation}/entries/{}",
+            self.seq_of("we are glad to have you").await
+        );
+        let edit = json!({"body": body});
+        let edited = self.nodes.call(Method::PATCH, &path, &sue, Some(&edit)).await;
+        assert_eq!(edited.0, 200, "{edited:?}");
+        let reply = json!({"send_at_ms": later_ms, "body": body});
+        let scheduled = self.does("sue", "scheduled-replies", reply).await;
+        let split = format!("entries/{}/split", self.seq_of("hello").await);
+        self.does("sue", &split, json!({})).await;
+        self.compare("edited, scheduled and split").await;
+
+        // Otherwise the change of customer would stop the reply during the comparison.
+        let path = format!("{conversation}/scheduled-replies/{}", scheduled["seq"]);
+        let canceled = self.nodes.call(Method::DELETE, &path, &sue, None).await;
+        assert_eq!(canceled.0, 200, "{canceled:?}");
+        self.does("sue", "customer", json!({"customer": "bob"})).await;
+        self.compare("customer changed").await;
+    }
+
+    /// Returns the sequence number of the first entry whose text is `text`.
+    async fn seq_of(&self, text: &str) -> u64 {
         let (_, entries) = self.over_rest("sue").await.unwrap();
         let has_text = |(_, entry): &(u64, Value)| entry["content"]["body"]["text"] == text;
-        let (seq, _) = entries.into_iter().find(has_text).unwrap();
+        entries.into_iter().find(has_text).unwrap().0
+    }
+
+    /// Redacts the message whose text is `text`, with an API key because no token has the permission.
+    async fn redact(&self, text: &str) {
+        let seq = self.seq_of(text).await;
         let key = json!({"name": "privacy", "scopes": ["data:erase", "conversations:read"]});
         let key = self.nodes.admin(Method::POST, "api-keys", Some(key)).await;
         let key = key["secret"].as_str().unwrap();
@@ -347,6 +377,7 @@ pub(crate) async fn whole_conversation(nodes: Nodes) -> Nodes {
         .await;
     chat.does("sue", "macros", json!({"macro": "escalate"})).await;
     chat.compare("snoozed by staff and merged").await;
+    chat.is_corrected(in_an_hour).await;
 
     let document = chat
         .nodes

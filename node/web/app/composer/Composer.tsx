@@ -6,6 +6,7 @@ import { accessTo, isPhoneCall } from "@/conversation/access";
 import { composeEmail } from "@/conversation/drafts/compose";
 import { MODES, type Mode, setMode, useDraftStates } from "@/conversation/drafts/drafts";
 import { stageFiles } from "@/conversation/drafts/files";
+import { attempt, claim } from "@/conversation/operations";
 import { hasLeftChat, useChannelAccounts, useEmailedFrom } from "@/conversation/queries";
 import { customerName, serverNow, useSession } from "@/data";
 import { t, withCatalogs } from "@/i18n";
@@ -54,8 +55,10 @@ function obstacleTo(mode: Mode, conversation: Conversation, access: Access): str
   if (mode === "side") return access.isMine || access.canReply ? undefined : t("composer.blocked.assignee");
   if (isPhoneCall(conversation)) return t("composer.blocked.call");
   if (conversation.channel === "voicemail") return t("composer.blocked.voicemail");
-  if (!access.canReply) return t(access.role ? "composer.blocked.role" : "composer.blocked.assignee");
-  return undefined;
+  if (access.canReply) return undefined;
+  if (access.role) return t("composer.blocked.role");
+  if (access.canTakeOver) return t("composer.blocked.colleague", { name: conversation.assignee_name ?? "" });
+  return t(conversation.assignee ? "composer.blocked.assignee" : "composer.blocked.routing");
 }
 
 /** Says who will read a message, or what else sending it does. */
@@ -202,6 +205,11 @@ export function Composer({
         {(obstacle || replyWindow) && (
           <div className={styles.obstacle}>
             <p role="status">{obstacle ?? replyWindow?.text}</p>
+            {mode === "reply" && !access.canReply && access.canTakeOver && (
+              <Button size="sm" onPress={() => attempt(() => claim(conversation))}>
+                {t("composer.takeOver")}
+              </Button>
+            )}
             {replyWindow && templates.isSupported && (
               <Button size="sm" variant="primary" icon={LayoutTemplate} onPress={chooseTemplate}>
                 {t("composer.template.send")}

@@ -5,7 +5,7 @@ export const isPhoneCall = ({ channel, attributes }: Conversation) =>
   channel === "voice" && Boolean(attributes?.["token.telephone_line"]);
 
 /** Returns what to offer the user in a conversation. The server has the last word. */
-export function accessTo(conversation: Conversation, { agent: me, permissions }: Schemas["CurrentSession"]) {
+export function accessTo(conversation: Conversation, { agent: me, permissions, inbox }: Schemas["CurrentSession"]) {
   const { assignee, live, phase, status } = conversation;
   const handles = permissions.includes("conversations:handle");
   const writes = permissions.includes("conversations:write");
@@ -14,27 +14,36 @@ export function accessTo(conversation: Conversation, { agent: me, permissions }:
   const participants = conversation.participants ?? [];
   const role = isMine ? undefined : participants.find(({ agent }) => agent === me)?.role;
   const mayTriage = isMine || (handles && !assignee && !live);
-  const canUpdate = mayTriage || manages;
+  const covers = Boolean(conversation.queue && inbox?.shared_queues?.includes(conversation.queue));
+  const isResolved = status === "resolved";
+  // A colleague's chat must be taken over before it can be changed.
+  const canUpdate = mayTriage || manages || (covers && (!live || isResolved));
+  const isColleagues = handles && Boolean(assignee) && !isMine && !isResolved;
   const canWhisper = role ? role !== "monitor" : isMine && participants.length > 0;
-  const canClaim = handles && !assignee;
+  const isOffered =
+    phase === "offered" && (conversation.agent === me || Boolean(conversation.also_offered?.includes(me)));
+  // A 1.0 node does not send `inbox`.
+  const canClaim = handles && !assignee && (!live || isOffered || manages || inbox?.can_self_assign !== false);
   return {
     isMine,
     /** The user's role if they participate without being the assignee. */
     role,
-    isOffered: phase === "offered" && (conversation.agent === me || Boolean(conversation.also_offered?.includes(me))),
+    isOffered,
     /** Whether the user is the assignee of an ongoing conversation, and so can bring in colleagues. */
     isHost: isMine && (phase === "assigned" || phase === "paused"),
     isWrappingUp: isMine && phase === "wrap_up",
     canClaim,
     canUpdate,
-    canSupervise: manages && handles && !isMine && status !== "resolved" && Boolean(assignee || role),
+    canTakeOver: isColleagues && (manages || (covers && conversation.channel !== "voice")),
+    canDescribe: canUpdate || writes || covers,
+    canSupervise: manages && handles && !isMine && !isResolved && Boolean(assignee || role),
     canReply:
       !isPhoneCall(conversation) &&
       conversation.channel !== "voicemail" &&
       (role
         ? role === "conference" || role === "barge"
         : isMine || canClaim || (writes && (status === "open" || canUpdate))),
-    canNote: mayTriage || writes || canWhisper || (handles && Boolean(conversation.mentioned?.includes(me))),
+    canNote: mayTriage || covers || writes || canWhisper || (handles && Boolean(conversation.mentioned?.includes(me))),
     canWhisper,
   };
 }

@@ -2,7 +2,7 @@ import type { Presence, Schemas } from "@kaiwa/sdk";
 import { CalendarClock, UserRoundX } from "lucide-react";
 import { type ReactNode, useState } from "react";
 import { STATUS_DOTS, statusName, statusOf } from "@/agent/status";
-import { errorMessage, useDirectory, usePresence, useResources, useSession } from "@/data";
+import { errorMessage, nextStep, useDirectory, usePresence, useResources, useSession } from "@/data";
 import { locale, t } from "@/i18n";
 import {
   Avatar,
@@ -86,7 +86,7 @@ export function TagPicker({
     label: id,
     description: active.get(id)?.description,
   }));
-  const whyEmpty = error ? errorMessage(error) : t("conversation.noTags");
+  const whyEmpty = error ? errorMessage(error) : t("conversation.noTags", { next: nextStep("content:write") });
   return (
     <Picker
       {...props}

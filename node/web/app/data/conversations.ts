@@ -109,11 +109,9 @@ async function latest(id: string, request: Promise<Conversation>): Promise<Conve
  * then stays on screen. The server gives the same answer after an erasure, which needs a resolved conversation.
  */
 function mayBeHandedOver(conversation: Conversation | undefined): boolean {
-  const { agent, permissions } = getSession();
-  return (
-    conversation?.status !== "resolved" ||
-    !(conversation.assignee === agent || permissions.includes("conversations:read"))
-  );
+  const { agent, permissions, inbox } = getSession();
+  const readsQueues = permissions.includes("conversations:read") || inbox?.shared_queues;
+  return conversation?.status !== "resolved" || !(conversation.assignee === agent || readsQueues);
 }
 
 /** The query behind `useConversation`, for prefetching. */

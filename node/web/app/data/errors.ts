@@ -1,4 +1,5 @@
 import { isMessageKey, t } from "@/i18n";
+import { nextStep } from "./help";
 
 /** Codes that mean the same to a user as another code. */
 const ALIASES: Record<string, string> = {
@@ -22,6 +23,6 @@ export function errorMessage(error: unknown): string {
   if (!(error instanceof Object && "code" in error && typeof error.code === "string")) return t("errors.internal");
   const key = `errors.${ALIASES[error.code] ?? error.code}`;
   const detail = "detail" in error ? error.detail : "message" in error ? error.message : undefined;
-  if (isMessageKey(key)) return t(key, { detail: String(detail) });
+  if (isMessageKey(key)) return t(key, { detail: String(detail), next: nextStep() });
   return detail ? t("errors.other", { detail: String(detail) }) : t("errors.internal");
 }

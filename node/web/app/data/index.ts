@@ -17,6 +17,7 @@ export {
   useConversationByNumber,
 } from "./conversations";
 export { errorMessage } from "./errors";
+export { nextStep, useAdministrators } from "./help";
 export {
   discardMessage,
   findStored,

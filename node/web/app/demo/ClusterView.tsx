@@ -1,11 +1,40 @@
 import { useMutation, useQuery } from "@tanstack/react-query";
 import { GraduationCap, Store } from "lucide-react";
+import { useSession } from "@/data";
 import { t } from "@/i18n";
 import { Badge, Banner, Button, formatNumber, formatTime, LinkButton, Section, SkeletonRows, toast } from "@/ui";
-import { controlNode, type DemoNode, type DemoState, fetchState } from "./api";
+import { controlNode, DEMO_ROLES, type DemoNode, type DemoState, fetchState, signInAs } from "./api";
 import styles from "./ClusterView.module.css";
 
 const POLL_INTERVAL_MS = 600;
+
+/** Signs in as another of the demo's accounts, to show what each role sees. */
+function Roles() {
+  const { name, role: own } = useSession();
+  const { mutate, isPending, variables } = useMutation({
+    mutationFn: signInAs,
+    onSuccess: () => location.assign("/inbox/mine"),
+    onError: () => toast.error(t("demoCluster.role.failed")),
+  });
+  return (
+    <div className={styles.stack}>
+      <p className={styles.hint}>{t("demoCluster.role.hint", { name })}</p>
+      <div className={styles.row}>
+        {DEMO_ROLES.map((role) => (
+          <Button
+            key={role}
+            variant={role === own ? "primary" : undefined}
+            aria-pressed={role === own}
+            isPending={isPending && variables === role}
+            onPress={() => role === own || mutate(role)}
+          >
+            {t(`demoCluster.role.${role}`)}
+          </Button>
+        ))}
+      </div>
+    </div>
+  );
+}
 
 /** The demo's nodes, with buttons that kill and restart them, and the evidence that no message was lost. */
 export function ClusterView() {
@@ -22,6 +51,9 @@ export function ClusterView() {
   const hasQuorum = nodes.filter((node) => node.alive).length > nodes.length / 2;
   return (
     <>
+      <Section title={t("demoCluster.role")}>
+        <Roles />
+      </Section>
       <Section title={t("demoCluster.try")}>
         <div className={styles.stack}>
           <p className={styles.hint}>{t("demoCluster.try.hint")}</p>

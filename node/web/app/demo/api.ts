@@ -30,3 +30,9 @@ async function request(method: string, path: string): Promise<Response> {
 export const fetchState = async (): Promise<DemoState> => (await request("GET", "/state")).json();
 
 export const controlNode = (id: number, action: "kill" | "start") => request("POST", `/nodes/${id}/${action}`);
+
+/** The roles for which the demo has an account. */
+export const DEMO_ROLES = ["owner", "supervisor", "shared_inbox_agent"] as const;
+
+/** Replaces the browser's session with one of the account that has `role`. */
+export const signInAs = (role: (typeof DEMO_ROLES)[number]) => request("POST", `/roles/${role}`);

@@ -3,7 +3,14 @@ import { ArrowLeft, MessagesSquare, PanelRight, Pin, PinOff, SearchX } from "luc
 import { memo, type ReactNode, Suspense, useCallback, useDeferredValue, useEffect, useRef, useState } from "react";
 import { CobrowseViewer } from "@/calls/cobrowse/lazy";
 import { useCobrowsing } from "@/calls/cobrowse/state";
-import { ApiError, customerName, useConversation, useConversationByNumber } from "@/data";
+import {
+  ApiError,
+  customerName,
+  useAdministrators,
+  useCanInAllQueues,
+  useConversation,
+  useConversationByNumber,
+} from "@/data";
 import { t, withCatalogs } from "@/i18n";
 import { useCommands } from "@/navigation/commands";
 import { lazyPage, preloadOnInput } from "@/navigation/lazyPage";
@@ -54,10 +61,16 @@ function Placeholder() {
 }
 
 function Unavailable({ error, onRetry }: { error: unknown; onRetry: () => void }) {
+  const seesAll = useCanInAllQueues("conversations:read");
+  const names = useAdministrators();
   if (!error) return <SkeletonMessages />;
   if (error instanceof ApiError && [400, 403, 404].includes(error.status ?? 0)) {
     return (
-      <EmptyState icon={SearchX} title={t("inbox.notFound.title")} description={t("inbox.notFound.description")} />
+      <EmptyState
+        icon={SearchX}
+        title={t("inbox.notFound.title")}
+        description={seesAll ? t("inbox.notFound.gone") : t("inbox.notFound.description", { names })}
+      />
     );
   }
   return <ErrorState title={t("inbox.conversationError")} error={error} onRetry={onRetry} />;

@@ -1,5 +1,5 @@
 import { MessagesSquare } from "lucide-react";
-import { customerName, useWatchedQuery } from "@/data";
+import { customerName, useCan, useNames, useWatchedQuery } from "@/data";
 import { describePreview } from "@/data/callMarker";
 import { t } from "@/i18n";
 import {
@@ -14,6 +14,7 @@ import {
   Sheet,
   SkeletonRows,
 } from "@/ui";
+import { AgentControls } from "./AgentControls";
 import { AgentStatus } from "./Agents";
 import styles from "./Live.module.css";
 import { agentConversations, MonitorButton } from "./Monitor";
@@ -30,6 +31,8 @@ interface AgentSheetProps {
 /** An agent's status and open conversations. */
 export function AgentSheet({ agent, now, onOpen, onClose }: AgentSheetProps) {
   const { data, error, refetch } = useWatchedQuery(agentConversations(agent.id));
+  const manages = useCan("conversations:manage");
+  const isBot = useNames().member(agent.id)?.bot;
   return (
     <Sheet isOpen title={agent.name} className={styles.sheet} onOpenChange={onClose}>
       <div className={styles.summary}>
@@ -40,6 +43,7 @@ export function AgentSheet({ agent, now, onOpen, onClose }: AgentSheetProps) {
           <Property label={t("live.agents.time")}>{formatDuration(now - agent.presence_since_ms)}</Property>
         </Properties>
         <div className={styles.buttons}>
+          {manages && !isBot && <AgentControls agent={agent} />}
           <LinkButton size="sm" href={`/inbox/all?assignee=${agent.id}`}>
             {t("live.agents.inInbox")}
           </LinkButton>

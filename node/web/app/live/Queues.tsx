@@ -1,6 +1,7 @@
 import type { Schemas } from "@kaiwa/sdk";
 import { Link } from "@tanstack/react-router";
 import { GoalValue } from "@/charts";
+import { nextStep } from "@/data";
 import { t } from "@/i18n";
 import { Badge, EmptyState, formatNumber, Panel, Table, usePager } from "@/ui";
 import styles from "./Live.module.css";
@@ -80,7 +81,7 @@ export function Queues({ queues, isTv, onOpen }: QueuesProps) {
           })}
         </tbody>
       </Table>
-      {rows.length === 0 && <EmptyState compact title={t("live.noQueues")} description={t("live.noQueues.hint")} />}
+      {rows.length === 0 && <EmptyState compact title={t("live.noQueues")} description={nextStep()} />}
       {pager}
     </Panel>
   );

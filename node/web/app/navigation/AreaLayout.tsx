@@ -1,13 +1,14 @@
 import type { Permission } from "@kaiwa/sdk";
 import { useMatch, useNavigate } from "@tanstack/react-router";
-import { Lock, type LucideIcon } from "lucide-react";
+import type { LucideIcon } from "lucide-react";
 import { type ComponentType, type ReactElement, type ReactNode, Suspense, useEffect } from "react";
 import { Link } from "react-aria-components";
 import { useSession } from "@/data";
 import { type MessageKey, t } from "@/i18n";
-import { EmptyState, ErrorBoundary, useIsPhone } from "@/ui";
+import { ErrorBoundary, useIsPhone } from "@/ui";
 import styles from "./AreaLayout.module.css";
 import type { Destination } from "./destinations";
+import { ForbiddenPage } from "./ForbiddenPage";
 import { PageContext } from "./location";
 import { LoadingPage, NotFoundPage } from "./StatusPages";
 
@@ -51,7 +52,7 @@ export function AreaLayout({ area, pages, sharedParameters = [], notice }: AreaL
 
   function content() {
     if (page ? !allowed.includes(page) : !allowed.length) {
-      return <EmptyState icon={Lock} title={t("settings.forbidden")} description={t("settings.forbidden.hint")} />;
+      return <ForbiddenPage />;
     }
     if (!page) return id && <NotFoundPage />;
     const location = {

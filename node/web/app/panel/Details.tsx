@@ -5,7 +5,7 @@ import { VerificationMark } from "@/contacts/VerificationMark";
 import { accessTo } from "@/conversation/access";
 import { applyUpdate } from "@/conversation/operations";
 import { AssigneePicker, TagPicker } from "@/conversation/pickers";
-import { errorMessage, useCan, useDirectory, useNames, useResources, useSession } from "@/data";
+import { errorMessage, useDirectory, useNames, useResources, useSession } from "@/data";
 import { t } from "@/i18n";
 import { useCommands } from "@/navigation/commands";
 import {
@@ -35,8 +35,7 @@ export function Details({ conversation }: { conversation: Conversation }) {
   const { teams = [], queues = [] } = useDirectory().data ?? {};
   const fields = useResources("conversation_field").data ?? [];
   const { queueName } = useNames();
-  const canEdit = accessTo(conversation, useSession()).canUpdate;
-  const canDescribe = useCan("conversations:write") || canEdit;
+  const { canUpdate: canEdit, canDescribe } = accessTo(conversation, useSession());
   const [isTagging, setTagging] = useState(false);
   useCommands(
     [

@@ -10,7 +10,6 @@ import {
   HeartCrack,
   Layers,
   LayoutDashboard,
-  Lock,
   MessagesSquare,
   Shapes,
   Smile,
@@ -26,8 +25,9 @@ import { useCan, useIsListed } from "@/data";
 import { PageContext } from "@/forms";
 import { t } from "@/i18n";
 import styles from "@/navigation/AreaLayout.module.css";
+import { ForbiddenPage } from "@/navigation/ForbiddenPage";
 import { NotFoundPage } from "@/navigation/StatusPages";
-import { EmptyState, useIsPhone } from "@/ui";
+import { useIsPhone } from "@/ui";
 import { AdherencePage } from "./AdherencePage";
 import { CostsPage } from "./CostsPage";
 import { ChurnRiskPage } from "./insights/ChurnRiskPage";
@@ -92,8 +92,7 @@ export function ReportsLayout(): ReactElement {
     if (!id && !isPhone) void navigate({ href: "/reports/overview", replace: true });
   }, [id, isPhone, navigate]);
 
-  if (!canRead)
-    return <EmptyState icon={Lock} title={t("settings.forbidden")} description={t("settings.forbidden.hint")} />;
+  if (!canRead) return <ForbiddenPage />;
   const Heading = page ? "h2" : "h1";
   const Content = (page && SPECIAL_PAGES[page.id]) ?? ReportPage;
   const location = page && {

@@ -1,23 +1,34 @@
-import { ListFilter } from "lucide-react";
+import { Layers, ListFilter } from "lucide-react";
+import { setStatus, statusName, statusOf } from "@/agent/status";
+import { useAdministrators, useAgentState, useCan, useSession } from "@/data";
 import { isMessageKey, t } from "@/i18n";
-import { Button, EmptyState } from "@/ui";
+import { Button, EmptyState, LinkButton } from "@/ui";
 import { useOpenView } from "../location";
 import { viewIcon } from "../views/icons";
 import { useViews, type View } from "../views/queries";
 
-/** Explains why a list is empty. `onReset` is given if the user has filtered it. */
-export function EmptyList({ view, onReset }: { view: View; onReset?: () => void }) {
+function NoQueue() {
+  const { agent } = useSession();
+  const canJoin = useCan("members:write");
+  const names = useAdministrators();
+  return (
+    <EmptyState
+      icon={Layers}
+      title={t("inbox.empty.noQueue")}
+      description={canJoin ? t("inbox.empty.noQueueSelf") : t("inbox.empty.noQueueAsk", { names })}
+      action={canJoin && <LinkButton href={`/settings/people/${agent}`}>{t("inbox.empty.chooseQueues")}</LinkButton>}
+    />
+  );
+}
+
+/** Says whether new conversations will reach the user, and what to do if not. */
+function NothingAssigned({ view }: { view: View }) {
   const count = useViews().data?.find(({ id }) => id === "unassigned")?.count;
   const openView = useOpenView();
-  if (onReset)
-    return (
-      <EmptyState
-        icon={ListFilter}
-        title={t("inbox.empty.filtered")}
-        action={<Button onPress={onReset}>{t("inbox.filter.clear")}</Button>}
-      />
-    );
-  if (view.id === "mine" && count) {
+  const { inbox } = useSession();
+  const presence = useAgentState((state) => state.presence);
+  const handles = useCan("conversations:handle");
+  if (count) {
     return (
       <EmptyState
         icon={viewIcon(view)}
@@ -31,12 +42,53 @@ export function EmptyList({ view, onReset }: { view: View; onReset?: () => void 
       />
     );
   }
-  const [title, hint] = [`inbox.empty.${view.id}`, `inbox.empty.${view.id}Hint`];
+  if (!handles) {
+    return (
+      <EmptyState
+        icon={viewIcon(view)}
+        title={t("inbox.empty.nothingAssigned")}
+        description={t("inbox.empty.readOnly")}
+        action={<Button onPress={() => openView("all")}>{t("inbox.empty.viewAll")}</Button>}
+      />
+    );
+  }
+  if (inbox?.queues.length === 0) return <NoQueue />;
+  const status = presence && statusOf(presence);
+  const isPaused = status && status.state !== "available";
+  return (
+    <EmptyState
+      icon={viewIcon(view)}
+      title={t("inbox.empty.mine")}
+      description={isPaused ? t("inbox.empty.paused", { status: statusName(status) }) : t("inbox.empty.mineHint")}
+      action={isPaused && <Button onPress={() => setStatus({ state: "available" })}>{t("inbox.empty.resume")}</Button>}
+    />
+  );
+}
+
+/** Explains why a list is empty. `onReset` is given if the user has filtered it. */
+export function EmptyList({ view, onReset }: { view: View; onReset?: () => void }) {
+  const { inbox, all_queues } = useSession();
+  const reads = useCan("conversations:read");
+  const seesNoQueue = !reads && inbox?.queues.length === 0 && !inbox.shared_queues?.length;
+  if (seesNoQueue && view.id !== "mentions") return <NoQueue />;
+  if (onReset)
+    return (
+      <EmptyState
+        icon={ListFilter}
+        title={t("inbox.empty.filtered")}
+        action={<Button onPress={onReset}>{t("inbox.filter.clear")}</Button>}
+      />
+    );
+  if (view.id === "mine") return <NothingAssigned view={view} />;
+  const isOwnQueues = view.id === "unassigned" && !(reads && all_queues);
+  const title = isOwnQueues ? "inbox.empty.unassignedOwn" : `inbox.empty.${view.id}`;
+  const hint = `inbox.empty.${view.id}Hint`;
+  const otherHint = reads || inbox?.shared_queues ? "inbox.empty.otherHint" : "inbox.empty.restricted";
   return (
     <EmptyState
       icon={viewIcon(view)}
       title={t(isMessageKey(title) ? title : "inbox.empty.other")}
-      description={t(isMessageKey(hint) ? hint : "inbox.empty.otherHint")}
+      description={t(isMessageKey(hint) ? hint : otherHint)}
     />
   );
 }

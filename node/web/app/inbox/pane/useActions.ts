@@ -70,7 +70,6 @@ function keywordsOf(name: ActionName): string | undefined {
 /** Returns the actions that the user can take now, as menu sections, and the most important one. */
 export function useActions(current: Conversation, open: (overlay: Overlay) => void) {
   const access = accessTo(current, useSession());
-  const handles = useCan("conversations:handle");
   const reviews = useCan("quality:review", "quality:manage");
   const navigate = useNavigate();
   const accounts = useChannelAccounts().data ?? [];
@@ -104,7 +103,7 @@ export function useActions(current: Conversation, open: (overlay: Overlay) => vo
     [
       access.isOffered && action("accept", Check, () => claim(current), "i"),
       access.canClaim && !access.isOffered && !isResolved && action("claim", UserRoundCheck, () => claim(current), "i"),
-      canWork && handles && assignee && !access.isMine && action("takeOver", UserRoundCheck, () => claim(current)),
+      access.canTakeOver && action("takeOver", UserRoundCheck, () => claim(current)),
       canWork && live && action(isCall ? "endCall" : "endChat", Check, "resolve", "e"),
       canWork && !live && action("resolve", Check, hasDispositions ? "resolve" : () => resolve(current), "e"),
       access.isWrappingUp &&
@@ -155,7 +154,10 @@ export function useActions(current: Conversation, open: (overlay: Overlay) => vo
 
   const find = (name: ActionName) => sections.flat().find(({ id }) => id === `conversation.${name}`);
   // A supervisor who opens a colleague's chat wants to watch it rather than end it.
-  const primary = (live && !role && find("monitor")) || PRIMARY.map(find).find(Boolean);
+  const primary =
+    (live && !role && find("monitor")) ||
+    (!access.canReply && !role && !canSupervise && find("takeOver")) ||
+    PRIMARY.map(find).find(Boolean);
   return {
     sections,
     primary,

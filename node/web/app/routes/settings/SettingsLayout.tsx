@@ -1,14 +1,14 @@
 import { useMatch, useNavigate } from "@tanstack/react-router";
-import { Lock } from "lucide-react";
 import { type ReactElement, Suspense, useEffect } from "react";
 import { useIsListed, useSession } from "@/data";
 import { ModuleNotice, SettingsPage } from "@/forms";
 import { t } from "@/i18n";
 import styles from "@/navigation/AreaLayout.module.css";
+import { ForbiddenPage } from "@/navigation/ForbiddenPage";
 import { PageContext } from "@/navigation/location";
 import { LoadingPage, NotFoundPage } from "@/navigation/StatusPages";
 import { useAccessReview } from "@/settings/security/accessReview";
-import { Banner, EmptyState, ErrorBoundary, LinkButton, useIsPhone } from "@/ui";
+import { Banner, ErrorBoundary, LinkButton, useIsPhone } from "@/ui";
 import { Navigation } from "./Navigation";
 import { Overview } from "./Overview";
 import { allowedPages, PAGES } from "./pages";
@@ -40,7 +40,7 @@ export function SettingsLayout(): ReactElement {
 
   function content() {
     if (page ? !allowed.includes(page) : !allowed.length) {
-      return <EmptyState icon={Lock} title={t("settings.forbidden")} description={t("settings.forbidden.hint")} />;
+      return <ForbiddenPage />;
     }
     if (overview && !isPhone) {
       return (

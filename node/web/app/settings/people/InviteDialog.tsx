@@ -1,13 +1,13 @@
 import type { Schemas } from "@kaiwa/sdk";
 import { useMutation } from "@tanstack/react-query";
 import { useState } from "react";
-import { api, errorMessage, unwrap, useDirectory } from "@/data";
+import { api, errorMessage, unwrap, useDirectory, useSession } from "@/data";
 import { CopyField, inWorkspace, LocalAddressNotice, QueuesField, refreshSettings, TeamsField } from "@/forms";
 import { language, t } from "@/i18n";
 import { Banner, Button, Dialog, formatDateTime, TextField } from "@/ui";
-import { RoleField } from "./access";
+import { RoleField, useDefaultRole } from "./access";
 import { parseInvitees } from "./addresses";
-import { canSignIn, INVITATIONS, type Person } from "./queries";
+import { canSignIn, INVITATIONS, type Person, useRoles } from "./queries";
 
 /** A link that was issued, with whether it was emailed and when it expires. */
 export function AccountLinkField({ label, link }: { label: string; link: Schemas["AccountLink"] }) {
@@ -30,15 +30,18 @@ interface InviteDialogProps {
 /** Invites several people. Addresses that fail stay in the form, and the links of the others stay on the screen. */
 export function InviteDialog({ people, canSendEmail, onClose }: InviteDialogProps) {
   const directory = useDirectory().data;
+  const { queues: own } = useSession();
   const [text, setText] = useState("");
   const [problem, setProblem] = useState<string>();
-  const [role, setRole] = useState("agent");
+  const [role, setRole] = useState(useDefaultRole());
   const [teams, setTeams] = useState<string[]>([]);
   const [chosenQueues, setQueues] = useState<string[]>();
   const [links, setLinks] = useState<Record<string, Schemas["AccountLink"]>>({});
   const [isDone, setDone] = useState(false);
   const hasOneQueue = directory?.queues.length === 1 && role !== "read_only";
   const queues = chosenQueues ?? (hasOneQueue ? directory.queues.map(({ queue }) => queue) : []);
+  const granted = useRoles().data?.find(({ name }) => name === role)?.permissions ?? [];
+  const needsQueue = granted.includes("conversations:handle") && !granted.includes("conversations:read");
   const { invitees, invalid } = parseInvitees(text);
 
   async function inviteAll() {
@@ -116,6 +119,20 @@ export function InviteDialog({ people, canSendEmail, onClose }: InviteDialogProp
             value={queues}
             onChange={setQueues}
           />
+          {needsQueue && directory && queues.length === 0 && (
+            <Banner
+              tone="warning"
+              action={
+                directory.queues.length > 0 && (
+                  <Button size="sm" onPress={() => setQueues(own ?? directory.queues.map(({ queue }) => queue))}>
+                    {t("people.invite.allQueues")}
+                  </Button>
+                )
+              }
+            >
+              {t("people.invite.noQueue")}
+            </Banner>
+          )}
           {Boolean(directory?.teams.length) && (
             <TeamsField label={t("people.teams")} value={teams} onChange={setTeams} />
           )}

@@ -11,7 +11,8 @@ import { changesAnyone } from "./history";
 import { InviteDialog } from "./InviteDialog";
 import { PersonEditor } from "./PersonEditor";
 import { PersonLabel, PersonStatus, personStatus } from "./PersonLabel";
-import { isBot, type Person, personPath, usePeople, useWithPresence } from "./queries";
+import { isAllRestricted, isBot, type Person, personPath, usePeople, useWithPresence } from "./queries";
+import { SharedInboxOffer } from "./SharedInboxOffer";
 
 function PeopleTable({ people }: { people: Person[] }) {
   const { title } = usePageLocation();
@@ -66,7 +67,7 @@ export function PeoplePage() {
   const navigate = useNavigate();
   const canEdit = useCan("members:write");
   const query = usePeople();
-  if (page === "new") return <PersonEditor key={page} />;
+  if (page === "new" && query.data) return <PersonEditor key={page} />;
   if (page && page !== "invite" && query.data) {
     const person = query.data.people.find(({ id }) => id === page);
     return person ? <PersonEditor key={page} person={person} /> : !query.isFetching && <NotFoundPage />;
@@ -95,6 +96,9 @@ export function PeoplePage() {
         </>
       }
     >
+      {query.data && isAllRestricted(query.data.people) && (
+        <SharedInboxOffer people={query.data.people} isDismissible />
+      )}
       <Loaded query={query}>{({ people }) => <PeopleTable people={people} />}</Loaded>
       {page === "invite" && canEdit && query.data && (
         <InviteDialog {...query.data} onClose={() => navigate({ href: base, replace: true })} />

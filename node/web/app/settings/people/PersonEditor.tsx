@@ -24,11 +24,11 @@ import { Banner, Card, Checkbox, IconButton, LinkButton, Menu, MenuItem, MenuTri
 import { AuditHistory } from "../privacy/AuditHistory";
 import type { AuditRecord } from "../privacy/auditEvents";
 import { AccountCard } from "./AccountCard";
-import { RoleField } from "./access";
+import { RoleField, useDefaultRole } from "./access";
 import { changesPerson, undoOf } from "./history";
 import { LivePersonStatus } from "./PersonLabel";
 import { PublicProfileCard } from "./PublicProfileCard";
-import { AGENT, type AgentSettings, isBot, type Person, personPath } from "./queries";
+import { AGENT, type AgentSettings, isBot, type Person, personPath, SHARED_ROLE } from "./queries";
 import { CapacityFields, DEFAULT_CAPACITY, MembershipFields, SkillFields } from "./RoutingFields";
 
 const NEW_AGENT: AgentSettings = { name: "", capacity: DEFAULT_CAPACITY };
@@ -127,8 +127,10 @@ export function PersonEditor({ person }: { person?: Person }) {
   const canAudit = useCan("audit:read");
   const [id] = useState(() => person?.id ?? newId("agt"));
   const [dialog, attempt] = useRoutingCheck();
+  const role = useDefaultRole();
+  const [initial] = useState<AgentSettings>({ ...NEW_AGENT, role, can_self_assign: role === SHARED_ROLE });
   const form = useForm({
-    saved: person?.settings ?? NEW_AGENT,
+    saved: person?.settings ?? initial,
     canEdit,
     isNew: !person,
     async save(body) {

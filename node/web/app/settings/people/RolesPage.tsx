@@ -5,18 +5,23 @@ import { Excerpt, editPath, ItemTable, Loaded, ResourcePage, SettingsPage, usePa
 import { t } from "@/i18n";
 import { Badge, Card, LinkButton, TextField } from "@/ui";
 import { PermissionsField, permissionLabel, roleDescription, roleName } from "./access";
-import { usePeople, useRoles } from "./queries";
+import { RESTRICTED_ROLE, SHARED_ROLE, usePeople, useRoles } from "./queries";
+import { SharedInboxOffer } from "./SharedInboxOffer";
 
 type Role = Schemas["RoleSummary"];
 
 function BuiltInRole({ role }: { role: Role }) {
   const { base } = usePageLocation();
-  const actions = useCan("members:write") && (
+  const people = usePeople().data?.people ?? [];
+  // A custom role has only permissions, so a copy would silently lose the shared inbox.
+  const isShared = role.name === SHARED_ROLE;
+  const actions = useCan("members:write") && !isShared && (
     <LinkButton href={`${base}/new?from=${role.name}`}>{t("settings.duplicate")}</LinkButton>
   );
   return (
     <SettingsPage title={roleName(role.name)} description={roleDescription(role)} back={base} actions={actions}>
-      <Card title={t("people.permissions")} description={t("people.roles.fixed")}>
+      {role.name === RESTRICTED_ROLE && <SharedInboxOffer people={people} />}
+      <Card title={t("people.permissions")} description={isShared ? t("people.roles.shared") : t("people.roles.fixed")}>
         <PermissionsField value={role.permissions} onChange={() => {}} isDisabled />
       </Card>
     </SettingsPage>

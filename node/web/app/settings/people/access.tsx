@@ -4,7 +4,7 @@ import { FieldGroup } from "@/forms";
 import { isMessageKey, t } from "@/i18n";
 import { Checkbox, Select } from "@/ui";
 import styles from "./People.module.css";
-import { useRoles } from "./queries";
+import { isAllRestricted, RESTRICTED_ROLE, SHARED_ROLE, usePeople, useRoles } from "./queries";
 
 const GROUPS = ["conversations", "contacts", "data", "workforce", "settings", "access"] as const;
 
@@ -57,15 +57,31 @@ interface FieldProps<Value> {
   isDisabled?: boolean;
 }
 
+/** Returns whether the user may give people a shared inbox, which takes more than the role's own permissions. */
+export function useCanShareInbox(): boolean {
+  const { permissions } = useSession();
+  return (["members:write", "conversations:read", "conversations:manage"] as const).every((one) =>
+    permissions.includes(one),
+  );
+}
+
+/** Returns the role to suggest for a new person. A workspace that has only restricted agents keeps to them. */
+export function useDefaultRole(): string {
+  const people = usePeople().data?.people ?? [];
+  return useCanShareInbox() && !isAllRestricted(people) ? SHARED_ROLE : RESTRICTED_ROLE;
+}
+
 /** Chooses among the roles that the user may grant. */
 export function RoleField({
   value = "agent",
   exclude,
   ...props
-}: FieldProps<string> & { label?: string; exclude?: string }) {
+}: FieldProps<string> & { label?: string; description?: string; exclude?: string }) {
   const { permissions: own } = useSession();
+  const excluded = [exclude, !useCanShareInbox() && SHARED_ROLE];
   const roles = useRoles().data?.filter(
-    ({ name, permissions }) => name === value || (name !== exclude && permissions.every((one) => own.includes(one))),
+    ({ name, permissions }) =>
+      name === value || (!excluded.includes(name) && permissions.every((one) => own.includes(one))),
   );
   const items = roles?.map((role) => ({
     id: role.name,

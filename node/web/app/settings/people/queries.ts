@@ -13,6 +13,18 @@ export const personPath = (id: string) => `/settings/people/${id}`;
 export const isBot = ({ attributes }: AgentSettings) => attributes?.bot === true;
 export const canSignIn = ({ account }: Person) => account.has_password || account.sso || account.passkey_count > 0;
 
+/** The role that the application calls "Agent". */
+export const SHARED_ROLE = "shared_inbox_agent";
+/** The role that the application calls "Restricted agent". */
+export const RESTRICTED_ROLE = "agent";
+
+export const restrictedAgents = (people: Person[]) =>
+  people.filter(({ settings }) => (settings.role ?? RESTRICTED_ROLE) === RESTRICTED_ROLE && !isBot(settings));
+
+/** Returns whether all of a workspace's agents are restricted, as they are after an upgrade from 1.0. */
+export const isAllRestricted = (people: Person[]) =>
+  restrictedAgents(people).length > 0 && !people.some(({ settings }) => settings.role === SHARED_ROLE);
+
 async function fetchPeople() {
   const agents = await fetchAgents();
   const { accounts, can_send_email } = await unwrap(api.GET("/v1/admin/tenants/{tenant}/accounts", inWorkspace()));

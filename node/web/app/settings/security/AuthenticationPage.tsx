@@ -19,7 +19,7 @@ import {
 } from "@/forms";
 import { t } from "@/i18n";
 import { Badge, Button, Card, Checkbox, IconButton, Radio, RadioGroup, TextField } from "@/ui";
-import { RoleField } from "../people/access";
+import { RoleField, useDefaultRole } from "../people/access";
 import { AuditHistory } from "../privacy/AuditHistory";
 import { SamlFields, SamlWarning } from "./SamlFields";
 import styles from "./Security.module.css";
@@ -30,6 +30,7 @@ const EMPTY: Draft = { issuer: "", client_id: "" };
 
 function GroupRoles({ form }: { form: Scope<Draft> }) {
   const roles = form.value.roles ?? [];
+  const role = useDefaultRole();
   return (
     <Card title={t("security.groupRoles")} description={t("security.groupRoles.hint")}>
       {[...roles.keys()].map((index) => (
@@ -44,13 +45,16 @@ function GroupRoles({ form }: { form: Scope<Draft> }) {
         </div>
       ))}
       <Actions>
-        <Button icon={Plus} onPress={() => form.patch({ roles: [...roles, { group: "", role: "agent" }] })}>
+        <Button icon={Plus} onPress={() => form.patch({ roles: [...roles, { group: "", role }] })}>
           {t("security.group.add")}
         </Button>
       </Actions>
-      {roles.length > 0 && (
-        <RoleField label={t("security.defaultRole")} exclude="owner" {...form.field("default_role")} />
-      )}
+      <RoleField
+        label={t("security.defaultRole")}
+        description={t("security.defaultRole.hint")}
+        exclude="owner"
+        {...form.field("default_role")}
+      />
     </Card>
   );
 }

@@ -19,12 +19,12 @@ test("task 13: transfer a chat to a queue whose depth is shown", async ({ worksp
 
 test("task 13: transfer an email to an offline agent, undo, and give it to a team", async ({
   workspace,
-  mia,
+  rio,
   sue,
   open,
 }) => {
   const email = await workspace.email({ subject: "Broken teapot", text: "The lid arrived cracked." });
-  const ui = conversationPane(await open(mia, email.path));
+  const ui = conversationPane(await open(rio, email.path));
   await ui.button("Assign to me").click();
   await expect(ui.button("Resolve")).toBeVisible();
   await ui.act("Transfer");

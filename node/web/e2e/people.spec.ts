@@ -144,7 +144,7 @@ test("single sign-on keeps its secrets, and a signing key signs tokens", async (
   await expect(saveButton(page)).toBeHidden();
   await expect
     .poll(() => workspace.admin.get("/login"))
-    .toMatchObject({ required: true, roles: [{ group: "support", role: "agent" }] });
+    .toMatchObject({ required: true, roles: [{ group: "support", role: "shared_inbox_agent" }] });
   expect(await workspace.admin.get("/login/status")).toMatchObject({ has_client_secret: true });
   expect((await fetch(`${scimUrl}/Users`, { headers })).status).toBe(200);
 
@@ -179,7 +179,7 @@ test("a person's history shows who changed their role, and reverts it", async ({
   await change.getByRole("button", { name: "Revert this change" }).click();
   await expect(page.getByRole("button", { name: /Role$/ })).toHaveText("Agent");
   expect(await workspace.admin.get(`/agents/${await ken.id()}`)).toMatchObject({
-    settings: { role: "agent", teams: ["Finance"] },
+    settings: { role: "shared_inbox_agent", teams: ["Finance"] },
   });
 
   await link("Back").click();

@@ -92,3 +92,28 @@ test("the demo's AI agent answers, looks up an order and hands off, each while t
   await checkScreen(page, "sample-shop-ai-handoff");
   await checkPage(chat.page, "sample-shop-ai");
 });
+
+test("the demo switches between an owner, a supervisor and an agent", async ({ page, launch }) => {
+  test.slow();
+  const port = await freePort([1, 2, 3, 101, 102, 103, 201, 202, 203]);
+  const demo = launch(KAIWA, ["demo", "--data", "demo", "--port-base", String(port), "--customers-per-minute", "0"]);
+  const { origin } = new URL(await demo.printed(/http\S+\/shop/, 300_000));
+  await page.goto(origin);
+  const { dialog } = agentInbox(page);
+  const openPanel = () => page.getByRole("button", { name: "Demo" }).click();
+  await openPanel();
+  for (const [role, name] of [
+    ["Supervisor", "Sam Rivera"],
+    ["Agent", "Jo Park"],
+  ] as const) {
+    await dialog.getByRole("button", { name: role }).click();
+    await expect(dialog).toHaveCount(0);
+    await openPanel();
+    await expect(dialog).toContainText(`You are signed in as ${name}.`);
+  }
+  await checkScreen(page, "demo-roles");
+  // Other tabs go there when the user changes.
+  await page.goto(origin);
+  await openPanel();
+  await expect(dialog).toContainText("You are signed in as Jo Park.");
+});

@@ -16,6 +16,9 @@ import { type Environment, KaiwaNode, Process } from "./node";
 import { type Person, Staff } from "./people";
 import { SHOP, Workspace } from "./workspace";
 
+/** Keeps agents signed in after a failover, although a test drives them through the REST API alone. */
+const LONG_GRACE = `agent = [{ name = "Mia Berg", disconnect_grace = "5m" }, { name = "Ken Sato", disconnect_grace = "5m" }]`;
+
 /** Settings for `test.use`. */
 interface Options {
   /** The size of a cluster for this test alone, whose nodes it may kill. By default, tests share one node. */
@@ -44,6 +47,8 @@ interface Fixtures {
   mia: Staff;
   /** Ken Sato, an agent of both queues in the team "Finance". */
   ken: Staff;
+  /** Rio Tan, a restricted agent of both queues, who exists only in the tests that use this fixture. */
+  rio: Staff;
   /** Sue Okafor, a supervisor without queues. */
   sue: Staff;
   /** Ada Novak, an administrator. A token grants at most the permissions of a supervisor, so open her with `account`. */
@@ -118,10 +123,10 @@ export const test = base.extend<Options & Fixtures, { sharedCluster: () => Promi
     }
   },
 
-  workspace: async ({ cluster, tenantFile, tenantExtra }, use) => {
+  workspace: async ({ cluster, nodes, tenantFile, tenantExtra }, use) => {
     const workspace = new Workspace(cluster);
     try {
-      await workspace.start(tenantFile, tenantExtra);
+      await workspace.start(tenantFile, nodes && tenantFile === SHOP ? LONG_GRACE : "", tenantExtra);
       await use(workspace);
     } finally {
       await workspace.stop();
@@ -130,6 +135,10 @@ export const test = base.extend<Options & Fixtures, { sharedCluster: () => Promi
 
   mia: ({ workspace }, use) => use(workspace.staff("Mia Berg")),
   ken: ({ workspace }, use) => use(workspace.staff("Ken Sato")),
+  rio: async ({ workspace }, use) => {
+    await workspace.load(`agent = [{ name = "Rio Tan", role = "agent", queues = ["Support", "Billing"] }]`);
+    await use(workspace.staff("Rio Tan"));
+  },
   sue: ({ workspace }, use) => use(workspace.staff("Sue Okafor", "supervisor")),
   ada: ({ workspace }, use) => use(workspace.staff("Ada Novak", "supervisor")),
 

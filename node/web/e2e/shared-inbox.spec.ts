@@ -1,0 +1,159 @@
+import { checkScreen, expect, type Schemas, test } from "./support";
+import { agentInbox } from "./support/inbox";
+import { dashboard } from "./support/live";
+import { controls } from "./support/settings";
+
+const MATCHA = { subject: "Matcha whisk", text: "Which whisk suits matcha?" };
+
+test("an agent finds a colleague's email, adds a note and takes over", async ({ workspace, mia, ken, open }) => {
+  const email = await workspace.email(MATCHA);
+  await ken.update(email.id, { assignee: await ken.id() });
+  const colleague = agentInbox(await open(ken, email.path));
+  const ui = agentInbox(await open(mia, "/search?text=matcha"));
+  await expect(ui.page.getByRole("link", { name: /Matcha whisk/ })).toBeVisible();
+  await ui.page.goto(`${workspace.url}/inbox/all`);
+  await ui.select("Matcha whisk");
+  await ui.send("Ken is out today.", "Note");
+  await expect(colleague.log).toContainText("Ken is out today.");
+
+  await ui.pane.getByRole("tab", { name: "Reply" }).click();
+  await expect(ui.pane).toContainText("Ken Sato is handling this conversation.");
+  await checkScreen(ui.page, "covering");
+  await ui.button("Take over to reply").click();
+  await expect(ui.button("Resolve")).toBeVisible();
+  await mia.note(email.id, "I have it.");
+  await expect(colleague.log).toContainText("I have it.");
+  await expect(colleague.button("Take over")).toBeVisible();
+});
+
+test("an agent takes over a colleague's chat and replies", async ({ workspace, mia, ken, open }) => {
+  const chat = await workspace.chat("Ann Lee", "Hello?");
+  await ken.accept(chat.id);
+  const ui = agentInbox(await open(mia, chat.path));
+  await ui.button("Take over").click();
+  await expect(ui.button("End chat")).toBeVisible();
+  await ui.send("Mia here.");
+  await expect.poll(chat.messages).toContain("Mia here.");
+});
+
+test("a restricted agent is told who can grant access", async ({ workspace, ken, rio, open }) => {
+  const email = await workspace.email(MATCHA);
+  await ken.update(email.id, { assignee: await ken.id() });
+  const page = await open(rio, "/inbox/all");
+  await expect(page.getByText("but not those of colleagues")).toBeVisible();
+  // The answer must not reveal whether the conversation exists.
+  for (const path of ["/conversations/999", email.path]) {
+    await page.goto(workspace.url + path);
+    await expect(page.getByText("or Ada Novak can change your queues or role")).toBeVisible();
+    await expect(page.locator("body")).not.toContainText(/Ken Sato|Matcha/);
+  }
+  await checkScreen(page, "denied-link");
+  await page.goto(`${workspace.url}/reports`);
+  await expect(page.getByText("Ask Ada Novak for access.")).toBeVisible();
+});
+
+test("an invitation gives the fixtures' settings, and warns of a missing queue", async ({ workspace, ada, open }) => {
+  await workspace.email(MATCHA);
+  const admin = await open(ada, "/settings/people/invite", { account: true });
+  const { button, field } = controls(admin);
+  await field("Email addresses").fill(`Noa Levi <noa@${workspace.domain}>`);
+  await expect(admin.getByText("they will see and receive no conversations")).toBeVisible();
+  await checkScreen(admin, "invite-no-queue");
+  await button("Invite 1 person").click();
+  await button("Done").click();
+
+  const { agents } = await workspace.admin.get<Schemas["AgentPage"]>("/agents");
+  const [noa, mia] = ["Noa Levi", "Mia Berg"].map((name) => agents.find(({ settings }) => settings.name === name));
+  expect(noa?.settings).toEqual({ ...mia?.settings, name: "Noa Levi", queues: [], teams: [] });
+
+  const ui = agentInbox(await open(workspace.staff("Noa Levi")));
+  await expect(ui.page.getByText("You are not in a queue yet")).toBeVisible();
+  await expect(ui.page.getByText("Ask Ada Novak to add you to one.")).toBeVisible();
+  await checkScreen(ui.page, "inbox-no-queue");
+  await workspace.admin.put(`/agents/${noa?.id}`, { ...noa?.settings, queues: [await workspace.queueId("Support")] });
+  await expect(ui.page.getByText("1 conversation is waiting")).toBeVisible();
+
+  await admin.goto(`${workspace.url}/settings/people/invite`);
+  await button("Select all queues").click();
+  await expect(admin.getByText("they will see and receive no conversations")).toBeHidden();
+});
+
+test("an empty inbox says why nothing arrives", async ({ mia, ada, open }) => {
+  const page = await open(mia);
+  await expect(page.getByText("Your status is Offline, so no new conversations")).toBeVisible();
+  await checkScreen(page, "inbox-offline");
+  await page.getByRole("button", { name: "Start receiving conversations" }).click();
+  await expect(page.getByText("You are available, so new conversations")).toBeVisible();
+
+  const admin = await open(ada, undefined, { account: true });
+  await admin.getByRole("link", { name: "Choose your queues" }).click();
+  await expect(admin.getByRole("heading", { name: "Ada Novak" })).toBeVisible();
+});
+
+test.describe("a workspace from 1.0", () => {
+  test.use({ tenantExtra: `agent = [{ name = "Mia Berg", role = "agent" }, { name = "Ken Sato", role = "agent" }]` });
+
+  test("stays restricted until an administrator shares the inbox", async ({ workspace, mia, ken, ada, open }) => {
+    const email = await workspace.email(MATCHA);
+    await ken.update(email.id, { assignee: await ken.id() });
+    const ui = agentInbox(await open(mia, "/inbox/all"));
+    await expect(ui.page.getByText("but not those of colleagues")).toBeVisible();
+
+    const admin = await open(ada, "/settings/people/invite", { account: true });
+    const { button } = controls(admin);
+    await expect(admin.getByRole("button", { name: /Role$/ })).toHaveText("Restricted agent");
+    await button("Cancel").click();
+    await checkScreen(admin, "share-inbox");
+    await button("Share the inbox").click();
+    await admin.getByRole("alertdialog").getByRole("button", { name: "Share the inbox" }).click();
+    await expect(admin.getByText("2 people now share the inbox")).toBeVisible();
+    await expect(ui.rows).toHaveText([/Matcha whisk/]);
+  });
+});
+
+test("a supervisor sets an agent's status, reassigns their work and signs them out", async ({
+  workspace,
+  mia,
+  sue,
+  ada,
+  open,
+}) => {
+  const chat = await workspace.chat("Ann Lee", "Hello?");
+  await mia.accept(chat.id);
+  const email = await workspace.email(MATCHA);
+  await sue.update(email.id, { assignee: await mia.id() });
+  const agent = await open(mia);
+  const page = await open(sue, "/live");
+  await dashboard(page).row("Agents", "Mia Berg").getByRole("button", { name: "Mia Berg", exact: true }).click();
+  const button = (name: string) => page.getByRole("button", { name, exact: true }).last();
+  await expect(page.getByRole("dialog", { name: "Mia Berg" })).toContainText("Matcha whisk");
+  await checkScreen(page, "live-agent-controls");
+
+  await button("Set status").click();
+  await page.getByRole("menuitemradio", { name: "Lunch" }).click();
+  await expect(agent.getByRole("button", { name: "Your status: Lunch" })).toBeVisible();
+
+  await button("Reassign all").click();
+  await page.getByRole("option", { name: "Ken Sato" }).click();
+  await button("Reassign").click();
+  // Ken is offline, so he cannot have the chat.
+  await expect(page.getByText("1 of 2 stays with Mia Berg")).toBeVisible();
+  expect((await sue.conversation(email.id)).assignee_name).toBe("Ken Sato");
+
+  await button("Sign out").click();
+  await page.getByRole("alertdialog").getByRole("button", { name: "Sign out" }).click();
+  await expect(agent.getByRole("button", { name: "Your status: Offline" })).toBeVisible();
+  expect((await sue.conversation(chat.id)).phase).toBe("waiting");
+
+  const told = async () => JSON.stringify(await mia.get("/v1/me/notifications"));
+  await expect.poll(told).toContain("Sue Okafor changed your status");
+  await expect.poll(told).toContain("Sue Okafor reassigned your conversations");
+
+  const log = await open(ada, "/settings/audit", { account: true });
+  for (const text of [
+    "Changed the status of Mia Berg",
+    "Reassigned the conversations of Mia Berg",
+    "Signed Mia Berg out",
+  ])
+    await expect(log.getByText(text)).toBeVisible();
+});

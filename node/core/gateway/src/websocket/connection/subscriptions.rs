@@ -493,7 +493,8 @@ impl Connection {
         match result {
             Ok(open) => {
                 for view in open {
-                    if self.conversations.len() < FOLLOWED_MAX {
+                    // An internal ticket is filed under its customer, who must not learn of it.
+                    if self.conversations.len() < FOLLOWED_MAX && self.caller.identity.may_see(&view) {
                         self.follow(view.conversation, None, false, Some(Arc::new(view)));
                     }
                 }

@@ -58,7 +58,7 @@ test("edits are validated, guarded and reversible", async ({ workspace, ada, ope
   await test.step("leaving asks first", async () => {
     await link("Tags").click();
     await button("Cancel").click();
-    await expect(message).toHaveValue("Hello {{ order }}");
+    await expect(message).toHaveText("Hello {{ order }}");
   });
 
   await test.step("someone else's change is overwritten only on request", async () => {
@@ -78,7 +78,7 @@ test("edits are validated, guarded and reversible", async ({ workspace, ada, ope
     await expect(page.getByRole("dialog").getByRole("listitem").first()).toContainText(/Ada Novak.*Theirs.*Mine/);
     await checkScreen(page, "settings-history", { sizes: [DESKTOP] });
     await button("Revert to this version").last().click();
-    await expect(message).toHaveValue(original);
+    await expect(message).toHaveText(original);
   });
 
   await test.step("a deleted item can be restored", async () => {

@@ -6,6 +6,15 @@ export type Theme = "auto" | "light" | "dark";
 
 export type Attributes = Record<string, string | number | boolean>;
 
+/** A page of the site that the visitor has viewed in this tab. They are stored under `STORAGE_KEY:pages`, oldest first. */
+export interface PageView {
+  /** The address without its query. */
+  url: string;
+  title: string;
+  /** When the visitor came to the page, in Unix milliseconds. */
+  at: number;
+}
+
 /** How a page configures its `Messenger`. */
 export interface MessengerOptions {
   nodes: NodePool;

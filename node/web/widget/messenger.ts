@@ -5,6 +5,7 @@ import { Draft } from "./chat/draft";
 import type { MessengerOptions, Settings, Theme } from "./context";
 import { addStyles, h } from "./dom";
 import { direction, language, languageChanged, localized, t } from "./i18n";
+import { parts, report } from "./parts";
 import base from "./styles/base.css?inline";
 import conversation from "./styles/conversation.css?inline";
 import shell from "./styles/shell.css?inline";
@@ -19,11 +20,11 @@ interface View {
   focus(): void;
 }
 
-/** Removes the commands and form answers that earlier pages or connections of this tab have left. */
+/** Removes the commands, form answers and page views that earlier pages or connections of this tab have left. */
 function discardUnsent(storageKey: string): void {
   try {
     for (const key of Object.keys(sessionStorage)) {
-      if (key.startsWith(`${storageKey}:`) && /:form:|:outbox$/.test(key)) sessionStorage.removeItem(key);
+      if (key.startsWith(`${storageKey}:`) && /:form:|:(outbox|pages)$/.test(key)) sessionStorage.removeItem(key);
     }
   } catch {
     // Blocked storage holds nothing.
@@ -122,6 +123,8 @@ export class Messenger {
     this.chat.changed.subscribe(this.update);
     void this.chat.connection.start().then(this.update);
     this.connected.emit(this.chat);
+    const { chat } = this;
+    parts.visit().then(({ reportVisit }) => reportVisit(chat), report);
   }
 
   /** Ends the connection. See `Chat.end`. */

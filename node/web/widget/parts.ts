@@ -9,6 +9,7 @@ export const parts = {
   markdown: () => import("./markdown"),
   push: () => import("./push"),
   survey: () => import("./survey"),
+  visit: () => import("./visit"),
   voice: () => import("./voice"),
 };
 

@@ -1,6 +1,8 @@
 import { useQuery } from "@tanstack/react-query";
+import { PersonalResponsesCard } from "@/composer/canned/lazy";
 import { api, unwrap, useCan, useSession } from "@/data";
 import { t } from "@/i18n";
+import { Isolated } from "@/navigation/Isolated";
 import { PublicProfileCard } from "@/settings/people/PublicProfileCard";
 import { Avatar, Banner, ErrorState, PageHeader, SkeletonRows, usePageTitle } from "@/ui";
 import styles from "./AccountPage.module.css";
@@ -49,6 +51,7 @@ export function AccountPage() {
           </div>
         </div>
         {meetsCustomers && <PublicProfileCard agent={agent} isOwn />}
+        <Isolated>{meetsCustomers && <PersonalResponsesCard />}</Isolated>
         {isEmbedded ? <Banner tone="neutral">{t("account.embedded")}</Banner> : <Security />}
       </div>
     </>

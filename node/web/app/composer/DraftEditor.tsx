@@ -51,7 +51,7 @@ export function DraftEditor({ conversation, mode, isEmail, isBlocked, wantsFocus
       if (mode === "reply" && !isBlocked && conversation.phase === "assigned") setTyping(id, !isEmpty);
     },
   });
-  const suggestions = useSuggestions(editor, conversation, mode);
+  const suggestions = useSuggestions(editor, id, conversation, mode);
 
   function send() {
     const current = getDrafts(id)[mode];

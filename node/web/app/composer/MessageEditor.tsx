@@ -43,7 +43,7 @@ export function MessageEditor({ entry: { conversation, seq, content }, tone, onC
   const editor = useEditor({ ...options, injectCSS: false, enablePasteRules: false, autofocus: "end" });
   const [original] = useState(editor.state.doc);
   const isEmpty = useEditorState({ editor, selector: () => !editor.getText().trim() });
-  const suggestions = useSuggestions(editor, undefined, content.kind === "note" ? "note" : "whisper");
+  const suggestions = useSuggestions(editor, undefined, undefined, content.kind === "note" ? "note" : "whisper");
 
   function close() {
     const message = form.current?.closest("article");

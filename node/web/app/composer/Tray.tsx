@@ -9,7 +9,7 @@ import { t } from "@/i18n";
 import { formatBytes, IconButton, Tag } from "@/ui";
 import styles from "./Composer.module.css";
 
-export function FileChip({ file: { id, name, bytes }, onRemove }: { file: StagedFile; onRemove: () => void }) {
+export function FileChip({ file: { id, name, bytes }, onRemove }: { file: StagedFile; onRemove?: () => void }) {
   const { progress, error } = useUploads((uploads) => uploads[id]) ?? {};
   const isSaving = useSaving((ids) => ids.includes(id));
   const [preview, setPreview] = useState<string>();
@@ -37,7 +37,7 @@ export function FileChip({ file: { id, name, bytes }, onRemove }: { file: Staged
           {error ?? (progress === undefined ? formatBytes(bytes) : t("composer.file.uploading", { progress }))}
         </small>
       </div>
-      <IconButton icon={X} size="sm" label={t("composer.file.remove", { name })} onPress={onRemove} />
+      {onRemove && <IconButton icon={X} size="sm" label={t("composer.file.remove", { name })} onPress={onRemove} />}
     </div>
   );
 }

@@ -1,4 +1,5 @@
 import { Placeholder } from "@tiptap/extensions";
+import type { EditorView } from "@tiptap/pm/view";
 import { type Editor, type UseEditorOptions, useEditor } from "@tiptap/react";
 import { type RefObject, useLayoutEffect, useMemo, useRef } from "react";
 import { type Mode, updateDraft, useDrafts } from "@/conversation/drafts/drafts";
@@ -25,6 +26,19 @@ interface Options {
 
 /** Safari ends a composition before the Enter that confirms it, but still reports key code 229. */
 export const isComposing = (event: KeyboardEvent) => event.isComposing || event.keyCode === 229;
+
+/** The input rules accept a closing delimiter after a space, and would remove the asterisks of `2 * 3 * 4`. */
+export function keepLiteralDelimiters(view: EditorView, from: number, to: number, text: string): boolean {
+  const before = view.state.doc.resolve(from).nodeBefore?.text ?? "";
+  if (view.composing || !/\s[*_~]+$/.test(before + text)) return false;
+  view.dispatch(view.state.tr.insertText(text, from, to).scrollIntoView());
+  return true;
+}
+
+/** Returns the files to attach for a paste. Office applications put a picture of copied text next to the text itself. */
+export function pastedFiles({ clipboardData: data }: ClipboardEvent): File[] {
+  return !data || (data.types.includes("text/html") && data.getData("text/plain")) ? [] : [...data.files];
+}
 
 /** Returns an editor for the text of one draft. Give each draft its own instance, so that Undo cannot mix them. */
 export function useDraftEditor({
@@ -53,22 +67,11 @@ export function useDraftEditor({
           class: `${prose.prose} ${styles.input}`,
         },
         handleKeyDown: (_, event) => !isComposing(event) && latest.current.onKeyDown(event),
-        handleTextInput: (view, from, to, text) => {
-          // The input rules accept a closing delimiter after a space, and would remove the asterisks of `2 * 3 * 4`.
-          const before = view.state.doc.resolve(from).nodeBefore?.text ?? "";
-          if (view.composing || !/\s[*_~]+$/.test(before + text)) return false;
-          view.dispatch(view.state.tr.insertText(text, from, to).scrollIntoView());
-          return true;
-        },
-        handlePaste: (_, { clipboardData }) => {
-          // Office applications put a picture of the copied text next to the text itself.
-          if (
-            !clipboardData?.files.length ||
-            (clipboardData.types.includes("text/html") && clipboardData.getData("text/plain"))
-          )
-            return false;
-          latest.current.onPasteFiles([...clipboardData.files]);
-          return true;
+        handleTextInput: keepLiteralDelimiters,
+        handlePaste: (_, event) => {
+          const files = pastedFiles(event);
+          if (files.length) latest.current.onPasteFiles(files);
+          return files.length > 0;
         },
       },
     }),

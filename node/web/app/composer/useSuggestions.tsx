@@ -1,21 +1,29 @@
 import type { Conversation } from "@kaiwa/sdk";
-import { type Editor, useEditorState } from "@tiptap/react";
-import { useEffect, useId, useState } from "react";
-import { paragraphs, plainText } from "@/conversation/drafts/document";
+import { useQuery } from "@tanstack/react-query";
+import { type Editor, type JSONContent, useEditorState } from "@tiptap/react";
+import { Plus } from "lucide-react";
+import { type ReactNode, useEffect, useId, useState } from "react";
+import { plainText } from "@/conversation/drafts/document";
 import { type Mode, updateDraft } from "@/conversation/drafts/drafts";
+import { cannedAttachment } from "@/conversation/drafts/files";
 import { agentItem } from "@/conversation/pickers";
-import { attributeOf, useQueueResources } from "@/conversation/queries";
-import { useDirectory, usePresence, useSession } from "@/data";
+import { useQueueResources } from "@/conversation/queries";
+import { queryClient, useCan, useDirectory, usePresence, useSession } from "@/data";
 import { t } from "@/i18n";
-import type { OptionItem } from "@/ui";
+import { Isolated } from "@/navigation/Isolated";
+import { Badge, type OptionItem } from "@/ui";
 import styles from "./Composer.module.css";
-import { fillPlaceholders } from "./canned/placeholders";
+import { type CannedResponse, contentOf, inlined, personalName } from "./canned/content";
+import { FileCount } from "./canned/FileCount";
+import { CannedDialog } from "./canned/lazy";
+import { personalQuery } from "./canned/queries";
 
 const MAX_SUGGESTIONS = 50;
+const PERSONAL_MAX_AGE_MS = 10_000;
 /** A `/` or `@`, also full-width, at the start of a word, and the text from there to the cursor. */
 const TRIGGER = /(?<=^|[\s、。])([/@／＠])((?!\s)[^/@／＠\n]{0,40})$/;
 
-type Suggestion = OptionItem & { insert: () => void };
+type Suggestion = OptionItem & { marks?: ReactNode; insert: () => void };
 
 function findTrigger({ state: { selection }, isFocused }: Editor) {
   const { $from, from: to } = selection;
@@ -27,19 +35,13 @@ function findTrigger({ state: { selection }, isFocused }: Editor) {
     : null;
 }
 
-/** Returns a name that the customer can be addressed by, as opposed to an address or an ID. */
-function personalName(conversation: Conversation): string | undefined {
-  const isName = (name?: string | null) =>
-    name && name !== conversation.customer && /\p{L}/u.test(name) && !/@|[\da-f]{16}/.test(name);
-  return [conversation.contact_name, attributeOf(conversation, "name")].find(isName) ?? undefined;
-}
-
 /**
  * Suggests canned responses after `/`, and colleagues after `@` in a note. The editor keeps the focus and the typed
- * text, so ignoring the list costs nothing. `onKeyDown` returns whether it handled the key.
+ * text, so ignoring the list costs nothing. `id` is that of the draft. `onKeyDown` returns whether it handled the key.
  */
 export function useSuggestions(
   editor: Editor,
+  id: string | undefined,
   conversation: Conversation | undefined,
   mode: Mode,
   { isEmail = false } = {},
@@ -47,41 +49,56 @@ export function useSuggestions(
   const listId = useId();
   const session = useSession();
   const agents = useDirectory().data?.agents ?? [];
-  const responses = useQueueResources("canned_response", conversation);
+  const shared = useQueueResources("canned_response", conversation);
+  const isAgent = useCan("conversations:handle");
+  const personal = useQuery({ ...personalQuery, enabled: isAgent }).data ?? [];
+  const [isCreating, setCreating] = useState(false);
   const trigger = useEditorState({ editor, selector: () => findTrigger(editor) });
   const [cursor, setCursor] = useState({ trigger, index: 0 });
   const [dismissedAt, setDismissedAt] = useState<number>();
   if (!trigger && dismissedAt !== undefined) setDismissedAt(undefined);
 
+  function insertCanned({ choices, location, sticker = {}, files = [] }: CannedResponse, content: JSONContent[]) {
+    editor.commands.insertContent(inlined(content));
+    if (!id) return;
+    const attached = files.map((file) => cannedAttachment(file));
+    if (attached.length) updateDraft(id, mode, (draft) => ({ ...draft, files: [...(draft.files ?? []), ...attached] }));
+    if (mode !== "reply" || isEmail || !conversation) return;
+    const verbatim = Object.keys(sticker).length ? { text: plainText({ content }), sticker } : undefined;
+    updateDraft(id, mode, (draft) => ({
+      ...draft,
+      choices: choices?.length ? choices : draft.choices,
+      place: location ?? draft.place,
+      verbatim,
+    }));
+  }
   function cannedResponses(query: string): Suggestion[] {
     const has = (text: string) => text.toLowerCase().includes(query);
+    const all = [
+      ...personal.map((saved) => ({ ...saved, isPersonal: true })),
+      ...shared.map(({ name, resource }) => ({ id: `shared ${name}`, name, response: resource, isPersonal: false })),
+      // Without a draft, as in an edit of a sent message, nothing can be attached.
+    ].filter(({ response }) => id || !response.files?.length);
     const matches = new Set([
-      ...responses.filter(({ name }) => has(name)),
-      ...responses.filter(({ resource }) => has(resource.text)),
+      ...all.filter(({ name }) => has(name)),
+      ...all.filter(({ response }) => has(response.text)),
     ]);
-    return [...matches]
-      .slice(0, MAX_SUGGESTIONS)
-      .map(({ name, resource: { text: template, choices, location, sticker = {} } }) => {
-        const text = fillPlaceholders(template, {
-          customer: conversation && personalName(conversation),
-          agent: session.name,
-        });
-        const insert = () => {
-          const content = paragraphs(text);
-          editor.commands.insertContent(
-            content.flatMap((line, index) => [...(index ? [{ type: "hardBreak" }] : []), ...(line.content ?? [])]),
-          );
-          if (mode !== "reply" || isEmail || !conversation) return;
-          const verbatim = Object.keys(sticker).length ? { text: plainText({ content }), sticker } : undefined;
-          updateDraft(conversation.conversation, mode, (draft) => ({
-            ...draft,
-            choices: choices?.length ? choices : draft.choices,
-            place: location ?? draft.place,
-            verbatim,
-          }));
-        };
-        return { id: name, label: name, description: text, insert };
-      });
+    const names = { customer: conversation && personalName(conversation), agent: session.name };
+    const found = [...matches].slice(0, MAX_SUGGESTIONS).map(({ id, name, response, isPersonal }): Suggestion => {
+      const content = contentOf(response, names);
+      const marks = (
+        <>
+          <FileCount response={response} />
+          {isPersonal && <Badge>{t("composer.canned.personal")}</Badge>}
+        </>
+      );
+      const description = plainText({ content });
+      return { id, label: name, description, marks, insert: () => insertCanned(response, content) };
+    });
+    // After a query, Enter must still send text such as `/tmp`.
+    if (query || !isAgent) return found;
+    const label = t("composer.canned.new");
+    return [...found, { id: "new", label, leading: <Plus size={14} />, insert: () => setCreating(true) }];
   }
   function colleagues(query: string): Suggestion[] {
     return agents
@@ -119,6 +136,10 @@ export function useSuggestions(
     };
   }, [editor, listId, activeId]);
 
+  useEffect(() => {
+    if (isCanned && isAgent) void queryClient.prefetchQuery({ ...personalQuery, staleTime: PERSONAL_MAX_AGE_MS });
+  }, [isCanned, isAgent]);
+
   function choose(item?: Suggestion) {
     if (!trigger || !item) return;
     editor.commands.deleteRange(trigger);
@@ -134,7 +155,7 @@ export function useSuggestions(
     return true;
   }
 
-  const list = items.length > 0 && (
+  const listbox = items.length > 0 && (
     <div
       id={listId}
       role="listbox"
@@ -156,9 +177,16 @@ export function useSuggestions(
           {item.leading}
           <strong className="truncate">{item.label}</strong>
           <span className="truncate">{item.description ?? item.trailing}</span>
+          {item.marks && <span className={styles.marks}>{item.marks}</span>}
         </button>
       ))}
     </div>
   );
-  return { list, onKeyDown, hasCanned: responses.length > 0 };
+  const list = (
+    <>
+      {listbox}
+      <Isolated>{isCreating && <CannedDialog onClose={() => setCreating(false)} />}</Isolated>
+    </>
+  );
+  return { list, onKeyDown, hasCanned: isAgent || shared.length > 0 };
 }

@@ -23,7 +23,7 @@ export const keys = {
 } as const;
 
 /** The first elements of the keys of customers' data. Other queries keep theirs, because a form may be editing it. */
-const ERASABLE: unknown[] = ["lists", "history", "conversation", "contacts"];
+const ERASABLE: unknown[] = ["lists", "history", "conversation", "contacts", "visit"];
 
 export const queryClient = new QueryClient({
   queryCache: new QueryCache({

@@ -31,7 +31,7 @@ export function SettingsForm({ form, onCancel, bar, children }: SettingsFormProp
     setShownAtField(invalid.length > 0);
     invalid.forEach(reveal);
     invalid[0]?.scrollIntoView({ block: "center" });
-    invalid[0]?.querySelector<HTMLElement>("input, textarea, button")?.focus();
+    invalid[0]?.querySelector<HTMLElement>("input, textarea, [contenteditable], button")?.focus();
   }, [failure]);
   const details = errors.map(({ pointer, detail }) =>
     [pathLabel(pointer.split("/").slice(1)), detail].filter(Boolean).join(": "),

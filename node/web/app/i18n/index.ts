@@ -15,6 +15,7 @@ export const LAZY_CATALOGS = {
   dialer: { en: () => import("./en/dialer.json"), ja: () => import("./ja/dialer.json") },
   automation: { en: () => import("./en/automation.json"), ja: () => import("./ja/automation.json") },
   bots: { en: () => import("./en/bots.json"), ja: () => import("./ja/bots.json") },
+  canned: { en: () => import("./en/canned.json"), ja: () => import("./ja/canned.json") },
   chat: { en: () => import("./en/chat.json"), ja: () => import("./ja/chat.json") },
   cobrowse: { en: () => import("./en/cobrowse.json"), ja: () => import("./ja/cobrowse.json") },
   conditions: { en: () => import("./en/conditions.json"), ja: () => import("./ja/conditions.json") },

@@ -1,6 +1,6 @@
 import type { Conversation } from "@kaiwa/sdk";
 import { ArrowUpDown } from "lucide-react";
-import { type ReactNode, startTransition, useEffect, useState } from "react";
+import { type ReactNode, Suspense, startTransition, useEffect, useState } from "react";
 import { AiPart } from "@/ai/lazy";
 import { BESIDE_CONVERSATION } from "@/contacts/queries";
 import { useCan, useResources } from "@/data";
@@ -22,6 +22,7 @@ import { SharedWith } from "./SharedWith";
 import { Sla } from "./Sla";
 
 const ReorderDialog = lazyPage(() => import("./ReorderDialog"), "ReorderDialog");
+const Visit = lazyPage(() => import("./Visit"), "Visit");
 
 /** Lets the transcript load first, and spares external systems while an agent skims through a list. */
 const LOOKUP_DELAY_MS = 150;
@@ -43,6 +44,7 @@ export function SidePanel({ conversation, onInsert }: { conversation: Conversati
   // The user's order is stored by `id`, so it must not change.
   const section = (id: string, title: string, content: ReactNode) => ({ id, title, content });
   const lookup = (id: string, title: string, content: ReactNode) => section(id, title, isSettled && content);
+  const isLiveChat = conversation.channel === "web_chat" && conversation.phase !== "closed";
   const defaults = [
     section(
       "contact",
@@ -54,6 +56,7 @@ export function SidePanel({ conversation, onInsert }: { conversation: Conversati
       ),
     ),
     section("details", t("panel.details"), <Details conversation={conversation} />),
+    lookup("visit", t("panel.visit.title"), <Suspense>{isLiveChat && <Visit conversation={conversation} />}</Suspense>),
     section("sla", t("panel.sla.title"), <Sla conversation={conversation} />),
     section("summary", t("panel.summary"), <Summary conversation={conversation} />),
     section("ai", t("panel.aiTrace"), <AiPart part="trace" conversation={conversation} />),

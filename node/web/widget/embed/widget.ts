@@ -11,6 +11,7 @@ import { isTokenRefusal, panelView } from "../views/panel";
 import { actAsDialog, attachToPage } from "./host";
 import { Identity } from "./identity";
 import { Invitations } from "./invitations";
+import { trackPages } from "./pages";
 import { VisitorStore } from "./store";
 
 const SETTINGS_REFRESH_MS = 60_000;
@@ -76,6 +77,7 @@ export class Widget {
         .then((fresh) => messenger.configure(fresh), report),
     );
     actAsDialog(messenger);
+    trackPages(messenger);
     attachToPage(messenger, () => this.setLanguage(this.#language));
     const { signal } = messenger;
     addEventListener("hashchange", () => this.#followLink(), { signal });

@@ -93,6 +93,8 @@ export default {
   "composer.remove": "Remove {name}",
   "composer.uploading": "Uploading {name}",
   "composer.empty": "{name} is empty and can't be sent.",
+  "composer.tooLarge": "{name} is too large. The limit is {size}.",
+  "composer.wrongType": "{name} can't be sent. Accepted file types: {types}",
   "composer.interrupted": "{name} was not sent. Please attach it again.",
 
   "voice.record": "Record a voice message",
@@ -186,6 +188,7 @@ export default {
   "error.queue_full": "We're very busy. Please try again later.",
   "error.body_too_large": "This file is too large.",
   "error.file_infected": "This file did not pass the virus scan.",
+  "error.file_type_not_allowed": "This file can't be sent in this chat.",
   "error.too_large": "This is too large to send.",
   "error.unknown_conversation": "This conversation is no longer available.",
   "error.too_late_to_reopen": "This conversation can no longer be reopened. Please start a new one.",

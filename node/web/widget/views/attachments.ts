@@ -8,6 +8,29 @@ import { keyedViews, type View } from "./view";
 
 const THUMBNAIL_PX = 80;
 
+/** The server's limit, in MiB. */
+const FILE_MAX_MIB = 10;
+
+function limitsOf({ settings }: Messenger) {
+  const { file_max_mib, file_types = [] } = settings?.widget ?? {};
+  return { mib: file_max_mib ?? FILE_MAX_MIB, types: file_types.map((type) => `.${type}`) };
+}
+
+/** Stages the files that the widget accepts, and says why it does not accept the others. */
+function stageAccepted(messenger: Messenger, files: Iterable<File>): void {
+  const { mib, types } = limitsOf(messenger);
+  const refusals: string[] = [];
+  const accepted = [...files].filter(({ name, size }) => {
+    if (types.length && !types.some((type) => name.toLowerCase().endsWith(type)))
+      refusals.push(t("composer.wrongType", { name, types: types.join(", ") }));
+    else if (size > mib << 20) refusals.push(t("composer.tooLarge", { name, size: formatSize(mib * 1e6) }));
+    else return true;
+    return false;
+  });
+  messenger.notify(refusals.join(" ") || undefined);
+  messenger.draft.stage(accepted);
+}
+
 /** Stages the files that are dropped on `area` or pasted into it. */
 export function acceptFiles(messenger: Messenger, area: HTMLElement): void {
   const stage = (event: Event, data: DataTransfer | null) => {
@@ -15,7 +38,8 @@ export function acceptFiles(messenger: Messenger, area: HTMLElement): void {
     if (!data?.files.length) return;
     event.preventDefault();
     event.stopPropagation();
-    messenger.draft.stage(data.files);
+    if (limitsOf(messenger).mib) stageAccepted(messenger, data.files);
+    else messenger.notify(t("error.file_type_not_allowed"));
   };
   area.ondragover = (event) => {
     if (!event.dataTransfer?.types.includes("Files")) return;
@@ -67,7 +91,7 @@ export function attachmentsView(messenger: Messenger, signal: AbortSignal) {
   const element = h("ul", { id: "attachments" });
   const picker = h("input", { type: "file", multiple: true });
   picker.onchange = () => {
-    messenger.draft.stage(picker.files ?? []);
+    stageAccepted(messenger, picker.files ?? []);
     picker.value = "";
   };
   const rows = keyedViews<Attachment>(
@@ -75,9 +99,15 @@ export function attachmentsView(messenger: Messenger, signal: AbortSignal) {
     (item) => item,
     (item) => attachmentView(messenger, item),
   );
+  const button = iconButton(Paperclip, t("composer.attach"), { id: "file", onclick: () => picker.click() });
   return {
     element,
-    button: iconButton(Paperclip, t("composer.attach"), { id: "file", onclick: () => picker.click() }),
-    update: () => setChildren(element, ...rows(messenger.draft.attachments)),
+    button,
+    update() {
+      const { mib, types } = limitsOf(messenger);
+      button.hidden = !mib;
+      picker.accept = types.join();
+      setChildren(element, ...rows(messenger.draft.attachments));
+    },
   };
 }

@@ -81,7 +81,7 @@ export function EmailEditor({
       return true;
     },
   });
-  const suggestions = useSuggestions(editor, conversation, mode, { isEmail: true });
+  const suggestions = useSuggestions(editor, id, conversation, mode, { isEmail: true });
 
   function change(fields: EmailFields) {
     updateDraft(id, mode, (current) => ({ ...current, error: undefined, email: { ...current.email, ...fields } }));
@@ -106,6 +106,8 @@ export function EmailEditor({
   }
   function onDrag(event: DragEvent) {
     if (!event.dataTransfer.types.includes("Files") || editor.view.dragging) return;
+    // Events also arrive here from dialogs.
+    if (event.target instanceof Node && !event.currentTarget.contains(event.target)) return;
     event.preventDefault();
     if (event.type !== "drop") return;
     const files = [...event.dataTransfer.files];

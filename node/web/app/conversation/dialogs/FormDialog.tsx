@@ -18,7 +18,7 @@ interface FormDialogProps {
   /** Focuses Cancel, so that a stray Enter does no harm. */
   isDanger?: boolean;
   isDisabled?: boolean;
-  /** The dialog closes when this resolves, and shows the error if it rejects. */
+  /** The dialog closes when this resolves to anything but `false`, and shows the error if it rejects. */
   onSubmit: () => unknown;
   onClose: () => void;
   children?: ReactNode;

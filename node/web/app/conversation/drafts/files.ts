@@ -1,8 +1,8 @@
-import { randomId } from "@kaiwa/sdk";
+import { randomId, type Schemas } from "@kaiwa/sdk";
 import { createStore, delMany, get, set, type UseStore } from "idb-keyval";
 import { create } from "zustand";
 import { reportNotSent } from "@/agent/notices";
-import { errorMessage, storageKey, uploadFile } from "@/data";
+import { apiFetch, errorMessage, storageKey, uploadFile } from "@/data";
 import { t } from "@/i18n";
 import { formatBytes, toast } from "@/ui";
 import { type Draft, getDrafts, type Mode, type StagedFile, updateDraft, warnNotSaved } from "./drafts";
@@ -40,16 +40,19 @@ function guardUnload(): void {
 useUploads.subscribe(guardUnload);
 useSaving.subscribe(guardUnload);
 
-/** Stores files in the browser. Those that cannot be sent are reported and left out. */
-export function storeFiles(files: File[], { isEmail = false } = {}): StagedFile[] {
+/** Returns whether a file can be sent, and otherwise tells the user why not. */
+export function isSendable({ name, size }: File, { isEmail = false } = {}): boolean {
   const limit = isEmail ? EMAIL_FILE_MAX_BYTES : FILE_MAX_BYTES;
+  if (size > 0 && size <= limit) return true;
+  toast.error(t(size ? "composer.file.tooLarge" : "composer.file.empty", { name, limit: formatBytes(limit) }));
+  return false;
+}
+
+/** Stores files in the browser. Those that cannot be sent are reported and left out. */
+export function storeFiles(files: File[], options?: { isEmail?: boolean }): StagedFile[] {
   const stored: StagedFile[] = [];
-  for (const file of files) {
+  for (const file of files.filter((one) => isSendable(one, options))) {
     const { name, size: bytes } = file;
-    if (bytes === 0 || bytes > limit) {
-      toast.error(t(bytes ? "composer.file.tooLarge" : "composer.file.empty", { name, limit: formatBytes(limit) }));
-      continue;
-    }
     const id = String(randomId());
     inMemory.set(id, file);
     useSaving.setState((ids) => [...ids, id], true);
@@ -75,8 +78,28 @@ export async function deleteFiles({ files = [], images = [] }: Draft): Promise<v
   if (ids.length) await delMany(ids, store()).catch(warnNotSaved);
 }
 
-/** Returns a staged file, or `undefined` if the browser has lost it. */
+/**
+ * Returns a canned response's file for a draft. Its ID says where the content is, so it is attached at once, and the
+ * message cannot be sent without it. `copy` tells apart the attachments of one file.
+ */
+export function cannedAttachment(
+  { sha256, name, bytes }: Schemas["CannedFile"],
+  copy = String(randomId()),
+): StagedFile {
+  return { id: `canned/${sha256}/${copy}/${name}`, name, bytes };
+}
+
+async function downloadCanned(sha256: string, name: string): Promise<File> {
+  const content = await (await apiFetch(`/v1/canned-responses/files/${sha256}`)).blob();
+  // Only the preview of an image needs a type. The server detects it from the content.
+  const image = /\.(png|jpe?g|gif|webp)$/.exec(name.toLowerCase())?.[1]?.replace("jpg", "jpeg");
+  return new File([content], name, { type: image && `image/${image}` });
+}
+
+/** Returns a staged file, or `undefined` if the browser has lost it or cannot download it. */
 export async function loadFile(id: string): Promise<File | undefined> {
+  const [, sha256, name] = /^canned\/(\w+)\/\w*\/(.+)$/s.exec(id) ?? [];
+  if (sha256 && name) return downloadCanned(sha256, name).catch(() => undefined);
   return inMemory.get(id) ?? get<File>(id, store()).catch(() => undefined);
 }
 

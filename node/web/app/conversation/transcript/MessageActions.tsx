@@ -11,6 +11,7 @@ import { excerptOf } from "./chat/model";
 import styles from "./Message.module.css";
 import { NotRecallable } from "./NotRecallable";
 import { authorOf, isUnsent, type Tone } from "./rows";
+import { useSaveAsCanned } from "./saveAsCanned";
 import type { Row } from "./types";
 
 /** Returns whether an entry has text that the editor can show without loss. */
@@ -33,6 +34,7 @@ export function MessageActions({ row, tone, onEdit }: { row: Row; tone: Tone; on
   const canRecall = tone !== "outgoing" || (!row.email && conversation?.live && conversation.channel !== "voice");
   const [dialog, setDialog] = useState<"delete" | "history">();
   const [redacting, setRedacting] = useState<TranscriptEntry>();
+  const saveAsCanned = useSaveAsCanned(row);
   if (isUnsent(row) && !canRedact && !canAudit) return null;
   return (
     <>
@@ -50,6 +52,7 @@ export function MessageActions({ row, tone, onEdit }: { row: Row; tone: Tone; on
               {t("common.copy")}
             </MenuItem>
           )}
+          {!isUnsent(row) && saveAsCanned}
           {isOwn && canRecall && onEdit && isEditable(entry) && (
             <MenuItem icon={Pencil} onAction={onEdit}>
               {t("conversation.revise.edit")}

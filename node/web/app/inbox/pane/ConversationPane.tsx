@@ -2,10 +2,13 @@ import { Paperclip } from "lucide-react";
 import { type DragEvent, type ReactNode, Suspense, useRef, useState } from "react";
 import { Macros } from "@/automation/macros/Macros";
 import type { ComposerHandle } from "@/composer/Composer";
+import { CannedDialog } from "@/composer/canned/lazy";
 import { MessageEditorSlot } from "@/conversation/transcript/editing";
+import { SaveAsCanned, type SentMessage } from "@/conversation/transcript/saveAsCanned";
 import { Transcript } from "@/conversation/transcript/Transcript";
 import { ApiError, customerName, useCan, useConversation } from "@/data";
 import { t } from "@/i18n";
+import { Isolated } from "@/navigation/Isolated";
 import { lazyPage } from "@/navigation/lazyPage";
 import { EmptyState, ErrorBoundary, ErrorState, SkeletonMessages } from "@/ui";
 import styles from "./Conversation.module.css";
@@ -33,6 +36,8 @@ export function ConversationPane({ conversationId, isActive, headerStart, header
   const canWrite = useCan("conversations:handle", "conversations:write");
   const composer = useRef<ComposerHandle>(null);
   const [isDropping, setDropping] = useState(false);
+  const canSave = useCan("conversations:handle", "content:write");
+  const [saving, setSaving] = useState<SentMessage>();
 
   if (!conversation) return error ? <ErrorState error={error} onRetry={refetch} /> : <SkeletonMessages />;
   const name = customerName(conversation);
@@ -70,9 +75,14 @@ export function ConversationPane({ conversationId, isActive, headerStart, header
       )}
       <ErrorBoundary>
         <MessageEditorSlot value={MessageEditor}>
-          <Transcript conversation={conversation} />
+          <SaveAsCanned value={canSave ? setSaving : undefined}>
+            <Transcript conversation={conversation} />
+          </SaveAsCanned>
         </MessageEditorSlot>
       </ErrorBoundary>
+      <Isolated>
+        {saving && <CannedDialog source={{ ...saving, conversation }} onClose={() => setSaving(undefined)} />}
+      </Isolated>
       {isLost ? (
         <p role="status" className={styles.lost}>
           {t(conversation.status === "resolved" ? "conversation.lost.resolved" : "conversation.lost")}

@@ -127,7 +127,7 @@ export const PAGES = {
       page("slas", Timer, READ, lazy(() => import("@/settings/slas/SlasPage"), "SlasPage", "slas", "policy", "conditions")),
     ]),
     ...group("conversations", [
-      page("canned-responses", MessageSquareText, CONTENT, lazy(() => import("@/settings/content"), "CannedResponsesPage", "resources")),
+      page("canned-responses", MessageSquareText, CONTENT, lazy(() => import("@/settings/content/CannedResponsesPage"), "CannedResponsesPage", "resources", "canned")),
       page("tags", Tag, CONTENT, lazy(() => import("@/settings/content"), "TagsPage", "resources")),
       page("conversation-fields", TextCursorInput, READ, lazy(() => import("@/settings/content"), "ConversationFieldsPage", "resources")),
       page("contact-fields", Contact, READ, lazy(() => import("@/settings/content"), "ContactFieldsPage", "resources")),

@@ -1,70 +1,86 @@
-import { Plus } from "lucide-react";
-import { useId } from "react";
+import { useState } from "react";
+import { CannedEditor } from "@/composer/canned/CannedEditor";
+import { type CannedResponse, contentOf } from "@/composer/canned/content";
+import { FileCount } from "@/composer/canned/FileCount";
+import { fillMarkdown, fillPlaceholders } from "@/composer/canned/placeholders";
+import { plainText } from "@/conversation/drafts/document";
+import { Markdown } from "@/conversation/transcript/Markdown";
 import { useSession } from "@/data";
-import { Actions, Advanced, type EditorProps, Excerpt, QueuesField, ResourcePage, SchemaForm } from "@/forms";
+import { Advanced, type EditorProps, Excerpt, QueuesField, ResourcePage, SchemaForm } from "@/forms";
 import { t } from "@/i18n";
-import { Button, Card, TextField } from "@/ui";
+import { Card } from "@/ui";
 import { Bubble } from "../bots/Bubble";
 import { queuesColumn } from "./columns";
 
-const VARIABLES = ["customer", "agent"] as const;
-
-function Fields({ form, nameField }: EditorProps<"canned_response">) {
-  const id = useId();
-  const agent = useSession().name;
-  const text = form.text("text");
-  const preview = text.value.replace(/\{\{ *(customer|agent) *\}\}/g, (_, name) =>
-    name === "agent" ? agent : t("resources.canned.sampleCustomer"),
-  );
-  function insert(variable: string) {
-    const input = document.getElementById(id) as HTMLTextAreaElement;
-    input.setRangeText(`{{ ${variable} }}`, input.selectionStart, input.selectionEnd, "end");
-    text.onChange(input.value);
-    input.focus();
+function Fields({
+  form,
+  nameField,
+  onUploading,
+}: EditorProps<"canned_response"> & { onUploading: (is: boolean) => void }) {
+  const { text = "", markdown } = form.value;
+  const names = { customer: t("resources.canned.sampleCustomer"), agent: useSession().name };
+  function change(changes: Partial<CannedResponse>) {
+    // Unlike `patch`, this removes a key whose value is `undefined`, so an edit that is undone is no change.
+    for (const key of Object.keys(changes) as (keyof CannedResponse)[]) form.at(key).set(changes[key]);
   }
   return (
     <>
       <Card>
         {nameField}
-        <TextField id={id} label={t("schema.say")} multiline rows={6} isRequired {...text} />
-        {form.canEdit && (
-          <Actions>
-            {VARIABLES.map((variable) => (
-              <Button key={variable} size="sm" icon={Plus} onPress={() => insert(variable)}>
-                {t(`resources.canned.${variable}`)}
-              </Button>
-            ))}
-          </Actions>
-        )}
+        <CannedEditor
+          value={{ ...form.value, text }}
+          errorMessage={form.text("text").errorMessage ?? form.field("files").errorMessage}
+          isReadOnly={!form.canEdit}
+          onChange={change}
+          onUploading={onUploading}
+        />
         <QueuesField
           label={t("resources.availableIn")}
           placeholder={t("resources.allQueues")}
           {...form.field("queues")}
         />
       </Card>
-      {preview && (
+      {text && (
         <Card title={t("resources.preview")}>
-          <Bubble from="business">{preview}</Bubble>
+          <Bubble from="business">
+            {markdown ? <Markdown text={fillMarkdown(text, names)} /> : fillPlaceholders(text, names)}
+          </Bubble>
         </Card>
       )}
       <Advanced isLazy={!form.errors.length}>
-        <SchemaForm schema="CannedResponse" form={form} omit={["text", "queues"]} />
+        <SchemaForm schema="CannedResponse" form={form} omit={["text", "markdown", "files", "queues"]} />
       </Advanced>
     </>
   );
 }
 
 export function CannedResponsesPage() {
+  const [isUploading, setUploading] = useState(false);
   return (
     <ResourcePage
       kind="canned_response"
       newLabel={t("resources.canned.new")}
       nameHint={t("resources.canned.nameHint")}
       initial={{ text: "" }}
-      columns={[{ label: t("schema.say"), cell: ({ resource }) => <Excerpt>{resource.text}</Excerpt> }, queuesColumn()]}
+      columns={[
+        {
+          label: t("schema.say"),
+          cell: ({ resource }) => (
+            <Excerpt>
+              <FileCount response={resource} />
+              {plainText({ content: contentOf(resource) })}
+            </Excerpt>
+          ),
+        },
+        queuesColumn(),
+      ]}
+      validate={({ text }) => ({
+        "/text": !text && t("canned.error.empty"),
+        "/files": isUploading && t("canned.error.uploading"),
+      })}
       deleteEffect={() => t("resources.canned.delete")}
     >
-      {(editor) => <Fields {...editor} />}
+      {(editor) => <Fields {...editor} onUploading={setUploading} />}
     </ResourcePage>
   );
 }

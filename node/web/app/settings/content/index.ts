@@ -1,5 +1,4 @@
 export * from "./AgentStatusesPage";
-export * from "./CannedResponsesPage";
 export * from "./DispositionsPage";
 export * from "./FieldsPage";
 export * from "./TagsPage";

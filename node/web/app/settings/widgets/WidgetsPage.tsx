@@ -16,6 +16,7 @@ import { BrandingCards } from "./BrandingCards";
 import { CobrowseCard, cobrowseErrors } from "./CobrowseCard";
 import { isColor } from "./ColorField";
 import { COMMON_FIELDS } from "./commonFields";
+import { FilesCard } from "./FilesCard";
 import { snippetOf, testPageOf, websitesOf } from "./links";
 import { ProactiveCard, proactiveErrors } from "./ProactiveCard";
 import { useChatOptions } from "./queries";
@@ -41,6 +42,8 @@ const DESIGNED = [
   "articles",
   "voice_messages",
   "dictation",
+  "file_max_mib",
+  "file_types",
   "email_transcripts",
   "cobrowse",
   "proactive_messages",
@@ -127,6 +130,7 @@ function WidgetFields(editor: EditorProps<"widget">) {
         <Checkbox {...form.flag("voice_messages", true)}>{t("widgets.voiceMessages")}</Checkbox>
         <Checkbox {...form.flag("dictation", true)}>{t("widgets.dictation")}</Checkbox>
       </Card>
+      <FilesCard form={form} />
       <Card title={t("widgets.services")}>
         <Checkbox description={t("widgets.transcripts.hint")} {...form.flag("email_transcripts", true)}>
           {t("widgets.transcripts")}

@@ -93,6 +93,8 @@ export default {
   "composer.remove": "إزالة {name}",
   "composer.uploading": "جارٍ رفع {name}",
   "composer.empty": "الملف {name} فارغ ولا يمكن إرساله.",
+  "composer.tooLarge": "الملف {name} كبير جدًا. الحد الأقصى {size}.",
+  "composer.wrongType": "تعذّر إرسال {name}. أنواع الملفات المقبولة: {types}",
   "composer.interrupted": "لم يُرسل {name}. يُرجى إرفاقه مجددًا.",
 
   "voice.record": "تسجيل رسالة صوتية",
@@ -188,6 +190,7 @@ export default {
   "error.queue_full": "نحن مشغولون جدًا. يُرجى المحاولة لاحقًا.",
   "error.body_too_large": "هذا الملف كبير جدًا.",
   "error.file_infected": "لم يجتز هذا الملف فحص الفيروسات.",
+  "error.file_type_not_allowed": "لا يمكن إرسال هذا الملف في هذه المحادثة.",
   "error.too_large": "الحجم أكبر من أن يُرسل.",
   "error.unknown_conversation": "لم تعد هذه المحادثة متاحة.",
   "error.too_late_to_reopen": "لم يعد ممكنًا إعادة فتح هذه المحادثة. يُرجى بدء محادثة جديدة.",

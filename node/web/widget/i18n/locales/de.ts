@@ -93,6 +93,8 @@ export default {
   "composer.remove": "{name} entfernen",
   "composer.uploading": "{name} wird hochgeladen",
   "composer.empty": "{name} ist leer und kann nicht gesendet werden.",
+  "composer.tooLarge": "{name} ist zu groß. Erlaubt sind bis zu {size}.",
+  "composer.wrongType": "{name} kann nicht gesendet werden. Erlaubte Dateitypen: {types}",
   "composer.interrupted": "{name} wurde nicht gesendet. Bitte erneut anhängen.",
 
   "voice.record": "Sprachnachricht aufnehmen",
@@ -188,6 +190,7 @@ export default {
   "error.queue_full": "Wir sind gerade ausgelastet. Bitte versuchen Sie es später erneut.",
   "error.body_too_large": "Diese Datei ist zu groß.",
   "error.file_infected": "Diese Datei hat die Virenprüfung nicht bestanden.",
+  "error.file_type_not_allowed": "Diese Datei kann in diesem Chat nicht gesendet werden.",
   "error.too_large": "Das ist zu groß zum Senden.",
   "error.unknown_conversation": "Diese Unterhaltung ist nicht mehr verfügbar.",
   "error.too_late_to_reopen": "Diese Unterhaltung kann nicht mehr fortgesetzt werden. Bitte beginnen Sie eine neue.",

@@ -93,6 +93,8 @@ export default {
   "composer.remove": "Quitar {name}",
   "composer.uploading": "Subiendo {name}",
   "composer.empty": "El archivo {name} está vacío y no se puede enviar.",
+  "composer.tooLarge": "{name} es demasiado grande. El límite es {size}.",
+  "composer.wrongType": "No se puede enviar {name}. Tipos de archivo admitidos: {types}",
   "composer.interrupted": "No se envió {name}. Adjúntalo de nuevo.",
 
   "voice.record": "Grabar mensaje de voz",
@@ -188,6 +190,7 @@ export default {
   "error.queue_full": "Tenemos muchas consultas. Inténtalo más tarde.",
   "error.body_too_large": "El archivo es demasiado grande.",
   "error.file_infected": "El archivo no superó el análisis antivirus.",
+  "error.file_type_not_allowed": "Este archivo no se puede enviar en este chat.",
   "error.too_large": "Es demasiado grande para enviarlo.",
   "error.unknown_conversation": "Esta conversación ya no está disponible.",
   "error.too_late_to_reopen": "Esta conversación ya no se puede reabrir. Inicia una nueva.",

@@ -93,6 +93,8 @@ export default {
   "composer.remove": "Retirer {name}",
   "composer.uploading": "Envoi de {name}",
   "composer.empty": "Le fichier {name} est vide et ne peut pas être envoyé.",
+  "composer.tooLarge": "{name} est trop volumineux. La limite est de {size}.",
+  "composer.wrongType": "Impossible d’envoyer {name}. Types de fichiers acceptés : {types}",
   "composer.interrupted": "{name} n’a pas été envoyé. Veuillez le joindre à nouveau.",
 
   "voice.record": "Enregistrer un message vocal",
@@ -188,6 +190,7 @@ export default {
   "error.queue_full": "Nous sommes très sollicités. Veuillez réessayer plus tard.",
   "error.body_too_large": "Ce fichier est trop volumineux.",
   "error.file_infected": "Ce fichier a été rejeté par l’antivirus.",
+  "error.file_type_not_allowed": "Ce fichier ne peut pas être envoyé dans ce chat.",
   "error.too_large": "Ce contenu est trop volumineux.",
   "error.unknown_conversation": "Cette conversation n’est plus disponible.",
   "error.too_late_to_reopen": "Cette conversation ne peut plus être rouverte. Veuillez en démarrer une autre.",

@@ -93,6 +93,8 @@ export default {
   "composer.remove": "הסרת {name}",
   "composer.uploading": "{name} בהעלאה",
   "composer.empty": "הקובץ {name} ריק ולא ניתן לשלוח אותו.",
+  "composer.tooLarge": "הקובץ {name} גדול מדי. הגודל המרבי הוא {size}.",
+  "composer.wrongType": "לא ניתן לשלוח את {name}. סוגי הקבצים המותרים: {types}",
   "composer.interrupted": "הקובץ {name} לא נשלח. צרפו אותו שוב.",
 
   "voice.record": "הקלטת הודעה קולית",
@@ -188,6 +190,7 @@ export default {
   "error.queue_full": "יש כרגע עומס פניות. נסו שוב מאוחר יותר.",
   "error.body_too_large": "הקובץ גדול מדי.",
   "error.file_infected": "הקובץ לא עבר את סריקת הווירוסים.",
+  "error.file_type_not_allowed": "לא ניתן לשלוח את הקובץ הזה בצ׳אט הזה.",
   "error.too_large": "התוכן גדול מדי לשליחה.",
   "error.unknown_conversation": "השיחה הזו כבר לא זמינה.",
   "error.too_late_to_reopen": "כבר אי אפשר לפתוח את השיחה מחדש. התחילו שיחה חדשה.",

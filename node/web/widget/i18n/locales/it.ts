@@ -93,6 +93,8 @@ export default {
   "composer.remove": "Rimuovi {name}",
   "composer.uploading": "Caricamento di {name}",
   "composer.empty": "Il file {name} è vuoto e non può essere inviato.",
+  "composer.tooLarge": "{name} è troppo grande. Il limite è {size}.",
+  "composer.wrongType": "Impossibile inviare {name}. Tipi di file accettati: {types}",
   "composer.interrupted": "{name} non è stato inviato. Allegalo di nuovo.",
 
   "voice.record": "Registra un messaggio vocale",
@@ -188,6 +190,7 @@ export default {
   "error.queue_full": "Abbiamo molte richieste. Riprova più tardi.",
   "error.body_too_large": "Il file è troppo grande.",
   "error.file_infected": "Il file non ha superato la scansione antivirus.",
+  "error.file_type_not_allowed": "Questo file non può essere inviato in questa chat.",
   "error.too_large": "È troppo grande per l’invio.",
   "error.unknown_conversation": "Questa conversazione non è più disponibile.",
   "error.too_late_to_reopen": "Questa conversazione non può più essere riaperta. Avviane una nuova.",

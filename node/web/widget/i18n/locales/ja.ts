@@ -93,6 +93,8 @@ export default {
   "composer.remove": "{name}を削除",
   "composer.uploading": "{name}をアップロード中",
   "composer.empty": "{name}は空のファイルのため、送信できません。",
+  "composer.tooLarge": "{name}は大きすぎます。上限は{size}です。",
+  "composer.wrongType": "{name}は送信できません。送信できる形式：{types}",
   "composer.interrupted": "{name}は送信されませんでした。もう一度添付してください。",
 
   "voice.record": "ボイスメッセージを録音",
@@ -189,6 +191,7 @@ export default {
   "error.queue_full": "ただいま大変混み合っています。時間をおいてお試しください。",
   "error.body_too_large": "ファイルが大きすぎます。",
   "error.file_infected": "このファイルはウイルス検査を通過しませんでした。",
+  "error.file_type_not_allowed": "このファイルはこのチャットでは送信できません。",
   "error.too_large": "サイズが大きすぎて送信できません。",
   "error.unknown_conversation": "この会話はご利用いただけなくなりました。",
   "error.too_late_to_reopen": "この会話は再開できません。新しい会話を始めてください。",

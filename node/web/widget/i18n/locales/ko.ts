@@ -93,6 +93,8 @@ export default {
   "composer.remove": "{name} 삭제",
   "composer.uploading": "{name} 업로드 중",
   "composer.empty": "{name} 파일이 비어 있어 보낼 수 없습니다.",
+  "composer.tooLarge": "{name} 파일이 너무 큽니다. 최대 크기는 {size}입니다.",
+  "composer.wrongType": "{name} 파일은 보낼 수 없습니다. 허용되는 형식: {types}",
   "composer.interrupted": "{name} 파일을 보내지 못했습니다. 다시 첨부해 주세요.",
 
   "voice.record": "음성 메시지 녹음",
@@ -188,6 +190,7 @@ export default {
   "error.queue_full": "문의가 많습니다. 나중에 다시 시도해 주세요.",
   "error.body_too_large": "파일이 너무 큽니다.",
   "error.file_infected": "파일이 바이러스 검사를 통과하지 못했습니다.",
+  "error.file_type_not_allowed": "이 채팅에서는 이 파일을 보낼 수 없습니다.",
   "error.too_large": "용량이 너무 커서 보낼 수 없습니다.",
   "error.unknown_conversation": "더 이상 볼 수 없는 대화입니다.",
   "error.too_late_to_reopen": "이 대화는 다시 열 수 없습니다. 새 대화를 시작해 주세요.",

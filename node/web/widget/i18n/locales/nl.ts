@@ -93,6 +93,8 @@ export default {
   "composer.remove": "{name} verwijderen",
   "composer.uploading": "{name} uploaden",
   "composer.empty": "{name} is leeg en kan niet worden verzonden.",
+  "composer.tooLarge": "{name} is te groot. De limiet is {size}.",
+  "composer.wrongType": "{name} kan niet worden verzonden. Toegestane bestandstypen: {types}",
   "composer.interrupted": "{name} is niet verstuurd. Voeg het opnieuw bij.",
 
   "voice.record": "Spraakbericht opnemen",
@@ -188,6 +190,7 @@ export default {
   "error.queue_full": "Het is erg druk. Probeer het later opnieuw.",
   "error.body_too_large": "Dit bestand is te groot.",
   "error.file_infected": "Dit bestand is niet door de virusscan gekomen.",
+  "error.file_type_not_allowed": "Dit bestand kan niet in deze chat worden verzonden.",
   "error.too_large": "Dit is te groot om te versturen.",
   "error.unknown_conversation": "Dit gesprek is niet meer beschikbaar.",
   "error.too_late_to_reopen": "Dit gesprek kan niet meer worden heropend. Start een nieuw gesprek.",

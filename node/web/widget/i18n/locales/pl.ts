@@ -93,6 +93,8 @@ export default {
   "composer.remove": "Usuń {name}",
   "composer.uploading": "Przesyłanie {name}",
   "composer.empty": "Plik {name} jest pusty i nie można go wysłać.",
+  "composer.tooLarge": "Plik {name} jest za duży. Limit to {size}.",
+  "composer.wrongType": "Nie można wysłać pliku {name}. Dozwolone typy plików: {types}",
   "composer.interrupted": "Nie wysłano pliku {name}. Załącz go ponownie.",
 
   "voice.record": "Nagraj wiadomość głosową",
@@ -188,6 +190,7 @@ export default {
   "error.queue_full": "Mamy teraz dużo zgłoszeń. Spróbuj później.",
   "error.body_too_large": "Ten plik jest za duży.",
   "error.file_infected": "Plik nie przeszedł kontroli antywirusowej.",
+  "error.file_type_not_allowed": "Tego pliku nie można wysłać na tym czacie.",
   "error.too_large": "Rozmiar jest za duży, aby to wysłać.",
   "error.unknown_conversation": "Ta rozmowa nie jest już dostępna.",
   "error.too_late_to_reopen": "Tej rozmowy nie można już wznowić. Rozpocznij nową.",

@@ -93,6 +93,8 @@ export default {
   "composer.remove": "Remover {name}",
   "composer.uploading": "Enviando {name}",
   "composer.empty": "O arquivo {name} está vazio e não pode ser enviado.",
+  "composer.tooLarge": "{name} é grande demais. O limite é {size}.",
+  "composer.wrongType": "Não é possível enviar {name}. Tipos de arquivo aceitos: {types}",
   "composer.interrupted": "{name} não foi enviado. Anexe novamente.",
 
   "voice.record": "Gravar mensagem de voz",
@@ -188,6 +190,7 @@ export default {
   "error.queue_full": "Estamos com alta demanda. Tente mais tarde.",
   "error.body_too_large": "Este arquivo é grande demais.",
   "error.file_infected": "Este arquivo não passou na verificação de vírus.",
+  "error.file_type_not_allowed": "Não é possível enviar este arquivo neste chat.",
   "error.too_large": "É grande demais para enviar.",
   "error.unknown_conversation": "Esta conversa não está mais disponível.",
   "error.too_late_to_reopen": "Esta conversa não pode mais ser reaberta. Inicie uma nova.",

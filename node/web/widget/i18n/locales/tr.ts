@@ -93,6 +93,8 @@ export default {
   "composer.remove": "{name} dosyasını kaldır",
   "composer.uploading": "{name} yükleniyor",
   "composer.empty": "{name} boş olduğu için gönderilemiyor.",
+  "composer.tooLarge": "{name} çok büyük. Sınır: {size}.",
+  "composer.wrongType": "{name} gönderilemiyor. Kabul edilen dosya türleri: {types}",
   "composer.interrupted": "{name} gönderilmedi. Lütfen tekrar ekleyin.",
 
   "voice.record": "Sesli mesaj kaydet",
@@ -188,6 +190,7 @@ export default {
   "error.queue_full": "Şu anda çok yoğunuz. Lütfen daha sonra deneyin.",
   "error.body_too_large": "Bu dosya çok büyük.",
   "error.file_infected": "Bu dosya virüs taramasından geçemedi.",
+  "error.file_type_not_allowed": "Bu dosya bu sohbette gönderilemez.",
   "error.too_large": "Gönderilemeyecek kadar büyük.",
   "error.unknown_conversation": "Bu görüşme artık mevcut değil.",
   "error.too_late_to_reopen": "Bu görüşme artık açılamaz. Lütfen yenisini başlatın.",

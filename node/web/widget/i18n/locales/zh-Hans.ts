@@ -93,6 +93,8 @@ export default {
   "composer.remove": "移除 {name}",
   "composer.uploading": "正在上传 {name}",
   "composer.empty": "{name} 是空文件，无法发送。",
+  "composer.tooLarge": "{name} 太大，上限为 {size}。",
+  "composer.wrongType": "无法发送 {name}。支持的文件类型：{types}",
   "composer.interrupted": "{name} 未发送，请重新添加。",
 
   "voice.record": "录制语音消息",
@@ -188,6 +190,7 @@ export default {
   "error.queue_full": "当前咨询较多，请稍后再试。",
   "error.body_too_large": "文件过大。",
   "error.file_infected": "文件未通过病毒扫描。",
+  "error.file_type_not_allowed": "无法在此聊天中发送该文件。",
   "error.too_large": "内容过大，无法发送。",
   "error.unknown_conversation": "此对话已不可用。",
   "error.too_late_to_reopen": "此对话无法重新打开，请开始新对话。",

@@ -93,6 +93,8 @@ export default {
   "composer.remove": "移除 {name}",
   "composer.uploading": "正在上傳 {name}",
   "composer.empty": "{name} 是空白檔案，無法傳送。",
+  "composer.tooLarge": "{name} 太大，上限為 {size}。",
+  "composer.wrongType": "無法傳送 {name}。支援的檔案類型：{types}",
   "composer.interrupted": "{name} 未傳送，請重新附加。",
 
   "voice.record": "錄製語音訊息",
@@ -188,6 +190,7 @@ export default {
   "error.queue_full": "目前客服忙碌中，請稍後再試。",
   "error.body_too_large": "檔案過大。",
   "error.file_infected": "檔案未通過病毒掃描。",
+  "error.file_type_not_allowed": "無法在此聊天中傳送這個檔案。",
   "error.too_large": "內容過大，無法傳送。",
   "error.unknown_conversation": "此對話已無法使用。",
   "error.too_late_to_reopen": "此對話無法重新開啟，請開始新對話。",

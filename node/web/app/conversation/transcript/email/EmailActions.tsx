@@ -13,6 +13,7 @@ import { prepareReply } from "../../drafts/send";
 import { downloadFile } from "../Attachment";
 import { NotRecallable } from "../NotRecallable";
 import { authorOf, fileEntryOf, toneOf } from "../rows";
+import { useSaveAsCanned } from "../saveAsCanned";
 import type { EmailRow } from "../types";
 import styles from "./Email.module.css";
 
@@ -46,6 +47,7 @@ export function EmailActions({ row, text, format }: EmailActionsProps) {
   const me = useSession().agent;
   const [redacting, setRedacting] = useState<TranscriptEntry>();
   const answers = useAnswers(row);
+  const saveAsCanned = useSaveAsCanned(row);
   const answer = (action: EmailAction) =>
     composeEmail(
       entry.conversation,
@@ -78,6 +80,7 @@ export function EmailActions({ row, text, format }: EmailActionsProps) {
           <MenuItem icon={Copy} onAction={() => copyText(text)}>
             {t("common.copy")}
           </MenuItem>
+          {saveAsCanned}
           {format && (
             <MenuItem icon={Type} onAction={format.toggle}>
               {t(format.isPlain ? "email.action.html" : "email.action.text")}

@@ -1,0 +1,121 @@
+import { checkScreen, expect, type Locator, type Page, PHONE, test } from "./support";
+import { conversationPane } from "./support/conversation";
+import { controls, save } from "./support/settings";
+
+const form = { name: "return form.txt", mimeType: "text/plain", buffer: Buffer.from("Return to Hana Tea") };
+
+async function attach(page: Page, within: Locator) {
+  const chooser = page.waitForEvent("filechooser");
+  await within.getByRole("button", { name: "Attach files" }).click();
+  await (await chooser).setFiles(form);
+  await expect(within.getByRole("button", { name: `Remove ${form.name}` })).toBeVisible();
+}
+
+test("an agent writes a personal response with formatting and a file", async ({ workspace, mia, sue, open }) => {
+  const chat = await workspace.chat("Ann *Lee*", "Can I return this?");
+  await mia.accept(chat.id);
+  const ui = conversationPane(await open(mia, chat.path));
+  const { button, field } = controls(ui.page);
+  await ui.button("Canned responses").click();
+  await ui.option("New canned response").click();
+  await button("Save").click();
+  await expect(field("Name")).toHaveAccessibleDescription(/Enter a name/);
+  await field("Name").fill("returns");
+  await field("Message").pressSequentially("Returns are **free**, ");
+  await button("Customer name").click();
+  await attach(ui.page, ui.dialog);
+  await expect(ui.dialog.getByRole("radio")).toHaveCount(0);
+  await checkScreen(ui.page, "canned-dialog", { sizes: [PHONE] });
+  await ui.submit("Save");
+
+  await test.step("sending at once waits for the file", async () => {
+    await ui.page.reload();
+    await ui.editor().pressSequentially("/");
+    await expect(ui.option("returns")).toContainText("Personal");
+    await ui.editor().pressSequentially("retu\n\n");
+    await expect.poll(chat.messages).toContain("Returns are **free**, Ann \\*Lee\\*");
+    const [file] = (await chat.person.entries(chat.id)).flatMap(({ content }) =>
+      content.kind === "file" ? content : [],
+    );
+    expect(file).toMatchObject({ name: form.name, bytes: form.buffer.length });
+  });
+
+  await test.step("not even a supervisor sees it", async () => {
+    const other = await workspace.email({ subject: "Hello", text: "Are you open?" });
+    await sue.update(other.id, { assignee: await sue.id() });
+    const theirs = conversationPane(await open(sue, other.path));
+    await theirs.button("Canned responses").click();
+    await expect(theirs.page.getByRole("option")).toHaveText([/greeting/, /order number/, /New canned response/]);
+  });
+
+  await test.step("the account page renames, deletes and restores it", async () => {
+    await ui.page.goto(`${workspace.url}/account`);
+    const rows = ui.page.getByRole("region", { name: "My canned responses" }).getByRole("listitem");
+    await button("Edit returns").click();
+    await expect(field("Message").locator("strong")).toHaveText("free");
+    await field("Name").fill("refunds");
+    await ui.submit("Save");
+    await expect(rows).toHaveText([/^\/refundsReturns are free/]);
+    await checkScreen(ui.page, "canned-account", { sizes: [PHONE] });
+    await button("Delete refunds").click();
+    await expect(rows).toHaveCount(0);
+    await ui.undo();
+    await expect(rows).toHaveCount(1);
+  });
+});
+
+test("a sent message becomes a canned response for the next customer", async ({ workspace, mia, open }) => {
+  const [ann, ben] = [await workspace.chat("Ann Lee", "Where is it?"), await workspace.chat("Ben Ito", "And mine?")];
+  await mia.accept(ann.id);
+  await mia.accept(ben.id);
+  await mia.send(ann.id, "Hi Ann, it ships today. Mia Berg");
+  const ui = conversationPane(await open(mia, ann.path));
+  const { field } = controls(ui.page);
+  await ui.log.getByText("it ships today").hover();
+  await ui.log.getByRole("button", { name: "Message actions" }).last().click();
+  await ui.page.getByRole("menuitem", { name: "Save as canned response" }).click();
+  await expect(field("Message")).toHaveText("Hi {{ customer }}, it ships today. {{ agent }}");
+  await field("Name").fill("ships");
+  await ui.submit("Save");
+
+  await ui.page.goto(`${workspace.url}${ben.path}`);
+  await ui.editor().pressSequentially("/ships");
+  await ui.option("ships").click();
+  await expect(ui.editor()).toHaveText("Hi Ben Ito, it ships today. Mia Berg");
+});
+
+test("a shared response keeps its file after an erasure, and attaches it to an email", async ({
+  workspace,
+  sue,
+  mia,
+  open,
+}) => {
+  const page = await open(sue, "/settings/canned-responses");
+  const { link, field } = controls(page);
+  await link("New canned response").click();
+  await field("Name").fill("returns");
+  await field("Message").pressSequentially("To return it:\n1. Print the form\nPost it");
+  await attach(page, page.getByRole("main"));
+  await save(page);
+
+  const chat = await workspace.chat("Ann Lee", "Can I return this?");
+  await mia.accept(chat.id);
+  const ui = conversationPane(await open(mia, chat.path));
+  await ui.editor().pressSequentially("/retu");
+  await ui.option("returns").click();
+  await expect(ui.editor().getByRole("listitem")).toHaveText(["Print the form", "Post it"]);
+  await ui.keys.press("Control+Enter");
+  await expect(ui.log).toContainText(/return form\.txt.*Post it/);
+  await mia.close(chat.id);
+  await workspace.admin.request("DELETE", "/contacts/ann.lee");
+
+  const email = await workspace.email({ subject: "Return", text: "How do I return it?" });
+  await mia.update(email.id, { assignee: await mia.id() });
+  await ui.page.goto(`${workspace.url}${email.path}`);
+  await ui.editor().pressSequentially("/retu");
+  await ui.option("returns").click();
+  await ui.keys.press("Control+Enter");
+  const sent = await workspace.mailbox.receive("paula.marsh@example.org", "Post it");
+  expect(sent.html).toContain("<li>Post it</li>");
+  expect(sent.attachments.map(({ filename }) => filename)).toEqual([form.name]);
+});

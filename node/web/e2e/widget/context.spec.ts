@@ -1,0 +1,104 @@
+import { checkScreen, DESKTOP, expect, test } from "../support";
+import { CustomerChat, checkPage, shopPage } from "../support/chat";
+import { agentInbox } from "../support/inbox";
+import { controls, save } from "../support/settings";
+
+test.use({
+  timezoneId: "Asia/Tokyo",
+  userAgent: "Mozilla/5.0 (Android 14; Mobile; rv:128.0) Gecko/128.0 Firefox/128.0",
+});
+
+test("the agent follows the visitor's pages, and sees their device and local time", async ({
+  workspace,
+  mia,
+  page,
+  open,
+  serve,
+}) => {
+  const site = await serve(({ url = "" }) => {
+    const shop = shopPage(workspace);
+    return { ...shop, body: String(shop.body).replace("<title>Shop", `<title>Shop: ${/\w+/.exec(url)}`) };
+  });
+  const reports: string[] = [];
+  page.on("request", (request) => request.url().endsWith("/visit") && reports.push(request.postData() ?? ""));
+  await mia.goOnline();
+  await CustomerChat.visit(page, `${site}/teas`);
+  const chat = await CustomerChat.visit(page, `${site}/index`);
+  await chat.launcher.click();
+  expect(reports).toEqual([]);
+  await chat.start("Which plan is best?");
+  const id = await mia.accept();
+  const ui = agentInbox(await open(mia, `/conversations/${id}`));
+  const visit = ui.panel.getByRole("region", { name: "Visit" });
+  const pages = (name: string) => visit.getByRole("group", { name }).getByRole("link");
+  await expect(pages("Current page")).toHaveText("Shop: index");
+  await expect(visit).toContainText(/Phone · Android · Firefox 128.* in Tokyo/);
+  const before = await mia.conversation(id);
+
+  await test.step("a single-page application navigates", async () => {
+    await page.evaluate(() => {
+      history.pushState(null, "", "/app?session=hunter2#/cart?coupon=hunter2");
+      document.title = "Your cart";
+    });
+    await expect(pages("Current page")).toHaveAttribute("href", `${site}/app#/cart`);
+    await expect(pages("Current page")).toHaveText("Your cart");
+    expect(await mia.conversation(id)).toMatchObject({
+      last_seq: before.last_seq,
+      updated_at_ms: before.updated_at_ms,
+    });
+  });
+
+  await page.goto(`${site}/pricing?token=hunter2#access_token=hunter2`);
+  await expect(pages("Current page")).toHaveAttribute("href", `${site}/pricing`);
+  await visit.getByRole("button", { name: "Show 1 more" }).click();
+  await expect(pages("Earlier pages")).toHaveText(["Your cart", "Shop: index", "Shop: teas"]);
+  expect(reports.join()).not.toContain("hunter2");
+  await visit.scrollIntoViewIfNeeded();
+  await checkScreen(ui.page, "visit", { sizes: [DESKTOP] });
+});
+
+test("an administrator limits attachments, and the widget says why it refuses one", async ({
+  workspace,
+  ada,
+  mia,
+  page,
+  open,
+  serve,
+}) => {
+  const settings = await open(ada, "/settings/widgets/edit?name=shop", { account: true });
+  const { field, option } = controls(settings);
+  await settings.getByRole("button", { name: "Maximum file size" }).click();
+  await option("1 MB").click();
+  await field("Allowed file types").pressSequentially(".PNG, txt");
+  await checkScreen(settings, "widget-files", { sizes: [DESKTOP] });
+  await save(settings);
+
+  await mia.goOnline();
+  const site = await serve(() => shopPage(workspace));
+  const published = async () => (await page.request.get(`${workspace.url}/v1/widgets/${workspace.id}/shop`)).json();
+  await expect.poll(published).toMatchObject({ widget: { file_max_mib: 1, file_types: ["png", "txt"] } });
+  const chat = await CustomerChat.visit(page, site);
+  await chat.launcher.click();
+  await chat.start("Here is the label.");
+  const id = await mia.accept();
+  await expect(chat.input).toBeVisible();
+  async function choose(name: string, bytes: number) {
+    const chooser = page.waitForEvent("filechooser");
+    await page.locator("#file").click();
+    await (await chooser).setFiles({ name, mimeType: "text/plain", buffer: Buffer.alloc(bytes, "x") });
+  }
+  await choose("setup.exe", 10);
+  await chat.shows("setup.exe can't be sent. Accepted file types: .png, .txt", "#panel");
+  await checkPage(page, "widget-file-refused");
+  await choose("log.txt", 2 ** 20 + 1);
+  await chat.shows("log.txt is too large. The limit is 1 MB.", "#panel");
+  await expect(page.locator("#attachments li")).toHaveCount(0);
+
+  await choose("fake.png", 10);
+  await choose("label.TXT", 10);
+  await chat.input.press("Enter");
+  await chat.shows("This file can't be sent in this chat.", "#attachments");
+  const names = async () =>
+    (await mia.entries(id)).flatMap(({ content }) => (content.kind === "file" ? content.name : []));
+  await expect.poll(names).toEqual(["label.TXT"]);
+});

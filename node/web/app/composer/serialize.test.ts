@@ -67,3 +67,10 @@ test.each([
 ])("fills %j for %s", (template, customer, expected) => {
   expect(fillPlaceholders(template, { customer, agent: "Mia" })).toBe(expected);
 });
+
+test("an empty list item is left out", () => {
+  const item = (...content: JSONContent[]) => ({ type: "listItem", content: [line(...content)] });
+  const list = (...content: JSONContent[]) => doc({ type: "bulletList", content });
+  expect(serializeDocument(list(item(run("Tea")), item()))).toEqual({ media_type: "text/markdown", text: "- Tea" });
+  expect(serializeDocument(list(item()))).toEqual({ media_type: "text/plain", text: "-" });
+});

@@ -83,7 +83,8 @@ function normalize(node: JSONContent): JSONContent[] {
       if (open || !line) content.push(child);
     }
   }
-  return [{ ...node, content }];
+  // The serializer throws on a list item without content, such as the one that Enter has just added.
+  return content.length || type === "doc" ? [{ ...node, content }] : [];
 }
 
 /**
@@ -110,7 +111,7 @@ export function serializeDocument(doc: JSONContent = { type: "doc" }): Schemas["
   const [normalized = doc] = normalize(doc);
   const source = markdown.serialize(normalized).trim();
   // Markdown cannot express every document. Losing the formatting is better than changing the text.
-  return showsSameText(source, normalized)
+  return source && showsSameText(source, normalized)
     ? { media_type: MARKDOWN, text: source }
     : { media_type: "text/plain", text };
 }

@@ -24,6 +24,15 @@ const homeRoute = createRoute({
   },
 });
 
+const notificationsRoute = createRoute({
+  getParentRoute: () => appRoute,
+  path: "/account/notifications",
+  component: lazyPage(
+    () => withCatalogs(import("@/account/NotificationsPage"), "account", "settings"),
+    "NotificationsPage",
+  ),
+});
+
 const accountRoute = createRoute({
   getParentRoute: () => appRoute,
   path: "/account",
@@ -64,6 +73,7 @@ export const router = createRouter({
       knowledgeRoute,
       ...settingsRoutes,
       accountRoute,
+      notificationsRoute,
       notFoundRoute,
     ]),
   ]),

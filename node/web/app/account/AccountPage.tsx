@@ -4,7 +4,7 @@ import { api, unwrap, useCan, useSession } from "@/data";
 import { t } from "@/i18n";
 import { Isolated } from "@/navigation/Isolated";
 import { PublicProfileCard } from "@/settings/people/PublicProfileCard";
-import { Avatar, Banner, ErrorState, PageHeader, SkeletonRows, usePageTitle } from "@/ui";
+import { Avatar, Banner, Card, ErrorState, LinkButton, PageHeader, SkeletonRows, usePageTitle } from "@/ui";
 import styles from "./AccountPage.module.css";
 import { PasskeysCard } from "./PasskeysCard";
 import { PasswordCard } from "./PasswordCard";
@@ -52,6 +52,11 @@ export function AccountPage() {
         </div>
         {meetsCustomers && <PublicProfileCard agent={agent} isOwn />}
         <Isolated>{meetsCustomers && <PersonalResponsesCard />}</Isolated>
+        <Card
+          title={t("agent.notice.title")}
+          description={t("account.notify.hint")}
+          action={<LinkButton href="/account/notifications">{t("account.notify.change")}</LinkButton>}
+        />
         {isEmbedded ? <Banner tone="neutral">{t("account.embedded")}</Banner> : <Security />}
       </div>
     </>

@@ -1,34 +1,16 @@
 import type { Schemas } from "@kaiwa/sdk";
 import { useQuery } from "@tanstack/react-query";
 import { Monitor, Smartphone } from "lucide-react";
+import { deviceName } from "@/agent/deviceName";
 import { api, unwrap } from "@/data";
 import { t } from "@/i18n";
 import { Badge, Button, Card, ErrorState, formatDateTime, SkeletonRows } from "@/ui";
 import styles from "./AccountPage.module.css";
 import { ACCOUNT_KEY, useSteps } from "./useSteps";
 
-// A user agent string also names the browser's ancestors, so the first match counts.
-const BROWSERS = { Edge: /Edg/, Firefox: /Firefox|FxiOS/, Chrome: /Chrome|CriOS/, Safari: /Safari/ };
-const SYSTEMS = {
-  Android: /Android/,
-  iOS: /iPhone/,
-  iPadOS: /iPad/,
-  Windows: /Windows/,
-  macOS: /Mac OS/,
-  ChromeOS: /CrOS/,
-  Linux: /Linux/,
-};
-
-function deviceName(userAgent: string): string {
-  const names = [BROWSERS, SYSTEMS].flatMap(
-    (patterns) => Object.entries(patterns).find(([, pattern]) => pattern.test(userAgent))?.[0] ?? [],
-  );
-  return names.join(", ") || t("account.unknownDevice");
-}
-
 function SessionRow({ id, current, method, created_at_ms, address, user_agent }: Schemas["SessionSummary"]) {
   const steps = useSteps();
-  const device = deviceName(user_agent);
+  const device = deviceName(user_agent) || t("account.unknownDevice");
   const time = formatDateTime(created_at_ms);
   async function revoke() {
     const result = await api.DELETE("/v1/me/sessions/{session}", { params: { path: { session: id } } });

@@ -1,37 +1,63 @@
-import { AtSign, Bell, CircleAlert, Moon, PhoneMissed, UserMinus, UserPlus } from "lucide-react";
+import { useQuery } from "@tanstack/react-query";
+import { useNavigate } from "@tanstack/react-router";
+import {
+  AtSign,
+  Bell,
+  CircleAlert,
+  Hourglass,
+  type LucideIcon,
+  MessageCircle,
+  Moon,
+  PhoneMissed,
+  Settings,
+  UserMinus,
+  UserPlus,
+} from "lucide-react";
 import { useState } from "react";
 import { Button as Pressable } from "react-aria-components";
 import { useShallow } from "zustand/react/shallow";
 import { discardMessage, errorMessage, type UnsentMessage, useUnsent } from "@/data";
 import { parseBody } from "@/data/body";
 import { t } from "@/i18n";
-import { Button, CopyButton, DialogTrigger, EmptyState, IconButton, Popover, RelativeTime, Switch } from "@/ui";
+import {
+  Button,
+  CopyButton,
+  DialogTrigger,
+  EmptyState,
+  ErrorState,
+  IconButton,
+  Popover,
+  RelativeTime,
+  SkeletonRows,
+  Switch,
+} from "@/ui";
 import { enableAlerts, notificationPermission, playSound, useAlertSettings } from "./alerts";
 import styles from "./Notifications.module.css";
 import { markNoticesRead, type Notice, useNotices } from "./notices";
+import { markRead, notificationsQuery, type StaffNotification, useUnread } from "./notifications";
 import { useOpenConversation } from "./useOpenConversation";
 
-const ICONS = {
+const ICONS: Partial<Record<Notice["kind"] | StaffNotification["kind"], LucideIcon>> = {
   assigned: UserPlus,
   unassigned: UserMinus,
   missed: PhoneMissed,
   status: Moon,
   mention: AtSign,
-  undelivered: CircleAlert,
+  reply: MessageCircle,
+  followed: MessageCircle,
+  waiting: Hourglass,
+  unattended: Hourglass,
+  sla_warning: Hourglass,
 };
+
+const isProblem = (kind: string) => /undelivered|missed|failed|stopped|breach|alert/.test(kind);
 
 /** The bell with the number of unread notifications, their list, and the alert settings. */
 export function NotificationsButton() {
-  const notices = useNotices();
   const failed = useUnsent(useShallow((messages) => messages.filter(({ state }) => state === "failed")));
+  const unreadNotices = useNotices((notices) => notices.filter(({ isRead }) => !isRead).length);
+  const count = useUnread((unread) => unread.length) + unreadNotices + failed.length;
   const [isOpen, setOpen] = useState(false);
-  const openConversation = useOpenConversation();
-  const unread = notices.filter(({ isRead }) => !isRead).length;
-  const count = unread + failed.length;
-  const open = (conversation: string) => {
-    setOpen(false);
-    openConversation(conversation);
-  };
   return (
     <DialogTrigger isOpen={isOpen} onOpenChange={setOpen}>
       <span className={styles.bell}>
@@ -43,55 +69,115 @@ export function NotificationsButton() {
         )}
       </span>
       <Popover label={t("agent.notice.title")} placement="bottom end" className={styles.popover}>
-        <div className={styles.header}>
-          <h2>{t("agent.notice.title")}</h2>
-          {notices.length > 0 && (
-            <Button variant="ghost" size="sm" onPress={() => markNoticesRead(() => true)}>
-              {t("agent.notice.markAllRead")}
-            </Button>
-          )}
-        </div>
-        {notices.length + failed.length === 0 ? (
-          <EmptyState
-            compact
-            icon={Bell}
-            title={t("agent.notice.empty")}
-            description={t("agent.notice.empty.detail")}
-          />
-        ) : (
-          <ul className={styles.list}>
-            {failed.map((message) => (
-              <FailedMessage key={message.id} message={message} onOpen={open} />
-            ))}
-            {notices.map((notice) => (
-              <NoticeRow key={notice.id} notice={notice} onOpen={open} />
-            ))}
-          </ul>
-        )}
+        <List failed={failed} close={() => setOpen(false)} />
         <AlertSettings />
       </Popover>
     </DialogTrigger>
   );
 }
 
-function NoticeRow({ notice, onOpen }: { notice: Notice; onOpen: (conversation: string) => void }) {
-  const Icon = ICONS[notice.kind];
-  const press = () => {
-    markNoticesRead(({ id }) => id === notice.id);
-    if (notice.conversation) onOpen(notice.conversation);
+function List({ failed, close }: { failed: UnsentMessage[]; close: () => void }) {
+  const { data: kept = [], error, isLoading, refetch } = useQuery(notificationsQuery);
+  const [notices, unread] = [useNotices(), useUnread()];
+  const [navigate, openConversation] = [useNavigate(), useOpenConversation()];
+  const go = (href: string) => {
+    close();
+    void navigate({ href });
+  };
+  const open = (conversation: string) => {
+    close();
+    openConversation(conversation);
+  };
+  const rows: RowProps[] = [
+    ...notices.map((notice) => ({
+      ...notice,
+      onPress() {
+        markNoticesRead(({ id }) => id === notice.id);
+        if (notice.conversation) open(notice.conversation);
+      },
+    })),
+    ...kept.map(({ id, kind, at_ms, title, context, text, path }) => ({
+      ...{ id, kind, at_ms, title, context, detail: text },
+      isRead: !unread.some((other) => other.id === id),
+      onPress() {
+        markRead((other) => other.id === id);
+        go(path);
+      },
+    })),
+  ].sort((a, b) => b.at_ms - a.at_ms);
+  const readAll = () => {
+    markNoticesRead(() => true);
+    markRead(() => true);
   };
   return (
+    <>
+      <div className={styles.header}>
+        <h2>{t("agent.notice.title")}</h2>
+        {rows.length > 0 && (
+          <Button variant="ghost" size="sm" onPress={readAll}>
+            {t("agent.notice.markAllRead")}
+          </Button>
+        )}
+        <IconButton
+          icon={Settings}
+          label={t("agent.notice.preferences")}
+          onPress={() => go("/account/notifications")}
+        />
+      </div>
+      {rows.length + failed.length > 0 && (
+        <ul className={styles.list}>
+          {failed.map((message) => (
+            <FailedMessage key={message.id} message={message} onOpen={open} />
+          ))}
+          {rows.map((row) => (
+            <Row key={row.id} {...row} />
+          ))}
+        </ul>
+      )}
+      {error ? (
+        <ErrorState compact error={error} onRetry={refetch} />
+      ) : isLoading ? (
+        <SkeletonRows count={2} />
+      ) : (
+        rows.length + failed.length === 0 && (
+          <EmptyState
+            compact
+            icon={Bell}
+            title={t("agent.notice.empty")}
+            description={t("agent.notice.empty.detail")}
+          />
+        )
+      )}
+    </>
+  );
+}
+
+interface RowProps {
+  id: string | number;
+  kind: keyof typeof ICONS;
+  at_ms: number;
+  title: string;
+  context?: string | null;
+  detail?: string | null;
+  isRead?: boolean;
+  onPress: () => void;
+}
+
+function Row({ kind, at_ms, title, context, detail, isRead, onPress }: RowProps) {
+  const Icon = ICONS[kind] ?? (isProblem(kind) ? CircleAlert : Bell);
+  return (
     <li>
-      <Pressable className={styles.row} data-unread={!notice.isRead || undefined} onPress={press}>
-        <span className={styles.icon} data-kind={notice.kind}>
+      <Pressable className={styles.row} data-unread={!isRead || undefined} onPress={onPress}>
+        <span className={styles.icon} data-problem={isProblem(kind) || undefined}>
           <Icon />
         </span>
         <span className={styles.text}>
-          {!notice.isRead && <span className="sr-only">{t("agent.notice.unread")}</span>}
-          <span className={styles.title}>{notice.title}</span>
-          {notice.detail && <span className={styles.detail}>{notice.detail}</span>}
+          {!isRead && <span className="sr-only">{t("agent.notice.unread")}</span>}
+          <span className={styles.title}>{title}</span>
+          {context && <span className="truncate">{context}</span>}
+          {detail && <span className={styles.detail}>{detail}</span>}
         </span>
-        <RelativeTime compact at={notice.at_ms} />
+        <RelativeTime compact at={at_ms} />
       </Pressable>
     </li>
   );
@@ -102,7 +188,7 @@ function FailedMessage({ message, onOpen }: { message: UnsentMessage; onOpen: (c
   const text = parseBody(message.body).text;
   return (
     <li className={styles.row} data-unread>
-      <span className={styles.icon} data-kind="undelivered">
+      <span className={styles.icon} data-problem>
         <CircleAlert />
       </span>
       <span className={styles.text}>

@@ -1,4 +1,5 @@
 import type { TranscriptEntry } from "@kaiwa/sdk";
+import { useRouter } from "@tanstack/react-router";
 import { useEffect } from "react";
 import {
   customerName,
@@ -16,13 +17,23 @@ import { parseBody } from "@/data/body";
 import { t } from "@/i18n";
 import { setTitleBadge, toast } from "@/ui";
 import { notifyDesktop, playSound } from "./alerts";
-import { syncMentions } from "./mentions";
-import { markNoticesRead, type Notice, noticeAdded, notSentTitle, useNotices } from "./notices";
+import { markNoticesRead, type Notice, noticeAdded, notSentTitle, restoreNotices, useNotices } from "./notices";
+import { markRead, notificationAdded, type StaffNotification, useUnread, watchNotifications } from "./notifications";
 import { trackOwnChanges } from "./ownChanges";
 import { setStatus } from "./status";
 
 /** Older events are being caught up on, and make no sound. */
 const FRESH_MS = 15_000;
+
+/** The kinds that can be frequent, and that the inbox's lists show anyway. */
+const WITHOUT_TOAST: StaffNotification["kind"][] = [
+  "waiting",
+  "unattended",
+  "followed",
+  "snooze_ended",
+  "sla_warning",
+  "sla_breach",
+];
 
 type Open = (conversation: string) => void;
 
@@ -33,8 +44,9 @@ const isFromCustomer = ({ content }: TranscriptEntry) =>
 function updateTitle(): void {
   const { offers, active } = useAgentState.getState();
   let count = offers.length + useUnsent.getState().filter(({ state }) => state === "failed").length;
-  // A new assignment is counted through its unread messages.
-  count += useNotices.getState().filter(({ isRead, kind }) => !isRead && kind !== "assigned").length;
+  count += useNotices.getState().filter(({ isRead }) => !isRead).length;
+  // These are counted through their unread messages.
+  count += useUnread.getState().filter(({ kind }) => kind !== "assigned" && kind !== "reply").length;
   for (const conversation of Object.values(active)) {
     const entries = useTranscripts.getState()[conversation.conversation]?.entries ?? [];
     const cursor = readCursor(conversation);
@@ -55,7 +67,7 @@ function announceNotice({ id, kind, at_ms, title, detail, conversation }: Notice
     });
   } else if (serverNow() - at_ms > FRESH_MS) {
     return;
-  } else if (kind !== "missed" && (kind !== "assigned" || getConversation(conversation ?? "")?.live)) {
+  } else if (kind !== "missed") {
     const show = kind === "undelivered" ? toast.error : toast;
     show(title, {
       description: kind === "undelivered" ? detail : undefined,
@@ -64,6 +76,25 @@ function announceNotice({ id, kind, at_ms, title, detail, conversation }: Notice
   }
   playSound("chime");
   notifyDesktop(title, { tag: id, body: detail }, run);
+}
+
+function announceNotification(notification: StaffNotification, go: (path: string) => void): void {
+  const { id, kind, at_ms, title, context, text, path, conversation } = notification;
+  if (serverNow() - at_ms > FRESH_MS) return;
+  const run = () => {
+    markRead((other) => other.id === id);
+    go(path);
+  };
+  const isFailure = kind.endsWith("_failed");
+  const isQuiet = kind === "assigned" ? !getConversation(conversation ?? "")?.live : WITHOUT_TOAST.includes(kind);
+  const body = [context, text].filter(Boolean).join("\n");
+  if (!isQuiet) {
+    const description = isFailure ? [context, text].filter(Boolean).join(" · ") : (context ?? text ?? undefined);
+    (isFailure ? toast.error : toast)(title, { description, action: { label: t("agent.notice.open"), run } });
+  }
+  playSound("chime");
+  // A push notification has the same tag, and replaces this one.
+  notifyDesktop(title, { tag: conversation ?? String(id), body }, run);
 }
 
 function announceMessage(entry: TranscriptEntry, open: Open): void {
@@ -89,18 +120,26 @@ function announceFailures(messages: UnsentMessage[], before: UnsentMessage[], op
 
 /** Announces notifications and customers' messages, and counts the unread ones in the tab's title. Use it once. */
 export function useAttention(open: Open): void {
+  const router = useRouter();
   useEffect(() => {
+    const go = (href: string) => void router.navigate({ href });
+    // The service worker asks an open tab to show the page of a push notification.
+    const onMessage = ({ data }: MessageEvent) => data?.type === "open" && go(data.path);
+    navigator.serviceWorker?.addEventListener("message", onMessage);
+    restoreNotices();
     const stops = [
       trackOwnChanges(),
-      syncMentions(),
+      watchNotifications(),
+      notificationAdded.subscribe((notification) => announceNotification(notification, go)),
+      () => navigator.serviceWorker?.removeEventListener("message", onMessage),
       useUnsent.subscribe((messages, before) => announceFailures(messages, before, open)),
       noticeAdded.subscribe((notice) => announceNotice(notice, open)),
       onFrame((frame) => frame.type === "entry" && announceMessage(frame, open)),
-      ...[useAgentState, useNotices, useTranscripts, useUnsent].map((store) => store.subscribe(updateTitle)),
+      ...[useAgentState, useNotices, useTranscripts, useUnread, useUnsent].map((store) => store.subscribe(updateTitle)),
     ];
     updateTitle();
     return () => {
       for (const stop of stops) stop();
     };
-  }, [open]);
+  }, [open, router]);
 }

@@ -1,5 +1,5 @@
 import { useNavigate } from "@tanstack/react-router";
-import { Download, Keyboard, Languages, LogOut, Monitor, Moon, Sun, UserRound } from "lucide-react";
+import { Bell, Download, Keyboard, Languages, LogOut, Monitor, Moon, Sun, UserRound } from "lucide-react";
 import { lazy, useState } from "react";
 import { Button } from "react-aria-components";
 import { useOutbox } from "@/composer/email/outbox";
@@ -43,6 +43,13 @@ export function UserMenu() {
       shortcut: "g a",
       run: () => navigate({ to: "/account" }),
     },
+    {
+      id: "go.notifications",
+      label: t("shell.goTo", { page: t("agent.notice.preferences") }),
+      group: t("shell.group.navigation"),
+      icon: Bell,
+      run: () => navigate({ to: "/account/notifications" }),
+    },
     { id: "help", label: t("shell.shortcuts"), group, icon: Keyboard, shortcut: "?", run: () => setShowsHelp(true) },
     ...THEMES.filter((theme) => theme !== currentTheme).map((theme) => ({
       id: `theme.${theme}`,
@@ -80,6 +87,9 @@ export function UserMenu() {
         >
           <MenuItem icon={UserRound} href="/account">
             {t("shell.account")}
+          </MenuItem>
+          <MenuItem icon={Bell} href="/account/notifications">
+            {t("agent.notice.preferences")}
           </MenuItem>
           <MenuItem icon={Keyboard} shortcut="?" onAction={() => setShowsHelp(true)}>
             {t("shell.shortcuts")}

@@ -5,10 +5,11 @@ import { useTemplates } from "@/composer/templates/queries";
 import { TemplateEditor } from "@/composer/templates/TemplateEditor";
 import { attempt } from "@/conversation/operations";
 import { useChannelAccounts } from "@/conversation/queries";
-import { useCan, useResources } from "@/data";
+import { useCan, useDirectory, useResources } from "@/data";
 import {
   AgentField,
   ChoiceField,
+  ChoicesField,
   changeResources,
   DurationField,
   FieldGroup,
@@ -190,6 +191,45 @@ function CallWebhook({ scope }: Props<"call_webhook">) {
   );
 }
 
+function Notify({ scope }: Props<"notify">) {
+  const directory = useDirectory().data;
+  type Recipient = ActionOf<"notify">["recipients"][number];
+  const idOf = (recipient: Recipient) =>
+    `${recipient.type}:${"agent" in recipient ? recipient.agent : "team" in recipient ? recipient.team : ""}`;
+  const choice = (recipient: Recipient, label: string, section?: string) => ({
+    id: idOf(recipient),
+    label,
+    section,
+    recipient,
+  });
+  const items = [
+    ...(["assignee", "queue_members", "supervisors"] as const).map((type) =>
+      choice({ type }, t(`automation.notify.${type}`)),
+    ),
+    ...(directory?.teams ?? []).map(({ name }) =>
+      choice({ type: "team", team: name }, name, t("automation.notify.teams")),
+    ),
+    ...(directory?.agents ?? [])
+      .filter(({ bot }) => !bot)
+      .map(({ agent, name }) => choice({ type: "agent", agent }, name, t("automation.notify.people"))),
+  ];
+  const { value, onChange, ...binding } = scope.field("recipients");
+  const known = [...value, ...items.map(({ recipient }) => recipient)];
+  return (
+    <>
+      <ChoicesField
+        label={t("automation.notify.recipients")}
+        description={t("automation.notify.recipientsHint")}
+        items={items}
+        {...binding}
+        value={value.map(idOf)}
+        onChange={(ids) => onChange(ids.flatMap((id) => known.find((recipient) => idOf(recipient) === id) ?? []))}
+      />
+      <TextField label={t("automation.notify.message")} maxLength={200} {...scope.text("message")} />
+    </>
+  );
+}
+
 function Tags({ scope }: Props<"add_tags" | "remove_tags">) {
   const tags = useResources("tag").data;
   const canCreate = useCan("content:write") && scope.value.type === "add_tags";
@@ -256,6 +296,8 @@ export function ActionFields({ scope }: { scope: Scope<Action> }) {
       return <QueueField label={t("inbox.filter.queue")} isLabelHidden {...of(action).field("queue")} />;
     case "start_conversation":
       return <StartConversation scope={of(action)} />;
+    case "notify":
+      return <Notify scope={of(action)} />;
     case "call_webhook":
       return <CallWebhook scope={of(action)} />;
     default:

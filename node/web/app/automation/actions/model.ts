@@ -1,6 +1,7 @@
 import type { Schemas } from "@kaiwa/sdk";
 import {
   AlarmClock,
+  Bell,
   CircleCheck,
   Flag,
   Layers,
@@ -49,6 +50,7 @@ export const ACTIONS: { [Type in ActionType]: { icon: LucideIcon; initial: Actio
       initial: { type: "start_conversation", account: "", queue: "", text: "" },
       only: "rule",
     },
+    notify: { icon: Bell, initial: { type: "notify", recipients: [] }, only: "rule" },
     call_webhook: { icon: Webhook, initial: { type: "call_webhook", webhook: "" } },
   };
 
@@ -57,6 +59,10 @@ export { actionLabel };
 /** Returns a function that describes an action in one line, such as "Set priority: High". */
 export function useActionText(): (action: Action) => string {
   const { agentName, queueName } = useNames();
+  function recipientName(recipient: Schemas["NotifyRecipient"]): string {
+    if (recipient.type === "agent") return agentName(recipient.agent);
+    return recipient.type === "team" ? recipient.team : t(`automation.notify.${recipient.type}`);
+  }
   function detail(action: Action): string | undefined {
     switch (action.type) {
       case "reply":
@@ -92,6 +98,8 @@ export function useActionText(): (action: Action) => string {
           .join(" · ");
       case "call_webhook":
         return action.webhook;
+      case "notify":
+        return [action.recipients.map(recipientName).join(", "), action.message].filter(Boolean).join(" · ");
       default:
         return undefined;
     }

@@ -2,10 +2,12 @@ import type { Conversation } from "@kaiwa/sdk";
 import { useMutation } from "@tanstack/react-query";
 import { AlarmClock, Ellipsis, Forward } from "lucide-react";
 import { Fragment, lazy, type ReactNode, useState } from "react";
+import { useReadNotifications } from "@/agent/notifications";
 import { CallControls } from "@/calls";
 import { CobrowseButton } from "@/calls/cobrowse/CobrowseButton";
 import { accessTo } from "@/conversation/access";
 import { CallBadge } from "@/conversation/CallBadge";
+import { loadFollowing } from "@/conversation/following";
 import { attempt, updateWithUndo } from "@/conversation/operations";
 import { SnoozeMenu } from "@/conversation/pickers";
 import { mostUrgentTarget, SlaCountdown } from "@/conversation/SlaCountdown";
@@ -54,6 +56,7 @@ export function Header({ conversation, isActive, start, end }: HeaderProps) {
   const { sections, primary, snooze, transfer, end: ending } = useActions(conversation, setOverlay);
   useCommands(sections.flat(), isActive);
   usePropertyCommands(conversation, isActive);
+  useReadNotifications(conversation.conversation, isActive);
   const runPrimary = useMutation({ mutationFn: async () => primary?.run() });
   const { canUpdate, isHost } = accessTo(conversation, session);
   const { number, subject, channel, epoch, live } = conversation;
@@ -112,7 +115,7 @@ export function Header({ conversation, isActive, start, end }: HeaderProps) {
             <IconButton icon={AlarmClock} label={snooze.label} shortcut={snooze.shortcut} />
           </SnoozeMenu>
         )}
-        <MenuTrigger>
+        <MenuTrigger onOpenChange={(isOpen) => isOpen && loadFollowing(conversation.conversation)}>
           <IconButton icon={Ellipsis} label={t("conversation.moreActions")} />
           <Menu placement="bottom end">
             {menu.map((section, index) => (

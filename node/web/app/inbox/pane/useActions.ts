@@ -4,6 +4,8 @@ import {
   Activity,
   AlarmClock,
   ArrowLeftRight,
+  Bell,
+  BellOff,
   Check,
   ClipboardCheck,
   Download,
@@ -33,6 +35,7 @@ import {
 import { accessTo } from "@/conversation/access";
 import type { DialogName } from "@/conversation/dialogs/ConversationDialog";
 import { waitForSends } from "@/conversation/drafts/pending";
+import { setFollowing, useIsFollowing } from "@/conversation/following";
 import { attempt, claim, downloadTranscript, resolve, supervise, updateWithUndo } from "@/conversation/operations";
 import { useChannelAccounts, useQueueResources } from "@/conversation/queries";
 import { setUnread, useKeptUnread } from "@/conversation/unread";
@@ -76,6 +79,7 @@ export function useActions(current: Conversation, open: (overlay: Overlay) => vo
   const hasDispositions = useQueueResources("disposition", current).length > 0;
   const { conversation, number, status, live, spam, quarantine, epoch, assignee } = current;
   const { canUpdate, canSupervise, isHost, role } = access;
+  const isFollowing = useIsFollowing(conversation);
   const isResolved = status === "resolved";
   const canWork = canUpdate && !isResolved;
   const isKeptUnread = useKeptUnread((kept) => kept[conversation] !== undefined);
@@ -138,6 +142,9 @@ export function useActions(current: Conversation, open: (overlay: Overlay) => vo
     ],
     [
       reviews && isResolved && assignee && action("review", ClipboardCheck, review),
+      isFollowing
+        ? action("unfollow", BellOff, () => setFollowing(conversation, false))
+        : action("follow", Bell, () => setFollowing(conversation, true)),
       action("copyLink", Link, copyLink),
       canUpdate && accounts.some(({ email }) => email) && action("emailTranscript", Mail, "emailTranscript"),
       action("print", Printer, () => printPage()),

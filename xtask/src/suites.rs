@@ -468,7 +468,7 @@ impl Suites<'_> {
                 "print" => check.needs(&[Debian("pdftotext", "poppler-utils")]),
                 "saml" => check.needs(&[OPENSSL, SIMPLESAMLPHP]),
                 "transports" => check.needs(&[Debian("nginx", "nginx")]),
-                "away" | "install" | "widget/push" | "widget/voice" => check.needs(&[FULL_CHROMIUM]),
+                "away" | "install" | "notifications" | "widget/push" | "widget/voice" => check.needs(&[FULL_CHROMIUM]),
                 "yesterday" | "simulation" => check.needs(&[FAKETIME]),
                 "firefox" => check.needs(&[Debian("firefox-esr", "firefox-esr")]),
                 "webkit" => check.needs(&[Debian("WebKitWebDriver", "webkit2gtk-driver"), Debian("Xvfb", "xvfb")]),

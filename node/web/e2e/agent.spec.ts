@@ -97,7 +97,7 @@ test("notifications report offline mentions, assignments and missed offers", asy
   await expect(ui.status).toHaveText("Offline");
   await sue.update(email.id, { assignee: await mia.id() });
   await ui.bell.click();
-  await expect(ui.notifications).toContainText("Paula Marsh was assigned to you");
+  await expect(ui.notifications).toContainText(/A conversation was assigned to you#1 · Paula Marsh/);
   await sue.update(email.id, { assignee: await ken.id() });
   await expect(ui.notifications).toContainText("Paula Marsh is no longer assigned to you");
   await mia.goOnline();

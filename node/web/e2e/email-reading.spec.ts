@@ -202,12 +202,13 @@ test("a rejected email shows the reason, and can be sent again", async ({ worksp
 test("a refused Cc address is not reported as a failure to reach the customer", async ({ workspace, mia, open }) => {
   const { id, from } = await workspace.email({ subject: "Invoice", text: "A copy, please." });
   await mia.update(id, { assignee: await mia.id() });
+  await mia.useNotifications();
   const page = await open(mia);
   await expect(page.getByText("Paula Marsh").first()).toBeVisible();
   const recipients = { to: [{ address: from }], cc: [{ address: "bounce@example.org" }] };
   await mia.post(`/v1/conversations/${id}/emails`, { ...recipients, body: { text: "Here it is." } });
   await workspace.mailbox.receive(from, "Here it is.");
-  await expect(page.getByText("A delivery failed in the conversation with Paula Marsh").first()).toBeVisible();
+  await expect(page.getByText("A message was not delivered").first()).toBeVisible();
   await expect(page.getByText(/bounce@example.org.*No such user/).first()).toBeVisible();
 });
 

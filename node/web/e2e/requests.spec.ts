@@ -52,7 +52,7 @@ test("an idle agent sends nothing when a stranger writes or a colleague signs in
   await open(mia, "/inbox/mine", { page, account: true });
   const { rows } = agentInbox(page);
   await expect(rows).toHaveText([/Norway/]);
-  await expect.poll(() => traffic.actions.filter((action) => action.startsWith("frame watch"))).toHaveLength(3);
+  await expect.poll(() => traffic.actions.filter((action) => action.startsWith("frame watch"))).toHaveLength(4);
   await traffic.take();
   await traffic.passMinutes(1);
 
@@ -83,7 +83,7 @@ test("names that were fetched during a change are fetched again when it is undon
     await route.fulfill({ response, headers: { ...response.headers(), etag: 'W/"undone"' } });
   });
   await open(mia, "/inbox/mine", { page, account: true });
-  await expect.poll(() => traffic.actions.filter((action) => action.startsWith("frame watch"))).toHaveLength(3);
+  await expect.poll(() => traffic.actions.filter((action) => action.startsWith("frame watch"))).toHaveLength(4);
   await traffic.take();
 
   // This leaves `names` as it was.
@@ -93,6 +93,7 @@ test("names that were fetched during a change are fetched again when it is undon
 });
 
 test("an agent sends what the benchmark replays", async ({ workspace, mia, open, newPage }) => {
+  await mia.useNotifications();
   const page = await newPage();
   const { phase, take, passMinutes, finish } = await recordPhases(page, "agent");
   const ui = agentInbox(page);
@@ -179,6 +180,7 @@ test("a customer sends what the benchmark replays", async ({ workspace, mia, pag
 
 test("a supervisor sends what the benchmark replays", async ({ workspace, sue, open, newPage }) => {
   await workspace.chat("Ann Lee", "Do you ship to Norway?");
+  await sue.useNotifications();
   const page = await newPage();
   const { phase, finish } = await recordPhases(page, "supervisor");
   await phase("open_wallboard", async () => {

@@ -74,6 +74,11 @@ export class Staff extends Person {
     await this.post(`/v1/conversations/${id}/notes`, { body: { text }, mentions });
   }
 
+  /** Turns notifications on, as the application does when it is first opened. */
+  useNotifications() {
+    return this.patch("/v1/me/notification-preferences", { language: "en" });
+  }
+
   update(id: string, update: Schemas["ConversationUpdate"]) {
     return this.patch<Schemas["Conversation"]>(`/v1/conversations/${id}`, update);
   }

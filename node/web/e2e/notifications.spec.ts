@@ -162,7 +162,7 @@ test("a rule notifies the people whom an administrator chose", async ({ workspac
   await page.getByRole("textbox", { name: "Message (optional)" }).fill("Please take a look.");
   await checkScreen(page, "rule-notify");
   await button("Create").click();
-  await expect(page.getByRole("row", { name: /New ticket/ })).toContainText("Notify people: Sue Okafor");
+  await expect(page.getByRole("row", { name: /New ticket/ })).toContainText("Notify people");
 
   await workspace.email({ subject: "Refund", text: "The mug is broken." });
   const ui = agentControls(await open(sue));

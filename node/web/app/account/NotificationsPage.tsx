@@ -152,7 +152,11 @@ function Devices({ preferences: { devices } }: Pick<Props, "preferences">) {
 }
 
 function Schedule({ preferences: { quiet_hours: quiet, digest, time_zone }, save }: Props) {
-  const setQuiet = (change: Partial<typeof quiet>) => save({ quiet_hours: { ...quiet, ...change } });
+  // A click can save a time, by leaving its field, and change something else before the next render.
+  const latest = () => queryClient.getQueryData<Preferences>(KEY);
+  const setQuiet = (change: Partial<typeof quiet>) =>
+    save({ quiet_hours: { ...quiet, ...latest()?.quiet_hours, ...change } });
+  const setDigest = (change: Partial<typeof digest>) => save({ digest: { ...digest, ...latest()?.digest, ...change } });
   return (
     <Card title={t("account.notify.schedule")}>
       <Switch
@@ -199,13 +203,13 @@ function Schedule({ preferences: { quiet_hours: quiet, digest, time_zone }, save
           label={t("account.notify.digest")}
           items={FREQUENCIES.map((id) => ({ id, label: t(`account.notify.digest.${id}`) }))}
           value={digest.frequency}
-          onChange={(frequency) => save({ digest: { ...digest, frequency } })}
+          onChange={(frequency) => setDigest({ frequency })}
         />
         {digest.frequency === "daily" && (
           <TimeField
             label={t("account.notify.digestTime")}
             minute={digest.minute}
-            onChange={(minute) => save({ digest: { ...digest, minute } })}
+            onChange={(minute) => setDigest({ minute })}
           />
         )}
       </div>

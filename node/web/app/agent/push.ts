@@ -24,7 +24,7 @@ function ownSubscription(): Owner | undefined {
 export const ownDevice = () => ownSubscription()?.device;
 
 async function subscribe(isNew: boolean): Promise<void> {
-  const { key } = await unwrap(api.POST("/v1/me/push-key"));
+  const { key } = await unwrap(api.POST("/v1/me/push-key", { body: {} }));
   await navigator.serviceWorker.register("/sw.js");
   const { pushManager } = await navigator.serviceWorker.ready;
   // An earlier subscription may belong to another user or workspace, or have expired.

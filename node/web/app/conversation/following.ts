@@ -22,6 +22,9 @@ export const useIsFollowing = (conversation: string) =>
 export async function setFollowing(conversation: string, isOn: boolean): Promise<void> {
   const [options, { queryKey }] = [{ params: { path: { conversation } } }, followingQuery(conversation)];
   await queryClient.cancelQueries({ queryKey });
-  queryClient.setQueryData(queryKey, await unwrap(isOn ? api.PUT(PATH, options) : api.DELETE(PATH, options)));
+  queryClient.setQueryData(
+    queryKey,
+    await unwrap(isOn ? api.PUT(PATH, { ...options, body: {} }) : api.DELETE(PATH, options)),
+  );
   toast.success(t(isOn ? "conversation.done.followed" : "conversation.done.unfollowed"));
 }

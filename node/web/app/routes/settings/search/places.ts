@@ -1,5 +1,14 @@
 import type { Permission } from "@kaiwa/sdk";
-import { CalendarClock, CalendarRange, ClipboardCheck, Coins, type LucideIcon, Upload, UserRound } from "lucide-react";
+import {
+  Bell,
+  CalendarClock,
+  CalendarRange,
+  ClipboardCheck,
+  Coins,
+  type LucideIcon,
+  Upload,
+  UserRound,
+} from "lucide-react";
 import type { Module } from "@/data";
 import { isMessageKey, type MessageKey, t } from "@/i18n";
 import { KNOWLEDGE_PAGES } from "@/knowledge/pages";
@@ -70,6 +79,15 @@ export function placesFor(access: Access): Place[] {
     icon: UserRound,
     source: "AccountPage",
   };
+  const notifications = {
+    href: "/account/notifications",
+    title: t("agent.notice.preferences"),
+    trail: [t("shell.account")],
+    about: "",
+    synonyms: synonymsOf("notifications"),
+    icon: Bell,
+    source: "NotificationsPage",
+  };
   const elsewhere = ELSEWHERE.filter(([, , , , needs]) => needs.every(can)).map(([id, href, icon, trail]) => ({
     href,
     title: t(`finder.page.${id}`),
@@ -79,5 +97,5 @@ export function placesFor(access: Access): Place[] {
     icon,
     module: id === "workforce" || id === "quality" ? id : undefined,
   }));
-  return [...settings, ...knowledge, account, ...elsewhere];
+  return [...settings, ...knowledge, account, notifications, ...elsewhere];
 }

@@ -540,7 +540,8 @@ class Person(Writer):
         ticket = {"customer": self.id, "channel": "web_chat", "to": OMIT, "message": OMIT, "callback": OMIT}
         self.enter(self.write("POST /v1/conversations", self.ann, ticket)["receipt"]["conversation"])
         alias = self.new("the ID of a duplicate contact")
-        self.server.call("POST", "/v1/conversations", self.sue, {"customer": alias, "note": {"text": "A call"}}).require()
+        call = {"customer": alias, "note": {"text": "A call"}}
+        self.server.call("POST", "/v1/conversations", self.sue, call).require()
         self.on("POST /customer", self.sue, {"customer": alias})
         self.merge(alias)
         self.close_all()

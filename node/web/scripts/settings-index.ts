@@ -15,8 +15,9 @@ const APP = fileURLToPath(new URL("../app", import.meta.url));
 const TABLES = ["routes/settings/pages.ts", "knowledge/pages.ts", "router.ts"];
 /** The pages of `router.ts` that are settings. */
 const ROUTED = /^@\/account\//;
-/** Code that is the same on every page, or that belongs to the inbox. */
-const SHARED = /^(ui|data|i18n|navigation|forms|charts|conditions|conversation|composer|contacts|profile)[\\/]/;
+/** Code that is the same on every page, or that belongs to the inbox. Account lists personal canned responses. */
+const SHARED =
+  /^(ui|data|i18n|navigation|forms|charts|conditions|conversation|composer|contacts|profile)[\\/](?!canned)/;
 /** Test panels and the steps of a flow. Their inputs are not settings that the search could open. */
 const NOT_SETTINGS = /Test|Preview|DryRun|Bench|[\\/](builder|inspector)[\\/]/;
 /** A label whose template stands for more keys than this would also name unrelated messages. */

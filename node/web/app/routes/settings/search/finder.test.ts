@@ -30,6 +30,7 @@ async function searchIn(language: string, permissions = OWNER) {
 /** Words from the settings of other help desks, with the page that one of the first three results must be on. */
 const WORDS = {
   en: `signature=email; logo=widgets; macro=macros; bot=bots; auto-reply=rules; 2fa=account; help center=help-center;
+    notification=notifications; quiet hours=notifications;
     import=import; time zone=workspace; timezone=workspace; triggers=rules; saved replies=canned-responses;
     office hours=business-hours; holidays=business-hours; teammates=people; groups=teams; labels=tags;
     custom attributes=contact-fields; ticket fields=conversation-fields; satisfaction=surveys; round robin=queues;
@@ -42,7 +43,7 @@ const WORDS = {
     translation=assistants; summaries=assistants; knowledge base=articles; custom domain=help-center;
     shifts=workforce; webhok=webhooks; permisions=roles; invite agents=people; sender name=email; idle timeout=sign-in-policy`,
   ja: `署名=email; ロゴ=widgets; マクロ=macros; ボット=bots; 自動返信=rules; 二段階認証=account; ヘルプセンター=help-center;
-    インポート=import; タイムゾーン=workspace; トリガー=rules; テンプレート=canned-responses; 営業時間の設定=business-hours;
+    通知=notifications; インポート=import; タイムゾーン=workspace; トリガー=rules; テンプレート=canned-responses; 営業時間の設定=business-hours;
     祝日=business-hours; ユーザ=people; 権限=roles; パスワード変更=account; パスキー=account; 色=widgets; ろご=widgets;
     ﾏｸﾛ=macros; 満足度=surveys; 録音=phone-lines; 翻訳=assistants; 要約=assistants; 優先度=routing; 迷惑メール=blocklist;
     操作ログ=audit; ＳＳＯ=authentication; シフト=workforce; メンバーを招待する=people; 振り分け=routing; 後処理=queues`,

@@ -1,6 +1,6 @@
 import type { Conversation } from "@kaiwa/sdk";
 import { type Editor, EditorContent } from "@tiptap/react";
-import { LayoutTemplate, Lock, SendHorizontal } from "lucide-react";
+import { ChevronDown, LayoutTemplate, Lock, SendHorizontal } from "lucide-react";
 import { type RefObject, useEffect } from "react";
 import { plainText } from "@/conversation/drafts/document";
 import { getDrafts, hasContent, type MessageMode, useDrafts } from "@/conversation/drafts/drafts";
@@ -8,11 +8,14 @@ import { stageFiles } from "@/conversation/drafts/files";
 import { useUploadingDraft } from "@/conversation/drafts/pending";
 import { sendDraft } from "@/conversation/drafts/send";
 import { useChannelAccounts } from "@/conversation/queries";
+import { SendMenu } from "@/conversation/scheduled/SendLater";
+import { scheduleDraft } from "@/conversation/scheduled/schedule";
 import { setTyping } from "@/data";
 import { t } from "@/i18n";
 import { Button, IconButton, Kbd, useMediaQuery } from "@/ui";
 import styles from "./Composer.module.css";
 import { InteractiveButton } from "./interactive/InteractiveButton";
+import joined from "./SendButtons.module.css";
 import { SmsCount } from "./SmsCount";
 import { serialize } from "./serialize";
 import { Tools } from "./Tools";
@@ -61,6 +64,11 @@ export function DraftEditor({ conversation, mode, isEmail, isBlocked, wantsFocus
     editor.view.focus();
   }
 
+  function schedule(at: number) {
+    setTyping(id, false);
+    return scheduleDraft(id, serialize(getDrafts(id).reply ?? {}), at);
+  }
+
   function onKeyDown(event: KeyboardEvent): boolean {
     if (suggestions.onKeyDown(event)) return true;
     if (event.key === "Escape") {
@@ -94,16 +102,29 @@ export function DraftEditor({ conversation, mode, isEmail, isBlocked, wantsFocus
         <span className={styles.shortcut}>
           <Kbd shortcut={sendsOnEnter ? "enter" : "mod+enter"} />
         </span>
-        <Button
-          size="sm"
-          variant={mode === "reply" ? "primary" : "note"}
-          icon={mode === "reply" ? SendHorizontal : Lock}
-          isDisabled={isBlocked || !hasContent(draft)}
-          isPending={isUploading}
-          onPress={send}
-        >
-          {t(`composer.send.${mode}`)}
-        </Button>
+        <div className={joined.buttons}>
+          <Button
+            size="sm"
+            variant={mode === "reply" ? "primary" : "note"}
+            icon={mode === "reply" ? SendHorizontal : Lock}
+            isDisabled={isBlocked || !hasContent(draft)}
+            isPending={isUploading}
+            onPress={send}
+          >
+            {t(`composer.send.${mode}`)}
+          </Button>
+          {mode === "reply" && (
+            <SendMenu onSchedule={schedule}>
+              <IconButton
+                size="sm"
+                variant="primary"
+                icon={ChevronDown}
+                label={t("composer.email.sendOptions")}
+                isDisabled={isBlocked || isUploading || !hasContent(draft)}
+              />
+            </SendMenu>
+          )}
+        </div>
       </div>
     </>
   );

@@ -1,22 +1,37 @@
-import { ApiError, randomId, readStored, type Schemas, writeStored } from "@kaiwa/sdk";
+import { ApiError, randomId, readStored, writeStored } from "@kaiwa/sdk";
 import { useNavigate } from "@tanstack/react-router";
 import { useState } from "react";
 import { ContactPicker } from "@/contacts/ContactPicker";
-import { allAddresses, emailOf, PHONE_CHANNELS, phoneOf } from "@/contacts/display";
-import { type Contact, useContact } from "@/contacts/queries";
+import { addressOn } from "@/contacts/display";
+import { useContact } from "@/contacts/queries";
 import { AccountSelect, AddressField } from "@/conversation/dialogs/channels";
 import { useSubmission } from "@/conversation/dialogs/useSubmission";
 import { NEW_EMAIL } from "@/conversation/drafts/compose";
 import { getDrafts, updateDraft } from "@/conversation/drafts/drafts";
 import { useChannelAccounts } from "@/conversation/queries";
-import { api, errorMessage, refreshLists, storageKey, unwrap, useCan } from "@/data";
+import { api, errorMessage, refreshLists, storageKey, unwrap, useAdministrators, useCan } from "@/data";
 import { t } from "@/i18n";
-import { Banner, Button, channelLabel, Dialog, ErrorState, SkeletonRows, TextField } from "@/ui";
+import {
+  Banner,
+  Button,
+  channelLabel,
+  Dialog,
+  ErrorState,
+  LinkButton,
+  SkeletonRows,
+  Tab,
+  TabList,
+  TabPanel,
+  Tabs,
+  TextField,
+} from "@/ui";
+import styles from "./Composer.module.css";
 import { NewEmail } from "./email/NewEmail";
 import { SmsCount } from "./SmsCount";
 import { bodyOf, type FilledTemplate, findTemplate } from "./templates/model";
 import { useTemplates } from "./templates/queries";
 import { TemplateEditor } from "./templates/TemplateEditor";
+import { useNewTicket } from "./useNewTicket";
 
 interface Fields {
   customer?: string;
@@ -30,13 +45,7 @@ interface Fields {
   idempotencyKey?: string;
 }
 
-function addressOn({ channel, email, sms }: Schemas["ChannelAccountSummary"], contact?: Contact): string | undefined {
-  if (!contact) return undefined;
-  const similar = email ? emailOf(contact) : sms || PHONE_CHANNELS.includes(channel) ? phoneOf(contact) : undefined;
-  return (allAddresses(contact).find((address) => address.channel === channel) ?? similar)?.address;
-}
-
-/** Starts an outbound conversation, optionally with a given `customer` ID. Unsent input is kept. */
+/** Starts an outbound conversation or an internal ticket, optionally with a given `customer` ID. Unsent input is kept. */
 export function NewConversationDialog({
   isOpen,
   onOpenChange,
@@ -99,7 +108,14 @@ export function NewConversationDialog({
   }
 
   const close = () => onOpenChange(false);
-  const submission = useSubmission(send, close);
+  const sending = useSubmission(send, close);
+  const ticket = useNewTicket(customer, close);
+  const canConnect = useCan("settings:write");
+  const names = useAdministrators();
+  const [chosenKind, setKind] = useState(ticket.hasDraft ? "ticket" : undefined);
+  const kind = chosenKind ?? (accounts?.length === 0 ? "ticket" : "message");
+  const isTicket = kind === "ticket";
+  const submission = isTicket ? ticket.submission : sending;
 
   if (!isOpen) return null;
   const isReady = accounts && !(isLoading && !fields.account);
@@ -111,9 +127,9 @@ export function NewConversationDialog({
         type="submit"
         variant="primary"
         isPending={submission.isPending}
-        isDisabled={!message || templates.isLoading}
+        isDisabled={isTicket ? !ticket.isComplete : !message || templates.isLoading}
       >
-        {t("composer.send.reply")}
+        {t(isTicket ? "conversation.ticket.submit" : "composer.send.reply")}
       </Button>
     </>
   );
@@ -122,54 +138,78 @@ export function NewConversationDialog({
       isOpen
       size="lg"
       title={t("conversation.new.title")}
-      footer={isMessage && footer}
-      onSubmit={() => isMessage && !submission.isPending && submission.mutate()}
+      footer={(isTicket || isMessage) && footer}
+      onSubmit={() => (isTicket ? ticket.isComplete : isMessage) && !submission.isPending && submission.mutate()}
       onOpenChange={close}
     >
-      {!isReady && !error && <SkeletonRows count={3} />}
-      {error && <ErrorState compact error={error} onRetry={refetch} />}
-      {accounts?.length === 0 && <Banner>{t("conversation.new.noChannels")}</Banner>}
-      {isReady && account && <AccountSelect value={account} onChange={selectAccount} />}
-      {isReady && account?.email && (
-        <NewEmail
-          id={emailId}
-          account={account.name}
-          contact={customer && customer === fields.customer ? contact : undefined}
-          onSent={close}
-        />
-      )}
-      {isMessage && (
-        <>
-          {canReadContacts && (
-            <ContactPicker
-              label={t("conversation.new.contact")}
-              autoFocus={!customer}
-              value={contact}
-              onChange={(next) => change({ account: account.name, customer: next.customer, address: undefined })}
+      <Tabs className={styles.kinds} selectedKey={kind} onSelectionChange={(next) => setKind(String(next))}>
+        <TabList aria-label={t("conversation.new.title")}>
+          <Tab id="message">{t("conversation.new.kind.message")}</Tab>
+          <Tab id="ticket">{t("conversation.new.kind.ticket")}</Tab>
+        </TabList>
+        <TabPanel id="ticket" className={styles.kinds}>
+          <Banner tone="note">{t("conversation.ticket.hint")}</Banner>
+          {ticket.form}
+        </TabPanel>
+        <TabPanel id="message" className={styles.kinds}>
+          {!isReady && !error && <SkeletonRows count={3} />}
+          {error && <ErrorState compact error={error} onRetry={refetch} />}
+          {accounts?.length === 0 && (
+            <Banner
+              action={
+                canConnect && (
+                  <LinkButton size="sm" href="/settings/channels" onPress={close}>
+                    {t("conversation.new.connect")}
+                  </LinkButton>
+                )
+              }
+            >
+              {canConnect ? t("conversation.new.noChannelsYet") : t("conversation.new.noChannels", { names })}
+            </Banner>
+          )}
+          {isReady && account && <AccountSelect value={account} onChange={selectAccount} />}
+          {isReady && account?.email && (
+            <NewEmail
+              id={emailId}
+              account={account.name}
+              contact={customer && customer === fields.customer ? contact : undefined}
+              onSent={close}
             />
           )}
-          <AddressField account={account} value={address} onChange={(value) => change({ address: value })} />
-          {templates.isSupported ? (
-            <TemplateEditor
-              templates={templates}
-              description={t("composer.template.required", { channel: channelLabel(account.channel) })}
-              value={fields.template}
-              onChange={(next) => change({ account: account.name, template: next })}
-            />
-          ) : (
-            <TextField
-              isRequired
-              multiline
-              rows={6}
-              label={t("conversation.new.message")}
-              description={account.sms && <SmsCount text={fields.text} />}
-              value={fields.text}
-              onChange={(text) => change({ text })}
-            />
+          {isMessage && (
+            <>
+              {canReadContacts && (
+                <ContactPicker
+                  label={t("conversation.new.contact")}
+                  autoFocus={!customer}
+                  value={contact}
+                  onChange={(next) => change({ account: account.name, customer: next.customer, address: undefined })}
+                />
+              )}
+              <AddressField account={account} value={address} onChange={(value) => change({ address: value })} />
+              {templates.isSupported ? (
+                <TemplateEditor
+                  templates={templates}
+                  description={t("composer.template.required", { channel: channelLabel(account.channel) })}
+                  value={fields.template}
+                  onChange={(next) => change({ account: account.name, template: next })}
+                />
+              ) : (
+                <TextField
+                  isRequired
+                  multiline
+                  rows={6}
+                  label={t("conversation.new.message")}
+                  description={account.sms && <SmsCount text={fields.text} />}
+                  value={fields.text}
+                  onChange={(text) => change({ text })}
+                />
+              )}
+              {submission.error && <Banner tone="danger">{errorMessage(submission.error)}</Banner>}
+            </>
           )}
-          {submission.error && <Banner tone="danger">{errorMessage(submission.error)}</Banner>}
-        </>
-      )}
+        </TabPanel>
+      </Tabs>
     </Dialog>
   );
 }

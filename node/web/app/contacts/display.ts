@@ -52,3 +52,13 @@ export function fieldLabel(name: string): string {
 export function fieldText(value: Schemas["Attribute"] | null | undefined): string {
   return typeof value === "boolean" ? t(value ? "common.yes" : "common.no") : String(value ?? "");
 }
+
+/** Returns the address at which a channel account can reach a contact. */
+export function addressOn(
+  { channel, email, sms }: Schemas["ChannelAccountSummary"],
+  contact?: Contact,
+): string | undefined {
+  if (!contact) return undefined;
+  const similar = email ? emailOf(contact) : sms || PHONE_CHANNELS.includes(channel) ? phoneOf(contact) : undefined;
+  return (allAddresses(contact).find((address) => address.channel === channel) ?? similar)?.address;
+}

@@ -4,6 +4,9 @@ import type { Conversation, Schemas } from "@kaiwa/sdk";
 export const isPhoneCall = ({ channel, attributes }: Conversation) =>
   channel === "voice" && Boolean(attributes?.["token.telephone_line"]);
 
+/** Returns whether staff logged or split off a conversation, and its customer has not been told of it. */
+export const isInternal = ({ attributes }: Conversation) => Boolean(attributes?.["staff.internal_ticket"]);
+
 /** Returns what to offer the user in a conversation. The server has the last word. */
 export function accessTo(conversation: Conversation, { agent: me, permissions, inbox }: Schemas["CurrentSession"]) {
   const { assignee, live, phase, status } = conversation;

@@ -16,6 +16,7 @@ import { toast } from "@/ui";
 import { accessTo } from "./access";
 import { waitForSends } from "./drafts/pending";
 import { pathOf } from "./queries";
+import { missingIn, withRequired } from "./required";
 import { affectsReplies, setAside, setsAside } from "./unseen";
 
 /** Runs an action, and shows its failure as a toast. */
@@ -63,6 +64,19 @@ export function resolve(conversation: Conversation, disposition?: string): Promi
     { status: "resolved", disposition },
     t("conversation.done.resolved", { number: conversation.number }),
   );
+}
+
+/** Ends the user's wrap-up, after asking for any required values. */
+export async function finishWrapUp(current: Conversation, disposition?: string): Promise<void> {
+  const body = { epoch: current.epoch ?? 0, disposition };
+  try {
+    await command({ type: "finish_wrap_up", conversation: current.conversation, ...body });
+  } catch (error) {
+    if (!missingIn(error)) throw error;
+    // An error frame does not name the fields.
+    const request = { params: pathOf(current), body };
+    await withRequired(current, () => unwrap(api.POST("/v1/conversations/{conversation}/wrap-up/finish", request)));
+  }
 }
 
 /** Live work needs a presence. Away provides one without attracting offers. */

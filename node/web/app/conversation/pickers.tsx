@@ -105,15 +105,22 @@ interface SnoozeProps {
   onSnooze: (until: number) => void;
 }
 
-function PresetItems({ onSnooze }: SnoozeProps) {
+/** Menu items for suggested times. `onSelect` receives the time in Unix milliseconds. */
+export function PresetItems({
+  presets,
+  onSelect,
+}: {
+  presets: (keyof ReturnType<typeof snoozePresets>)[];
+  onSelect: (at: number) => unknown;
+}) {
   const now = new Date();
-  return (["quarterHour", "hour", "threeHours", "tomorrow", "nextWeek"] as const).map((preset) => {
+  return presets.map((preset) => {
     const at = snoozePresets(now)[preset];
     return (
       <MenuItem
         key={preset}
         trailing={new Date(at).getDate() === now.getDate() ? formatTime(at) : weekdayTime.format(at)}
-        onAction={() => onSnooze(snoozePresets(new Date())[preset])}
+        onAction={() => onSelect(snoozePresets(new Date())[preset])}
       >
         {t(`conversation.snooze.${preset}`)}
       </MenuItem>
@@ -121,15 +128,21 @@ function PresetItems({ onSnooze }: SnoozeProps) {
   });
 }
 
-function CustomSnoozeDialog({ onSnooze, onClose }: SnoozeProps & { onClose: () => void }) {
-  const [value, setValue] = useState(() => {
-    const { tomorrow } = snoozePresets(new Date());
-    return new Date(tomorrow - new Date(tomorrow).getTimezoneOffset() * 60_000).toISOString().slice(0, 16);
-  });
+/** Returns a time in Unix milliseconds as the value of a `FutureTimeField`. */
+export const localTime = (at: number) =>
+  new Date(at - new Date(at).getTimezoneOffset() * 60_000).toISOString().slice(0, 16);
+
+/** A date and time within the next year, in the browser's time zone. `Date.parse` reads its value. */
+export function FutureTimeField(props: { value: string; onChange: (value: string) => void; autoFocus?: boolean }) {
   function validate(text: string) {
     const ahead = Date.parse(text) - Date.now();
     return ahead > 0 && ahead <= SNOOZE_MAX_MS ? null : t("conversation.snooze.invalid");
   }
+  return <TextField {...props} type="datetime-local" label={t("conversation.snooze.time")} validate={validate} />;
+}
+
+function CustomSnoozeDialog({ onSnooze, onClose }: SnoozeProps & { onClose: () => void }) {
+  const [value, setValue] = useState(() => localTime(snoozePresets(new Date()).tomorrow));
   return (
     <FormDialog
       title={t("conversation.snooze.title")}
@@ -138,14 +151,7 @@ function CustomSnoozeDialog({ onSnooze, onClose }: SnoozeProps & { onClose: () =
       onSubmit={() => onSnooze(Date.parse(value))}
       onClose={onClose}
     >
-      <TextField
-        type="datetime-local"
-        label={t("conversation.snooze.time")}
-        value={value}
-        onChange={setValue}
-        validate={validate}
-        autoFocus
-      />
+      <FutureTimeField autoFocus value={value} onChange={setValue} />
     </FormDialog>
   );
 }
@@ -163,7 +169,7 @@ export function SnoozeMenu({
       <MenuTrigger {...props}>
         {children}
         <Menu placement="bottom end">
-          <PresetItems onSnooze={onSnooze} />
+          <PresetItems presets={["quarterHour", "hour", "threeHours", "tomorrow", "nextWeek"]} onSelect={onSnooze} />
           {extraItems}
           <MenuSeparator />
           <MenuItem icon={CalendarClock} onAction={() => setCustom(true)}>

@@ -7,6 +7,7 @@ import { t } from "@/i18n";
 import { toast } from "@/ui";
 import { getDrafts, hasContent } from "./drafts/drafts";
 import { waitForSends } from "./drafts/pending";
+import { withRequired } from "./required";
 import { isInbound, isOriginalEmail } from "./transcript/rows";
 
 /** How long a followed transcript may take to show the user's own change, before the REST API is asked. */
@@ -93,7 +94,7 @@ export async function setAside<T>(
   await waitForSends(shown);
   if (hasReceived(id, seen)) throw new ApiError({ code: "unseen_message", detail: `#${shown.number}` });
   const before = getConversation(id) ?? shown;
-  const result = await change();
+  const result = await withRequired(shown, change);
   void reopenIfUnseen(before, seen, lastSeqOf?.(result));
   // A reload during an upload turns a reply back into a draft, which the user may take for sent.
   if (hasContent(getDrafts(id).reply)) toast.error(t("conversation.draftNotSent", { number: shown.number }));

@@ -3,7 +3,8 @@ import { useMutation } from "@tanstack/react-query";
 import { Phone } from "lucide-react";
 import { type ReactNode, useState } from "react";
 import { useOpenConversation } from "@/agent/useOpenConversation";
-import { api, command, conversationQuery, queryClient, unwrap } from "@/data";
+import { finishWrapUp } from "@/conversation/operations";
+import { api, conversationQuery, queryClient, unwrap } from "@/data";
 import { locale, t } from "@/i18n";
 import { Badge, Banner, Button, Card, formatDateTime, Properties, Property, Select, TextField } from "@/ui";
 import { formatPhone } from "@/ui/phone";
@@ -24,9 +25,9 @@ const OUTCOMES = [
 ] as const;
 
 /** Frees the agent for the next call. */
-async function finishWrapUp(conversation: string) {
-  const { phase, epoch } = await queryClient.fetchQuery({ ...conversationQuery(conversation), staleTime: 0 });
-  if (phase === "wrap_up") await command({ type: "finish_wrap_up", conversation, epoch: epoch ?? 0 });
+async function leaveWrapUp(conversation: string) {
+  const current = await queryClient.fetchQuery({ ...conversationQuery(conversation), staleTime: 0 });
+  if (current.phase === "wrap_up") await finishWrapUp(current);
 }
 
 /** Preview dialing of one campaign: reserve a contact, call, and record the outcome. */
@@ -51,7 +52,7 @@ export function CampaignCard({
   const finish = (body: Report, continues: boolean) =>
     mutate(async () => {
       await unwrap(api.POST("/v1/call-campaigns/{campaign}/contacts/{entry}/outcome", { params, body }));
-      if (call) await finishWrapUp(call.conversation);
+      if (call) await leaveWrapUp(call.conversation);
       if (continues && !paused) await next();
     });
   const start = !contact && (

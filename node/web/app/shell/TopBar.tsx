@@ -2,6 +2,7 @@ import { SquarePen } from "lucide-react";
 import { lazy } from "react";
 import { NotificationsButton } from "@/agent";
 import { useNewConversationOpen } from "@/conversation/drafts/compose";
+import { useRequiredQuestions } from "@/conversation/required";
 import { useCan, useDirectory, useSession } from "@/data";
 import { DemoPanel } from "@/demo/DemoPanel";
 import { t } from "@/i18n";
@@ -20,6 +21,22 @@ const NewConversationDialog = lazy(async () => ({
 }));
 
 const SetupLink = lazy(async () => ({ default: (await import("@/settings/onboarding/SetupLink")).SetupLink }));
+
+const RequiredDialog = lazy(async () => ({
+  default: (await import("@/conversation/dialogs/required")).RequiredDialog,
+}));
+
+/** Any screen can resolve a conversation, and the question must outlast the user's leaving it. */
+function RequiredQuestion() {
+  const [question] = useRequiredQuestions();
+  return (
+    question && (
+      <Isolated key={question.conversations[0]?.conversation} onError={() => question.answer()}>
+        <RequiredDialog {...question} />
+      </Isolated>
+    )
+  );
+}
 
 function NewConversation() {
   const isOpen = useNewConversationOpen();
@@ -93,6 +110,7 @@ export function TopBar() {
           </>
         )}
         <UserMenu />
+        <RequiredQuestion />
       </div>
     </header>
   );

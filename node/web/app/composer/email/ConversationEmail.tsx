@@ -8,8 +8,9 @@ import { accessTo } from "@/conversation/access";
 import { composeEmail } from "@/conversation/drafts/compose";
 import { type Draft, type EmailAction, hasContent, type Mode, useDrafts } from "@/conversation/drafts/drafts";
 import { focusComposer } from "@/conversation/drafts/focus";
-import { applyUpdate } from "@/conversation/operations";
+import { applyUpdate, attempt } from "@/conversation/operations";
 import { useQueueResources } from "@/conversation/queries";
+import { SendMenu } from "@/conversation/scheduled/SendLater";
 import { ApiError, api, customerName, errorMessage, queryClient, unwrap, useSession } from "@/data";
 import { t } from "@/i18n";
 import { Banner, Button, IconButton, Kbd, Menu, MenuItem, MenuTrigger, toast } from "@/ui";
@@ -103,7 +104,7 @@ export function ConversationEmail({ conversation, mode, isBlocked, wantsFocus }:
   const { defaults, error, refetch, load } = useDefaults(conversation, mode, draft);
   const email = envelopeOf(mode, draft.email, defaults);
   const dispositions = useQueueResources("disposition", conversation);
-  const { canUpdate } = accessTo(conversation, useSession());
+  const setsStatus = accessTo(conversation, useSession()).canUpdate && !conversation.live;
   const unverified = defaults?.unverified.filter((address) => includes(email, address)) ?? [];
   const expired = defaults?.expired?.filter((address) => !includes(email, address)) ?? [];
   const isDisabled = isBlocked || !isSendable(draft);
@@ -122,6 +123,9 @@ export function ConversationEmail({ conversation, mode, isBlocked, wantsFocus }:
       else toast.error(errorMessage(failure));
     }
   }
+
+  const schedule = (sendAt: number) =>
+    attempt(async () => submitEmail(id, mode, defaults ?? (await load()), () => ({ conversation: id, sendAt })));
 
   const notices = (
     <>
@@ -166,8 +170,27 @@ export function ConversationEmail({ conversation, mode, isBlocked, wantsFocus }:
       <Button size="sm" variant="primary" icon={SendHorizontal} isDisabled={isDisabled} onPress={() => send()}>
         {t(`composer.send.${mode}`)}
       </Button>
-      {canUpdate && !conversation.live && (
-        <MenuTrigger>
+      {(setsStatus || mode === "reply") && (
+        <SendMenu
+          onSchedule={mode === "reply" ? schedule : undefined}
+          items={
+            setsStatus && (
+              <>
+                <MenuItem icon={Hourglass} onAction={() => send({ status: "pending" })}>
+                  {t("composer.email.sendPending")}
+                </MenuItem>
+                <MenuItem icon={Check} onAction={() => send({ status: "resolved" })}>
+                  {t("composer.email.sendResolve")}
+                </MenuItem>
+                {dispositions.map(({ name }) => (
+                  <MenuItem key={name} icon={Check} onAction={() => send({ status: "resolved", disposition: name })}>
+                    {t("composer.email.sendResolveAs", { name })}
+                  </MenuItem>
+                ))}
+              </>
+            )
+          }
+        >
           <IconButton
             size="sm"
             variant="primary"
@@ -175,20 +198,7 @@ export function ConversationEmail({ conversation, mode, isBlocked, wantsFocus }:
             label={t("composer.email.sendOptions")}
             isDisabled={isDisabled}
           />
-          <Menu placement="top end">
-            <MenuItem icon={Hourglass} onAction={() => send({ status: "pending" })}>
-              {t("composer.email.sendPending")}
-            </MenuItem>
-            <MenuItem icon={Check} onAction={() => send({ status: "resolved" })}>
-              {t("composer.email.sendResolve")}
-            </MenuItem>
-            {dispositions.map(({ name }) => (
-              <MenuItem key={name} icon={Check} onAction={() => send({ status: "resolved", disposition: name })}>
-                {t("composer.email.sendResolveAs", { name })}
-              </MenuItem>
-            ))}
-          </Menu>
-        </MenuTrigger>
+        </SendMenu>
       )}
     </EmailEditor>
   );

@@ -1,5 +1,6 @@
 import type { Conversation } from "@kaiwa/sdk";
 import { type Editor, EditorContent } from "@tiptap/react";
+import clsx from "clsx";
 import { ImagePlus, MessageSquareQuote, Signature, Trash2 } from "lucide-react";
 import { type DragEvent, type KeyboardEvent, type ReactNode, type RefObject, useState } from "react";
 import { FileTrigger } from "react-aria-components";
@@ -17,6 +18,7 @@ import { Markdown } from "@/conversation/transcript/Markdown";
 import { t } from "@/i18n";
 import { Banner, ConfirmDialog, IconButton, ToggleIconButton } from "@/ui";
 import composer from "../Composer.module.css";
+import joined from "../SendButtons.module.css";
 import { Tools } from "../Tools";
 import { FileChip, Tray } from "../Tray";
 import { isComposing, useDraftEditor } from "../useDraftEditor";
@@ -212,7 +214,7 @@ export function EmailEditor({
             onPress={() => (hasContent(draft) ? setDiscarding(true) : discard())}
           />
         )}
-        <div className={styles.send}>{children}</div>
+        <div className={clsx(joined.buttons, styles.send)}>{children}</div>
       </div>
       {isDiscarding && (
         <ConfirmDialog

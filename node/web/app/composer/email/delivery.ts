@@ -10,6 +10,7 @@ import { deleteFiles, loadFile, useUploads } from "@/conversation/drafts/files";
 import { focusComposer } from "@/conversation/drafts/focus";
 import { trackSubmission } from "@/conversation/drafts/pending";
 import { prepareReply } from "@/conversation/drafts/send";
+import { announceScheduled } from "@/conversation/scheduled/schedule";
 import {
   api,
   conversationQuery,
@@ -116,7 +117,14 @@ async function attempt(email: OutgoingEmail, signal: AbortSignal): Promise<void>
   }
   const body = requestOf(markPosted(email.id, conversation));
   const params = { path: { conversation } };
-  await unwrap(api.POST("/v1/conversations/{conversation}/emails", { params, body, headers: sendKey(email.id) }));
+  const headers = sendKey(email.id);
+  if (email.sendAt === undefined) {
+    await unwrap(api.POST("/v1/conversations/{conversation}/emails", { params, body, headers }));
+    return;
+  }
+  const { mode, account, epoch, body: text, ...envelope } = body;
+  const scheduled = { send_at_ms: email.sendAt, body: text, email: envelope };
+  await unwrap(api.POST("/v1/conversations/{conversation}/scheduled-replies", { params, body: scheduled, headers }));
 }
 
 /** After a session has ended, sending continues when the user signs in again. */
@@ -173,9 +181,10 @@ function show(conversation: string): void {
   if (!location.pathname.endsWith(`/${reference}`)) followLink(`/conversations/${reference}`);
 }
 
-function finish({ id, draft, start, conversation }: OutgoingEmail): void {
+function finish({ id, draft, start, conversation, sendAt }: OutgoingEmail): void {
   deleteOutgoing(id);
   void deleteFiles(draft);
+  if (sendAt) announceScheduled(sendAt);
   if (!start || !conversation) return;
   refreshLists();
   toast.success(t("composer.email.sent"), { action: { label: t("agent.notice.open"), run: () => show(conversation) } });
@@ -213,7 +222,7 @@ async function deliver(id: number, signal: AbortSignal): Promise<boolean> {
 /** Sends an email while the page closes. It stays in the outbox until a page has seen the response. */
 function flush(id: number): void {
   const email = readOutgoing(id);
-  if (!email?.conversation || email.posted || email.files.some(({ uploaded }) => !uploaded)) return;
+  if (!email?.conversation || email.posted || email.sendAt || email.files.some(({ uploaded }) => !uploaded)) return;
   const body = requestOf(markPosted(id, email.conversation));
   postOnUnload(`/v1/conversations/${email.conversation}/emails`, body, sendKey(id));
 }
@@ -230,7 +239,7 @@ async function own(id: number): Promise<boolean> {
   });
   addEventListener("beforeunload", (event) => event.preventDefault(), { signal });
   addEventListener("pagehide", () => flush(id), { signal });
-  if (!email.posted)
+  if (!email.posted && !email.sendAt)
     toast(t("composer.email.sending"), {
       description: recipientsOf(email),
       undo: () => undoEmail(id),
@@ -265,7 +274,8 @@ function track({ conversation, mode }: OutgoingEmail, result: Promise<boolean>):
 
 /** Sends an email after the delay for Undo. */
 export function sendEmail(content: Omit<OutgoingEmail, "id" | "dueAt">): void {
-  const email = { ...content, id: randomId(), dueAt: Date.now() + UNDO_MS };
+  // A scheduled email can be canceled until its time.
+  const email = { ...content, id: randomId(), dueAt: Date.now() + (content.sendAt ? 0 : UNDO_MS) };
   // The lock is requested before other tabs can see the email.
   const result = withLock(email.id, () => Promise.resolve(email.id).then(own));
   writeOutgoing(email);

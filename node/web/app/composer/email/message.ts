@@ -77,7 +77,7 @@ export function submitEmail(
   id: string,
   mode: Mode,
   defaults: EmailDefaults,
-  destination: (email: Envelope) => Pick<OutgoingEmail, "conversation" | "start">,
+  destination: (email: Envelope) => Pick<OutgoingEmail, "conversation" | "start" | "sendAt">,
 ): boolean {
   const { next, ...draft } = getDrafts(id)[mode] ?? {};
   if (!isSendable(draft)) return false;

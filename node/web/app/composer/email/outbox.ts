@@ -11,6 +11,8 @@ export interface OutgoingEmail {
   /** Absent until `start` has created the conversation of a new email. */
   conversation?: string;
   start?: Schemas["StartBody"];
+  /** When the server is to send the email, in Unix milliseconds. Absent for at once. */
+  sendAt?: number;
   mode: Mode;
   /** What Undo restores. */
   draft: Draft;

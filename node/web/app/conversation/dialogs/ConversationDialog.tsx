@@ -1,4 +1,5 @@
 import type { ComponentType } from "react";
+import { CustomerDialog } from "./CustomerDialog";
 import { ChannelDialog, EmailTranscriptDialog, ExternalDialog, HealthDialog } from "./channels";
 import { ResolveDialog, SpamDialog, SubjectDialog, SummaryDialog } from "./details";
 import type { ConversationDialogProps } from "./FormDialog";
@@ -18,6 +19,7 @@ const DIALOGS = {
   emailTranscript: EmailTranscriptDialog,
   health: HealthDialog,
   merge: MergeDialog,
+  customer: CustomerDialog,
 } satisfies Record<string, ComponentType<ConversationDialogProps>>;
 
 export type DialogName = keyof typeof DIALOGS;

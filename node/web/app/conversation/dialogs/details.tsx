@@ -1,11 +1,13 @@
 import type { Conversation } from "@kaiwa/sdk";
 import { useState } from "react";
-import { api, command, customerName, unwrap, updateConversation } from "@/data";
+import { api, customerName, unwrap, updateConversation, useResources } from "@/data";
 import { t } from "@/i18n";
 import { Radio, RadioGroup, TextField } from "@/ui";
-import { applyUpdate, resolve } from "../operations";
+import { isInternal, isPhoneCall } from "../access";
+import { applyUpdate, finishWrapUp, resolve } from "../operations";
 import { pathOf, useQueueResources } from "../queries";
 import { type ConversationDialogProps, FormDialog } from "./FormDialog";
+import { useFieldInputs } from "./required";
 
 const summaryOf = ({ attributes }: Conversation) => String(attributes?.["staff.summary"] ?? "");
 
@@ -36,7 +38,13 @@ export function ResolveDialog({ conversation: current, onClose }: ConversationDi
   const dispositions = useQueueResources("disposition", current);
   const [choice, setChoice] = useState(current.disposition ?? "");
   const [summary, setSummary] = useState(summaryOf(current));
-  const { conversation, epoch, live } = current;
+  const live = current.live && !isInternal(current);
+  const [shownFields] = useState(current.fields);
+  const missing = useResources("conversation_field")
+    .data?.filter(({ name, resource }) => resource.required && (shownFields?.[name] ?? "") === "")
+    .map(({ name }) => name);
+  // Ending a call must not wait for anything. Its wrap-up asks instead.
+  const required = useFieldInputs((isPhoneCall(current) && current.phase !== "wrap_up" ? undefined : missing) ?? []);
   const isWrapUp = current.phase === "wrap_up";
   const isEnding = Boolean(live) && current.status !== "resolved";
   const ending = current.channel === "voice" ? "endCall" : "endChat";
@@ -45,7 +53,8 @@ export function ResolveDialog({ conversation: current, onClose }: ConversationDi
   async function submit() {
     const disposition = choice || undefined;
     if (summary !== summaryOf(current)) await saveSummary(current, summary);
-    if (isWrapUp && epoch != null) await command({ type: "finish_wrap_up", conversation, epoch, disposition });
+    if (required.inputs.length) await updateConversation(current.conversation, { fields: required.values });
+    if (isWrapUp) await finishWrapUp(current, disposition);
     else if (live) await applyUpdate(current, { status: "resolved", disposition });
     else await resolve(current, disposition);
   }
@@ -59,9 +68,10 @@ export function ResolveDialog({ conversation: current, onClose }: ConversationDi
       onSubmit={submit}
       onClose={onClose}
     >
+      {required.inputs}
       {dispositions.length > 0 && (
         <RadioGroup label={t("conversation.disposition")} value={choice} onChange={setChoice}>
-          <Radio value="" autoFocus={!isEnding && !choice}>
+          <Radio value="" autoFocus={!isEnding && !choice && !required.inputs.length}>
             {t("common.none")}
           </Radio>
           {dispositions.map(({ name, resource }) => (

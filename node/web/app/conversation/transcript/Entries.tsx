@@ -20,6 +20,7 @@ import {
   toneOf,
   withoutInternal,
 } from "./rows";
+import { SplitLink } from "./split";
 import styles from "./Transcript.module.css";
 import type { Row } from "./types";
 
@@ -78,7 +79,7 @@ const Entry = memo(function Entry({ customer, channel, receipt, translates, show
       ) : (
         describeEvent(content, names)
       )}{" "}
-      · <Time at={at_ms} />
+      {content.kind === "split" && <SplitLink split={content} />} · <Time at={at_ms} />
     </p>
   );
 });

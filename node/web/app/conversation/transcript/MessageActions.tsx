@@ -12,6 +12,7 @@ import styles from "./Message.module.css";
 import { NotRecallable } from "./NotRecallable";
 import { authorOf, isUnsent, type Tone } from "./rows";
 import { useSaveAsCanned } from "./saveAsCanned";
+import { useSplit } from "./split";
 import type { Row } from "./types";
 
 /** Returns whether an entry has text that the editor can show without loss. */
@@ -35,6 +36,7 @@ export function MessageActions({ row, tone, onEdit }: { row: Row; tone: Tone; on
   const [dialog, setDialog] = useState<"delete" | "history">();
   const [redacting, setRedacting] = useState<TranscriptEntry>();
   const saveAsCanned = useSaveAsCanned(row);
+  const split = useSplit(row);
   if (isUnsent(row) && !canRedact && !canAudit) return null;
   return (
     <>
@@ -66,6 +68,7 @@ export function MessageActions({ row, tone, onEdit }: { row: Row; tone: Tone; on
           {isOwn && !canRecall && conversation && (
             <NotRecallable channel={row.email ? "email" : conversation.channel} />
           )}
+          {!isUnsent(row) && split.item}
           {canAudit && row.revision && (
             <MenuItem icon={History} onAction={() => setDialog("history")}>
               {t("conversation.revise.history")}
@@ -92,6 +95,7 @@ export function MessageActions({ row, tone, onEdit }: { row: Row; tone: Tone; on
           )}
         </Menu>
       </MenuTrigger>
+      {split.dialog}
       {redacting && (
         <RedactDialog entry={redacting} isRevised={Boolean(row.revision)} onClose={() => setRedacting(undefined)} />
       )}

@@ -1,20 +1,23 @@
 import type { Conversation } from "@kaiwa/sdk";
 import { ArrowDown, ArrowUp } from "lucide-react";
-import { useEffect, useMemo, useState } from "react";
+import { Suspense, useEffect, useMemo, useState } from "react";
 import { flushSync } from "react-dom";
 import { customerName, keys, refresh, useSession, useTranscript, useTyping } from "@/data";
 import { t } from "@/i18n";
-import { Button, ErrorState, PAPER_WIDTH_PX, PrintNote, SkeletonMessages, usePrintJob } from "@/ui";
+import { lazyPage } from "@/navigation/lazyPage";
+import { Button, ErrorBoundary, ErrorState, PAPER_WIDTH_PX, PrintNote, SkeletonMessages, usePrintJob } from "@/ui";
 import { isEcho } from "./chat/model";
 import { Entries } from "./Entries";
 import { PendingMessage } from "./Message";
 import { RevealMessage } from "./reveal";
-import { anchorOf, authorOf, buildRows, toneOf } from "./rows";
+import { anchorOf, authorOf, buildRows, scheduledVersion, toneOf } from "./rows";
 import styles from "./Transcript.module.css";
 import type { Row } from "./types";
 import { useEmailAnchor } from "./useEmailAnchor";
 import { useReadMarker } from "./useReadMarker";
 import { useScrollWindow } from "./useScrollWindow";
+
+const ScheduledReplies = lazyPage(() => import("../scheduled/ScheduledReplies"), "ScheduledReplies");
 
 function Typing({ conversation }: { conversation: Conversation }) {
   const isTyping = useTyping(conversation.conversation).some(({ role }) => role === "customer");
@@ -31,6 +34,7 @@ export function Transcript({ conversation }: { conversation: Conversation }) {
     if (isRefused) refresh({ queryKey: keys.conversation(id) });
   }, [id, isRefused]);
   const rows = useMemo(() => buildRows(entries), [entries]);
+  const scheduled = useMemo(() => scheduledVersion(entries), [entries]);
   const { ref, start, isAtEnd, hasNew, onScroll, showEarlier, include, scrollToEnd } = useScrollWindow(rows.length);
 
   const job = usePrintJob();
@@ -103,6 +107,13 @@ export function Transcript({ conversation }: { conversation: Conversation }) {
                 startsGroup={index === 0 && !(endsWithReply && message.type === "message")}
               />
             ))}
+          {scheduled && !job && (
+            <ErrorBoundary>
+              <Suspense>
+                <ScheduledReplies conversation={conversation} version={scheduled} />
+              </Suspense>
+            </ErrorBoundary>
+          )}
         </div>
       </div>
       <Typing conversation={conversation} />

@@ -83,7 +83,7 @@ function describeAutomation({ title, is_macro, by, results }: Schemas["EntryCont
 
 /** Returns one line about an entry that is not a message. Kinds from a newer server get a generic line. */
 export function describeEvent(content: EntryContent, names: Names): string {
-  const name = "agent" in content ? names.agentName(content.agent) : "";
+  const name = "agent" in content && content.agent ? names.agentName(content.agent) : "";
   switch (content.kind) {
     case "joined":
       return t("conversation.event.assigned", { name: content.name ?? name });
@@ -140,6 +140,12 @@ export function describeEvent(content: EntryContent, names: Names): string {
       return t(content.direction === "from" ? "conversation.event.mergedFrom" : "conversation.event.mergedInto", {
         number: content.number,
       });
+    case "split":
+      return t(`conversation.event.split.${content.direction}`, { name: name || t("conversation.system") });
+    case "customer_changed":
+      return t("conversation.event.customerChanged", { name: name || t("conversation.system") });
+    case "scheduled_reply":
+      return t("conversation.event.replyCanceled", { name: name || t("conversation.system") });
     case "automation":
       return describeAutomation(content, names);
     case "updated":

@@ -77,6 +77,19 @@ function foldChannelEvent(event: ChannelEvent, bySeq: Map<number, Row>): Row | u
   return row;
 }
 
+/** Returns the sequence number of the last change to a scheduled reply, or `undefined` if none is left to send. */
+export function scheduledVersion(entries: readonly TranscriptEntry[]): number | undefined {
+  const unsent = new Set<number>();
+  let version: number | undefined;
+  for (const { content, seq } of entries) {
+    if (content.kind !== "scheduled_reply") continue;
+    if (content.status === "sent" || content.status === "canceled") unsent.delete(content.reply);
+    else unsent.add(content.reply);
+    version = seq;
+  }
+  return unsent.size ? version : undefined;
+}
+
 /** Groups entries, and folds those that describe a message, such as a delivery failure, into its row. */
 export function buildRows(entries: readonly TranscriptEntry[]): Row[] {
   const rows: Row[] = [];
@@ -121,6 +134,16 @@ export function buildRows(entries: readonly TranscriptEntry[]): Row[] {
       bySeq.set(entry.seq, target);
     } else if (content.kind === "undelivered" && target) {
       target.failures = [...(target.failures ?? []), content];
+    } else if (content.kind === "split") {
+      if (target && content.direction === "into") target.isMoved = true;
+      addRow(entry);
+    } else if (content.kind === "customer_changed") {
+      // The entry before it marks a new thread, on the same channel.
+      if (rows.at(-1)?.entry.content.kind === "channel_changed") rows.pop();
+      addRow(entry);
+    } else if (content.kind === "scheduled_reply") {
+      // Any other status shows as the reply itself.
+      if (content.status === "canceled") addRow(entry);
     } else if (!isOriginalEmail(entry)) {
       addRow(entry);
     }
@@ -147,13 +170,15 @@ export function withoutInternal(rows: Row[]): Row[] {
     .map((row, index, kept) => ({ ...row, startsDay: dayOf(row.entry) !== dayOf((kept[index - 1] ?? row).entry) }));
 }
 
-/** Returns whether an action failed. Leaving an automated email unanswered is intended. */
+/** Returns whether an action failed. Leaving an automated email or an internal ticket unanswered is intended. */
 export const hasFailed = ({ error }: Pick<Schemas["ActionResult"], "error">) =>
-  Boolean(error && error.code !== "automated_sender");
+  Boolean(error && !["automated_sender", "internal_ticket"].includes(error.code));
 
 /** Events that carry something an agent must not miss. They are never folded. */
 const PROMINENT = [
   "merged",
+  "split",
+  "customer_changed",
   "rated",
   "undelivered",
   "callback_requested",

@@ -30,6 +30,8 @@ export interface Row {
   reactions?: ChannelEvent[];
   /** Whether the author deleted the message on the messaging service. */
   isDeleted?: boolean;
+  /** Whether staff have moved the message to a new conversation. */
+  isMoved?: boolean;
   failedDownloads?: Extract<Schemas["EntryContent"], { kind: "download_failed" }>[];
 }
 

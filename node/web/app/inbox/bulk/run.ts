@@ -1,6 +1,7 @@
 /** Runs bulk updates. Their state is outside React, so that they continue when the user leaves the view. */
 import { type ConversationUpdate, randomId, sleep } from "@kaiwa/sdk";
 import { waitForSends } from "@/conversation/drafts/pending";
+import { askRequired, missingIn } from "@/conversation/required";
 import { affectsReplies, reopenIfUnseen, setsAside } from "@/conversation/unseen";
 import { api, keys, refresh, refreshLists, serverNow, unwrap } from "@/data";
 import { t } from "@/i18n";
@@ -51,6 +52,46 @@ function advance(done: number, total: number) {
   useBulk.setState({ progress: progress.done < progress.total ? progress : undefined });
 }
 
+async function sendAll(changes: Change[]): Promise<Outcome[]> {
+  const outcomes: Outcome[] = [];
+  for (const group of Map.groupBy(changes, ({ update }) => JSON.stringify(update)).values()) {
+    while (group[0]) {
+      const { update } = group[0];
+      const batch = group.splice(0, BATCH_SIZE);
+      outcomes.push(...(await sendBatch(batch, update)));
+      advance(batch.length, 0);
+    }
+  }
+  return outcomes;
+}
+
+/** Asks once for all the required values that were missing, and gives each conversation only those that it lacks. */
+async function completeRequired(outcomes: Outcome[]): Promise<Outcome[]> {
+  const lacking = outcomes.flatMap(({ error, ...change }) => {
+    const missing = missingIn(error);
+    return missing ? { ...change, missing } : [];
+  });
+  if (lacking.length === 0) return outcomes;
+  const values = await askRequired(
+    lacking.map(({ conversation }) => conversation),
+    {
+      fields: [...new Set(lacking.flatMap(({ missing }) => missing.fields))],
+      disposition: lacking.some(({ missing }) => missing.disposition),
+    },
+  );
+  if (!values) return outcomes;
+  advance(0, lacking.length);
+  const completed = lacking.map(({ conversation, update, missing }) => ({
+    conversation,
+    update: {
+      ...update,
+      fields: Object.fromEntries(Object.entries(values.fields ?? {}).filter(([name]) => missing.fields.includes(name))),
+      disposition: missing.disposition ? values.disposition : update.disposition,
+    },
+  }));
+  return [...outcomes.filter(({ error }) => !missingIn(error)), ...(await sendAll(completed))];
+}
+
 /** Applies the changes. Success is reported in a toast with Undo, and any failure in a report. Never rejects. */
 export async function runBulk(action: BulkAction, changes: Change[]): Promise<void> {
   const warnBeforeLeaving = (event: Event) => event.preventDefault();
@@ -67,14 +108,7 @@ export async function runBulk(action: BulkAction, changes: Change[]): Promise<vo
       advance(1, 0);
     }
   }
-  for (const group of Map.groupBy(ready, ({ update }) => JSON.stringify(update)).values()) {
-    while (group[0]) {
-      const { update } = group[0];
-      const batch = group.splice(0, BATCH_SIZE);
-      outcomes.push(...(await sendBatch(batch, update)));
-      advance(batch.length, 0);
-    }
-  }
+  outcomes.push(...(await completeRequired(await sendAll(ready))));
   removeEventListener("beforeunload", warnBeforeLeaving);
   refreshLists();
   refresh({ queryKey: keys.conversations });

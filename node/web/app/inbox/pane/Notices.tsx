@@ -2,10 +2,10 @@ import type { Conversation } from "@kaiwa/sdk";
 import { AlarmClock, Merge, PhoneOutgoing, ShieldAlert, Timer } from "lucide-react";
 import { AiPart } from "@/ai/lazy";
 import { VerificationMark } from "@/contacts/VerificationMark";
-import { accessTo } from "@/conversation/access";
+import { accessTo, isInternal } from "@/conversation/access";
 import { attempt } from "@/conversation/operations";
 import { useChannelAccounts } from "@/conversation/queries";
-import { command, serverNow, useSession } from "@/data";
+import { command, customerName, serverNow, useSession } from "@/data";
 import { t } from "@/i18n";
 import { Banner, Button, formatClock, formatDateTime, LinkButton, useNow } from "@/ui";
 import styles from "./Conversation.module.css";
@@ -44,6 +44,9 @@ export function Notices({ conversation }: { conversation: Conversation }) {
         <Banner tone="warning" icon={ShieldAlert} title={t("conversation.quarantine.reason", { reason: quarantine })}>
           {t("conversation.quarantine.hint")}
         </Banner>
+      )}
+      {isInternal(conversation) && conversation.status !== "resolved" && (
+        <Banner tone="note">{t("conversation.ticket.notice", { name: customerName(conversation) })}</Banner>
       )}
       {snoozed_until_ms && (
         <Banner tone="neutral" icon={AlarmClock}>

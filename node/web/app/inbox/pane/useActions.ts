@@ -29,14 +29,23 @@ import {
   ShieldAlert,
   ShieldCheck,
   UserRoundCheck,
+  UserRoundPen,
   UserRoundPlus,
   UsersRound,
 } from "lucide-react";
-import { accessTo } from "@/conversation/access";
+import { accessTo, isInternal } from "@/conversation/access";
 import type { DialogName } from "@/conversation/dialogs/ConversationDialog";
 import { waitForSends } from "@/conversation/drafts/pending";
 import { setFollowing, useIsFollowing } from "@/conversation/following";
-import { attempt, claim, downloadTranscript, resolve, supervise, updateWithUndo } from "@/conversation/operations";
+import {
+  attempt,
+  claim,
+  downloadTranscript,
+  finishWrapUp,
+  resolve,
+  supervise,
+  updateWithUndo,
+} from "@/conversation/operations";
 import { useChannelAccounts, useQueueResources } from "@/conversation/queries";
 import { setUnread, useKeptUnread } from "@/conversation/unread";
 import { command, updateConversation, useCan, useSession } from "@/data";
@@ -77,7 +86,10 @@ export function useActions(current: Conversation, open: (overlay: Overlay) => vo
   const navigate = useNavigate();
   const accounts = useChannelAccounts().data ?? [];
   const hasDispositions = useQueueResources("disposition", current).length > 0;
-  const { conversation, number, status, live, spam, quarantine, epoch, assignee } = current;
+  const { conversation, number, status, spam, quarantine, assignee } = current;
+  // Nobody is waiting in an internal ticket, whatever its channel.
+  const live = current.live && !isInternal(current);
+  const readsContacts = useCan("contacts:read");
   const { canUpdate, canSupervise, isHost, role } = access;
   const isFollowing = useIsFollowing(conversation);
   const isResolved = status === "resolved";
@@ -98,7 +110,6 @@ export function useActions(current: Conversation, open: (overlay: Overlay) => vo
   const release = () => reopen().then(() => toast.success(t("conversation.done.released", { number })));
   const markPending = () => updateWithUndo(current, { status: "pending" }, t("conversation.done.pending", { number }));
   const markSpam = () => updateWithUndo(current, { spam: true }, t("conversation.done.spam", { number }));
-  const finishWrapUp = () => command({ type: "finish_wrap_up", conversation, epoch: epoch ?? 0 });
   const leave = () => waitForSends(current).then(() => command({ type: "leave", conversation }));
   const review = () => navigate({ href: `/quality/conversations/${conversation}` });
   const copyLink = () => copyText(`${location.origin}/conversations/${number}`);
@@ -111,7 +122,12 @@ export function useActions(current: Conversation, open: (overlay: Overlay) => vo
       canWork && live && action(isCall ? "endCall" : "endChat", Check, "resolve", "e"),
       canWork && !live && action("resolve", Check, hasDispositions ? "resolve" : () => resolve(current), "e"),
       access.isWrappingUp &&
-        action("finishWrapUp", Check, hasDispositions && !current.disposition ? "resolve" : finishWrapUp, "e"),
+        action(
+          "finishWrapUp",
+          Check,
+          hasDispositions && !current.disposition ? "resolve" : () => finishWrapUp(current),
+          "e",
+        ),
       canUpdate &&
         isResolved &&
         !spam &&
@@ -139,6 +155,11 @@ export function useActions(current: Conversation, open: (overlay: Overlay) => vo
       canUpdate && action("summary", NotebookPen, "summary"),
       canWork && !isCall && accounts.length > 0 && action("channel", ArrowLeftRight, "channel"),
       canUpdate && !current.merged_into && action("merge", Merge, "merge"),
+      canUpdate &&
+        readsContacts &&
+        !current.merged_into &&
+        (isResolved || !isCall) &&
+        action("customer", UserRoundPen, "customer"),
     ],
     [
       reviews && isResolved && assignee && action("review", ClipboardCheck, review),

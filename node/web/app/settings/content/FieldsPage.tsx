@@ -1,7 +1,7 @@
 import type { Schemas } from "@kaiwa/sdk";
 import { ListField, ResourcePage } from "@/forms";
 import { t } from "@/i18n";
-import { Card, Select, TextField } from "@/ui";
+import { Card, Checkbox, Select, TextField } from "@/ui";
 import { descriptionColumn } from "./columns";
 
 const TYPES = ["text", "dropdown", "number", "bool"] as const;
@@ -41,6 +41,11 @@ function FieldsPage({ kind }: { kind: "conversation_field" | "customer_field" })
           />
           {form.value.choices && <ListField label={t("schema.options")} {...form.field("choices")} />}
           <TextField label={t("schema.description")} {...form.text("description")} />
+          {kind === "conversation_field" && (
+            <Checkbox description={t("resources.field.requiredHint")} {...form.flag("required")}>
+              {t("resources.field.required")}
+            </Checkbox>
+          )}
         </Card>
       )}
     </ResourcePage>

@@ -89,6 +89,7 @@ export const QUEUE = {
   }),
   auto_accept: flag("auto_accept"),
   pick_only: flag("pick_only"),
+  requires_disposition: flag("requires_disposition"),
   offer_timeout_ms: duration("offer_timeout_ms"),
   parallel_offers: count("parallel_offers", { min: 1, max: 8 }),
   reoffer_delay_ms: duration("reoffer_delay_ms"),

@@ -57,6 +57,7 @@ export function QueueFields({ form, id, children }: QueueProps & { children?: Re
         </FieldRow>
         {control("auto_accept")}
         {control("pick_only")}
+        {control("requires_disposition")}
       </Card>
       <Card title={t("policy.queue.availability")}>
         {QUEUE.calendar.render(calendar as Scope<unknown>, form.value)}

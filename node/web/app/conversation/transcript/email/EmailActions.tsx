@@ -14,6 +14,7 @@ import { downloadFile } from "../Attachment";
 import { NotRecallable } from "../NotRecallable";
 import { authorOf, fileEntryOf, toneOf } from "../rows";
 import { useSaveAsCanned } from "../saveAsCanned";
+import { useSplit } from "../split";
 import type { EmailRow } from "../types";
 import styles from "./Email.module.css";
 
@@ -48,6 +49,7 @@ export function EmailActions({ row, text, format }: EmailActionsProps) {
   const [redacting, setRedacting] = useState<TranscriptEntry>();
   const answers = useAnswers(row);
   const saveAsCanned = useSaveAsCanned(row);
+  const split = useSplit(row);
   const answer = (action: EmailAction) =>
     composeEmail(
       entry.conversation,
@@ -81,6 +83,7 @@ export function EmailActions({ row, text, format }: EmailActionsProps) {
             {t("common.copy")}
           </MenuItem>
           {saveAsCanned}
+          {split.item}
           {format && (
             <MenuItem icon={Type} onAction={format.toggle}>
               {t(format.isPlain ? "email.action.html" : "email.action.text")}
@@ -108,6 +111,7 @@ export function EmailActions({ row, text, format }: EmailActionsProps) {
             ))}
         </Menu>
       </MenuTrigger>
+      {split.dialog}
       {redacting && <RedactDialog entry={redacting} onClose={() => setRedacting(undefined)} />}
     </div>
   );

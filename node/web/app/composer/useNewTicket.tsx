@@ -1,0 +1,93 @@
+import { ApiError, randomId, readStored, writeStored } from "@kaiwa/sdk";
+import { useState } from "react";
+import { ContactPicker } from "@/contacts/ContactPicker";
+import { addressOn, contactName } from "@/contacts/display";
+import { useContact } from "@/contacts/queries";
+import { NewContactButton } from "@/conversation/dialogs/NewContactButton";
+import { useSubmission } from "@/conversation/dialogs/useSubmission";
+import { useChannelAccounts } from "@/conversation/queries";
+import { api, errorMessage, refreshLists, storageKey, unwrap } from "@/data";
+import { t } from "@/i18n";
+import { followLink } from "@/navigation/links";
+import { Banner, channelLabel, TextField } from "@/ui";
+
+interface Fields {
+  customer?: string;
+  subject: string;
+  note: string;
+  /** Kept through edits and reloads, so that the draft becomes at most one ticket. */
+  idempotencyKey: string;
+}
+
+const newKey = () => `${randomId()}-1`;
+
+/** Returns the form of a ticket that begins with a note, optionally for a given `customer` ID. Unsent input is kept. */
+export function useNewTicket(customer: string | undefined, onCreated: () => void) {
+  const key = storageKey(`draft:ticket:${customer ?? ""}`);
+  const [fields, setFields] = useState<Fields>(
+    () => readStored<Fields>(key) ?? { customer, subject: "", note: "", idempotencyKey: newKey() },
+  );
+  const contact = useContact(fields.customer).data;
+  // Other services accept a first message only as a template, or not at all.
+  const account = useChannelAccounts()
+    .data?.filter((one) => (one.email || one.sms) && addressOn(one, contact))
+    .toSorted((a, b) => Number(b.email) - Number(a.email))[0];
+  const address = account && addressOn(account, contact);
+
+  function change(changed: Partial<Fields>) {
+    const next = { ...fields, ...changed };
+    setFields(next);
+    writeStored(key, next.note || next.subject ? next : null);
+  }
+  async function create() {
+    const subject = fields.subject.trim();
+    const body = {
+      customer: fields.customer,
+      ...(account && { channel: account.channel, to: { account: account.name, address } }),
+      attributes: subject ? { subject } : undefined,
+      note: { text: fields.note.trim() },
+    };
+    const headers = { "Idempotency-Key": fields.idempotencyKey };
+    const { id, conversation } = await unwrap(api.POST("/v1/conversations", { body, headers })).catch((error) => {
+      if (!(error instanceof ApiError && error.code === "idempotency_key_reused")) throw error;
+      change({ idempotencyKey: newKey() });
+      throw new ApiError({ code: "already_sent" });
+    });
+    writeStored(key, null);
+    refreshLists();
+    followLink(`/conversations/${conversation?.number ?? id}`);
+  }
+  const submission = useSubmission(create, onCreated);
+
+  const choose = ({ customer }: { customer: string }) => change({ customer });
+  const form = (
+    <>
+      <NewContactButton onCreated={choose}>
+        <ContactPicker label={t("conversation.ticket.contact")} value={contact} onChange={choose} />
+      </NewContactButton>
+      <TextField
+        label={t("conversation.subject.label")}
+        maxLength={250}
+        value={fields.subject}
+        onChange={(subject) => change({ subject })}
+      />
+      <TextField
+        isRequired
+        multiline
+        rows={6}
+        label={t("conversation.ticket.note")}
+        placeholder={t("conversation.ticket.placeholder")}
+        description={
+          contact &&
+          (account
+            ? t("conversation.ticket.repliesTo", { address, channel: channelLabel(account.channel) })
+            : t("conversation.ticket.repliesInChat", { name: contactName(contact) }))
+        }
+        value={fields.note}
+        onChange={(note) => change({ note })}
+      />
+      {submission.error && <Banner tone="danger">{errorMessage(submission.error)}</Banner>}
+    </>
+  );
+  return { form, submission, hasDraft: Boolean(fields.note), isComplete: Boolean(contact && fields.note.trim()) };
+}

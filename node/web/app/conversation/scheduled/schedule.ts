@@ -1,0 +1,29 @@
+import type { Schemas } from "@kaiwa/sdk";
+import { api, errorMessage, unwrap } from "@/data";
+import { t } from "@/i18n";
+import { formatDateTime, toast } from "@/ui";
+import { getDrafts, updateDraft } from "../drafts/drafts";
+import { prepareReply } from "../drafts/send";
+
+/** Confirms that the server has stored a reply for the time `at`. */
+export const announceScheduled = (at: number) =>
+  toast.success(t("conversation.later.done", { time: formatDateTime(at) }));
+
+/** Schedules the reply draft of a chat, whose text is `body`. The draft stays until the server has the reply. */
+export async function scheduleDraft(conversation: string, body: Schemas["Text"] | undefined, at: number) {
+  const draft = getDrafts(conversation).reply;
+  if (!body || draft?.files?.length || body.media_type?.endsWith("json")) {
+    toast.error(t("conversation.later.textOnly"));
+    return;
+  }
+  try {
+    await prepareReply(conversation);
+    const request = { params: { path: { conversation } }, body: { send_at_ms: at, body } };
+    await unwrap(api.POST("/v1/conversations/{conversation}/scheduled-replies", request));
+    // The user may have typed on in the meantime.
+    updateDraft(conversation, "reply", (current) => (current.doc === draft?.doc ? {} : current));
+    announceScheduled(at);
+  } catch (error) {
+    toast.error(errorMessage(error));
+  }
+}

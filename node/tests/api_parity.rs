@@ -171,8 +171,10 @@ impl Chat {
         let path = format!("{conversation}/scheduled-replies/{}", scheduled["seq"]);
         let canceled = self.nodes.call(Method::DELETE, &path, &sue, None).await;
         assert_eq!(canceled.0, 200, "{canceled:?}");
-        self.does("sue", "customer", json!({"customer": "bob"})).await;
-        self.compare("customer changed").await;
+        for customer in ["bob", "ann"] {
+            self.does("sue", "customer", json!({"customer": customer})).await;
+            self.compare("customer changed").await;
+        }
     }
 
     /// Returns the sequence number of the first entry whose text is `text`.

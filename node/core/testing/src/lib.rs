@@ -183,6 +183,8 @@ pub struct InMemoryBackend {
     pub older_version: Mutex<Option<u16>>,
     /// A command that another node commits just before the next one, to simulate a race.
     pub overtaking_command: Mutex<Option<Command>>,
+    /// The number of queries so far, for tests of what an operation costs.
+    pub queries: AtomicU64,
     access_log_dedup: AccessLogDedup,
     indexer: Mutex<Option<Arc<Indexer>>>,
     keyring: Keyring,
@@ -426,6 +428,7 @@ impl CommandExecutor for InMemoryBackend {
                 return Err(error);
             }
             self.require_version(tenant, query.since()).await?;
+            self.queries.fetch_add(1, Ordering::Relaxed);
             if query.uses_index() {
                 return self.indexer().answer(self, tenant, &query).await;
             }
@@ -743,6 +746,7 @@ impl TestNode {
             refuses_commands: Mutex::default(),
             older_version: Mutex::new(Some(1)),
             overtaking_command: Mutex::default(),
+            queries: AtomicU64::new(0),
             access_log_dedup: AccessLogDedup::default(),
             indexer: Mutex::default(),
             keyring: Keyring::default(),

@@ -1,7 +1,7 @@
 //! Sends unread notifications by Web Push and by email.
 
-use std::collections::BTreeMap;
-use std::time::Duration;
+use std::collections::{BTreeMap, VecDeque};
+use std::time::{Duration, Instant};
 
 use channels::channel::SendResult;
 use engine::actors::sink::Subscription;
@@ -46,26 +46,36 @@ pub(crate) async fn run(state: &AppState, subscription: &mut Subscription) -> Re
     // The version of each member's record, and the time at which to serve them next.
     let mut due = BTreeMap::<AgentId, (u64, Millis)>::new();
     let mut running = FuturesUnordered::<BoxFuture<'_, (AgentId, u64, Millis)>>::new();
-    let (mut busy, mut revision) = (Vec::<AgentId>::new(), None);
+    let (mut ready, mut busy) = (VecDeque::<(AgentId, u64)>::new(), Vec::<AgentId>::new());
+    let (mut revision, mut looked_at) = (None, None::<Instant>);
     while !subscription.is_stopping() {
-        let current = Some(subscription.revision(DUE.name()));
-        if std::mem::replace(&mut revision, current) != current {
-            let before = std::mem::take(&mut due);
-            for (key, version) in store.keys(DUE, KeyRange::all()).await? {
-                if let Ok(agent) = key.parse::<AgentId>() {
-                    let known = before.get(&agent).copied().filter(|(old, _)| *old == version);
-                    due.insert(agent, known.unwrap_or((version, 0)));
+        // Every delivery changes the revision, so a look after each would cost the square of the number of members.
+        if ready.is_empty() && looked_at.is_none_or(|at| at.elapsed() >= TICK) {
+            looked_at = Some(Instant::now());
+            let current = Some(subscription.revision(DUE.name()));
+            if std::mem::replace(&mut revision, current) != current {
+                let before = std::mem::take(&mut due);
+                for (key, version) in store.keys(DUE, KeyRange::all()).await? {
+                    if let Ok(agent) = key.parse::<AgentId>() {
+                        let known = before.get(&agent).copied().filter(|(old, _)| *old == version);
+                        due.insert(agent, known.unwrap_or((version, 0)));
+                    }
+                }
+            }
+            let now = now_ms();
+            for (agent, (version, at_ms)) in &due {
+                if *at_ms <= now && !busy.contains(agent) {
+                    ready.push_back((*agent, *version));
                 }
             }
         }
-        let now = now_ms();
-        for (agent, (version, at_ms)) in due.clone() {
-            if at_ms <= now && busy.len() < CONCURRENCY && !busy.contains(&agent) {
-                busy.push(agent);
-                running.push(Box::pin(
-                    async move { (agent, version, serve(state, tenant, agent).await) },
-                ));
-            }
+        while busy.len() < CONCURRENCY
+            && let Some((agent, version)) = ready.pop_front()
+        {
+            busy.push(agent);
+            running.push(Box::pin(
+                async move { (agent, version, serve(state, tenant, agent).await) },
+            ));
         }
         let finished = tokio::select! {
             Some(finished) = running.next() => Some(finished),

@@ -36,6 +36,8 @@ const PAGE_EVENTS: usize = 500;
 const PAUSE: Duration = Duration::from_secs(1);
 /// The time after which the position is saved even if no event notified anyone.
 const SAVE_INTERVAL: Duration = Duration::from_secs(60);
+/// The least time between two passes over all inboxes for erased conversations, which retention erases continuously.
+const FORGET_INTERVAL: Duration = Duration::from_secs(60);
 /// The least time between two looks for the records of removed members.
 const SWEEP_INTERVAL: Duration = Duration::from_secs(3_600);
 
@@ -65,7 +67,10 @@ pub(crate) async fn run(state: &AppState, subscription: &mut Subscription) -> Re
         if follower.step(now_ms()).await? {
             tokio::task::yield_now().await;
         } else {
-            subscription.changed().await;
+            match follower.erased.is_empty() {
+                true => _ = subscription.changed().await,
+                false => _ = tokio::time::timeout(FORGET_INTERVAL, subscription.changed()).await,
+            }
             subscription.sleep(PAUSE).await;
         }
     }
@@ -93,6 +98,9 @@ pub(crate) struct Follower<'a> {
     intake: Intake<'a>,
     position: u64,
     saved_at: Instant,
+    /// The erased conversations that inboxes may still name. The position is not saved while there are any.
+    erased: BTreeSet<ConversationId>,
+    forgotten_at: Option<Instant>,
     now_ms: Millis,
     causes: Causes,
     /// The conversations that are on offer. A new leader starts without them, and may report one accepted offer each.
@@ -109,6 +117,8 @@ impl<'a> Follower<'a> {
             intake,
             position: saved.ok_or_else(Problem::internal)?.value,
             saved_at: Instant::now(),
+            erased: BTreeSet::new(),
+            forgotten_at: None,
             now_ms: 0,
             causes: Causes::default(),
             offered: BTreeSet::new(),
@@ -124,11 +134,11 @@ impl<'a> Follower<'a> {
         };
         let page = self.intake.state.query(self.intake.tenant, next).await?;
         let Some(position) = page.items.last().map(|record| record.number) else {
+            self.save(false).await?;
             return Ok(false);
         };
         self.intake.begin().await?;
         (self.now_ms, self.causes) = (now_ms, Causes::of(&page.items, &mut self.offered));
-        let mut erased = BTreeSet::new();
         for record in &page.items {
             match (&record.item, &record.entry) {
                 (FeedItem::Entry { .. }, Some(entry)) => self.on_entry(entry).await?,
@@ -140,20 +150,29 @@ impl<'a> Follower<'a> {
                 {
                     self.on_wait_ended(*conversation);
                 }
-                (FeedItem::Erased { conversation }, _) => _ = erased.insert(*conversation),
+                (FeedItem::Erased { conversation }, _) => _ = self.erased.insert(*conversation),
                 _ => {}
             }
         }
         self.intake.commit().await?;
-        if !erased.is_empty() {
-            self.forget(&erased).await?;
+        self.position = position;
+        self.save(self.intake.has_changes() || self.saved_at.elapsed() >= SAVE_INTERVAL)
+            .await?;
+        Ok(position < page.last)
+    }
+
+    /// Completes the erasures if that is due. Saves the position after that, or if `is_wanted` and none is pending.
+    async fn save(&mut self, is_wanted: bool) -> Result<(), Problem> {
+        let forgets = !self.erased.is_empty() && self.forgotten_at.is_none_or(|at| at.elapsed() >= FORGET_INTERVAL);
+        if forgets {
+            self.forget(&self.erased).await?;
+            (self.erased, self.forgotten_at) = (BTreeSet::new(), Some(Instant::now()));
         }
-        if self.intake.has_changes() || self.saved_at.elapsed() >= SAVE_INTERVAL {
-            self.intake.store.put(POSITION, KEY, &position).await?;
+        if forgets || (is_wanted && self.erased.is_empty()) {
+            self.intake.store.put(POSITION, KEY, &self.position).await?;
             self.saved_at = Instant::now();
         }
-        self.position = position;
-        Ok(position < page.last)
+        Ok(())
     }
 
     /// Removes the items about erased conversations, which are already hidden.
@@ -187,14 +206,14 @@ impl<'a> Follower<'a> {
             ..Item::new(kind, now_ms)
         };
         let mut told = BTreeSet::new();
-        if view.phase == Phase::Waiting && !self.intake.is_attended(queue).await? {
+        if view.phase == Phase::Waiting && !self.intake.roster.is_attended(queue).await? {
             for agent in self.intake.resolve(&Recipients::Responsible, Some(&*view)).await? {
                 if self.intake.add(agent, item(Kind::Unattended)).await? {
                     told.insert(agent);
                 }
             }
         }
-        for agent in self.intake.resolve(&Recipients::Queue(queue), None).await? {
+        for agent in self.intake.roster.waiting_subscribers(queue) {
             if !told.contains(&agent) && self.intake.add(agent, item(Kind::Waiting)).await? {
                 told.insert(agent);
             }

@@ -4,23 +4,21 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use engine::AppState;
 use engine::actors::sink::Subscription;
 use engine::notifications::{Notice, NotificationKind as Kind, OUTBOX, Recipients, outbox_time};
-use engine::query::AgentRecord;
 use engine::service::records::{Batch, KeyRange, RecordStore, retry_on_conflict};
-use engine::{AppState, query};
 use protocol::access::Permission;
-use protocol::limits::PAGE_MAX;
 use routing::event::ConversationView;
-use routing::ids::{AgentId, ConversationId, Millis, QueueId, TenantId};
-use routing::view::Presence;
+use routing::ids::{AgentId, ConversationId, Millis, TenantId};
 use runtime::clock::now_ms;
 use runtime::metrics;
 use runtime::problem::Problem;
 
 use crate::inbox::{Inbox, Item, NotificationDelivery};
-use crate::preferences::{PEOPLE, Person};
+use crate::preferences::Person;
 use crate::reading::{Member, Views};
+use crate::roster::{Group, Roster};
 
 /// The most members of a queue who are all told about a conversation that nobody owns. In a larger queue, only its
 /// supervisors are.
@@ -40,9 +38,8 @@ pub(crate) struct Intake<'a> {
     pub state: &'a AppState,
     pub tenant: TenantId,
     pub store: RecordStore,
-    /// The revision of [`PEOPLE`] and its records. Unlike the fields below, they are kept between steps.
-    people: (u64, BTreeMap<String, Person>),
-    agents: Option<Arc<Vec<AgentRecord>>>,
+    /// Unlike the fields below, it is kept between steps.
+    pub roster: Roster<'a>,
     members: BTreeMap<AgentId, Option<Arc<Member>>>,
     views: Views,
     changes: BTreeMap<AgentId, Vec<Change>>,
@@ -54,8 +51,7 @@ impl<'a> Intake<'a> {
             state,
             tenant,
             store: state.records(tenant),
-            people: Default::default(),
-            agents: None,
+            roster: Roster::new(state, tenant),
             members: BTreeMap::new(),
             views: Views::default(),
             changes: BTreeMap::new(),
@@ -64,13 +60,8 @@ impl<'a> Intake<'a> {
 
     /// Starts a step, which sees the current state.
     pub(crate) async fn begin(&mut self) -> Result<(), Problem> {
-        (self.agents, self.members, self.views, self.changes) = Default::default();
-        let revision = self.store.revision(PEOPLE).await?;
-        if revision != self.people.0 {
-            let all = self.store.all(PEOPLE, KeyRange::all()).await?;
-            self.people = (revision, all.into_iter().map(|one| (one.key, one.value)).collect());
-        }
-        Ok(())
+        (self.members, self.views, self.changes) = Default::default();
+        self.roster.refresh().await
     }
 
     pub(crate) async fn view(&mut self, id: Option<ConversationId>) -> Result<Option<Arc<ConversationView>>, Problem> {
@@ -86,91 +77,41 @@ impl<'a> Intake<'a> {
         Ok(member)
     }
 
-    /// Returns the people, as opposed to bots, who meet a condition.
-    async fn agents(&mut self, is_wanted: &(dyn Fn(&AgentRecord) -> bool + Sync)) -> Result<Vec<AgentId>, Problem> {
-        if self.agents.is_none() {
-            let mut all: Vec<AgentRecord> = Vec::new();
-            loop {
-                let (after, limit) = (all.last().map(|record| record.agent), PAGE_MAX);
-                let page = self.state.query(self.tenant, query::Agents { after, limit }).await?;
-                if page.is_empty() {
-                    break;
-                }
-                all.extend(page);
-            }
-            let metadata = self.state.backend.metadata();
-            all.retain(|record| !record.settings.is_bot() && !metadata.is_disabled(self.tenant, record.agent));
-            self.agents = Some(Arc::new(all));
-        }
-        let all = self.agents.iter().flat_map(|all| all.iter());
-        Ok(all
-            .filter(|record| is_wanted(record))
-            .map(|record| record.agent)
-            .collect())
-    }
-
-    pub(crate) async fn is_attended(&mut self, queue: QueueId) -> Result<bool, Problem> {
-        let is_available = |record: &AgentRecord| {
-            record.presence == Presence::Available && record.settings.queues.contains_key(&queue)
-        };
-        Ok(!self.agents(&is_available).await?.is_empty())
-    }
-
-    async fn of_queue(&mut self, queue: QueueId) -> Result<Vec<AgentId>, Problem> {
-        let is_member = |record: &AgentRecord| record.settings.queues.contains_key(&queue);
-        self.agents(&is_member).await
-    }
-
-    async fn holders(&mut self, permission: Permission, among: Option<Vec<AgentId>>) -> Result<Vec<AgentId>, Problem> {
-        let candidates = match among {
-            Some(agents) => agents,
-            None => self.agents(&|_: &AgentRecord| true).await?,
-        };
-        let mut holders = Vec::new();
-        for agent in candidates {
-            let member = self.member(agent).await?;
-            holders.extend(member.filter(|member| member.identity.has(permission)).map(|_| agent));
-        }
-        Ok(holders)
-    }
-
     pub(crate) async fn resolve(
         &mut self,
         recipients: &Recipients,
         view: Option<&ConversationView>,
     ) -> Result<Vec<AgentId>, Problem> {
-        match recipients {
-            Recipients::Agents(agents) => Ok(agents.clone()),
-            Recipients::Queue(queue) => self.of_queue(*queue).await,
-            Recipients::Team(team) => {
-                let is_member = |record: &AgentRecord| record.settings.teams.contains(team);
-                self.agents(&is_member).await
-            }
-            Recipients::Permission(permission) => self.holders(*permission, None).await,
+        let group = match recipients {
+            Recipients::Agents(agents) => return Ok(agents.clone()),
+            Recipients::Queue(queue) => Group::Queue(*queue),
+            Recipients::Team(team) => Group::Team(team.clone()),
+            Recipients::Permission(permission) => Group::Holders(*permission, None),
             Recipients::Responsible => {
                 if let Some(assignee) = view.and_then(|view| view.assignee)
                     && self.member(assignee).await?.is_some()
                 {
                     return Ok(vec![assignee]);
                 }
-                let mut agents = match view.and_then(|view| view.queue) {
-                    Some(queue) => self.of_queue(queue).await?,
-                    None => Vec::new(),
+                let supervisors = |queue| Group::Holders(Permission::ConversationsManage, queue);
+                let group = match view.and_then(|view| view.queue) {
+                    Some(queue) if self.roster.members(Group::Queue(queue)).await?.len() <= SMALL_QUEUE_MAX => {
+                        Group::Queue(queue)
+                    }
+                    queue => supervisors(queue),
                 };
-                if agents.len() > SMALL_QUEUE_MAX {
-                    agents = self.holders(Permission::ConversationsManage, Some(agents)).await?;
-                }
-                match agents.is_empty() {
-                    true => self.holders(Permission::ConversationsManage, None).await,
-                    false => Ok(agents),
+                match self.roster.members(group.clone()).await?.is_empty() {
+                    true => supervisors(None),
+                    false => group,
                 }
             }
-        }
+        };
+        Ok(self.roster.members(group).await?.to_vec())
     }
 
     /// Adds `item` for a member who wants it, may see it and has not read it yet. Returns whether they want it.
     pub(crate) async fn add(&mut self, agent: AgentId, mut item: Item) -> Result<bool, Problem> {
-        let (app, push, email) = match self.people.1.get(&agent.to_string()) {
+        let (app, push, email) = match self.roster.person(agent) {
             Some(person) => person.wants(item.kind),
             None => Person::default().wants(item.kind),
         };
@@ -270,7 +211,7 @@ impl<'a> Intake<'a> {
         let mut agents = self.resolve(&notice.recipients, view.as_deref()).await?;
         // The conversation may have been assigned since its queue was told.
         if let (true, Some(queue)) = (notice.is_withdrawal, view.and_then(|view| view.queue)) {
-            agents.extend(self.of_queue(queue).await?);
+            agents.extend_from_slice(self.roster.members(Group::Queue(queue)).await?);
         }
         let item = Item {
             stamp,

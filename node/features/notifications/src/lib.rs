@@ -41,6 +41,7 @@ mod intake;
 mod preferences;
 mod push;
 mod reading;
+mod roster;
 mod routes;
 #[cfg(test)]
 mod tests;

@@ -309,6 +309,40 @@ async fn every_waiting_conversation_is_announced_only_on_request() {
 }
 
 #[tokio::test]
+async fn a_waiting_conversation_costs_the_same_in_a_large_team() {
+    let (fixture, aiko) = (Fixture::new().await, agent("aiko"));
+    let rig = &fixture.rig;
+    rig.post("/v1/me/sign-in", &aiko, json!({})).await.ok();
+    let template = rig.state.backend.agent_settings(OWN_TENANT, AIKO).unwrap();
+    let (mut follower, mut costs) = (Follower::load(&rig.state, OWN_TENANT).await.unwrap(), Vec::new());
+    for (round, newcomers) in [0, 2 * protocol::limits::PAGE_MAX as u128].into_iter().enumerate() {
+        for number in 0..newcomers {
+            let settings = routing::settings::AgentSettings {
+                name: format!("agent-{number}"),
+                ..(*template).clone()
+            };
+            let agent = AgentId(1_000 + number);
+            rig.run(OWN_TENANT, Command::PutAgent { agent, settings });
+        }
+        // The first step after a change of the team reads it.
+        for name in ["first", "second"] {
+            let (visitor, chat) = (customer(&format!("{name}-{round}")), json!({"channel": "web_chat"}));
+            rig.post("/v1/conversations", &visitor, chat).await.ok();
+            let before = rig.node.queries.load(Ordering::Relaxed);
+            while follower.step(now_ms()).await.unwrap() {}
+            costs.push(rig.node.queries.load(Ordering::Relaxed) - before);
+        }
+    }
+    assert_eq!(costs[1], costs[3], "{costs:?}");
+    assert_eq!(fixture.unread(&aiko).await, json!([]));
+
+    rig.post("/v1/me/sign-out", &aiko, json!({})).await.ok();
+    rig.waiting_conversation().await;
+    while follower.step(now_ms()).await.unwrap() {}
+    assert_eq!(fixture.unread(&supervisor()).await[0], "unattended");
+}
+
+#[tokio::test]
 async fn a_mention_is_read_in_both_lists_and_survives_a_replay_of_the_feed_once() {
     let (fixture, bert) = (Fixture::new().await, agent("bert"));
     let path = fixture.conversation().await;

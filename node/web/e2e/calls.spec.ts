@@ -1,7 +1,7 @@
 import { rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import ja from "../widget/i18n/locales/ja";
+import ja from "../widget/i18n/locales/ja.json" with { type: "json" };
 import { checkScreen, expect, freePort, test } from "./support";
 import { agentControls } from "./support/agent";
 import { CustomerChat, checkPage, shopPage } from "./support/chat";

@@ -1,18 +1,16 @@
 import { Emitter } from "@kaiwa/sdk";
-import en from "./en";
+import en from "./locales/en.json";
 
 export type MessageKey = keyof typeof en;
-/** The default export of each file in `locales/`, whose name is its BCP 47 tag. */
+/** A file in `locales/`, whose name is its BCP 47 tag. Messages have `{placeholders}` but no plural forms. */
 export type Catalog = Record<MessageKey, string>;
 
-type Placeholder<Text> = Text extends `${string}{${infer Name}}${infer Rest}` ? Name | Placeholder<Rest> : never;
-type Values<Key extends MessageKey> = [Placeholder<(typeof en)[Key]>] extends [never]
-  ? []
-  : [Record<Placeholder<(typeof en)[Key]>, string | number>];
-
-const loaders = import.meta.glob<Catalog>("./locales/*.ts", { import: "default" });
+const loaders = import.meta.glob<Catalog>(["./locales/*.json", "!./locales/en.json"], { import: "default" });
 /** The tags of the languages that have a catalog. */
-export const LANGUAGES = ["en", ...Object.keys(loaders).map((path) => path.slice("./locales/".length, -".ts".length))];
+export const LANGUAGES = [
+  "en",
+  ...Object.keys(loaders).map((path) => path.slice("./locales/".length, -".json".length)),
+];
 
 /** The tag of the current catalog, such as `de`. */
 export let language = "en";
@@ -49,16 +47,16 @@ export async function setLanguage(preferred: readonly (string | null | undefined
   const request = ++latestRequest;
   const tag = parseTag(preferred.find((one) => one && matchLanguage(one, LANGUAGES)))?.baseName ?? "en";
   const match = matchLanguage(tag, LANGUAGES) ?? "en";
-  const loaded = await (loaders[`./locales/${match}.ts`]?.().catch(console.error) ?? en);
+  const loaded = await (loaders[`./locales/${match}.json`]?.().catch(console.error) ?? en);
   if (!loaded || request !== latestRequest || tag === locale) return;
   [catalog, language, locale] = [{ ...en, ...loaded }, match, tag];
   languageChanged.emit();
 }
 
 /** Returns a message in the current language, with its `{placeholders}` filled in. */
-export function t<Key extends MessageKey>(key: Key, ...[values]: Values<Key>): string {
+export function t(key: MessageKey, values?: Record<string, string | number>): string {
   return catalog[key].replace(/{(\w+)}/g, (_, name) => {
-    const value = (values as Record<string, string | number> | undefined)?.[name] ?? "";
+    const value = values?.[name] ?? "";
     // Isolation keeps a Latin name or a phone number from reordering a right-to-left sentence.
     if (typeof value === "string") return direction() === "rtl" ? `\u2068${value}\u2069` : value;
     return value.toLocaleString(locale);

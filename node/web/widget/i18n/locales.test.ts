@@ -1,8 +1,11 @@
 import { describe, expect, test } from "vitest";
 import { type Catalog, LANGUAGES, matchLanguage } from ".";
-import en from "./en";
+import en from "./locales/en.json";
 
-const catalogs = import.meta.glob<Catalog>("./locales/*.ts", { import: "default", eager: true });
+const catalogs = import.meta.glob<Catalog>(["./locales/*.json", "!./locales/en.json"], {
+  import: "default",
+  eager: true,
+});
 const placeholders = (catalog: Catalog) =>
   Object.fromEntries(Object.entries(catalog).map(([key, text]) => [key, text.match(/{\w+}|[{}]/g)?.sort() ?? []]));
 

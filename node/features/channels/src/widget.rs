@@ -26,7 +26,8 @@ use engine::{AppState, Reply, routes};
 use jsonwebtoken::{Algorithm, DecodingKey, Validation, decode};
 use policy::resources::{ProactiveMessage, Widget};
 use protocol::access::Identity;
-use protocol::attribute::Attributes;
+use protocol::attribute::reserved::CHAT_WIDGET;
+use protocol::attribute::{Attribute, Attributes};
 use protocol::frames::web_chat;
 use protocol::token::{Grant, Role, SigningKey, TenantKey, issue_token, unix_now_s};
 use routing::ids::{CustomerId, TenantId};
@@ -255,7 +256,8 @@ async fn list_proactive_messages(
 
 /// Issues a customer token for an anonymous widget visitor.
 ///
-/// If the request has an `Origin` header, only pages from that origin can use the token.
+/// If the request has an `Origin` header, only pages from that origin can use the token. The token names the widget in
+/// its attribute `chat_widget`.
 ///
 /// # Errors
 /// Returns 404 `unknown_widget` if the tenant or widget does not exist, 403 `origin_not_allowed` if the origin is not
@@ -310,7 +312,7 @@ pub async fn issue_visitor_token(
         audience,
         issuer,
         origin,
-        attributes: Attributes::new(),
+        attributes: Attributes::from([(CHAT_WIDGET.to_owned(), Attribute::Text(name))]),
         not_before_s: now_s,
         expires_at_s: now_s + TOKEN_TTL_S,
     };

@@ -180,7 +180,7 @@ fn with_tus_headers(status: StatusCode, headers: impl IntoIterator<Item = (Heade
 /// - 411 `length_required` if the length header is missing.
 /// - 413 `body_too_large` if the file exceeds 10 MiB, or 25 MiB if it is staged. Widgets can lower the limit for
 ///   customers.
-/// - 422 `file_type_not_allowed` if the caller is a customer and no widget accepts the file's type.
+/// - 422 `file_type_not_allowed` if the caller is a customer and the chat's widget does not accept the file's type.
 /// - 422 `file_infected` if the virus scanner detects malware.
 /// - 503 `scanner_unavailable` if the file cannot be scanned.
 #[utoipa::path(
@@ -206,7 +206,7 @@ pub async fn create_upload(
         (_, Some(true)) => FileRole::Note,
         _ => FileRole::Message,
     };
-    state.authorize(&identity, action_of(&role), conversation).await?;
+    let view = state.authorize(&identity, action_of(&role), conversation).await?;
     let headers = request.headers();
     let is_tus = headers.contains_key(TUS_RESUMABLE);
     let length = if is_tus { UPLOAD_LENGTH } else { header::CONTENT_LENGTH };
@@ -219,7 +219,7 @@ pub async fn create_upload(
         return Err(Problem::new(StatusCode::PAYLOAD_TOO_LARGE, "body_too_large", detail));
     }
     let name = clean_name(&name.or_else(|| metadata_filename(headers)).unwrap_or_default());
-    widget_limits::check(&state, &identity, &name, bytes, None).await?;
+    widget_limits::check(&state, &identity, &view, &name, bytes, None).await?;
     let file = FileId(clock::new_id());
     let command = Command::BeginFile {
         file,
@@ -370,12 +370,15 @@ async fn finish_once(
     };
     // An upload can stay open for a day, so the access that began it may have ended.
     let permitted = state.authorize(identity, action_of(&upload.role), upload.conversation);
-    if let Err(problem) = permitted.await {
-        if problem.status == 403 || problem.status == 404 {
-            abort_upload(state, identity, file).await;
+    let view = match permitted.await {
+        Ok(view) => view,
+        Err(problem) => {
+            if problem.status == 403 || problem.status == 404 {
+                abort_upload(state, identity, file).await;
+            }
+            return Err(problem);
         }
-        return Err(problem);
-    }
+    };
     let turn = state.extension::<Arc<FileService>>().acquire_permit().await?;
     let (mut sum, mut kept) = (Sha256::new(), Vec::new());
     for offset in parts(upload.bytes) {
@@ -391,7 +394,7 @@ async fn finish_once(
         file,
     };
     let first: &[u8] = kept.first().map_or(&[], |Blob(first)| first);
-    if let Err(problem) = widget_limits::check(state, identity, &upload.name, upload.bytes, Some(first)).await {
+    if let Err(problem) = widget_limits::check(state, identity, &view, &upload.name, upload.bytes, Some(first)).await {
         if problem.retry_after_ms.is_none() {
             abort_upload(state, identity, file).await;
         }

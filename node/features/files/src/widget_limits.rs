@@ -1,14 +1,17 @@
 //! The limits that widgets set on the files of customers.
 //!
-//! A customer's token does not name a widget, and anyone can get a visitor token from any of a tenant's widgets. The
-//! server therefore accepts a file that at least one widget accepts. `node/web/widget/views/attachments.ts` applies
-//! one widget's limits before the upload.
+//! The attribute `chat_widget` says whose limits apply. The widget sets it, unless the customer's token does. A chat
+//! without a known widget, such as one from a tenant's own client, accepts a file that at least one widget accepts.
+//! `node/web/widget/views/attachments.ts` applies the limits before the upload.
 
 use axum::http::StatusCode;
 use engine::AppState;
 use engine::executor::list_resources;
 use policy::resources::{Resource, Widget};
 use protocol::access::Identity;
+use protocol::attribute::reserved::CHAT_WIDGET;
+use routing::command::{TOKEN_ATTRIBUTES, Value};
+use routing::event::ConversationView;
 use routing::limits::FILE_MAX_BYTES;
 use runtime::problem::Problem;
 
@@ -24,12 +27,23 @@ const PROGRAMS: [&str; 4] = ["dll", "elf", "exe", "mach"];
 pub(crate) async fn check(
     state: &AppState,
     uploader: &Identity,
+    conversation: &ConversationView,
     name: &str,
     bytes: u64,
     first: Option<&[u8]>,
 ) -> Result<(), Problem> {
     if uploader.customer().is_none() {
         return Ok(());
+    }
+    let signed = format!("{TOKEN_ATTRIBUTES}{CHAT_WIDGET}");
+    // What the page has claimed counts only if no token has named a widget.
+    let named = (conversation.attributes.get(&signed))
+        .or_else(|| uploader.signed.get(CHAT_WIDGET))
+        .or_else(|| conversation.attributes.get(CHAT_WIDGET));
+    if let Some(Value::Text(named)) = named
+        && let Some(widget) = state.resource::<Widget>(uploader.tenant, named).await?
+    {
+        return check_for(&widget, name, bytes, first);
     }
     let mut verdict = Ok(());
     for stored in list_resources(&*state.backend, uploader.tenant, Widget::KIND).await? {

@@ -110,6 +110,10 @@ table! {
             "When the service's reply window closes, in Unix milliseconds.";
         REFERRAL = chat::REFERRAL_ATTRIBUTES, ANYONE, SHOWN, "The ad or link from which the customer last came.";
     }
+    "Live chat" {
+        CHAT_WIDGET = "chat_widget", ANYONE, HIDDEN,
+            "The name of the widget in which the chat began. Its limits apply to the customer's files.";
+    }
     "Outbound messages" {
         RECIPIENT = channels::RECIPIENT, OWNER_ONLY, HIDDEN,
             "The address that staff chose when they started the conversation.";

@@ -53,6 +53,12 @@ async fn widget_checks_origin_and_recognizes_returning_visitors() {
     let other = visit(json!({ "token": "made up" })).await;
     assert_eq!(who(&first).await, who(&again).await);
     assert_ne!(who(&first).await, who(&other).await);
+
+    let start = json!({"channel": "web_chat"});
+    let started = rig.post("/v1/conversations", &again, start).await.ok();
+    let id = started["receipt"]["conversation"].as_str().unwrap();
+    let chat = rig.get(&format!("/v1/conversations/{id}"), &supervisor()).await.ok();
+    assert_eq!(chat["attributes"]["token.chat_widget"], "shop");
 }
 
 #[tokio::test]

@@ -4,7 +4,7 @@ use axum::body::Body;
 use axum::http::Request;
 use serde_json::json;
 use testing::uploads::{PNG, send};
-use testing::{TestNode, agent, customer, supervisor};
+use testing::{TestNode, agent, customer, customer_with_attributes, supervisor};
 
 pub(super) async fn bytes(response: axum::response::Response) -> Vec<u8> {
     axum::body::to_bytes(response.into_body(), 1 << 24)
@@ -285,4 +285,30 @@ async fn widgets_limit_the_files_of_customers() {
     assert_eq!(upload(&ann, "voice-message.ogg", ogg).await, "file_type_not_allowed");
     rig.resource("widget", "blog", json!({"origins": ["*"]})).await.ok();
     assert_eq!(upload(&ann, "cat.png", PNG).await, "ok");
+}
+
+#[tokio::test]
+async fn the_limits_are_those_of_the_widget_in_which_the_chat_began() {
+    let rig = crate::tests::rig().await;
+    let strict = json!({"origins": ["*"], "file_types": ["pdf"]});
+    rig.resource("widget", "strict", strict).await.ok();
+    rig.resource("widget", "open", json!({"origins": ["*"]})).await.ok();
+    let signed = |name: &str, widget: &str| customer_with_attributes(name, json!({"chat_widget": widget}));
+    // The token that starts the chat, the widget that the page claims, and the token that uploads.
+    let cases = [
+        (signed("a", "strict"), "open", signed("a", "open"), 422),
+        (signed("b", "open"), "strict", signed("b", "open"), 201),
+        (customer("c"), "open", signed("c", "strict"), 422),
+        (customer("d"), "strict", customer("d"), 422),
+        (customer("e"), "open", customer("e"), 201),
+        (customer("f"), "deleted", customer("f"), 201),
+    ];
+    for (index, (starter, claimed, uploader, status)) in cases.into_iter().enumerate() {
+        let start = json!({"channel": "web_chat", "attributes": {"chat_widget": claimed}});
+        let started = rig.post("/v1/conversations", &starter, start).await.ok();
+        let id = started["receipt"]["conversation"].as_str().unwrap();
+        let path = format!("/v1/conversations/{id}/files?name=cat.png");
+        let sent = send(&rig, "POST", &path, &uploader, &[], PNG).await;
+        assert_eq!(sent.status().as_u16(), status, "case {index}");
+    }
 }

@@ -148,6 +148,7 @@ const ADDED: &[(&str, &[&str], u16)] = &[
     ("voice_line", &["trunk", "certificate_name"], 2),
     ("widget", &["file_max_mib"], 2),
     ("widget", &["file_types"], 2),
+    ("widget", &["hide_team"], 2),
 ];
 
 fn has_path(value: &serde_json::Value, path: &[&str]) -> bool {

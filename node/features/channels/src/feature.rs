@@ -28,7 +28,7 @@ use crate::messaging::templates::{self, TemplateCache};
 use crate::recipient::RegisteredDrivers;
 use crate::scheduled::sender::ScheduledReplies;
 use crate::scheduled::{self, ScheduledReplyChanged};
-use crate::widget::{self, WidgetCache};
+use crate::widget::{self, TeamCache, WidgetCache};
 use crate::{ChannelCache, continuation, routes};
 
 /// The node feature that provides email, SMS, messaging apps, push and the chat widget's API. It requires the files
@@ -55,6 +55,7 @@ impl Feature for ChannelsFeature {
         extensions.insert(RecentObservations::default());
         extensions.insert(TemplateCache::default());
         extensions.insert(WidgetCache::default());
+        extensions.insert(TeamCache::default());
         extensions.insert::<Arc<dyn ChannelDrivers>>(Arc::new(RegisteredDrivers));
     }
 

@@ -39,7 +39,8 @@ use utoipa::ToSchema;
 use utoipa_axum::router::OpenApiRouter;
 
 pub use self::options::ChatOptions;
-pub(crate) use self::profiles::admin_routes;
+pub use self::profiles::AgentProfile;
+pub(crate) use self::profiles::{TeamCache, admin_routes};
 use self::segments::{Audience, Segments};
 use crate::challenge;
 use crate::push::{self, WebPushConfig};
@@ -79,6 +80,10 @@ pub struct WidgetResponse {
     /// Whether the proactive messages depend on the customer. If so, a client that has a token gets them from
     /// `GET /v1/me/widgets/{widget}/proactive-messages`.
     pub has_segments: bool,
+    /// Up to three agents who have a public profile and take chats, regardless of their presence. Absent if there are
+    /// none, or the widget has `hide_team`.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub team: Vec<AgentProfile>,
     /// The current availability of agents for web chat.
     pub availability: Availability,
     /// The settings for subscribing to Web Push notifications. Absent if the widget has no usable push account.
@@ -145,6 +150,10 @@ async fn load(state: &AppState, tenant: TenantId, name: &str) -> Result<Arc<Load
     };
     let options = ChatOptions::load(state, tenant).await?;
     let segments = segments::load(state, tenant, &widget).await?;
+    let team = match widget.hide_team {
+        true => Vec::new(),
+        false => profiles::team(state, tenant).await?,
+    };
     let logo_digest = widget.logo.as_deref().map(images::digest);
     let public = WidgetResponse {
         widget: Widget {
@@ -157,6 +166,7 @@ async fn load(state: &AppState, tenant: TenantId, name: &str) -> Result<Arc<Load
         transcript_email: options.transcript_email && widget.email_transcripts,
         email_replies: options.email_replies,
         has_segments: !segments.is_empty(),
+        team,
         availability,
         notifications,
     };

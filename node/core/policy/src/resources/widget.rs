@@ -57,6 +57,9 @@ pub struct Widget {
     /// Whether to suggest knowledge base articles while the customer types the first message.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub articles: bool,
+    /// Whether the home screen omits the team. Otherwise it shows up to three agents who have a public profile.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub hide_team: bool,
     /// Whether a new visitor's browser must solve a proof-of-work challenge before it gets a token.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub challenge: bool,

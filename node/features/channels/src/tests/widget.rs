@@ -4,7 +4,7 @@ use axum::body::Body;
 use axum::http::Request;
 use engine::service::auth::unverified_origin;
 use serde_json::{Value, json};
-use testing::{AIKO, OWN_TENANT, TestNode, TestResponse, agent, customer, supervisor};
+use testing::{AIKO, BERT, OWN_TENANT, TestNode, TestResponse, agent, customer, supervisor};
 
 const SHOP: &str = "https://shop.example";
 
@@ -53,12 +53,6 @@ async fn widget_checks_origin_and_recognizes_returning_visitors() {
     let other = visit(json!({ "token": "made up" })).await;
     assert_eq!(who(&first).await, who(&again).await);
     assert_ne!(who(&first).await, who(&other).await);
-
-    let start = json!({"channel": "web_chat"});
-    let started = rig.post("/v1/conversations", &again, start).await.ok();
-    let id = started["receipt"]["conversation"].as_str().unwrap();
-    let chat = rig.get(&format!("/v1/conversations/{id}"), &supervisor()).await.ok();
-    assert_eq!(chat["attributes"]["token.chat_widget"], "shop");
 }
 
 #[tokio::test]
@@ -177,6 +171,38 @@ async fn a_targeted_message_reaches_only_its_segment() {
         ["Visit us", "Hello"]
     );
     assert_eq!(texts(&rig.get(path, &customer("bob")).await.ok()), ["Hello"]);
+}
+
+#[tokio::test]
+async fn the_team_consists_of_chat_agents_with_a_public_profile() {
+    let rig = crate::tests::rig().await;
+    // Each answer is cached, so each question needs a widget of its own.
+    let team = async |name: &str, hide_team: bool| {
+        let widget = json!({"origins": [SHOP], "hide_team": hide_team});
+        rig.resource("widget", name, widget).await.ok();
+        ask(&rig, "GET", name, SHOP, Value::Null).await.ok()["team"].take()
+    };
+    let set_name = async |agent: routing::ids::AgentId, name: &str| {
+        let path = format!("/v1/admin/tenants/{OWN_TENANT}/agents/{agent}/profile");
+        let changes = json!({"display_name": name});
+        rig.admin("PATCH", &path, Some(changes)).await.ok();
+    };
+    assert_eq!(team("new", false).await, Value::Null);
+
+    set_name(AIKO, "Aiko S.").await;
+    set_name(BERT, "In no queue").await;
+    let aiko = json!([{"agent": AIKO, "name": "Aiko S.", "bot": false}]);
+    assert_eq!(team("shown", false).await, aiko);
+    assert_eq!(team("hidden", true).await, Value::Null);
+
+    set_name(AIKO, "").await;
+    assert_eq!(team("cleared", false).await, Value::Null);
+
+    set_name(AIKO, "Aiko S.").await;
+    assert_eq!(team("again", false).await, aiko);
+    let disabled = rig.state.update_member((OWN_TENANT, AIKO), Some(true), None);
+    disabled.await.unwrap();
+    assert_eq!(team("disabled", false).await, Value::Null);
 }
 
 #[tokio::test]

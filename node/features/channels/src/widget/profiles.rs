@@ -1,16 +1,22 @@
-//! Routes that read and change how an agent appears to customers.
+//! Routes that read and change how an agent appears to customers, and the team that a widget shows.
+
+use std::sync::Arc;
+use std::time::Duration;
 
 use axum::extract::State;
 use axum::response::Response;
 use engine::http::caller::{Administrator, Caller};
 use engine::http::input::{JsonBody, PathParams};
 use engine::service::profiles::{PROFILES, StoredProfile};
+use engine::service::records::KeyRange;
 use engine::service::{abuse, members};
 use engine::{AppState, Reply, query, routes};
 use policy::image::InlineImage;
 use protocol::access::Identity;
+use protocol::frames::web_chat;
 use routing::ids::{AgentId, TenantId};
 use runtime::budgets::Budget;
+use runtime::cache::TtlCache;
 use runtime::problem::Problem;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
@@ -19,6 +25,10 @@ use utoipa_axum::router::OpenApiRouter;
 use super::images;
 
 const DISPLAY_NAME_MAX_CHARS: usize = 64;
+const TEAM_MAX: usize = 3;
+/// The number of profiles from which the team is chosen, which bounds the cost in a large workspace.
+const CANDIDATES_MAX: usize = 32;
+const CANDIDATES_TTL: Duration = Duration::from_secs(60);
 
 pub(super) fn routes() -> OpenApiRouter<AppState> {
     OpenApiRouter::new()
@@ -32,8 +42,8 @@ pub(crate) fn admin_routes() -> OpenApiRouter<AppState> {
 }
 
 /// An agent as customers see them.
-#[derive(Debug, Serialize, ToSchema)]
-struct AgentProfile {
+#[derive(Clone, Debug, Serialize, ToSchema)]
+pub struct AgentProfile {
     /// The agent's ID.
     agent: AgentId,
     /// The display name, or else the agent's name. Absent if that is an email address, or the agent was removed.
@@ -67,6 +77,48 @@ fn render(state: &AppState, tenant: TenantId, agent: AgentId, stored: &StoredPro
         avatar_url: digest.map(|digest| format!("/v1/avatars/{tenant}/{agent}/{digest}")),
         bot: settings.is_some_and(|settings| settings.is_bot()),
     }
+}
+
+/// The profiles from which a team is chosen, by tenant and the revision of its profiles.
+pub(crate) struct TeamCache(TtlCache<(TenantId, u64), Arc<Vec<AgentProfile>>>);
+
+impl Default for TeamCache {
+    fn default() -> Self {
+        Self(TtlCache::new(CANDIDATES_TTL))
+    }
+}
+
+/// Returns the people whom a widget shows to every visitor, those with a picture first.
+///
+/// Only a profile that was filled in counts, because it was written for customers. Presence plays no part, so that
+/// nobody can tell from the widget when a person works.
+///
+/// # Errors
+/// Fails if the cluster is unavailable.
+pub(super) async fn team(state: &AppState, tenant: TenantId) -> Result<Vec<AgentProfile>, Problem> {
+    let revision = state.records(tenant).revision(PROFILES).await?;
+    let TeamCache(cache) = state.extension::<TeamCache>();
+    let profiles = cache.get_or_load((tenant, revision), candidates(state, tenant)).await?;
+    let takes_chats = |agent: AgentId| {
+        let settings = state.backend.agent_settings(tenant, agent);
+        settings.is_some_and(|settings| !settings.queues.is_empty() && settings.capacity.serves(&web_chat()))
+            && !state.backend.metadata().is_disabled(tenant, agent)
+    };
+    let shown = profiles.iter().filter(|profile| takes_chats(profile.agent));
+    Ok(shown.take(TEAM_MAX).cloned().collect())
+}
+
+async fn candidates(state: &AppState, tenant: TenantId) -> Result<Arc<Vec<AgentProfile>>, Problem> {
+    let store = state.records(tenant);
+    let records = store.list(PROFILES, KeyRange::all(), CANDIDATES_MAX).await?;
+    let mut profiles: Vec<AgentProfile> = records
+        .iter()
+        .filter(|record| record.value != StoredProfile::default())
+        .filter_map(|record| Some(render(state, tenant, record.key.parse().ok()?, &record.value)))
+        .filter(|profile| !profile.bot)
+        .collect();
+    profiles.sort_by_key(|profile| profile.avatar_url.is_none());
+    Ok(Arc::new(profiles))
 }
 
 /// Retrieves an agent's public profile.

@@ -21,7 +21,7 @@ NOT_ASKED = r"^/v1/admin/(cluster/(backup-index|backup-object|init|nodes|shards|
 
 # These run with an owner's session cookie, because a supervisor's token has no session and lacks their permissions.
 WITH_SESSION = (
-    "/v1/(session|holds|contact-export|me/(account|passkeys|password|recovery-codes|sessions|sso|totp)"
+    "/v1/(session|holds|(contact|view)-export|me/(account|passkeys|password|recovery-codes|sessions|sso|totp)"
     "|(contacts|conversations)/.*/(export|hold|redact)$)"
 )
 # This ends the session, so it runs after them.

@@ -84,7 +84,7 @@ def test_ids_do_not_open_other_peoples_data(server):
         "reports/wallboard",
         "me/mentions",
     )
-    for_staff += ("views", "directory", "companies", "contact-export", "contacts/hana/block")
+    for_staff += ("views", "view-export", "directory", "companies", "contact-export", "contacts/hana/block")
     admitted += [("visitor", path) for path in for_staff if server.call("GET", f"/v1/{path}", callers["visitor"]).ok]
     assert not admitted, admitted
 

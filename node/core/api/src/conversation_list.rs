@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 
 use axum::extract::Query;
 use engine::http::input::{optional_integer, page_limit};
+use engine::notifications::followed_by;
 use engine::query::{
     self, AssigneeFilter, Direction, FoundConversations, RowSummary, SearchCriteria, Sort, SortKey, TimeBounds,
 };
@@ -82,6 +83,9 @@ pub struct ConversationListParams {
     /// Set to `me` for the conversations in which you were mentioned.
     #[param(pattern = "^me$")]
     pub mentioned: Option<String>,
+    /// Set to `me` for the conversations that you follow, up to the 500 that you followed most recently.
+    #[param(pattern = "^me$")]
+    pub following: Option<String>,
     /// Whether to return spam instead of other conversations. Defaults to `false`, except that `number` finds both.
     pub spam: Option<bool>,
     /// Whether to return quarantined email instead of other conversations. It has the same default as `spam`.
@@ -187,6 +191,17 @@ fn enum_list<T: DeserializeOwned + Ord>(parameter: &str, list: Option<&str>) -> 
     Ok(values)
 }
 
+/// Parses a parameter whose only value is `me`.
+fn own_agent(parameter: &str, value: Option<&str>, identity: &Identity) -> Result<Option<AgentId>, Problem> {
+    match (value, identity.agent()) {
+        (None, _) => Ok(None),
+        (Some("me"), Some(agent)) => Ok(Some(agent)),
+        _ => Err(bad_parameter(format!(
+            "`{parameter}` must be `me`, and needs a person's credential"
+        ))),
+    }
+}
+
 impl ConversationListParams {
     /// Parses parameters exactly as the list parses its query string. The error describes what is invalid.
     pub(crate) fn from_pairs(pairs: &BTreeMap<String, String>) -> Result<Self, String> {
@@ -228,16 +243,6 @@ impl ConversationListParams {
         cursor.map_err(|_| bad_parameter("`cursor` must be the `next_cursor` value of the previous page"))
     }
 
-    fn mentioned(&self, identity: &Identity) -> Result<Option<AgentId>, Problem> {
-        match (self.mentioned.as_deref(), identity.agent()) {
-            (None, _) => Ok(None),
-            (Some("me"), Some(agent)) => Ok(Some(agent)),
-            _ => Err(bad_parameter(
-                "`mentioned` must be `me`, and needs a person's credential",
-            )),
-        }
-    }
-
     fn assignee(&self, identity: &Identity) -> Result<Option<AssigneeFilter>, Problem> {
         let agent = match self.assignee.as_deref() {
             None => return Ok(None),
@@ -269,7 +274,7 @@ impl ConversationListParams {
         Ok(Some(conditions))
     }
 
-    /// Validates the filters other than `text`, and resolves `me` and `company`.
+    /// Validates the filters other than `text`, and resolves `me`, `following` and `company`.
     pub(crate) async fn criteria(&self, state: &AppState, identity: &Identity) -> Result<SearchCriteria, Problem> {
         if self.agent.is_some() && (self.text.is_some() || self.company.is_some()) {
             return Err(bad_parameter(
@@ -299,7 +304,7 @@ impl ConversationListParams {
             phases: enum_list("phase", self.phase.as_deref())?,
             number: self.number,
             agent: self.agent,
-            mentioned: self.mentioned(identity)?,
+            mentioned: own_agent("mentioned", self.mentioned.as_deref(), identity)?,
             spam: self.spam.or(self.number.is_none().then_some(false)),
             quarantine: self.quarantine.or(self.number.is_none().then_some(false)),
             sla_at_risk: self.sla_at_risk,
@@ -326,6 +331,9 @@ impl ConversationListParams {
                     "`unread` must be `true`, and needs a person's credential",
                 ));
             }
+        }
+        if let Some(agent) = own_agent("following", self.following.as_deref(), identity)? {
+            criteria.require_one_of(&Box::pin(followed_by(state, identity.tenant, agent)).await?);
         }
         Ok(criteria)
     }

@@ -1,5 +1,6 @@
 //! The views of the inbox, with their counts.
 
+mod export;
 mod model;
 mod saved;
 mod topic;
@@ -36,21 +37,27 @@ type Parameter = (&'static str, &'static str);
 const ACTIVE: Parameter = ("status", "open,pending");
 
 /// The ID, name and filter of each built-in view.
-const BUILT_IN: [(&str, &str, &[Parameter]); 7] = [
+const BUILT_IN: [(&str, &str, &[Parameter]); 8] = [
     ("mine", "Mine", &[ACTIVE, ("assignee", "me")]),
     ("unassigned", "Unassigned", &[ACTIVE, ("assignee", "none")]),
     ("mentions", "Mentions", &[("mentioned", "me")]),
+    (
+        "following",
+        "Following",
+        &[("status", "open,pending,snoozed"), ("following", "me")],
+    ),
     ("snoozed", "Snoozed", &[("status", "snoozed")]),
     ("all", "All", &[ACTIVE]),
     ("resolved", "Resolved", &[("status", "resolved")]),
     ("spam", "Spam", &[("status", "resolved"), ("spam", "true")]),
 ];
 
-/// Returns the routes that list and save views.
+/// Returns the routes that list, save and export views.
 pub fn routes() -> OpenApiRouter<AppState> {
     OpenApiRouter::new()
         .routes(routes!(list, saved::create))
         .routes(routes!(saved::replace, saved::delete))
+        .routes(routes!(export::export_view))
 }
 
 /// The caller's views.

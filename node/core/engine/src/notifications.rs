@@ -21,6 +21,7 @@
 
 pub mod escalation;
 
+use std::cmp::Reverse;
 use std::time::Duration;
 
 use protocol::access::Permission;
@@ -31,10 +32,14 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use crate::service::AppState;
-use crate::service::records::{Batch, Collection};
+use crate::service::records::{Batch, Collection, KeyRange};
 
 /// The notices that have not reached their recipients yet. A key starts with the [`outbox_time`] at which it is due.
 pub const OUTBOX: Collection<Notice> = Collection::new("notifications.outbox");
+/// An index of the conversations that each member follows, by [`followed_key`]. The `notifications` feature writes it.
+pub const FOLLOWED: Collection<()> = Collection::new("notifications.followed");
+/// The most conversations that [`followed_by`] returns. Each is a clause of a search, and OpenSearch allows 1,024.
+const FOLLOWED_MAX: usize = 500;
 
 /// What a notification tells a member of staff.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
@@ -92,6 +97,8 @@ pub enum NotificationKind {
     PushFailed,
     /// A notification could not be sent to them by email.
     EmailFailed,
+    /// A chat, a call or an invitation is ringing for them. It is only pushed, and never listed.
+    Offer,
 }
 
 /// Who gets a notice. Bots and disabled members never do.
@@ -175,4 +182,21 @@ pub async fn send(state: &AppState, tenant: TenantId, notice: &Notice) -> Result
     let mut batch = Batch::default();
     notice.add_to(&mut batch);
     state.records(tenant).commit(batch).await.map(drop)
+}
+
+/// Returns the key in [`FOLLOWED`] that exists while `agent` follows `conversation`.
+pub fn followed_key(agent: AgentId, conversation: ConversationId) -> String {
+    format!("{agent}/{conversation}")
+}
+
+/// Returns the 500 conversations that `agent` has followed most recently. It reads only keys, which are in memory.
+///
+/// # Errors
+/// Fails if the cluster is unavailable.
+pub async fn followed_by(state: &AppState, tenant: TenantId, agent: AgentId) -> Result<Vec<ConversationId>, Problem> {
+    let (store, range) = (state.records(tenant), KeyRange::prefix(format!("{agent}/")));
+    let mut keys = store.keys(FOLLOWED, range).await?;
+    keys.sort_unstable_by_key(|(_, version)| Reverse(*version));
+    let ids = keys.iter().filter_map(|(key, _)| key.split_once('/')?.1.parse().ok());
+    Ok(ids.take(FOLLOWED_MAX).collect())
 }

@@ -86,6 +86,7 @@ impl Channel for PushChannel {
                         body: &notification.body,
                         url: notification.page,
                         tag: &notification.conversation,
+                        rings: false,
                     };
                     web.send(&to.address, p256dh, auth, &payload).await
                 }

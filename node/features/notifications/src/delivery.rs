@@ -27,6 +27,8 @@ use crate::reading::{Member, Views, Wording};
 /// The time in which an open application reports that it shows a notification, in milliseconds. The status of a member
 /// who takes no conversations does not say whether they are looking.
 const GRACE_MS: Millis = 5_000;
+/// Like [`GRACE_MS`] for an offer, which expires after 20 seconds by default.
+const OFFER_GRACE_MS: Millis = 2_000;
 /// The least time between two emails to one member, in milliseconds.
 const EMAIL_GAP_MS: Millis = 2 * 60_000;
 /// The delay after the first failed attempt, in milliseconds. It doubles after each further one.
@@ -143,10 +145,12 @@ fn plan(
     now_ms: Millis,
 ) -> Option<(Step, Millis)> {
     let ago = |at_ms: Millis| Duration::from_millis(now_ms.saturating_sub(at_ms));
+    // Whoever has an offer is online, so only its being unread tells that they are not looking.
+    let is_offer = item.kind == Kind::Offer;
     let (step, wait) = Situation {
         age: ago(item.since_ms),
         is_read: item.is_read,
-        is_present: is_online || item.is_shown,
+        is_present: !is_offer && (is_online || item.is_shown),
         can_push: item.push.is_pending(),
         pushed_ago: (item.push.state == NotificationDelivery::Sent).then(|| ago(item.push.at_ms)),
         can_email: item.email.is_pending(),
@@ -159,7 +163,8 @@ fn plan(
             .max(emailed_at_ms + EMAIL_GAP_MS),
     };
     let at_ms = (now_ms + wait.as_millis() as u64).max(earliest_ms);
-    Some((step, person.after_quiet_hours(at_ms.max(item.since_ms + GRACE_MS))))
+    let grace_ms = if is_offer { OFFER_GRACE_MS } else { GRACE_MS };
+    Some((step, person.after_quiet_hours(at_ms.max(item.since_ms + grace_ms))))
 }
 
 /// The item that tells a member that they could not be reached at `target`, an address or the name of a device.

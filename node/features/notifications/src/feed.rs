@@ -25,7 +25,7 @@ use crate::following;
 use crate::inbox::{self, DUE, INBOXES, Item};
 use crate::intake::Intake;
 use crate::preferences::PEOPLE;
-use crate::reading::THIRD_PARTY;
+use crate::reading::{THIRD_PARTY, ringing};
 
 /// The number of the last event that has taken effect.
 pub(crate) const POSITION: Collection<u64> = Collection::new("notifications.position");
@@ -140,6 +140,11 @@ impl<'a> Follower<'a> {
         self.intake.begin().await?;
         (self.now_ms, self.causes) = (now_ms, Causes::of(&page.items, &mut self.offered));
         for record in &page.items {
+            if let FeedItem::Updated { conversation, changes } = &record.item
+                && changes.iter().any(may_start_ringing)
+            {
+                self.on_ringing(*conversation).await?;
+            }
             match (&record.item, &record.entry) {
                 (FeedItem::Entry { .. }, Some(entry)) => self.on_entry(entry).await?,
                 (FeedItem::Updated { conversation, changes }, _) if changes.iter().any(may_start_wait) => {
@@ -220,6 +225,21 @@ impl<'a> Follower<'a> {
         }
         if !told.is_empty() {
             self.announced.entry(id).or_default().extend(told);
+        }
+        Ok(())
+    }
+
+    async fn on_ringing(&mut self, id: ConversationId) -> Result<(), Problem> {
+        let Some(view) = self.intake.view(Some(id)).await? else {
+            return Ok(());
+        };
+        for (agent, until_ms) in ringing(&view) {
+            let item = Item {
+                stamp: until_ms,
+                conversation: Some(id),
+                ..Item::new(Kind::Offer, self.now_ms)
+            };
+            self.intake.add(agent, item).await?;
         }
         Ok(())
     }
@@ -444,6 +464,14 @@ fn may_start_wait(change: &ConversationChange) -> bool {
     matches!(
         change,
         ConversationChange::Phase(Phase::Waiting) | ConversationChange::Queue(Some(_))
+    )
+}
+
+/// An invitation, and an offer to a further agent, are reported as `Other`.
+fn may_start_ringing(change: &ConversationChange) -> bool {
+    matches!(
+        change,
+        ConversationChange::Phase(Phase::Offered) | ConversationChange::Agent(Some(_)) | ConversationChange::Other
     )
 }
 

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use engine::notifications::{FOLLOWED, followed_key};
 use engine::service::records::{Batch, Collection, RecordStore, retry_on_conflict};
 use routing::ids::{AgentId, ConversationId};
 use runtime::problem::Problem;
@@ -41,6 +42,13 @@ pub(crate) async fn update(
                 true => batch.delete(FOLLOWERS, &key),
                 false => batch.put_for_conversation(FOLLOWERS, &key, &after, id),
             };
+            for agent in before.symmetric_difference(&after) {
+                let key = followed_key(*agent, id);
+                match after.contains(agent) {
+                    true => batch.put_for_conversation(FOLLOWED, &key, &(), id),
+                    false => batch.delete(FOLLOWED, &key),
+                };
+            }
             store.commit(batch).await?;
         }
         Ok(after)

@@ -181,6 +181,8 @@ impl Inbox {
                 item.since_ms = old.since_ms;
             }
         }
+        // Offers are frequent and never listed, so they must not displace what is.
+        self.items.retain(|old| old.kind != Kind::Offer || old.is_pending());
         self.counter += 1;
         item.id = self.counter;
         self.items.push(item);

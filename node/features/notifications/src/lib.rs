@@ -28,8 +28,8 @@
 //!
 //! # Out of scope
 //!
-//! Customers are reached by the `channels` crate, with the same rule and the same Web Push client. Offers and incoming
-//! calls last seconds, so they are shown only on the screen.
+//! Customers are reached by the `channels` crate, with the same rule and the same Web Push client. An offer lasts
+//! seconds, so it is never emailed. It is pushed unless a visible tab marks it as read first.
 
 mod delivery;
 mod email;

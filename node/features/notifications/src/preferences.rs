@@ -44,7 +44,7 @@ pub(crate) struct Device {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum NotificationEvent {
-    /// A conversation is assigned to you or returns from a snooze, or your work is reassigned.
+    /// A conversation is offered or assigned to you or returns from a snooze, or your work is reassigned.
     Assigned,
     /// A note mentions you.
     Mention,
@@ -94,7 +94,7 @@ impl NotificationEvent {
         Some(match kind {
             Kind::Waiting => Self::Waiting,
             Kind::Unattended => Self::Unattended,
-            Kind::Assigned | Kind::SnoozeEnded | Kind::WorkReassigned => Self::Assigned,
+            Kind::Assigned | Kind::Offer | Kind::SnoozeEnded | Kind::WorkReassigned => Self::Assigned,
             Kind::Mention => Self::Mention,
             Kind::Reply => Self::Reply,
             Kind::Followed => Self::Followed,
@@ -254,6 +254,11 @@ impl Person {
     /// Returns whether they want `kind` in the application, by push and by email.
     pub(crate) fn wants(&self, kind: Kind) -> (bool, bool, bool) {
         let choice = NotificationEvent::of(kind).map(|event| self.choice(event));
+        if kind == Kind::Offer {
+            // The application has its own card for an offer, and needs the item only to cancel the push.
+            let push = choice.is_some_and(|choice| choice.push) && !self.devices.is_empty();
+            return (push, push, false);
+        }
         choice.map_or((true, false, false), |choice| (choice.app, choice.push, choice.email))
     }
 

@@ -6,6 +6,7 @@ use channels::channel::SendResult;
 use channels::push::web::{WebPayload, WebPush, generate_key};
 use engine::AppState;
 use engine::executor::list_resources;
+use engine::notifications::NotificationKind;
 use engine::service::records::Collection;
 use policy::resources::{ChannelAccount, Resource, browser_push_services};
 use routing::ids::{Millis, TenantId};
@@ -89,6 +90,7 @@ pub(crate) struct Message {
     pub body: String,
     path: String,
     tag: String,
+    rings: bool,
 }
 
 /// Returns what a device is sent for the items that are due.
@@ -103,6 +105,7 @@ pub(crate) fn messages(language: &str, due: &[(Item, Wording)], standing: Standi
                 tag: item
                     .conversation
                     .map_or_else(|| item.id.to_string(), |id| id.to_string()),
+                rings: item.kind == NotificationKind::Offer,
             }
         };
         return due.iter().map(message).collect();
@@ -116,6 +119,7 @@ pub(crate) fn messages(language: &str, due: &[(Item, Wording)], standing: Standi
         body,
         path: "/inbox".to_owned(),
         tag: "summary".to_owned(),
+        rings: due.iter().all(|(item, _)| item.kind == NotificationKind::Offer),
     }]
 }
 
@@ -127,6 +131,7 @@ pub(crate) async fn send(client: &WebPush, device: &Device, messages: &[Message]
             body: &message.body,
             url: Some(&message.path),
             tag: &message.tag,
+            rings: message.rings,
         };
         let sent = client.send(&device.endpoint, &device.p256dh, &device.auth, &payload);
         let Ok(result) = tokio::time::timeout(SEND_TIMEOUT, sent).await else {

@@ -13,7 +13,7 @@ use protocol::frames::Text;
 use routing::command::{Author, Principal, Reader, Value};
 use routing::event::{ConversationView, Entry, EntryKind, Phase};
 use routing::helpdesk::ConversationStatus;
-use routing::ids::{AgentId, ConversationId, TenantId};
+use routing::ids::{AgentId, ConversationId, Millis, TenantId};
 use routing::view::Mention;
 use runtime::problem::Problem;
 
@@ -117,6 +117,7 @@ impl Member {
         let is_theirs = view.assignee == Some(self.agent) && !is_resolved;
         let is_obsolete = match item.kind {
             Kind::Waiting | Kind::Unattended => !matches!(view.phase, Phase::Waiting | Phase::Offered),
+            Kind::Offer => !ringing(view).contains_key(&self.agent),
             Kind::Assigned | Kind::SnoozeEnded => !is_theirs,
             Kind::Reply => !is_theirs || !(view.awaiting_reply || item.reference == THIRD_PARTY),
             Kind::SlaWarning | Kind::SlaBreach | Kind::AiApproval => is_resolved,
@@ -149,7 +150,10 @@ impl Member {
             None if item.kind == Kind::Reply => customer.or_else(|| Some(text(language, "customer").to_owned())),
             None => None,
         };
-        let key = serde_json::json!(item.kind);
+        let key = match item.kind == Kind::Offer && view.is_some_and(|view| view.channel.is_spoken()) {
+            true => serde_json::json!("offer.call"),
+            false => serde_json::json!(item.kind),
+        };
         let title = text(language, key.as_str().unwrap_or_default());
         let title = title.replace("{name}", name.as_deref().unwrap_or(text(language, "someone")));
         Ok(Wording {
@@ -173,6 +177,16 @@ impl Member {
             _ => None,
         })
     }
+}
+
+/// Returns the members who have an offer of a conversation or an invitation to it, and the time at which each expires.
+pub(crate) fn ringing(view: &ConversationView) -> BTreeMap<AgentId, Millis> {
+    let mut all = BTreeMap::from_iter(view.invited.iter().map(|(agent, _, until_ms)| (*agent, *until_ms)));
+    if let (Phase::Offered, Some(until_ms)) = (view.phase, view.deadline_ms) {
+        let offered = view.agent.iter().chain(&view.also_offered);
+        all.extend(offered.map(|agent| (*agent, until_ms)));
+    }
+    all
 }
 
 /// Returns the agent who makes a request.

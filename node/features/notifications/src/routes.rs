@@ -145,7 +145,8 @@ async fn list(
     let person = Person::load(&store, member.agent).await?.unwrap_or_default();
     let language = params.language.as_deref().unwrap_or(person.language());
     let (mut views, mut notifications) = (Views::default(), Vec::new());
-    inbox.items.retain(|item| person.wants(item.kind).0);
+    let is_listed = |item: &Item| item.kind != NotificationKind::Offer && person.wants(item.kind).0;
+    inbox.items.retain(is_listed);
     inbox.items.reverse();
     for item in inbox.items {
         let view = views.get(&state, tenant, item.conversation).await?;
@@ -159,7 +160,7 @@ async fn list(
 
 /// Has one item, `summary`. Its `unread` lists the `id`, `kind` and `conversation` of each unread notification. `latest`
 /// has the newest of them in full, so that a client announces them without a request. `language` is `null` until the
-/// member has saved one.
+/// member has saved one. A client that shows an offer marks its notification as read, which cancels the push.
 pub(crate) const TOPIC: Topic = Topic {
     name: "notifications",
     requirement: Requirement::Staff,
@@ -198,8 +199,9 @@ impl Source for Unread {
                 if member.may_see(state, &item, view.as_deref()) && !member.is_done_with(&item, view.as_deref()) {
                     unread.push(json!({"id": item.id, "kind": item.kind, "conversation": item.conversation}));
                     let is_fresh = now_ms() < item.at_ms + RECHECK_INTERVAL.as_millis() as u64;
-                    // A client that follows the conversation already has a reply.
-                    if is_fresh && item.kind != NotificationKind::Reply && latest.len() < LATEST_MAX {
+                    // A client that follows the conversation already has a reply, and an offer has its own frame.
+                    let is_known = matches!(item.kind, NotificationKind::Reply | NotificationKind::Offer);
+                    if is_fresh && !is_known && latest.len() < LATEST_MAX {
                         latest.push(
                             StaffNotification::of(state, &member, person.language(), &item, view.as_deref()).await?,
                         );

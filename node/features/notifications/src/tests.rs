@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use axum::http::{HeaderMap, StatusCode};
 use engine::metadata::accounts::{Account, AccountCommand};
-use engine::notifications::{Notice, NotificationKind, Recipients, send};
+use engine::notifications::{FOLLOWED, Notice, NotificationKind, Recipients, send};
 use engine::service::records::KeyRange;
 use engine::watch::Watch;
 use protocol::access::Permission;
@@ -159,6 +159,20 @@ impl Fixture {
         let all = self.bell(token).await;
         let unread = all.iter().filter(|one| one["read"] == false);
         unread.map(|one| one["kind"].clone()).collect()
+    }
+
+    /// Returns the conversations of the view `following`, and checks its count.
+    async fn followed(&self, token: &str) -> Vec<Value> {
+        let path = "/v1/conversations?following=me&status=open,pending,snoozed";
+        let page = self.rig.get(path, token).await.ok();
+        let views = self.rig.get("/v1/views", token).await.ok();
+        let mut views = views["views"].as_array().unwrap().iter();
+        assert_eq!(
+            views.find(|view| view["id"] == "following").unwrap()["count"],
+            page["total"]
+        );
+        let rows = page["conversations"].as_array().unwrap().iter();
+        rows.map(|row| row["conversation"].clone()).collect()
     }
 
     async fn add_device(&self, token: &str) {
@@ -427,6 +441,50 @@ async fn a_follower_hears_of_replies_until_the_conversation_is_erased() {
         store.keys(crate::following::FOLLOWERS, KeyRange::all()).await.unwrap(),
         []
     );
+    assert_eq!(store.keys(FOLLOWED, KeyRange::all()).await.unwrap(), []);
+}
+
+#[tokio::test]
+async fn the_following_view_has_what_the_member_follows() {
+    let (fixture, sue) = (Fixture::new().await, supervisor());
+    let rig = &fixture.rig;
+    let id = rig.waiting_conversation().await;
+    let chat = json!({"channel": "web_chat"});
+    rig.post("/v1/conversations", &customer("ben"), chat).await.ok();
+    let following = format!("/v1/me/following/{id}");
+    rig.call("PUT", &following, &sue, json!({})).await.ok();
+    assert_eq!(fixture.followed(&sue).await, [json!(id)]);
+    assert!(fixture.followed(&agent("aiko")).await.is_empty());
+    rig.call("DELETE", &following, &sue, json!(null)).await.ok();
+    assert!(fixture.followed(&sue).await.is_empty());
+    let refused = rig.get("/v1/conversations?following=you", &sue).await;
+    assert_eq!(refused.problem(), (400, "bad_parameter"));
+}
+
+#[tokio::test]
+async fn an_offer_is_pushed_unless_a_tab_shows_it_or_it_has_ended() {
+    for (case, pushes) in [("unseen", 1), ("shown", 0), ("accepted", 0), ("no device", 0)] {
+        let (fixture, aiko) = (Fixture::new().await, agent("aiko"));
+        let rig = &fixture.rig;
+        if case != "no device" {
+            fixture.add_device(&aiko).await;
+        }
+        rig.post("/v1/me/sign-in", &aiko, json!({})).await.ok();
+        let id = rig.waiting_conversation().await;
+        let epoch = rig.offer(&id, AIKO).0;
+        assert!(fixture.bell(&aiko).await.is_empty(), "{case}");
+        let (_, inbox) = Inbox::load(&rig.state.records(OWN_TENANT), AIKO).await.unwrap();
+        assert_eq!(inbox.items.len(), usize::from(case != "no device"), "{case}");
+        if case == "shown" {
+            let read = json!({"read": [inbox.items[0].id]});
+            assert_eq!(rig.call("PATCH", "/v1/me/notifications", &aiko, read).await.status, 204);
+        } else if case == "accepted" {
+            let accept = format!("/v1/conversations/{id}/offer/accept");
+            rig.post(&accept, &aiko, json!({"epoch": epoch})).await.ok();
+        }
+        assert_eq!(fixture.deliver(AIKO, 2_500).await, (pushes, Vec::new()), "{case}");
+        assert_eq!(fixture.deliver(AIKO, 3_000).await, (0, Vec::new()), "{case}");
+    }
 }
 
 #[tokio::test]

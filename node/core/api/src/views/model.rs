@@ -16,8 +16,8 @@ use crate::conversation_list::{ConversationListParams, search_text};
 /// A named filter for the conversation list.
 #[derive(Debug, Serialize, ToSchema)]
 pub struct View {
-    /// The view's ID: `mine`, `unassigned`, `mentions`, `snoozed`, `all`, `resolved`, `spam`, `quarantine`, `sla-at-risk`,
-    /// `queue-ID`, `team-NAME`, `channel-NAME`, or the generated ID of a saved view.
+    /// The view's ID: `mine`, `unassigned`, `mentions`, `following`, `snoozed`, `all`, `resolved`, `spam`, `quarantine`,
+    /// `sla-at-risk`, `queue-ID`, `team-NAME`, `channel-NAME`, or the generated ID of a saved view.
     pub id: String,
     /// The origin of the view.
     pub kind: ViewKind,

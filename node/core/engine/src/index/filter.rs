@@ -108,9 +108,10 @@ pub(super) fn conversations(replica: &Replica<'_>, criteria: &SearchCriteria) ->
     all.extend(criteria.channel.clone().map(Filter::Channel));
     all.extend(criteria.tags.iter().cloned().map(Filter::Tag));
     for (name, value) in &criteria.fields {
-        all.push(match name == query::UNREAD_FIELD {
-            true => is(UNREAD, value),
-            false => any(stored_names(name), |name| field(&(name, value.clone()))),
+        all.push(match name.as_str() {
+            query::UNREAD_FIELD => is(UNREAD, value),
+            query::IDS_FIELD => any(value.split(',').filter_map(|id| id.parse().ok()), Filter::Id),
+            _ => any(stored_names(name), |name| field(&(name, value.clone()))),
         });
     }
     all.extend(criteria.disposition.as_ref().map(|code| is(DISPOSITION, code)));

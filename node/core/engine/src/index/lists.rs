@@ -375,7 +375,7 @@ impl Table {
         self.by_agent.range(range).map(|(_, id)| *id)
     }
 
-    /// Returns conversations that include all matches of `filter`, if it names their agents, customers or numbers.
+    /// Returns conversations that include all matches of `filter`, if it names their agents, customers, IDs or numbers.
     fn named_by(&self, tenant: &Tenant, filter: &Filter) -> Option<Vec<ConversationId>> {
         match filter {
             Filter::And(all) => all.iter().find_map(|one| self.named_by(tenant, one)),
@@ -384,6 +384,7 @@ impl Table {
                 Some(parts?.concat())
             }
             Filter::Assignee(agent) | Filter::Involved(agent) => Some(self.of_agent(*agent).collect()),
+            Filter::Id(id) => Some(vec![*id]),
             Filter::Customer(customer) => Some(tenant.conversations_of_customer(customer).collect()),
             Filter::Property { name, value } if name == properties::MENTIONED => {
                 Some(self.of_agent(value.parse().ok()?).collect())

@@ -128,8 +128,16 @@ pub struct SearchCriteria {
 /// The name under which [`SearchCriteria::fields`] holds the condition of [`SearchCriteria::require_unread`], because
 /// the struct's encoding is frozen. No `field` parameter can have a name with a colon.
 pub(crate) const UNREAD_FIELD: &str = ":unread";
+/// Like [`UNREAD_FIELD`], for [`SearchCriteria::require_one_of`]. Its value is a comma-separated list of IDs.
+pub(crate) const IDS_FIELD: &str = ":ids";
 
 impl SearchCriteria {
+    /// Accepts only these conversations.
+    pub fn require_one_of(&mut self, conversations: &[ConversationId]) {
+        let ids = Vec::from_iter(conversations.iter().map(ToString::to_string));
+        self.fields.push((IDS_FIELD.to_owned(), ids.join(",")));
+    }
+
     /// Accepts only the conversations that are unread for `agent`, as in [`RowSummary::unread`].
     pub fn require_unread(&mut self, agent: AgentId) {
         self.fields.push((UNREAD_FIELD.to_owned(), agent.to_string()));

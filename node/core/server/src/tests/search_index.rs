@@ -254,7 +254,7 @@ async fn chat_continues_while_the_index_is_down() {
     rig.post("/v1/views", &agent("aiko"), saved).await.ok();
     let views = rig.get("/v1/views", &agent("aiko")).await.ok()["views"].take();
     assert_eq!(
-        json!([views[0]["count"], views[7]["name"], views[7]["count"]]),
+        json!([views[0]["count"], views[8]["name"], views[8]["count"]]),
         json!([1, "Flowers", null])
     );
     write(&rig, &format!("/v1/conversations/{id}"), "ann", "hello again").await;

@@ -78,6 +78,28 @@ async fn counts_match_the_lists_that_the_caller_sees() {
 }
 
 #[tokio::test]
+async fn an_export_has_the_rows_of_the_list_and_is_audited_with_their_number() {
+    let rig = staffed_rig().await;
+    let id = start(&rig, "ann").await;
+    start(&rig, "bob").await;
+    let (path, owner) = (
+        "/v1/view-export?status=open&customer=ann",
+        rig.session_with_role("owner").await,
+    );
+    assert_eq!(rig.get(path, &agent("aiko")).await.status, 403);
+    let page = rig.get(path, &owner.bearer).await.ok();
+    assert_eq!(
+        json!([page["total"], page["conversations"][0]["conversation"]]),
+        json!([1, id])
+    );
+    let log = engine::query::AuditLog { after: 0, limit: 500 };
+    let lines = rig.state.query(OWN_TENANT, log).await.unwrap();
+    let exports = Vec::from_iter(lines.iter().filter(|line| line.contains("export_view")));
+    assert_eq!(exports.len(), 1, "{lines:?}");
+    assert!(exports[0].contains(r#""1""#), "{exports:?}");
+}
+
+#[tokio::test]
 async fn personal_views_are_private_survive_a_snapshot_and_go_with_their_owner() {
     let (rig, sue, aiko) = (crate::tests::rig().await, supervisor(), agent("aiko"));
     start(&rig, "ann").await;

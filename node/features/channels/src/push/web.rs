@@ -23,6 +23,8 @@ use crate::channel::SendResult;
 
 /// The lifetime of a VAPID token, in seconds. Push services reject tokens that are valid for more than 24 hours.
 const SIGNATURE_TTL_S: u64 = 12 * 3_600;
+/// How long a push service keeps a notification that [rings](WebPayload::rings), in seconds.
+const RINGING_TTL_S: u64 = 30;
 
 /// What a service worker receives. It must fit into 4 kB of JSON.
 #[derive(Serialize)]
@@ -35,6 +37,9 @@ pub struct WebPayload<'a> {
     pub url: Option<&'a str>,
     /// The key by which notifications replace each other, which makes it safe to send one twice.
     pub tag: &'a str,
+    /// Whether it needs an answer within seconds. It then wakes the device, or is dropped instead of arriving late.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub rings: bool,
 }
 
 /// A Web Push client with one VAPID key.
@@ -139,12 +144,23 @@ impl WebPush {
         is_plain && self.allowed_endpoints.iter().any(is)
     }
 
-    fn request(&self, endpoint: &str, p256dh: &str, auth: &str, payload: &str) -> Result<RequestBuilder, String> {
+    fn request(
+        &self,
+        endpoint: &str,
+        p256dh: &str,
+        auth: &str,
+        payload: &WebPayload<'_>,
+    ) -> Result<RequestBuilder, String> {
         let (theirs, auth) = browser_keys(p256dh, auth).ok_or("the push subscription is invalid")?;
         let url: Url = endpoint.parse().map_err(|_| "the push endpoint is not a valid URL")?;
         let endpoint = endpoint.parse().map_err(|_| "the push subscription is invalid")?;
-        let builder = WebPushBuilder::new(endpoint, theirs, auth).with_valid_duration(Duration::from_secs(TTL_S));
-        let request = builder.build(payload.as_bytes()).map_err(|error| error.to_string())?;
+        let (ttl_s, urgency) = match payload.rings {
+            true => (RINGING_TTL_S, "high"),
+            false => (TTL_S, "normal"),
+        };
+        let builder = WebPushBuilder::new(endpoint, theirs, auth).with_valid_duration(Duration::from_secs(ttl_s));
+        let json = serde_json::json!(payload).to_string();
+        let request = builder.build(json.as_bytes()).map_err(|error| error.to_string())?;
         let claims = VapidClaims {
             aud: &url.origin().ascii_serialization(),
             exp: unix_now_s() + SIGNATURE_TTL_S,
@@ -156,6 +172,7 @@ impl WebPush {
         Ok(request
             .map_err(|error| error.to_string())?
             .headers(parts.headers)
+            .header("urgency", urgency)
             .header(
                 reqwest::header::AUTHORIZATION,
                 format!("vapid t={signed}, k={}", self.public),
@@ -179,9 +196,8 @@ impl WebPush {
             let reason = "the push service is not in `allowed_endpoints`";
             return Err(SendResult::AddressGone(reason.to_owned()));
         }
-        let payload = serde_json::json!(payload);
         let request = self
-            .request(endpoint, p256dh, auth, &payload.to_string())
+            .request(endpoint, p256dh, auth, payload)
             .map_err(SendResult::AddressGone)?;
         let answer = match request.send().await.map_err(EgressError::from) {
             Ok(answer) => answer,

@@ -26,6 +26,12 @@ pub const BLOCKLIST_KIND: &str = "blocklist";
 /// The log version from which a resource with a [`ResourceId::key_owner`] is encrypted, and erased by its deletion.
 pub const ERASABLE_RESOURCES_SINCE: u16 = 2;
 
+/// The resource kind that gives another item a display name. Its name is that item's kind, a slash and its name.
+pub const DISPLAY_NAME_KIND: &str = "display_name";
+
+/// The log version that introduced [`DISPLAY_NAME_KIND`].
+pub(crate) const DISPLAY_NAMES_SINCE: u16 = 2;
+
 /// The resource kind that holds a credential.
 pub const SECRET_KIND: &str = "secret";
 
@@ -35,7 +41,7 @@ pub struct ResourceId {
     /// The type of the resource, such as `canned_response` or `tag`.
     pub kind: String,
     /// The resource's name, unique within its kind. At most [`crate::limits::NAME_MAX_BYTES`] bytes, without control
-    /// characters.
+    /// characters. In the name of a [display name](DISPLAY_NAME_KIND), that limit applies on each side of the slash.
     pub name: String,
 }
 
@@ -140,6 +146,7 @@ const ADDED: &[(&str, &[&str], u16)] = &[
     ("canned_response", &["markdown"], 2),
     ("channel", &["sending_limits"], 2),
     ("conversation_field", &["required"], 2),
+    (DISPLAY_NAME_KIND, &[], DISPLAY_NAMES_SINCE),
     ("flow", &["steps", "vouch"], 2),
     ("flow", &["steps", "http_request", "vouch"], 2),
     ("modules", &[], 2),
@@ -241,5 +248,6 @@ mod tests {
         assert_eq!(since("flow", Some(r#"{"steps":[{"set":{"vouch":"1"}}]}"#)), 1);
         assert_eq!(since(RETENTION_POLICY_KIND, Some("{}")), 2);
         assert_eq!(since(RETENTION_POLICY_KIND, None), 1);
+        assert_eq!(since(DISPLAY_NAME_KIND, Some(r#"{"text":"VIP"}"#)), 2);
     }
 }

@@ -8,8 +8,9 @@ use axum::extract::State;
 use engine::executor::list_resources;
 use engine::http::caller::Staff;
 use engine::query::{self, is_full};
+use engine::service::display_names::{self, DisplayNames};
 use engine::{AppState, Reply, routes};
-use policy::resources::{AgentStatus, Resource, Team};
+use policy::resources::{AgentStatus, Bot, DisplayName, Resource, Team};
 use protocol::access::{Permission, built_in_role};
 use protocol::limits::PAGE_MAX;
 use routing::ids::{AgentId, QueueId, TenantId};
@@ -33,7 +34,7 @@ pub fn routes() -> OpenApiRouter<AppState> {
 /// The agents, queues, teams and statuses of a workspace. Each list is ordered by name.
 #[derive(Debug, Serialize, ToSchema)]
 pub struct Directory {
-    /// The workspace's name.
+    /// The workspace's display name, or else its name.
     pub workspace: String,
     /// All members and bots, including those who are offline.
     pub agents: Vec<DirectoryAgent>,
@@ -148,22 +149,30 @@ fn status_of(presence: &Presence, statuses: &[String]) -> Option<String> {
     extensions(("x-permission" = json!("staff")), ("x-audit" = json!("none")))
 )]
 pub async fn directory(State(state): State<AppState>, Staff(identity): Staff) -> Reply<Directory> {
-    Ok(axum::Json(load(&state, identity.tenant).await?))
+    Ok(axum::Json(load(&state, identity.tenant).await?.0))
 }
 
-async fn load(state: &AppState, tenant: TenantId) -> Result<Directory, Problem> {
-    let (mut agents, queues, teams, statuses) = futures::future::try_join4(
+/// Returns the directory, and the display names that all staff may read.
+async fn load(state: &AppState, tenant: TenantId) -> Result<(Directory, DisplayNames), Problem> {
+    let (mut agents, queues, teams, statuses, mut shown) = futures::future::try_join5(
         agents(state, tenant),
         queues(state, tenant),
         resource_names(state, tenant, Team::KIND),
         statuses(state, tenant),
+        display_names::all(state, tenant),
     )
     .await?;
-    agents.sort_by_cached_key(|record| record.settings.name.to_lowercase());
+    shown.retain(|kind, _| DisplayName::is_for_staff(kind));
+    let display_name = |kind: &str, name: &str| shown.get(kind)?.get(name).cloned();
+    let name_of = |record: &query::AgentRecord| {
+        let of_bot = display_name(Bot::KIND, &record.settings.name).filter(|_| record.settings.is_bot());
+        of_bot.unwrap_or_else(|| record.settings.name.clone())
+    };
+    agents.sort_by_cached_key(|record| name_of(record).to_lowercase());
     let metadata = state.backend.metadata();
     let agents = agents.into_iter().map(|record| DirectoryAgent {
         agent: record.agent,
-        name: record.settings.name.clone(),
+        name: name_of(&record),
         status: status_of(&record.presence, &statuses),
         presence: record.presence,
         bot: record.settings.is_bot(),
@@ -173,15 +182,14 @@ async fn load(state: &AppState, tenant: TenantId) -> Result<Directory, Problem> 
         teams: record.settings.teams.iter().cloned().collect(),
     });
     let entries = |names: Vec<String>| names.into_iter().map(|name| DirectoryEntry { name }).collect();
-    Ok(Directory {
-        workspace: metadata
-            .tenants
-            .get(&tenant)
-            .map(|record| record.name.clone())
+    let directory = Directory {
+        workspace: display_name(DisplayName::WORKSPACE_KIND, DisplayName::WORKSPACE_NAME)
+            .or_else(|| metadata.tenants.get(&tenant).map(|record| record.name.clone()))
             .unwrap_or_default(),
         agents: agents.collect(),
         queues,
         teams: entries(teams),
         statuses: entries(statuses),
-    })
+    };
+    Ok((directory, shown))
 }

@@ -21,6 +21,7 @@ const SETTINGS: &[&str] = &[
     "conversation_field",
     "costs",
     "customer_field",
+    "display_name",
     "disposition",
     "flow",
     "help_center",

@@ -33,6 +33,7 @@ pub mod commands;
 pub mod companies;
 pub mod cpu_slots;
 pub mod credentials;
+pub mod display_names;
 pub mod grants;
 pub mod members;
 pub mod privacy;

@@ -32,6 +32,7 @@ mod channel;
 mod costs;
 mod custom_field;
 mod destinations;
+mod display_name;
 mod disposition;
 mod flow;
 mod help_center;
@@ -85,6 +86,7 @@ pub use channel::{
 pub use costs::Costs;
 pub use custom_field::{ConversationField, CustomField, CustomerField, FieldType};
 pub use destinations::SendingLimits;
+pub use display_name::DisplayName;
 pub use disposition::Disposition;
 pub use flow::{
     Flow, FlowAnswerType, FlowArticle, FlowAsk, FlowBranch, FlowCallback, FlowCheckQueue, FlowChoose, FlowEnd,
@@ -125,7 +127,7 @@ pub use widget::{
 };
 
 /// All configuration resource kinds, in dependency order: each kind refers only to kinds earlier in the list.
-pub const KINDS: [Kind; 42] = [
+pub const KINDS: [Kind; 43] = [
     Kind::of::<CustomRole>(),
     Kind::of::<Team>(),
     Kind::of::<CannedResponse>(),
@@ -168,6 +170,7 @@ pub const KINDS: [Kind; 42] = [
     Kind::of::<Scorecard>(),
     Kind::of::<SamplingRule>(),
     Kind::of::<TranscriptionRule>(),
+    Kind::of::<DisplayName>(),
 ];
 
 /// What a member whom teams limit to some queues may do with a kind of resource, if their permissions allow it.

@@ -18,6 +18,7 @@ mod contact_directory;
 mod corrections;
 mod customers;
 mod deleted_queue;
+mod display_names;
 mod erasure;
 mod escalation;
 mod eviction;

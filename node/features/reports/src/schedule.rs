@@ -12,6 +12,7 @@ use channels::channel::SendResult;
 use channels::email::notification::Notification;
 use engine::actors::sink::{Sink, Subscription};
 use engine::authorship::require_responsible;
+use engine::service::display_names;
 use engine::{AppState, query};
 use futures::future::BoxFuture;
 use policy::resources::{ReportSchedule, Resource, id_of};
@@ -196,7 +197,9 @@ impl<'a> Schedule<'a> {
         };
         let identity = Identity::operator(self.tenant, self.name);
         let report = Report::new(self.state, &identity, request).await?;
-        email::compose(self.name, settings, &report.summary(settings.language).await?)
+        let title = display_names::get(self.state, self.tenant, ReportSchedule::KIND, self.name).await?;
+        let title = title.as_deref().unwrap_or(self.name);
+        email::compose(title, settings, &report.summary(settings.language).await?)
     }
 
     /// Does what is due, and returns how long to wait before loading the schedule again.

@@ -5,10 +5,12 @@ use std::collections::BTreeMap;
 
 use engine::http::input::page_limit;
 use engine::measures::{CostRates, Measure, MeasureConversations, Measurement, Measurements, ReportMetric, Selection};
+use engine::service::display_names;
 use engine::service::scope::search_scope;
 use engine::{AppState, query};
 use policy::resources::{Costs, ReportDimension, ReportKind, ReportLanguage};
 use protocol::access::Identity;
+use routing::ids::AgentId;
 use runtime::clock::now_ms;
 use runtime::problem::Problem;
 
@@ -207,6 +209,31 @@ impl<'a> Report<'a> {
         Ok(goals)
     }
 
+    /// Puts the rows' display names in `measured.names`.
+    async fn add_display_names(&self, measured: &mut Measurements) -> Result<(), Problem> {
+        let (state, tenant) = (self.state, self.identity.tenant);
+        match self.by {
+            ReportDimension::Team | ReportDimension::Tag | ReportDimension::Disposition | ReportDimension::Sla => {
+                let kind = api_name(self.by);
+                let names = display_names::of_kind(state, tenant, &kind).await?;
+                measured.names.extend(names);
+            }
+            ReportDimension::Agent => {
+                for (key, name) in &mut measured.names {
+                    let Ok(agent) = key.parse::<AgentId>() else { continue };
+                    if let Some(text) = display_names::of_bot(state, tenant, agent).await? {
+                        *name = text;
+                    }
+                }
+            }
+            ReportDimension::Queue
+            | ReportDimension::Channel
+            | ReportDimension::Topic
+            | ReportDimension::HandoffReason => {}
+        }
+        Ok(())
+    }
+
     fn rows(
         &self,
         measured: &Measurements,
@@ -239,7 +266,8 @@ impl<'a> Report<'a> {
 
     pub(crate) async fn summary(&self, language: ReportLanguage) -> Result<ReportSummary, Problem> {
         let measures = self.measures(&self.currencies().await?);
-        let (current, measured) = self.measure(&self.period, &measures, Some(self.by)).await?;
+        let (current, mut measured) = self.measure(&self.period, &measures, Some(self.by)).await?;
+        self.add_display_names(&mut measured).await?;
         let previous = match &self.previous {
             Some(period) => Some(self.measure(period, &measures, None).await?),
             None => None,

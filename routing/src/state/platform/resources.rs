@@ -13,8 +13,9 @@ use crate::limits;
 use crate::platform::automation::{RULE_KIND, RULES_MAX};
 use crate::rejection::Rejection;
 use crate::settings::resources::{
-    BOT_KIND, Checkpoint, CheckpointSlot, ERASABLE_RESOURCES_SINCE, Needed, RETENTION_POLICY_KIND,
-    RETENTION_POLICY_NAME, ResourceChange, ResourceContent, ResourceId, ResourceVersion, SECRET_KIND, TAG_KIND,
+    BOT_KIND, Checkpoint, CheckpointSlot, DISPLAY_NAME_KIND, DISPLAY_NAMES_SINCE, ERASABLE_RESOURCES_SINCE, Needed,
+    RETENTION_POLICY_KIND, RETENTION_POLICY_NAME, ResourceChange, ResourceContent, ResourceId, ResourceVersion,
+    SECRET_KIND, TAG_KIND,
 };
 use crate::settings::roles;
 use crate::state::config::references;
@@ -52,7 +53,7 @@ pub(crate) fn change(
         content,
     } in changes
     {
-        named(resource)?;
+        named(resource, d.version)?;
         if resource.kind == TAG_KIND && content.is_some() {
             validate::tag(&resource.name)?;
         }
@@ -209,9 +210,13 @@ pub(crate) fn checkpoint(
     Ok(d.receipt())
 }
 
-fn named(resource: &ResourceId) -> Result<(), Rejection> {
+fn named(resource: &ResourceId, version: u16) -> Result<(), Rejection> {
+    let is_display_name = resource.kind == DISPLAY_NAME_KIND && version >= DISPLAY_NAMES_SINCE;
+    let parts = if is_display_name { 2 } else { 1 };
     for (what, text) in [("resource kind", &resource.kind), ("resource name", &resource.name)] {
-        validate::name(what, text)?;
+        for part in text.splitn(parts, '/') {
+            validate::name(what, part)?;
+        }
         if text.chars().any(char::is_control) {
             return Err(validate::invalid(what, "must not contain control characters"));
         }

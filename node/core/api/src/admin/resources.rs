@@ -11,9 +11,9 @@ use engine::http::routes::PERMISSION_EXTENSION;
 use engine::query::{self, is_full};
 use engine::service::receipt::ReceiptBody;
 use engine::service::request_key::RequestKey;
-use engine::service::resource_checks;
+use engine::service::{display_names, resource_checks};
 use engine::{AppState, Reply, routes};
-use policy::resources::{ChannelAccount, KINDS, Kind, Resource};
+use policy::resources::{ChannelAccount, DisplayName, KINDS, Kind, Resource};
 use policy::schema_reader::{NoNames, ValidationError, json_tree};
 use policy::toml_input::Item;
 use protocol::limits::PAGE_MAX;
@@ -51,6 +51,10 @@ pub struct AnyResource(pub Value);
 pub struct AnyResourceVersion {
     /// The name of the resource, which is unique within its kind.
     pub name: String,
+    /// The text to show in place of `name`, if the resource has a `display_name` resource. Histories and change lists
+    /// omit it, because it has versions of its own.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub display_name: Option<String>,
     /// The version number. Send it in `If-Match` to avoid overwriting a concurrent change. A resource's version numbers
     /// can have gaps, because all of a tenant's resources share one counter.
     pub version: u64,
@@ -133,8 +137,8 @@ pub struct ResourceChangeBody {
     /// The kind of the resource to change.
     #[schema(example = "canned_response")]
     pub kind: String,
-    /// The name of the resource to change.
-    #[schema(min_length = 1, max_length = 64)]
+    /// The name of the resource to change, at most 64 bytes. For a `display_name`, it follows a kind and a slash.
+    #[schema(min_length = 1, max_length = 96)]
     pub name: String,
     /// The version that you expect the resource to have, or 0 if it must not exist yet. A mismatch fails the request
     /// with `stale_version`.
@@ -168,6 +172,7 @@ impl From<ResourceVersion> for AnyResourceVersion {
         };
         Self {
             name: from.resource.name,
+            display_name: None,
             version: from.version,
             at_ms: from.at_ms,
             by: author_name(from.by),
@@ -205,11 +210,16 @@ pub(crate) async fn page(
     find_kind(&kind)?;
     let limit = page_limit(params.limit, PAGE_MAX)?;
     let after = params.cursor.unwrap_or_default();
+    let mut names = display_names::of_kind(state, tenant, &kind).await?;
     let resources = state.query(tenant, query::Resources { kind, after, limit }).await?;
+    let named = |stored: ResourceVersion| AnyResourceVersion {
+        display_name: names.remove(&stored.resource.name),
+        ..AnyResourceVersion::from(stored)
+    };
     let next = resources.last().filter(|_| is_full(&resources, limit));
     Ok(axum::Json(AnyResourcePage {
         next_cursor: next.map(|last| last.resource.name.clone()),
-        resources: resources.into_iter().map(Into::into).collect(),
+        resources: resources.into_iter().map(named).collect(),
     }))
 }
 
@@ -270,8 +280,12 @@ pub async fn get(
         ),
         None => Problem::not_found("unknown_resource", format!("{resource} was not found")),
     };
+    let display_name = display_names::get(&state, tenant, &resource.kind, &resource.name).await?;
     let found = state.query(tenant, query::Resource { id: resource, version }).await?;
-    let shown: AnyResourceVersion = found.ok_or(unknown)?.into();
+    let shown = AnyResourceVersion {
+        display_name,
+        ..AnyResourceVersion::from(found.ok_or(unknown)?)
+    };
     let tag = format!("\"{}\"", shown.version);
     Ok(([(header::ETAG, tag)], axum::Json(shown)))
 }
@@ -445,7 +459,8 @@ pub async fn remove(
 
 /// Creates, replaces and deletes resources of any kind atomically.
 ///
-/// Either all changes are applied or none is. Each change needs the permission of its kind.
+/// Either all changes are applied or none is. Each change needs the permission of its kind. A `display_name` needs
+/// that of the item that it belongs to.
 ///
 /// # Errors
 /// Returns `unknown_kind` if a kind does not exist, and `stale_version` if an `expected_version` does not match.
@@ -470,7 +485,11 @@ pub async fn change(
     let identity = admin.clone().within(tenant);
     let change = |(at, change): (usize, ResourceChangeBody)| {
         let kind = find_kind(&change.kind).map_err(|problem| problem.at(format!("/changes/{at}/kind")))?;
-        let permitted = identity.require(kind.write_permission);
+        let permission = match DisplayName::target(&change.name) {
+            Ok(target) if kind.word == DisplayName::KIND => DisplayName::permission_for(&target),
+            _ => kind.write_permission,
+        };
+        let permitted = identity.require(permission);
         permitted.map_err(|denied| Problem::from(denied).at(format!("/changes/{at}/kind")))?;
         let content = change.resource.map(|AnyResource(value)| {
             let tree = json_tree(value.to_string().as_bytes()).map_err(|_| Problem::internal())?;

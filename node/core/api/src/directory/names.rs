@@ -1,5 +1,6 @@
 //! The directory without presence. Each node builds and compresses it once per change of settings.
 
+use std::collections::BTreeMap;
 use std::io::Read;
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,6 +11,7 @@ use axum::http::{HeaderMap, HeaderName, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use engine::AppState;
 use engine::http::caller::Staff;
+use engine::service::display_names::DisplayNames;
 use engine::watch::settings_version;
 use flate2::Compression;
 use flate2::read::GzEncoder;
@@ -32,7 +34,7 @@ const CACHE_BYTES: u64 = 64 << 20;
 /// The agents, queues, teams and statuses of a workspace, without presence. Each list is ordered by name.
 #[derive(Debug, Serialize, ToSchema)]
 pub(super) struct DirectoryNames {
-    /// The workspace's name.
+    /// The workspace's display name, or else its name.
     workspace: String,
     /// All members and bots.
     agents: Vec<DirectoryName>,
@@ -45,6 +47,10 @@ pub(super) struct DirectoryNames {
     /// The modules that the web application hides, as the `modules` resource describes. Absent if there are none.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     hidden_modules: Vec<WorkspaceModule>,
+    /// The display names that all staff may read, by kind and then by name, as in `{"tag": {"vip": "Key account"}}`.
+    /// Absent if there are none.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    display_names: BTreeMap<String, BTreeMap<String, String>>,
 }
 
 /// A member of the workspace, or a bot.
@@ -70,7 +76,7 @@ struct DirectoryName {
 }
 
 impl DirectoryNames {
-    fn new(directory: Directory, hidden_modules: Vec<WorkspaceModule>) -> Self {
+    fn new((directory, display_names): (Directory, DisplayNames), hidden_modules: Vec<WorkspaceModule>) -> Self {
         let agents = directory.agents.into_iter().map(|agent| DirectoryName {
             agent: agent.agent,
             name: agent.name,
@@ -87,6 +93,7 @@ impl DirectoryNames {
             teams: directory.teams,
             statuses: directory.statuses,
             hidden_modules,
+            display_names,
         }
     }
 }

@@ -9,8 +9,8 @@ use runtime::problem::Problem;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::AppState;
 use super::records::Collection;
+use super::{AppState, display_names};
 
 /// The profiles by agent ID. [`AppState::remove_agent`] deletes an agent's profile.
 pub const PROFILES: Collection<StoredProfile> = Collection::new("agents.profiles");
@@ -39,13 +39,17 @@ pub struct StoredProfile {
 }
 
 impl StoredProfile {
-    /// Returns an agent's profile, which is empty if none was stored.
+    /// Returns an agent's profile, which is empty if none was stored. A bot's display name fills in for the profile's.
     ///
     /// # Errors
     /// Fails if the cluster is unavailable.
     pub async fn load(state: &AppState, tenant: TenantId, agent: AgentId) -> Result<Self, Problem> {
         let record = state.records(tenant).get(PROFILES, &agent.to_string()).await?;
-        Ok(record.map(|record| record.value).unwrap_or_default())
+        let mut profile: Self = record.map(|record| record.value).unwrap_or_default();
+        if profile.display_name.is_none() {
+            profile.display_name = display_names::of_bot(state, tenant, agent).await?;
+        }
+        Ok(profile)
     }
 
     /// Returns the display name, or else `own_name` if customers may see it.

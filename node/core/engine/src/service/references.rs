@@ -34,7 +34,7 @@ use serde::Serialize;
 use serde_json::Value;
 use utoipa::ToSchema;
 
-use super::AppState;
+use super::{AppState, display_names};
 use crate::executor::list_resources;
 use crate::query;
 
@@ -53,7 +53,7 @@ pub struct Dependent {
     /// The ID of an agent, queue or view.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub id: Option<String>,
-    /// The title of a resource that has one.
+    /// The title or display name of a setting that has one.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub title: Option<String>,
 }
@@ -347,8 +347,13 @@ async fn search(
     let settings = state.query(by.tenant, query::Settings).await?;
     let views = state.query(by.tenant, query::SavedViews(by.agent())).await?;
 
+    let names = display_names::all(state, by.tenant).await?;
+
     let mut uses = Uses::new();
-    let mut add = |user: Dependent, named: Vec<Needed>| {
+    let mut add = |mut user: Dependent, named: Vec<Needed>| {
+        if let Some(text) = names.get(&user.kind).and_then(|of_kind| of_kind.get(&user.name)) {
+            user.title = Some(text.clone());
+        }
         for target in BTreeSet::from_iter(named) {
             if targets.contains(&target) {
                 uses.entry(target).or_default().push(user.clone());

@@ -9,8 +9,8 @@ use std::collections::BTreeMap;
 use axum::http::StatusCode;
 use futures::future::BoxFuture;
 use policy::resources::{
-    AiTool, AutomationAction, AutomationRule, Bot, Campaign, ChannelAccount, Flow, Integration, Kind, LlmProvider,
-    Macro, McpServer, Resource, ResourceScope, Secret, Stream, VoiceLine, Webhook,
+    AiTool, AutomationAction, AutomationRule, Bot, Campaign, ChannelAccount, DisplayName, Flow, Integration, Kind,
+    LlmProvider, Macro, McpServer, Resource, ResourceScope, Secret, Stream, VoiceLine, Webhook,
 };
 use protocol::access::{Identity, IdentityKind, Permission};
 use protocol::weak_secret::{WeakSecret, check_inbound_secret};
@@ -60,6 +60,7 @@ pub fn check<'a>(
 ) -> BoxFuture<'a, Result<(), Problem>> {
     Box::pin(async move {
         check_scope(state, by, changes).await?;
+        check_scope(state, by, &renamed(by, changes)?).await?;
         check_access(by, changes)?;
         check_automation(by, changes)?;
         check_bots(state, by.tenant, changes).await?;
@@ -70,6 +71,25 @@ pub fn check<'a>(
         check_inbound_secrets(state, by.tenant, changes).await?;
         check_mailboxes(state, by, changes).await
     })
+}
+
+/// Returns the items whose display names change, after checking that the caller has the permission to change each.
+fn renamed(by: &Identity, changes: &[ResourceChange]) -> Result<Vec<ResourceChange>, Problem> {
+    let mut targets = Vec::new();
+    for (index, change) in changes.iter().enumerate() {
+        if change.resource.kind != DisplayName::KIND {
+            continue;
+        }
+        let target = DisplayName::target(&change.resource.name)
+            .map_err(|detail| Problem::invalid("invalid_value", format!("/changes/{index}/name"), detail))?;
+        by.require(DisplayName::permission_for(&target))?;
+        targets.push(ResourceChange {
+            resource: target,
+            expected: None,
+            content: None,
+        });
+    }
+    Ok(targets)
 }
 
 /// Returns whether `by` has the access that saving this version of a resource requires.

@@ -17,7 +17,7 @@ use utoipa::ToSchema;
 
 use super::{DeclaredResource, LineIndex, PreviousNames, TenantFile, shorthand};
 use crate::calendars::{self, CalendarError};
-use crate::resources::KINDS;
+use crate::resources::{DisplayName, KINDS};
 use crate::rules::{RuleError, check_expression};
 use crate::schema_reader::{self, Kind, Names, ValidationError};
 use crate::settings::{AgentBody, CalendarBody, ClassificationBody, RoutingBody, RuleBody};
@@ -401,6 +401,11 @@ impl<'a> FileReader<'a> {
                 if kind.word == CONVERSATION_FIELD_KIND && name.len() > FIELD_NAME_MAX_BYTES {
                     let right = format!("use at most {FIELD_NAME_MAX_BYTES} bytes");
                     self.wrong(item.at(["name"]), "the name is too long", &right);
+                }
+                if kind.word == routing::settings::resources::DISPLAY_NAME_KIND
+                    && let Err(wrong) = DisplayName::target(&name)
+                {
+                    self.wrong(item.at(["name"]), wrong, "");
                 }
                 if kind.word == roles::ROLE_KIND && roles::BUILT_IN.contains(&name.as_str()) {
                     self.wrong(

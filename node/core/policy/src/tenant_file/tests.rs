@@ -558,3 +558,29 @@ fn conditions_use_names_and_survive_an_export() {
         "{error}"
     );
 }
+
+#[test]
+fn display_names_survive_an_export() {
+    let text = r#"
+        [tenant]
+        name = "acme"
+        [[tag]]
+        name = "vip"
+        [[display_name]]
+        name = "tag/vip"
+        text = "大切なお客様"
+    "#;
+    let plan_of = |text: &str| TenantFile::parse("t", text, NONE).unwrap().standalone_plan();
+    let plan = plan_of(text);
+    assert_eq!(plan.resources[1].1["text"], "大切なお客様");
+    let named = Named {
+        tenant: &plan.name,
+        policy: &plan.policy,
+        agents: &Default::default(),
+        with_agents: true,
+        resources: &plan.resources,
+    };
+    assert_eq!(plan_of(&named.write()), plan);
+    let error = error_text(&text.replace("tag/vip", "queue/vip"));
+    assert!(error.contains("`queue` cannot have a display name"), "{error}");
+}

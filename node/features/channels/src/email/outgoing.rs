@@ -5,6 +5,7 @@
 
 use std::time::{Duration, Instant};
 
+use engine::service::display_names;
 use engine::service::grants::{self, Expiries};
 use engine::{AppState, query};
 use messaging::outbound::{ContentSupport, Part, PartContent};
@@ -123,7 +124,8 @@ impl Outgoing<'_> {
                 return self.follow_up(&history, entry, read_until).await;
             }
             let email = if let Some(name) = &message.external {
-                self.participant_copy(&history, entry, name)
+                let bot_name = self.bot_name(entry).await?;
+                self.participant_copy(&history, entry, name, bot_name)
             } else if let Some(past) = history.email(message.seq) {
                 Some(past.email.clone())
             } else if is_attached(&history, entry, false) {
@@ -233,8 +235,16 @@ impl Outgoing<'_> {
         }
     }
 
+    /// Returns the display name of the entry's author, if that is a bot.
+    async fn bot_name(&self, entry: &Entry) -> Result<Option<String>, Problem> {
+        match agent(entry) {
+            Some(writer) => display_names::of_bot(self.state, self.tenant, writer).await,
+            None => Ok(None),
+        }
+    }
+
     /// Returns the email for an ordinary message. Only staff reply to all, quote and sign.
-    fn derive(&self, history: &History, entry: &Entry, expiries: Option<&Expiries>) -> Email {
+    fn derive(&self, history: &History, entry: &Entry, expiries: Option<&Expiries>, bot_name: Option<String>) -> Email {
         let (message, drafter) = (self.message, self.drafter(history, expiries));
         let mut draft = match message.external {
             Some(_) => drafter.side(entry.seq - 1),
@@ -242,7 +252,9 @@ impl Outgoing<'_> {
         };
         let is_staff =
             !message.is_automatic && !matches!(author(entry), Some(Author::Customer | Author::External { .. }));
-        let name = agent_name(self.state, self.tenant, agent(entry).filter(|_| is_staff));
+        let name = bot_name
+            .or_else(|| agent_name(self.state, self.tenant, agent(entry)))
+            .filter(|_| is_staff);
         match is_staff {
             true => draft.composition.signature = self.account.signature(name.as_deref()),
             false => draft.composition.quoted.clear(),
@@ -276,9 +288,10 @@ impl Outgoing<'_> {
     async fn record(&self, history: &History, entry: &Entry, mut bundle: Bundle) -> Result<Option<Email>, Problem> {
         let of = bundle.entries.pop().unwrap_or(entry.seq);
         let expiries = grants::expiries(&*self.state.backend, self.tenant, entry.conversation).await?;
+        let bot_name = self.bot_name(entry).await?;
         let email = Email {
             attachments: bundle.attachments,
-            ..self.derive(history, entry, expiries.as_ref())
+            ..self.derive(history, entry, expiries.as_ref(), bot_name)
         }
         .fit();
         let request = RecordEmail {
@@ -312,7 +325,13 @@ impl Outgoing<'_> {
 
     /// Returns the separate copy for an external participant. It belongs to a side conversation that began when they
     /// were added, so that their answer stays with staff.
-    fn participant_copy(&self, history: &History, entry: &Entry, participant: &str) -> Option<Email> {
+    fn participant_copy(
+        &self,
+        history: &History,
+        entry: &Entry,
+        participant: &str,
+        bot_name: Option<String>,
+    ) -> Option<Email> {
         let original = history.email(entry.seq);
         let is_listed = |email: &Email| {
             AddressSet::of(email.to.iter().chain(&email.cc).chain(&email.bcc)).contains(&self.message.to.address)
@@ -324,7 +343,7 @@ impl Outgoing<'_> {
             |entry| matches!(&entry.kind, EntryKind::ExternalParticipant { name, joined: true } if name == participant),
         );
         let side = added.map_or(entry.seq, |added| added.seq);
-        let mut email = self.derive(history, entry, None);
+        let mut email = self.derive(history, entry, None, bot_name);
         email.side = Some(side);
         email.references = vec![message_id(entry.conversation, side, email.side, 0, &email.from.address)];
         email.attachments.extend(attachment(entry));

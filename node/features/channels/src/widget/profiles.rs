@@ -9,7 +9,7 @@ use engine::http::caller::{Administrator, Caller};
 use engine::http::input::{JsonBody, PathParams};
 use engine::service::profiles::{PROFILES, StoredProfile};
 use engine::service::records::KeyRange;
-use engine::service::{abuse, members};
+use engine::service::{abuse, display_names, members};
 use engine::{AppState, Reply, query, routes};
 use policy::image::InlineImage;
 use protocol::access::Identity;
@@ -80,6 +80,7 @@ fn render(state: &AppState, tenant: TenantId, agent: AgentId, stored: &StoredPro
 }
 
 /// The profiles from which a team is chosen, by tenant and the revision of its profiles.
+#[derive(Clone)]
 pub(crate) struct TeamCache(TtlCache<(TenantId, u64), Arc<Vec<AgentProfile>>>);
 
 impl Default for TeamCache {
@@ -235,11 +236,15 @@ async fn update(state: &AppState, by: &Identity, agent: AgentId, changes: AgentP
             avatar: patched(old.avatar, avatar),
         })
     };
-    let stored = state
+    let mut stored = state
         .records(by.tenant)
         .update(PROFILES, &agent.to_string(), apply)
-        .await?;
-    Ok(axum::Json(render(state, by.tenant, agent, &stored.value)))
+        .await?
+        .value;
+    if stored.display_name.is_none() {
+        stored.display_name = display_names::of_bot(state, by.tenant, agent).await?;
+    }
+    Ok(axum::Json(render(state, by.tenant, agent, &stored)))
 }
 
 fn patched(old: Option<String>, new: Option<&str>) -> Option<String> {

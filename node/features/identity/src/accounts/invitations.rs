@@ -33,6 +33,7 @@ use super::login::{counted, start_session};
 use super::mail::{AccountEmailLanguage, Email, Template};
 use super::service::{
     AccountLink, LinkDelivery, account_of, admit, deliver_link, hash_new_password, settings_of, workspace_name,
+    workspace_title,
 };
 use super::tokens::{self, Holder};
 use crate::sessions::routes::CurrentSession;
@@ -404,6 +405,9 @@ struct InvitationLookup {
 struct InvitationDetails {
     /// The workspace's name.
     workspace: String,
+    /// The workspace's display name, if it differs from `workspace`, which people enter to sign in.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    workspace_display_name: Option<String>,
     /// The invited address, or `null` if the person must enter one, because they are setting up the workspace.
     email: Option<String>,
     /// The person's name.
@@ -427,8 +431,11 @@ async fn look_up_invitation(
     admit(&state, &request)?;
     let Holder { tenant, agent, account } = invitee(&state, &body.token).await?;
     let name = settings_of(&state, (tenant, agent)).await?.name.clone();
+    let title = workspace_title(&state, tenant).await;
+    let workspace = workspace_name(&state, tenant);
     Ok(Json(InvitationDetails {
-        workspace: workspace_name(&state, tenant),
+        workspace_display_name: (title != workspace).then_some(title),
+        workspace,
         email: account.email,
         name,
     }))

@@ -33,7 +33,7 @@ use super::factors::{check_one_remains, record_enrollment};
 use super::login::{audit_failure, counted, invalid_credentials, start_session};
 use super::service::{
     PasswordConfirmation, account_of, admit, private, reauthenticate, relying_party, session_owner, settings_of,
-    workspace_name,
+    workspace_title,
 };
 use super::throttle::Person;
 use super::tokens::{self, CEREMONY_TTL_MS};
@@ -125,11 +125,8 @@ async fn start_passkey_registration(
     check_room(&account)?;
     let name = settings_of(&state, person).await?.name.clone();
     // The workspace tells a person's passkeys apart, because all workspaces share one domain.
-    let label = format!(
-        "{} ({})",
-        account.email.as_ref().unwrap_or(&name),
-        workspace_name(&state, person.0)
-    );
+    let workspace = workspace_title(&state, person.0).await;
+    let label = format!("{} ({workspace})", account.email.as_ref().unwrap_or(&name));
     let existing = Vec::from_iter(
         account
             .passkeys

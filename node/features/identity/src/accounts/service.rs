@@ -12,6 +12,7 @@ use engine::http::session_cookie::require_same_origin;
 use engine::metadata::ClusterMetadata;
 use engine::metadata::accounts::{Account, SignInMethod};
 use engine::service::credentials::live_session;
+use engine::service::display_names;
 use engine::{AppState, query};
 use protocol::access::Identity;
 use routing::ids::{AgentId, Millis, TenantId};
@@ -94,6 +95,7 @@ pub(super) fn account_of(state: &AppState, (tenant, agent): Person) -> Account {
     metadata.accounts.account(tenant, agent).cloned().unwrap_or_default()
 }
 
+/// Returns the name with which people sign in.
 pub(super) fn workspace_name(state: &AppState, tenant: TenantId) -> String {
     let metadata = state.backend.metadata();
     metadata
@@ -101,6 +103,12 @@ pub(super) fn workspace_name(state: &AppState, tenant: TenantId) -> String {
         .get(&tenant)
         .map(|record| record.name.clone())
         .unwrap_or_default()
+}
+
+/// Returns the name to show. Signing in needs only the metadata shard, so the tenant's shard may be unavailable.
+pub(super) async fn workspace_title(state: &AppState, tenant: TenantId) -> String {
+    let title = display_names::of_workspace(state, tenant).await;
+    title.unwrap_or_else(|_| workspace_name(state, tenant))
 }
 
 pub(super) async fn settings_of(state: &AppState, (tenant, agent): Person) -> Result<Arc<AgentSettings>, Problem> {
@@ -148,7 +156,8 @@ pub(super) async fn send_email(state: &AppState, tenant: TenantId, email: &Email
         metrics::account_email(kind, "not_configured");
         return Err("the operator has not configured a mail server");
     };
-    let sent = mailer.send(&workspace_name(state, tenant), email).await;
+    let workspace = workspace_title(state, tenant).await;
+    let sent = mailer.send(&workspace, email).await;
     metrics::account_email(kind, if sent.is_ok() { "sent" } else { "failed" });
     sent.map_err(|error| {
         tracing::warn!(%tenant, kind, error = %format!("{error:#}"), "failed to send an account email");

@@ -17,7 +17,7 @@ use utoipa_axum::router::OpenApiRouter;
 
 use super::factors::{check_one_remains, record_enrollment};
 use super::service::{
-    PasswordConfirmation, account_of, private, reauthenticate, service, session_owner, workspace_name,
+    PasswordConfirmation, account_of, private, reauthenticate, service, session_owner, workspace_title,
 };
 use super::totp;
 
@@ -71,7 +71,8 @@ async fn enroll_totp(
     let ((tenant, agent), account) = reauthenticate(&state, &identity, body.password.as_deref()).await?;
     let secret = totp::new_secret();
     let label = account.email.unwrap_or_else(|| agent.to_string());
-    let generator = totp::generator(&secret, &workspace_name(&state, tenant), &label)?;
+    let issuer = workspace_title(&state, tenant).await;
+    let generator = totp::generator(&secret, &issuer, &label)?;
     let otpauth_url = generator.to_url().map_err(|_| Problem::internal())?;
     let qr_svg = QrCode::new(&otpauth_url)
         .map_err(|_| Problem::internal())?

@@ -23,7 +23,7 @@
 //! | [`queue_manager`], [`view`] | Routing decisions, and the views of the state that they are made from |
 //! | [`conversation`], [`helpdesk`], [`response`], [`sla`] | What a conversation carries |
 //! | [`platform`], [`report`] | The rest of a tenant's data, and the counters of its reports |
-//! | [`settings`], [`conditions`] | A tenant's configuration |
+//! | [`settings`], [`conditions`], [`translation`] | A tenant's configuration |
 //! | [`invariants`], [`simulation`] | Checks of the state, and a contact center on a virtual clock |
 //! | [`ids`], [`limits`], [`util`] | Shared by all of the above |
 //!
@@ -90,6 +90,7 @@ pub mod settings;
 pub mod simulation;
 pub mod sla;
 pub mod state;
+pub mod translation;
 pub mod trust;
 pub mod util;
 pub mod view;

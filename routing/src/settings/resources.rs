@@ -151,10 +151,15 @@ const ADDED: &[(&str, &[&str], u16)] = &[
     ("flow", &["steps", "http_request", "vouch"], 2),
     ("modules", &[], 2),
     (RETENTION_POLICY_KIND, &[], 2),
+    ("translation", &[], 2),
     ("voice_line", &["calls_per_day"], 2),
     ("voice_line", &["trunk", "certificate_name"], 2),
     ("widget", &["file_max_mib"], 2),
     ("widget", &["file_types"], 2),
+    ("widget", &["languages"], 2),
+    ("widget", &["proactive_messages", "targeting"], 2),
+    ("widget", &["segments"], 2),
+    ("widget", &["targeting"], 2),
     ("widget", &["hide_team"], 2),
 ];
 

@@ -6,3 +6,4 @@ pub(super) mod policy;
 pub(super) mod put;
 pub(super) mod queue_settings;
 pub(super) mod references;
+pub(super) mod translations;

@@ -44,6 +44,7 @@ const SETTINGS: &[&str] = &[
     "tag",
     "team",
     "transcription_rule",
+    "translation",
     "voice_line",
     "webhook",
     "webrtc",

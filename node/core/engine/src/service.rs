@@ -58,7 +58,7 @@ use std::sync::Arc;
 
 use axum::http::Extensions;
 use futures::future::BoxFuture;
-use policy::resources::{Resource, id_of};
+use policy::resources::{Resource, Translation, Translations, id_of};
 use policy::rules::{Classifier, RoutingOverrides};
 use protocol::access::{Action, Identity};
 use protocol::frames::{ClientFrame, Conversation};
@@ -275,6 +275,15 @@ impl AppState {
             self.backend.refresh_metadata().await?;
         }
         Ok(Some(self.backend.unsealer().resource(tenant, &body)?))
+    }
+
+    /// Returns the translations of a tenant's automatic messages and choices.
+    ///
+    /// # Errors
+    /// Fails if the tenant does not exist or the cluster is unavailable.
+    pub async fn translations(&self, tenant: TenantId) -> Result<Translations, Problem> {
+        let resources = crate::executor::list_resources(&*self.backend, tenant, Translation::KIND).await?;
+        Ok(Translations::new(&resources))
     }
 
     /// Returns the store of a tenant's records.

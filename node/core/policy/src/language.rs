@@ -3,15 +3,11 @@
 use std::collections::BTreeMap;
 
 use icu_normalizer::ComposingNormalizerBorrowed;
+pub use routing::translation::{chosen_language, is_code, language_of};
 
 /// Normalizes text for comparison by applying Unicode NFKC and converting to lowercase.
 pub fn folded(text: &str) -> String {
     ComposingNormalizerBorrowed::new_nfkc().normalize(text).to_lowercase()
-}
-
-/// Returns whether `text` looks like a language code such as `ja` or `pt-BR`: 2 to 12 ASCII letters, digits or hyphens.
-pub fn is_code(text: &str) -> bool {
-    (2..=12).contains(&text.len()) && text.chars().all(|c| c.is_ascii_alphanumeric() || c == '-')
 }
 
 /// Selects a translation from a map keyed by language code.

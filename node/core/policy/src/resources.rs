@@ -58,6 +58,7 @@ mod stream;
 mod survey;
 mod tag;
 mod team;
+mod translation;
 mod url;
 mod voice_audio;
 mod voice_line;
@@ -115,6 +116,7 @@ pub use stream::{Stream, StreamAuthentication, StreamBroker};
 pub use survey::{Survey, SurveyDelay, SurveyQuestion, SurveyQuestionType};
 pub use tag::Tag;
 pub use team::Team;
+pub use translation::{Translation, Translations};
 pub use voice_audio::{RecordingConsent, TranscriptionRule, VoicemailSettings};
 pub use voice_line::VoiceLine;
 pub use voice_outbound::{CallingHours, CallingRegion, OutboundCalling, QueueCallerId};
@@ -122,12 +124,12 @@ pub use voice_trunk::{SipTransport, SipTrunk};
 pub use webhook::{Webhook, WebhookHeader};
 pub use webrtc::WebRtc;
 pub use widget::{
-    ProactiveMessage, Widget, WidgetCobrowse, WidgetField, WidgetFieldType, WidgetPosition, WidgetTheme,
-    WidgetVisibility,
+    ProactiveMessage, Widget, WidgetCobrowse, WidgetDevice, WidgetField, WidgetFieldType, WidgetPosition,
+    WidgetTargeting, WidgetTheme, WidgetVisibility,
 };
 
 /// All configuration resource kinds, in dependency order: each kind refers only to kinds earlier in the list.
-pub const KINDS: [Kind; 43] = [
+pub const KINDS: [Kind; 44] = [
     Kind::of::<CustomRole>(),
     Kind::of::<Team>(),
     Kind::of::<CannedResponse>(),
@@ -171,6 +173,7 @@ pub const KINDS: [Kind; 43] = [
     Kind::of::<SamplingRule>(),
     Kind::of::<TranscriptionRule>(),
     Kind::of::<DisplayName>(),
+    Kind::of::<Translation>(),
 ];
 
 /// What a member whom teams limit to some queues may do with a kind of resource, if their permissions allow it.

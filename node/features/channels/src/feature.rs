@@ -94,6 +94,7 @@ impl Feature for ChannelsFeature {
     fn admin_routes(&self) -> OpenApiRouter<AppState> {
         setup::admin_routes()
             .merge(crate::messaging::setup::admin_routes())
+            .merge(crate::translations::admin_routes())
             .merge(widget::admin_routes())
     }
 

@@ -115,6 +115,7 @@ pub mod scheduled;
 mod service_driver;
 #[cfg(test)]
 mod tests;
+mod translations;
 pub mod widget;
 
 pub use self::feature::{ChannelsFeature, Lmtp};

@@ -6,6 +6,7 @@ mod messaging_accounts;
 mod outbound;
 mod receiving;
 mod sending;
+mod translations;
 mod verification;
 mod widget;
 

@@ -10,6 +10,7 @@ mod profiles;
 mod segments;
 pub(crate) mod visit;
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use axum::extract::State;
@@ -24,7 +25,7 @@ use engine::service::availability::{Availability, prospect};
 use engine::service::blocklist::Sender;
 use engine::{AppState, Reply, routes};
 use jsonwebtoken::{Algorithm, DecodingKey, Validation, decode};
-use policy::resources::{ProactiveMessage, Widget};
+use policy::resources::{ProactiveMessage, Translations, Widget};
 use protocol::access::Identity;
 use protocol::attribute::reserved::CHAT_WIDGET;
 use protocol::attribute::{Attribute, Attributes};
@@ -66,8 +67,15 @@ pub fn routes() -> OpenApiRouter<AppState> {
 /// The data that a web page needs to display the chat widget.
 #[derive(Clone, Debug, Serialize, ToSchema)]
 pub struct WidgetResponse {
-    /// The widget's appearance and behavior. It has no `logo`, and only the proactive messages for an unknown visitor.
+    /// The widget's appearance and behavior. It has no `logo` or `segments`, and only the proactive messages for an
+    /// unknown visitor. Its texts include the workspace's translations.
     pub widget: Widget,
+    /// The translations of the choices, of the names of fields without a label and of `availability.text`, by original
+    /// text and then by language code. A client shows them, and submits the original.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub translations: BTreeMap<String, BTreeMap<String, String>>,
+    /// Whether the chat button is meant for a visitor about whom nothing is known.
+    pub in_audience: bool,
     /// The path of the logo, if the widget has one.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub logo_url: Option<String>,
@@ -77,7 +85,8 @@ pub struct WidgetResponse {
     pub transcript_email: bool,
     /// Whether unread replies are emailed to a customer whose conversation has an `email` attribute.
     pub email_replies: bool,
-    /// Whether the proactive messages depend on the customer. If so, a client that has a token gets them from
+    /// Whether `in_audience` or the proactive messages depend on the customer.
+    /// If so, a client that has a token gets them from
     /// `GET /v1/me/widgets/{widget}/proactive-messages`.
     pub has_segments: bool,
     /// Up to three agents who have a public profile and take chats, regardless of their presence. Absent if there are
@@ -141,7 +150,9 @@ async fn load(state: &AppState, tenant: TenantId, name: &str) -> Result<Arc<Load
     if !state.backend.metadata().tenants.contains_key(&tenant) {
         return Err(unknown(name));
     }
-    let widget: Widget = state.resource(tenant, name).await?.ok_or_else(|| unknown(name))?;
+    let mut widget: Widget = state.resource(tenant, name).await?.ok_or_else(|| unknown(name))?;
+    let translations = state.translations(tenant).await?;
+    add_translations(&mut widget, &translations);
     let somebody = Identity::for_customer(tenant, CustomerId("visitor".to_owned()));
     let availability = prospect(state, &somebody, web_chat(), Attributes::new()).await?;
     let notifications = match &widget.push_channel {
@@ -155,9 +166,17 @@ async fn load(state: &AppState, tenant: TenantId, name: &str) -> Result<Arc<Load
         false => profiles::team(state, tenant).await?,
     };
     let logo_digest = widget.logo.as_deref().map(images::digest);
+    let originals = widget.fields.iter().flat_map(|field| {
+        let name = field.label.is_empty().then_some(&field.name);
+        field.choices.iter().chain(name)
+    });
+    let translations = translations.table(originals.chain(&availability.text).map(String::as_str));
     let public = WidgetResponse {
+        translations,
+        in_audience: Audience::default().is_in(&widget.segments, &segments),
         widget: Widget {
             logo: None,
+            segments: Vec::new(),
             proactive_messages: Audience::default().messages(&widget, &segments),
             ..widget.clone()
         },
@@ -175,6 +194,20 @@ async fn load(state: &AppState, tenant: TenantId, name: &str) -> Result<Arc<Load
         segments,
         public,
     }))
+}
+
+fn add_translations(widget: &mut Widget, translations: &Translations) {
+    let own = [
+        &mut widget.title,
+        &mut widget.greeting,
+        &mut widget.away_message,
+        &mut widget.launcher_text,
+    ];
+    let labels = widget.fields.iter_mut().map(|field| &mut field.label);
+    let messages = widget.proactive_messages.iter_mut().map(|message| &mut message.text);
+    for texts in own.into_iter().chain(labels).chain(messages) {
+        translations.fill(texts);
+    }
 }
 
 /// Validates the `Origin` header against the widget's allowed origins and returns it. Returns `None` if the header is
@@ -237,6 +270,8 @@ async fn get_logo(
 /// The proactive messages that are meant for one customer.
 #[derive(Debug, Serialize, ToSchema)]
 struct ProactiveMessageList {
+    /// Whether the chat button is meant for this customer: the widget has no `segments`, or they belong to one.
+    in_audience: bool,
     /// The messages in their configured order, without `segments`. The client checks their other conditions.
     proactive_messages: Vec<ProactiveMessage>,
 }
@@ -261,7 +296,10 @@ async fn list_proactive_messages(
     let found = find(&state, identity.tenant, name).await?;
     let audience = Audience::of(&state, &identity).await?;
     let proactive_messages = audience.messages(&found.widget, &found.segments);
-    Ok(axum::Json(ProactiveMessageList { proactive_messages }))
+    Ok(axum::Json(ProactiveMessageList {
+        in_audience: audience.is_in(&found.widget.segments, &found.segments),
+        proactive_messages,
+    }))
 }
 
 /// Issues a customer token for an anonymous widget visitor.

@@ -227,8 +227,7 @@ pub(crate) fn survey_invitation(text: &str, link: &str, questions: &[SurveyQuest
     });
     let mut links = "\n\n".to_owned();
     if let Some((question, ratings, [default, ends])) = scale {
-        let language = language.split('-').next().unwrap_or_default();
-        let label = [language, catalog.code]
+        let label = [language, language.split('-').next().unwrap_or_default(), catalog.code]
             .into_iter()
             .find_map(|code| question.label.get(code));
         let label = label

@@ -14,6 +14,7 @@ use engine::service::reads::lifecycle_entries;
 use engine::service::receipt::ReceiptBody;
 use engine::service::request_key::RequestKey;
 use engine::{AppState, Reply, feedback, routes};
+use policy::language::language_of;
 use policy::resources::{Resource, Survey, SurveyQuestion, SurveyQuestionType};
 use protocol::access::{Action, Identity};
 use protocol::attribute::{Attribute, Attributes};
@@ -46,6 +47,12 @@ pub struct SurveyPrompt {
     pub token: String,
     /// The survey's questions, in display order.
     pub questions: Vec<SurveyQuestion>,
+    /// The translations of the questions' choices, by choice and then by language code. Answer with the choice itself.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub translations: BTreeMap<String, BTreeMap<String, String>>,
+    /// The code of the conversation's language, if it is known.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub language: Option<String>,
     /// Whether the survey has already been answered. A new response replaces the previous one.
     pub answered: bool,
 }
@@ -107,6 +114,7 @@ pub async fn post_chat_survey(
                     survey,
                 },
                 definition,
+                &view,
             )
             .await?,
         ),
@@ -129,8 +137,8 @@ pub async fn post_chat_survey(
     extensions(("x-permission" = json!("public")), ("x-audit" = json!("none")))
 )]
 pub async fn get(State(state): State<AppState>, PathParams(ticket): PathParams<String>) -> Reply<SurveyPrompt> {
-    let (ticket, survey, _) = resolve_token(&state, &ticket).await?;
-    survey_prompt(&state, &ticket, survey).await.map(axum::Json)
+    let (ticket, survey, view) = resolve_token(&state, &ticket).await?;
+    survey_prompt(&state, &ticket, survey, &view).await.map(axum::Json)
 }
 
 /// Submits a response to a survey.
@@ -176,10 +184,26 @@ async fn resolve_token(state: &AppState, ticket: &str) -> Result<(SurveyToken, S
     }
 }
 
-async fn survey_prompt(state: &AppState, ticket: &SurveyToken, survey: Survey) -> Result<SurveyPrompt, Problem> {
+async fn survey_prompt(
+    state: &AppState,
+    ticket: &SurveyToken,
+    mut survey: Survey,
+    view: &ConversationView,
+) -> Result<SurveyPrompt, Problem> {
     let verdicts = feedback::of(state, ticket.tenant, ticket.conversation).await?;
+    let translations = state.translations(ticket.tenant).await?;
+    for question in &mut survey.questions {
+        translations.fill(&mut question.label);
+    }
+    let translations = translations.table(
+        (survey.questions.iter())
+            .flat_map(|question| &question.choices)
+            .map(String::as_str),
+    );
     Ok(SurveyPrompt {
         token: ticket.signed(state).await?,
+        translations,
+        language: language_of(&view.attributes).map(str::to_owned),
         questions: survey.questions,
         answered: verdicts.iter().any(|verdict| verdict.answers(&ticket.survey)),
     })

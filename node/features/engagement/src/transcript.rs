@@ -180,9 +180,11 @@ async fn first_mailbox(state: &AppState, tenant: TenantId) -> Result<Option<Mail
 /// Returns the widget's title in the requested language or any other, or else the mailbox's sender name.
 async fn brand(state: &AppState, tenant: TenantId, params: &TranscriptParams) -> Result<String, Problem> {
     if let Some(name) = &params.widget
-        && let Some(Widget { title, .. }) = state.resource::<Widget>(tenant, name).await?
+        && let Some(Widget { mut title, .. }) = state.resource::<Widget>(tenant, name).await?
     {
-        let preferred = title.get(params.language.as_deref().unwrap_or_default());
+        let language = params.language.as_deref().unwrap_or_default();
+        state.translations(tenant).await?.fill_for(&mut title, language);
+        let preferred = title.get(language);
         if let Some(title) = preferred.or(title.get("en")).or(title.values().next()) {
             return Ok(title.clone());
         }

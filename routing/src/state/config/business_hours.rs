@@ -10,8 +10,6 @@
 //! opens, even if agents are available for another queue. Customers need not stay connected while the queue is closed.
 
 use super::calendar;
-use crate::command::Value;
-use crate::conversation::turn::LANGUAGE;
 use crate::ids::{ConversationId, Millis, QueueId};
 use crate::rejection::Rejection;
 use crate::settings::{ClosingAction, WhenClosed};
@@ -19,6 +17,7 @@ use crate::state::conversation::{deferred_admission, escalate, message, relax};
 use crate::state::draft::Draft;
 use crate::state::rows::conversation::{Alarm, Conversation, Stage};
 use crate::state::rows::queue::Queue;
+use crate::translation::{default_closing_notice, language_of};
 
 /// The log version from which a chat gets a message at closing time even if its queue has no text for that.
 const DEFAULT_NOTICE_SINCE: u16 = 2;
@@ -117,23 +116,9 @@ fn is_waiting_in_chat(row: &Conversation) -> bool {
 
 /// Returns the queue's after-hours message, or else a built-in text in Japanese or English that says what happens next.
 fn default_notice<'a>(row: &Conversation, then: ClosingAction, when_closed: &'a WhenClosed) -> &'a str {
-    let (english, japanese) = match (then, when_closed) {
-        (ClosingAction::MoveQueue(_), _) => (
-            "This team has closed for now. We will pass your conversation to another team.",
-            "この窓口の営業時間は終了しました。別の窓口へおつなぎします。",
-        ),
-        (_, WhenClosed::Offline { text }) if !text.is_empty() => return text,
-        (ClosingAction::Serve, _) => (
-            "We are now closed. You keep your place in the queue. If no agent is still available, we will reply when we open again.",
-            "営業時間は終了しました。お待ちの順番はそのままです。対応できる担当者がいない場合は、次の営業時間にご返信します。",
-        ),
-        (ClosingAction::Snooze, _) => (
-            "We are now closed. We will reply when we open again, so you do not need to wait here.",
-            "営業時間は終了しました。次の営業時間にご返信しますので、この画面でお待ちいただく必要はありません。",
-        ),
-    };
-    match row.attributes.get(LANGUAGE).or_else(|| row.attributes.get("language")) {
-        Some(Value::Text(tag)) if tag.split('-').next() == Some("ja") => japanese,
+    let (english, japanese) = default_closing_notice(then, when_closed);
+    match language_of(&row.attributes) {
+        Some(tag) if tag.split('-').next() == Some("ja") => japanese,
         _ => english,
     }
 }

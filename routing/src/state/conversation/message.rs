@@ -14,9 +14,11 @@ use crate::limits;
 use crate::rejection::Rejection;
 use crate::response::{Action, Effect, Party, RESPONSES_SINCE, agent_of};
 use crate::settings::AbsentAssignee;
+use crate::state::config::translations;
 use crate::state::draft::Draft;
 use crate::state::rows::conversation::{Alarm, Stage};
 use crate::state::validate;
+use crate::translation::language_of;
 use crate::trust::{TRUST_SINCE, Trust};
 
 pub(crate) fn message(
@@ -401,9 +403,11 @@ pub(crate) fn record_trust<'a>(
     Ok(())
 }
 
-/// Posts a plain-text system message, such as a queue's greeting.
+/// Posts a queue's automatic message, such as its greeting, in the conversation's language if it has a translation.
 pub(crate) fn post_system_text(d: &mut Draft<'_>, id: ConversationId, text: String) -> Result<(), Rejection> {
-    let media_type = "text/plain".to_owned();
+    let language = language_of(&d.conversation(id)?.attributes);
+    let translated = language.and_then(|language| translations::translate(d, &text, language));
+    let (media_type, text) = ("text/plain".to_owned(), translated.unwrap_or(text));
     post_system_message(d, id, Body { media_type, text })
 }
 

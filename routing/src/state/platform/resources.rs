@@ -18,10 +18,11 @@ use crate::settings::resources::{
     SECRET_KIND, TAG_KIND,
 };
 use crate::settings::roles;
-use crate::state::config::references;
+use crate::state::config::{references, translations};
 use crate::state::conversation::participants;
 use crate::state::draft::Draft;
 use crate::state::{presence, validate};
+use crate::translation::{TRANSLATION_KIND, TRANSLATIONS_MAX};
 
 /// The metadata of a configuration resource, such as a bot or a channel account. The resource's content is not kept in
 /// the state machine. It appears only in the event emitted for each new version.
@@ -94,6 +95,9 @@ pub(crate) fn change(
         if let Some(content) = content.as_ref().filter(|_| resource.kind == RULE_KIND) {
             super::automation::traits::follow_save(d, &resource.name, &content.body, &mut checkpoints);
         }
+        if let Some(content) = content.as_ref().filter(|_| resource.kind == TRANSLATION_KIND) {
+            translations::follow_save(&resource.name, &content.body, &mut checkpoints)?;
+        }
         d.put_resource(
             resource,
             content.as_ref().map(|content| Resource {
@@ -127,6 +131,10 @@ pub(crate) fn change(
         let rules = d.resources().filter(|(id, _)| id.kind == RULE_KIND).count();
         validate::at_most("number of automation rules", rules, RULES_MAX)?;
         d.changes.automation = Some(super::automation::Change::RulesSaved);
+    }
+    if changes.iter().any(|change| change.resource.kind == TRANSLATION_KIND) {
+        let languages = d.resources().filter(|(id, _)| id.kind == TRANSLATION_KIND).count();
+        validate::at_most("number of languages", languages, TRANSLATIONS_MAX)?;
     }
     check_dependencies(d, changes)?;
     sign_out_deleted_bots(d, changes)?;

@@ -1,6 +1,7 @@
 //! Predicts what a customer would find on starting a conversation now: whether the queue is open and staffed, and how
 //! long the wait is.
 
+use policy::language::language_of;
 use policy::rules::RoutingOverrides;
 use protocol::access::Identity;
 use protocol::attribute::Attributes;
@@ -89,7 +90,11 @@ pub async fn prospect(
         classification: Box::new(classification),
     };
     let newcomer = state.query(identity.tenant, question).await?;
-    let availability = Availability::from(newcomer);
+    let mut availability = Availability::from(newcomer);
+    if let (Some(text), Some(language)) = (&mut availability.text, language_of(&start.attributes)) {
+        let translations = state.translations(identity.tenant).await?;
+        *text = translations.translate(text, language);
+    }
     let is_full = availability.open && (!availability.can_wait || availability.text.is_some());
     if let Some(agent) = preferred.filter(|_| !is_full) {
         let bots = state.query(identity.tenant, query::Rules).await?.bots;

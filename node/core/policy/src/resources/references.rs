@@ -98,6 +98,7 @@ const REQUIRED: &[Row] = &[
     ("webhook", "/headers/*/secret", SECRET),
     ("widget", "/proactive_messages/*/segments/*", Named("segment")),
     ("widget", "/push_channel", Named("channel")),
+    ("widget", "/segments/*", Named("segment")),
     ("call_campaign campaign report_schedule", "/queue", Queue),
     ("bot canned_response disposition", "/queues/*", Queue),
     ("retention_rule survey team", "/queues/*", Queue),

@@ -4,7 +4,7 @@ use utoipa::ToSchema;
 
 use super::{Resource, ResourceScope, StaffFields};
 
-/// A group of contacts that is defined by conditions. A widget's proactive messages can target it.
+/// A group of contacts that is defined by conditions. A widget and its proactive messages can target it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ContactSegment {

@@ -17,6 +17,13 @@ pub struct Widget {
     /// When to show the chat button: always, during business hours, or only while an agent is also available.
     #[serde(default)]
     pub visibility: WidgetVisibility,
+    /// The pages and devices on which the chat button is shown. A customer with an open conversation always sees it.
+    #[serde(default, skip_serializing_if = "WidgetTargeting::is_empty")]
+    pub targeting: WidgetTargeting,
+    /// The names of `segment` resources. Only their members see the chat button, unless the list is empty.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schema(max_items = 8)]
+    pub segments: Vec<String>,
     /// The heading of the chat window, by language code.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub title: BTreeMap<String, String>,
@@ -33,6 +40,10 @@ pub struct Widget {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(pattern = "^[a-z]{2,3}(-[A-Za-z0-9]{2,8})*$", max_length = 35, example = "de")]
     pub default_language: Option<String>,
+    /// The codes of the languages in the language menu. Empty offers all of the widget's. With only one, there is no menu.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schema(max_items = 64, example = json!(["en", "ja"]))]
+    pub languages: Vec<String>,
     /// Whether customers can request a transcript by email, provided that the tenant has an active mailbox.
     #[serde(default = "enabled_by_default")]
     pub email_transcripts: bool,
@@ -100,6 +111,62 @@ pub struct Widget {
     /// Lets agents ask to see the customer's page. Co-browsing is off if this is absent.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cobrowse: Option<WidgetCobrowse>,
+}
+
+/// The pages and devices on which a widget or a proactive message is shown. Browsers evaluate these rules, so they are
+/// public.
+///
+/// A pattern is a path such as `/help/*`, or a whole address such as `https://shop.example/cart`, in which `*` matches
+/// any characters. It is compared with a page's query only if it has a `?`, and with the fragment only if it has a `#`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct WidgetTargeting {
+    /// The patterns of which a page must match one. Empty allows all pages.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schema(max_items = 32, example = json!(["/help/*"]))]
+    pub pages: Vec<String>,
+    /// The patterns of which a page must match none.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schema(max_items = 32, example = json!(["/checkout*"]))]
+    pub excluded_pages: Vec<String>,
+    /// The allowed types of devices. Empty allows all.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schema(max_items = 3)]
+    pub devices: Vec<WidgetDevice>,
+}
+
+/// The type of a visitor's device.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum WidgetDevice {
+    /// A device with a mouse or a touchpad.
+    Desktop,
+    /// A touch screen whose shorter side has at least 600 CSS pixels.
+    Tablet,
+    /// A smaller touch screen.
+    Phone,
+}
+
+impl WidgetTargeting {
+    fn is_empty(&self) -> bool {
+        *self == Self::default()
+    }
+
+    /// Returns the first invalid field and an error message.
+    fn error(&self) -> Option<(&'static str, String)> {
+        let is_pattern = |text: &str| {
+            let has_start = ["/", "*", "https://", "http://"]
+                .iter()
+                .any(|start| text.starts_with(start));
+            has_start && text.len() <= 500 && !text.contains(char::is_whitespace)
+        };
+        let lists = [("pages", &self.pages), ("excluded_pages", &self.excluded_pages)];
+        lists.into_iter().find_map(|(field, patterns)| {
+            let wrong = patterns.iter().find(|text| !is_pattern(text))?;
+            let message = format!("invalid page `{wrong:.60}`; use a path such as /help/* or a whole address");
+            Some((field, message))
+        })
+    }
 }
 
 /// What an agent sees of a customer's page during co-browsing. By default, that is only the layout.
@@ -209,6 +276,9 @@ pub struct ProactiveMessage {
     #[serde(default, skip_serializing_if = "String::is_empty")]
     #[schema(max_length = 500, example = "/cart*")]
     pub page: String,
+    /// Further conditions on the page, and on the device.
+    #[serde(default, skip_serializing_if = "WidgetTargeting::is_empty")]
+    pub targeting: WidgetTargeting,
     /// How long the visitor must be on the page before the message is shown, in seconds.
     #[serde(default)]
     #[schema(maximum = 86_400)]
@@ -243,6 +313,12 @@ impl Resource for Widget {
                 format!("invalid file type `{wrong}`; use an extension in lowercase without a dot, such as `pdf`");
             return Some(("file_types", message));
         }
+        if let Some(wrong) = self.languages.iter().find(|code| !crate::language::is_code(code)) {
+            return Some((
+                "languages",
+                format!("invalid language `{wrong}`; use a code such as `de`"),
+            ));
+        }
         let is_origin = |origin: &String| {
             let rest = ["https://", "http://"]
                 .iter()
@@ -257,13 +333,23 @@ impl Resource for Widget {
         };
         check("origins", &self.origins).or_else(|| check("cobrowse", &self.cobrowse.as_ref()?.asset_origins))
     }
+
+    fn nested_error(&self) -> Option<(String, String)> {
+        if let Some((field, message)) = self.targeting.error() {
+            return Some((format!("targeting/{field}"), message));
+        }
+        self.proactive_messages.iter().enumerate().find_map(|(index, one)| {
+            let (field, message) = one.targeting.error()?;
+            Some((format!("proactive_messages/{index}/targeting/{field}"), message))
+        })
+    }
 }
 
 impl Widget {
-    /// Returns the names of the segments that the proactive messages target.
+    /// Returns the names of the segments that the widget and its proactive messages target.
     pub fn segments(&self) -> BTreeSet<&str> {
         let names = self.proactive_messages.iter().flat_map(|message| &message.segments);
-        names.map(String::as_str).collect()
+        names.chain(&self.segments).map(String::as_str).collect()
     }
 
     /// Returns whether pages from `origin` may embed the widget. The comparison ignores ASCII case.

@@ -90,6 +90,8 @@ table! {
     "Contacts" {
         NAME = "name", ANYONE, SHOWN, "The customer's name.";
         EMAIL = channels::EMAIL, ANYONE, SHOWN, "The customer's email address.";
+        CHOSEN_LANGUAGE = routing::translation::CHOSEN_LANGUAGE, ANYONE, HIDDEN,
+            "The language that the customer chose. Automatic messages use it instead of `language`.";
         PHONE = "phone", ANYONE, SHOWN, "The customer's phone number.";
         COMPANY = conditions::COMPANY, TRUSTED, HIDDEN, "The ID of the customer's company at the start.";
     }

@@ -19,7 +19,7 @@ use knowledge::article_url;
 use knowledge::retrieval::{self, ArticleHit, Scope, Search};
 use nlu::reply::{has_topic, is_greeting, is_thanks};
 use policy::language::pick;
-use policy::resources::{Flow, FlowAnswerType, FlowAsk, FlowHttpRequest, FlowStep, Secret};
+use policy::resources::{Flow, FlowAnswerType, FlowAsk, FlowHttpRequest, FlowStep, Secret, Translations};
 use protocol::attribute::reserved::{UNANSWERED, UNHELPFUL_ARTICLE};
 use routing::command::Body;
 use routing::conversation::features::FlowState;
@@ -114,13 +114,37 @@ pub(crate) async fn run(
     saved: Option<FlowState>,
     turn: &mut BotTurn,
 ) -> Result<Outcome, Problem> {
-    let mut run = FlowRun::new(state, flow, environment, saved, turn);
+    let translations = state.translations(turn.tenant).await?;
+    let flow = translated(flow, &translations, &turn.language);
+    let mut run = FlowRun::new(state, &flow, environment, saved, turn);
     let state = run.resume().await?;
     Ok(Outcome {
         state,
         path: run.path,
         article: run.article,
     })
+}
+
+/// Adds the workspace's translations to a flow. Options get all languages, so that a button still works after the
+/// customer has changed the language.
+fn translated(flow: &Flow, translations: &Translations, language: &str) -> Flow {
+    let mut flow = flow.clone();
+    for step in &mut flow.steps {
+        translations.fill_for(&mut step.say, language);
+        if let Some(ask) = &mut step.ask {
+            translations.fill_for(&mut ask.retry, language);
+        }
+        for option in step.choose.iter_mut().flat_map(|choose| &mut choose.options) {
+            if option.label.is_empty() {
+                option.label = translations.of(&option.value);
+                let label = translations.translate(&option.value, language);
+                option.label.insert(language.to_owned(), label);
+            } else {
+                translations.fill_for(&mut option.label, language);
+            }
+        }
+    }
+    flow
 }
 
 fn written(value: &Value) -> String {

@@ -9,9 +9,8 @@ use std::time::Duration;
 use engine::executor::CommandExecutor;
 use engine::service::records::Transaction;
 use engine::{AppState, query};
-use policy::language::is_code;
+use policy::language::chosen_language;
 use policy::resources::{Bot, Flow, id_of};
-use protocol::attribute::origin::unprefixed;
 use protocol::attribute::reserved::HANDOFF_REASON;
 use routing::command::{Author, Command, Value as AttributeValue};
 use routing::conversation::features::{BotState, RunningFlow};
@@ -32,12 +31,9 @@ use super::{ai_agent, flow, webhook};
 /// The maximum number of recent transcript entries that a bot or language model receives.
 const RECENT_ENTRIES_MAX: usize = 60;
 
-/// Returns the language code in the conversation's `language` attribute, or `en` if it is missing or invalid.
+/// Returns the code of the conversation's language, or `en` if it is unknown.
 pub(crate) fn language_of(attributes: &BTreeMap<String, AttributeValue>) -> &str {
-    match unprefixed(attributes).get("language").copied() {
-        Some(AttributeValue::Text(code)) if is_code(code) => code,
-        _ => "en",
-    }
+    policy::language::language_of(attributes).unwrap_or("en")
 }
 
 /// Detects the language of `text` on the blocking pool, so that other conversations' messages do not wait for it.
@@ -50,6 +46,9 @@ pub(crate) async fn detect_language(text: &str) -> Option<&'static str> {
 
 /// Returns the language in which a bot answers a conversation that begins with `text`.
 pub(super) async fn reply_language(text: &str, attributes: &BTreeMap<String, AttributeValue>) -> String {
+    if let Some(chosen) = chosen_language(attributes) {
+        return chosen.to_owned();
+    }
     // The attribute can be more specific than the detected language, as `zh-Hant` is.
     let stated = language_of(attributes);
     detect_language(text)
@@ -162,6 +161,10 @@ async fn answer(
             flow: None,
         },
     };
+    // The customer can change the language during the dialog.
+    if let Some(chosen) = chosen_language(&view.attributes) {
+        chosen.clone_into(&mut progress.language);
+    }
     let records_trust = state.records(tenant).supports_transactions().await?;
     let mut talk = BotTurn {
         tenant,
@@ -257,7 +260,10 @@ async fn announce_closed_queue(state: &AppState, view: &ConversationView, talk: 
     };
     if !prospect.open && talk.moves.messages.len() < MESSAGES_MAX {
         match prospect.text.filter(|text| !text.is_empty()) {
-            Some(text) => talk.say(&text, &[]),
+            Some(text) => {
+                let text = state.translations(talk.tenant).await?.translate(&text, &talk.language);
+                talk.say(&text, &[]);
+            }
             None => talk.say_notice(Notice::Closed),
         }
     }

@@ -10,6 +10,7 @@ use engine::service::blocklist::Sender;
 use engine::service::commands::Start;
 use engine::service::update::validate_update;
 use engine::{AppState, query};
+use policy::language::language_of;
 use policy::resources::{AutomationAction as Action, ChannelAccount, fill_template};
 use policy::rules::RoutingOverrides;
 use protocol::access::{Identity, Permission};
@@ -121,6 +122,7 @@ impl<'a> Planner<'a> {
     pub(super) async fn steps(&self, actions: &[Action]) -> Result<Vec<Step>, Problem> {
         let mut steps = Vec::new();
         for action in actions {
+            let action = &self.translated(action).await?;
             let operation = self
                 .operation(action)
                 .await
@@ -131,6 +133,32 @@ impl<'a> Planner<'a> {
             });
         }
         Ok(steps)
+    }
+
+    /// Returns `action` with its message in the language of the conversation, or else in that of the contact.
+    async fn translated(&self, action: &Action) -> Result<Action, Problem> {
+        let mut action = action.clone();
+        let texts = match &mut action {
+            Action::Reply { text } => vec![text],
+            // A messaging service's template has a language of its own, and `text` must show what it says.
+            Action::StartConversation {
+                subject,
+                text,
+                template: None,
+                ..
+            } => Vec::from_iter(subject.iter_mut().chain([text])),
+            _ => Vec::new(),
+        };
+        let language = (self.context.view.as_ref())
+            .and_then(|view| language_of(&view.attributes))
+            .or_else(|| self.contact.as_ref()?.text("language"));
+        if let Some(language) = language.filter(|_| !texts.is_empty()) {
+            let translations = self.state.translations(self.identity.tenant).await?;
+            for text in texts {
+                *text = translations.translate(text, language);
+            }
+        }
+        Ok(action)
     }
 
     pub(super) async fn operation(&self, action: &Action) -> Result<Operation, Problem> {

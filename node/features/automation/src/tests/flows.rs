@@ -225,3 +225,35 @@ async fn a_bot_needs_a_free_name_and_conversations_of_its_own() {
         assert_eq!(response.status.as_u16(), status, "{name}");
     }
 }
+
+#[tokio::test]
+async fn a_flow_speaks_the_chosen_language_and_stores_the_untranslated_value() {
+    let rig = crate::tests::rig().await;
+    let texts =
+        json!({"Which topic?": "Welches Thema?", "order": "Bestellung", "Noted: {{ topic }}": "Notiert: {{ topic }}"});
+    rig.resource("translation", "de", json!({"texts": texts})).await.ok();
+    let choose = json!({"save_to": "topic", "options": [{"value": "order"}, {"value": "other"}]});
+    let steps =
+        json!([{"say": {"en": "Which topic?"}, "choose": choose}, {"say": {"en": "Noted: {{ topic }}"}, "end": {}}]);
+    let turn = async |text: &str, language: &str, state: &Value| {
+        let attributes = json!({"chosen_language": language});
+        let trial = json!({"flow": {"steps": steps}, "text": text, "flow_state": state, "attributes": attributes});
+        admin(&rig, "POST", "flows/try", Some(trial)).await.ok()
+    };
+    let asked = turn(
+        "Hello, I have a question about the things that I bought",
+        "de",
+        &Value::Null,
+    )
+    .await;
+    let shown = asked.to_string();
+    assert!(
+        shown.contains("Welches Thema?") && shown.contains("Bestellung"),
+        "{shown}"
+    );
+    for (language, reply) in [("de", "Notiert: order"), ("fr", "Noted: order")] {
+        let answered = turn("Bestellung", language, &asked["flow_state"]).await;
+        assert_eq!(answered["say"], json!([reply]));
+        assert_eq!(answered["attributes"]["topic"], "order");
+    }
+}

@@ -9,6 +9,8 @@ use engine::service::display_names;
 use engine::service::grants::{self, Expiries};
 use engine::{AppState, query};
 use messaging::outbound::{ContentSupport, Part, PartContent};
+use policy::language::language_of;
+use policy::resources::render_signature;
 use routing::command::{Author, Command, RecordEmail};
 use routing::conversation::channels::SUBJECT;
 use routing::conversation::email::{Attachment, Email, Mailbox};
@@ -284,16 +286,38 @@ impl Outgoing<'_> {
         }
     }
 
+    /// Returns the signature of `entry`'s author in the conversation's language, if that is known.
+    async fn translated_signature(&self, entry: &Entry) -> Result<Option<String>, Problem> {
+        let view = self
+            .state
+            .query(self.tenant, query::Conversation(entry.conversation))
+            .await?;
+        let Some(language) = view.as_ref().and_then(|view| language_of(&view.attributes)) else {
+            return Ok(None);
+        };
+        let (settings, translations) = (&self.account.settings, self.state.translations(self.tenant).await?);
+        let source = translations.translate(&settings.signature, language);
+        let name = agent_name(self.state, self.tenant, agent(entry)).unwrap_or_default();
+        Ok(render_signature(&source, &name, &settings.name).ok())
+    }
+
     /// Records the email of a bundle. Returns it unless it belongs to a later entry, which is then sent in its turn.
     async fn record(&self, history: &History, entry: &Entry, mut bundle: Bundle) -> Result<Option<Email>, Problem> {
         let of = bundle.entries.pop().unwrap_or(entry.seq);
         let expiries = grants::expiries(&*self.state.backend, self.tenant, entry.conversation).await?;
         let bot_name = self.bot_name(entry).await?;
-        let email = Email {
+        let mut email = Email {
             attachments: bundle.attachments,
             ..self.derive(history, entry, expiries.as_ref(), bot_name)
+        };
+        if let Some(composition) = email.composition.as_mut()
+            && self.message.read_until.is_some()
+            && !composition.signature.is_empty()
+            && let Some(signature) = self.translated_signature(entry).await?
+        {
+            composition.signature = signature;
         }
-        .fit();
+        let email = email.fit();
         let request = RecordEmail {
             conversation: entry.conversation,
             of,

@@ -1,5 +1,5 @@
-//! Selects the proactive messages for a customer. Segments are evaluated here, so their names and conditions never
-//! reach a browser.
+//! Decides whether a widget and its proactive messages are meant for a customer. Segments are evaluated here, so their
+//! names and conditions never reach a browser.
 
 use std::collections::BTreeMap;
 
@@ -71,16 +71,21 @@ impl Audience {
         }
     }
 
-    /// Returns the widget's messages that are meant for this customer, without their `segments`.
-    pub(super) fn messages(&self, widget: &Widget, segments: &Segments) -> Vec<ProactiveMessage> {
+    /// Returns whether this customer belongs to one of the segments `names`, or the list is empty.
+    pub(super) fn is_in(&self, names: &[String], segments: &Segments) -> bool {
         let facts = Facts {
             customer: self.contact.as_ref(),
             attributes: Some(&self.attributes),
             ..Facts::default()
         };
         let is_member = |name: &String| segments.get(name).is_some_and(|conditions| conditions.matches(&facts));
+        names.is_empty() || names.iter().any(is_member)
+    }
+
+    /// Returns the widget's messages that are meant for this customer, without their `segments`.
+    pub(super) fn messages(&self, widget: &Widget, segments: &Segments) -> Vec<ProactiveMessage> {
         (widget.proactive_messages.iter())
-            .filter(|message| message.segments.is_empty() || message.segments.iter().any(is_member))
+            .filter(|message| self.is_in(&widget.segments, segments) && self.is_in(&message.segments, segments))
             .map(|message| ProactiveMessage {
                 segments: Vec::new(),
                 ..message.clone()

@@ -18,6 +18,7 @@ use engine::feedback;
 use engine::query::{self, is_full};
 use engine::service::request_key::RequestKey;
 use futures::future::BoxFuture;
+use policy::language::chosen_language;
 use policy::resources::{Campaign, ChannelAccount, Resource, Survey, SurveyDelay, id_of};
 use protocol::access::Identity;
 use protocol::attribute::reserved::SURVEY_INVITATION;
@@ -243,12 +244,15 @@ fn ensure_link(campaign: &mut Campaign) -> Result<(), Problem> {
 /// The recipient of a survey invitation.
 struct Invitee {
     to: CampaignRecipient,
-    /// The customer's language code if the invitation is an email. It is empty if the language is unknown.
-    email_language: Option<String>,
+    /// The customer's language code. It is empty if the language is unknown.
+    language: String,
+    is_email: bool,
 }
 
 struct InvitationSender {
     campaign: Campaign,
+    /// The campaign's text before the link was added, by which its translations are found.
+    original_text: String,
     since_ms: Millis,
     state: AppState,
     tenant: TenantId,
@@ -268,9 +272,11 @@ impl InvitationSender {
             .resource(tenant, &later.campaign)
             .await?
             .ok_or_else(Problem::internal)?;
+        let original_text = campaign.text.clone();
         ensure_link(&mut campaign)?;
         Ok(Some(Self {
             campaign,
+            original_text,
             since_ms: sent_later_since(state, tenant, name).await?,
             state: state.clone(),
             tenant,
@@ -352,30 +358,43 @@ impl InvitationSender {
             values,
             time_zone: None,
         };
-        let email_language = is_email.then(|| emails::preference(&view, &customer, "language").to_owned());
-        Ok(Some(Invitee { to, email_language }))
+        let language = chosen_language(&view.attributes)
+            .unwrap_or_else(|| emails::preference(&view, &customer, "language"))
+            .to_owned();
+        Ok(Some(Invitee { to, language, is_email }))
     }
 
     /// Sends a survey invitation. Returns the reason if it is permanently rejected, except for lack of consent, and an
     /// error if a retry may succeed.
     async fn send(
         &self,
-        Invitee { to, email_language }: Invitee,
+        Invitee { to, language, is_email }: Invitee,
         about: ConversationId,
         number: u64,
     ) -> Result<Option<String>, Problem> {
+        let translations = self.state.translations(self.tenant).await?;
+        let mut campaign = Campaign {
+            text: translations.translate(&self.original_text, &language),
+            subject: (self.campaign.subject.as_deref()).map(|subject| translations.translate(subject, &language)),
+            ..self.campaign.clone()
+        };
+        ensure_link(&mut campaign)?;
+        let mut questions = self.survey.questions.clone();
+        for question in &mut questions {
+            translations.fill_for(&mut question.label, &language);
+        }
         // Retrying cannot supply a missing value, and would hold up every later customer.
-        if let Err(error) = self.campaign.render(&to.values) {
+        if let Err(error) = campaign.render(&to.values) {
             return Ok(Some(error.to_string()));
         }
         let identity = Identity::operator(self.tenant, Survey::KIND);
         let instance = xxh3_64(self.name.as_bytes());
         let key = RequestKey { instance, number };
-        let campaign = (self.later.campaign.clone(), self.campaign.clone());
+        let campaign = (self.later.campaign.clone(), campaign);
         let link = to.values.get("link").cloned().unwrap_or_default();
-        let format = |text: &str| match &email_language {
-            Some(language) => emails::survey_invitation(text, &link, &self.survey.questions, language),
-            None => Text::plain(text),
+        let format = |text: &str| match is_email {
+            true => emails::survey_invitation(text, &link, &questions, &language),
+            false => Text::plain(text),
         };
         let survey = Some((self.name.as_str(), about));
         let sent = send_to_recipient(&self.state, &identity, campaign, key, to, survey, format).await;

@@ -140,3 +140,13 @@ async fn orders_are_attributed_for_7_days_and_surveys_stay_open_for_30() {
         assert_eq!(rig.get(&survey, "").await.status, status, "{days}");
     }
 }
+
+#[tokio::test]
+async fn a_choice_is_shown_translated_and_answered_as_it_was_written() {
+    let (rig, _, survey) = served(0).await;
+    let texts = json!({"texts": {"yes": "ja", "Another text": "Ein anderer Text"}});
+    rig.resource("translation", "de", texts).await.ok();
+    let shown = rig.get(&survey, "").await.ok();
+    assert_eq!(shown["translations"], json!({"yes": {"de": "ja"}}));
+    rig.post(&survey, "", json!({"answers": {"solved": "yes"}})).await.ok();
+}

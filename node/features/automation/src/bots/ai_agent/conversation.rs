@@ -56,8 +56,11 @@ async fn run(
 ) -> Result<(), Problem> {
     let tenant = output.tenant;
     let found = versioned::<AiAgent>(state, tenant, name).await?;
-    let (version, agent) =
+    let (version, mut agent) =
         found.ok_or_else(|| Problem::unprocessable("invalid_value", format!("the AI agent `{name}` was not found")))?;
+    let translations = state.translations(tenant).await?;
+    translations.fill_for(&mut agent.greeting, &output.language);
+    translations.fill_for(&mut agent.handoff_message, &output.language);
     let actions = Actions { state, tenant, view };
     let store = actions.store();
     let mut earlier = store.load().await?;

@@ -535,7 +535,10 @@ impl<'a> Reasoner<'a> {
             }
             values.entry(parameter.name.clone()).or_insert(json!("–"));
         }
-        let mut description = match pick(&tool.settings.confirmation, self.situation.language) {
+        let mut confirmation = tool.settings.confirmation.clone();
+        let translations = self.state.translations(self.tenant).await?;
+        translations.fill_for(&mut confirmation, self.situation.language);
+        let mut description = match pick(&confirmation, self.situation.language) {
             Some(template) => text::template::render(template, &json!(values)).map_err(|error| {
                 handoff(
                     HandoffReason::Error,

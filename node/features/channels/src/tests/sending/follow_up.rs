@@ -103,3 +103,53 @@ async fn an_address_that_an_agent_adds_does_not_show_its_owners_answer_to_the_vi
     let mut all = all["conversations"].as_array().unwrap().iter();
     assert!(all.any(|one| one["attributes"]["staff.in_reply_to"] == chat.id.as_str()));
 }
+
+#[tokio::test]
+async fn only_a_signed_in_customer_is_emailed_at_a_verified_address_of_the_contact() {
+    let (chat, sue) = (Thread::chat(json!({})).await, testing::supervisor());
+    let address = async |id: &str| {
+        let path = format!("/v1/conversations/{id}/follow-up");
+        chat.rig.get(&path, &sue).await.ok()["address"].clone()
+    };
+    let start = async |token: String, attributes: Value| {
+        let body = json!({"channel": "web_chat", "attributes": attributes});
+        let started = chat.rig.post("/v1/conversations", &token, body).await.ok();
+        started["receipt"]["conversation"].as_str().unwrap().to_owned()
+    };
+    start(customer("ann"), json!({"email": "typed@example.org"})).await;
+    assert_eq!(
+        address(&chat.id).await,
+        Value::Null,
+        "she only typed it, in another chat"
+    );
+    let stored = json!({"add_addresses": [{"channel": "email", "address": HANA}]});
+    chat.rig.call("PATCH", "/v1/contacts/ann", &sue, stored).await.ok();
+    assert_eq!(address(&chat.id).await, HANA);
+
+    // A merge does not prove that the visitor is Ann.
+    chat.rig
+        .resource("widget", "shop", json!({"origins": ["*"]}))
+        .await
+        .ok();
+    let path = format!("/v1/widgets/{}/shop", testing::OWN_TENANT);
+    let issued = chat.rig.post(&path, "", json!({})).await.ok();
+    let token = issued["token"].as_str().unwrap().to_owned();
+    let visitor = chat.rig.get("/v1/me", &token).await.ok()["customer"].clone();
+    let anonymous = start(token, json!({})).await;
+    let merge = json!({"merged_id": visitor});
+    chat.rig.post("/v1/contacts/ann/merge", &sue, merge).await.ok();
+    assert_eq!(address(&anonymous).await, Value::Null);
+}
+
+#[tokio::test]
+async fn the_signature_is_in_the_language_of_the_chat() {
+    let chat = Thread::chat(json!({"signature": "Regards, {{ agent }}"})).await;
+    let german = json!({"texts": {"Regards, {{ agent }}": "Viele Grüße, {{ agent }}"}});
+    chat.rig.resource("translation", "de", german).await.ok();
+    let chosen = json!({"attributes": {"chosen_language": "de"}});
+    let (path, ann) = (chat.path("attributes"), customer("ann"));
+    chat.rig.call("PATCH", &path, &ann, chosen).await.ok();
+    let seq = reply(&chat, "Hallo").await;
+    let sent = parse(&follow_up(&chat, seq, 0).await.unwrap());
+    assert!(sent.text.contains("Viele Grüße, aiko"), "{}", sent.text);
+}

@@ -25,7 +25,7 @@ use utoipa::ToSchema;
 use utoipa_axum::router::OpenApiRouter;
 
 use crate::email::smtp_address;
-use crate::outbound::{continuity_account, reply_address};
+use crate::outbound::{contact_address, continuity_account, reply_address, uses_contact_address};
 use crate::recipient::{RegisteredDrivers, known_address};
 use crate::registry;
 
@@ -205,7 +205,8 @@ struct FollowUp {
     /// The name of the channel account that emails unread replies. Absent if no active mailbox has `email_continuity`.
     #[serde(skip_serializing_if = "Option::is_none")]
     account: Option<String>,
-    /// The customer's email address. Absent if the conversation has no valid one.
+    /// The customer's email address. If the conversation has no valid one, it is a verified address of a
+    /// signed-in customer's contact, or absent.
     #[serde(skip_serializing_if = "Option::is_none")]
     address: Option<String>,
 }
@@ -241,12 +242,19 @@ async fn get_follow_up(
 ) -> Reply<FollowUp> {
     let view = state.authorize_read(&identity, conversation).await?;
     let accounts = crate::accounts(&state, identity.tenant).await?;
+    let mut address = reply_address(&view);
+    if uses_contact_address(&view) {
+        let profile = state
+            .query(identity.tenant, query::Contact(view.customer.clone()))
+            .await?;
+        address = profile.as_ref().and_then(contact_address);
+    }
     let is_active = |name: &String| accounts.iter().any(|(other, account)| other == name && !account.paused);
     let mut devices = view.features.push_subscriptions.iter();
     Ok(axum::Json(FollowUp {
         push: devices.any(|device| is_active(&device.account)),
         account: continuity_account(&accounts).map(str::to_owned),
-        address: reply_address(&view),
+        address,
     }))
 }
 

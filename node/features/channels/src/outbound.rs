@@ -38,7 +38,7 @@ use webhooks::pages::FeedCache;
 use webhooks::{DeliveryOutcome, OutboundEvent};
 
 use self::devices::DeviceAttempts;
-pub(crate) use self::follow_up::{continuity_account, reply_address};
+pub(crate) use self::follow_up::{contact_address, continuity_account, reply_address, uses_contact_address};
 use self::limits::SendingGuard;
 use self::parts::PartSender;
 use crate::channel::{Capabilities, SendResult};
@@ -211,6 +211,8 @@ impl ChannelSender {
             return Vec::new();
         }
         let salt = self.state.backend.entry_salt(event.at_ms);
+        let may_follow_up = self.capabilities.email_continuity && !matches!(author, Party::Customer | Party::System);
+        let stored = may_follow_up.then(|| self.stored_address(entry.conversation)).flatten();
         let state = self.leader.state.read();
         let Some(tenant) = state.tenant(self.tenant) else {
             return Vec::new();
@@ -234,7 +236,7 @@ impl ChannelSender {
             DeliveryState::Untracked if is_for_customer => match tenant.reach(entry.conversation) {
                 Some(reach) => Some(reach.clone()),
                 None if is_automatic => None,
-                None => self.follow_up_address(tenant, &view, entry.seq, event),
+                None => self.follow_up_address(tenant, &view, entry.seq, event, stored),
             },
             DeliveryState::Untracked | DeliveryState::Settled => None,
         };

@@ -8,12 +8,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use engine::notifications::escalation::{SCREEN_WAIT, Situation};
+use engine::query;
+use engine::query::customers::Profile;
 use policy::resources::{ChannelAccount, id_of};
 use protocol::conversation::{EntryContent, Party};
 use routing::command::{Reader, STAFF_ATTRIBUTES};
 use routing::conversation::channels::{ChannelAddress, DeliveryState, EMAIL};
+use routing::conversation::verification::VerificationSource;
 use routing::event::{ConversationView, DELETED, Phase};
-use routing::ids::Seq;
+use routing::ids::{ConversationId, Seq};
 use routing::state::Tenant;
 use runtime::clock::now_ms;
 use webhooks::OutboundEvent;
@@ -50,6 +53,23 @@ pub(crate) fn reply_address(view: &ConversationView) -> Option<String> {
     known.find(|address| smtp_address(address).is_some())
 }
 
+/// Returns whether a chat's unread replies may go to an address of its contact, because it has none of its own.
+///
+/// An anonymous or unverified ID proves nothing, even if a merge links it to a contact.
+pub(crate) fn uses_contact_address(view: &ConversationView) -> bool {
+    !view.customer.is_visitor() && !view.customer.is_unverified() && reply_address(view).is_none()
+}
+
+/// Returns a verified email address of a contact. One that somebody only typed may belong to a stranger.
+pub(crate) fn contact_address(profile: &Profile) -> Option<String> {
+    let signed = (profile.provided.get(EMAIL)).filter(|detail| detail.source == VerificationSource::Token);
+    let stored = (profile.addresses.iter())
+        .filter(|((channel, _), source)| channel.0 == "email" && source.is_verified())
+        .map(|((_, address), _)| address);
+    let mut known = stored.chain(signed.map(|detail| &detail.value));
+    known.find(|address| smtp_address(address).is_some()).cloned()
+}
+
 /// Returns the last entry that the customer has read, or 0.
 pub(super) fn read_until(view: &ConversationView) -> Seq {
     let cursor = view.read.iter().find(|(reader, _)| *reader == Reader::Customer);
@@ -75,15 +95,47 @@ fn situation(is_push: bool, age: Duration, is_present: bool, has_device: bool) -
 }
 
 impl ChannelSender {
-    /// Returns the address at which this account must now follow up on the reply `seq`, if any.
+    /// Returns the contact's address if a follow-up on this chat would go there. The caller must not hold the state's
+    /// lock, because reading the contact takes it.
+    pub(super) fn stored_address(&self, conversation: ConversationId) -> Option<String> {
+        if !self.capabilities.email_continuity && !self.capabilities.is_notification_only() {
+            return None;
+        }
+        let view = {
+            let state = self.leader.state.read();
+            let tenant = state.tenant(self.tenant)?;
+            if tenant.reach(conversation).is_some() {
+                return None;
+            }
+            tenant.conversation(conversation)?
+        };
+        if !uses_contact_address(&view) {
+            return None;
+        }
+        let contact = query::Contact(view.customer.clone());
+        match (self.leader.reader).read_cached(self.tenant, |replica| replica.query(contact)) {
+            Ok(profile) => contact_address(&profile?),
+            Err(error) => {
+                tracing::warn!(%conversation, %error, "the contact's address for a follow-up could not be read");
+                None
+            }
+        }
+    }
+
+    /// Returns the address at which this account must now follow up on the reply `seq`, if any. `stored` is the result of
+    /// [`Self::stored_address`].
     pub(super) fn follow_up_address(
         &self,
         tenant: &Tenant,
         view: &ConversationView,
         seq: Seq,
         event: &OutboundEvent,
+        stored: Option<String>,
     ) -> Option<ChannelAddress> {
-        let (address, is_push) = (self.own_address(view)?, self.capabilities.is_notification_only());
+        let (address, is_push) = (
+            self.own_address(view, stored)?,
+            self.capabilities.is_notification_only(),
+        );
         let mut devices = view.features.push_subscriptions.iter();
         let has_device = devices.any(|device| tenant.resource(&id_of::<ChannelAccount>(&device.account)).is_some());
         // A closed conversation no longer records that its customer leaves, and is evicted before a wait would end.
@@ -100,9 +152,9 @@ impl ChannelSender {
     }
 
     /// Returns the customer's device or email address, if this account follows up on chats.
-    fn own_address(&self, view: &ConversationView) -> Option<String> {
+    fn own_address(&self, view: &ConversationView, stored: Option<String>) -> Option<String> {
         if self.capabilities.email_continuity {
-            return reply_address(view);
+            return reply_address(view).or(stored);
         }
         let mut devices = view.features.push_subscriptions.iter();
         let device = devices.find(|device| device.account == self.name)?;
@@ -149,7 +201,9 @@ impl ChannelSender {
         let mut others = view.features.external_participants.iter();
         let is_awaited_by_others = others.any(|other| *other.reach.account == *self.name);
         let may_be_due = match view.customer_present {
-            true => self.own_address(&view).is_some(),
+            true => self
+                .own_address(&view, self.stored_address(view.conversation))
+                .is_some(),
             // A notification leaves at once. An email waits for further replies, or for an address.
             false => emails,
         };
@@ -184,6 +238,9 @@ impl ChannelSender {
     pub(super) fn is_followed_by_email(&self, message: &OutboundMessage) -> bool {
         if !self.capabilities.is_notification_only() || !self.has_continuity {
             return false;
+        }
+        if self.stored_address(message.conversation).is_some() {
+            return true;
         }
         let state = self.leader.state.read();
         let tenant = state.tenant(self.tenant);

@@ -272,6 +272,24 @@ async fn a_conversation_leaves_its_previous_customer_entirely() {
 }
 
 #[tokio::test]
+async fn a_change_of_customer_can_be_undone_although_the_previous_contact_is_hidden() {
+    let (rig, aiko) = (rig().await, agent("aiko"));
+    let (id, _) = rig.assigned_conversation().await;
+    rig.post("/v1/conversations", &customer("bob"), json!({})).await.ok();
+    let url = format!("{}/customer", path(&id));
+    rig.post(&url, &aiko, json!({"customer": "bob"})).await.ok();
+    assert_eq!(rig.get("/v1/contacts/ann", &aiko).await.status, 404);
+    let changes = entries(&rig, &id, &aiko, "customer_changed").await;
+    assert!(changes.len() == 1 && !json!(changes).to_string().contains("undo"));
+    let other = rig.post(&url, &aiko, json!({"customer": "nobody"})).await;
+    assert_eq!(other.problem(), (404, "unknown_customer"));
+
+    rig.post(&url, &aiko, json!({"customer": "ann"})).await.ok();
+    rig.get(&path(&id), &customer("ann")).await.ok();
+    assert_eq!(rig.get(&path(&id), &customer("bob")).await.problem().0, 404);
+}
+
+#[tokio::test]
 async fn replies_go_to_the_new_customer() {
     let (rig, aiko) = (rig().await, agent("aiko"));
     add_mailbox(&rig).await;

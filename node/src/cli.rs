@@ -48,6 +48,8 @@ mod status;
 mod tenant;
 mod tenant_lifecycle;
 mod token;
+#[cfg(feature = "full")]
+mod translations;
 mod user;
 
 use std::io::{self, Write};
@@ -206,6 +208,10 @@ enum Command {
     #[command(subcommand)]
     #[cfg(feature = "full")]
     Model(model::ModelCommand),
+    /// Export the built-in text for translation, and validate translations
+    #[command(subcommand)]
+    #[cfg(feature = "full")]
+    Translations(translations::TranslationsCommand),
     /// Print a shell completion script
     Completions {
         /// Shell to generate the script for
@@ -363,6 +369,8 @@ fn run(cli: Cli) -> Result<(), CliError> {
         Command::Reindex(args) => block_on(reindex::run(&args))?,
         #[cfg(feature = "full")]
         Command::Model(command) => block_on(model::run(command))?,
+        #[cfg(feature = "full")]
+        Command::Translations(command) => translations::run(command),
         Command::Completions { shell } => {
             let mut script = Vec::new();
             clap_complete::generate(shell, &mut Cli::command(), "kaiwa", &mut script);

@@ -139,3 +139,23 @@ fn a_token_is_signed_with_a_secret_from_a_variable() {
     assert_eq!(code(&refused), Some(2));
     assert!(err(&refused).contains("NOT_SET_ANYWHERE is not set"));
 }
+
+#[test]
+fn translations_are_exported_and_checked() {
+    let dir = tempfile::tempdir().unwrap();
+    let path = dir.path().to_str().unwrap();
+    let exported = kaiwa(&["translations", "export", path, "--language", "de"]);
+    assert_eq!(code(&exported), Some(0), "{}", err(&exported));
+    assert!(dir.path().join("app/en/inbox.json").exists() && !dir.path().join("app/ja").exists());
+    let checked = kaiwa(&["translations", "check", path]);
+    assert_eq!(code(&checked), Some(0), "{}", err(&checked));
+    assert!(out(&checked).contains("widget/de: "));
+
+    // A second export keeps the translator's work.
+    std::fs::write(dir.path().join("widget/de.json"), r#"{"home.you": "Sie: {txt}"}"#).unwrap();
+    kaiwa(&["translations", "export", path, "--language", "de"]);
+    let refused = kaiwa(&["translations", "check", path]);
+    assert_eq!(code(&refused), Some(2));
+    let expected = "widget/de.json: `home.you`: the English message has no placeholder {txt}";
+    assert!(err(&refused).contains(expected), "{}", err(&refused));
+}

@@ -35,6 +35,9 @@ fn main() -> ExitCode {
 
 fn build() -> Result<(), Box<dyn Error>> {
     println!("cargo::rerun-if-env-changed={SKIP}");
+    // `src/translations.rs` embeds the catalogs, and a language is added without changing another file.
+    println!("cargo::rerun-if-changed=app/i18n");
+    println!("cargo::rerun-if-changed=widget/i18n");
     let work = PathBuf::from(env::var("OUT_DIR")?);
     for (directory, source) in [("dist", "bundle.rs"), ("dist-widget", "widget_bundle.rs")] {
         let dist = work.join(directory);
@@ -49,7 +52,6 @@ fn build() -> Result<(), Box<dyn Error>> {
     }
     // Any other new file matters only once a known file imports it.
     println!("cargo::rerun-if-changed=app/public");
-    println!("cargo::rerun-if-changed=widget/i18n");
     for input in INPUTS {
         remove(&work.join(input))?;
         copy(Path::new(input), &work.join(input))?;

@@ -11,6 +11,7 @@ use axum::routing::get;
 
 use crate::asset::{Asset, IMMUTABLE};
 use crate::policy::{NodeUrls, content_security_policy};
+use crate::translations;
 
 include!(concat!(env!("OUT_DIR"), "/bundle.rs"));
 
@@ -60,7 +61,9 @@ pub(crate) fn admin_routes() -> Router<NodeUrls> {
 }
 
 fn routes(sections: &[&str]) -> Router<NodeUrls> {
-    let mut router = Router::new().route("/assets/{file}", get(file));
+    let mut router = Router::new()
+        .route("/assets/{file}", get(file))
+        .route(translations::ROUTE, get(translations::file));
     for section in sections {
         for rest in ["", "/", "/{*rest}"] {
             router = router.route(&format!("/{section}{rest}"), get(document));
@@ -83,6 +86,7 @@ async fn document(State(nodes): State<NodeUrls>, request: HeaderMap) -> Response
     let overridden = Asset::from_directory(OVERRIDE, DOCUMENT);
     let template = overridden.as_ref().or(FILES.get(DOCUMENT));
     let html = template.map(|template| String::from_utf8_lossy(&template.content).replace(NONCE, &nonce));
+    let html = html.map(|html| translations::announce(DOCUMENT, html.as_bytes()).unwrap_or(html));
     match html.and_then(|html| Asset::uncached(DOCUMENT, html)) {
         Some(page) => page.respond(&request, content_security_policy(&request, &nodes(), Some(&nonce))),
         None => (

@@ -1,6 +1,7 @@
 //! An embedded file and its HTTP response.
 
 use std::collections::HashMap;
+use std::hash::{DefaultHasher, Hasher};
 use std::io::Read;
 use std::path::{Component, Path};
 use std::sync::OnceLock;
@@ -16,6 +17,7 @@ use rust_embed::{EmbeddedFile, RustEmbed};
 pub(crate) const HTML: &str = "text/html; charset=utf-8";
 pub(crate) const CSS: &str = "text/css; charset=utf-8";
 pub(crate) const SCRIPT: &str = "text/javascript; charset=utf-8";
+const JSON: &str = "application/json";
 /// The `Cache-Control` of a file whose name contains a hash of its content.
 pub(crate) static IMMUTABLE: HeaderValue = HeaderValue::from_static("public, max-age=31536000, immutable");
 
@@ -36,6 +38,7 @@ impl Asset {
             "html" => HTML,
             "css" => CSS,
             "js" => SCRIPT,
+            "json" => JSON,
             "png" => "image/png",
             "svg" => "image/svg+xml",
             "txt" => "text/plain; charset=utf-8",
@@ -48,6 +51,16 @@ impl Asset {
             content: content.into(),
             gzip: OnceLock::new(),
             etag: None,
+        })
+    }
+
+    /// Creates an asset from text that the node has produced. It is revalidated and compressed like an embedded one.
+    pub(crate) fn generated(file: &str, content: String) -> Option<Self> {
+        let mut hasher = DefaultHasher::new();
+        hasher.write(content.as_bytes());
+        Some(Self {
+            etag: HeaderValue::from_str(&format!("\"{:016x}\"", hasher.finish())).ok(),
+            ..Self::uncached(file, content)?
         })
     }
 
@@ -106,7 +119,7 @@ impl Asset {
             if lists(header::IF_NONE_MATCH, etag.as_bytes()) {
                 return (StatusCode::NOT_MODIFIED, headers).into_response();
             }
-            if self.media_type.starts_with("text/")
+            if (self.media_type.starts_with("text/") || self.media_type == JSON)
                 && lists(header::ACCEPT_ENCODING, b"gzip")
                 && let Some(gzip) = self.gzip()
             {

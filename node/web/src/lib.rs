@@ -22,6 +22,9 @@ mod cobrowse_frame;
 mod email_frame;
 mod pages;
 mod policy;
+mod translations;
+
+pub use crate::translations::{catalogs, serve_translations};
 
 /// Returns a router that serves the web application and the widget on the public listener.
 ///

@@ -11,6 +11,7 @@ use axum::routing::get;
 
 use crate::asset::{Asset, IMMUTABLE};
 use crate::policy::{NodeUrls, content_security_policy, with_remote_images};
+use crate::translations;
 
 include!(concat!(env!("OUT_DIR"), "/widget_bundle.rs"));
 
@@ -43,7 +44,8 @@ async fn file(State(nodes): State<NodeUrls>, uri: Uri, request: HeaderMap) -> Re
     if matches!(uri.path(), "/chat" | "/try") {
         policy = with_remote_images(policy);
     }
-    let mut response = asset.respond(&request, policy);
+    let announcing = translations::announce(&name, &asset.content).and_then(|text| Asset::generated(&name, text));
+    let mut response = announcing.as_ref().unwrap_or(asset).respond(&request, policy);
     if name.starts_with(HASHED) {
         response.headers_mut().insert(header::CACHE_CONTROL, IMMUTABLE.clone());
     }

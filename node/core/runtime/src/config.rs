@@ -106,6 +106,8 @@ pub struct NodeSettings {
     pub admin_tls: bool,
     /// How long a stopping node may spend moving its work and clients to other nodes, in seconds.
     pub drain_timeout_s: u64,
+    /// The directory of the operator's translations, if any.
+    pub translations_dir: Option<PathBuf>,
 }
 
 /// The `[auth]` settings, which control how API callers are authenticated.

@@ -35,6 +35,8 @@ mod sites;
 mod tenant_balancer;
 #[cfg(test)]
 mod tests;
+#[cfg(feature = "full")]
+pub mod translations;
 pub mod witness;
 mod workers;
 
@@ -124,6 +126,8 @@ pub fn run(mut config: NodeConfig, file: PathBuf, until: StopCondition) -> Local
         metrics::install().context("failed to install the metrics recorder")?;
         config.unlock().context("the node cannot start")?;
         restrict_permissions(&config, &file);
+        #[cfg(feature = "full")]
+        translations::install(translations::read(config.node.translations_dir.as_deref())?);
         let descriptors = Descriptors::raise();
         let proxies = TrustedProxies::new(&config.node.trusted_proxies);
         let for_clients = ListenerLimits::public(&config.limits, proxies, descriptors);

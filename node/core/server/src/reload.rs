@@ -1,7 +1,7 @@
 //! Reloads the node's configuration on SIGHUP or through the admin API.
 //!
 //! The file is validated as it is at startup, and an invalid file changes nothing. Certificates (for new connections),
-//! admin keys, encryption keys, wrapping keys, `egress.allow` and the log filter take effect immediately.
+//! admin keys, encryption keys, wrapping keys, `egress.allow`, translations and the log filter take effect immediately.
 //! Other changes are reported and take effect at the next start.
 
 use std::path::PathBuf;
@@ -22,6 +22,7 @@ use tokio::signal::unix::{SignalKind, signal};
 
 const EGRESS_ALLOW: &str = "egress.allow";
 const LOG_FILTER: &str = "log.filter";
+const TRANSLATIONS_DIR: &str = "node.translations_dir";
 const FILES_SECRET: &str = "files.secret_key";
 
 /// Applies a changed configuration file to a running node.
@@ -48,8 +49,9 @@ impl Reloader {
     ///
     /// # Errors
     ///
-    /// Returns a description of the problem if the file is unreadable or invalid, a certificate cannot be loaded, or
-    /// changed wrapping keys cannot unlock the data directory. The node keeps its current configuration.
+    /// Returns a description of the problem if the file is unreadable or invalid, a certificate or the translations
+    /// cannot be loaded, or changed wrapping keys cannot unlock the data directory. The node keeps its current
+    /// configuration.
     pub fn reload(&self, dry_run: bool) -> Result<Vec<ChangeBody>, String> {
         let mut running = self.running.lock();
         let done = self.read(&mut running, dry_run);
@@ -77,6 +79,9 @@ impl Reloader {
             let checked = block_in_place(|| read.wrapping_keys.check(&running.node.data_dir));
             checked.map_err(|error| format!("the data directory could not be unlocked: {error:#}"))?;
         }
+        #[cfg(feature = "full")]
+        let translations = block_in_place(|| crate::translations::read(read.node.translations_dir.as_deref()))
+            .map_err(|error| format!("{error:#}"))?;
         if dry_run {
             return Ok(changes);
         }
@@ -85,6 +90,9 @@ impl Reloader {
             running.take(fresh);
         }
         logging::change_filter(&read.log.filter).map_err(|error| error.to_string())?;
+        #[cfg(feature = "full")]
+        crate::translations::install(translations);
+        running.node.translations_dir.clone_from(&read.node.translations_dir);
         self.admin_keys.replace(&read.auth.admin_keys);
         running.auth.admin_keys.clone_from(&read.auth.admin_keys);
         self.egress.set_allowlist(read.egress.clone());
@@ -120,7 +128,7 @@ impl Reloader {
     fn live(&self) -> Vec<&'static str> {
         let https = ["node.api_tls_cert_file", "node.api_tls_key_file"];
         let https = https.into_iter().filter(|_| self.https.is_some());
-        [EGRESS_ALLOW, LOG_FILTER, ADMIN_KEYS, ENCRYPTION_KEYS]
+        [EGRESS_ALLOW, LOG_FILTER, ADMIN_KEYS, ENCRYPTION_KEYS, TRANSLATIONS_DIR]
             .into_iter()
             .chain(https)
             .collect()

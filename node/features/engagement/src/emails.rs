@@ -3,8 +3,6 @@
 //! Both are Markdown, so that staff can read and search them like any message. The email channel adds the mailbox's
 //! branding when it sends them.
 
-mod wording;
-
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
@@ -21,32 +19,6 @@ use routing::limits::BODY_MAX_BYTES;
 
 /// The room for a transcript's messages, in bytes. The rest of the body is left for its title and notices.
 const MESSAGES_MAX_BYTES: usize = BODY_MAX_BYTES - 2_048;
-
-/// The fixed wording of survey invitations in one language.
-struct Catalog {
-    code: &'static str,
-    open_survey: &'static str,
-    /// The default question and the meaning of the scale's ends.
-    satisfaction: [&'static str; 2],
-    nps: [&'static str; 2],
-}
-
-const ENGLISH: Catalog = Catalog {
-    code: "en",
-    open_survey: "Open the survey",
-    satisfaction: ["How satisfied are you?", "1: not at all · 5: very"],
-    nps: ["How likely are you to recommend us?", "0: not at all · 10: very likely"],
-};
-
-const JAPANESE: Catalog = Catalog {
-    code: "ja",
-    open_survey: "アンケートを開く",
-    satisfaction: ["ご満足いただけましたか？", "1：不満 · 5：とても満足"],
-    nps: [
-        "当社をどの程度おすすめしたいと思いますか？",
-        "0：まったく思わない · 10：強く思う",
-    ],
-};
 
 fn has_hiragana(text: &str) -> bool {
     text.contains(|c| ('ぁ'..='ゖ').contains(&c))
@@ -114,7 +86,8 @@ pub(crate) struct Transcript<'a> {
 impl Transcript<'_> {
     /// Returns the subject and the body of the email.
     pub(crate) fn to_email(&self) -> (String, Text) {
-        let (subject, body) = self.render(MESSAGES_MAX_BYTES, self.wording().reply);
+        let closing = i18n::text(self.wording_language(), "transcript.reply");
+        let (subject, body) = self.render(MESSAGES_MAX_BYTES, &closing);
         (subject, markdown(body))
     }
 
@@ -125,9 +98,10 @@ impl Transcript<'_> {
 
     /// Returns the title, and Markdown with the latest messages that fit into `room` bytes.
     fn render(&self, mut room: usize, closing: &str) -> (String, String) {
-        let catalog = self.wording();
+        let language = self.wording_language();
+        let catalog = i18n::section(language, "transcript.");
         let brand = if self.brand.is_empty() {
-            catalog.support
+            catalog["support"].as_str()
         } else {
             self.brand
         };
@@ -144,17 +118,20 @@ impl Transcript<'_> {
         for entry in self.entries.iter().rev() {
             let (author, text) = match &entry.content {
                 EntryContent::Message { author, body } => (author, full_text(body)),
-                EntryContent::File { author, name, .. } => (author, catalog.attachment.replace("{}", name)),
+                EntryContent::File { author, name, .. } => (
+                    author,
+                    i18n::format(language, "transcript.attachment", &[("name", name.as_str())]),
+                ),
                 _ => continue,
             };
             let name = match author {
-                Party::Customer if self.customer.trim().is_empty() => catalog.you.to_owned(),
+                Party::Customer if self.customer.trim().is_empty() => catalog["you"].clone(),
                 Party::Customer => self.customer.to_owned(),
                 Party::Agent { agent } => {
                     let writer = self.writers.get(agent);
                     let name = writer.and_then(|writer| writer.name.as_deref()).unwrap_or(brand);
                     match writer.is_some_and(|writer| writer.is_bot) {
-                        true => format!("{name} ({})", catalog.bot),
+                        true => format!("{name} ({})", catalog["bot"]),
                         false => name.to_owned(),
                     }
                 }
@@ -164,7 +141,9 @@ impl Transcript<'_> {
             let at = Timestamp::from_millisecond(entry.at_ms.cast_signed())
                 .unwrap_or_default()
                 .to_zoned(zone.clone());
-            let date = format!("## {}\n\n", at.strftime(catalog.date_format));
+            // The format can come from an operator's translation.
+            let date = jiff::fmt::strtime::format(catalog["date_format"].as_str(), &at);
+            let date = format!("## {}\n\n", date.unwrap_or_else(|_| at.date().to_string()));
             if messages.last().is_none_or(|(later, _)| *later != date) {
                 room = room.saturating_sub(date.len());
             }
@@ -185,10 +164,10 @@ impl Transcript<'_> {
             messages.push((date, message));
         }
 
-        let subject = catalog.title.replace("{}", brand);
+        let subject = i18n::format(language, "transcript.title", &[("brand", brand)]);
         let mut body = format!("# {}\n\n", one_line(&subject));
         if is_shortened {
-            let _ = write!(body, "*{}*\n\n", catalog.shortened);
+            let _ = write!(body, "*{}*\n\n", catalog["shortened"]);
         }
         let mut current_date = String::new();
         for (date, message) in messages.into_iter().rev() {
@@ -199,16 +178,18 @@ impl Transcript<'_> {
             body.push_str(&message);
         }
         let zone = zone.iana_name().unwrap_or("UTC").replace('_', " ");
-        let footer = catalog.time_zone.replace("{}", &zone) + closing;
+        let zone = i18n::format(language, "transcript.time_zone", &[("zone", zone.as_str())]);
+        let footer = [zone.as_str(), closing].join(if zone.ends_with('。') { "" } else { " " });
         let _ = write!(body, "---\n\n*{}*", footer.trim_end());
         (subject, body)
     }
 
-    fn wording(&self) -> &'static wording::Wording {
+    /// Returns the language of the fixed wording.
+    fn wording_language(&self) -> &str {
         let is_japanese = |entry: &TranscriptEntry| matches!(&entry.content, EntryContent::Message { author: Party::Customer, body } if has_hiragana(&body.text));
         match self.language.is_empty() && self.entries.iter().any(is_japanese) {
-            true => wording::for_language(JAPANESE.code),
-            false => wording::for_language(self.language),
+            true => "ja",
+            false => self.language,
         }
     }
 }
@@ -219,27 +200,33 @@ impl Transcript<'_> {
 /// Such a link only preselects the answer, because mail scanners open every link.
 pub(crate) fn survey_invitation(text: &str, link: &str, questions: &[SurveyQuestion], language: &str) -> Text {
     // The fixed wording must match the campaign's own text.
-    let catalog = if has_hiragana(text) { &JAPANESE } else { &ENGLISH };
+    let wording = match language.split('-').next() {
+        _ if has_hiragana(text) => "ja",
+        Some("ja") => i18n::ENGLISH,
+        _ => language,
+    };
     let scale = questions.iter().find_map(|question| match question.r#type {
-        SurveyQuestionType::Satisfaction => Some((question, 1..=5, catalog.satisfaction)),
-        SurveyQuestionType::Nps => Some((question, 0..=10, catalog.nps)),
+        SurveyQuestionType::Satisfaction => Some((question, 1..=5, "survey.satisfaction")),
+        SurveyQuestionType::Nps => Some((question, 0..=10, "survey.nps")),
         SurveyQuestionType::Text => None,
     });
     let mut links = "\n\n".to_owned();
-    if let Some((question, ratings, [default, ends])) = scale {
-        let label = [language, language.split('-').next().unwrap_or_default(), catalog.code]
+    if let Some((question, ratings, key)) = scale {
+        let (default, ends) = (i18n::text(wording, key), i18n::text(wording, &format!("{key}.scale")));
+        let base = language.split('-').next().unwrap_or_default();
+        let label = [language, base, wording, i18n::ENGLISH]
             .into_iter()
             .find_map(|code| question.label.get(code));
         let label = label
             .or_else(|| question.label.values().next())
-            .map_or(default, String::as_str);
+            .map_or(default.as_str(), String::as_str);
         let _ = write!(links, "**{}**\n\n", one_line(label));
         for rating in ratings {
             let _ = writeln!(links, "- [{rating}]({link}&rating={rating})");
         }
         let _ = write!(links, "\n*{ends}*\n\n");
     } else {
-        let _ = write!(links, "- [{}]({link})\n\n", catalog.open_survey);
+        let _ = write!(links, "- [{}]({link})\n\n", i18n::text(wording, "survey.open"));
     }
     let (before, after) = text.split_once(link).unwrap_or((text, ""));
     markdown([literal(before), links, literal(after)].concat().trim().to_owned())
@@ -316,9 +303,7 @@ mod tests {
     #[test]
     fn long_transcript_says_that_it_is_shortened() {
         let text = render(&["first", &"*".repeat(BODY_MAX_BYTES), "final"], [""; 2]);
-        assert!(
-            text.contains(wording::for_language("en").shortened) && text.contains("final") && !text.contains("first")
-        );
+        assert!(text.contains("too long for one email") && text.contains("final") && !text.contains("first"));
     }
 
     #[test]
@@ -338,7 +323,7 @@ mod tests {
         assert!(
             survey_invitation(link, link, &questions[..1], "")
                 .text
-                .contains(ENGLISH.open_survey)
+                .contains("Open the survey")
         );
     }
 }

@@ -118,9 +118,9 @@ fn compose(public_url: &str, to: String, language: &str, due: &[(Item, Wording)]
 <div style="max-width:640px;margin:0 auto;padding:16px;font:14px/1.5 system-ui,sans-serif;color:#1c2024">
 {html}<p style="font-size:12px;color:#60646c">{} <a href="{}">{}</a></p></div></body></html>"#,
             escape(language),
-            escape(footer),
+            escape(&footer),
             escape(&preferences),
-            escape(change),
+            escape(&change),
         ),
         file: None,
     }

@@ -112,7 +112,7 @@ pub(crate) fn messages(language: &str, due: &[(Item, Wording)], standing: Standi
     }
     let body = match (standing, due.last()) {
         (Standing::SignedIn, Some((_, newest))) => newest.title.clone(),
-        _ => text(language, "push.signed_out").to_owned(),
+        _ => text(language, "push.signed_out"),
     };
     vec![Message {
         title: summary(language, due.len()),

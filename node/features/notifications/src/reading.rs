@@ -147,7 +147,7 @@ impl Member {
         let name = match item.by {
             Some(agent) => state.backend.agent_name(tenant, agent),
             None if item.reference == THIRD_PARTY => None,
-            None if item.kind == Kind::Reply => customer.or_else(|| Some(text(language, "customer").to_owned())),
+            None if item.kind == Kind::Reply => customer.or_else(|| Some(text(language, "customer"))),
             None => None,
         };
         let key = match item.kind == Kind::Offer && view.is_some_and(|view| view.channel.is_spoken()) {
@@ -155,7 +155,7 @@ impl Member {
             false => serde_json::json!(item.kind),
         };
         let title = text(language, key.as_str().unwrap_or_default());
-        let title = title.replace("{name}", name.as_deref().unwrap_or(text(language, "someone")));
+        let title = title.replace("{name}", &name.unwrap_or_else(|| text(language, "someone")));
         Ok(Wording {
             title: one_line(item.title.as_deref().unwrap_or(&title)),
             context,

@@ -5,7 +5,7 @@ use policy::resources::ReportSchedule;
 use runtime::problem::Problem;
 
 use crate::export;
-use crate::labels::{api_name, label};
+use crate::labels::label;
 use crate::model::{ReportSummary, ReportValue};
 
 /// How much of the table the body shows. The attachment has all of it.
@@ -20,7 +20,7 @@ fn tables(summary: &ReportSummary, schedule: &ReportSchedule) -> Vec<Table> {
         export::format_value(summary.metrics[column].unit, &values[column]).unwrap_or_else(|| "–".to_owned())
     };
     let mut totals = vec![Vec::from(
-        ["email.metric", "email.current", "email.previous"].map(|key| label(schedule.language, key)),
+        ["email.metric", "email.current", "email.previous"].map(|key| label(schedule.language.tag(), key)),
     )];
     for (column, metric) in summary.metrics.iter().enumerate() {
         let mut line = vec![metric.label.clone(), cell(&summary.current.totals, column)];
@@ -63,7 +63,10 @@ pub(crate) fn compose(name: &str, schedule: &ReportSchedule, summary: &ReportSum
         format!("{from} – {to}")
     };
     let subtitle = format!("{} · {dates} · {}", summary.title, summary.time_zone);
-    let (tables, footer) = (tables(summary, schedule), label(schedule.language, "email.footer"));
+    let (tables, footer) = (
+        tables(summary, schedule),
+        label(schedule.language.tag(), "email.footer"),
+    );
     let mut text = format!("{name}\n{subtitle}\n\n");
     for table in &tables {
         text.extend(table.iter().map(|row| row.join(" | ") + "\n"));
@@ -74,7 +77,7 @@ pub(crate) fn compose(name: &str, schedule: &ReportSchedule, summary: &ReportSum
 <div style="max-width:640px;margin:0 auto;padding:16px;font:14px/1.5 system-ui,sans-serif;color:#1c2024">
 <h1 style="margin:0;font-size:20px">{}</h1><p style="margin:0;color:#60646c">{}</p>
 {}<p style="font-size:12px;color:#60646c">{}</p></div></body></html>"#,
-        api_name(schedule.language),
+        schedule.language.tag(),
         escape(name),
         escape(&subtitle),
         tables.iter().map(html_table).collect::<String>(),
@@ -88,7 +91,7 @@ pub(crate) fn compose(name: &str, schedule: &ReportSchedule, summary: &ReportSum
         file: Some(NotificationFile {
             name: export::file_name(schedule.report, summary),
             media_type: export::MEDIA_TYPE,
-            content: export::rows(summary, schedule.language)?,
+            content: export::rows(summary, schedule.language.tag())?,
         }),
     })
 }

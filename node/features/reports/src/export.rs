@@ -2,7 +2,7 @@
 
 use engine::reports::spreadsheet::escape_formula;
 use jiff::Timestamp;
-use policy::resources::{ReportKind, ReportLanguage};
+use policy::resources::ReportKind;
 use runtime::error::EngineError;
 use runtime::problem::Problem;
 
@@ -41,7 +41,7 @@ fn write<'a>(
     summary: &'a ReportSummary,
     heading: &str,
     rows: impl Iterator<Item = (String, &'a Vec<ReportValue>)>,
-    language: ReportLanguage,
+    language: &str,
 ) -> Result<Vec<u8>, Problem> {
     // A file has no place for the warning that the screen shows.
     if summary.incomplete {
@@ -69,7 +69,7 @@ fn write<'a>(
     writer.into_inner().map_err(|_| Problem::internal())
 }
 
-pub(crate) fn rows(summary: &ReportSummary, language: ReportLanguage) -> Result<Vec<u8>, Problem> {
+pub(crate) fn rows(summary: &ReportSummary, language: &str) -> Result<Vec<u8>, Problem> {
     write(
         summary,
         &summary.by_label,
@@ -78,7 +78,7 @@ pub(crate) fn rows(summary: &ReportSummary, language: ReportLanguage) -> Result<
     )
 }
 
-pub(crate) fn series(summary: &ReportSummary, language: ReportLanguage) -> Result<Vec<u8>, Problem> {
+pub(crate) fn series(summary: &ReportSummary, language: &str) -> Result<Vec<u8>, Problem> {
     let zone = calendar::time_zone(Some(&summary.time_zone))?;
     let points = &summary.current.series;
     let starts = Vec::from_iter(points.iter().map(|point| {

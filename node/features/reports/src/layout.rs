@@ -2,7 +2,7 @@
 
 use engine::measures::Measure;
 use engine::measures::ReportMetric::{self, *};
-use policy::resources::{ReportDimension, ReportKind, ReportLanguage};
+use policy::resources::{ReportDimension, ReportKind};
 
 use crate::labels::{api_name, label};
 use crate::model::{ReportColumn, ReportUnit};
@@ -136,7 +136,7 @@ pub(crate) fn key(measure: &Measure) -> String {
     }
 }
 
-pub(crate) fn column(report: ReportKind, measure: &Measure, language: ReportLanguage) -> ReportColumn {
+pub(crate) fn column(report: ReportKind, measure: &Measure, language: &str) -> ReportColumn {
     let Measure { metric, currency } = measure;
     let unit = match metric {
         Created | Answered | Unresolved | Abandoned | Resolved | Transferred | SlaMet | SlaBreached | Ratings

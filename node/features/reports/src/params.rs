@@ -112,6 +112,9 @@ report_params!(SummaryParams {
     /// The language of the labels and definitions. Defaults to `en`.
     #[param(inline)]
     pub language: Option<ReportLanguage>,
+    /// Any BCP 47 tag, which takes precedence over `language`. Labels that have no translation in it are in English.
+    #[param(example = "pt-BR")]
+    pub locale: Option<String>,
     /// `json` (default), `csv` for the rows, or `series_csv` for the time series.
     #[param(inline)]
     pub format: Option<ReportFormat>,

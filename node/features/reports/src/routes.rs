@@ -57,7 +57,11 @@ async fn report_summary(
     Caller(identity): Caller,
     QueryParams(params): QueryParams<SummaryParams>,
 ) -> Result<Response, Problem> {
-    let (request, language) = (params.request(), params.language.unwrap_or_default());
+    let request = params.request();
+    let language = params
+        .locale
+        .as_deref()
+        .unwrap_or(params.language.unwrap_or_default().tag());
     let kind = request.report;
     let summary = Report::new(&state, &identity, request).await?.summary(language).await?;
     let content = match params.format.unwrap_or_default() {

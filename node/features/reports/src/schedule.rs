@@ -199,7 +199,7 @@ impl<'a> Schedule<'a> {
         let report = Report::new(self.state, &identity, request).await?;
         let title = display_names::get(self.state, self.tenant, ReportSchedule::KIND, self.name).await?;
         let title = title.as_deref().unwrap_or(self.name);
-        email::compose(title, settings, &report.summary(settings.language).await?)
+        email::compose(title, settings, &report.summary(settings.language.tag()).await?)
     }
 
     /// Does what is due, and returns how long to wait before loading the schedule again.

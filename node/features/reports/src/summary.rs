@@ -8,7 +8,7 @@ use engine::measures::{CostRates, Measure, MeasureConversations, Measurement, Me
 use engine::service::display_names;
 use engine::service::scope::search_scope;
 use engine::{AppState, query};
-use policy::resources::{Costs, ReportDimension, ReportKind, ReportLanguage};
+use policy::resources::{Costs, ReportDimension, ReportKind};
 use protocol::access::Identity;
 use routing::ids::AgentId;
 use runtime::clock::now_ms;
@@ -238,7 +238,7 @@ impl<'a> Report<'a> {
         &self,
         measured: &Measurements,
         goals: &BTreeMap<String, ServiceLevelGoal>,
-        language: ReportLanguage,
+        language: &str,
     ) -> Vec<ReportGroup> {
         let common_goal = ServiceLevelGoal::common(goals.values().copied());
         let by = api_name(self.by);
@@ -264,7 +264,7 @@ impl<'a> Report<'a> {
         rows
     }
 
-    pub(crate) async fn summary(&self, language: ReportLanguage) -> Result<ReportSummary, Problem> {
+    pub(crate) async fn summary(&self, language: &str) -> Result<ReportSummary, Problem> {
         let measures = self.measures(&self.currencies().await?);
         let (current, mut measured) = self.measure(&self.period, &measures, Some(self.by)).await?;
         self.add_display_names(&mut measured).await?;

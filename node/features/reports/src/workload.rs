@@ -5,7 +5,7 @@ mod intervals;
 use engine::measures::{MeasureConversations, Measurement, Measurements, Selection};
 use engine::reports::{Grouping, Intervals, ReportQuery};
 use engine::{AppState, query};
-use policy::resources::{ReportDimension, ReportLanguage};
+use policy::resources::ReportDimension;
 use routing::ids::TenantId;
 use routing::report::{Metrics, Ratio};
 use runtime::problem::Problem;
@@ -33,7 +33,7 @@ const METRICS: [(&str, ReportUnit, Formula); 6] = [
     ("offer_acceptance", ReportUnit::Percent, Metrics::offer_acceptance),
 ];
 
-pub(crate) fn columns(language: ReportLanguage) -> Vec<ReportColumn> {
+pub(crate) fn columns(language: &str) -> Vec<ReportColumn> {
     let columns = METRICS
         .into_iter()
         .enumerate()

@@ -209,10 +209,9 @@ fn parse_token(token: &str) -> Option<(TenantId, AgentId, &str)> {
 
 /// Writes all times in UTC, so the calendar needs no time zone definitions. For the same reason, each break is an event.
 fn render(agent: AgentId, schedule: &MySchedule, language: ReportLanguage, now_ms: Millis) -> String {
-    let [title, shift_label, break_label, time_off_label] = match language {
-        ReportLanguage::En => ["Shifts", "Shift", "Break", "Time off"],
-        ReportLanguage::Ja => ["シフト", "シフト", "休憩", "休暇"],
-    };
+    let labels = i18n::section(language.tag(), "calendar.");
+    let [title, shift_label, break_label, time_off_label] =
+        ["title", "shift", "break", "time_off"].map(|key| labels[key].as_str());
     let utc = |at_ms: Millis| PartialDateTime::from_utc_timestamp((at_ms / 1000) as i64);
     let event = |kind: &str, summary: &str, start_ms: Millis, end_ms: Millis| {
         let mut event = ICalendarComponent::new(ICalendarComponentType::VEvent);

@@ -348,6 +348,15 @@ pub const SETTINGS: &[Setting] = &[
         doc: "Maximum seconds that a stopping node spends transferring leadership and redirecting its clients.",
     },
     Setting {
+        section: "node",
+        key: "translations_dir",
+        kind: Kind::Path(|d, v| d.config.node.translations_dir = Some(v)),
+        default: "",
+        needed: false,
+        doc: "Directory of translations that add languages or correct the built-in ones. `kaiwa translations export` \
+              creates one. It is read at startup and on each reload. Give all nodes the same files.",
+    },
+    Setting {
         section: "site",
         key: "name",
         kind: Kind::Text(|d, v| d.config.site.name = Some(v)),
@@ -1247,6 +1256,7 @@ pub fn blank() -> NodeConfig {
             admin_listen: nowhere,
             admin_tls: false,
             drain_timeout_s: 0,
+            translations_dir: None,
         },
         site: Default::default(),
         tls: None,

@@ -139,7 +139,7 @@ impl BotTurn {
     /// Adds a built-in message, unless the turn has no room for it.
     pub(crate) fn say_notice(&mut self, notice: Notice) {
         if self.moves.messages.len() < MESSAGES_MAX {
-            self.say(notice.text(&self.language), &[]);
+            self.say(&notice.text(&self.language), &[]);
         }
     }
 

@@ -15,7 +15,6 @@ use runtime::clock::now_ms;
 use runtime::problem::Problem;
 use serde_json::json;
 
-use super::mail::AccountEmailLanguage;
 use super::service::{settings_of, workspace_name};
 
 const WIDGET_NAME: &str = "website";
@@ -37,7 +36,7 @@ pub(super) async fn create(
     tenant: TenantId,
     owner: AgentId,
     time_zone: Option<&str>,
-    language: AccountEmailLanguage,
+    language: &str,
 ) -> Result<(), Problem> {
     // The ID is the same each time, so that a repeated setup completes an interrupted one.
     let queue = QueueId(owner.0);
@@ -52,10 +51,7 @@ pub(super) async fn create(
     let mut commands = vec![
         Command::PutQueue {
             queue,
-            settings: QueueSettings::named(match language {
-                AccountEmailLanguage::En => "Support",
-                AccountEmailLanguage::Ja => "サポート",
-            }),
+            settings: QueueSettings::named(&i18n::text(language, "account.default_queue")),
         },
         // Without an explicit fallback, adding a second queue would leave new conversations without one.
         Command::PutRules {

@@ -30,7 +30,7 @@ use utoipa_axum::router::OpenApiRouter;
 
 use super::defaults;
 use super::login::{counted, start_session};
-use super::mail::{AccountEmailLanguage, Email, Template};
+use super::mail::{AccountEmailLanguage, Email, Template, language_of};
 use super::service::{
     AccountLink, LinkDelivery, account_of, admit, deliver_link, hash_new_password, settings_of, workspace_name,
     workspace_title,
@@ -246,7 +246,7 @@ async fn issue(
     let url = format!("{}/sign-in#invitation={token}", state.public_url);
     let email = Email {
         template: Template::Invitation,
-        language: delivery.language.unwrap_or(AccountEmailLanguage::of(headers)),
+        language: language_of(delivery.language, headers),
         to: address.as_deref().unwrap_or_default(),
         url: &url,
     };
@@ -497,7 +497,7 @@ async fn accept(state: &AppState, request: &Parts, body: &InvitationAcceptance) 
     if is_setup {
         // This comes first, so that the link still works if a name is refused.
         apply_names(state, tenant, agent, body).await?;
-        let (time_zone, language) = (body.time_zone.as_deref(), AccountEmailLanguage::of(&request.headers));
+        let (time_zone, language) = (body.time_zone.as_deref(), language_of(None, &request.headers));
         Box::pin(defaults::create(state, tenant, agent, time_zone, language)).await?;
     }
     state.audit_change(&identity, "accept_invitation", agent).await?;

@@ -25,13 +25,14 @@ pub(super) enum AccountEmailLanguage {
     Ja,
 }
 
-impl AccountEmailLanguage {
-    /// Returns the language that the request's browser prefers.
-    pub(super) fn of(headers: &HeaderMap) -> Self {
-        match headers.get(ACCEPT_LANGUAGE) {
-            Some(value) if value.as_bytes().starts_with(b"ja") => Self::Ja,
-            _ => Self::En,
-        }
+/// Returns the tag of the `chosen` language, or else of the one that the request's browser prefers.
+pub(super) fn language_of(chosen: Option<AccountEmailLanguage>, headers: &HeaderMap) -> &str {
+    match chosen {
+        Some(AccountEmailLanguage::En) => "en",
+        Some(AccountEmailLanguage::Ja) => "ja",
+        None => (headers.get(ACCEPT_LANGUAGE))
+            .and_then(|value| value.to_str().ok()?.split([',', ';']).next())
+            .map_or(i18n::ENGLISH, str::trim),
     }
 }
 
@@ -53,7 +54,7 @@ impl Template {
 /// An email that carries a link.
 pub(super) struct Email<'a> {
     pub(super) template: Template,
-    pub(super) language: AccountEmailLanguage,
+    pub(super) language: &'a str,
     pub(super) to: &'a str,
     pub(super) url: &'a str,
 }
@@ -61,38 +62,13 @@ pub(super) struct Email<'a> {
 impl Email<'_> {
     /// Returns the subject and the body.
     fn render(&self, workspace: &str) -> (String, String) {
-        let (workspace, url) = (workspace.replace(char::is_control, " "), self.url);
-        match (self.template, self.language) {
-            (Template::Invitation, AccountEmailLanguage::En) => (
-                format!("Join {workspace} on kaiwa"),
-                format!(
-                    "You have been invited to the workspace \"{workspace}\".\n\nChoose a password to get started:\n\n{url}\n\n\
-                     The link works once and expires in 7 days. If you did not expect it, ignore this email.\n"
-                ),
-            ),
-            (Template::Invitation, AccountEmailLanguage::Ja) => (
-                format!("kaiwa「{workspace}」への招待"),
-                format!(
-                    "ワークスペース「{workspace}」に招待されました。\n\n次のリンクからパスワードを設定してください。\n\n{url}\n\n\
-                     リンクは7日間、1回のみ有効です。お心当たりがない場合は、このメールを破棄してください。\n"
-                ),
-            ),
-            (Template::PasswordReset, AccountEmailLanguage::En) => (
-                format!("Reset your password for {workspace}"),
-                format!(
-                    "Choose a new password for the workspace \"{workspace}\":\n\n{url}\n\n\
-                     The link works once and expires in 1 hour. If you did not request it, ignore this email. \
-                     Your password has not changed.\n"
-                ),
-            ),
-            (Template::PasswordReset, AccountEmailLanguage::Ja) => (
-                format!("「{workspace}」のパスワード再設定"),
-                format!(
-                    "次のリンクから、ワークスペース「{workspace}」の新しいパスワードを設定してください。\n\n{url}\n\n\
-                     リンクは1時間、1回のみ有効です。お心当たりがない場合は、このメールを破棄してください。パスワードは変更されていません。\n"
-                ),
-            ),
-        }
+        let workspace = workspace.replace(char::is_control, " ");
+        let values = [("workspace", workspace.as_str()), ("url", self.url)];
+        let part = |name: &str| {
+            let key = format!("account.{}.{name}", self.template.as_str());
+            i18n::format(self.language, &key, &values)
+        };
+        (part("subject"), part("body") + "\n")
     }
 }
 

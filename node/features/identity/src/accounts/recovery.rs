@@ -21,7 +21,7 @@ use utoipa_axum::router::OpenApiRouter;
 
 use super::factors::check_one_remains;
 use super::login::{SignInOutcome, counted, pass_first_factor};
-use super::mail::{AccountEmailLanguage, Email, Template};
+use super::mail::{Email, Template, language_of};
 use super::service::{
     AccountLink, LinkDelivery, account_of, admit, deliver_link, find_password_account, hash_new_password, send_email,
     service, session_owner, settings_of,
@@ -73,10 +73,10 @@ async fn request_password_reset(
         Err(problem) if problem.code == "rate_limited" => return Ok(StatusCode::ACCEPTED),
         Err(problem) => return Err(problem),
     }
-    let language = AccountEmailLanguage::of(&request.headers);
+    let language = language_of(None, &request.headers).to_owned();
     // In the background, so that the response time does not show whether the account exists.
     runtime::task::spawn(async move {
-        if let Err(problem) = email_reset_link(&state, &body, language).await {
+        if let Err(problem) = email_reset_link(&state, &body, &language).await {
             metrics::account_email(Template::PasswordReset.as_str(), "failed");
             tracing::warn!(code = problem.code, "failed to create a password reset link");
         }
@@ -84,11 +84,7 @@ async fn request_password_reset(
     Ok(StatusCode::ACCEPTED)
 }
 
-async fn email_reset_link(
-    state: &AppState,
-    body: &PasswordResetRequest,
-    language: AccountEmailLanguage,
-) -> Result<(), Problem> {
+async fn email_reset_link(state: &AppState, body: &PasswordResetRequest, language: &str) -> Result<(), Problem> {
     state.backend.refresh_metadata().await?;
     let metadata = state.backend.metadata();
     let Some((person, account)) = find_password_account(&metadata, body.workspace.as_deref(), &body.email) else {
@@ -264,7 +260,7 @@ async fn create_password_reset_link(
     let url = reset_url(&state, &token);
     let email = Email {
         template: Template::PasswordReset,
-        language: delivery.language.unwrap_or(AccountEmailLanguage::of(&headers)),
+        language: language_of(delivery.language, &headers),
         to: account.email.as_deref().unwrap_or_default(),
         url: &url,
     };

@@ -7,7 +7,7 @@ use routing::ids::TenantId;
 use runtime::problem::Problem;
 use serde_json::{Value, json};
 
-use super::templates::{self, language_name, strings};
+use super::templates::{self, language_name, string};
 use crate::catalog::{Catalog, Published, best_language, find_language, translate};
 use crate::markdown;
 use crate::retrieval::ArticleHit;
@@ -74,7 +74,7 @@ impl Pages {
             .contents
             .get(&self.language)
             .is_some_and(|sections| sections.len() == 1);
-        let fallback = &strings(&self.language)[if is_only { "all_articles" } else { "more_articles" }];
+        let fallback = string(&self.language, if is_only { "all_articles" } else { "more_articles" });
         json!({
             "title": found.map_or(fallback.as_str(), |(_, category)| translate(&category.title, &self.language)),
             "description": found.and_then(|(_, category)| self.own_text(&category.description)),
@@ -123,7 +123,7 @@ impl Pages {
         let context = json!({
             "site": site,
             "page": page,
-            "t": strings(language),
+            "t": i18n::section(language, "help."),
             "language": language,
             "language_name": language_name(language),
             "is_rtl": RIGHT_TO_LEFT.contains(&language.split('-').next().unwrap_or_default()),
@@ -233,7 +233,7 @@ impl Pages {
         });
         let by_title = by_title.map(|published| self.article_entry(published, &self.language));
         let entries = entries.chain(by_title).take(PAGE_ARTICLES);
-        let title = &strings(&self.language)["results"];
+        let title = string(&self.language, "results");
         let page = json!({ "kind": "list", "title": title, "query": query, "articles": entries.collect::<Value>() });
         self.layout(page, None, |_| false)
     }
@@ -280,8 +280,8 @@ pub(super) fn unbranded_error(status: u16) -> Page {
     templates::render("unbranded.html", json!({ "title": error_title("en", status) }))
 }
 
-fn error_title(language: &str, status: u16) -> &'static str {
-    &strings(language)[if status == 404 { "not_found" } else { "unavailable" }]
+fn error_title(language: &str, status: u16) -> String {
+    string(language, if status == 404 { "not_found" } else { "unavailable" })
 }
 
 /// Returns the UTC date of a time in Unix milliseconds, as `YYYY-MM-DD`.

@@ -1,22 +1,14 @@
 //! The help center's templates and built-in texts. Templates escape every value unless it is marked `safe`.
 
-use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
 use minijinja::{Environment, Value};
 use runtime::problem::Problem;
 use serde_json::Value as Json;
 
-use crate::catalog::{best_language, find_language};
-
-type Strings = BTreeMap<String, String>;
-
 /// The work budget of one page. Each instruction, and each 64 bytes of data, costs one unit. The templates are built in
 /// and linear in their data, so this is far above what the largest sitemap needs.
 const FUEL: u64 = 10_000_000;
-
-static STRINGS: LazyLock<BTreeMap<String, Strings>> =
-    LazyLock::new(|| toml::from_str(include_str!("strings.toml")).expect("the built-in texts are valid"));
 
 static TEMPLATES: LazyLock<Environment<'static>> = LazyLock::new(|| {
     let mut environment = Environment::new();
@@ -34,23 +26,16 @@ static TEMPLATES: LazyLock<Environment<'static>> = LazyLock::new(|| {
     environment
 });
 
-fn with_script(language: &str) -> &str {
-    match language {
-        "zh-TW" | "zh-HK" | "zh-MO" => "zh-Hant",
-        other => other,
-    }
-}
-
-/// Returns the built-in texts for `language`, or the English ones.
-pub(super) fn strings(language: &str) -> &'static Strings {
-    &STRINGS[best_language(&STRINGS, with_script(language))]
+/// Returns a built-in text in `language`, or else in English.
+pub(super) fn string(language: &str, name: &str) -> String {
+    i18n::text(language, &format!("help.{name}"))
 }
 
 /// Returns a language's own name for itself, with the code of a regional variant.
 pub(super) fn language_name(language: &str) -> String {
-    match find_language(&STRINGS, with_script(language)) {
-        Some((tag, strings)) if tag == language => strings["name"].clone(),
-        Some((_, strings)) => format!("{} ({language})", strings["name"]),
+    match i18n::translation(language, "help.language_name") {
+        Some((tag, name)) if tag == language => name,
+        Some((_, name)) => format!("{name} ({language})"),
         None => language.to_owned(),
     }
 }
@@ -82,10 +67,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_language_has_every_text() {
-        for (language, texts) in STRINGS.iter() {
-            assert!(texts.keys().eq(strings("en").keys()), "{language}");
-        }
+    fn a_regional_variant_is_named_with_its_code() {
         assert_eq!(language_name("zh-TW"), "繁體中文 (zh-TW)");
     }
 }

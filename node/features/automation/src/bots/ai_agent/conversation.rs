@@ -172,7 +172,7 @@ fn customer_decision(action: &AiAction, entries: &[Entry], language: &str) -> Op
     }
     let mut decisions = entries.iter().enumerate().skip(asked + 1).filter_map(|(index, entry)| {
         let text = message_text(entry)?.1;
-        let is = |phrase: Phrase| folded(text.trim()) == folded(phrase.text(language));
+        let is = |phrase: Phrase| folded(text.trim()) == folded(&phrase.text(language));
         Some(match interactive::answer_in(entry, &entries[..index]) {
             Some(answer) if answer.to != entries[asked].seq => None,
             _ if is(Phrase::Yes) => Some(true),
@@ -207,7 +207,7 @@ async fn reply(state: &AppState, turn: &AiTurn, output: &mut BotTurn) -> Result<
     } else if turn.outcome == AiOutcome::Action && turn.handoff.is_none() {
         output.say(
             &turn.reply,
-            &[Phrase::Yes, Phrase::No].map(|phrase| phrase.text(&language).to_owned()),
+            &[Phrase::Yes, Phrase::No].map(|phrase| phrase.text(&language)),
         );
     } else {
         output.say(&turn.reply, &[]);

@@ -256,7 +256,7 @@ impl<'a> Reasoner<'a> {
             self.turn.steps.push(AiStep::Tool { call: call.clone() });
             match call.status {
                 AiCallStatus::Succeeded | AiCallStatus::Rejected | AiCallStatus::Expired => {}
-                AiCallStatus::Declined => return self.finish(AiOutcome::Question, Phrase::Declined.text(language)),
+                AiCallStatus::Declined => return self.finish(AiOutcome::Question, &Phrase::Declined.text(language)),
                 _ => return Err(tool_failure(call)),
             }
         }
@@ -271,7 +271,10 @@ impl<'a> Reasoner<'a> {
         }
         if decided.is_none() && messages.iter().all(|text| nlu::reply::is_greeting(text)) {
             let greeting = agent.greeting.get(language).map(String::as_str);
-            return self.finish(AiOutcome::Question, greeting.unwrap_or(Phrase::Greeting.text(language)));
+            return self.finish(
+                AiOutcome::Question,
+                greeting.unwrap_or(&Phrase::Greeting.text(language)),
+            );
         }
         Ok(())
     }
@@ -337,7 +340,7 @@ impl<'a> Reasoner<'a> {
             Step::Search { query } if allowed.search => self.search(query).await,
             Step::Ask { text } if allowed.ask => self.ask(text.trim()),
             Step::Resolve if allowed.resolve => {
-                self.finish(AiOutcome::Resolved, Phrase::Goodbye.text(self.situation.language))
+                self.finish(AiOutcome::Resolved, &Phrase::Goodbye.text(self.situation.language))
             }
             Step::Handoff { summary } => {
                 self.summary = Some(summary).filter(|text| !text.trim().is_empty());
@@ -605,7 +608,7 @@ impl<'a> Reasoner<'a> {
             agent
                 .handoff_message
                 .get(language)
-                .map_or(Notice::Handoff.text(language), String::as_str),
+                .map_or_else(|| Notice::Handoff.text(language), String::clone),
         );
         self.turn.reply = sentences.join(" ");
         let summary = self.summary.as_deref().map(|text| clip(text, 1_500));

@@ -1,6 +1,6 @@
 //! The built-in messages of an AI agent.
 
-/// A built-in message. The order is that of the columns of `texts.tsv`, after the language code.
+/// A built-in message.
 #[derive(Clone, Copy)]
 pub(super) enum Phrase {
     Yes,
@@ -12,18 +12,19 @@ pub(super) enum Phrase {
     Greeting,
 }
 
-const TABLE: &str = include_str!("texts.tsv");
-
 impl Phrase {
     /// Returns the message in `language`, or else in English.
-    pub(super) fn text(self, language: &str) -> &'static str {
-        let row = |code: &str| {
-            TABLE
-                .lines()
-                .find(|line| line.split('\t').next() == code.split('-').next())
+    pub(super) fn text(self, language: &str) -> String {
+        let key = match self {
+            Self::Yes => "ai.yes",
+            Self::No => "ai.no",
+            Self::Source => "ai.source",
+            Self::Done => "ai.done",
+            Self::Declined => "ai.declined",
+            Self::Goodbye => "ai.goodbye",
+            Self::Greeting => "ai.greeting",
         };
-        let row = row(language).or_else(|| row("en")).unwrap_or_default();
-        row.split('\t').nth(self as usize + 1).unwrap_or_default()
+        i18n::text(language, key)
     }
 }
 
@@ -32,12 +33,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_language_has_every_phrase() {
-        assert!(
-            TABLE
-                .lines()
-                .all(|line| line.split('\t').count() == Phrase::Greeting as usize + 2)
-        );
+    fn a_phrase_falls_back_to_the_base_language_and_to_english() {
         assert_eq!([Phrase::Yes.text("pt-BR"), Phrase::No.text("xx")], ["Sim", "No"]);
     }
 }

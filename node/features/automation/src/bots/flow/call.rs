@@ -544,7 +544,7 @@ impl<'a> FlowRun<'a> {
             return self.collect(step);
         }
         if is_invalid {
-            let text = Notice::NotUnderstood.text(&self.turn.language).to_owned();
+            let text = Notice::NotUnderstood.text(&self.turn.language);
             self.add_prompt(CallPrompt::NotUnderstood { text })?;
         }
         self.speak(&step.say, &step.play, step.uninterruptible)?;

@@ -27,10 +27,10 @@ use engine::{AppState, Reply, routes};
 use jsonwebtoken::{Algorithm, DecodingKey, Validation, decode};
 use policy::resources::{ProactiveMessage, Translations, Widget};
 use protocol::access::Identity;
-use protocol::attribute::reserved::CHAT_WIDGET;
-use protocol::attribute::{Attribute, Attributes};
+use protocol::attribute::Attributes;
 use protocol::frames::web_chat;
 use protocol::token::{Grant, Role, SigningKey, TenantKey, issue_token, unix_now_s};
+use routing::event::Phase;
 use routing::ids::{CustomerId, TenantId};
 use runtime::budgets::Budget;
 use runtime::cache::ResourceCache;
@@ -272,8 +272,23 @@ async fn get_logo(
 struct ProactiveMessageList {
     /// Whether the chat button is meant for this customer: the widget has no `segments`, or they belong to one.
     in_audience: bool,
+    /// Whether the customer has an open chat, which must stay reachable on any page and outside the audience.
+    has_open_chat: bool,
     /// The messages in their configured order, without `segments`. The client checks their other conditions.
     proactive_messages: Vec<ProactiveMessage>,
+}
+
+async fn has_open_chat(state: &AppState, identity: &Identity) -> Result<bool, Problem> {
+    let Some(customer) = identity.customer() else {
+        return Ok(false);
+    };
+    let theirs = engine::query::Conversations {
+        filter: engine::query::ConversationFilter::Customer(customer.clone()),
+        after: None,
+        limit: usize::MAX,
+    };
+    let views = state.query(identity.tenant, theirs).await?;
+    Ok((views.iter()).any(|view| view.phase != Phase::Closed && view.channel == web_chat() && !view.is_internal()))
 }
 
 /// Lists a widget's proactive messages for the calling customer.
@@ -296,7 +311,9 @@ async fn list_proactive_messages(
     let found = find(&state, identity.tenant, name).await?;
     let audience = Audience::of(&state, &identity).await?;
     let proactive_messages = audience.messages(&found.widget, &found.segments);
+    let has_open_chat = has_open_chat(&state, &identity).await?;
     Ok(axum::Json(ProactiveMessageList {
+        has_open_chat,
         in_audience: audience.is_in(&found.widget.segments, &found.segments),
         proactive_messages,
     }))
@@ -304,8 +321,7 @@ async fn list_proactive_messages(
 
 /// Issues a customer token for an anonymous widget visitor.
 ///
-/// If the request has an `Origin` header, only pages from that origin can use the token. The token names the widget in
-/// its attribute `chat_widget`.
+/// If the request has an `Origin` header, only pages from that origin can use the token.
 ///
 /// # Errors
 /// Returns 404 `unknown_widget` if the tenant or widget does not exist, 403 `origin_not_allowed` if the origin is not
@@ -360,7 +376,7 @@ pub async fn issue_visitor_token(
         audience,
         issuer,
         origin,
-        attributes: Attributes::from([(CHAT_WIDGET.to_owned(), Attribute::Text(name))]),
+        attributes: Attributes::new(),
         not_before_s: now_s,
         expires_at_s: now_s + TOKEN_TTL_S,
     };

@@ -10,7 +10,7 @@ use super::{Kind, Resource, ResourceScope, StaffFields};
 const OTHER_KINDS: [&str; 3] = ["skill", "sla", DisplayName::WORKSPACE_KIND];
 
 /// The kinds that have a `title` of their own, or whose name is not shown.
-const EXCLUDED_KINDS: [&str; 14] = [
+const EXCLUDED_KINDS: [&str; 15] = [
     "article",
     "article_category",
     "automation_rule",
@@ -25,6 +25,7 @@ const EXCLUDED_KINDS: [&str; 14] = [
     "sampling_rule",
     "scorecard",
     "segment",
+    "translation",
 ];
 
 /// The kinds that staff cannot list, but whose names appear in the conversations that they read.

@@ -114,9 +114,16 @@ async fn a_widget_for_a_segment_tells_each_customer_only_the_result() {
         assert!(!shown.to_string().contains(secret), "{shown}");
     }
     let path = "/v1/me/widgets/shop/proactive-messages";
-    assert_eq!(rig.get(path, &customer("ann")).await.ok()["in_audience"], true);
+    let member = rig.get(path, &customer("ann")).await.ok();
+    assert_eq!(
+        json!([member["in_audience"], member["has_open_chat"]]),
+        json!([true, true])
+    );
     let outsider = rig.get(path, &customer("bob")).await.ok();
-    assert_eq!(outsider, json!({"in_audience": false, "proactive_messages": []}));
+    assert_eq!(
+        outsider,
+        json!({"in_audience": false, "has_open_chat": false, "proactive_messages": []})
+    );
     let path = format!("/v1/admin/tenants/{OWN_TENANT}/resources/segment/locals");
     assert_eq!(rig.admin("DELETE", &path, None).await.problem().0, 409);
 }

@@ -196,6 +196,32 @@ async fn backup_command(nodes: &Nodes, command: &str, location: &str) -> String 
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn restore_holds_a_scheduled_reply_that_may_have_been_sent() {
+    let mut nodes = Nodes::with_tenant(1, PLAIN).await;
+    let backup = nodes.dir().join("backup").display().to_string();
+    let (chat, boss) = (start(&nodes, "ann").await.0, token("k", Role::Supervisor, "boss"));
+    let path = format!("{chat}/scheduled-replies");
+    let later = json!({"send_at_ms": runtime::clock::now_ms() + 3_600_000, "body": {"text": "Good morning"}});
+    let receipt = request(&nodes, Method::POST, &path, &boss, later).await;
+    let send = format!("{path}/{}/send", receipt["seq"]);
+    backup_command(&nodes, "create", &backup).await;
+    request(&nodes, Method::POST, &send, &boss, json!({})).await;
+
+    restored(&mut nodes, &backup, &[1], &[]).await;
+    let deadline = std::time::Instant::now() + TIMEOUT;
+    loop {
+        let (_, list) = nodes.call(Method::GET, &path, &boss, None).await;
+        if list["replies"][0]["status"] == "held" {
+            assert_eq!(list["replies"][0]["reason"], "restored");
+            break;
+        }
+        assert!(std::time::Instant::now() < deadline, "{list}");
+        tokio::time::sleep(std::time::Duration::from_millis(50)).await;
+    }
+    request(&nodes, Method::POST, &send, &boss, json!({})).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn restoring_a_backup_twice_reuses_no_number_or_event_id() {
     let mut nodes = Nodes::with_tenant(1, PLAIN).await;
     let backup = nodes.dir().join("backup").display().to_string();

@@ -16,7 +16,7 @@ pub const SIGNATURE_MAX_BYTES: usize = 4 << 10;
 /// What an outbound email contains besides its message. Quotes are references, so a redaction leaves no copy.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Composition {
-    /// The messages to quote, newest first.
+    /// The messages to quote, newest first. An email with several unread chat replies has only the oldest of them here.
     pub quoted: Vec<Seq>,
     /// Whether the quoted message is forwarded, with its headers and HTML.
     pub is_forward: bool,

@@ -18,6 +18,7 @@
 //! | A mail server that returns a bounce | The bounce address includes the salt. A report with another salt is unmatched. |
 //! | A customer who knows a conversation's number | Numbers skip ahead (`routing/src/state/numbers.rs`). |
 //! | A client that holds the version of a resource, a record or the policy | Versions skip ahead too. |
+//! | A scheduled reply | It is held for a person, because it may have been sent or canceled. |
 //! | A sink or an IMAP mailbox | Its checkpoint is replicated, so it goes back with the data. |
 //! | The archive | Objects have random IDs. |
 //! | A rejoining node | It sets its index and archive aside with its replicas, and replaces its process to drop all caches (`node/core/server/src/sites.rs`). |

@@ -90,6 +90,13 @@ impl Destination for AccountDestination {
         self.sender.holds(event)
     }
 
+    fn still_holds<'a>(&'a self, event: &'a OutboundEvent) -> BoxFuture<'a, anyhow::Result<bool>> {
+        Box::pin(async move {
+            let waits = self.sender.still_holds(event).await;
+            waits.map_err(|problem| anyhow::anyhow!("{}", problem.detail))
+        })
+    }
+
     fn release(&self, held: &mut Vec<Arc<OutboundEvent>>) -> Vec<Arc<OutboundEvent>> {
         self.sender.release(held)
     }

@@ -72,6 +72,8 @@ pub(crate) enum ScheduledReplyReason {
     CustomerReplied,
     /// The conversation has another customer or channel.
     RecipientChanged,
+    /// The cluster was restored or failed over to another site, so the reply may already have been sent or canceled.
+    Restored,
     /// The conversation was resolved.
     ConversationResolved,
     /// The conversation was merged into another.
@@ -145,6 +147,9 @@ struct StoredReply {
     by: Principal,
     /// The last entry of the transcript when the reply was saved.
     seen: Seq,
+    /// The cluster's timeline when the reply was saved.
+    #[serde(default)]
+    timeline: u64,
 }
 
 /// A reply was scheduled, changed, held, sent or canceled, or has failed. Only staff see this entry.

@@ -49,8 +49,8 @@ impl Feature for EngagementFeature {
                 About::Conversation(Export::Included),
             ),
             StoredKind::internal_records("transcripts.requests", requests),
-            StoredKind::internal_records(PERSONAL_RESPONSES.name(), About::Staff).kept_for(Retention::UNTIL_DELETED),
-            StoredKind::internal_records(attachments::FILES.name(), About::Staff)
+            StoredKind::records(PERSONAL_RESPONSES.name(), About::Staff).kept_for(Retention::UNTIL_DELETED),
+            StoredKind::records(attachments::FILES.name(), About::Staff)
                 .kept_for(Retention::Other("Seven days after its last use")),
             StoredKind::internal_records(attachments::UNUSED.name(), About::Nobody),
             StoredKind::new(Store::Part, third_party::MESSAGES, messages).kept_for(Retention::Conversation),

@@ -166,7 +166,16 @@ async fn check_recallable(
         }
     }
     // An email to third parties is stored as a note.
-    let is_email = move |kind: &EntryKind| matches!(kind, EntryKind::Email { of, .. } if *of == seq);
+    let is_reply = entry.kind.for_customer();
+    let is_email = move |kind: &EntryKind| {
+        let EntryKind::Email { of, email } = kind else {
+            return false;
+        };
+        // The follow-up of a chat carries every reply from the one that it quotes.
+        let follow_up = email.composition.as_ref().filter(|it| is_reply && !it.is_composed);
+        let first = follow_up.and_then(|it| it.quoted.last()).unwrap_or(of);
+        (*first..=*of).contains(&seq)
+    };
     let emails = entries_where(state, tenant, (entry.conversation, seq), is_email).await?;
     match emails.is_empty() {
         true => Ok(()),

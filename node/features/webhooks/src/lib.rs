@@ -148,10 +148,17 @@ pub trait Destination: Send + Sync {
         false
     }
 
+    /// Returns whether `event`, which an earlier leader has read, may have been held and has not been sent since. It is
+    /// asked for every event from the oldest one that was held.
+    ///
+    /// # Errors
+    /// Returns an error if that cannot be decided now. Delivery then starts again from its checkpoint.
+    fn still_holds<'a>(&'a self, _event: &'a OutboundEvent) -> BoxFuture<'a, anyhow::Result<bool>> {
+        Box::pin(std::future::ready(Ok(false)))
+    }
+
     /// Decides on the held events of one subject, which are in feed order. It removes those that need no longer wait,
     /// and returns the ones among them that must be sent. It is called about once per second.
-    ///
-    /// Only the latest held event of each subject survives a failover.
     fn release(&self, held: &mut Vec<Arc<OutboundEvent>>) -> Vec<Arc<OutboundEvent>> {
         std::mem::take(held)
     }
@@ -219,8 +226,8 @@ pub async fn deliver(
             subscription: &mut *subscription,
             pages,
             destination,
+            held: HeldEvents::resume(&progress),
             deliveries: DeliveryQueue::new(progress),
-            held: HeldEvents::default(),
             keys: pages.keys(),
             revision: checkpoint.revision,
             checkpointed_at: Instant::now(),
@@ -288,16 +295,25 @@ impl DeliveryLoop<'_> {
             }
             self.deliveries.push_event(number, event);
         }
-        self.hold_again(self.deliveries.checkpoint().held.clone()).await
+        Ok(())
     }
 
-    /// Reads events from the feed and holds them.
-    async fn hold_again(&mut self, numbers: Vec<u64>) -> anyhow::Result<()> {
-        for number in numbers {
-            if let Some(event) = self.pages.at(number).await? {
+    /// Reads the next page of the events that an earlier leader may have held, and holds those that still wait.
+    async fn scan_for_held(&mut self) -> anyhow::Result<()> {
+        let Some(from) = self.held.unscanned.clone().next() else {
+            return Ok(());
+        };
+        let (_, events) = self.pages.after(from.saturating_sub(1)).await?;
+        let next = events.last().map_or(u64::MAX, |last| last.number + 1);
+        for event in events {
+            let progress = self.deliveries.checkpoint();
+            let is_queued = progress.open.contains_key(&event.number) || progress.parked.contains_key(&event.number);
+            if self.held.unscanned.contains(&event.number) && !is_queued && self.destination.still_holds(&event).await?
+            {
                 self.held.insert(event);
             }
         }
+        self.held.unscanned.start = next;
         Ok(())
     }
 
@@ -315,6 +331,7 @@ impl DeliveryLoop<'_> {
                 return self.write_checkpoint().await;
             }
             if !is_stopping {
+                self.scan_for_held().await?;
                 self.read_feed().await?;
                 self.reload_after_erasure().await?;
                 self.deliveries.limits = self.destination.limits();
@@ -378,8 +395,11 @@ impl DeliveryLoop<'_> {
                     None => self.deliveries.discard(old.number, true),
                 }
             }
-            let numbers = self.held.take_numbers();
-            self.hold_again(numbers).await?;
+            for number in self.held.take_numbers() {
+                if let Some(event) = self.pages.at(number).await? {
+                    self.held.insert(event);
+                }
+            }
         }
     }
 
@@ -398,7 +418,10 @@ impl DeliveryLoop<'_> {
             }
             deliveries.changed |= self.checkpointed_at.elapsed() >= IDLE_CHECKPOINT_INTERVAL;
             for event in events {
-                let is_held = destination.holds(&event) && held.insert(Arc::clone(&event));
+                let is_held = destination.holds(&event);
+                if is_held {
+                    held.insert(Arc::clone(&event));
+                }
                 let wanted = !is_held && destination.wants(&event);
                 deliveries.push_event(event.number, wanted.then_some(event));
             }
@@ -415,7 +438,8 @@ impl DeliveryLoop<'_> {
             (self.deliveries.changed).then(|| CHECKPOINT_INTERVAL.saturating_sub(self.checkpointed_at.elapsed()));
         let report =
             (self.deliveries.oldest_ms() > 0).then(|| LAG_REPORT_INTERVAL.saturating_sub(self.reported.elapsed()));
-        [retry, note, report, self.held.next_check_delay()]
+        let scan = (!self.held.unscanned.is_empty()).then_some(Duration::ZERO);
+        [retry, note, report, scan, self.held.next_check_delay()]
             .into_iter()
             .flatten()
             .min()
@@ -473,7 +497,7 @@ impl DeliveryLoop<'_> {
     async fn write_checkpoint(&mut self) -> anyhow::Result<()> {
         (self.deliveries.changed, self.checkpointed_at) = (false, Instant::now());
         let mut progress = self.deliveries.checkpoint().clone();
-        progress.held = self.held.latest_numbers();
+        progress.held_from = self.held.low_water_mark();
         let command = Command::Checkpoint {
             slot: CheckpointSlot::Progress,
             resource: self.subscription.resource.clone(),

@@ -77,9 +77,9 @@ pub struct DeliveryProgress {
     /// destinations that must not receive duplicates.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub leaving: BTreeSet<u64>,
-    /// The sequence numbers of the events that the destination [holds](crate::Destination::holds).
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub held: Vec<u64>,
+    /// The sequence number of the oldest event that the destination [holds](crate::Destination::holds).
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub held_from: Option<u64>,
     /// The stored form of the `open` events without retry state: the differences between their numbers. It is empty in
     /// memory.
     #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -136,12 +136,6 @@ impl DeliveryProgress {
                 previous = number;
             }
         }
-        let json = serde_json::to_string(&stored).unwrap_or_default();
-        if json.len() <= routing::limits::CHECKPOINT_MAX_BYTES {
-            return json.into();
-        }
-        // The other lists alone can nearly fill a checkpoint.
-        stored.held.clear();
         serde_json::to_string(&stored).unwrap_or_default().into()
     }
 

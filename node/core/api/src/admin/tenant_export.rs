@@ -51,7 +51,8 @@ pub fn routes() -> OpenApiRouter<AppState> {
 /// `contact` and `company`, `conversation` followed by each `entry` of its transcript and each `derived` item, `record`, `audit` and `end`. Secrets are omitted, and
 /// files appear as references in entries. The export is complete only if its last record is `end`, which holds the
 /// number of records of each type and the SHA-256 hash of all earlier lines. Changes during the export may be missing.
-/// A `record` has a `collection`, `key` and `value`, and holds the data of a feature, such as workforce or quality data.
+/// A `record` has a `collection`, `key` and `value`, and holds the data of a feature, such as workforce data, personal
+/// canned responses, or the files of canned responses in Base64.
 /// A `derived` item has a `conversation`, a `kind` such as `feedback` or `ai_trace`, and its `data`.
 ///
 /// # Errors

@@ -133,6 +133,12 @@ pub trait Backend: CommandExecutor {
     fn promotions(&self) -> Vec<u64> {
         Vec::new()
     }
+    /// Returns the number of the current [timeline](crate::sites), which increases with each restore or promotion.
+    fn current_timeline(&self) -> u64 {
+        let metadata = self.metadata();
+        let restores = &metadata.restores;
+        restores.number(restores.count() + self.promotions().len())
+    }
     /// Returns a number that tells a transcript entry of `at_ms`, in Unix milliseconds, apart from a lost entry with the
     /// same sequence number. Include it in keys by which other systems drop repeated requests. It is 0 for an entry from
     /// before the first restore or promotion.

@@ -245,3 +245,41 @@ async fn a_message_that_a_service_delivers_cannot_be_recalled() {
     let note = write(&rig, &path, "notes", &sue, "Check the loft").await;
     delete(&rig, &path, note, &sue).await.ok();
 }
+
+#[tokio::test]
+async fn no_reply_that_left_in_a_follow_up_email_can_be_recalled() {
+    use routing::command::{Command, RecordEmail};
+    use routing::conversation::email::{Email, Mailbox};
+    use routing::conversation::outbound_email::Composition;
+
+    let (rig, aiko) = (super::rig().await, agent("aiko"));
+    let (path, id) = assigned(&rig).await;
+    let mut replies = Vec::new();
+    for text in ["read", "first", "second", "third", "after the email"] {
+        replies.push(write(&rig, &path, "messages", &aiko, text).await);
+    }
+    let mailbox = |address: &str| Mailbox {
+        name: None,
+        address: address.to_owned(),
+    };
+    let email = Email {
+        account: "help".to_owned(),
+        from: mailbox("help@shop.example"),
+        to: vec![mailbox("ann@example.org")],
+        composition: Some(Composition {
+            quoted: vec![replies[1]],
+            ..Composition::default()
+        }),
+        ..Email::default()
+    };
+    let sent = RecordEmail {
+        conversation: id.parse().unwrap(),
+        of: replies[3],
+        email,
+        includes: Vec::new(),
+    };
+    rig.run(OWN_TENANT, Command::RecordEmail(Box::new(sent)));
+    for (seq, status) in replies.into_iter().zip([200_u16, 409, 409, 409, 200]) {
+        assert_eq!(edit(&rig, &path, seq, &aiko, "new").await.status, status, "{seq}");
+    }
+}

@@ -79,6 +79,8 @@ struct Bundle {
     attachments: Vec<Attachment>,
     /// The time until which more may follow, in Unix milliseconds.
     open_until_ms: u64,
+    /// The oldest of the unread chat replies whose text comes before that of the email's own entry.
+    first_unread: Option<Seq>,
 }
 
 impl Bundle {
@@ -171,12 +173,17 @@ impl Outgoing<'_> {
             None => {
                 let bundle = Bundle {
                     attachments: earlier.attachments(entry, self.account.attachments_max_bytes()),
+                    first_unread: earlier.first(),
                     ..Bundle::default()
                 };
                 self.record(history, entry, bundle).await?
             }
         };
-        let Some(email) = email else { return Ok(None) };
+        let Some(mut email) = email else { return Ok(None) };
+        // The earlier replies are a part of the text.
+        if let Some(composition) = &mut email.composition {
+            composition.quoted.clear();
+        }
         let omitted = earlier.omitted_files(&email.attachments).into_iter();
         let omitted: Vec<_> = omitted
             .map(|name| format!("{name}: the file did not fit into the email"))
@@ -316,6 +323,9 @@ impl Outgoing<'_> {
             && let Some(signature) = self.translated_signature(entry).await?
         {
             composition.signature = signature;
+        }
+        if let Some(composition) = &mut email.composition {
+            composition.quoted.extend(bundle.first_unread);
         }
         let email = email.fit();
         let request = RecordEmail {

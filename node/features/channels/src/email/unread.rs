@@ -43,6 +43,11 @@ impl<'a> EarlierReplies<'a> {
         Self(replies)
     }
 
+    /// Returns the `seq` of the oldest.
+    pub(super) fn first(&self) -> Option<Seq> {
+        self.0.first().map(|entry| entry.seq)
+    }
+
     /// Returns the file of `latest`, after as many of the earlier files as fit into `max_bytes`.
     pub(super) fn attachments(&self, latest: &Entry, max_bytes: u64) -> Vec<Attachment> {
         let own = attachment(latest);

@@ -11,20 +11,22 @@ use engine::notifications::escalation::{SCREEN_WAIT, Situation};
 use engine::query;
 use engine::query::customers::Profile;
 use policy::resources::{ChannelAccount, id_of};
+use protocol::attribute::reserved::CHAT_WIDGET;
 use protocol::conversation::{EntryContent, Party};
 use routing::command::{Reader, STAFF_ATTRIBUTES};
 use routing::conversation::channels::{ChannelAddress, DeliveryState, EMAIL};
 use routing::conversation::verification::VerificationSource;
-use routing::event::{ConversationView, DELETED, Phase};
+use routing::event::{ConversationView, DELETED, Entry, EntryKind, Phase};
 use routing::ids::{ConversationId, Seq};
 use routing::state::Tenant;
 use runtime::clock::now_ms;
+use runtime::problem::Problem;
 use webhooks::OutboundEvent;
 
 use super::{ChannelSender, EventPayload, verified_word, word};
 use crate::email::smtp_address;
 use crate::message::OutboundMessage;
-use crate::registry;
+use crate::{entries_after, registry};
 
 /// How long an email waits for a further reply. It is shorter than the time for which a closed conversation stays in
 /// memory by default.
@@ -72,8 +74,16 @@ pub(crate) fn contact_address(profile: &Profile) -> Option<String> {
 
 /// Returns the last entry that the customer has read, or 0.
 pub(super) fn read_until(view: &ConversationView) -> Seq {
-    let cursor = view.read.iter().find(|(reader, _)| *reader == Reader::Customer);
-    cursor.map_or(0, |(_, seq)| *seq)
+    cursor(view, Reader::Customer).unwrap_or(0)
+}
+
+fn cursor(view: &ConversationView, reader: Reader) -> Option<Seq> {
+    view.read.iter().find(|(who, _)| *who == reader).map(|(_, seq)| *seq)
+}
+
+/// Returns whether the customer is present with a client that has never sent a read receipt, and may be unable to.
+fn counts_as_read(view: &ConversationView) -> bool {
+    view.customer_present && cursor(view, Reader::Customer).is_none() && !view.attributes.contains_key(CHAT_WIDGET)
 }
 
 fn age(event: &OutboundEvent) -> Duration {
@@ -143,7 +153,7 @@ impl ChannelSender {
             Phase::WrapUp | Phase::Closed => situation(is_push, age(event), false, is_push),
             _ => situation(is_push, age(event), view.customer_present, has_device),
         };
-        let is_read = read_until(view) >= seq;
+        let is_read = read_until(view) >= seq || counts_as_read(view);
         let (_, wait) = Situation { is_read, ..situation }.next()?;
         wait.is_zero().then(|| ChannelAddress {
             account: self.name.as_str().into(),
@@ -161,8 +171,9 @@ impl ChannelSender {
         self.capabilities.is_notification_only().then(|| device.address.clone())
     }
 
-    /// Returns the conversation if `event` is a person's reply in a live chat, and the customer has not read it.
-    fn with_unread_reply(&self, event: &OutboundEvent) -> Option<ConversationView> {
+    /// Returns the conversation and the entry's `seq` if `event` is a person's reply in a live chat, and the customer has
+    /// not read it.
+    fn with_unread_reply(&self, event: &OutboundEvent) -> Option<(ConversationView, Seq)> {
         if !matches!(event.kind.as_str(), "conversation.message" | "conversation.file") {
             return None;
         }
@@ -186,37 +197,62 @@ impl ChannelSender {
             return None;
         }
         let view = tenant.conversation(entry.conversation)?;
-        (read_until(&view) < entry.seq).then_some(view)
+        (read_until(&view) < entry.seq).then_some((view, entry.seq))
+    }
+
+    /// Like [`Self::with_unread_reply`], if this account follows up on chats and has no other reason to send the reply.
+    fn with_reply_to_follow_up(&self, event: &OutboundEvent) -> Option<(ConversationView, Seq)> {
+        if !self.capabilities.email_continuity && !self.capabilities.is_notification_only() {
+            return None;
+        }
+        self.with_unread_reply(event).filter(|(view, _)| {
+            let mut others = view.features.external_participants.iter();
+            others.all(|other| *other.reach.account != *self.name)
+        })
     }
 
     /// Returns whether `event` is a chat reply on which this account may follow up later.
     pub fn holds(&self, event: &OutboundEvent) -> bool {
-        let emails = self.capabilities.email_continuity;
-        if !emails && !self.capabilities.is_notification_only() {
+        let Some((view, _)) = self.with_reply_to_follow_up(event) else {
             return false;
+        };
+        // An email waits for further replies, or for an address. A notification to someone who has left leaves at once.
+        self.capabilities.email_continuity || (view.customer_present && self.own_address(&view, None).is_some())
+    }
+
+    /// Returns whether `event` is an earlier chat reply on which this account has yet to follow up.
+    ///
+    /// # Errors
+    /// Fails if the transcript cannot be read.
+    pub async fn still_holds(&self, event: &OutboundEvent) -> Result<bool, Problem> {
+        let Some((view, seq)) = self.with_reply_to_follow_up(event) else {
+            return Ok(false);
+        };
+        if !self.capabilities.email_continuity && self.own_address(&view, None).is_none() {
+            return Ok(false);
         }
-        let Some(view) = self.with_unread_reply(event) else {
-            return false;
-        };
-        let mut others = view.features.external_participants.iter();
-        let is_awaited_by_others = others.any(|other| *other.reach.account == *self.name);
-        let may_be_due = match view.customer_present {
-            true => self
-                .own_address(&view, self.stored_address(view.conversation))
-                .is_some(),
-            // A notification leaves at once. An email waits for further replies, or for an address.
-            false => emails,
-        };
-        may_be_due && !is_awaited_by_others
+        let is_sent = cursor(&view, Reader::Provider).is_some_and(|taken| taken >= seq);
+        if !is_sent || !self.is_mailbox {
+            return Ok(!is_sent);
+        }
+        // A push notification moves that cursor too.
+        let later = entries_after(&self.state, self.tenant, view.conversation, seq).await?;
+        let carries_it = |entry: &Entry| matches!(&entry.kind, EntryKind::Email { of, .. } if *of == seq);
+        Ok(!later.iter().any(carries_it))
     }
 
     /// Removes the `held` replies of one conversation once they are read or due, and returns those to send.
     pub fn release(&self, held: &mut Vec<Arc<OutboundEvent>>) -> Vec<Arc<OutboundEvent>> {
         while let Some(latest) = held.last() {
-            let Some(view) = self.with_unread_reply(latest) else {
+            let Some((view, _)) = self.with_unread_reply(latest) else {
                 held.pop();
                 continue;
             };
+            if counts_as_read(&view) {
+                // A lost connection is noticed only after a while.
+                held.retain(|event| age(event) < SCREEN_WAIT);
+                break;
+            }
             let gathers = age(latest) < GATHER_WAIT && (self.capabilities.email_continuity || view.customer_present);
             if !gathers && !self.outbound_messages(latest).is_empty() {
                 let mut due = std::mem::take(held);

@@ -224,6 +224,7 @@ async fn save(
         reply,
         by: identity.principal(),
         seen: view.last_seq,
+        timeline: state.backend.current_timeline(),
     };
     let mut transaction = Transaction::default();
     transaction.expect_last_entry(conversation, view.last_seq);

@@ -53,6 +53,8 @@ impl Sink for ScheduledReplies {
 
 async fn serve(state: &AppState, subscription: &mut Subscription) -> Result<(), Problem> {
     let tenant = subscription.tenant;
+    // The metadata says whether the cluster was just restored.
+    state.backend.refresh_metadata().await?;
     let (mut seen, mut due, mut changed) = (None, BTreeMap::new(), BTreeSet::new());
     loop {
         let revision = subscription.revision(DUE.name());
@@ -166,6 +168,9 @@ async fn obstacle(
     if view.status == ConversationStatus::Resolved {
         return Ok(Some(Reason::ConversationResolved));
     }
+    if stored.timeline < state.backend.current_timeline() {
+        return Ok(Some(Reason::Restored));
+    }
     let mut after = stored.seen;
     while after < view.last_seq {
         let request = query::Entries {
@@ -228,7 +233,7 @@ async fn stop(
     detail: Option<String>,
 ) -> Result<(), Problem> {
     let status = match reason {
-        Reason::CustomerReplied | Reason::RecipientChanged => Status::Held,
+        Reason::CustomerReplied | Reason::RecipientChanged | Reason::Restored => Status::Held,
         _ => Status::Failed,
     };
     let (mut stopped, mut transaction) = (record.value.clone(), Transaction::default());

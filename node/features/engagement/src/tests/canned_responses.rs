@@ -93,4 +93,12 @@ async fn a_file_is_kept_while_a_response_has_it() {
     assert!(download(&rig, &shared).await == Some(large));
     assert_eq!(download(&rig, &personal).await.unwrap(), b"personal");
     assert_eq!(download(&rig, &again).await.unwrap(), b"again");
+
+    let path = format!("/v1/admin/tenants/{OWN_TENANT}/export");
+    let export = rig.admin("GET", &path, None).await.text;
+    let lines = export.lines().map(|line| serde_json::from_str::<Value>(line).unwrap());
+    let records = Vec::from_iter(lines.filter(|line| line["type"] == "record"));
+    let value = |key: String| &records.iter().find(|line| line["data"]["key"] == key).unwrap()["data"]["value"];
+    assert_eq!(value(testing::AIKO.to_string())[0]["name"], "mine");
+    assert_eq!(value(personal), "cGVyc29uYWw=");
 }

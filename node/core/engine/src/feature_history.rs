@@ -52,12 +52,17 @@ pub struct HistoryType {
     pub schema: RefOr<Schema>,
     /// The schemas that it refers to, by name.
     pub references: Vec<(String, RefOr<Schema>)>,
+    /// Parses an entry's fields and returns them as they are stored. It is `None` for an event, which is never parsed.
+    pub normalize: Option<fn(&str) -> serde_json::Result<String>>,
 }
 
 impl HistoryType {
     /// Describes the entry type `T`.
     pub fn entry<T: EntryType>() -> Self {
-        Self::of::<T>(T::KIND, true)
+        Self {
+            normalize: Some(|json| serde_json::to_string(&serde_json::from_str::<T>(json)?)),
+            ..Self::of::<T>(T::KIND, true)
+        }
     }
 
     /// Describes the event type `T`.
@@ -81,6 +86,7 @@ impl HistoryType {
             is_entry,
             schema: T::schema(),
             references,
+            normalize: None,
         }
     }
 }

@@ -8,11 +8,17 @@ use std::sync::LazyLock;
 use api::openapi::SchemaForm;
 use api::openapi::schemas::members;
 use boon::{Compiler, Schemas};
+use engine::feature::Audience;
 use engine::feed::EventPayload;
+use protocol::access::Viewer;
+use protocol::conversation::TranscriptEntry;
 use protocol::frames::{ClientEnvelope, ClientFrame, ServerFrame};
 use rand::rngs::SmallRng;
 use rand::seq::IndexedRandom;
 use rand::{Rng, SeedableRng};
+use routing::event::{Entry, EntryKind};
+use routing::ids::ConversationId;
+use routing::platform::feature_history::FeatureEntry;
 use serde_json::{Map, Value, json};
 use testing::{OWN_TENANT, agent};
 
@@ -60,8 +66,8 @@ fn resolve(reference: &Value) -> &'static Value {
     openapi_document().pointer(&pointer[1..]).expect(pointer)
 }
 
-/// Returns whether a schema is that of an entry that a feature defines. `EntryContent` parses one as `unknown`, and the
-/// node sends it as it is stored, so it has no round trip to test.
+/// Returns whether a schema is that of an entry that a feature defines. `EntryContent` parses one as `unknown`, so
+/// [`every_feature_entry_has_a_matching_schema`] covers those.
 fn is_feature_entry(schema: &Value) -> bool {
     static KINDS: LazyLock<Vec<&str>> = LazyLock::new(|| {
         let features = super::features().into_iter();
@@ -178,6 +184,43 @@ fn every_event_type_has_a_matching_schema() {
             let (kind, data) = payload.to_parts();
             (event["type"], event["data"]) = (json!(kind), data);
             validator.check(event_schema(&kind), &event).unwrap();
+        }
+    }
+}
+
+#[test]
+fn every_feature_entry_has_a_matching_schema() {
+    let (mut validator, features) = (Validator::new(), super::features());
+    let alternatives = &openapi_document()["components"]["schemas"]["EntryContent"]["oneOf"];
+    let schemas = Vec::from_iter(
+        alternatives
+            .as_array()
+            .unwrap()
+            .iter()
+            .filter(|it| is_feature_entry(it)),
+    );
+    let types = features.iter().flat_map(|feature| feature.history_types());
+    let types = Vec::from_iter(types.filter_map(|it| Some((it.name, it.normalize?))));
+    assert!(!types.is_empty() && types.len() == schemas.len());
+    for (kind, normalize) in types {
+        let is_own = |schema: &&Value| resolve(schema)["properties"]["kind"]["enum"][0] == kind;
+        let schema = schemas.iter().copied().find(is_own).expect(kind);
+        for mut sample in samples(schema) {
+            sample.as_object_mut().unwrap().remove("kind");
+            let stored = FeatureEntry {
+                kind: kind.to_owned(),
+                audience: Audience::Staff,
+                json: normalize(&sample.to_string()).unwrap_or_else(|error| panic!("{kind} {sample}: {error}")),
+            };
+            let entry = Entry {
+                conversation: ConversationId(1),
+                seq: 1,
+                prev_for_customer: 0,
+                at_ms: 1,
+                kind: EntryKind::Feature(stored.into()),
+            };
+            let sent = json!(TranscriptEntry::of(&entry, Viewer::Staff).unwrap());
+            validator.check(schema, &sent["content"]).unwrap();
         }
     }
 }

@@ -407,6 +407,40 @@ async fn a_visit_is_pushed_to_its_assignee_and_to_a_supervisor() {
     }
 }
 
+#[tokio::test(start_paused = true)]
+async fn a_visit_watch_costs_no_more_among_many_busy_colleagues() {
+    // Returns the queries per watch while every watched conversation gets a message each second.
+    let cost = async |count: u64| {
+        let rig = crate::tests::rig().await;
+        let (mut chats, mut watching) = (Vec::new(), tokio::task::JoinSet::new());
+        for number in 0..count {
+            let (token, chat) = (customer(&format!("c{number}")), json!({"channel": "web_chat"}));
+            let started = rig.post("/v1/conversations", &token, chat).await.ok();
+            let id = started["receipt"]["conversation"].as_str().unwrap();
+            let query = format!("conversation={id}");
+            let mut client = Client::open(&rig, &supervisor(), "visit", &query).await.unwrap();
+            watching.spawn(async move { while client.watch.next().await.is_ok() {} });
+            chats.push(id.parse::<routing::ids::ConversationId>().unwrap());
+        }
+        tokio::time::sleep(QUIET).await;
+        let before = rig.node.queries.load(std::sync::atomic::Ordering::Relaxed);
+        for _ in 0..20 {
+            for conversation in chats.iter().copied() {
+                let message = Command::PostMessage {
+                    conversation,
+                    author: routing::command::Author::Customer,
+                    body: protocol::frames::Text::plain("Hello?").into(),
+                };
+                rig.run(OWN_TENANT, message);
+                tokio::time::sleep(Duration::from_millis(1_000 / count)).await;
+            }
+        }
+        (rig.node.queries.load(std::sync::atomic::Ordering::Relaxed) - before) / count
+    };
+    let (few, many) = (cost(5).await, cost(50).await);
+    assert!(0 < many && many <= few, "{few} among 5, {many} among 50");
+}
+
 #[tokio::test]
 async fn topic_needs_the_permission_of_its_route() {
     let rig = crate::tests::rig().await;

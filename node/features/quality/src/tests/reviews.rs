@@ -1,5 +1,8 @@
 //! Scoring, the life cycle of a review, and its effect on reports.
 
+use engine::notifications::{NotificationKind, OUTBOX, Recipients};
+use engine::service::records::KeyRange;
+use protocol::access::Permission;
 use serde_json::{Value, json};
 use testing::{AIKO, BERT, OWN_TENANT, agent, supervisor};
 
@@ -94,6 +97,26 @@ async fn a_repeated_request_changes_nothing_and_a_stale_one_is_refused() {
         .await;
     assert_eq!(unseen.problem(), (409, "stale_version"));
     f.respond(&id, &aiko, "dispute").await.ok();
+}
+
+#[tokio::test]
+async fn a_dispute_notifies_the_quality_managers_until_it_is_resolved() {
+    let f = Fixture::new().await;
+    let (id, store) = (f.resolved("ann", "aiko").await, f.rig.state.records(OWN_TENANT));
+    let managers = Recipients::Permission(Permission::QualityManage);
+    f.submit(&id, &f.rita, json!([0, 2, 5])).await.ok();
+    for (token, action, is_withdrawal) in [(agent("aiko"), "dispute", false), (supervisor(), "resolve", true)] {
+        f.respond(&id, &token, action).await.ok();
+        let all = store.all(OUTBOX, KeyRange::all()).await.unwrap();
+        assert_eq!(all.len(), 1);
+        let notice = &all[0].value;
+        assert_eq!(
+            (notice.kind, &notice.recipients, notice.is_withdrawal),
+            (NotificationKind::ReviewDisputed, &managers, is_withdrawal)
+        );
+        assert_eq!(notice.about, [AIKO]);
+        store.delete(OUTBOX, &all[0].key).await.unwrap();
+    }
 }
 
 #[tokio::test]

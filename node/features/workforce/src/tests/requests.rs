@@ -135,6 +135,30 @@ async fn a_request_notifies_the_planners_and_its_decision_notifies_the_agent() {
 }
 
 #[tokio::test]
+async fn each_step_of_a_swap_notifies_those_who_come_next() {
+    use engine::notifications::NotificationKind::{RequestApproved, SwapProposed, SwapRequested};
+    use engine::notifications::{OUTBOX, Recipients};
+
+    let week = Week::new().await;
+    let store = week.planner.node.state.records(OWN_TENANT);
+    let take = async || {
+        let mut notices = Vec::new();
+        for record in store.all(OUTBOX, KeyRange::all()).await.unwrap() {
+            store.delete(OUTBOX, &record.key).await.unwrap();
+            let notice = record.value;
+            notices.extend((!notice.is_withdrawal).then_some((notice.kind, notice.recipients)));
+        }
+        notices
+    };
+    let request = week.swap(0).await.ok();
+    assert_eq!(take().await, [(SwapProposed, Recipients::Agents(vec![BERT]))]);
+    week.respond("bert", &request, "accept").await.ok();
+    assert_eq!(take().await, [(SwapRequested, Recipients::Permission(WorkforceManage))]);
+    week.decide(&request, "approve").await.ok();
+    assert_eq!(take().await, [(RequestApproved, Recipients::Agents(vec![AIKO, BERT]))]);
+}
+
+#[tokio::test]
 async fn a_planner_cannot_approve_their_own_request_even_with_an_api_key() {
     let week = Week::new().await;
     let node = &week.planner.node;

@@ -1,6 +1,7 @@
 //! Tests of editing and publishing schedules.
 
-use engine::service::records::Batch;
+use engine::notifications::{NotificationKind, OUTBOX, Recipients};
+use engine::service::records::{Batch, KeyRange};
 use planning::schedule::{ScheduleRule, Shift};
 use routing::command::Command;
 use routing::ids::AgentId;
@@ -71,6 +72,27 @@ async fn agents_see_an_edit_only_once_it_is_published() {
     fixture
         .assert_audited(&["edit_schedule", "publish_schedule", "unpublish_schedule"])
         .await;
+}
+
+#[tokio::test]
+async fn publishing_notifies_only_the_agents_whose_shifts_changed() {
+    let fixture = Fixture::new().await;
+    let store = fixture.node.state.records(OWN_TENANT);
+    let notified = async || {
+        let mut all = store.all(OUTBOX, KeyRange::all()).await.unwrap();
+        let record = all.pop().unwrap();
+        assert!(all.is_empty() && record.value.kind == NotificationKind::ScheduleChanged);
+        store.delete(OUTBOX, &record.key).await.unwrap();
+        record.value.recipients
+    };
+    let first = draft(&fixture, "a", 0, &[shift(AIKO, at(0, 6))]).await;
+    publish(&fixture, &first, false).await.ok();
+    assert_eq!(notified().await, Recipients::Agents(vec![AIKO]));
+    let second = edit(&fixture, &first, json!({"add": [shift(BERT, at(0, 9))]})).await;
+    publish(&fixture, &second.ok(), false).await.ok();
+    assert_eq!(notified().await, Recipients::Agents(vec![BERT]));
+    fixture.call("POST", "schedules/a/unpublish", json!({})).await.ok();
+    assert_eq!(notified().await, Recipients::Agents(vec![AIKO, BERT]));
 }
 
 #[tokio::test]

@@ -3,6 +3,8 @@
 
 mod fixture;
 
+use engine::notifications::{NotificationKind, OUTBOX};
+use engine::service::records::KeyRange;
 use serde_json::{Value, json};
 use testing::{OWN_TENANT, agent, customer, supervisor};
 
@@ -249,6 +251,25 @@ async fn only_responsible_staff_approve_and_only_once() {
     statuses.sort_unstable();
     assert_eq!((statuses, f.calls().len()), ([200, 409], 1));
     assert_eq!(f.trace().await["actions"][0]["decided_by"], "sue");
+}
+
+#[tokio::test]
+async fn an_action_notifies_its_approvers_until_it_is_decided() {
+    let f = Fixture::new(json!({})).await;
+    let withdrawals = async || {
+        let all = f.node.state.records(OWN_TENANT).all(OUTBOX, KeyRange::all()).await;
+        let notices = all.unwrap().into_iter().map(|record| record.value);
+        let notices = notices.filter(|it| it.kind == NotificationKind::AiApproval && it.conversation.is_some());
+        let mut found = Vec::from_iter(notices.map(|notice| notice.is_withdrawal));
+        found.sort_unstable();
+        found
+    };
+    f.say("I want my money back", &[call("refund", "A1")]).await;
+    assert_eq!(withdrawals().await, [false]);
+    let decision = json!({ "action": f.trace().await["actions"][0]["id"], "approve": false });
+    let path = format!("{}/ai-decisions", f.path);
+    f.node.post(&path, &supervisor(), decision).await.ok();
+    assert_eq!(withdrawals().await, [false, true]);
 }
 
 #[tokio::test]

@@ -121,6 +121,7 @@ queues = ["general"]
 [[agent]]
 name = "{name}"
 queues = ["general"]
+role = "agent"
 disconnect_grace = "20s"
 channels = {{ web_chat = {{ concurrent_max = {concurrent} }} }}
 "#

@@ -1,10 +1,11 @@
 //! Checks that a real node either sends the first message of an outbound conversation or reports the failure in the
-//! transcript.
+//! transcript, and that emails that wait for their time survive the loss of the leader.
 
 use std::time::{Duration, Instant};
 
 use protocol::token::Role;
 use reqwest::Method;
+use runtime::clock::now_ms;
 use serde_json::{Value, json};
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::net::{TcpListener, TcpStream};
@@ -114,4 +115,116 @@ async fn outbound_email_is_sent_or_marked_undelivered() {
         "neither the greeting nor a failed message is sent"
     );
     server.abort();
+}
+
+/// Sends a request that must succeed.
+async fn request(nodes: &Nodes, method: Method, path: &str, token: &str, body: Value) -> Value {
+    let (status, answer) = nodes.call(method, path, token, Some(&body)).await;
+    assert!((200..300).contains(&status), "{path}: {answer}");
+    answer
+}
+
+/// Starts a chat that a supervisor answers with `text`, and returns its path.
+async fn answered_chat(nodes: &Nodes, customer: &str, attributes: Value, text: &str) -> String {
+    let chat = json!({"channel": "web_chat", "attributes": attributes});
+    let customer = token("k", Role::Customer, customer);
+    let started = request(nodes, Method::POST, "conversations", &customer, chat).await;
+    let path = format!("conversations/{}", started["receipt"]["conversation"].as_str().unwrap());
+    let (boss, reply) = (token("k", Role::Supervisor, "boss"), json!({"body": {"text": text}}));
+    request(nodes, Method::POST, &format!("{path}/messages"), &boss, reply).await;
+    path
+}
+
+/// Kills the leader of the tenant's shard, and starts it again once another node leads, if there is one.
+async fn lose_leader(nodes: &mut Nodes) {
+    let (old, deadline) = (nodes.leader(1).await, Instant::now() + TIMEOUT);
+    nodes.cluster.kill(old).unwrap();
+    if let Some(other) = nodes.cluster.running().pop() {
+        while (nodes.cluster.status(other).await.unwrap().leader(1)).is_none_or(|leader| leader == old) {
+            assert!(Instant::now() < deadline, "no other node leads");
+            tokio::time::sleep(Duration::from_millis(50)).await;
+        }
+    }
+    nodes.cluster.start_node(old).unwrap();
+    nodes.cluster.wait_ready(TIMEOUT).await.unwrap();
+}
+
+async fn waiting_emails_are_sent_once(count: u64) {
+    // A follow-up and a notification wait for a minute on the screen of a person who is present.
+    let wait = 4 * TIMEOUT;
+    let file = format!("{PLAIN}\n[[agent]]\nname = \"mia\"\ndisconnect_grace = \"10m\"\n");
+    let mut nodes = Nodes::with_tenant(count, &file).await;
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let smtp = format!("smtp://{}", listener.local_addr().unwrap());
+    let (sender, mut inbox) = mpsc::unbounded_channel();
+    let server = tokio::spawn(smtp_server(listener, sender));
+    let account = json!({"channel": "email", "email": {"address": "help@shop.example", "smtp": smtp}});
+    nodes.admin(Method::PUT, "resources/channel/help", Some(account)).await;
+    let (boss, mia) = (token("k", Role::Supervisor, "boss"), token("k", Role::Agent, "mia"));
+    let agents = nodes.admin(Method::GET, "agents", None).await;
+    let mut agents = agents["agents"].as_array().unwrap().iter();
+    let member = agents.find(|one| one["settings"]["name"] == "mia").unwrap();
+    assert_eq!(member["settings"]["role"], "shared_inbox_agent", "the file gives none");
+    let invitation = json!({"agent": member["id"], "email": "mia@shop.example"});
+    nodes.admin(Method::POST, "invitations", Some(invitation)).await;
+    let preferences = json!({"language": "en"});
+    request(&nodes, Method::PATCH, "me/notification-preferences", &mia, preferences).await;
+    request(&nodes, Method::POST, "me/sign-in", &mia, json!({})).await;
+
+    // The reply without an address stays the oldest one that is held.
+    let anonymous = answered_chat(&nodes, "ann", json!({"chat_widget": "site"}), "For Ann").await;
+    let in_widget = json!({"chat_widget": "site", "email": "bo@example.net"});
+    let chat = answered_chat(&nodes, "bo", in_widget, "For Bo").await;
+    // This customer is present with a client that sends no read receipts.
+    answered_chat(&nodes, "cy", json!({"email": "cy@example.net"}), "For Cy").await;
+    let note = json!({"body": {"text": "For Mia"}, "mentions": [member["id"]]});
+    request(&nodes, Method::POST, &format!("{chat}/notes"), &boss, note).await;
+    // Sending this moves the mailbox's checkpoint past the held replies.
+    let ticket = write_first(&nodes, json!({"text": "It is ready."})).await;
+    let first = timeout(TIMEOUT, inbox.recv()).await.unwrap().unwrap();
+    assert!(first.contains("It is ready."), "{first}");
+    let later = json!({"send_at_ms": now_ms() + 30_000, "body": {"text": "For Kai"}});
+    let scheduled = format!("conversations/{ticket}/scheduled-replies");
+    request(&nodes, Method::POST, &scheduled, &boss, later).await;
+
+    lose_leader(&mut nodes).await;
+    let mut mails = Vec::new();
+    while mails.len() < 3 {
+        let mail = timeout(wait, inbox.recv()).await;
+        mails.push(mail.unwrap_or_else(|_| panic!("only {mails:?}")).unwrap());
+    }
+    let deadline = Instant::now() + TIMEOUT;
+    while nodes.call(Method::GET, "me/notifications", &mia, None).await.1["notifications"][0]["email"] != "sent" {
+        assert!(Instant::now() < deadline, "the notification is not recorded as sent");
+        tokio::time::sleep(Duration::from_millis(50)).await;
+    }
+
+    // The next leader reads the reply that was emailed again, before it releases Ann's.
+    lose_leader(&mut nodes).await;
+    let address = json!({"address": "ann@example.net"});
+    request(&nodes, Method::PUT, &format!("{anonymous}/follow-up"), &boss, address).await;
+    for text in ["For Ann", "The last one."] {
+        if text != "For Ann" {
+            write_first(&nodes, json!({"text": text})).await;
+        }
+        while !mails.iter().any(|mail| mail.contains(text)) {
+            mails.push(timeout(wait, inbox.recv()).await.expect(text).unwrap());
+        }
+    }
+    let counts = ["Ann", "Bo", "Cy", "Mia", "Kai"].map(|name| {
+        let text = format!("For {name}");
+        mails.iter().filter(|mail| mail.contains(&text)).count()
+    });
+    assert_eq!(counts, [1, 1, 0, 1, 1], "{mails:?}");
+    server.abort();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn waiting_emails_are_sent_once_after_a_restart() {
+    Box::pin(waiting_emails_are_sent_once(1)).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn waiting_emails_are_sent_once_after_a_change_of_leader() {
+    Box::pin(waiting_emails_are_sent_once(3)).await;
 }

@@ -20,7 +20,7 @@ use super::admin::{Admin, AdminArgs, KeyArg, read};
 use super::{CliError, block_on, counted, print_json, print_line, read_file, sharding, tenant_lifecycle};
 use policy::diff::Change;
 use policy::lint::{FindingBody, Severity, lint, lint_channels, lint_trust};
-use policy::resources::{KINDS, references};
+use policy::resources::{KINDS, Resource, StaffPolicy, references};
 use policy::settings::{AgentBody, PolicyBody};
 use policy::tenant_file::{Existing, Named, Plan, TenantFile};
 use protocol::token::KeyAlgorithm;
@@ -413,11 +413,11 @@ async fn apply(
     }
     let plan = file.plan(&existing).map_err(|error| CliError::Failed(error.into()))?;
     load_policy(admin, (tenant, there), file, &plan, dry_run, &report).await?;
-    // Agents refer to roles and teams, and other resources may refer to agents.
-    let (membership, others): (Vec<_>, Vec<_>) =
-        (plan.resources.iter()).partition(|(resource, _)| [ROLE_KIND, TEAM_KIND].contains(&resource.kind.as_str()));
+    // Agents depend on roles, teams and the staff policy, and other resources may refer to agents.
+    let (membership, others): (Vec<_>, Vec<_>) = (plan.resources.iter())
+        .partition(|(resource, _)| [ROLE_KIND, TEAM_KIND, StaffPolicy::KIND].contains(&resource.kind.as_str()));
     load_resources(admin, (tenant, there), &membership, dry_run, &report).await?;
-    for (path, body, what) in calls(tenant, &plan) {
+    for (path, body, what) in calls(tenant, file, &plan) {
         if !dry_run {
             admin
                 .call_until_done(Method::PUT, &path, Some(&body))
@@ -664,17 +664,21 @@ fn within(what: &str, error: CliError) -> CliError {
 
 /// Returns the PUT requests that save the agents, signing keys and SSO settings from a tenant file, as
 /// `(path, body, description)`.
-fn calls(tenant: TenantId, plan: &Plan) -> Vec<(String, Value, String)> {
+fn calls(tenant: TenantId, file: &TenantFile, plan: &Plan) -> Vec<(String, Value, String)> {
     let base = format!("/v1/admin/tenants/{tenant}");
     let mut calls: Vec<(String, Value, String)> = Vec::new();
     // Owners come first, so that a file can appoint a new owner and demote the only one.
     let mut agents: Vec<_> = plan.agents.iter().collect();
     agents.sort_by_key(|(_, settings)| settings.role != OWNER);
     calls.extend(agents.into_iter().map(|(agent, settings)| {
+        let mut body = json!(AgentBody::from(settings));
+        if let Some(fields) = body.as_object_mut().filter(|_| !file.has_role_for(&settings.name)) {
+            fields.remove("role");
+        }
         (
             // `check_routable` has already checked the combined effect of all changes.
             format!("{base}/agents/{agent}?force=true"),
-            json!(AgentBody::from(settings)),
+            body,
             format!("agent {} ({agent})", settings.name),
         )
     }));

@@ -19,7 +19,7 @@ pub(super) enum UserCommand {
         /// Email address with which the person will sign in
         #[arg(long, value_name = "ADDRESS")]
         email: String,
-        /// Role to give the person. A new agent defaults to `agent`, and an existing agent keeps their role
+        /// Role to give the person. A new agent gets the workspace's default role, and an existing agent keeps their role
         #[arg(long)]
         role: Option<String>,
     },

@@ -151,6 +151,7 @@ const ADDED: &[(&str, &[&str], u16)] = &[
     ("flow", &["steps", "http_request", "vouch"], 2),
     ("modules", &[], 2),
     (RETENTION_POLICY_KIND, &[], 2),
+    ("staff_policy", &[], 2),
     ("translation", &[], 2),
     ("voice_line", &["calls_per_day"], 2),
     ("voice_line", &["trunk", "certificate_name"], 2),

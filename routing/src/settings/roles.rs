@@ -25,8 +25,8 @@ pub const SUPERVISOR: &str = "supervisor";
 pub const SHARED_INBOX_AGENT: &str = "shared_inbox_agent";
 /// The log version from which [`SHARED_INBOX_AGENT`] is built in.
 pub const SHARED_INBOX_SINCE: u16 = 2;
-/// The built-in role that handles only its own conversations. It is the API's default. The web application calls it
-/// "Restricted agent".
+/// The built-in role that handles only its own conversations. It is the default in a workspace from release 1.0. The
+/// web application calls it "Restricted agent".
 pub const AGENT: &str = "agent";
 /// The built-in role that changes nothing.
 pub const READ_ONLY: &str = "read_only";

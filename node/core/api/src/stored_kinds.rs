@@ -39,6 +39,7 @@ const SETTINGS: &[&str] = &[
     "scorecard",
     "secret",
     "segment",
+    "staff_policy",
     "stream",
     "survey",
     "tag",
@@ -86,6 +87,7 @@ pub(crate) fn all() -> Vec<StoredKind> {
         StoredKind::internal_records("agents.profiles", About::Staff).kept_for(Retention::UNTIL_DELETED),
         StoredKind::internal_records("access.confirmations", About::Staff).kept_for(Retention::UNTIL_DELETED),
         StoredKind::internal_records("access.revoked_keys", About::Staff).kept_for(Retention::UNTIL_DELETED),
+        StoredKind::internal_records("workspace.origin", About::Nobody),
         StoredKind::internal_records("grants.expiries", expiries),
         StoredKind::internal_records("grants.due", expiries),
         // These hold only times and keyed hashes.

@@ -49,15 +49,15 @@ async fn supervised(state: &AppState, by: &Identity, agent: AgentId) -> Result<P
     }
 }
 
-/// Tells the agent what the caller did. The change has taken effect, so a failure must not fail the request.
-async fn tell(state: &AppState, by: &Identity, agent: AgentId, kind: NotificationKind) {
+/// Notifies the agent of what the caller did. The change has taken effect, so a failure must not fail the request.
+async fn notify(state: &AppState, by: &Identity, agent: AgentId, kind: NotificationKind) {
     let notice = Notice {
         by: by.agent(),
         path: Some("/inbox/mine".to_owned()),
         ..Notice::new(Recipients::Agents(vec![agent]), kind)
     };
     if let Err(problem) = notifications::send(state, by.tenant, &notice).await {
-        tracing::warn!(tenant = %by.tenant, %agent, code = %problem.code, "failed to tell an agent of a supervisor's change");
+        tracing::warn!(tenant = %by.tenant, %agent, code = %problem.code, "failed to notify an agent of a supervisor's change");
     }
 }
 
@@ -89,7 +89,7 @@ async fn set_agent_presence(
     state.audit_change(&identity, "set_agent_status", agent).await?;
     let presence = presence.into();
     let receipt = (state.submit(&identity, key, Command::SetPresence { agent, presence })).await?;
-    tell(&state, &identity, agent, NotificationKind::StatusChanged).await;
+    notify(&state, &identity, agent, NotificationKind::StatusChanged).await;
     Ok(receipt)
 }
 
@@ -119,7 +119,7 @@ async fn sign_out_agent(
     }
     let receipt = state.submit(&identity, key, Command::SignOut { agent }).await?;
     if is_signed_in {
-        tell(&state, &identity, agent, NotificationKind::StatusChanged).await;
+        notify(&state, &identity, agent, NotificationKind::StatusChanged).await;
     }
     Ok(receipt)
 }
@@ -185,7 +185,7 @@ async fn reassign_work(
     });
     let results: Vec<BulkUpdateResult> = updates.buffered(CONCURRENT_UPDATES).collect().await;
     if results.iter().any(|result| result.ok) {
-        tell(state, identity, agent, NotificationKind::WorkReassigned).await;
+        notify(state, identity, agent, NotificationKind::WorkReassigned).await;
     }
     Ok(axum::Json(BulkUpdateResponse { results }))
 }

@@ -24,7 +24,14 @@ use crate::service::resource_checks::could_save;
 /// The latest confirmation of each resource or API key, by `KIND/NAME`.
 pub const CONFIRMATIONS: Collection<Confirmation> = Collection::new("access.confirmations");
 /// The kinds that cover all queues, but only describe data. A new kind counts as acting unless it is listed here.
-const PASSIVE_KINDS: [&str; 5] = ["conversation_field", "costs", "customer_field", "modules", "segment"];
+const PASSIVE_KINDS: [&str; 6] = [
+    "conversation_field",
+    "costs",
+    "customer_field",
+    "modules",
+    "segment",
+    "staff_policy",
+];
 
 /// Whom a resource serves.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -1,6 +1,6 @@
 //! What every feature needs to reach a person who is not looking.
 //!
-//! Staff and customers share one [`escalation`] rule. To tell staff something, a feature stores a [`Notice`]. The
+//! Staff and customers share one [`escalation`] rule. To notify staff, a feature stores a [`Notice`]. The
 //! `notifications` feature then resolves the recipients, checks their access and applies their preferences.
 //!
 //! ```no_run
@@ -41,7 +41,7 @@ pub const FOLLOWED: Collection<()> = Collection::new("notifications.followed");
 /// The most conversations that [`followed_by`] returns. Each is a clause of a search, and OpenSearch allows 1,024.
 const FOLLOWED_MAX: usize = 500;
 
-/// What a notification tells a member of staff.
+/// What a member of staff is notified of.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum NotificationKind {
@@ -118,16 +118,16 @@ pub enum Recipients {
     Responsible,
 }
 
-/// Something to tell staff. It is not erased or redacted, so it must contain no personal data of customers.
+/// Something to notify staff of. It is not erased or redacted, so it must contain no personal data of customers.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Notice {
     /// Who gets it.
     pub recipients: Recipients,
     /// What happened.
     pub kind: NotificationKind,
-    /// The conversation that it is about. Only recipients who may see that are told.
+    /// The conversation that it is about. Only recipients who may see that are notified.
     pub conversation: Option<ConversationId>,
-    /// The member who caused it, who is not told.
+    /// The member who caused it, who is not notified.
     pub by: Option<AgentId>,
     /// The members whom it is about. A recipient who is limited to some queues must cover each of them.
     pub about: Vec<AgentId>,

@@ -54,6 +54,7 @@ mod sampling_rule;
 mod scorecard;
 mod secret;
 mod segment;
+mod staff_policy;
 mod stream;
 mod survey;
 mod tag;
@@ -112,6 +113,7 @@ pub use sampling_rule::SamplingRule;
 pub use scorecard::{RatingScale, Scorecard, ScorecardQuestion};
 pub use secret::Secret;
 pub use segment::ContactSegment;
+pub use staff_policy::StaffPolicy;
 pub use stream::{Stream, StreamAuthentication, StreamBroker};
 pub use survey::{Survey, SurveyDelay, SurveyQuestion, SurveyQuestionType};
 pub use tag::Tag;
@@ -129,9 +131,10 @@ pub use widget::{
 };
 
 /// All configuration resource kinds, in dependency order: each kind refers only to kinds earlier in the list.
-pub const KINDS: [Kind; 44] = [
+pub const KINDS: [Kind; 45] = [
     Kind::of::<CustomRole>(),
     Kind::of::<Team>(),
+    Kind::of::<StaffPolicy>(),
     Kind::of::<CannedResponse>(),
     Kind::of::<Disposition>(),
     Kind::of::<CustomerField>(),

@@ -168,6 +168,12 @@ impl fmt::Display for TenantFileErrors {
 impl std::error::Error for TenantFileErrors {}
 
 impl TenantFile {
+    /// Returns whether the file gives the agent `name` a role. Otherwise the workspace's default applies.
+    pub fn has_role_for(&self, name: &str) -> bool {
+        let position = self.agents.iter().position(|agent| agent.name == name);
+        position.is_some_and(|at| self.places.0.contains_key(&format!("agent[{at}].role")))
+    }
+
     /// Parses and validates the TOML `text` of a tenant file.
     ///
     /// `source` names the file in error messages. `environment` supplies the variables named by `secret_env`,

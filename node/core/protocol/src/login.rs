@@ -51,8 +51,7 @@ pub struct Login {
     #[serde(default)]
     #[schema(max_items = 100)]
     pub roles: Vec<GroupRole>,
-    /// The role of an agent who has one of the `roles` but is no longer in any of their groups. If it is
-    /// `shared_inbox_agent`, SCIM also gives that role to new users, who otherwise get `agent`.
+    /// The role of an agent who has one of the `roles` but is no longer in any of their groups.
     #[serde(default = "agent")]
     #[schema(min_length = 1, max_length = 64, default = "agent")]
     pub default_role: String,

@@ -10,6 +10,7 @@ use engine::http::input::PathParams;
 use engine::service::addresses::{ChannelDrivers, Destination, generated_customer_id};
 use engine::service::commands::Start;
 use engine::service::receipt::ReceiptBody;
+use engine::service::workspace;
 use engine::{AppState, Reply, query, routes};
 use policy::resources::{ChannelAccount, Resource};
 use protocol::access::{Action, Identity};
@@ -197,7 +198,7 @@ async fn change_channel(
     action.submit(Command::ChangeChannel(Box::new(change))).await
 }
 
-/// How the customer of a live chat is told about replies that they have not read.
+/// How the customer of a live chat is notified of replies that they have not read.
 #[derive(Debug, Serialize, ToSchema)]
 struct FollowUp {
     /// Whether they get a push notification, which comes before any email.
@@ -220,7 +221,7 @@ struct FollowUpRequest {
     address: String,
 }
 
-/// Returns how the customer of a live chat is told about replies that they have not read.
+/// Returns how the customer of a live chat is notified of replies that they have not read.
 ///
 /// An email needs both `account` and `address`.
 ///
@@ -249,11 +250,12 @@ async fn get_follow_up(
             .await?;
         address = profile.as_ref().and_then(contact_address);
     }
+    let is_new = workspace::is_new(&state, identity.tenant).await?;
     let is_active = |name: &String| accounts.iter().any(|(other, account)| other == name && !account.paused);
     let mut devices = view.features.push_subscriptions.iter();
     Ok(axum::Json(FollowUp {
         push: devices.any(|device| is_active(&device.account)),
-        account: continuity_account(&accounts).map(str::to_owned),
+        account: continuity_account(&accounts, is_new).map(str::to_owned),
         address,
     }))
 }

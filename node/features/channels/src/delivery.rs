@@ -9,6 +9,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use engine::AppState;
 use engine::actors::effect::Effects;
 use engine::actors::sink::{PerTenant, Sink, Subscription};
+use engine::service::workspace;
 use futures::future::BoxFuture;
 use policy::resources::{ChannelAccount, Resource, Secret};
 use webhooks::pages::FeedCache;
@@ -52,7 +53,10 @@ impl Sink for OutboundChannels {
             if is_mailbox && is_paused {
                 return Ok(());
             }
-            let sender = ChannelSender::new(self.state.clone(), leader.clone(), pages.clone(), tenant, name, account)?;
+            let is_new = workspace::is_new(&self.state, tenant).await;
+            let is_new = is_new.map_err(|problem| anyhow::anyhow!("{}", problem.detail))?;
+            let state = self.state.clone();
+            let sender = ChannelSender::new(state, leader.clone(), pages.clone(), tenant, name, account, is_new)?;
             let destination = AccountDestination {
                 is_mailbox,
                 sender: Arc::new(sender),

@@ -121,6 +121,7 @@ impl ChannelSender {
         tenant: TenantId,
         name: &str,
         settings: ChannelAccount,
+        is_new_workspace: bool,
     ) -> anyhow::Result<Self> {
         let account = Account::read(&state.egress, name, settings, |secret| pages.resource::<Secret>(secret))?
             .on_node(&state, tenant);
@@ -142,7 +143,7 @@ impl ChannelSender {
                 accounts.extend(account.map(|account| (name, account)));
             }
         }
-        let continuity = continuity_account(&accounts);
+        let continuity = continuity_account(&accounts, is_new_workspace);
         capabilities.email_continuity = continuity == Some(name);
         Ok(Self {
             store: AccountStore::new(&state, tenant, name),

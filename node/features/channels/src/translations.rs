@@ -8,6 +8,7 @@ use axum::extract::State;
 use engine::executor::list_resources;
 use engine::http::caller::Administrator;
 use engine::http::input::PathParams;
+use engine::service::workspace;
 use engine::{AppState, Reply, query, routes};
 use policy::resources::{
     AiAgent, AiTool, AutomationAction, AutomationRule, Campaign, ChannelAccount, Flow, Resource, Survey, Translations,
@@ -244,7 +245,7 @@ async fn list_translatable_texts(
         settings.extend(collector.take(Survey::KIND, &name));
     }
     let accounts = crate::accounts(&state, tenant).await?;
-    let follows_up = continuity_account(&accounts);
+    let follows_up = continuity_account(&accounts, workspace::is_new(&state, tenant).await?);
     for (name, account) in &accounts {
         if let Some(email) = account.email.as_ref().filter(|_| follows_up == Some(name.as_str())) {
             collector.plain(&email.signature);

@@ -167,7 +167,7 @@ fn plan(
     Some((step, person.after_quiet_hours(at_ms.max(item.since_ms + grace_ms))))
 }
 
-/// The item that tells a member that they could not be reached at `target`, an address or the name of a device.
+/// The item that notifies a member that they could not be reached at `target`, an address or the name of a device.
 fn failure(kind: Kind, target: &str, now_ms: Millis) -> Item {
     Item {
         reference: target.to_owned(),
@@ -218,7 +218,9 @@ pub(crate) async fn deliver(
         item.email.require(reader.is_some() && email && route.is_some());
         match (reader, plan(&item, &person, is_online, stored.emailed_at_ms, now_ms)) {
             (Some(reader), Some((step, at_ms))) if at_ms <= now_ms => {
-                let wording = reader.word(state, person.language(), &item, view.as_deref()).await?;
+                let wording = reader
+                    .word_for_sending(state, person.language(), &item, view.as_deref())
+                    .await?;
                 match step {
                     Step::Push => pushes.push((item, wording)),
                     Step::Email => emails.push((item, wording)),

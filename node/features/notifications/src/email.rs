@@ -3,6 +3,7 @@
 use channels::channel::SendResult;
 use channels::email::notification::{Notification, escape};
 use engine::AppState;
+use engine::service::workspace;
 use identity::accounts::mailer;
 use routing::ids::{AgentId, TenantId};
 use runtime::problem::Problem;
@@ -31,9 +32,12 @@ pub(crate) fn address(state: &AppState, tenant: TenantId, agent: AgentId, has_us
 }
 
 impl Route {
-    /// Returns `None` if nothing can send to `to`.
+    /// Returns `None` if nothing can send to `to`, or the workspace has turned these emails off.
     pub(crate) async fn find(state: &AppState, tenant: TenantId, to: Option<String>) -> Result<Option<Self>, Problem> {
         let Some(to) = to else { return Ok(None) };
+        if !workspace::staff_policy(state, tenant).await?.notification_emails {
+            return Ok(None);
+        }
         let mut first = None;
         for (name, account) in channel_accounts(state, tenant).await? {
             match account.email {

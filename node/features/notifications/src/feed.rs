@@ -105,7 +105,7 @@ pub(crate) struct Follower<'a> {
     causes: Causes,
     /// The conversations that are on offer. A new leader starts without them, and may report one accepted offer each.
     offered: BTreeSet<ConversationId>,
-    /// Who was told about each waiting conversation, so that their bells clear as soon as it is taken.
+    /// Who was notified of each waiting conversation, so that their bells clear as soon as it is taken.
     announced: BTreeMap<ConversationId, BTreeSet<AgentId>>,
 }
 
@@ -210,21 +210,21 @@ impl<'a> Follower<'a> {
             conversation: Some(id),
             ..Item::new(kind, now_ms)
         };
-        let mut told = BTreeSet::new();
+        let mut notified = BTreeSet::new();
         if view.phase == Phase::Waiting && !self.intake.roster.is_attended(queue).await? {
             for agent in self.intake.resolve(&Recipients::Responsible, Some(&*view)).await? {
                 if self.intake.add(agent, item(Kind::Unattended)).await? {
-                    told.insert(agent);
+                    notified.insert(agent);
                 }
             }
         }
         for agent in self.intake.roster.waiting_subscribers(queue) {
-            if !told.contains(&agent) && self.intake.add(agent, item(Kind::Waiting)).await? {
-                told.insert(agent);
+            if !notified.contains(&agent) && self.intake.add(agent, item(Kind::Waiting)).await? {
+                notified.insert(agent);
             }
         }
-        if !told.is_empty() {
-            self.announced.entry(id).or_default().extend(told);
+        if !notified.is_empty() {
+            self.announced.entry(id).or_default().extend(notified);
         }
         Ok(())
     }
@@ -270,12 +270,12 @@ impl<'a> Follower<'a> {
                 author, private: false, ..
             } => self.on_message(entry, author, &view).await?,
             EntryKind::Note { by, .. } => {
-                let told = self.on_mention(Kind::Mention, entry, &view).await?;
+                let notified = self.on_mention(Kind::Mention, entry, &view).await?;
                 let note = Item {
                     by: agent_of(by),
                     ..item(Kind::Followed)
                 };
-                self.tell_followers(&note, &told).await?;
+                self.notify_followers(&note, &notified).await?;
             }
             EntryKind::Undelivered { .. } => _ = self.on_mention(Kind::DeliveryFailed, entry, &view).await?,
             EntryKind::Automation(run) => {
@@ -314,12 +314,12 @@ impl<'a> Follower<'a> {
                     detail: Some(policy.clone()),
                     ..item(kind)
                 };
-                let mut told = BTreeSet::new();
+                let mut notified = BTreeSet::new();
                 for agent in self.intake.resolve(&Recipients::Responsible, Some(&*view)).await? {
                     self.intake.add(agent, alert.clone()).await?;
-                    told.insert(agent);
+                    notified.insert(agent);
                 }
-                self.tell_followers(&alert, &told).await?;
+                self.notify_followers(&alert, &notified).await?;
             }
             EntryKind::Merged { .. } => {
                 if let Some(target) = self.intake.view(view.merged_into).await? {
@@ -333,7 +333,7 @@ impl<'a> Follower<'a> {
         Ok(())
     }
 
-    /// Returns whether `agent` did not cause their own assignment, and is not told of it in another way.
+    /// Returns whether `agent` did not cause their own assignment, and is not notified of it in another way.
     fn is_news(&self, agent: AgentId, view: &ConversationView) -> bool {
         let how = view.explanation.as_ref().map_or("", |why| why.tie_break.as_str());
         // The first assignee of an outbound call placed it.
@@ -359,7 +359,7 @@ impl<'a> Follower<'a> {
             Author::Agent { agent, .. } | Author::Participant { agent } => (Some(*agent), None),
             Author::Supervisor(by) => (agent_of(by), None),
         };
-        let mut told = BTreeSet::new();
+        let mut notified = BTreeSet::new();
         if let Some((reference, assignee)) = reference.zip(view.assignee) {
             let reply = Item {
                 reference: reference.to_owned(),
@@ -369,14 +369,14 @@ impl<'a> Follower<'a> {
             let is_attachment =
                 matches!(entry.kind, EntryKind::File { .. }) && self.intake.has_added(assignee, Kind::Reply, id);
             if is_attachment || self.intake.add(assignee, reply).await? {
-                told.insert(assignee);
+                notified.insert(assignee);
             }
         }
         let followed = Item {
             by,
             ..item(Kind::Followed)
         };
-        self.tell_followers(&followed, &told).await
+        self.notify_followers(&followed, &notified).await
     }
 
     /// Notifies the members on whose list of mentions the state has put an entry, and returns them.
@@ -388,7 +388,7 @@ impl<'a> Follower<'a> {
     ) -> Result<BTreeSet<AgentId>, Problem> {
         let mut candidates = view.features.mentioned.clone();
         candidates.extend(view.assignee);
-        let mut told = BTreeSet::new();
+        let mut notified = BTreeSet::new();
         for agent in candidates {
             let Some(member) = self.intake.member(agent).await? else {
                 continue;
@@ -405,10 +405,10 @@ impl<'a> Follower<'a> {
                 ..Item::of_mention(kind, self.now_ms, mention)
             };
             if self.intake.add(agent, item).await? {
-                told.insert(agent);
+                notified.insert(agent);
             }
         }
-        Ok(told)
+        Ok(notified)
     }
 
     async fn on_rule(&mut self, run: &RunRecord, entry: &Entry, view: &ConversationView) -> Result<(), Problem> {
@@ -449,7 +449,7 @@ impl<'a> Follower<'a> {
         Ok(())
     }
 
-    async fn tell_followers(&mut self, item: &Item, except: &BTreeSet<AgentId>) -> Result<(), Problem> {
+    async fn notify_followers(&mut self, item: &Item, except: &BTreeSet<AgentId>) -> Result<(), Problem> {
         let Some(id) = item.conversation else { return Ok(()) };
         for agent in following::followers(&self.intake.store, id).await? {
             if !except.contains(&agent) {

@@ -20,7 +20,7 @@ use crate::preferences::Person;
 use crate::reading::{Member, Views};
 use crate::roster::{Group, Roster};
 
-/// The most members of a queue who are all told about a conversation that nobody owns. In a larger queue, only its
+/// The most members of a queue who are all notified of a conversation that nobody owns. In a larger queue, only its
 /// supervisors are.
 const SMALL_QUEUE_MAX: usize = 10;
 /// The inboxes per write. Each takes three of a batch's 500 changes and conditions.
@@ -191,7 +191,7 @@ impl<'a> Intake<'a> {
             let is_done = match change {
                 Change::Withdraw(item) => item.replaces(old) && old.stamp <= item.stamp,
                 Change::Add(item, view) if item.conversation.is_some() && item.conversation == old.conversation => {
-                    // The assignment already tells them about the messages before it.
+                    // The assignment already notifies them of the messages before it.
                     let is_covered = (item.kind, old.kind) == (Kind::Assigned, Kind::Reply) && old.stamp < item.stamp;
                     is_covered || member.is_some_and(|member| member.is_done_with(old, view.as_deref()))
                 }
@@ -209,7 +209,7 @@ impl<'a> Intake<'a> {
     async fn add_notice(&mut self, notice: Notice, stamp: u64, now_ms: Millis) -> Result<(), Problem> {
         let view = self.view(notice.conversation).await?;
         let mut agents = self.resolve(&notice.recipients, view.as_deref()).await?;
-        // The conversation may have been assigned since its queue was told.
+        // The conversation may have been assigned since its queue was notified.
         if let (true, Some(queue)) = (notice.is_withdrawal, view.and_then(|view| view.queue)) {
             agents.extend_from_slice(self.roster.members(Group::Queue(queue)).await?);
         }

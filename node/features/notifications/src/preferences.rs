@@ -1,4 +1,4 @@
-//! What each member wants to be told, where and when.
+//! What each member wants to be notified of, where and when.
 
 use engine::notifications::NotificationKind as Kind;
 use engine::service::records::{Collection, RecordStore};
@@ -114,7 +114,7 @@ impl NotificationEvent {
     }
 }
 
-/// Where a member is told about one event.
+/// Where a member is notified of one event.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct NotificationChoice {

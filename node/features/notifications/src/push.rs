@@ -65,7 +65,7 @@ pub(crate) async fn client(state: &AppState, tenant: TenantId) -> Result<WebPush
         .map_err(|_| Problem::internal())
 }
 
-/// What a device may be told, by the state of the session in which it subscribed.
+/// What a device may be sent, by the state of the session in which it subscribed.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Standing {
     SignedIn,

@@ -7,6 +7,7 @@ use channels::push::preview;
 use engine::http::caller::author_identity;
 use engine::message_text::text_and_choices;
 use engine::notifications::NotificationKind as Kind;
+use engine::service::workspace;
 use engine::{AppState, query};
 use protocol::access::{Identity, Permission};
 use protocol::frames::Text;
@@ -142,7 +143,7 @@ impl Member {
             let parts = [Some(number.as_str()), customer.as_deref(), view.subject()];
             context = Some(one_line(&Vec::from_iter(parts.into_iter().flatten()).join(" · ")));
             quoted = quote(state, tenant, item, view).await?;
-            path = format!("/conversations/{}", view.number);
+            path = path_of(view);
         }
         let name = match item.by {
             Some(agent) => state.backend.agent_name(tenant, agent),
@@ -162,6 +163,24 @@ impl Member {
             text: item.detail.as_deref().or(quoted.as_deref()).map(one_line),
             path: item.path.clone().unwrap_or(path),
         })
+    }
+
+    /// Like [`Self::word`], for an email or a push notification. The workspace may keep conversations out of those.
+    pub(crate) async fn word_for_sending(
+        &self,
+        state: &AppState,
+        language: &str,
+        item: &Item,
+        view: Option<&ConversationView>,
+    ) -> Result<Wording, Problem> {
+        let policy = workspace::staff_policy(state, self.identity.tenant).await?;
+        let shown = view.filter(|_| policy.notification_content);
+        let mut wording = self.word(state, language, item, shown).await?;
+        if let (Some(view), None) = (view, shown) {
+            wording.context = Some(format!("#{}", view.number));
+            wording.path = item.path.clone().unwrap_or_else(|| path_of(view));
+        }
+        Ok(wording)
     }
 
     async fn customer_name(&self, state: &AppState, view: &ConversationView) -> Result<Option<String>, Problem> {
@@ -187,6 +206,10 @@ pub(crate) fn ringing(view: &ConversationView) -> BTreeMap<AgentId, Millis> {
         all.extend(offered.map(|agent| (*agent, until_ms)));
     }
     all
+}
+
+fn path_of(view: &ConversationView) -> String {
+    format!("/conversations/{}", view.number)
 }
 
 /// Returns the agent who makes a request.

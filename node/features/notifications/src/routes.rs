@@ -12,6 +12,7 @@ use engine::http::caller::Caller;
 use engine::http::input::{JsonBody, PathParams, QueryParams};
 use engine::notifications::NotificationKind;
 use engine::service::records::{Batch, RecordStore, retry_on_conflict};
+use engine::service::workspace;
 use engine::watch::{Interest, Items, Loaded, Source, Topic, WatchRequest};
 use engine::{AppState, Reply, query, routes};
 use futures::future::BoxFuture;
@@ -299,7 +300,7 @@ impl From<&Device> for NotificationDevice {
     }
 }
 
-/// What a member is told, where and when.
+/// What a member is notified of, where and when.
 #[derive(Serialize, ToSchema)]
 struct NotificationPreferences {
     /// The choice for every event.
@@ -316,14 +317,18 @@ struct NotificationPreferences {
     devices: Vec<NotificationDevice>,
     /// The address of the member's account, if it has one.
     email: Option<String>,
-    /// Whether emails can be sent to `email`. That needs the operator's mail server or a mailbox with another address.
+    /// Whether emails can be sent to `email`. That needs the operator's mail server or a mailbox with another address,
+    /// and `is_email_allowed`.
     can_send_email: bool,
+    /// Whether the workspace's staff policy has `notification_emails`.
+    is_email_allowed: bool,
 }
 
 async fn preferences(state: &AppState, identity: &Identity, person: Person) -> Reply<NotificationPreferences> {
     let (tenant, now_ms) = (identity.tenant, now_ms());
     let email = email::address(state, tenant, own_agent(identity)?, true);
     let can_send_email = Route::find(state, tenant, email.clone()).await?.is_some();
+    let is_email_allowed = workspace::staff_policy(state, tenant).await?.notification_emails;
     let devices = (person.devices.iter())
         .filter(|device| push::standing(state, tenant, device, now_ms) != Standing::SignedOut)
         .map(NotificationDevice::from);
@@ -336,6 +341,7 @@ async fn preferences(state: &AppState, identity: &Identity, person: Person) -> R
         devices: devices.collect(),
         email,
         can_send_email,
+        is_email_allowed,
     }))
 }
 

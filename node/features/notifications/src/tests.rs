@@ -76,6 +76,14 @@ struct Fixture {
 
 impl Fixture {
     async fn new() -> Self {
+        let fixture = Self::upgraded().await;
+        let marked = engine::service::workspace::mark_as_new(&fixture.rig.state, OWN_TENANT);
+        marked.await.unwrap();
+        fixture
+    }
+
+    /// Returns a workspace from release 1.0.
+    async fn upgraded() -> Self {
         let features: Vec<Arc<dyn engine::Feature>> = vec![
             Arc::new(webhooks::WebhooksFeature),
             Arc::new(files::FilesFeature::new(&runtime::config::settings::blank().files).unwrap()),
@@ -238,6 +246,71 @@ async fn an_unread_reply_moves_from_the_screen_to_push_to_email() {
     assert_eq!(json!([newest["push"], newest["email"]]), json!(["sent", "sent"]));
     let store = fixture.rig.state.records(OWN_TENANT);
     assert_eq!(store.keys(DUE, KeyRange::all()).await.unwrap(), []);
+}
+
+#[tokio::test]
+async fn an_upgraded_workspace_sends_neither_emails_nor_content_until_it_allows_them() {
+    let (fixture, bert) = (Fixture::upgraded().await, agent("bert"));
+    let path = fixture.conversation().await;
+    for (round, (policy, count, has_content)) in (1..).zip([
+        (json!({}), 0, false),
+        (json!({"notification_emails": true}), 1, false),
+        (
+            json!({"notification_emails": true, "notification_content": true}),
+            1,
+            true,
+        ),
+    ]) {
+        fixture.rig.resource("staff_policy", "default", policy).await.ok();
+        let preferences = fixture.rig.get(PREFERENCES, &bert).await.ok();
+        assert_eq!(preferences["can_send_email"], count == 1);
+        fixture.mention_bert(&path).await;
+        assert_eq!(fixture.bell(&bert).await[0]["text"], "In blue?");
+        let (_, emails) = fixture.deliver(BERT, round * 10 * MINUTE_MS).await;
+        assert_eq!(emails.len(), count, "{emails:?}");
+        for email in emails {
+            assert!(email.contains("https://kaiwa.example/conversations/1"), "{email}");
+            assert_eq!(email.contains("In blue?"), has_content, "{email}");
+        }
+    }
+}
+
+#[tokio::test]
+async fn the_assignee_is_notified_of_an_sla_at_risk_and_then_of_its_breach() {
+    let (fixture, aiko) = (Fixture::new().await, agent("aiko"));
+    let (rig, url) = (&fixture.rig, format!("/v1/admin/tenants/{OWN_TENANT}/policy"));
+    let mut policy = rig.admin("GET", &url, None).await.ok()["policy"].take();
+    policy["slas"] = json!([{"name": "Gold", "resolution_ms": 10 * MINUTE_MS}]);
+    rig.admin("PUT", &format!("{url}?force=true"), Some(policy)).await.ok();
+    let path = fixture.conversation().await;
+    let conversation = path.rsplit('/').next().unwrap().parse().unwrap();
+    for (minutes, kind) in [(9, "sla_warning"), (2, "sla_breach")] {
+        rig.node.began_ms.fetch_add(minutes * MINUTE_MS, Ordering::Relaxed);
+        let timer = routing::command::Timer::Sla { conversation };
+        rig.run(OWN_TENANT, Command::Fire { timer });
+        let newest = &fixture.bell(&aiko).await[0];
+        assert_eq!(
+            json!([newest["kind"], newest["text"], newest["read"]]),
+            json!([kind, "Gold", false])
+        );
+    }
+    assert_eq!(fixture.unread(&agent("bert")).await, json!([]));
+}
+
+#[tokio::test]
+async fn the_assignee_is_notified_once_when_a_snooze_ends() {
+    let (fixture, aiko) = (Fixture::new().await, agent("aiko"));
+    let (rig, path) = (&fixture.rig, fixture.conversation().await);
+    rig.node.began_ms.store(now_ms(), Ordering::Relaxed);
+    let until_ms = now_ms() + 60 * MINUTE_MS;
+    let snooze = json!({"snoozed_until_ms": until_ms});
+    rig.call("PATCH", &path, &aiko, snooze).await.ok();
+    assert_eq!(fixture.unread(&aiko).await, json!([]));
+    rig.node.began_ms.store(until_ms, Ordering::Relaxed);
+    let conversation = path.rsplit('/').next().unwrap().parse().unwrap();
+    let timer = routing::command::Timer::Scheduled { conversation };
+    rig.run(OWN_TENANT, Command::Fire { timer });
+    assert_eq!(fixture.unread(&aiko).await, json!(["snooze_ended"]));
 }
 
 #[tokio::test]

@@ -9,6 +9,7 @@ use engine::service::reads::routing_config;
 use engine::service::receipt::ReceiptBody;
 use engine::service::references;
 use engine::service::request_key::RequestKey;
+use engine::service::workspace;
 use engine::{AppState, Reply, routes};
 use policy::lint::reduces_eligibility;
 use policy::settings::AgentBody;
@@ -17,6 +18,7 @@ use routing::command::Command;
 use routing::ids::{AgentId, TenantId};
 use routing::settings::AgentSettings;
 use routing::settings::resources::Needed;
+use routing::settings::roles::AGENT;
 use runtime::problem::Problem;
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
@@ -155,13 +157,20 @@ pub async fn put(
     JsonBody(settings): JsonBody<AgentBody>,
 ) -> Reply<ReceiptBody> {
     crate::admin::require_name(&settings.name)?;
-    let settings = settings.into();
+    let by = admin.within(tenant);
+    let has_role = !settings.role.is_empty();
+    let mut settings = AgentSettings::from(settings);
+    // An omission must not widen the access of a bot or a restricted agent.
+    if !has_role && !settings.is_bot() {
+        let current = state.query(tenant, query::Agent(agent)).await?;
+        if current.is_none_or(|record| record.settings.role != AGENT) {
+            settings.role = workspace::default_role(&state, &by).await?.into();
+        }
+    }
     if !saving.force {
         check_routable(&state, tenant, agent, Some(&settings)).await?;
     }
-    state
-        .submit(&admin.within(tenant), key, Command::PutAgent { agent, settings })
-        .await
+    state.submit(&by, key, Command::PutAgent { agent, settings }).await
 }
 
 /// Deletes an agent.

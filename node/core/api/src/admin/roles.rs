@@ -1,9 +1,10 @@
-//! The admin route that lists roles and permissions. Custom roles are changed through the resource routes.
+//! The admin routes that list roles and permissions, and return the staff policy. Both are changed through the resource routes.
 
 use axum::extract::State;
 use engine::executor::list_resources;
 use engine::http::caller::Administrator;
 use engine::http::input::PathParams;
+use engine::service::workspace::{self, EffectiveStaffPolicy};
 use engine::{AppState, Reply, routes};
 use policy::resources::CustomRole;
 use protocol::access::{Permission, built_in_role};
@@ -35,9 +36,11 @@ const BUILT_IN: [(&str, &str); roles::BUILT_IN.len()] = [
     (roles::READ_ONLY, "Reads conversations, contacts, reports and settings."),
 ];
 
-/// Returns the admin route that lists roles.
+/// Returns the admin routes that read roles and the staff policy.
 pub fn routes() -> OpenApiRouter<AppState> {
-    OpenApiRouter::new().routes(routes!(list))
+    OpenApiRouter::new()
+        .routes(routes!(list))
+        .routes(routes!(get_staff_policy))
 }
 
 /// A role that agents can have.
@@ -69,6 +72,26 @@ pub struct RoleList {
     pub roles: Vec<RoleSummary>,
     /// All permissions.
     pub permissions: Vec<PermissionSummary>,
+}
+
+/// Returns the staff policy that is in effect.
+///
+/// To change it, save the `staff_policy` resource named `default`.
+///
+/// # Errors
+/// Returns `unknown_tenant` if the tenant does not exist.
+#[utoipa::path(
+    get, path = "/v1/admin/tenants/{tenant}/staff-policy", tag = "settings",
+    params(("tenant" = String, Path, description = "The ID of the tenant.")),
+    responses((status = 200, body = EffectiveStaffPolicy)),
+    extensions(("x-permission" = json!("settings:read | members:read")), ("x-audit" = json!("none")))
+)]
+pub async fn get_staff_policy(
+    State(state): State<AppState>,
+    _: Administrator,
+    PathParams(tenant): PathParams<TenantId>,
+) -> Reply<EffectiveStaffPolicy> {
+    workspace::staff_policy(&state, tenant).await.map(axum::Json)
 }
 
 /// Lists the built-in and custom roles, and all permissions.

@@ -9,6 +9,7 @@ use engine::http::caller::Administrator;
 use engine::http::input::{JsonBody, PathParams, unknown_tenant};
 use engine::metadata::TenantRecord;
 use engine::service::request_key::RequestKey;
+use engine::service::workspace;
 use engine::store::tables;
 use engine::{AppState, Reply, routes};
 use protocol::access::IdentityKind;
@@ -233,5 +234,9 @@ pub async fn put(
     let RequestKey { instance, number } = RequestKey::own();
     let key = admin.within(tenant).key(instance, number);
     state.backend.put_tenant(tenant, Some(key), name).await?;
+    // This also completes a creation that was interrupted.
+    if workspace::is_unused(&state, tenant).await? {
+        workspace::mark_as_new(&state, tenant).await?;
+    }
     Ok(StatusCode::NO_CONTENT)
 }

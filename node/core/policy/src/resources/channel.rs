@@ -345,10 +345,10 @@ pub struct EmailService {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub password: Option<String>,
     /// Whether this account emails the chat replies that a customer has not read. The conversation must have an `email`
-    /// attribute. Defaults to `true`. Only one mailbox sends them: the first by name that sets `true`, or else the first
-    /// that omits this setting.
+    /// attribute. Defaults to `true`, or to `false` in a workspace that was upgraded from release 1.0. Only one mailbox
+    /// sends them: the first by name that sets `true`, or else the first that has it by default.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schema(nullable = false, default = true)]
+    #[schema(nullable = false)]
     pub email_continuity: Option<bool>,
     /// The name that your mail server writes at the start of its `Authentication-Results` headers (RFC 8601). The server
     /// must add this header to every email. Without this setting, no sender is verified.

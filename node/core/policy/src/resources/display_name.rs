@@ -10,7 +10,7 @@ use super::{Kind, Resource, ResourceScope, StaffFields};
 const OTHER_KINDS: [&str; 3] = ["skill", "sla", DisplayName::WORKSPACE_KIND];
 
 /// The kinds that have a `title` of their own, or whose name is not shown.
-const EXCLUDED_KINDS: [&str; 15] = [
+const EXCLUDED_KINDS: [&str; 16] = [
     "article",
     "article_category",
     "automation_rule",
@@ -25,6 +25,7 @@ const EXCLUDED_KINDS: [&str; 15] = [
     "sampling_rule",
     "scorecard",
     "segment",
+    "staff_policy",
     "translation",
 ];
 

@@ -33,7 +33,11 @@ pub struct AgentBody {
     pub can_self_assign: bool,
     /// The agent's role: `owner`, `administrator`, `supervisor`, `shared_inbox_agent`, `agent`, `read_only` or the name
     /// of a `role` resource. Unlike `agent`, `shared_inbox_agent` also works on colleagues' conversations in its queues.
-    #[schema(min_length = 1, max_length = 64)]
+    /// If the `staff_policy` has `shared_inbox`, as in a new workspace, the default is `shared_inbox_agent` instead,
+    /// except for a bot and for a member who already has the role `agent`.
+    // An omitted role is empty, so that the workspace can choose it.
+    #[serde(default)]
+    #[schema(min_length = 1, max_length = 64, default = "agent")]
     pub role: String,
     /// The names of the agent's teams. Teams that list queues limit the agent to those queues and their own. An agent who
     /// leaves the last such team stays limited, until you save them with the attribute `all_queues` set to `true`.
@@ -133,7 +137,10 @@ impl From<AgentBody> for AgentSettings {
             queues,
             capacity: from.capacity,
             can_self_assign: from.can_self_assign,
-            role: from.role,
+            role: match from.role.is_empty() {
+                true => routing::settings::roles::AGENT.to_owned(),
+                false => from.role,
+            },
             teams: from.teams,
             disconnect_grace_ms: from.disconnect_grace_ms,
             rate: from.rate,

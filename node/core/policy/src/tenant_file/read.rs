@@ -276,7 +276,9 @@ impl<'a> FileReader<'a> {
     fn agents(&mut self) -> Vec<AgentBody> {
         let agents: Vec<(&Item, AgentBody)> = self.all("agent");
         for (item, agent) in &agents {
-            self.declared(item.at(["role"]), (roles::ROLE_KIND, &agent.role), &roles::BUILT_IN);
+            if !agent.role.is_empty() {
+                self.declared(item.at(["role"]), (roles::ROLE_KIND, &agent.role), &roles::BUILT_IN);
+            }
             for team in &agent.teams {
                 self.declared(item.at(["teams"]), (roles::TEAM_KIND, team), &[]);
             }

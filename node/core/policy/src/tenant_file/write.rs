@@ -63,7 +63,9 @@ impl Named<'_> {
         for queue in self.policy.queues.values() {
             out.section("[[queue]]", &fields(queue), &usual);
         }
-        let usual = fields(&AgentBody::default());
+        let mut usual = fields(&AgentBody::default());
+        // The default role depends on the workspace into which the file is loaded.
+        usual.remove("role");
         for agent in self.agents.values().filter(|_| self.with_agents) {
             out.section("[[agent]]", &fields(&AgentBody::from(agent)), &usual);
         }

@@ -54,6 +54,22 @@ async fn user_names_ignore_case_and_the_email_goes_to_the_account() {
 }
 
 #[tokio::test]
+async fn a_user_gets_the_default_role_of_the_workspace() {
+    let rig = set_up().await;
+    let role_of_new = async |name: &str| {
+        let user = scim(&rig, "POST", "Users", json!({"userName": name})).await.ok();
+        let agent = user["id"].as_str().unwrap().parse().unwrap();
+        let settings = rig.state.backend.agent_settings(OWN_TENANT, agent);
+        settings.unwrap().role.clone()
+    };
+    assert_eq!(role_of_new("ann").await, "agent");
+    engine::service::workspace::mark_as_new(&rig.state, OWN_TENANT)
+        .await
+        .unwrap();
+    assert_eq!(role_of_new("ben").await, "shared_inbox_agent");
+}
+
+#[tokio::test]
 async fn groups_follow_the_patches_of_okta_and_entra_id() {
     let rig = set_up().await;
     let body = json!({"displayName": "Billing EU", "members": [{"value": AIKO}]});

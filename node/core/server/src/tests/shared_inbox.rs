@@ -2,7 +2,7 @@
 
 use protocol::access::Permission;
 use routing::command::Command;
-use routing::ids::{AgentId, QueueId};
+use routing::ids::{AgentId, QueueId, TenantId};
 use routing::settings::resources::{ResourceChange, ResourceContent, ResourceId};
 use routing::settings::roles::SHARED_INBOX_AGENT;
 use routing::settings::{AgentSettings, Capacity, Membership, QueueSettings};
@@ -144,4 +144,54 @@ async fn a_custom_role_that_had_the_name_keeps_its_meaning() {
     rig.run(OWN_TENANT, command);
     set_bert(&rig, SHARED_INBOX_AGENT, QUEUE);
     assert_eq!(found(&rig, &id).await, [false; 5]);
+}
+
+#[tokio::test]
+async fn the_role_is_refused_until_the_upgrade_is_finalized() {
+    let rig = super::rig().await;
+    let member = format!("/v1/admin/tenants/{OWN_TENANT}/agents/{}", AgentId(50));
+    let body = json!({"name": "new", "role": SHARED_INBOX_AGENT});
+    *rig.node.older_version.lock() = Some(1);
+    let refused = rig.admin("PUT", &member, Some(body.clone())).await;
+    assert_eq!(refused.problem(), (409, "feature_not_enabled"));
+    *rig.node.older_version.lock() = None;
+    rig.admin("PUT", &member, Some(body)).await.ok();
+}
+
+#[tokio::test]
+async fn only_a_new_workspace_makes_the_role_its_default() {
+    let rig = super::rig().await;
+    // Each tenant is created or renamed at this log version.
+    for (tenant, version, expected) in [
+        (OWN_TENANT, None, "agent"),
+        (TenantId(8), Some(1), "agent"),
+        (TenantId(9), None, SHARED_INBOX_AGENT),
+    ] {
+        let base = format!("/v1/admin/tenants/{tenant}");
+        *rig.node.older_version.lock() = version;
+        let created = rig.admin("PUT", &base, Some(json!({"name": "shop"}))).await;
+        assert_eq!(created.status, 204, "{}", created.text);
+        *rig.node.older_version.lock() = None;
+        let role_after = async |id: u128, body: Value| {
+            let member = format!("{base}/agents/{}", AgentId(id));
+            rig.admin("PUT", &member, Some(body)).await.ok();
+            let settings = rig.state.backend.agent_settings(tenant, AgentId(id));
+            settings.unwrap().role.clone()
+        };
+        for _ in 0..2 {
+            assert_eq!(role_after(50, json!({"name": "new"})).await, expected, "{tenant}");
+        }
+        role_after(51, json!({"name": "temp", "role": "agent"})).await;
+        assert_eq!(role_after(51, json!({"name": "temp"})).await, "agent");
+        let bot = json!({"name": "robo", "attributes": {"bot": true}});
+        assert_eq!(role_after(53, bot).await, "agent");
+
+        let is_shared = expected == SHARED_INBOX_AGENT;
+        let policy = rig.admin("GET", &format!("{base}/staff-policy"), None).await.ok();
+        assert_eq!(policy["shared_inbox"], is_shared);
+        let opposite = json!({"shared_inbox": !is_shared});
+        let resource = format!("{base}/resources/staff_policy/default");
+        rig.admin("PUT", &resource, Some(opposite)).await.ok();
+        assert_ne!(role_after(52, json!({"name": "later"})).await, expected);
+    }
 }

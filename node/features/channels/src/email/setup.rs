@@ -330,6 +330,7 @@ async fn describe(
             .map(|key| key.value),
         None => None,
     };
+    let is_new = engine::service::workspace::is_new(state, tenant).await?;
     let is_about_mailbox =
         |finding: &&Finding| matches!(&finding.spot.thing, FindingSubject::Channel(_, account) if *account == name);
     Ok(MailboxDetails {
@@ -339,6 +340,7 @@ async fn describe(
         test: stored.tests.pop().map(Into::into),
         health: stored.health,
         dns_records: dns::records(&settings, dkim_key.as_deref()),
+        email_continuity: settings.email_continuity.unwrap_or(is_new),
         settings: settings.into(),
         name,
     })

@@ -13,7 +13,7 @@ use engine::query::customers::Profile;
 use policy::resources::{ChannelAccount, id_of};
 use protocol::attribute::reserved::CHAT_WIDGET;
 use protocol::conversation::{EntryContent, Party};
-use routing::command::{Reader, STAFF_ATTRIBUTES};
+use routing::command::{Reader, STAFF_ATTRIBUTES, TOKEN_ATTRIBUTES};
 use routing::conversation::channels::{ChannelAddress, DeliveryState, EMAIL};
 use routing::conversation::verification::VerificationSource;
 use routing::event::{ConversationView, DELETED, Entry, EntryKind, Phase};
@@ -36,12 +36,13 @@ const HOLD_MAX: Duration = Duration::from_secs(3_600);
 
 /// Returns the name of the one account that emails unread chat replies. `accounts` must be sorted by name.
 ///
-/// A mailbox that turns on `email_continuity` comes before one that only has it by default.
-pub(crate) fn continuity_account(accounts: &[(String, ChannelAccount)]) -> Option<&str> {
-    let able = accounts
-        .iter()
-        .filter(|(_, account)| !account.paused && registry::capabilities(account).email_continuity);
+/// A mailbox that turns on `email_continuity` comes before one that only has it by default, which is the case only if
+/// the workspace [`is_new`](engine::service::workspace::is_new).
+pub(crate) fn continuity_account(accounts: &[(String, ChannelAccount)], is_new: bool) -> Option<&str> {
     let is_default = |account: &ChannelAccount| account.email.iter().any(|email| email.email_continuity.is_none());
+    let able = accounts.iter().filter(|(_, account)| {
+        !account.paused && registry::capabilities(account).email_continuity && (is_new || !is_default(account))
+    });
     let chosen = able.min_by_key(|(_, account)| is_default(account));
     chosen.map(|(name, _)| name.as_str())
 }
@@ -83,7 +84,9 @@ fn cursor(view: &ConversationView, reader: Reader) -> Option<Seq> {
 
 /// Returns whether the customer is present with a client that has never sent a read receipt, and may be unable to.
 fn counts_as_read(view: &ConversationView) -> bool {
-    view.customer_present && cursor(view, Reader::Customer).is_none() && !view.attributes.contains_key(CHAT_WIDGET)
+    let mut names = view.attributes.keys();
+    let is_widget = names.any(|name| name.strip_prefix(TOKEN_ATTRIBUTES).unwrap_or(name) == CHAT_WIDGET);
+    view.customer_present && !is_widget && cursor(view, Reader::Customer).is_none()
 }
 
 fn age(event: &OutboundEvent) -> Duration {
@@ -316,7 +319,7 @@ mod tests {
                 let account: Value = json!({"channel": "email", "email": email, "paused": paused});
                 ((*name).to_owned(), serde_json::from_value(account).unwrap())
             });
-            continuity_account(&accounts.collect::<Vec<_>>()).map(str::to_owned)
+            continuity_account(&accounts.collect::<Vec<_>>(), true).map(str::to_owned)
         };
         assert_eq!(chosen(&[("a", None, false), ("b", None, false)]).unwrap(), "a");
         assert_eq!(chosen(&[("a", None, false), ("b", Some(true), false)]).unwrap(), "b");

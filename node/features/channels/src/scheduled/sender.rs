@@ -223,7 +223,7 @@ async fn attempt(
     ))
 }
 
-/// Holds a reply or marks it as failed, and tells its author.
+/// Holds a reply or marks it as failed, and notifies its author.
 async fn stop(
     state: &AppState,
     tenant: TenantId,
@@ -240,7 +240,7 @@ async fn stop(
     (stopped.reply.status, stopped.reply.reason, stopped.reply.detail) = (status, Some(reason), detail);
     let author = stopped.reply.author;
     record_change(&mut transaction, view.conversation, Some(record), &stopped, author);
-    // An author who has lost their access cannot be told, and could do nothing.
+    // An author who has lost their access cannot be notified, and could do nothing.
     let recipients = match author.filter(|_| reason != Reason::AccessLost) {
         Some(author) => Recipients::Agents(vec![author]),
         None => Recipients::Responsible,

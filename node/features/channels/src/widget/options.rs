@@ -4,6 +4,7 @@ use axum::extract::State;
 use engine::executor::list_resources;
 use engine::http::caller::Caller;
 use engine::service::callbacks::callback_lines;
+use engine::service::workspace;
 use engine::{AppState, Reply, routes};
 use policy::resources::{Resource, Widget};
 use routing::ids::TenantId;
@@ -42,11 +43,12 @@ impl ChatOptions {
         let has_mailbox = accounts
             .iter()
             .any(|(_, account)| account.email.is_some() && !account.paused);
+        let is_new = has_mailbox && workspace::is_new(state, tenant).await?;
         let is_enabled = widgets.is_empty() || widgets.iter().any(|widget| widget.email_transcripts);
         Ok(Self {
             callbacks,
             transcript_email: has_mailbox && is_enabled,
-            email_replies: continuity_account(&accounts).is_some(),
+            email_replies: continuity_account(&accounts, is_new).is_some(),
         })
     }
 }

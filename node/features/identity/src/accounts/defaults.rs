@@ -1,6 +1,7 @@
 //! The settings with which a new workspace can take its first chat.
 
 use engine::service::request_key::RequestKey;
+use engine::service::workspace;
 use engine::{AppState, query};
 use policy::calendars::day_starts;
 use policy::resources::{Widget, id_of};
@@ -19,13 +20,21 @@ use super::service::{settings_of, workspace_name};
 
 const WIDGET_NAME: &str = "website";
 
-/// Returns the settings of a new member who has `role`, or the API's default role.
-pub(crate) fn new_member(role: Option<String>) -> AgentSettings {
+/// Returns the settings of a new member whom `by` adds with `role`, or else with the workspace's default role.
+pub(crate) async fn new_member(
+    state: &AppState,
+    by: &Identity,
+    role: Option<String>,
+) -> Result<AgentSettings, Problem> {
+    let role = match role {
+        Some(role) => role,
+        None => workspace::default_role(state, by).await?.to_owned(),
+    };
     let mut settings = AgentSettings::from(AgentBody::default());
-    settings.role = role.unwrap_or(settings.role);
+    settings.role = role;
     // It would be odd to take over a colleague's conversation, but not one that is waiting.
     settings.can_self_assign = settings.shares_inbox();
-    settings
+    Ok(settings)
 }
 
 /// Gives a workspace a time zone, a default queue that its owner serves, and a chat widget for the node's own test page.

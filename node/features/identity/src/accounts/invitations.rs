@@ -121,8 +121,9 @@ struct InvitationRequest {
     /// The person's name, which is unique in the workspace. Required for a new agent.
     #[schema(min_length = 1, max_length = 64)]
     name: Option<String>,
-    /// The name of the person's role. A new agent defaults to `agent`, who sees only their own conversations. A new
-    /// `shared_inbox_agent` also sees those of colleagues, and may pick waiting ones.
+    /// The name of the person's role. A new agent defaults to `shared_inbox_agent` if the `staff_policy` has
+    /// `shared_inbox`, as in a new workspace, and otherwise to `agent`. A new `shared_inbox_agent` may pick waiting
+    /// conversations.
     role: Option<String>,
     /// The names of the person's teams.
     #[schema(value_type = Option<Vec<String>>)]
@@ -196,10 +197,10 @@ async fn create_invitation(
         None if body.name.is_none() => return Err(missing("name")),
         None => (AgentId(new_id()), None),
     };
-    let current: AgentSettings = before
-        .as_deref()
-        .cloned()
-        .unwrap_or_else(|| defaults::new_member(body.role.clone()));
+    let current: AgentSettings = match before.as_deref() {
+        Some(settings) => settings.clone(),
+        None => defaults::new_member(&state, &by, body.role.clone()).await?,
+    };
     let mut settings = AgentSettings {
         name: body.name.unwrap_or(current.name),
         role: body.role.unwrap_or(current.role),

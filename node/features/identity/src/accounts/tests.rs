@@ -147,7 +147,9 @@ async fn an_invited_agent_has_the_default_capacity_and_grace_period() {
     assert!(settings.disconnect_grace_ms > 0);
     assert!(!settings.shares_inbox() && !settings.can_self_assign, "as in 1.0");
 
-    let shared = json!({"email": "ken@example.org", "name": "Ken", "role": "shared_inbox_agent"});
+    let marked = engine::service::workspace::mark_as_new(&node.state, OWN_TENANT);
+    marked.await.unwrap();
+    let shared = json!({"email": "ken@example.org", "name": "Ken"});
     let agent: AgentId = serde_json::from_value(invite(&node, shared).await.ok()["agent"].clone()).unwrap();
     let settings = settings_of(&node.state, (OWN_TENANT, agent)).await.unwrap();
     assert!(settings.shares_inbox() && settings.can_self_assign);

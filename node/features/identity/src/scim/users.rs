@@ -13,7 +13,6 @@ use routing::ids::AgentId;
 use routing::limits::NAME_MAX_BYTES;
 use routing::settings::AgentSettings;
 use routing::settings::resources::Needed;
-use routing::settings::roles::SHARED_INBOX_AGENT;
 use serde_json::Value;
 
 use super::directory::{Context, Directory};
@@ -199,12 +198,7 @@ pub(super) async fn show(
 pub(super) async fn create(Extension(context): Extension<Context>, body: String) -> ScimResult {
     let user = User::default().apply(&Operation::of_resource(&body, "userName")?)?;
     let agent = AgentId(uuid::Uuid::now_v7().as_u128());
-    // In 1.0 `default_role` had no effect here, so only a value that did not exist then may have one.
-    let metadata = context.state.backend.metadata();
-    let config = metadata.logins.get(&context.who.tenant);
-    let role = config.map(|config| config.settings.default_role.clone());
-    drop(metadata);
-    let settings = new_member(role.filter(|role| role == SHARED_INBOX_AGENT));
+    let settings = new_member(&context.state, &context.who, None).await?;
     let directory = Directory::load(&context).await?;
     save(&context, &directory, (agent, &settings), (&User::default(), &user)).await?;
     Ok(respond_located(

@@ -1,4 +1,4 @@
-//! Who is told about a change of a request's status.
+//! Who is notified of a change of a request's status.
 
 use engine::notifications::NotificationKind::{
     RequestApproved, RequestDenied, SwapProposed, SwapRequested, TimeOffRequested,

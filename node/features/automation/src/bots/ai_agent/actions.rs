@@ -55,7 +55,7 @@ impl Actions<'_> {
         TraceStore::new(self.state.records(self.tenant), self.view.conversation)
     }
 
-    /// Tells staff that an action awaits their approval, or that it no longer does.
+    /// Notifies staff that an action awaits their approval, or that it no longer does.
     pub(super) async fn notify_approvers(&self, is_withdrawal: bool) {
         let notice = Notice {
             conversation: Some(self.view.conversation),

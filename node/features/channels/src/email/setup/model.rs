@@ -99,8 +99,7 @@ pub(super) struct MailboxSettings {
     /// Where outbound email uses plus addresses. Omit it to keep the stored setting.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub plus_addressing: Option<PlusAddressing>,
-    /// Whether the mailbox may email the chat replies that a customer has not read. Omit it to keep the stored setting,
-    /// which is on at first.
+    /// Whether the mailbox may email the chat replies that a customer has not read. Omit it to keep the stored setting.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub email_continuity: Option<bool>,
     /// The mail server's name in `Authentication-Results` headers. Omit it to keep the stored one, or send an empty
@@ -150,6 +149,8 @@ pub(super) struct MailboxDetails {
     pub settings: MailboxSettings,
     /// Whether a password is stored.
     pub has_password: bool,
+    /// Whether the mailbox may email unread chat replies, by its own setting or else by the workspace's default.
+    pub email_continuity: bool,
     /// Whether the mailbox uses OAuth and has no valid grant, so that an administrator must sign in.
     pub sign_in_required: bool,
     /// Whether receiving and sending work.

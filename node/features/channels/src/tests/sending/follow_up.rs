@@ -47,6 +47,13 @@ async fn unread_replies_leave_as_one_email_without_the_visitors_text() {
         assert_eq!(sent.attachments.len(), 1);
     }
     assert!(follow_up(&chat, first, read).await.is_none());
+    // Edits rely on this to know which replies have left.
+    let entries = crate::entries_after(&chat.rig.state, testing::OWN_TENANT, chat.id.parse().unwrap(), last).await;
+    let quoted = entries.unwrap().into_iter().find_map(|entry| match entry.kind {
+        routing::event::EntryKind::Email { email, .. } => email.composition.map(|it| it.quoted),
+        _ => None,
+    });
+    assert_eq!(quoted, Some(vec![first]));
 
     let later = reply(&chat, "Anything else?").await;
     let sent = parse(&follow_up(&chat, later, read).await.unwrap());
@@ -67,12 +74,18 @@ async fn a_reply_that_was_read_or_answered_is_not_emailed() {
 }
 
 #[tokio::test]
-async fn a_mailbox_follows_up_unless_it_is_turned_off() {
-    for (settings, account) in [
-        (json!({}), json!("account")),
-        (json!({"email_continuity": false}), Value::Null),
+async fn a_mailbox_follows_up_by_default_only_in_a_new_workspace() {
+    for (is_new, settings, account) in [
+        (true, json!({}), json!("account")),
+        (true, json!({"email_continuity": false}), Value::Null),
+        (false, json!({}), Value::Null),
+        (false, json!({"email_continuity": true}), json!("account")),
     ] {
         let chat = Thread::chat(settings).await;
+        if is_new {
+            let marked = engine::service::workspace::mark_as_new(&chat.rig.state, testing::OWN_TENANT);
+            marked.await.unwrap();
+        }
         let follow_up = chat.rig.get(&chat.path("follow-up"), &agent("aiko")).await.ok();
         assert_eq!(follow_up["account"], account);
         let options = chat.rig.get("/v1/me/chat-options", &customer("ann")).await.ok();
@@ -82,7 +95,7 @@ async fn a_mailbox_follows_up_unless_it_is_turned_off() {
 
 #[tokio::test]
 async fn an_address_that_an_agent_adds_does_not_show_its_owners_answer_to_the_visitor() {
-    let (chat, aiko) = (Thread::chat(json!({})).await, agent("aiko"));
+    let (chat, aiko) = (Thread::chat(json!({"email_continuity": true})).await, agent("aiko"));
     let path = chat.path("follow-up");
     let unreachable = json!({"push": false, "account": "account"});
     assert_eq!(chat.rig.get(&path, &aiko).await.ok(), unreachable);

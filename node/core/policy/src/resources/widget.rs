@@ -276,7 +276,7 @@ pub struct ProactiveMessage {
     #[serde(default, skip_serializing_if = "String::is_empty")]
     #[schema(max_length = 500, example = "/cart*")]
     pub page: String,
-    /// Further conditions on the page, and on the device.
+    /// The pages and devices on which to show the message. `page` counts as one of its `pages`.
     #[serde(default, skip_serializing_if = "WidgetTargeting::is_empty")]
     pub targeting: WidgetTargeting,
     /// How long the visitor must be on the page before the message is shown, in seconds.

@@ -25,6 +25,7 @@ class Crawler:
             "customer": person.contacts,
             "file": person.files,
             "token": person.surveys,
+            "seq": sorted(map(str, person.revised)),
             "campaign": ["calls"],
             "kind": kinds,
             "shard": [],

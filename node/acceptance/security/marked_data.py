@@ -265,6 +265,10 @@ class Person(Writer):
         self.session, self.renewed_at, self.owner_tokens = self.invite_owner(), 0, []
         self.days = sorted({time.strftime("%F", time.gmtime(time.time() + offset)) for offset in (-600, 0, 600)})
         self.contacts, self.files, self.surveys, self.glimpses = [self.id], [], [], []
+        # The sequence numbers of the entries that have earlier versions.
+        self.revised = set()
+        # Conversations cause notifications from the first such request.
+        self.server.call("PATCH", "/v1/me/notification-preferences", self.staff, {}).require()
 
     @property
     def staff(self):
@@ -356,12 +360,13 @@ class Person(Writer):
         chat = self.enter(self.write("POST /v1/conversations", visitor, staff_only)["receipt"]["conversation"])
         self.server.call("POST", "/v1/me/identify", self.token, {"visitor": visitor}).require()
         tenant.assign(chat)
+        self.server.call("PUT", f"/v1/me/following/{chat}", self.staff, {}).require()
         for token in (self.token, self.ann):
             self.on("POST /messages", token)
             self.on("PATCH /attributes", token)
             self.files.append(self.on("POST /files", token)["file"])
         self.on("PUT /follow-up", self.ann, {"address": self.new("follow-up address", "email")})
-        self.on("PUT /visit", self.token)
+        self.on("PUT /visit", self.token, headers={"User-Agent": self.text("the User-Agent of a visit")})
         self.look(f"/v1/conversations/{chat}/visit")
         # Reports and the search index treat these attributes specially.
         for key in ("topic", "unanswered", "subject"):
@@ -373,7 +378,9 @@ class Person(Writer):
         self.on("POST /notes", self.ann, {"mentions": [tenant.agents["bob"]]})
         draft = tenant.post(chat, "/notes", self.ann, {"body": {"text": self.text("edited note")}}).require()["seq"]
         self.on("PATCH /entries/{seq}", self.ann, {"body.media_type": "text/plain", "mentions": []}, seq=draft)
-        self.look(f"/v1/conversations/{chat}/entries/{draft}/versions")
+        unsent = tenant.say(chat, self.ann, self.text("unsent message")).require()["seq"]
+        self.on("DELETE /entries/{seq}", self.ann, seq=unsent)
+        self.revised |= {draft, unsent}
         self.on("PATCH", self.sue, {"fields.{key}": "order"})
         self.on("POST /integration/notes", self.ann, {"integration": "shop"})
         self.on("POST /external-participants", self.ann, {"at.account": "mail"})
@@ -534,6 +541,7 @@ class Person(Writer):
         later = {"send_at_ms": int(time.time() + 86_400) * 1000, "body.media_type": OMIT}
         later |= {"email.to[].address": self.email}
         reply = self.on("POST /scheduled-replies", self.ann, later)["seq"]
+        self.look(f"/v1/conversations/{thread}/scheduled-replies")
         self.on("PUT /scheduled-replies/{seq}", self.ann, later, seq=reply)
         self.on("POST /entries/{seq}/split", self.ann, seq=1)
         self.close_all()

@@ -39,7 +39,9 @@ HOOK_SECRET = f'[[secret]]\nname = "hook"\nvalue = "whsec_{WEBHOOK_SECRET}"\n'
 
 def agent(name, queue, more=""):
     channels = ", ".join(f"{channel} = {{ concurrent_max = 200 }}" for channel in ("web_chat", "email", "slack"))
-    return f'[[agent]]\nname = "{name}"\nqueues = ["{queue}"]\nchannels = {{ {channels} }}\n{more}\n'
+    # These tests are about what a restricted agent must not reach.
+    role = "" if "role =" in more else 'role = "agent"\n'
+    return f'[[agent]]\nname = "{name}"\nqueues = ["{queue}"]\nchannels = {{ {channels} }}\n{role}{more}\n'
 
 
 def webhook(url):

@@ -45,7 +45,7 @@ EXEMPT = {
     r".*/push-devices (auth|p256dh)": "key material",
     r".*/push-devices endpoint": "issued by the push service of a member's browser",
     r"DELETE /v1/me/push-devices/.*": "an ID that kaiwa issues",
-    r".*/emails body.media_type": "one of two types",
+    r".*/(emails|entries/\{seq\}|scheduled-replies(/\{seq\})?) body.media_type": "one of two types",
     r".*/softphone sdp": "passed on to the bridge, which the voice suite runs",
     r".*/ivr speech": "audio",
     r".*/heartbeat .*": "the state of a bridge",
@@ -66,7 +66,10 @@ SHOW_THE_PERSON = (
     "GET @/feed",
     "GET /v1/contacts/{customer}/export",
     "GET /v1/conversations/{conversation}/ai-trace",
+    "GET /v1/conversations/{conversation}/entries/{seq}/versions",
     "GET /v1/conversations/{conversation}/grants",
+    "GET /v1/conversations/{conversation}/scheduled-replies",
+    "GET /v1/me/notifications",
 )
 
 
@@ -205,7 +208,8 @@ def test_an_erasure_leaves_no_marker(marked):
     require(all(crawler.search(markers.in_text(person.email.encode())).values()), "a search finds nothing")
     before = crawler.crawl() | {"earlier": crawler.glimpsed}
     note("read everything")
-    require(all(before[name] & stored for name in SHOW_THE_PERSON), f"one of {SHOW_THE_PERSON} has no marker")
+    empty = [name for name in SHOW_THE_PERSON if not before[name] & stored]
+    require(not empty, f"{empty} have no marker")
     require(sources(person.retry(), stored), "no retry returns a marker")
     require(sources(marked.analytics(), markers.of(PERSON, WORKSPACE)), "the analytics export has no marker")
     unread = [

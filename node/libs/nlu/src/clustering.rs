@@ -5,6 +5,7 @@
 
 mod labels;
 mod linkage;
+mod phrases;
 mod words;
 
 use std::cmp::Reverse;
@@ -50,7 +51,7 @@ pub struct Document<'a> {
 /// A group of texts.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Cluster {
-    /// A phrase that is frequent in the group and rare outside it.
+    /// A whole phrase that is frequent in the group and rare outside it.
     pub label: String,
     /// The indexes of the documents, with the most typical one first.
     pub members: Vec<usize>,
@@ -86,7 +87,7 @@ pub fn cluster(documents: &[Document<'_>], granularity: Granularity, baseline: f
         let members: Vec<usize> = ranked.into_iter().map(|(_, member)| member).collect();
         let mut phrases = labels::candidates(&corpus, &members, &counts).into_iter();
         let unused = phrases.find(|phrase| clusters.iter().all(|other| !other.label.eq_ignore_ascii_case(phrase)));
-        let label = unused.unwrap_or_else(|| documents[members[0]].text.chars().take(labels::CHARS_MAX).collect());
+        let label = unused.unwrap_or_else(|| labels::excerpt(documents[members[0]].text));
         clusters.push(Cluster { label, members });
     }
     clusters
@@ -136,6 +137,40 @@ mod tests {
             expected.map(|(members, label)| (members.to_vec(), label.to_owned()))
         );
         assert!(groups(&[], &[]).is_empty());
+    }
+
+    #[test]
+    fn a_question_that_many_customers_repeat_is_named_by_a_whole_phrase() {
+        for (text, expected) in [
+            ("When will the red running shoes be back on sale?", "Red running shoes"),
+            (
+                "Can I freeze my City Gym membership while I am abroad?",
+                "Freeze my City Gym membership",
+            ),
+            ("The smoke alarm beeps too often", "Smoke alarm"),
+            ("My boarding pass never loads", "Boarding pass"),
+            ("Our garden table arrived damaged", "Garden table"),
+            ("When does the winter sale begin?", "Winter sale"),
+            ("Is the hotel breakfast vegan?", "Hotel breakfast"),
+            ("My dishwasher leaks soapy water", "Dishwasher"),
+            ("They are too tight, these boots", "Boots"),
+            ("Booking number 5521: where is my voucher?", "Voucher"),
+            ("Where is my parking permit?", "Parking permit"),
+            ("I need a proof of purchase before Friday", "Proof of purchase"),
+            ("The built-in microphone stopped after two days", "Built-in microphone"),
+            ("I can't log in since yesterday", "Log in"),
+            ("Guten Tag, meine Rechnung ist nicht da", "Rechnung"),
+            ("クレジットカード決済のエラーについて", "クレジットカード決済のエラー"),
+        ] {
+            assert_eq!(groups(&[text], &[])[0].1, expected);
+        }
+    }
+
+    #[test]
+    fn a_text_without_a_phrase_is_shortened_after_a_word() {
+        let text = "Dlaczego moje zamówienie nadal jeszcze czeka spakowane magazynie centralnym";
+        let expected = "Dlaczego moje zamówienie nadal jeszcze czeka spakowane…";
+        assert_eq!(groups(&[text], &[])[0].1, expected);
     }
 
     #[test]

@@ -30,6 +30,8 @@ fn script(character: char) -> Script {
 pub(super) struct Word {
     /// The position in the text, in bytes.
     pub range: Range<usize>,
+    /// The word in lowercase and without apostrophes.
+    pub lowercase: String,
     /// The stem, or the character pairs. A function word has none.
     pub terms: Vec<String>,
     pub is_hiragana: bool,
@@ -54,6 +56,7 @@ fn words(text: &str) -> Vec<Word> {
             let terms = if is_content { terms(&word, "en") } else { Vec::new() };
             found.push(Word {
                 range: start..end,
+                lowercase: word,
                 terms,
                 is_hiragana,
             });
@@ -75,7 +78,7 @@ pub(super) struct Corpus<'a> {
     vectors: Vec<Vec<(usize, f32)>>,
 }
 
-fn distinct_terms(words: &[Word]) -> BTreeSet<&String> {
+pub(super) fn distinct_terms(words: &[Word]) -> BTreeSet<&String> {
     words.iter().flat_map(|word| &word.terms).collect()
 }
 

@@ -10,7 +10,9 @@ impl Linter<'_> {
         let agents = self.agents;
         for (id, agent) in agents {
             self.capacity(*id, agent);
-            if agent.queues.is_empty() && (agent.shares_inbox() || agent.role == routing::settings::roles::AGENT) {
+            let is_agent = agent.shares_inbox() || agent.role == routing::settings::roles::AGENT;
+            // A bot's queues are in its resource.
+            if agent.queues.is_empty() && is_agent && !agent.is_bot() {
                 self.warning(
                     "agent_without_queues",
                     spot(FindingSubject::Agent(*id), "queues"),

@@ -46,6 +46,8 @@ impl Feature for WorkforceFeature {
             StoredKind::records(imported::OBSERVATIONS.name(), About::Nobody),
             StoredKind::records(adjustments::ADJUSTMENTS.name(), About::Nobody),
             StoredKind::records(PUBLISHED.name(), About::Staff).kept_for(Retention::UNTIL_DELETED),
+            StoredKind::records(adherence::imported::STATUSES.name(), About::Staff)
+                .kept_for(Retention::ReportData(Some(adherence::imported::expire))),
             StoredKind::records(requests::COLLECTION_NAME, About::Staff).kept_for(one_year),
             StoredKind::internal_records(calendar_feed::COLLECTION_NAME, About::Staff)
                 .kept_for(Retention::UNTIL_DELETED),

@@ -22,12 +22,13 @@ use runtime::problem::Problem;
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 
+use super::DAYS_MAX;
+use super::imported;
 use super::timeline::{AdherenceInterval, AdherenceTotals, ScheduledActivity, intervals};
 use crate::period::{Period, midnight_ms, time_zone};
 use crate::workspace::Workspace;
 use crate::{published, settings};
 
-const DAYS_MAX: u16 = 93;
 const GRACE_MAX_MINUTES: u64 = 60;
 
 /// The format of an adherence report.
@@ -161,6 +162,7 @@ async fn each_day(
         for (agent, at_ms, presence) in changes {
             histories.entry(agent).or_default().push((at_ms, presence));
         }
+        imported::overlay(state, tenant, &day, &mut histories).await?;
         for (agent, shifts) in by_agent {
             let history = histories.remove(&agent).unwrap_or_default();
             let intervals = intervals(&shifts, &history, &day, grace_minutes * 60_000);

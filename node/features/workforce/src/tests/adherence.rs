@@ -12,6 +12,7 @@ use serde_json::json;
 use testing::{AIKO, BERT, OWN_TENANT, SUE};
 
 use super::fixture::{Fixture, HOUR_MS, at, column, day, publish_shifts, shift};
+use crate::adherence::imported::expire;
 use crate::period::date_at;
 
 fn set_presence(Fixture { node }: &Fixture, agent: AgentId, at_ms: u64, presence: Presence) {
@@ -89,6 +90,49 @@ async fn report_of_a_night_shift_matches_a_hand_calculation() {
             .ok(),
         report
     );
+}
+
+#[tokio::test]
+async fn imported_statuses_replace_recorded_ones_until_they_are_replaced_or_expire() {
+    let fixture = Fixture::new().await;
+    publish_shifts(&fixture.node, day(0), vec![shift(AIKO, at(0, 21))]).await;
+    set_presence(&fixture, AIKO, at(0, 0), Presence::Offline);
+    set_presence(&fixture, AIKO, at(1, 2), Presence::Available);
+    set_presence(&fixture, AIKO, at(1, 5), Presence::Offline);
+    let import = async |periods: &[(AgentId, &str, u64, u64)]| {
+        let periods = Vec::from_iter(periods.iter().map(|(agent, status, start_ms, end_ms)| {
+            json!({"agent": agent, "status": status, "start_ms": start_ms, "end_ms": end_ms})
+        }));
+        let request = json!({"from": day(0), "to": day(1), "periods": periods});
+        fixture.call("POST", "adherence/import", request).await
+    };
+    let hours_worked = async |zone: &str| {
+        let path = format!("adherence?from={}&to={}&time_zone={zone}", day(0), day(6));
+        fixture.get(&path).await["totals"]["worked_ms"].as_u64().unwrap() / HOUR_MS
+    };
+    assert_eq!(hours_worked("UTC").await, 3);
+
+    // Four more hours across midnight, and one less within the recorded ones.
+    let periods = [
+        (AIKO, "away", at(1, 3), at(1, 4)),
+        (AIKO, "available", at(0, 21), at(1, 1)),
+    ];
+    import(&periods).await.ok();
+    assert_eq!([hours_worked("UTC").await, hours_worked("Asia/Tokyo").await], [6, 6]);
+    fixture.assert_audited(&["import_statuses"]).await;
+    for invalid in [
+        (AgentId(999), "away", at(0, 1), at(0, 2)),
+        (AIKO, "away", at(0, 2), at(0, 2)),
+        (AIKO, "away", at(1, 23), at(2, 1)),
+    ] {
+        assert_eq!(import(&[invalid]).await.problem(), (422, "invalid_value"));
+    }
+    expire(&fixture.node.state, OWN_TENANT, at(1, 12)).await.unwrap();
+    assert_eq!(hours_worked("UTC").await, 3);
+    import(&periods[1..]).await.ok();
+    assert_eq!(hours_worked("UTC").await, 7);
+    import(&[]).await.ok();
+    assert_eq!(hours_worked("UTC").await, 3);
 }
 
 #[tokio::test]

@@ -74,7 +74,7 @@ fn declared(suite: Suite) -> (&'static str, &'static str) {
             "docs/supervisors/analytics.md",
         ),
         Suite::Api => (
-            "analytics automation backup channels engagement files identity knowledge mcp notifications quality reports streams voice webhooks workforce",
+            "analytics automation backup channels demo engagement files identity knowledge mcp notifications quality reports streams voice webhooks workforce",
             "docs/developers docs/reference/api node/acceptance/mail/messages.py node/sdk node/web/package-lock.json node/web/scripts node/web/sdk node/web/vite.sdk.config.ts",
         ),
         Suite::Security => (

@@ -707,6 +707,7 @@ impl Suites<'_> {
                 ]),
             self.acceptance("scim", "api/test_scim.py")
                 .needs(&[PyPi("scim2-client[httpx2]==0.14.1 scim2-tester==0.6.5")]),
+            self.acceptance("demo", "api/test_demo.py").in_memory(),
             self.acceptance("sync", "api/test_sync.py"),
             self.acceptance("responses", "responses"),
             self.acceptance("oauth", "api/test_oauth.py").needs(&[

@@ -25,9 +25,9 @@ pub(super) struct DemoArgs {
     /// Number of nodes to start
     #[arg(long, value_name = "N", default_value_t = DemoOptions::default().nodes)]
     nodes: u64,
-    /// Arrival rate of simulated customers, or 0 to disable them
-    #[arg(long, value_name = "N", default_value_t = DemoOptions::default().customers_per_minute)]
-    customers_per_minute: u32,
+    /// Arrival rate of simulated customers, or 0 to disable them. By default it starts at 10 and falls to the rate of the sample history
+    #[arg(long, value_name = "N")]
+    customers_per_minute: Option<u32>,
     /// Also run a phone line on this machine (needs Kamailio, rtpengine, baresip, eSpeak NG and SoX)
     #[arg(long)]
     voice: bool,

@@ -10,7 +10,7 @@ use rand::rngs::SmallRng;
 use routing::event::Phase;
 use routing::ids::ConversationId;
 use tokio::task::JoinSet;
-use tokio::time::{sleep, sleep_until, timeout};
+use tokio::time::{sleep_until, timeout};
 
 use super::fixture::{Connected, Fixture, between, percent};
 use super::scenario::{Customer, Dialog};
@@ -22,6 +22,13 @@ use protocol::token::Role;
 
 /// The number of customers that arrive immediately, so that the inbox shows activity from the start.
 const FIRST: u64 = 4;
+/// The mean time between the next customers, in seconds, and the factor by which it grows with each of them.
+const FIRST_GAP_S: f64 = 6.0;
+const GAP_GROWTH: f64 = 1.15;
+/// The mean time between two conversations of the history, in seconds.
+const HISTORY_GAP_S: f64 = 4_500.0;
+/// The number of chats that are kept going while the cluster panel is open.
+const WATCHED_MIN: usize = 3;
 /// The maximum number of simulated customers that are active at once.
 const CUSTOMERS_MAX: usize = 200;
 /// The maximum time that a simulated customer stays in a conversation.
@@ -30,23 +37,39 @@ const STAY_MAX: Duration = Duration::from_secs(180);
 /// is between one and three times this value.
 const PATIENCE_MS: u64 = 25_000;
 
-/// Spawns simulated customers at an average rate of `per_minute`. When the demo begins to shut down, stops spawning and
-/// waits for them to finish.
-pub(super) async fn run(fixture: Arc<Fixture>, per_minute: u32) {
+/// Returns the mean time before the next customer, in seconds, after `arrived` have come.
+///
+/// Without a fixed rate it grows until it is that of the history. Otherwise an hour of the demo would outweigh a month.
+fn mean_gap_s(per_minute: Option<u32>, arrived: u64) -> f64 {
+    match per_minute {
+        Some(rate) => 60.0 / f64::from(rate),
+        None => (FIRST_GAP_S * GAP_GROWTH.powf(arrived.saturating_sub(FIRST) as f64)).min(HISTORY_GAP_S),
+    }
+}
+
+/// Spawns simulated customers at random intervals. When the demo begins to shut down, stops spawning and waits for them
+/// to finish.
+pub(super) async fn run(fixture: Arc<Fixture>, per_minute: Option<u32>) {
     let mut rng = SmallRng::from_os_rng();
     let mut there = JoinSet::new();
     let (mut number, mut recent) = (0, VecDeque::new());
-    if per_minute == 0 {
+    if per_minute == Some(0) {
         return fixture.draining.cancelled().await;
     }
-    loop {
+    'arrivals: loop {
         if number >= FIRST {
             // Poisson arrivals: interarrival times are exponentially distributed.
-            let mean_s = 60.0 / f64::from(per_minute);
+            let mean_s = mean_gap_s(per_minute, number);
             let gap_s = (-mean_s * (1.0 - rng.random::<f64>()).ln()).min(10.0 * mean_s);
-            tokio::select! {
-                () = sleep(Duration::from_secs_f64(gap_s)) => {}
-                () = fixture.draining.cancelled() => break,
+            let due = Instant::now() + Duration::from_secs_f64(gap_s);
+            loop {
+                let is_quiet = per_minute.is_none() && there.len() < WATCHED_MIN;
+                tokio::select! {
+                    () = sleep_until(due.into()) => break,
+                    () = fixture.watched.notified(), if is_quiet => break,
+                    Some(_) = there.join_next() => {}
+                    () = fixture.draining.cancelled() => break 'arrivals,
+                }
             }
         }
         while there.try_join_next().is_some() {}
@@ -258,5 +281,21 @@ impl Chat<'_> {
             .done(self.client.close_conversation(self.conversation))
             .await;
         self.fixture.tracker.closed(self.conversation);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_day_of_live_customers_is_small_beside_a_month_of_history() {
+        let (mut arrived, mut elapsed_s) = (FIRST, 0.0);
+        while elapsed_s < 86_400.0 {
+            elapsed_s += mean_gap_s(None, arrived);
+            arrived += 1;
+        }
+        assert!((20..80).contains(&arrived), "{arrived}");
+        assert_eq!(mean_gap_s(Some(30), arrived), 2.0);
     }
 }

@@ -1,6 +1,6 @@
 //! State shared by the demo's simulated clients.
 
-use std::collections::{BTreeMap, HashMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
@@ -10,7 +10,8 @@ use parking_lot::Mutex;
 use rand::Rng;
 use routing::ids::{AgentId, ConversationId, QueueId};
 use serde_json::Value;
-use tokio::sync::watch;
+use tokio::net::TcpStream;
+use tokio::sync::{Notify, watch};
 use tokio_util::sync::CancellationToken;
 
 use super::ticker::{Kind, Ticker};
@@ -30,6 +31,8 @@ pub(super) struct Personas {
     pub queues: BTreeMap<QueueId, String>,
     /// Agent IDs by name.
     pub agents: BTreeMap<String, AgentId>,
+    /// The names of each agent's queues and skills, by the agent's name.
+    pub abilities: BTreeMap<String, BTreeSet<String>>,
     /// The names of the simulated agents.
     pub played: Vec<String>,
     /// The ID and name of each simulated agent, by queue.
@@ -46,6 +49,10 @@ pub(super) struct Personas {
 pub(super) struct Fixture {
     /// The base URL of each node's public API.
     pub urls: Vec<String>,
+    /// The base URL of each node's admin API.
+    pub admin_urls: Vec<String>,
+    /// The key of the admin API.
+    pub admin_key: String,
     /// The base URL of the demo's load balancer.
     pub url: String,
     /// The address at which each node accepts email.
@@ -69,6 +76,8 @@ pub(super) struct Fixture {
     /// Incremented when a node is killed. Each simulated customer responds by sending a message, which measures the
     /// failover delay.
     pub nudge: watch::Sender<u64>,
+    /// Notified while the cluster panel is open, which needs chats to show a failover.
+    pub watched: Notify,
     /// Canceled when the demo begins to stop. No new customers arrive, and current ones finish their conversations.
     pub draining: CancellationToken,
     /// Canceled when all simulated clients must disconnect.
@@ -94,6 +103,35 @@ impl Fixture {
             request = request.json(&body);
         }
         let request = request.bearer_auth(self.issuer.token(role, agent)?);
+        Ok(send_with_retries(request).await?.json().await?)
+    }
+
+    /// Calls the public API as the simulated supervisor.
+    pub(super) async fn supervise(&self, method: reqwest::Method, path: &str, body: Value) -> anyhow::Result<Value> {
+        self.call(&self.personas.supervisor, method, path, body).await
+    }
+
+    /// Starts a request to the admin API of a node that is running. `path` is relative to that of the sample tenant.
+    pub(super) async fn admin_request(
+        &self,
+        method: reqwest::Method,
+        path: &str,
+    ) -> anyhow::Result<reqwest::RequestBuilder> {
+        for url in &self.admin_urls {
+            if TcpStream::connect(url.trim_start_matches("http://")).await.is_ok() {
+                let url = format!("{url}/v1/admin/tenants/{}{path}", self.issuer.tenant);
+                return Ok(self.http.request(method, url).bearer_auth(&self.admin_key));
+            }
+        }
+        anyhow::bail!("no node is running")
+    }
+
+    /// Sends an [`Self::admin_request`]. A `body` of `null` is not sent.
+    pub(super) async fn admin(&self, method: reqwest::Method, path: &str, body: Value) -> anyhow::Result<Value> {
+        let mut request = self.admin_request(method, path).await?;
+        if !body.is_null() {
+            request = request.json(&body);
+        }
         Ok(send_with_retries(request).await?.json().await?)
     }
 

@@ -1,190 +1,125 @@
-//! Imports a month of conversations, so that the demo's search and reports are not empty.
+//! Gives the demo its past, while it is already running.
+//!
+//! Everything follows from the staff's shifts in `shop/stories.toml`. Customers are answered by an agent who is on a shift.
+//! Reports, reviews and the forecast read those conversations, and the schedules have the same shifts.
 
-mod bot_chats;
+mod conversations;
+mod reviews;
+mod workforce;
 
+use std::sync::Arc;
 use std::time::Duration;
 
-use anyhow::{Result, ensure};
-use local_cluster::LocalCluster;
-use protocol::attribute::Attribute;
-use protocol::import::{
-    self, ImportAuthor, ImportContact, ImportConversation, ImportMessage, ImportReport, ImportStatus,
-};
-use rand::rngs::StdRng;
-use rand::seq::IndexedRandom;
-use rand::{Rng, SeedableRng};
-use routing::ids::{Millis, TenantId};
+use anyhow::{Context, Result, bail, ensure};
+use protocol::import::{self, ImportConversation, ImportReport, ImportStatus};
+use reqwest::Method;
+use routing::ids::Millis;
+use runtime::clock::now_ms;
+use serde_json::{Value, json};
+use tokio::time::{sleep, timeout};
 
-use super::fixture::Personas;
-use super::scenario::{Dialog, STORIES};
+use crate::fixture::Fixture;
+use crate::scenario::STORIES;
+use crate::ticker::Kind;
 
-/// The longest that the demo's start waits for the history to become searchable.
-const INDEXING_WAIT_MAX: Duration = Duration::from_secs(30);
-const INDEXING_POLL_INTERVAL: Duration = Duration::from_millis(200);
-/// About five days of history. An order is attributed only to a conversation of the last seven days.
-const ORDERING_CUSTOMERS: usize = 30;
-const DAYS: u64 = 30;
+/// The number of days before today that have conversations.
+const DAYS: u64 = 63;
+/// The period with which reports open, and which they compare with the one before.
+const REPORT_DAYS: u64 = 30;
+/// An order is attributed only to a conversation of the last seven days.
+const ORDER_DAYS: u64 = 6;
+const MINUTE_MS: Millis = 60_000;
 const DAY_MS: Millis = 86_400_000;
-const HOUR_MS: Millis = 3_600_000;
+/// The conversations per request. Lists and searches wait while they are indexed, which is slow in a debug build.
+const BATCH: usize = 40;
+const ATTEMPTS: u32 = 5;
+const RETRY_DELAY: Duration = Duration::from_secs(5);
+const WAIT_MAX: Duration = Duration::from_secs(60);
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
-/// Imports the history before today. A day's conversations are always the same, so a later run adds only new days.
-pub(super) async fn seed(cluster: &LocalCluster, tenant: TenantId, personas: &Personas) -> Result<()> {
-    wait_for_bot(cluster, tenant).await?;
-    let today = runtime::clock::now_ms() / DAY_MS;
-    let mut history = bot_chats::generate(personas, today);
-    history.extend(generate(personas, today));
-    let url = format!("{}{}", cluster.admin_url(1)?, import::path(tenant));
-    let http = reqwest::Client::builder().no_proxy().build()?;
-    let request = http.post(url).bearer_auth(cluster.admin_key());
-    let request = request.header(reqwest::header::CONTENT_TYPE, import::MEDIA_TYPE);
-    let response = request.body(import::to_ndjson(&history)).send().await?;
-    let report: ImportReport = response.error_for_status()?.json().await?;
-    let failed = report.results.iter().find(|line| line.status == ImportStatus::Failed);
-    ensure!(failed.is_none(), "a conversation is invalid: {failed:?}");
-    record_orders(cluster, tenant, &history).await
-}
-
-/// Waits for the bot's agent, which the server creates in the background and the history refers to.
-async fn wait_for_bot(cluster: &LocalCluster, tenant: TenantId) -> Result<()> {
-    let path = format!("/v1/admin/tenants/{tenant}/agents?limit=500");
-    for _ in 0..600 {
-        let page = cluster.admin(1, reqwest::Method::GET, &path, None).await?;
-        let is_bot = |agent: &serde_json::Value| agent["settings"]["name"] == bot_chats::BOT;
-        if page["agents"]
-            .as_array()
-            .is_some_and(|agents| agents.iter().any(is_bot))
-        {
-            return Ok(());
+/// Adds what the history lacks. The demo continues if that fails.
+pub(super) async fn seed(fixture: Arc<Fixture>) {
+    // The user may kill nodes meanwhile. Every step skips what exists.
+    for attempt in 1..=ATTEMPTS {
+        match add_missing(&fixture).await {
+            Ok(()) => return crate::say("The sample history is complete."),
+            Err(error) if attempt == ATTEMPTS => {
+                let text = format!("The sample history is incomplete: {error:#}");
+                crate::say(&text);
+                fixture.ticker.log_activity(Kind::Fault, text);
+            }
+            Err(_) => sleep(RETRY_DELAY).await,
         }
-        tokio::time::sleep(std::time::Duration::from_millis(100)).await;
     }
-    anyhow::bail!("the bot's agent was not created within a minute")
 }
 
-/// Lets some of the latest customers place an order, for the report on business results. A repeated order counts once.
-async fn record_orders(cluster: &LocalCluster, tenant: TenantId, history: &[ImportConversation]) -> Result<()> {
-    let latest = history.iter().rev().take(ORDERING_CUSTOMERS);
-    let buyers = latest.filter(|conversation| conversation.rating == Some(5));
-    for conversation in buyers {
-        let path = format!("/v1/admin/tenants/{tenant}/contacts/{}/orders", conversation.contact.id);
-        let total = 40 + conversation.started_at_ms % 180;
-        let order = serde_json::json!({"id": conversation.external_id, "total": total, "currency": "EUR"});
-        cluster.admin(1, reqwest::Method::POST, &path, Some(&order)).await?;
-    }
-    Ok(())
-}
-
-/// Waits until nodes 1 to `nodes` have indexed the history. On a busy machine, lists and searches fail until then.
-pub(super) async fn wait_until_indexed(cluster: &LocalCluster, tenant: TenantId, nodes: u64) -> Result<()> {
-    let http = reqwest::Client::builder().no_proxy().build()?;
-    let indexed = async {
-        for node in 1..=nodes {
-            let url = format!("{}/v1/admin/tenants/{tenant}/search-index", cluster.admin_url(node)?);
-            while !is_indexed(http.get(&url).bearer_auth(cluster.admin_key())).await {
-                tokio::time::sleep(INDEXING_POLL_INTERVAL).await;
+async fn add_missing(fixture: &Fixture) -> Result<()> {
+    wait_for_bots(fixture).await?;
+    let now_ms = now_ms();
+    let mut lines = conversations::generate(&fixture.personas, now_ms);
+    // The latest days come first, each with the day that reports compare it with.
+    lines.sort_by_key(|line| (age_in_days(line, now_ms) % REPORT_DAYS, line.started_at_ms));
+    let reviewer = reviews::Reviewer::new(fixture).await?;
+    for batch in lines.chunks(BATCH) {
+        let request = fixture.admin_request(Method::POST, "/import/conversations").await?;
+        let request = request.header(reqwest::header::CONTENT_TYPE, import::MEDIA_TYPE);
+        let response = request.body(import::to_ndjson(batch)).send().await?;
+        let report: ImportReport = response.error_for_status()?.json().await?;
+        for (line, result) in batch.iter().zip(report.results) {
+            ensure!(result.status != ImportStatus::Failed, "invalid line: {result:?}");
+            if result.status == ImportStatus::Imported {
+                let id = result.conversation.context("an imported conversation has no ID")?;
+                let age = age_in_days(line, now_ms);
+                reviewer.sample(id, line, age).await?;
+                if age < ORDER_DAYS && (line.rating == Some(5) || line.queue.as_deref() == Some("Sales")) {
+                    record_order(fixture, line).await?;
+                }
             }
         }
-        anyhow::Ok(())
-    };
-    // Chat works without the index, so the demo starts anyway.
-    tokio::time::timeout(INDEXING_WAIT_MAX, indexed).await.unwrap_or(Ok(()))
-}
-
-async fn is_indexed(request: reqwest::RequestBuilder) -> bool {
-    let Ok(response) = request.send().await else {
-        return false;
-    };
-    let status = response.json::<serde_json::Value>().await;
-    status.is_ok_and(|status| status["lag_events"] == 0 && status["rebuild_percent"].is_null())
-}
-
-fn generate(personas: &Personas, today: u64) -> Vec<ImportConversation> {
-    let mut all = Vec::new();
-    for day in today - DAYS..today {
-        let mut random = StdRng::seed_from_u64(day);
-        // The Unix epoch was a Thursday.
-        let is_weekend = matches!(day % 7, 2 | 3);
-        let count = if is_weekend { 3 } else { random.random_range(6..11) };
-        all.extend((0..count).filter_map(|number| conversation(personas, &mut random, day, number)));
+        wait_until_indexed(fixture).await;
     }
-    all
+    reviewer.open_dispute_and_calibration().await?;
+    workforce::plan(fixture, now_ms).await
 }
 
-fn conversation(personas: &Personas, random: &mut StdRng, day: u64, number: u32) -> Option<ImportConversation> {
-    let dialog = Dialog::choose(random);
-    // Customers with an assigned ticket are regulars, so that their profiles have a history.
-    let regulars = STORIES
-        .tickets
-        .iter()
-        .filter(|ticket| ticket.assignee.is_some() && ticket.name.is_ascii());
-    let customer = match dialog.language.is_none() && number == 0 {
-        true => regulars.cycle().nth(day as usize % 100)?.customer(),
-        false => dialog.choose_customer(random),
-    };
-    let dialog = dialog.personalize(&customer, random);
-    let (queue, _) = personas.queues.iter().find(|(_, name)| **name == dialog.queue)?;
-    let (_, agent) = personas.members.get(queue)?.choose(random)?;
-    let app = if dialog.language.as_deref() == Some("ja") {
-        "line"
-    } else {
-        "whatsapp"
-    };
-    let channel = *["web_chat", "web_chat", "email", "email", app].choose(random)?;
-    let started_at_ms = day * DAY_MS + random.random_range(8 * HOUR_MS..18 * HOUR_MS);
-    let assigned_at_ms = started_at_ms + random.random_range(2..7_u64).pow(2) * 1_000;
-    let (mut at_ms, mut messages) = (started_at_ms, Vec::new());
-    let authors = [ImportAuthor::Customer, ImportAuthor::Agent];
-    for (author, text) in authors.into_iter().cycle().zip(dialog.turns) {
-        messages.push(ImportMessage {
-            author,
-            at_ms,
-            text,
-            ..ImportMessage::default()
-        });
-        at_ms = at_ms.max(assigned_at_ms) + random.random_range(15_000..120_000_u64);
-    }
-    let id = customer.id();
-    let fields = [("email", customer.email), ("name", customer.name)];
-    let fields = fields.map(|(field, value)| (field.to_owned(), Attribute::Text(value)));
-    Some(ImportConversation {
-        external_id: format!("demo-{day}-{number}"),
-        contact: ImportContact {
-            id,
-            fields: fields.into(),
-        },
-        channel: Some(channel.to_owned()),
-        queue: Some(dialog.queue),
-        tags: dialog.tags,
-        attributes: [("subject".to_owned(), Attribute::Text(dialog.subject))].into(),
-        agent: Some(agent.clone()),
-        started_at_ms,
-        assigned_at_ms: Some(assigned_at_ms),
-        closed_at_ms: Some(at_ms),
-        disposition: Some(dialog.disposition.unwrap_or_else(|| "Answered".to_owned())),
-        rating: *[None, None, None, Some(5), Some(5), Some(5), Some(4), Some(2)].choose(random)?,
-        messages,
-        ..ImportConversation::default()
-    })
+fn age_in_days(line: &ImportConversation, now_ms: Millis) -> u64 {
+    now_ms / DAY_MS - line.started_at_ms / DAY_MS
 }
 
-#[cfg(test)]
-mod tests {
-    use routing::ids::{AgentId, QueueId};
+/// Returns the day of the week, from 1 (Monday) to 7, of a day since the Unix epoch, which was a Thursday.
+fn weekday(day: u64) -> u64 {
+    (day + 3) % 7 + 1
+}
 
-    use super::*;
-
-    #[test]
-    fn history_ends_before_today_and_a_later_run_repeats_its_days() {
-        let mut personas = Personas::default();
-        for (id, name) in (1..).zip(["Sales", "Support", "Billing"]) {
-            personas.queues.insert(QueueId(id), name.to_owned());
-            personas
-                .members
-                .insert(QueueId(id), vec![(AgentId(id), "hana".to_owned())]);
+/// Waits for the bots' agents, which the server creates in the background and the history refers to.
+async fn wait_for_bots(fixture: &Fixture) -> Result<()> {
+    for _ in 0..WAIT_MAX.as_millis() / POLL_INTERVAL.as_millis() {
+        let page = fixture.admin(Method::GET, "/agents?limit=500", Value::Null).await?;
+        let agents = page["agents"].as_array().context("expected a list of agents")?;
+        let exists = |name: &str| agents.iter().any(|agent| agent["settings"]["name"] == name);
+        if STORIES.bot_chats.iter().all(|chat| exists(&chat.bot)) {
+            return Ok(());
         }
-        let (first, next) = (generate(&personas, 20_000), generate(&personas, 20_001));
-        assert!((100..=import::REQUEST_MAX_LINES).contains(&first.len()));
-        assert!(first.iter().all(|line| line.closed_at_ms.unwrap() < 20_000 * DAY_MS));
-        assert!(next.contains(first.last().unwrap()));
+        sleep(POLL_INTERVAL).await;
     }
+    bail!("the bots' agents were not created within a minute")
+}
+
+/// Lets a conversation's customer place an order, for the report on business results.
+async fn record_order(fixture: &Fixture, line: &ImportConversation) -> Result<()> {
+    let order = json!({"id": line.external_id, "total": 40 + line.started_at_ms % 180, "currency": "EUR"});
+    let path = format!("/contacts/{}/orders", line.contact.id);
+    fixture.admin(Method::POST, &path, order).await.map(drop)
+}
+
+/// Waits until a node has indexed what was imported, but at most [`WAIT_MAX`].
+async fn wait_until_indexed(fixture: &Fixture) {
+    let indexed = async {
+        while let Ok(status) = fixture.admin(Method::GET, "/search-index", Value::Null).await
+            && status["lag_events"] != 0
+        {
+            sleep(POLL_INTERVAL).await;
+        }
+    };
+    let _ = timeout(WAIT_MAX, indexed).await;
 }

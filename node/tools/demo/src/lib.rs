@@ -68,7 +68,6 @@ mod token_issuer;
 mod tracker;
 mod voice;
 mod watch;
-mod workforce;
 
 use fixture::Fixture;
 use tracker::Totals;
@@ -105,8 +104,9 @@ pub struct DemoOptions {
     pub run_time: Option<Duration>,
     /// The number of nodes in the cluster.
     pub nodes: u64,
-    /// The average arrival rate of simulated customers. 0 disables them.
-    pub customers_per_minute: u32,
+    /// The average arrival rate of simulated customers. 0 disables them. With `None`, they come quickly at first and while
+    /// the cluster panel is open, and otherwise as rarely as in the history.
+    pub customers_per_minute: Option<u32>,
     /// Whether to run a phone line, which needs Kamailio and rtpengine. It uses ports from `port_base + 300`.
     pub voice: bool,
 }
@@ -119,7 +119,7 @@ impl Default for DemoOptions {
             port_base: 7_400,
             run_time: None,
             nodes: 3,
-            customers_per_minute: 10,
+            customers_per_minute: None,
             voice: false,
         }
     }
@@ -216,15 +216,15 @@ async fn open(options: &DemoOptions, load_tenant: TenantLoader) -> Result<Runnin
     let (issuer, personas) = personas::load(&cluster, &options.data, file, load_tenant)
         .await
         .context("failed to load the sample tenant")?;
-    history::seed(&cluster, issuer.tenant, &personas)
-        .await
-        .context("failed to import the sample history")?;
-    history::wait_until_indexed(&cluster, issuer.tenant, options.nodes).await?;
+    let admin_urls = (1..=options.nodes).map(|id| cluster.admin_url(id));
+    let admin_urls = admin_urls.collect::<Result<Vec<_>>>()?;
     let http = reqwest::Client::builder()
         .no_proxy()
         .redirect(reqwest::redirect::Policy::none());
     let fixture = Arc::new(Fixture {
         urls: cluster.api_urls(),
+        admin_urls,
+        admin_key: cluster.admin_key().to_owned(),
         url,
         lmtp,
         http: http.build()?,
@@ -239,6 +239,7 @@ async fn open(options: &DemoOptions, load_tenant: TenantLoader) -> Result<Runnin
         tracker: tracker::Tracker::default(),
         ticker: ticker::Ticker::default(),
         nudge: channel::Sender::new(0),
+        watched: tokio::sync::Notify::new(),
         draining: CancellationToken::new(),
         shutdown: CancellationToken::new(),
     });
@@ -296,7 +297,7 @@ impl RunningDemo {
             mut services,
             is_first_run,
         } = self;
-        if is_first_run && options.customers_per_minute > 0 {
+        if is_first_run && options.customers_per_minute != Some(0) {
             runtime::task::spawn(
                 fixture
                     .draining
@@ -304,8 +305,8 @@ impl RunningDemo {
                     .run_until_cancelled_owned(tickets::arrive(Arc::clone(&fixture))),
             );
         }
-        let planning = workforce::seed(Arc::clone(&fixture));
-        runtime::task::spawn(fixture.draining.clone().run_until_cancelled_owned(planning));
+        let history = history::seed(Arc::clone(&fixture));
+        runtime::task::spawn(fixture.draining.clone().run_until_cancelled_owned(history));
         let auditor = Arc::new(audit::Auditor::new(Arc::clone(&fixture), Arc::clone(&nodes))?);
         let audits = Arc::clone(&auditor);
         let auditing = runtime::task::spawn(async move { audits.run().await });
@@ -384,7 +385,8 @@ impl RunningDemo {
              - Select Demo in the top bar, kill the leader, and keep chatting. Then restart it.\n  \
              - Inspect the cluster with the admin key: {admin_url}/system\n  - curl -H 'Authorization: Bearer \
              {supervisor}' '{}/v1/conversations?limit=3'\n  - KAIWA_ADMIN_KEY={} kaiwa cluster status --admin \
-             {admin_url}\n\nPress Ctrl-C to stop the demo.\n",
+             {admin_url}\n\nNine weeks of sample history are loading. Reports and plans fill as they arrive.\n\
+             Press Ctrl-C to stop the demo.\n",
             account::EMAIL,
             self.fixture.password,
             cluster.admin_key(),

@@ -1,5 +1,6 @@
 //! Loads the sample tenant and reads back its queues and agents.
 
+use std::collections::BTreeMap;
 use std::path::Path;
 
 use anyhow::{Context, Result};
@@ -73,6 +74,8 @@ struct QueueRow {
 struct AgentRow {
     name: String,
     queues: Vec<routing::ids::QueueId>,
+    #[serde(default)]
+    skills: BTreeMap<String, u8>,
     role: String,
 }
 
@@ -100,7 +103,16 @@ fn who_is_who(queues: &Value, agents: &Value) -> Result<Personas> {
         personas.queues.insert(queue.id, queue.settings.name);
     }
     for agent in agents {
-        let AgentRow { name, queues, role } = agent.settings;
+        let AgentRow {
+            name,
+            queues,
+            skills,
+            role,
+        } = agent.settings;
+        let served = queues.iter().filter_map(|queue| personas.queues.get(queue).cloned());
+        personas
+            .abilities
+            .insert(name.clone(), served.chain(skills.into_keys()).collect());
         personas.agents.insert(name.clone(), agent.id);
         if queues.contains(&yours) {
             if role == routing::settings::roles::OWNER {
@@ -183,14 +195,19 @@ mod tests {
             "only the user's accounts serve the queue"
         );
         assert!(file.agents.iter().any(|agent| agent.role == "supervisor"));
-        let classification = |customer: &str| {
+        assert!(
+            file.rules.iter().all(|rule| !rule.conditions.is_empty()),
+            "rules need no expression"
+        );
+        let classification = |name: &str, value: &str| {
+            let attributes = [(name.to_owned(), routing::command::Value::Text(value.to_owned()))];
             let situation = policy::rules::RuleContext {
                 message: None,
-                attributes: &Default::default(),
+                attributes: &attributes.into_iter().collect(),
                 trust: &Default::default(),
                 tags: &Default::default(),
                 channel: &protocol::frames::web_chat(),
-                customer: &routing::ids::CustomerId(customer.to_owned()),
+                customer: &routing::ids::CustomerId("ann".to_owned()),
             };
             let classifier = policy::rules::Classifier::default();
             let wishes = policy::rules::RoutingOverrides::default();
@@ -198,12 +215,15 @@ mod tests {
             classified.unwrap().classification
         };
         assert_eq!(
-            classification("visitor-1").queues.first().map(|queue| queue.0),
+            classification("token.chat_widget", "shop")
+                .queues
+                .first()
+                .map(|queue| queue.0),
             Some(yours),
             "a visitor of the sample shop is routed to the user's queue"
         );
         assert_ne!(
-            classification("keiko 1").queues.first().map(|queue| queue.0),
+            classification("topic", "Support").queues.first().map(|queue| queue.0),
             Some(yours)
         );
     }

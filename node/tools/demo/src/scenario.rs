@@ -11,6 +11,11 @@ use serde::Deserialize;
 pub(super) struct Stories {
     /// The request bodies that create the companies.
     pub companies: Vec<serde_json::Value>,
+    pub staff: Vec<Staff>,
+    /// The comments of satisfied customers.
+    pub praise: Vec<String>,
+    /// The comments of the others.
+    pub complaints: Vec<String>,
     pub dialogs: Vec<Dialog>,
     pub tickets: Vec<Ticket>,
     pub bot_chats: Vec<BotChat>,
@@ -18,6 +23,34 @@ pub(super) struct Stories {
 
 pub(super) static STORIES: LazyLock<Stories> =
     LazyLock::new(|| toml::from_str(include_str!("shop/stories.toml")).expect("the tests parse this file"));
+
+/// The length of every shift.
+pub(super) const SHIFT_MINUTES: u64 = 270;
+
+/// An agent who works by the schedule.
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct Staff {
+    pub name: String,
+    /// The name of the contract. Agents who share it have the same shifts.
+    pub contract: String,
+    /// The days with a shift, from 1 (Monday) to 7.
+    pub weekdays: Vec<u64>,
+    /// The start of each shift, in minutes after midnight in UTC.
+    pub start_minute: u64,
+    /// The most minutes by which the agent misses each start and end of a shift or break.
+    pub slack_minutes: u64,
+    /// The share of the agent's ratings that are good.
+    pub satisfied_percent: u32,
+}
+
+impl Staff {
+    /// Returns whether the agent is on a shift, with time left for another conversation.
+    pub(super) fn works_at(&self, weekday: u64, minute: u64) -> bool {
+        let minutes = self.start_minute..self.start_minute + SHIFT_MINUTES - 15;
+        self.weekdays.contains(&weekday) && minutes.contains(&minute)
+    }
+}
 
 /// A complete conversation, for the history and for live chats.
 #[derive(Clone, Debug, Default, Deserialize)]
@@ -33,10 +66,12 @@ pub(super) struct Dialog {
     pub turns: Vec<String>,
 }
 
-/// A subject of the bot's conversations in the history.
+/// A subject of a bot's conversations in the history.
 #[derive(Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub(super) struct BotChat {
+    /// The name of the bot.
+    pub bot: String,
     /// Different wordings of the question.
     pub questions: Vec<String>,
     /// The bot's answer or, after a handoff, the agent's.
@@ -68,6 +103,10 @@ pub(super) struct Ticket {
     pub priority: Option<u8>,
     pub tags: Vec<String>,
     pub turns: Vec<String>,
+    /// Whether the supervisor logged it. Its only turn is then their note.
+    pub logged: bool,
+    /// A reply that the assignee has scheduled for tomorrow.
+    pub scheduled_reply: Option<String>,
     /// A note in which the supervisor mentions the person who runs the demo.
     pub mention: Option<String>,
     /// Additional header lines of each email, such as `Cc`.
@@ -111,11 +150,19 @@ impl Dialog {
     /// Returns one of the shop's customers who speak the dialog's language.
     pub(super) fn choose_customer(&self, random: &mut impl Rng) -> Customer {
         let (given, family) = match self.language.as_deref() {
-            Some("ja") => ("Haruto Keiko Sota Yui Ren", "Sato Ito Kobayashi Watanabe"),
-            Some("de") => ("Jonas Lena Felix Marie", "Becker Fischer Wagner"),
+            Some("ja") => (
+                "Haruto Keiko Sota Yui Ren Mei Riku Nana Kenji Emi",
+                "Sato Ito Kobayashi Watanabe Suzuki Kato Yamada Inoue Kimura Abe",
+            ),
+            Some("de") => (
+                "Jonas Lena Felix Marie Paul Anke Lukas Nele",
+                "Becker Fischer Wagner Vogel Braun Krause Winter",
+            ),
             _ => (
-                "Amara Chen Dalia Elif Farid Grace Ines Liam Maya Noah Olga",
-                "Adeyemi Costa Dubois Evans Garcia Khan Novak",
+                "Amara Chen Dalia Elif Farid Grace Ines Liam Maya Noah Olga Ada Cleo Dev Esme Finn Gita Iris Joel \
+                 Kira Leo Mateo Nina Omar Pia Quinn Rosa Theo Uma Victor Wendy Zara",
+                "Adeyemi Costa Dubois Evans Garcia Khan Novak Abbott Berg Castro Diaz Ellis Fontaine Gill \
+                 Ivanov Jansen Lopez Murphy Nguyen Olsen Patel Rossi Silva Turner Walsh Young Zhang",
             ),
         };
         let [given, family] = [given, family].map(|names| {

@@ -125,7 +125,8 @@ async fn shop(State(site): State<Site>) -> impl IntoResponse {
 async fn member_token(State(site): State<Site>, headers: HeaderMap) -> Result<String, StatusCode> {
     let token = || {
         let origin = format!("http://{}", headers.get(header::HOST)?.to_str().ok()?);
-        let attributes = serde_json::from_value(json!({"name": "Emma Clarke", "email": "emma@example.org"})).ok()?;
+        let member = json!({"name": "Emma Clarke", "email": "emma@example.org", "membership": "Tea Club"});
+        let attributes = serde_json::from_value(member).ok()?;
         site.fixture.issuer.widget_token("member-emma", attributes, origin).ok()
     };
     token().ok_or(StatusCode::INTERNAL_SERVER_ERROR)
@@ -158,6 +159,7 @@ async fn practice(State(site): State<Site>) -> Response {
 }
 
 async fn state(State(site): State<Site>) -> impl IntoResponse {
+    site.fixture.watched.notify_waiters();
     let body = json!({
         "cluster": *site.view.lock(),
         "totals": site.fixture.tracker.totals(),

@@ -4,6 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
+use jiff::tz::TimeZone;
+use jiff::{Timestamp, ToSpan};
 use reqwest::Method;
 use runtime::clock::now_ms;
 use serde_json::{Value, json};
@@ -13,7 +15,8 @@ use crate::providers;
 use crate::scenario::{STORIES, Ticket};
 
 const ARRIVAL_INTERVAL: Duration = Duration::from_secs(90);
-const SNOOZE_MS: u64 = 2 * 86_400_000;
+const DAY_MS: u64 = 86_400_000;
+const SNOOZE_MS: u64 = 2 * DAY_MS;
 
 /// Creates the companies and the conversations that are open when the demo starts for the first time.
 pub(super) async fn seed(fixture: &Fixture) -> Result<()> {
@@ -26,7 +29,35 @@ pub(super) async fn seed(fixture: &Fixture) -> Result<()> {
     for ticket in STORIES.tickets.iter().filter(|ticket| !ticket.later) {
         open(fixture, ticket).await?;
     }
-    Ok(())
+    add_personal_items(fixture).await
+}
+
+/// Adds what people create for themselves, and a tenant file therefore cannot hold.
+async fn add_personal_items(fixture: &Fixture) -> Result<()> {
+    let personas = &fixture.personas;
+    for name in &personas.played {
+        let given_name = name.split(' ').next();
+        let path = format!("/agents/{}/profile", personas.agents[name]);
+        fixture
+            .admin(Method::PATCH, &path, json!({"display_name": given_name}))
+            .await?;
+    }
+    let view = json!({"name": "Wholesale", "filter": {"tag": "wholesale"}, "shared": true});
+    fixture.supervise(Method::POST, "/v1/views", view).await?;
+    let text = "Happy steeping, and write any time!\n\n**Alex** from Hana's Tea Shop";
+    let response = json!({"name": "My sign-off", "response": {"text": text, "markdown": true}});
+    fixture
+        .call(&personas.yours, Method::PUT, "/v1/me/canned-responses/1", response)
+        .await?;
+    // After the weeks that have a schedule.
+    let today = Timestamp::now().to_zoned(TimeZone::UTC).date();
+    let [first, last] = [21, 25].map(|days: i32| (today + days.days()).to_string());
+    let request = json!({"first_day": first, "last_day": last, "reason": "vacation", "note": "My sister's wedding"});
+    let agent = &STORIES.staff[0].name;
+    fixture
+        .call(agent, Method::POST, "/v1/workforce/me/time-off", request)
+        .await
+        .map(drop)
 }
 
 /// Lets the remaining conversations arrive one by one.
@@ -52,7 +83,18 @@ async fn open(fixture: &Fixture, ticket: &Ticket) -> Result<()> {
     let contact = json!({"fields": {"name": ticket.name}, "add_addresses": addresses});
     call(Method::PATCH, &format!("/v1/contacts/{customer}"), contact).await?;
 
-    providers::deliver(fixture, ticket, first).await?;
+    if ticket.logged {
+        let start = json!({
+            "customer": customer,
+            "channel": "email",
+            "to": {"address": ticket.email},
+            "attributes": {"subject": ticket.subject},
+            "note": {"text": first},
+        });
+        call(Method::POST, "/v1/conversations", start).await?;
+    } else {
+        providers::deliver(fixture, ticket, first).await?;
+    }
     let latest = format!("/v1/contacts/{customer}/conversations?limit=1");
     let latest = call(Method::GET, &latest, Value::Null).await?;
     let id = latest["conversations"][0]["conversation"].as_str();
@@ -71,6 +113,11 @@ async fn open(fixture: &Fixture, ticket: &Ticket) -> Result<()> {
         if let Some(answer) = pair.get(1) {
             providers::deliver(fixture, ticket, answer).await?;
         }
+    }
+    if let Some(text) = &ticket.scheduled_reply {
+        let reply = json!({"body": {"text": text}, "send_at_ms": now_ms() + DAY_MS});
+        let path = format!("{path}/scheduled-replies");
+        fixture.call(assignee, Method::POST, &path, reply).await?;
     }
     if let Some(text) = &ticket.mention {
         let text = format!("@{} {text}", personas.yours);

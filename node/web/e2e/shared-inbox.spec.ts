@@ -92,6 +92,35 @@ test("an empty inbox says why nothing arrives", async ({ mia, ada, open }) => {
 
 test.describe("a workspace from 1.0", () => {
   test.use({ tenantExtra: `agent = [{ name = "Mia Berg", role = "agent" }, { name = "Ken Sato", role = "agent" }]` });
+  test.beforeEach(({ workspace }) =>
+    workspace.admin.put("/resources/staff_policy/default", { shared_inbox: false, notification_emails: false }),
+  );
+
+  test("emails its team once an administrator allows it, without content if they choose", async ({
+    workspace,
+    cluster,
+    mia,
+    ada,
+    open,
+  }) => {
+    const { email } = await workspace.createAccount(mia);
+    await mia.useNotifications();
+    const own = await open(ada, "/account/notifications", { account: true });
+    await expect(own.getByText("Notification emails are turned off in this workspace")).toBeVisible();
+    await own.goto(`${workspace.url}/settings/staff-policy`);
+    await expect(own.getByRole("switch", { name: "Email unread notifications" })).not.toBeChecked();
+    await own.getByText("Email unread notifications").click();
+    await own.getByText("Show the customer and the message").click();
+    await expect
+      .poll(() => workspace.admin.get("/staff-policy"))
+      .toEqual({ shared_inbox: false, notification_emails: true, notification_content: false });
+    await checkScreen(own, "staff-policy");
+
+    const chat = await workspace.chat("Ann Lee", "Do you ship to Norway?");
+    const received = await cluster.mailbox.receive(email, `/conversations/${chat.number}`);
+    expect(received.subject).toBe("A customer is waiting, and nobody is available: #1");
+    expect(received.text).not.toMatch(/Ann Lee|Norway/);
+  });
 
   test("stays restricted until an administrator shares the inbox", async ({ workspace, mia, ken, ada, open }) => {
     const email = await workspace.email(MATCHA);
@@ -108,6 +137,7 @@ test.describe("a workspace from 1.0", () => {
     await admin.getByRole("alertdialog").getByRole("button", { name: "Share the inbox" }).click();
     await expect(admin.getByText("2 people now share the inbox")).toBeVisible();
     await expect(ui.rows).toHaveText([/Matcha whisk/]);
+    expect(await workspace.admin.get("/staff-policy")).toMatchObject({ shared_inbox: true });
   });
 });
 
@@ -145,9 +175,9 @@ test("a supervisor sets an agent's status, reassigns their work and signs them o
   await expect(agent.getByRole("button", { name: "Your status: Offline" })).toBeVisible();
   expect((await sue.conversation(chat.id)).phase).toBe("waiting");
 
-  const told = async () => JSON.stringify(await mia.get("/v1/me/notifications"));
-  await expect.poll(told).toContain("Sue Okafor changed your status");
-  await expect.poll(told).toContain("Sue Okafor reassigned your conversations");
+  const notified = async () => JSON.stringify(await mia.get("/v1/me/notifications"));
+  await expect.poll(notified).toContain("Sue Okafor changed your status");
+  await expect.poll(notified).toContain("Sue Okafor reassigned your conversations");
 
   const log = await open(ada, "/settings/audit", { account: true });
   for (const text of [

@@ -1,4 +1,4 @@
-// Tells a customer who is not looking at the chat about a reply, with a sound and a count in the page's title.
+// Notifies a customer who is not looking at the chat of a reply, with a sound and a count in the page's title.
 
 import { readStored, writeStored } from "@kaiwa/sdk";
 import { Volume2, VolumeX } from "lucide";

@@ -50,12 +50,11 @@ function TimeField({ label, minute, onChange }: { label: string; minute: number;
   return <TextField type="time" label={label} value={typed ?? saved} onChange={setTyped} onBlur={commit} />;
 }
 
-function Events({ preferences: { events, email, can_send_email }, save }: Props) {
+function Events({ preferences: { events, email, can_send_email, is_email_allowed }, save }: Props) {
+  const obstacle = is_email_allowed ? (email ? "noSender" : "noAddress") : "emailOff";
   return (
     <Card title={t("account.notify.events")} description={t("account.notify.eventsHint")}>
-      {!can_send_email && (
-        <Banner tone="warning">{t(email ? "account.notify.noSender" : "account.notify.noAddress")}</Banner>
-      )}
+      {!can_send_email && <Banner tone="warning">{t(`account.notify.${obstacle}`)}</Banner>}
       <table aria-label={t("account.notify.events")} className={styles.events}>
         <thead>
           <tr>
@@ -224,7 +223,7 @@ function Schedule({ preferences: { quiet_hours: quiet, digest, time_zone }, save
   );
 }
 
-/** What the user is told in the application, by push and by email. Each change is saved at once. */
+/** What the user is notified of in the application, by push and by email. Each change is saved at once. */
 export function NotificationsPage() {
   usePageTitle(t("agent.notice.title"));
   const { data: preferences, error } = useQuery({

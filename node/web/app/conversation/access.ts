@@ -4,7 +4,7 @@ import type { Conversation, Schemas } from "@kaiwa/sdk";
 export const isPhoneCall = ({ channel, attributes }: Conversation) =>
   channel === "voice" && Boolean(attributes?.["token.telephone_line"]);
 
-/** Returns whether staff logged or split off a conversation, and its customer has not been told of it. */
+/** Returns whether staff logged or split off a conversation, and its customer has not been notified of it. */
 export const isInternal = ({ attributes }: Conversation) => Boolean(attributes?.["staff.internal_ticket"]);
 
 /** Returns what to offer the user in a conversation. The server has the last word. */

@@ -13,6 +13,7 @@ const PAGE_OF_KIND: Record<string, string> = {
   retention_rule: "retention",
   revoked_api_key: "api-keys",
   secret: "credentials",
+  staff_policy: "staff-policy",
   transcription_rule: "transcription",
   voice_line: "phone-lines",
   webrtc: "calls",

@@ -41,6 +41,9 @@ test("the away form asks for an address, and replies to a visitor who left arriv
   await expect(agent.log).toContainText(`It takes two days.Emailed to ${PAULA}`, { timeout: 60_000 });
   expect(workspace.mailbox.emails.map(({ text }) => text?.trim())).toEqual(["We do.\n\nIt takes two days."]);
   await checkScreen(agent.page, "reply-emailed");
+  const earlier = agent.log.getByRole("article").filter({ hasText: "We do." });
+  await earlier.getByRole("button", { name: "Message actions" }).click();
+  await expect(agent.page.getByRole("menuitem", { name: "Edit or unsend", exact: true })).toBeDisabled();
 });
 
 test("an agent is warned about a visitor without an address, and adds one", async ({

@@ -53,14 +53,22 @@ const BrokenEntry = () => <p className={styles.event}>{t("conversation.brokenEnt
 type EntryProps = Row & Omit<ComponentProps<typeof Message>, "row" | "author" | "tone"> & { showsMerged: boolean };
 
 // Rows are rebuilt for each new entry, but their fields keep their identity.
-const Entry = memo(function Entry({ customer, channel, receipt, translates, showsMerged, ...row }: EntryProps) {
+const Entry = memo(function Entry({
+  customer,
+  channel,
+  receipt,
+  isEmailed,
+  translates,
+  showsMerged,
+  ...row
+}: EntryProps) {
   const names = useNames();
   if (isMalformed(row.entry)) return <BrokenEntry />;
   const { content, at_ms } = row.entry;
   const author = authorOf(row.entry);
   const tone = toneOf(row.entry);
   return author && tone ? (
-    <Message {...{ row, author, tone, customer, channel, receipt, translates }} />
+    <Message {...{ row, author, tone, customer, channel, receipt, isEmailed, translates }} />
   ) : content.kind === "channel_event" ? (
     <Suspense>
       <ChatEvent event={content} customer={customer} time={<Time at={at_ms} />} />
@@ -138,6 +146,7 @@ export function Entries({ conversation, rows: all }: { conversation: Conversatio
           startsGroup={row.startsGroup || index === 0}
           customer={customer}
           receipt={receipts.lastIndexOf(receipts[index]) === index ? receipts[index] : undefined}
+          isEmailed={receipts[index] === "emailed"}
           channel={conversation.channel}
           translates={translates && index >= rows.length - TRANSLATED_ROWS}
           showsMerged={Boolean(merges?.includes(row))}

@@ -182,11 +182,13 @@ interface MessageProps {
   customer: string;
   channel: string;
   receipt?: Receipt;
+  /** Whether a chat reply has left in the email of this or a later reply. */
+  isEmailed: boolean;
   translates: boolean;
 }
 
 /** A stored message, email, note, whisper or file. */
-export function Message({ row, author, tone, customer, channel, receipt, translates }: MessageProps) {
+export function Message({ row, author, tone, customer, channel, receipt, isEmailed, translates }: MessageProps) {
   const {
     entry: { content, at_ms },
     email,
@@ -259,7 +261,12 @@ export function Message({ row, author, tone, customer, channel, receipt, transla
       menu={
         <ErrorBoundary fallback={null}>
           <Suspense>
-            <MessageActions row={row} tone={tone} onEdit={Editor && (() => setEditing(true))} />
+            <MessageActions
+              row={row}
+              tone={tone}
+              isEmailed={isEmailed || Boolean(email)}
+              onEdit={Editor && (() => setEditing(true))}
+            />
           </Suspense>
         </ErrorBoundary>
       }

@@ -21,8 +21,15 @@ const isEditable = ({ content }: TranscriptEntry) =>
   ["text/plain", MARKDOWN].includes(content.body.media_type ?? "text/plain") &&
   content.body.text !== "[redacted]";
 
+interface MessageActionsProps {
+  row: Row;
+  tone: Tone;
+  isEmailed: boolean;
+  onEdit?: () => void;
+}
+
 /** The menu of a message, note or file that is not an email. */
-export function MessageActions({ row, tone, onEdit }: { row: Row; tone: Tone; onEdit?: () => void }) {
+export function MessageActions({ row, tone, isEmailed, onEdit }: MessageActionsProps) {
   const { entry } = row;
   const author = authorOf(entry);
   const me = useSession().agent;
@@ -32,7 +39,7 @@ export function MessageActions({ row, tone, onEdit }: { row: Row; tone: Tone; on
   const canRedact = useCan("data:erase") || canWrite;
   const canAudit = useCan("audit:read");
   const isOwn = canWrite && author && "agent" in author && author.agent === me && !isUnsent(row);
-  const canRecall = tone !== "outgoing" || (!row.email && conversation?.live && conversation.channel !== "voice");
+  const canRecall = tone !== "outgoing" || (!isEmailed && conversation?.live && conversation.channel !== "voice");
   const [dialog, setDialog] = useState<"delete" | "history">();
   const [redacting, setRedacting] = useState<TranscriptEntry>();
   const saveAsCanned = useSaveAsCanned(row);
@@ -66,7 +73,7 @@ export function MessageActions({ row, tone, onEdit }: { row: Row; tone: Tone; on
             </MenuItem>
           )}
           {isOwn && !canRecall && conversation && (
-            <NotRecallable channel={row.email ? "email" : conversation.channel} />
+            <NotRecallable channel={isEmailed ? "email" : conversation.channel} />
           )}
           {!isUnsent(row) && split.item}
           {canAudit && row.revision && (

@@ -10,7 +10,7 @@ import { type Mailbox, saveMailbox, useCanEdit } from "./queries";
 export function SenderCard({ mailbox }: { mailbox: Mailbox }) {
   const canEdit = useCanEdit();
   const agent = useSession().name;
-  const followsUp = mailbox.settings.email_continuity ?? true;
+  const followsUp = mailbox.email_continuity;
   const form = useForm({
     saved: { name: mailbox.settings.name ?? "", signature: mailbox.settings.signature ?? "", followsUp },
     // Setting it explicitly makes this mailbox the preferred one, so it is sent only if it was changed.

@@ -1,11 +1,11 @@
 import { readStored, writeStored } from "@kaiwa/sdk";
 import { useState } from "react";
 import { api, storageKey, unwrap } from "@/data";
-import { inWorkspace, refreshSettings } from "@/forms";
+import { inWorkspace, refreshSettings, useCanWrite } from "@/forms";
 import { t } from "@/i18n";
 import { Banner, Button, ConfirmDialog, toast } from "@/ui";
 import { useCanShareInbox } from "./access";
-import { AGENT, type Person, restrictedAgents, SHARED_ROLE } from "./queries";
+import { AGENT, type Person, restrictedAgents, SHARED_ROLE, setStaffPolicy } from "./queries";
 
 /** Offers to make all restricted agents agents. An upgrade leaves that decision to an administrator. */
 export function SharedInboxOffer({ people, isDismissible }: { people: Person[]; isDismissible?: boolean }) {
@@ -13,6 +13,7 @@ export function SharedInboxOffer({ people, isDismissible }: { people: Person[]; 
   const [isDismissed, setDismissed] = useState(() => isDismissible && readStored<boolean>(key));
   const [isConfirming, setConfirming] = useState(false);
   const restricted = restrictedAgents(people);
+  const canSetDefault = useCanWrite("staff_policy");
   const count = restricted.length;
   if (!useCanShareInbox() || isDismissed || !count) return null;
 
@@ -24,6 +25,7 @@ export function SharedInboxOffer({ people, isDismissible }: { people: Person[]; 
         const { settings } = await unwrap(api.GET(AGENT, target));
         await unwrap(api.PUT(AGENT, { ...target, body: { ...settings, role: SHARED_ROLE } }));
       }
+      if (canSetDefault) await setStaffPolicy({ shared_inbox: true });
       toast.success(t("people.share.done", { count }));
     } finally {
       await refreshSettings();

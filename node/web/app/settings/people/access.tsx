@@ -4,7 +4,7 @@ import { FieldGroup } from "@/forms";
 import { isMessageKey, t } from "@/i18n";
 import { Checkbox, Select } from "@/ui";
 import styles from "./People.module.css";
-import { isAllRestricted, RESTRICTED_ROLE, SHARED_ROLE, usePeople, useRoles } from "./queries";
+import { RESTRICTED_ROLE, SHARED_ROLE, usePeople, useRoles } from "./queries";
 
 const GROUPS = ["conversations", "contacts", "data", "workforce", "settings", "access"] as const;
 
@@ -65,10 +65,10 @@ export function useCanShareInbox(): boolean {
   );
 }
 
-/** Returns the role to suggest for a new person. A workspace that has only restricted agents keeps to them. */
+/** Returns the role to suggest for a new person, which is the workspace's default if the user may grant that. */
 export function useDefaultRole(): string {
-  const people = usePeople().data?.people ?? [];
-  return useCanShareInbox() && !isAllRestricted(people) ? SHARED_ROLE : RESTRICTED_ROLE;
+  const sharesInbox = usePeople().data?.sharesInbox;
+  return useCanShareInbox() && sharesInbox ? SHARED_ROLE : RESTRICTED_ROLE;
 }
 
 /** Chooses among the roles that the user may grant. */

@@ -1,7 +1,7 @@
 import type { Schemas } from "@kaiwa/sdk";
 import { useQuery } from "@tanstack/react-query";
 import { api, keys, unwrap, useCan, usePresence } from "@/data";
-import { fetchAgents, inWorkspace } from "@/forms";
+import { changeResources, fetchAgents, fetchResourceList, inWorkspace } from "@/forms";
 
 export const AGENT = "/v1/admin/tenants/{tenant}/agents/{agent}";
 export const INVITATIONS = "/v1/admin/tenants/{tenant}/invitations";
@@ -25,8 +25,23 @@ export const restrictedAgents = (people: Person[]) =>
 export const isAllRestricted = (people: Person[]) =>
   restrictedAgents(people).length > 0 && !people.some(({ settings }) => settings.role === SHARED_ROLE);
 
+export type StaffPolicy = Schemas["EffectiveStaffPolicy"];
+
+export const staffPolicyQuery = {
+  queryKey: [...keys.settings, "staff-policy"],
+  queryFn: () => unwrap(api.GET("/v1/admin/tenants/{tenant}/staff-policy", inWorkspace())),
+};
+
+/** Changes some fields of the staff policy. Throws an `ApiError`. */
+export async function setStaffPolicy(changes: Partial<StaffPolicy>): Promise<void> {
+  const saved = (await fetchResourceList("staff_policy")).find(({ name }) => name === "default");
+  const resource = { ...saved?.resource, ...changes };
+  await changeResources([{ kind: "staff_policy", name: "default", resource, expected_version: saved?.version ?? 0 }]);
+}
+
 async function fetchPeople() {
-  const agents = await fetchAgents();
+  // A form for a new person takes its role from the policy when it opens.
+  const [agents, policy] = await Promise.all([fetchAgents(), staffPolicyQuery.queryFn()]);
   const { accounts, can_send_email } = await unwrap(api.GET("/v1/admin/tenants/{tenant}/accounts", inWorkspace()));
   const accountOf = new Map(accounts.map((account) => [account.agent, account]));
   const people = agents.flatMap((agent): Person[] => {
@@ -36,6 +51,7 @@ async function fetchPeople() {
   return {
     people: people.sort((a, b) => a.settings.name.localeCompare(b.settings.name)),
     canSendEmail: can_send_email,
+    sharesInbox: policy.shared_inbox,
   };
 }
 

@@ -1,7 +1,15 @@
 import react from "@vitejs/plugin-react";
 import { defineConfig } from "vite";
+import { emojiData } from "./scripts/emoji-plugin";
 import { settingsIndex } from "./scripts/settings-index";
-import { addLicense, compileMessages, deferMessages, listChunks, omitUnusedLocales } from "./scripts/vite-plugins";
+import {
+  addLicense,
+  compileMessages,
+  deferMessages,
+  LANGUAGES,
+  listChunks,
+  omitUnusedLocales,
+} from "./scripts/vite-plugins";
 
 /** The node that the development server forwards API requests to. */
 const node = process.env.KAIWA_URL ?? "http://127.0.0.1:7400";
@@ -15,7 +23,9 @@ export default defineConfig({
     deferMessages(),
     omitUnusedLocales(),
     listChunks(),
+    emojiData(LANGUAGES),
     addLicense("@radix-ui/colors"),
+    addLicense("emojibase-data"),
   ],
   resolve: { tsconfigPaths: true },
   // The server replaces the placeholder in each response.

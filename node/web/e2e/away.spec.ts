@@ -49,6 +49,7 @@ const test = base.extend<{ session: Session }>({
     };
     try {
       const chat = await openTab("/chat", workspace.customer("ann").token);
+      await click(chat, inWidget("#new-chat"));
       await type(chat, inWidget("#start-text"), "Hello?");
       await click(chat, inWidget("#start-form .primary"));
       const inbox = await openTab("/inbox/mine", mia.token);

@@ -81,6 +81,7 @@ test("a question goes through an article, a flow, a handoff and a summary", asyn
 
   await test.step("the suggested article does not help, so the flow starts", async () => {
     await chat.launcher.click();
+    await chat.openForm();
     await chat.firstMessage.fill(QUESTION);
     await page.locator("#articles summary", { hasText: "返金の時期" }).click();
     await chat.shows("5営業日以内");

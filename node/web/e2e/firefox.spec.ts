@@ -44,6 +44,7 @@ test("in Firefox, an agent signs in and answers a chat from the widget", async (
 
   const customer = await openTab(await serve(() => shopPage(workspace)));
   await click(customer, inWidget("#bubble"));
+  await click(customer, inWidget("#new-chat"));
   await type(customer, inWidget("#start-text"), "Any blue mugs?");
   await click(customer, inWidget("#start-form .primary"));
 
@@ -116,6 +117,7 @@ test("in Firefox, the widget stays open, changes its language and records a voic
   const origin = await serve(() => shopPage(workspace));
   await tab.goto(origin);
   await click(tab, inWidget("#bubble"));
+  await click(tab, inWidget("#new-chat"));
   await send(tab, inWidget("#start-text"), "My mug rattles");
   const id = await mia.accept();
   await mia.send(id, "See https://mugs.example/care or send us the sound.");
@@ -149,6 +151,7 @@ test("in Firefox, an agent co-browses with a customer", async ({ workspace, mia,
   const customer = await firefox.newPage();
   await customer.goto(origin);
   await click(customer, inWidget("#bubble"));
+  await click(customer, inWidget("#new-chat"));
   await send(customer, inWidget("#start-text"), "I am lost");
   const agent = await firefox.newPage();
   await agent.goto(`${workspace.url}/conversations/${await mia.accept()}#token=${mia.token}`);

@@ -38,6 +38,7 @@ test("the widget and the inbox fit Japanese, long names and right-to-left layout
   await chat.command("attributes", { name: NAME, company: WORD });
   await chat.launcher.click();
   await chat.shows("ハナに質問");
+  await chat.openForm();
   await checkPage(page, "ja-widget-form");
   await chat.start(`${NAME}と申します。${WORD}`);
 
@@ -67,6 +68,7 @@ test("the widget and the inbox fit Japanese, long names and right-to-left layout
 
 test("the chat page fits Japanese", async ({ workspace, open }) => {
   const chat = new CustomerChat(await open(workspace.customer("yuki")));
+  await chat.openForm();
   await chat.firstMessage.fill("青いものはありますか？");
   await checkPage(chat.page, "ja-chat-form");
   await chat.startButton.click();

@@ -158,7 +158,7 @@ test("the inbox shows structured content and media", async ({ workspace, mia, op
   await expect(message.locator("img")).toHaveJSProperty("naturalWidth", 240);
   whatsapp.media.set("503", { body: "OggS", headers: { "content-type": "audio/ogg" } });
   await whatsapp.receive("audio", { id: "503", mime_type: "audio/ogg" });
-  await expect(log.locator("audio")).toBeVisible();
+  await expect(log.getByRole("button", { name: "Play", exact: true })).toBeVisible();
   await whatsapp.receive("document", { id: "502", filename: "receipt.pdf" });
   await expect(log.getByRole("article").last()).toContainText("receipt.pdfDownload failed");
   await expect(page.getByRole("main")).not.toContainText(/\[(document|location|order)\]/);

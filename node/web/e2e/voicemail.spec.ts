@@ -50,7 +50,7 @@ test("a voicemail plays in the inbox and shows its transcript", async ({ workspa
   await expect(message.getByRole("figure", { name: "Automatic transcript" })).toContainText(TRANSCRIPT);
   const player = message.locator("audio");
   await expect(player).toHaveJSProperty("duration", 7);
-  await player.press("Space");
+  await message.getByRole("button", { name: "Play", exact: true }).press("Space");
   await expect.poll(() => player.evaluate((audio: HTMLAudioElement) => audio.currentTime)).toBeGreaterThan(0);
   await checkScreen(page, "voicemail");
   await expect(page.getByRole("button", { name: "Call +81 90 1111 0001" })).toBeVisible();

@@ -51,6 +51,7 @@ test("in WebKit, a customer chats across pages and in a right-to-left language",
   const origin = await serve(() => shopPage(workspace));
   await webkit("/url", { url: origin });
   await webkit(`${await element("#bubble")}/click`, {});
+  await webkit(`${await element("#new-chat")}/click`, {});
   await type("#start-text", `Any blue mugs?${ENTER}`);
   const id = await mia.accept();
   await mia.send(id, "Yes, **two**: https://mugs.example/blue", "text/markdown");

@@ -3,7 +3,8 @@ import { dirname, join } from "node:path";
 import { IntlMessageFormat } from "intl-messageformat";
 import type { Plugin } from "vite";
 
-const LANGUAGES = readdirSync(new URL("../app/i18n", import.meta.url)).filter((name) => /^[a-z]{2}$/.test(name));
+/** The languages of the application. */
+export const LANGUAGES = readdirSync(new URL("../app/i18n", import.meta.url)).filter((name) => /^[a-z]{2}$/.test(name));
 
 /** Drops React Aria's built-in strings for the languages that kaiwa has no catalog for. */
 export function omitUnusedLocales(): Plugin {
@@ -85,8 +86,8 @@ export function deferMessages(): Plugin {
   };
 }
 
-/** Adds a package to `licenses.txt`. Vite omits those that only a style sheet imports. */
-export function addLicense(name: string): Plugin {
+/** Adds a package to the list of licenses. Vite omits those that only a style sheet or a plugin reads. */
+export function addLicense(name: string, fileName = "licenses.txt"): Plugin {
   const read = (file: string) => readFileSync(new URL(`../node_modules/${name}/${file}`, import.meta.url), "utf8");
   return {
     name: "add-license",
@@ -94,8 +95,8 @@ export function addLicense(name: string): Plugin {
     generateBundle: {
       order: "post",
       handler(_options, bundle) {
-        const list = bundle["licenses.txt"];
-        if (list?.type !== "asset") return this.error("the bundle has no licenses.txt");
+        const list = bundle[fileName];
+        if (list?.type !== "asset") return this.error(`the bundle has no ${fileName}`);
         const { version, license } = JSON.parse(read("package.json"));
         list.source = `${list.source}\n## ${name} - ${version} (${license})\n\n${read("LICENSE").trim()}\n`;
       },

@@ -7,7 +7,6 @@ import { addStyles, h } from "./dom";
 import { direction, language, languageChanged, localized, t } from "./i18n";
 import { parts, report } from "./parts";
 import base from "./styles/base.css?inline";
-import conversation from "./styles/conversation.css?inline";
 import shell from "./styles/shell.css?inline";
 import { applyColors, applyTheme, prefersDark } from "./theme";
 
@@ -18,6 +17,8 @@ const REFRESH_MS = 30_000;
 interface View {
   update(): void;
   focus(): void;
+  /** Whether the code that shows a conversation has loaded. */
+  isReady(): boolean;
 }
 
 /** Removes the commands, form answers and page views that earlier pages or connections of this tab have left. */
@@ -53,6 +54,8 @@ export class Messenger {
   /** Returns the menu item that turns the sound of a reply off or on. Set once `alerts.ts` has loaded. */
   soundItem: (() => { id: string; icon: IconNode; label: string; run(): void }) | undefined;
   isOpen = false;
+  /** Whether the form that starts a chat replaces the home screen. Until the customer has chosen, a draft decides. */
+  isWriting: boolean | undefined;
   unread = 0;
   readonly #view: View;
   #isScheduled = false;
@@ -63,7 +66,7 @@ export class Messenger {
     this.#view = createView(this);
     this.options = options;
     this.draft = new Draft(`${options.storageKey}:draft`, update, (text) => this.notify(text));
-    addStyles(this.root, base + shell + conversation);
+    addStyles(this.root, base + shell);
     this.root.append(this.panel);
     addEventListener("focus", update, { signal });
     document.addEventListener("visibilitychange", update, { signal });
@@ -116,6 +119,13 @@ export class Messenger {
     queueMicrotask(this.#view.focus);
   }
 
+  /** Leaves any conversation for the home screen, or for the form that starts a chat. */
+  goHome(isWriting: boolean): void {
+    this.chat?.select();
+    this.isWriting = isWriting;
+    this.focus();
+  }
+
   /** Connects as the customer of `tokens`, replacing any earlier connection. */
   connect(tokens: TokenSource): void {
     this.disconnect("detach");
@@ -138,6 +148,7 @@ export class Messenger {
   signOut(): void {
     this.disconnect("close");
     this.draft.signOut();
+    this.isWriting = undefined;
     discardUnsent(this.options.storageKey);
     this.notify();
   }
@@ -159,7 +170,8 @@ export class Messenger {
     const { host, chat } = this;
     if (host.lang !== language) Object.assign(host, { lang: language, dir: direction() });
     applyTheme(host, this.theme ?? this.settings?.widget.theme);
-    if (this.isOpen && !document.hidden && (this.options.isViewed ?? document.hasFocus())) chat?.markRead();
+    const isShown = this.isOpen && this.#view.isReady() && !document.hidden;
+    if (isShown && (this.options.isViewed ?? document.hasFocus())) chat?.markRead();
     this.#view.update();
     const before = this.unread;
     this.unread = chat?.unread ?? 0;

@@ -3,8 +3,10 @@
  * budget. A part that builds on `chat/` or `views/` cannot be listed here, so its user imports it on demand.
  */
 export const parts = {
+  audio: () => import("./audio"),
   call: () => import("./call"),
   cobrowse: () => import("./cobrowse"),
+  emoji: () => import("./emoji"),
   interactive: () => import("./interactive"),
   markdown: () => import("./markdown"),
   push: () => import("./push"),
@@ -20,5 +22,5 @@ export function report(error: unknown): undefined {
 
 /** Loads the parts that show replies, because the node that serves them may fail during the conversation. */
 export function preloadConversationParts(): void {
-  for (const load of [parts.interactive, parts.markdown, parts.survey]) load().catch(report);
+  for (const load of [parts.audio, parts.interactive, parts.markdown, parts.survey]) load().catch(report);
 }

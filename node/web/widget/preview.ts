@@ -15,7 +15,7 @@ export { previewSurvey } from "./survey/preview";
 export interface PreviewState {
   settings: Settings;
   language: string;
-  view: "home" | "chat" | "launcher";
+  view: "home" | "form" | "chat" | "launcher";
   theme?: Theme;
 }
 
@@ -60,6 +60,7 @@ export function createPreview(container: HTMLElement) {
       messenger.disconnect("detach");
       if (state.view === "chat") messenger.chat = sampleChat(messenger);
       messenger.isOpen = state.view !== "launcher";
+      messenger.isWriting = state.view === "form";
       messenger.theme = state.theme;
       messenger.configure(state.settings);
     },

@@ -12,6 +12,7 @@ import { pathOf, translate, useForeignLanguage } from "@/conversation/queries";
 import { api, keys, unwrap } from "@/data";
 import { t } from "@/i18n";
 import { IconButton, ToggleIconButton, toast } from "@/ui";
+import { EmojiButton } from "./EmojiButton";
 import { Formatting } from "./Formatting";
 
 async function suggestReply(conversation: Conversation): Promise<void> {
@@ -115,6 +116,7 @@ export const Tools = memo(function Tools({
       >
         <IconButton icon={Paperclip} size="sm" label={t("composer.attach")} />
       </FileTrigger>
+      <EmojiButton editor={editor} />
       {hasCanned && (
         <IconButton
           icon={SquareSlash}

@@ -47,6 +47,8 @@ export function shopPage(
 export class CustomerChat {
   readonly page: Page;
   readonly launcher: Locator;
+  /** The button of the home screen that leads to the pre-chat form. */
+  readonly newChat: Locator;
   readonly firstMessage: Locator;
   readonly startButton: Locator;
   readonly input: Locator;
@@ -63,6 +65,7 @@ export class CustomerChat {
   constructor(page: Page) {
     this.page = page;
     this.launcher = page.locator("#bubble");
+    this.newChat = page.locator("#new-chat");
     this.firstMessage = page.locator("#start-text");
     this.startButton = page.locator("#start-form .primary");
     this.input = page.locator("#text");
@@ -79,8 +82,16 @@ export class CustomerChat {
     await this.page.evaluate((words) => void window.kaiwa.push(words), command);
   }
 
+  /** Goes from the home screen to the pre-chat form, unless that is already shown. */
+  async openForm() {
+    await expect(this.newChat.or(this.firstMessage)).toBeVisible();
+    if (await this.newChat.isVisible()) await this.newChat.click();
+    await expect(this.firstMessage).toBeVisible();
+  }
+
   /** Submits the pre-chat form. */
   async start(text: string) {
+    await this.openForm();
     await this.firstMessage.fill(text);
     await this.startButton.click();
   }

@@ -60,7 +60,7 @@ export async function expectMotion(video: Locator) {
 
 /** Checks that an audio player knows its file's duration and plays it, and that the file contains a tone. */
 export async function expectRecording(player: Locator, hertz: number) {
-  await player.waitFor({ timeout: 60_000 });
+  await player.waitFor({ state: "attached", timeout: 60_000 });
   await expect
     .poll(() => player.evaluate(({ duration }: HTMLAudioElement) => Number.isFinite(duration) && duration > 1))
     .toBe(true);

@@ -81,7 +81,7 @@ test("the app receives an error for a rejected token, and renews an expired one"
 
   await app.send({ type: "identify", token: workspace.customer("bob").token });
   await app.receives({ type: "signedOut" });
-  await expect(chat.firstMessage).toBeVisible();
+  await expect(chat.newChat).toBeVisible();
   await expect(page.getByText("Still there?")).toHaveCount(0);
 
   await test.step("an unanswered renewal does not keep another customer on screen", async () => {

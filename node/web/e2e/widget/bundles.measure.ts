@@ -34,7 +34,11 @@ async function timeToInput() {
     [...root.querySelectorAll("*")].some(
       (child) => (child.matches(input) && child.checkVisibility()) || (child.shadowRoot && hasInput(child.shadowRoot)),
     );
-  while (!hasInput(document)) await new Promise((done) => setTimeout(done, 10));
+  while (!hasInput(document)) {
+    // kaiwa's input is one click from its home screen.
+    document.querySelector("kaiwa-widget")?.shadowRoot?.querySelector<HTMLElement>("#new-chat")?.click();
+    await new Promise((done) => setTimeout(done, 10));
+  }
   return Math.round(performance.now());
 }
 

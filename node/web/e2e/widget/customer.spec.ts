@@ -25,6 +25,8 @@ test("a customer gets an answer, rates it, keeps the transcript and finds the ch
   mia,
   sue,
 }) => {
+  await expect(chat.newChat).toBeFocused();
+  await page.keyboard.press("Enter");
   await expect(chat.firstMessage).toBeFocused();
   await page.keyboard.type("Do you ship to Norway?\n");
   await expect(chat.input).toBeFocused();
@@ -63,6 +65,7 @@ test("a customer gets an answer, rates it, keeps the transcript and finds the ch
   });
 
   await page.getByRole("button", { name: "New conversation" }).click();
+  await expect(chat.firstMessage).toBeFocused();
   await page.reload();
   await chat.shows("The rates are at", "#history");
   await checkPage(page, "widget-history");
@@ -129,6 +132,7 @@ test("a callback needs a phone line and a valid number", async ({ chat, page, wo
 });
 
 test("files are staged, can be removed, and survive a failed upload", async ({ chat, page, mia }) => {
+  await chat.openForm();
   const staged = page.locator("#attachments li");
   const buffer = await chat.launcher.screenshot();
   const [chooser] = await Promise.all([page.waitForEvent("filechooser"), page.getByLabel("Attach files").click()]);
@@ -170,6 +174,7 @@ test("files are staged, can be removed, and survive a failed upload", async ({ c
 });
 
 test("the widget follows the page's language, and keeps the draft", async ({ chat, page, mia }) => {
+  await chat.openForm();
   await chat.firstMessage.fill("Haben Sie Sencha?");
   await page.evaluate(() => document.documentElement.setAttribute("lang", "de-CH"));
   await page.getByRole("button", { name: "Chat starten" }).click();
@@ -196,9 +201,10 @@ test.describe("on a phone", () => {
 
   test("the chat fills the screen and keeps the focus", async ({ chat, page, mia }) => {
     expect(await page.getByRole("dialog").boundingBox()).toEqual({ x: 0, y: 0, ...PHONE });
+    await chat.openForm();
     await expect(chat.firstMessage, "the keyboard stays closed").not.toBeFocused();
     await chat.startButton.press("Tab");
-    await expect(page.locator("#minimize")).toBeFocused();
+    await expect(page.locator("#back")).toBeFocused();
     await page.keyboard.press("Shift+Tab");
     await expect(chat.startButton).toBeFocused();
     await chat.start("Are you open today?");

@@ -24,6 +24,7 @@ test("a customer's typed text is never lost", async ({ cluster, workspace, sue, 
 
   await test.step("a closed queue rejects the first message, and the page is reloaded", async () => {
     await widget.command("open");
+    await widget.openForm();
     await page.getByLabel("Order number").fill("A-17");
     for (const [name, chat] of Object.entries({ widget, standalone })) {
       await chat.start("My mug is broken.");

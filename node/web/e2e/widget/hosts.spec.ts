@@ -149,6 +149,7 @@ for (const [name, site] of Object.entries(SITES)) {
       await isPresent(false);
       await follow("/cart");
       await chat.launcher.click();
+      await chat.openForm();
       await expect(chat.firstMessage).toHaveValue("");
       await expect(page.getByText("A draft")).toHaveCount(0);
 

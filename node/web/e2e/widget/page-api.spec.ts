@@ -59,6 +59,7 @@ test("the next person sees nothing of a customer who signed out or was replaced"
     await expect(tab.page.getByRole("dialog")).toBeHidden();
     const [history] = await Promise.all([tab.page.waitForResponse(/me\/conversations/), tab.command("open")]);
     expect(await history.json()).toMatchObject({ conversations: [] });
+    await tab.openForm();
     await expect(tab.firstMessage).toHaveValue("");
     await expect(tab.page.locator("#panel")).not.toContainText("secret");
     expect(await tab.page.evaluate(() => JSON.stringify([localStorage, sessionStorage]))).not.toContain("secret");
@@ -75,6 +76,7 @@ test("the next person sees nothing of a customer who signed out or was replaced"
   await chat.command("identify", ann);
   await leaveTraces();
   await page.reload();
+  await chat.openForm();
   await expect(chat.firstMessage, "the site's session may have expired").toHaveValue("");
   await chat.command("identify", ann);
   await expect(chat.input).toHaveValue("A secret draft");
@@ -149,6 +151,7 @@ test("the page's styles, shortcuts, Trusted Types and blocked storage do not dis
     await serve(() => ({ headers, body: `${shopPage(workspace).body}<style>${styles}</style>` })),
   );
   await chat.launcher.click();
+  await chat.openForm();
   await page.keyboard.type("Open 24/7?\n");
   await chat.shows("Open 24/7?", "#entries");
   await expect(chat.transcript).toHaveCSS("letter-spacing", "normal");
@@ -210,7 +213,7 @@ test("the API works on a page that has an element with the ID kaiwa", async ({ w
   const body = String(shopPage(workspace).body).replace("<h1>", '<h1 id="kaiwa">');
   const chat = await CustomerChat.visit(page, await serve(() => ({ body })));
   await chat.command("open");
-  await expect(chat.firstMessage).toBeVisible();
+  await expect(chat.newChat).toBeVisible();
 });
 
 test("invalid attributes and an empty file do not prevent a chat", async ({ workspace, mia, page, serve }) => {
@@ -220,6 +223,7 @@ test("invalid attributes and an empty file do not prevent a chat", async ({ work
   await chat.command("attributes", { plan: "gold", coupon: "TEA" });
   await chat.command("attributes", { coupon: null, nested: { a: 1 }, long: "茶".repeat(400) });
   await chat.command("open");
+  await chat.openForm();
   const [chooser] = await Promise.all([page.waitForEvent("filechooser"), page.locator("#file").click()]);
   await chooser.setFiles({ name: "notes.txt", mimeType: "text/plain", buffer: Buffer.alloc(0) });
   await chat.shows("notes.txt is empty", "#banner");

@@ -21,6 +21,7 @@ test("the away form asks for an address, and replies to a visitor who left arriv
   open,
 }) => {
   test.slow();
+  await chat.openForm();
   await page.getByLabel("Email address (optional)").fill(PAULA);
   await checkPage(page, "widget-away-form");
   await chat.start("Do you ship to Osaka?");
@@ -75,6 +76,7 @@ test("a signed-in customer's answer by email continues the chat", async ({ works
   const customer = await open(workspace.customer("paula", { attributes: { email: PAULA } }));
   const chat = new CustomerChat(customer);
   await chat.shows("We're away");
+  await chat.openForm();
   await expect(customer.getByLabel("Email address")).toHaveCount(0);
   await chat.start("Is my order on its way?");
   await chat.shows(`We'll reply to ${PAULA}`, "#away");
@@ -109,6 +111,7 @@ test("with the mailbox's follow-up turned off, nobody is promised an email", asy
 
   const chat = await CustomerChat.visit(page, site);
   await chat.launcher.click();
+  await chat.openForm();
   await page.getByLabel("Email address (optional)").fill(PAULA);
   await chat.start("Hello?");
   await chat.shows(`We'll reply in this chat. We also have your address, ${PAULA}.`, "#away");

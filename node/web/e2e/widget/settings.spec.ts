@@ -66,7 +66,7 @@ test("task 36: an administrator brands the widget, and the site matches the prev
   await expect(preview).toContainText("Back after tea.");
   await choose(page, "Preview screen", "Chat");
   await expect(preview).toContainText("Where is my order?");
-  await choose(page, "Preview screen", "Home");
+  await choose(page, "Preview screen", "New chat");
   await choose(page, "Preview language", "German");
   await expectBranding(preview);
   await save(page);
@@ -76,6 +76,7 @@ test("task 36: an administrator brands the widget, and the site matches the prev
   const site = await serve(() => shopPage(workspace, { lang: "sw" }));
   const chat = await CustomerChat.visit(await newPage(), site);
   await chat.launcher.click();
+  await chat.openForm();
   await expectBranding(chat.page);
   await checkPage(chat.page, "widget-branded");
 });

@@ -79,6 +79,7 @@ test("a visitor is served despite a closed shop, two tabs, navigation and a node
     });
     await chat.shows("We're offline until");
     await checkPage(page, "widget-closed");
+    await chat.openForm();
     await page.getByLabel("How many?").fill("120");
     await chat.command("attributes", { language: "de" });
     await chat.start("Do you have so many?");

@@ -2,7 +2,7 @@ import { rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { Locator } from "@playwright/test";
-import { test as base, expect } from "../support";
+import { test as base, checkScreen, expect } from "../support";
 import { CustomerChat, checkPage, shopPage } from "../support/chat";
 import { expectRecording, fakeMedia, writeTone } from "../support/media";
 
@@ -53,7 +53,8 @@ for (const format of ["audio/webm", "audio/mp4"]) {
     await button("Record a voice message").click();
     await expect(page.getByRole("timer")).toContainText(/0:0[2-9]/);
     await button("Stop recording").click();
-    await page.locator("#compose audio").evaluate((audio: HTMLAudioElement) => audio.play());
+    await page.locator("#compose").getByRole("button", { name: "Play", exact: true }).click();
+    await expect(button("Pause")).toBeVisible();
     await button("Send voice message").click();
     await expect(chat.transcript.locator("audio")).toHaveJSProperty("readyState", 4);
     await expect(chat.input).toHaveValue("A draft");
@@ -61,6 +62,33 @@ for (const format of ["audio/webm", "audio/mp4"]) {
     await expectRecording((await open(mia, `/conversations/${id}`)).getByRole("log").locator("audio"), 440);
   });
 }
+
+test("both sides play, seek and speed up a voice message by keyboard", async ({ chat, button, page, mia, open }) => {
+  const id = await mia.accept();
+  await button("Record a voice message").click();
+  await expect(page.getByRole("timer")).toContainText(/0:0[6-9]/, { timeout: 15_000 });
+  await button("Stop recording").click();
+  await button("Send voice message").click();
+  const inbox = await open(mia, `/conversations/${id}`);
+  for (const log of [chat.transcript, inbox.getByRole("log")]) {
+    const player = log.getByRole("group", { name: /^voice-message/ });
+    const [audio, position] = [player.locator("audio"), player.getByRole("slider", { name: "Playback position" })];
+    await expect(audio).toHaveJSProperty("controls", false);
+    await expect(position).toBeEnabled();
+    await position.press("ArrowRight");
+    await expect(audio).toHaveJSProperty("currentTime", 5);
+    await expect(position).toHaveAttribute("aria-valuetext", /^0:05 \/ 0:/);
+    await position.press("Home");
+    await player.getByRole("button", { name: "Playback speed" }).press("Enter");
+    await expect(audio).toHaveJSProperty("playbackRate", 1.5);
+    await player.getByRole("button", { name: "Play", exact: true }).press("Space");
+    await expect(position).toHaveAttribute("aria-valuetext", /^0:0[1-4] /);
+    await player.getByRole("button", { name: "Pause" }).press("Space");
+    await expect(audio).toHaveJSProperty("paused", true);
+  }
+  await checkPage(page, "voice-player");
+  await checkScreen(inbox, "voice-player-inbox");
+});
 
 test("closing the chat releases the microphone and keeps the recording", async ({ chat, button, page }) => {
   const isListening = () => page.evaluate(() => microphones.some(({ active }) => active));

@@ -14,6 +14,13 @@ export interface Author {
   label?: string;
 }
 
+/** Returns how an agent appears, or the company without a profile. */
+export function authorOf(profile: Schemas["AgentProfile"] | undefined): Author {
+  const { name, bot, avatar_url: image } = profile ?? {};
+  const kind = bot ? "bot" : name ? "person" : "brand";
+  return { name: name ?? t("author.support"), kind, image, label: bot ? t("author.bot") : undefined };
+}
+
 /** A cache of the agents' public profiles. */
 export class Authors {
   readonly profiles = new Map<string, Schemas["AgentProfile"] | undefined>();
@@ -34,9 +41,7 @@ export class Authors {
   /** Returns the company until the agent's profile has loaded. */
   agent(id?: string | null): Author {
     if (id && !this.profiles.has(id)) void this.#load(id);
-    const { name, bot, avatar_url: image } = this.profiles.get(id ?? "") ?? {};
-    const kind = bot ? "bot" : name ? "person" : "brand";
-    return { name: name ?? t("author.support"), kind, image, label: bot ? t("author.bot") : undefined };
+    return authorOf(this.profiles.get(id ?? ""));
   }
 
   async #load(id: string): Promise<void> {

@@ -215,6 +215,10 @@ export class Chat implements ChatContext {
   start(attributes: Schemas["ClientFrameStart"]["attributes"]): void {
     if (this.isStarting) return;
     const text = this.#messenger.draft.text.trim();
+    // The server applies the file limits of this widget. A token that the site has signed can name it instead.
+    const widget = this.#messenger.options.widget?.split("/")[1];
+    if (widget && !claimsOf(this.#tokens.token)?.attributes?.chat_widget)
+      attributes = { ...attributes, chat_widget: decodeURIComponent(widget) };
     // `#settled` handles the result, because it may arrive after a reload.
     this.connection.command({ type: "start", attributes, message: text ? { text } : undefined }).catch(() => {});
     this.changed.emit();

@@ -1,7 +1,9 @@
 import { ApiError } from "@kaiwa/sdk";
 
 /** Returns the claims of a JWT, or `undefined` if it is malformed. Only the server verifies the token. */
-export function claimsOf(token = ""): { tenant?: string; sub?: string; attributes?: { email?: unknown } } | undefined {
+export function claimsOf(
+  token = "",
+): { tenant?: string; sub?: string; attributes?: Record<string, unknown> } | undefined {
   try {
     return JSON.parse(atob(token.split(".")[1]?.replaceAll("-", "+").replaceAll("_", "/") ?? ""));
   } catch {

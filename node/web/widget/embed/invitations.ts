@@ -117,13 +117,11 @@ export class Invitations {
     const { messenger } = this.#widget;
     const { avatar, byline, show } = authorView(messenger);
     show({ name: messenger.title, kind: "brand" });
-    const open = h(
-      "button",
-      { className: "text summary", onclick: () => this.#widget.setOpen(true) },
-      avatar,
-      byline,
-      h("bdi", {}, text),
-    );
+    const onclick = () => {
+      messenger.isWriting = true;
+      this.#widget.setOpen(true);
+    };
+    const open = h("button", { className: "text summary", onclick }, avatar, byline, h("bdi", {}, text));
     this.#element.append(h("div", {}, open, iconButton(X, t("common.dismiss"), { onclick: () => this.dismiss() })));
   }
 }

@@ -20,6 +20,6 @@ if (!queue.isClaimed) {
     .then(([response, entry]) => (entry as typeof import("./index")).start(origin, dataset, response))
     .catch((error) => {
       queue.isClaimed = false;
-      console.error("kaiwa: the widget could not be loaded:", error);
+      console.error("kaiwa: failed to load:", error);
     });
 }

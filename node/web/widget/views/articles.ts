@@ -1,6 +1,7 @@
 import type { Schemas } from "@kaiwa/sdk";
+import { ChevronDown, Search } from "lucide";
 import type { Attributes } from "../context";
-import { addStyles, h, memo, setChildren } from "../dom";
+import { addStyles, h, icon, memo, setChildren } from "../dom";
 import { errorText, language, t } from "../i18n";
 import type { Messenger } from "../messenger";
 import { report } from "../parts";
@@ -14,26 +15,33 @@ const GREETING_LENGTH_MAX = 5;
 /** A longer question is left out rather than cut, because redaction would miss half a card number. */
 const QUESTION_LENGTH_MAX = 300;
 
-/** Searches help articles. While its field is empty, it suggests some for the first message that is being typed. */
+/** Searches help articles. Below the form that starts a chat, it suggests some for the message that is being typed. */
 export function articlesView(messenger: Messenger, signal: AbortSignal) {
   addStyles(messenger.root, css);
-  const update = (): void => searchSoon(question(), messenger.chat);
-  const field = h("input", { type: "search", maxLength: QUESTION_LENGTH_MAX, oninput: update });
+  const field = h("input", {
+    type: "search",
+    maxLength: QUESTION_LENGTH_MAX,
+    placeholder: t("articles.search"),
+    "aria-label": t("articles.search"),
+    oninput: update,
+  });
   const results = h("div", { "aria-live": "polite" });
-  const label = h("label", { className: "field" }, t("articles.search"), field);
+  const label = h("label", { className: "search" }, icon(Search), field);
   const element = h("section", { id: "articles", className: "card" }, label, results);
   const heading = h("h3", {}, t("articles.heading"));
-  const question = (): string => field.value.trim() || messenger.draft.text.trim();
+  const questions = () => [messenger.isWriting ? messenger.draft.text.trim() : "", field.value.trim()];
+  const question = () => questions().find(Boolean) ?? "";
   // An article stays expanded while the customer types, and gets only one vote.
   const rendered = new Map<string, HTMLElement>();
-  let unanswered = "";
+  const unanswered = new Set<string>();
   let timer: number | undefined;
 
   function render({ name, title, language: lang }: Article) {
     const voteButton = (helpful: boolean) => {
       const onclick = () => {
         messenger.chat?.http.json("POST", "/v1/articles/votes", { article: name, helpful }).catch(report);
-        unanswered = helpful ? "" : question();
+        if (helpful) unanswered.clear();
+        else unanswered.add(question());
         vote.replaceChildren(t(helpful ? "articles.helpful" : "articles.unhelpful"));
         vote.focus();
       };
@@ -60,7 +68,13 @@ export function articlesView(messenger: Messenger, signal: AbortSignal) {
         body.replaceChildren(errorText(error));
       }
     }
-    return h("details", { ontoggle: load }, h("summary", { lang }, title), body, vote);
+    return h(
+      "details",
+      { ontoggle: load },
+      h("summary", { lang }, h("span", {}, title), icon(ChevronDown)),
+      body,
+      vote,
+    );
   }
 
   async function search(text: string) {
@@ -73,7 +87,7 @@ export function articlesView(messenger: Messenger, signal: AbortSignal) {
     });
     if (text !== question()) return;
     const articles = result?.articles ?? [];
-    if (result && !articles.length && text.length > GREETING_LENGTH_MAX) unanswered = text;
+    if (result && !articles.length && text.length > GREETING_LENGTH_MAX) unanswered.add(text);
     for (const article of articles) if (!rendered.has(article.name)) rendered.set(article.name, render(article));
     const isEmpty = !articles.length && Boolean(http && field.value.trim());
     setChildren(
@@ -82,18 +96,27 @@ export function articlesView(messenger: Messenger, signal: AbortSignal) {
       isEmpty && h("p", { className: "muted" }, notice),
       ...articles.map(({ name }) => rendered.get(name)),
     );
+    update();
   }
 
   const searchSoon = memo((text: string, _chat: unknown) => {
-    unanswered = "";
     clearTimeout(timer);
     timer = window.setTimeout(search, DEBOUNCE_MS, text);
   });
+
+  function update(): void {
+    label.hidden = Boolean(messenger.isWriting);
+    element.hidden = label.hidden && !heading.parentNode;
+    searchSoon(question(), messenger.chat);
+  }
 
   return {
     element,
     update,
     /** Returns the attribute that reports a question that no article has answered. */
-    attributes: (): Attributes => (unanswered && unanswered.length <= QUESTION_LENGTH_MAX ? { unanswered } : {}),
+    attributes(): Attributes {
+      const text = questions().find((one) => unanswered.has(one) && one.length <= QUESTION_LENGTH_MAX);
+      return text ? { unanswered: text } : {};
+    },
   };
 }

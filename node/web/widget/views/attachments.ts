@@ -28,6 +28,7 @@ function stageAccepted(messenger: Messenger, files: Iterable<File>): void {
     return false;
   });
   messenger.notify(refusals.join(" ") || undefined);
+  if (accepted.length) messenger.isWriting = true;
   messenger.draft.stage(accepted);
 }
 

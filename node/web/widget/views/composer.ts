@@ -1,44 +1,15 @@
 import { ArrowUp } from "lucide";
 import type { Chat } from "../chat/chat";
-import { form, h, iconButton, isComposing, memo } from "../dom";
+import { form, h, iconButton, memo } from "../dom";
 import { t } from "../i18n";
 import type { Messenger } from "../messenger";
 import { parts, report } from "../parts";
 import { attachmentsView } from "./attachments";
+import { draftInput, emojiButton } from "./input";
 import { childScope, type View } from "./view";
 
 const TYPING_REPEAT_MS = 3000;
 const TYPING_IDLE_MS = 4000;
-
-/** A text area that edits the draft and grows with it. Enter submits its form, and Shift+Enter starts a new line. */
-export function draftInput(messenger: Messenger, id: string) {
-  const { draft } = messenger;
-  const element = h("textarea", {
-    id,
-    rows: 1,
-    placeholder: t("composer.placeholder"),
-    enterKeyHint: "send",
-  });
-  element.oninput = () => draft.update({ text: element.value });
-  element.onkeydown = (event) => {
-    if (event.key !== "Enter" || event.shiftKey || isComposing(event)) return;
-    event.preventDefault();
-    if (draft.text.trim() || draft.staged.length) element.form?.requestSubmit();
-  };
-  const resize = memo((text: string, isVisible: boolean) => {
-    element.dir = text && "auto";
-    element.style.height = "";
-    if (text && isVisible) element.style.height = `${element.scrollHeight + 2 * element.clientTop}px`;
-  });
-  return {
-    element,
-    update() {
-      // Assigning the same value would interrupt an input method.
-      if (element.value !== draft.text) element.value = draft.text;
-      resize(draft.text, messenger.isOpen);
-    },
-  };
-}
 
 /** Tells the agent while the customer types in `input`. Returns a function that ends the indicator. */
 function reportTyping(chat: Chat, conversation: string, input: HTMLElement): () => void {
@@ -81,8 +52,8 @@ export function composerView(messenger: Messenger, chat: Chat, conversation: str
     { id: "compose" },
     send,
     files.element,
-    input,
-    h("div", { className: "toolbar" }, files.button, tools, submit),
+    h("div", { className: "text-row" }, input),
+    h("div", { className: "toolbar" }, files.button, emojiButton(messenger, input), tools, submit),
   );
 
   // The microphone must stop when its controls leave the screen.

@@ -1,11 +1,12 @@
 import type { Conversation } from "@kaiwa/sdk";
 import { ChevronLeft, CircleX, Clock, Download, type IconNode, Mail, Phone, UserRound, X } from "lucide";
 import type { Chat } from "../chat/chat";
-import { h, icon, iconButton, memo, setChildren, setText } from "../dom";
+import { addStyles, h, icon, iconButton, memo, setChildren, setText } from "../dom";
 import { formatMoment, formatWait } from "../format";
 import { t } from "../i18n";
 import type { Messenger } from "../messenger";
 import { parts, preloadConversationParts, report } from "../parts";
+import css from "../styles/conversation.css?inline";
 import { authorView } from "./avatar";
 import { composerView } from "./composer";
 import { menu } from "./menu";
@@ -72,13 +73,15 @@ function footerView(messenger: Messenger, chat: Chat, id: string) {
 
 /** One conversation: its header, transcript, actions and composer. */
 export function conversationScreen(messenger: Messenger, chat: Chat, id: string, signal: AbortSignal): Screen {
+  addStyles(messenger.root, css);
   preloadConversationParts();
   if (!cards) loadCards().then(messenger.update, report);
   const withCards = (run: (loaded: Cards) => unknown) =>
     cards ? run(cards) : loadCards().then(run, () => messenger.notify(t("error.network")));
   const { draft, options } = messenger;
   const isClosed = () => chat.conversations.get(id)?.phase === "closed";
-  const goHome = () => chat.select();
+  const goHome = () => messenger.goHome(false);
+  const startNew = () => messenger.goHome(true);
   let prompt: HTMLElement | undefined;
   function ask(create: Cards["callbackForm"]) {
     prompt = create(chat, id, () => {
@@ -129,7 +132,7 @@ export function conversationScreen(messenger: Messenger, chat: Chat, id: string,
     "div",
     { id: "closed", className: "actions" },
     h("button", { id: "reopen", className: "button", onclick: () => chat.act("reopen") }, t("chat.reopen")),
-    h("button", { id: "again", className: "button", onclick: goHome }, t("chat.new")),
+    h("button", { id: "again", className: "button", onclick: startNew }, t("chat.new")),
   );
   const element = h("div", { id: "conversation" });
 

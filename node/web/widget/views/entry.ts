@@ -1,6 +1,7 @@
 import type { EntryContent, Schemas, TranscriptEntry } from "@kaiwa/sdk";
 import { FileText } from "lucide";
 import { parseRich } from "../../sdk/rich";
+import type { Player } from "../audio/player";
 import type { Chat } from "../chat/chat";
 import { isDeleted } from "../chat/deleted";
 import { h, icon, setText } from "../dom";
@@ -65,9 +66,7 @@ function fileView(
   const link = h("a", { className: "bubble file", target: "_blank", rel: "noreferrer" }, ...label);
   const element = h("div", { className: "media" }, link);
   const image = /^image\/(png|jpeg|gif|webp)$/.test(media_type) && h("img", { alt: name });
-  const audio = media_type.startsWith("audio/")
-    ? h("audio", { controls: true, preload: "metadata", title: name })
-    : undefined;
+  let player: Player | undefined;
   // The link remains if the host page's policy or the browser rejects the media.
   if (image) {
     image.onload = () => {
@@ -75,9 +74,13 @@ function fileView(
       link.replaceChildren(image);
     };
   }
-  if (audio) {
-    element.replaceChildren(audio);
-    audio.onerror = () => element.replaceChildren(link);
+  if (media_type.startsWith("audio/")) {
+    parts.audio().then(({ widgetPlayer }) => {
+      player = widgetPlayer(messenger.root, name);
+      player.audio.addEventListener("error", () => element.replaceChildren(link));
+      element.replaceChildren(h("div", { className: "bubble audio" }, player.element));
+      if (link.href) player.setSource(link.href);
+    }, report);
   }
   let path: string | undefined;
   let renewAt = 0;
@@ -93,7 +96,7 @@ function fileView(
     if (!path || link.href === messenger.url(path)) return;
     link.href = messenger.url(path);
     if (image && !image.naturalWidth) image.src = link.href;
-    if (audio?.paused) audio.src = link.href;
+    player?.setSource(link.href);
   }
   return { element, update };
 }

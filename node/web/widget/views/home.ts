@@ -1,5 +1,5 @@
 import type { Schemas } from "@kaiwa/sdk";
-import { SendHorizontal, X } from "lucide";
+import { ChevronLeft, SendHorizontal, X } from "lucide";
 import type { Attributes } from "../context";
 import { form, h, icon, iconButton, memo, setChildren, setText } from "../dom";
 import { language, localized, t, translated } from "../i18n";
@@ -7,8 +7,9 @@ import type { Messenger } from "../messenger";
 import { report } from "../parts";
 import { attachmentsView } from "./attachments";
 import { availabilityView } from "./availability";
-import { draftInput } from "./composer";
 import { historyView } from "./history";
+import { draftInput, emojiButton } from "./input";
+import { teamView } from "./team";
 import type { Screen } from "./view";
 
 function fieldView({ draft, settings }: Messenger, field: Schemas["WidgetField"]) {
@@ -36,17 +37,29 @@ function attributesOf({ draft, settings, options }: Messenger): Attributes {
   return attributes;
 }
 
-/** The greeting, availability, the form that starts a conversation, and earlier conversations. */
-export function homeScreen(messenger: Messenger, signal: AbortSignal): Screen {
+/** The logo, the title and the close button. */
+export function homeHeader(messenger: Messenger): HTMLElement {
   const { settings, options } = messenger;
-  const greeting = translated(settings?.widget.greeting) ?? t("home.greeting");
-  const header = h(
+  return h(
     "div",
     { className: "header home-header" },
     settings?.logo_url && h("img", { className: "logo", src: messenger.url(settings.logo_url), alt: "" }),
     h("h2", { id: "title", className: "truncate" }, messenger.title),
     options.close && iconButton(X, t("launcher.close"), { id: "minimize", onclick: options.close }),
   );
+}
+
+/**
+ * The greeting, article search, earlier conversations and reply time. The form that starts a conversation takes their
+ * place on request, and keeps the articles and the reply time.
+ */
+export function homeScreen(messenger: Messenger, signal: AbortSignal): Screen {
+  const { settings, options, draft } = messenger;
+  const greeting = translated(settings?.widget.greeting) ?? t("home.greeting");
+  const header = homeHeader(messenger);
+  const back = iconButton(ChevronLeft, t("common.back"), { id: "back", className: "icon-button mirror" });
+  back.onclick = () => messenger.goHome(false);
+  header.prepend(back);
   const availability = availabilityView(messenger, () => attributesOf(messenger));
   const fields = (settings?.widget.fields ?? []).map((field) => fieldView(messenger, field));
   const emailLabel = { en: t("interactive.optional", { label: t("transcript.address") }) };
@@ -66,55 +79,87 @@ export function homeScreen(messenger: Messenger, signal: AbortSignal): Screen {
     messenger.notify();
     await options.ensureConnected?.();
     isConnecting = false;
-    const address = email.element.isConnected && messenger.draft.answers.email?.trim();
+    const address = email.element.isConnected && draft.answers.email?.trim();
     const attributes = { ...attributesOf(messenger), ...(address && { email: address }), ...articles?.attributes() };
     if (!signal.aborted) messenger.chat?.start(attributes);
     messenger.update();
   }
 
+  const intro = h("div", { className: "intro" });
+  const team = teamView(messenger);
   const startForm = form(
     { id: "start-form", className: "card stack", "aria-label": t("start.heading") },
     start,
-    availability.element,
+    intro,
     ...fields.map(({ element }) => element),
     h("label", { className: "field" }, t("start.message"), message.element),
     files.element,
-    h("div", { className: "actions" }, files.button, submit),
+    h("div", { className: "actions" }, files.button, emojiButton(messenger, message.element), submit),
   );
   startForm.onchange = ({ target }) => target instanceof HTMLSelectElement && void availability.refresh();
-  if (settings?.widget.articles) {
-    import("./articles").then(({ articlesView }) => {
-      articles = articlesView(messenger, signal);
-      messenger.update();
-    }, report);
+  // It holds the place of the search, so that the button below does not move once that has loaded.
+  let placeholder = settings?.widget.articles && h("div", { id: "articles", className: "card" });
+  if (placeholder) {
+    import("./articles")
+      .then(({ articlesView }) => {
+        articles = articlesView(messenger, signal);
+      }, report)
+      .finally(() => {
+        placeholder = undefined;
+        messenger.update();
+      });
   }
   const cards = h("div", { className: "cards stack" });
-  const hero = h("p", { className: greeting.length > 60 ? "hero long" : "hero" }, greeting);
+  const hero = h(
+    "div",
+    { className: "hero" },
+    teamView(messenger),
+    h("p", { className: greeting.length > 60 ? "greeting long" : "greeting" }, greeting),
+  );
+  const newChat = h(
+    "button",
+    { id: "new-chat", className: "button primary", onclick: () => messenger.goHome(true) },
+    t("start.heading"),
+    icon(SendHorizontal, "mirror"),
+  );
+  const contact = h("div", { id: "contact", className: "card stack" });
+  const content = h("div", { className: "home-content" });
+  const element = h("div", { id: "home" });
   const historyOf = memo((chat: Messenger["chat"]) => chat && historyView(messenger, chat, signal));
 
   function update() {
     const { chat } = messenger;
     const history = historyOf(chat);
+    if (draft.text || Object.values(draft.answers).some(Boolean)) messenger.isWriting ??= true;
+    const isWriting = Boolean(messenger.isWriting);
     const isStarting = isConnecting || Boolean(chat?.isStarting);
     const { staffed = true, can_wait } = availability.current() ?? {};
     const hasField = settings?.widget.fields?.some(({ name }) => name === "email");
-    asksEmail ||= !staffed && Boolean(can_wait);
+    asksEmail ||= isWriting && !staffed && Boolean(can_wait);
     if (!asksEmail || hasField || chat?.hasSignedEmail || options.attributes?.().email) email.element.remove();
     else if (!email.element.parentNode) files.element.before(email.element);
     // Disabling the button would drop the focus.
     submit.setAttribute("aria-disabled", String(isStarting));
     setText(label, t(isStarting ? "start.pending" : "start.submit"));
-    const isHistoryFirst = Boolean(chat?.hasOpenConversation || chat?.unread);
-    // Articles go below the button, which must not move away under a finger.
-    setChildren(
-      cards,
-      isHistoryFirst && history?.element,
-      startForm,
-      articles?.element,
-      !isHistoryFirst && history?.element,
-    );
-    for (const view of [availability, ...fields, email, message, files, history, articles]) view?.update?.();
+    for (const part of [header, element]) part.classList.toggle("writing", isWriting);
+    back.hidden = !isWriting;
+    history?.update?.();
+    const past = !history?.element.hidden && history?.element;
+    const search = articles?.element ?? placeholder;
+    if (isWriting) {
+      setChildren(intro, team, availability.element);
+      // Articles go below the button, which must not move away under a finger.
+      setChildren(cards, startForm, articles?.element);
+    } else {
+      setChildren(contact, availability.element, newChat);
+      if (chat?.hasOpenConversation || chat?.unread) setChildren(cards, past, search);
+      else setChildren(cards, search, past);
+    }
+    contact.classList.toggle("alone", !cards.firstChild);
+    setChildren(content, !isWriting && hero, cards.firstChild && cards);
+    setChildren(element, content, !isWriting && contact);
+    for (const view of [availability, ...fields, email, message, files, articles]) view?.update();
   }
 
-  return { header, element: h("div", { id: "home" }, hero, cards), update };
+  return { header, element, update };
 }

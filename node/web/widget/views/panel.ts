@@ -3,10 +3,10 @@ import { X } from "lucide";
 import { h, iconButton, memo, setChildren } from "../dom";
 import { errorText, locale, t } from "../i18n";
 import type { Messenger } from "../messenger";
+import { report } from "../parts";
 import { acceptFiles } from "./attachments";
-import { conversationScreen } from "./conversation";
-import { homeScreen } from "./home";
-import { childScope } from "./view";
+import { homeHeader, homeScreen } from "./home";
+import { childScope, type Screen } from "./view";
 
 /** Returns whether the server refused the token itself, as opposed to blocking or limiting its customer. */
 export const isTokenRefusal = ({ code }: ApiError) => !["blocked", "rate_limited"].includes(code);
@@ -20,6 +20,8 @@ function bannerContent(messenger: Messenger): [text: string | undefined, action:
   if (chat?.connection.status === "reconnecting") return [t("status.reconnecting"), "none"];
   return [notice, chat ? "dismiss" : retry];
 }
+
+const loadingScreen = (messenger: Messenger): Screen => ({ header: homeHeader(messenger), element: h("div") });
 
 /** Fills the panel with the current screen and the banner, and keeps the focus in it when the screen changes. */
 export function panelView(messenger: Messenger) {
@@ -42,38 +44,59 @@ export function panelView(messenger: Messenger) {
     ),
   );
 
+  let conversation: typeof import("./conversation") | undefined;
+  let hasFailed = false;
+  // This starts before a conversation needs it, because the node that serves it may be gone by then.
+  const loadConversation = memo(() =>
+    import("./conversation").then(
+      (loaded) => {
+        conversation = loaded;
+        if (root.activeElement === panel) messenger.focus();
+        else messenger.update();
+      },
+      (error) => {
+        report(error);
+        hasFailed = true;
+        messenger.update();
+      },
+    ),
+  );
+
   let scope: AbortController | undefined;
   const screenFor = memo((..._dependencies: unknown[]) => {
     const { chat } = messenger;
     scope?.abort();
     scope = childScope(messenger.signal);
-    return chat?.current
-      ? conversationScreen(messenger, chat, chat.current, scope.signal)
-      : homeScreen(messenger, scope.signal);
+    if (!chat?.current) return homeScreen(messenger, scope.signal);
+    return conversation?.conversationScreen(messenger, chat, chat.current, scope.signal) ?? loadingScreen(messenger);
   });
 
   function focus() {
     // On a touch screen, focusing a field would cover half of the panel with the keyboard.
     const field = matchMedia("(pointer: coarse)").matches
       ? null
-      : page.querySelector<HTMLElement>("#text, #start-form .field > *");
+      : page.querySelector<HTMLElement>("#text, #start-form .field > *, #new-chat");
     (field ?? panel).focus({ preventScroll: true });
   }
 
   function update() {
     const { chat, isOpen, settings, options } = messenger;
     panel.hidden = !isOpen;
+    if (isOpen || chat) void loadConversation();
+    if (chat?.current) messenger.isWriting = undefined;
     // Most visitors never open the panel, and should not pay for its elements and images.
     if (!isOpen && !scope) return;
     const hadFocus = panel.contains(root.activeElement);
-    const appearance = JSON.stringify([settings?.widget, settings?.logo_url]);
-    const screen = screenFor(chat?.current && chat, chat?.current, locale, appearance, options.close);
+    const appearance = JSON.stringify([settings?.widget, settings?.logo_url, settings?.team]);
+    const id = chat?.current;
+    const screen = screenFor(id && chat, id && conversation, id, locale, appearance, options.close);
     panel.setAttribute("aria-label", messenger.title);
     setChildren(page, screen.header, banner, chat?.slots.top, screen.element);
-    showBanner(...bannerContent(messenger));
+    if (hasFailed) showBanner(t("error.reload"), "none");
+    else showBanner(...bannerContent(messenger));
     screen.update?.();
     if (hadFocus && !root.activeElement) focus();
   }
 
-  return { update, focus };
+  return { update, focus, isReady: () => Boolean(conversation) };
 }

@@ -1,4 +1,4 @@
-import { Speech } from "lucide";
+import { Mic } from "lucide";
 import type { ChatContext, ComposerContext } from "../context";
 import { h, iconButton } from "../dom";
 import { language, locale, t } from "../i18n";
@@ -31,7 +31,8 @@ export function mountDictation(context: ChatContext, { form, input, tools, signa
   if (!Recognizer) return undefined;
   let active: Recognition | undefined;
   const status = h("span", { className: "voice-listening", role: "status" });
-  const button = iconButton(Speech, t("voice.dictate"), {
+  const button = iconButton(Mic, t("voice.dictate"), {
+    className: "icon-button voice-dictate",
     "aria-pressed": false,
     onclick: () => (active ? active.stop() : start(new Recognizer())),
   });
@@ -78,9 +79,14 @@ export function mountDictation(context: ChatContext, { form, input, tools, signa
     setActive(recognition);
   }
 
-  tools.append(button, status);
+  // As on a phone, the microphone that types is inside the text field, and the waveform below it records.
+  input.after(button);
+  tools.append(status);
   input.addEventListener("beforeinput", cancel, { signal });
   form.addEventListener("submit", cancel, { signal });
-  signal.addEventListener("abort", cancel);
+  signal.addEventListener("abort", () => {
+    cancel();
+    button.remove();
+  });
   return cancel;
 }

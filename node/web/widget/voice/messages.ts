@@ -1,4 +1,6 @@
-import { ArrowUp, Mic, Square, Trash2 } from "lucide";
+import { ArrowUp, AudioLines, Square, Trash2 } from "lucide";
+import { widgetPlayer } from "../audio";
+import { formatClock } from "../audio/player";
 import type { ChatContext, ComposerContext } from "../context";
 import { h, iconButton } from "../dom";
 import { t } from "../i18n";
@@ -10,13 +12,11 @@ const METER_INTERVAL_MS = 100;
 /** Unsent recordings by conversation. They outlive the composer, so closing the panel loses nothing. */
 const drafts = new Map<string | undefined, Promise<File>>();
 
-const clock = (ms: number) => new Date(ms).toISOString().slice(15, 19);
-
 /** Adds the button that records a voice message. The customer can listen to it before sending it. */
 export function mountVoiceMessages(context: ChatContext, composer: ComposerContext, onRecord?: () => void): void {
   if (!canRecord()) return;
   const conversation = context.current;
-  const button = iconButton(Mic, t("voice.record"), { onclick: record });
+  const button = iconButton(AudioLines, t("voice.record"), { onclick: record });
   const bar = h("div", { className: "voice-bar", role: "group", "aria-label": t("voice.message") });
   /** Releases what the bar currently uses. */
   let release: (() => void) | undefined;
@@ -73,12 +73,13 @@ export function mountVoiceMessages(context: ChatContext, composer: ComposerConte
       context.notify(t("voice.failed"));
       return finish();
     }
-    const player = h("audio", { controls: true, src: URL.createObjectURL(file), "aria-label": t("voice.message") });
+    const [player, url] = [widgetPlayer(context.root, t("voice.recording")), URL.createObjectURL(file)];
+    player.setSource(url);
     const onclick = () => {
       finish();
       composer.sendFile(file);
     };
-    show(player, iconButton(ArrowUp, t("voice.send"), { onclick }), () => URL.revokeObjectURL(player.src));
+    show(player.element, iconButton(ArrowUp, t("voice.send"), { onclick }), () => URL.revokeObjectURL(url));
   }
 
   composer.tools.append(button);
@@ -92,7 +93,7 @@ function createMeter(recording: Recording) {
   const time = h("span", { role: "timer", dir: "ltr", "aria-label": t("voice.recording") });
   const levels = h("span", { className: "voice-levels" }, ...Array.from({ length: METER_BARS }, () => h("i")));
   function update() {
-    time.textContent = `${clock(performance.now() - started)} / ${clock(DURATION_MAX_MS)}`;
+    time.textContent = `${formatClock((performance.now() - started) / 1000)} / ${formatClock(DURATION_MAX_MS / 1000)}`;
     const oldest = levels.firstElementChild as HTMLElement;
     oldest.style.height = `${Math.sqrt(recording.level()) * 100}%`;
     levels.append(oldest);

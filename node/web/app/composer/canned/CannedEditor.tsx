@@ -11,6 +11,7 @@ import { t } from "@/i18n";
 import { Button, IconButton, toast } from "@/ui";
 import field from "@/ui/Field.module.css";
 import composer from "../Composer.module.css";
+import { EmojiButton } from "../EmojiButton";
 import { formatting } from "../extensions";
 import { Formatting } from "../Formatting";
 import { serializeDocument } from "../serialize";
@@ -155,6 +156,7 @@ export function CannedEditor({
             <FileTrigger allowsMultiple onSelect={(chosen) => attach([...(chosen ?? [])])}>
               <IconButton icon={Paperclip} size="sm" label={t("composer.attach")} isPending={isUploading} />
             </FileTrigger>
+            <EmojiButton editor={editor} />
             {VARIABLES.map((variable) => (
               <Button
                 key={variable}

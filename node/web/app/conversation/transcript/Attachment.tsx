@@ -1,11 +1,15 @@
 import type { Schemas } from "@kaiwa/sdk";
 import { useQuery } from "@tanstack/react-query";
 import { FileText } from "lucide-react";
-import { useState } from "react";
+import { Suspense, useState } from "react";
 import { api, apiUrl, errorMessage, unwrap } from "@/data";
+import { withCatalogs } from "@/i18n";
+import { lazyPage } from "@/navigation/lazyPage";
 import { formatBytes } from "@/ui";
 import { attempt } from "../operations";
 import styles from "./Message.module.css";
+
+const AudioPlayer = lazyPage(() => withCatalogs(import("./AudioPlayer"), "audio"), "AudioPlayer");
 
 /** Signed links last an hour. */
 export const LINK_REFRESH_MS = 25 * 60_000;
@@ -46,7 +50,7 @@ export function Attachment({ file: { file, name, media_type, bytes, url: known }
   const link = known ?? data;
   const url = link && apiUrl(link);
   const isImage = url && url !== brokenUrl && IMAGE_TYPES.includes(media_type);
-  const Player = (["audio", "video"] as const).find((kind) => plays && media_type.startsWith(`${kind}/`));
+  const kind = plays && media_type.split("/")[0];
   const download = (
     <a className={styles.file} data-compact={compact} href={url} target="_blank" rel="noopener noreferrer">
       {isImage ? <img src={url} alt={compact ? "" : name} onError={() => setBrokenUrl(url)} /> : <FileText size={20} />}
@@ -58,10 +62,16 @@ export function Attachment({ file: { file, name, media_type, bytes, url: known }
       )}
     </a>
   );
-  if (!Player || !url) return download;
+  if (!url) return download;
   return (
     <>
-      <Player className={styles.player} controls preload="metadata" src={url} aria-label={name} />
+      {kind === "audio" && (
+        <Suspense fallback={<div className={styles.audio} />}>
+          <AudioPlayer url={url} name={name} className={styles.audio} />
+        </Suspense>
+      )}
+      {/* biome-ignore lint/a11y/useMediaCaption: a customer's video comes without captions. */}
+      {kind === "video" && <video className={styles.player} controls preload="metadata" src={url} aria-label={name} />}
       {download}
     </>
   );

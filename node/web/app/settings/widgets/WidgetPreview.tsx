@@ -4,12 +4,12 @@ import { Loaded, languageName } from "@/forms";
 import { language as ownLanguage, t } from "@/i18n";
 import { Select } from "@/ui";
 import { isColor } from "./ColorField";
-import { useWidgetCode, type WidgetCode } from "./queries";
+import { useTeam, useWidgetCode, type WidgetCode } from "./queries";
 import styles from "./Widgets.module.css";
 
 type Widget = Schemas["Widget"];
 
-const SCREENS = ["home", "away", "chat", "launcher"] as const;
+const SCREENS = ["home", "form", "away", "chat", "launcher"] as const;
 type Screen = (typeof SCREENS)[number];
 
 /** Returns what the server would tell a page about `widget`. A half-typed color is left out. */
@@ -31,12 +31,15 @@ function Stage({
   widget,
   language,
   screen,
+  name,
 }: {
   code: WidgetCode;
   widget: Widget;
   language: string;
   screen: Screen;
+  name?: string;
 }) {
+  const team = useTeam(name);
   const stage = useRef<HTMLDivElement>(null);
   const [preview, setPreview] = useState<ReturnType<WidgetCode["createPreview"]>>();
   useEffect(() => {
@@ -46,14 +49,14 @@ function Stage({
     return () => created.destroy();
   }, [code]);
   useEffect(() => {
-    const settings = responseFor(widget, screen !== "away");
+    const settings = { ...responseFor(widget, screen !== "away"), team: widget.hide_team ? [] : team };
     void preview?.update({ settings, language, view: screen === "away" ? "home" : screen });
-  }, [preview, widget, language, screen]);
+  }, [preview, widget, language, screen, team]);
   return <div ref={stage} role="img" aria-label={t("widgets.preview")} className={styles.stage} />;
 }
 
 /** Draws unsaved settings with the widget's own code and styles, so that the preview cannot differ from it. */
-export function WidgetPreview({ widget }: { widget: Widget }) {
+export function WidgetPreview({ widget, name }: { widget: Widget; name?: string }) {
   const [language, setLanguage] = useState<string>(ownLanguage);
   const [screen, setScreen] = useState<Screen>("home");
   return (
@@ -77,7 +80,7 @@ export function WidgetPreview({ widget }: { widget: Widget }) {
               onChange={setLanguage}
             />
           </div>
-          <Stage code={code} widget={widget} language={language} screen={screen} />
+          <Stage code={code} widget={widget} language={language} screen={screen} name={name} />
         </>
       )}
     </Loaded>

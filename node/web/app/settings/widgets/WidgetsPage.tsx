@@ -40,6 +40,7 @@ const DESIGNED = [
   "offset_x",
   "offset_y",
   "articles",
+  "hide_team",
   "voice_messages",
   "dictation",
   "file_max_mib",
@@ -126,6 +127,9 @@ function WidgetFields(editor: EditorProps<"widget">) {
             {t(`widgets.ask.${field.name}`)}
           </Checkbox>
         ))}
+        <Checkbox description={t("widgets.hideTeam.hint")} {...form.flag("hide_team")}>
+          {t("widgets.hideTeam")}
+        </Checkbox>
         <Checkbox {...form.flag("articles")}>{t("widgets.articles")}</Checkbox>
         <Checkbox {...form.flag("voice_messages", true)}>{t("widgets.voiceMessages")}</Checkbox>
         <Checkbox {...form.flag("dictation", true)}>{t("widgets.dictation")}</Checkbox>
@@ -180,7 +184,7 @@ export function WidgetsPage() {
         ...proactiveErrors(widget.proactive_messages),
       })}
       deleteEffect={() => t("widgets.delete")}
-      aside={({ form }) => <WidgetPreview widget={form.value} />}
+      aside={({ form, saved }) => <WidgetPreview widget={form.value} name={saved?.name} />}
     >
       {(editor) => <WidgetFields {...editor} />}
     </ResourcePage>

@@ -1,5 +1,5 @@
 import { useQuery } from "@tanstack/react-query";
-import { api, unwrap } from "@/data";
+import { api, getSession, keys, unwrap } from "@/data";
 
 export type WidgetCode = typeof import("../../../widget/preview");
 
@@ -14,6 +14,17 @@ export const useWidgetCode = () =>
     staleTime: Number.POSITIVE_INFINITY,
     structuralSharing: false,
   });
+
+/** Returns the team that a saved widget shows. */
+export const useTeam = (widget: string | undefined) =>
+  useQuery({
+    queryKey: [...keys.settings, "widget-team", widget],
+    queryFn: () => {
+      const path = { tenant: getSession().tenant, widget: widget ?? "" };
+      return unwrap(api.GET("/v1/widgets/{tenant}/{widget}", { params: { path } }));
+    },
+    enabled: Boolean(widget),
+  }).data?.team;
 
 /** Returns whether the workspace's channels allow callbacks and emailed transcripts. */
 export const useChatOptions = () =>

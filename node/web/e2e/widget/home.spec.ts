@@ -1,0 +1,134 @@
+import { test as base, expect } from "../support";
+import { CustomerChat, checkPage, shopPage } from "../support/chat";
+import { save } from "../support/settings";
+
+const test = base.extend<{ chat: CustomerChat }>({
+  chat: async ({ workspace, page, serve }, use) =>
+    use(await CustomerChat.visit(page, await serve(() => shopPage(workspace)))),
+});
+
+test.use({
+  tenantExtra: `
+    widget = [{ name = "shop", title = { en = "Hana Tea" }, color = "#1f6f5c", articles = true }]
+
+    [[article]]
+    name = "returns"
+    title = { en = "Returning an item" }
+    text = { en = "You can return an item within 30 days." }`,
+});
+
+test("the home screen leads with search and conversations, and keeps the form for later", async ({
+  chat,
+  page,
+  mia,
+}) => {
+  const search = page.getByRole("searchbox", { name: "Search for articles" });
+  const top = async (selector: string) => (await page.locator(selector).boundingBox())?.y ?? Number.NaN;
+  await mia.goOnline();
+  await chat.launcher.click();
+  await chat.shows(/We're online\s+We typically reply in under a minute/, "#contact");
+  await expect(chat.firstMessage).toHaveCount(0);
+  await search.fill("return an item");
+  await page.locator("#articles summary").click();
+  await chat.shows("within 30 days");
+  await expect(chat.newChat).toBeInViewport({ ratio: 1 });
+  await checkPage(page, "home-search");
+  await search.fill("gift wrapping");
+  await chat.shows("No articles found.");
+
+  await test.step("a draft survives the way back, and reopens the form on the next page", async () => {
+    await chat.openForm();
+    await expect(search).toBeHidden();
+    await chat.firstMessage.fill("Can I return an item?");
+    await chat.shows("Returning an item", "#articles");
+    await checkPage(page, "home-form");
+    await page.getByRole("button", { name: "Back" }).click();
+    await expect(chat.newChat).toBeFocused();
+    await expect(search).toHaveValue("gift wrapping");
+    await page.reload();
+    await expect(chat.firstMessage).toHaveValue("Can I return an item?");
+  });
+
+  await chat.startButton.click();
+  const id = await mia.accept();
+  await mia.send(id, "Yes, within 30 days.");
+  await chat.shows("Yes, within 30 days.", "#entries");
+  await page.getByRole("button", { name: "Back" }).click();
+  await chat.shows("Yes, within 30 days.", "#history");
+  expect(await top("#history"), "an open chat comes first").toBeLessThan(await top("#articles"));
+  await mia.close(id, { disposition: "Answered" });
+  await chat.shows("Ended", "#history");
+  expect(await top("#articles")).toBeLessThan(await top("#history"));
+  expect(await top("#history")).toBeLessThan(await top("#contact"));
+  await checkPage(page, "home-history");
+});
+
+test("the home screen shows the agents who have a public profile, unless the widget hides them", async ({
+  workspace,
+  page,
+  serve,
+  mia,
+  ken,
+  ada,
+  open,
+}) => {
+  const avatar = await page.evaluate(() => {
+    const context = Object.assign(document.createElement("canvas"), { width: 64, height: 64 }).getContext("2d");
+    if (context) context.font = "64px sans-serif";
+    context?.fillText("👩", -8, 56);
+    return context?.canvas.toDataURL();
+  });
+  await ken.patch("/v1/me/profile", { display_name: "Ken" });
+  await mia.patch("/v1/me/profile", { display_name: "Mia", avatar });
+  const chat = await CustomerChat.visit(page, await serve(() => shopPage(workspace, { lang: "ja" })));
+  await chat.launcher.click();
+  await expect(page.locator(".team p")).toHaveText("Mia、Ken");
+  await expect(page.locator(".team img")).toHaveJSProperty("naturalWidth", 64);
+  await checkPage(page, "home-team");
+  await chat.openForm();
+  await expect(page.locator("#start-form .team")).toBeVisible();
+  await checkPage(page, "home-team-form");
+
+  const settings = await open(ada, "/settings/widgets/edit?name=shop", { account: true });
+  const preview = settings.getByRole("img", { name: "Preview" });
+  await expect(preview).toContainText("Mia and Ken");
+  await settings.getByText("Hide the team").click();
+  await expect(preview).not.toContainText("Mia");
+  await save(settings);
+  const published = async () => (await page.request.get(`${workspace.url}/v1/widgets/${workspace.id}/shop`)).text();
+  await expect.poll(published).not.toContain("Mia");
+});
+
+test("the file limits are those of the customer's widget, also for a signed-in customer", async ({
+  workspace,
+  page,
+  serve,
+}) => {
+  await workspace.load(`widget = [{ name = "strict", origins = ["*"], file_types = ["png"] }]`);
+  for (const isSignedIn of [false, true]) {
+    const origin = await serve(() => shopPage(workspace, { widget: "strict" }));
+    const chat = await CustomerChat.visit(page, origin);
+    if (isSignedIn) await chat.command("identify", workspace.customer("ann", { origin }).token);
+    await chat.launcher.click();
+    await chat.start("Here is a picture.");
+    await expect(chat.input).toBeVisible();
+    // Only the server can tell that this is no picture, and the widget `shop` would accept it.
+    const [chooser] = await Promise.all([page.waitForEvent("filechooser"), page.locator("#file").click()]);
+    await chooser.setFiles({ name: "fake.png", mimeType: "image/png", buffer: Buffer.from("text") });
+    await chat.input.press("Enter");
+    await chat.shows("This file can't be sent in this chat.", "#attachments");
+  }
+});
+
+test("a reply stays unread if the code that shows it cannot be downloaded", async ({ chat, page, mia }) => {
+  await page.route("**/web/assets/conversation-*.js", (route) => route.fulfill({ status: 404 }));
+  await chat.launcher.click();
+  await chat.shows("Please reload the page.", "#banner");
+  await chat.start("Hello");
+  await mia.send(await mia.accept(), "Hello to you.");
+  await expect(page).toHaveTitle(/\(1\)/);
+  await page.unrouteAll();
+  await page.reload();
+  await chat.shows("Hello to you.", "#entries");
+  await expect(page).toHaveTitle("Shop");
+});

@@ -42,6 +42,7 @@ test("task 39: route a subject that contains “refund”", async ({ workspace, 
   await field("Custom attributes").fill("topic = billing");
   await button("Run test").click();
   await expect(tester).toContainText("“Billing questions” matches");
+  await expect(page.getByRole("row", { name: "Billing questions" })).toContainText("attributes.topic == 'billing'");
   await checkScreen(page, "routing-rules");
   await expect(await review(page)).toContainText(/Subject contains “refund”.*Refunds, Billing questions/);
   await publish(page);

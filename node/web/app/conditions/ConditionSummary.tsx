@@ -1,9 +1,19 @@
 import { locale, t } from "@/i18n";
+import { humanize } from "@/ui";
 import { useCompanyChoices } from "./companies";
-import { definitionOf, isPrefix, useFields, valueLabel } from "./fields";
+import { definitionOf, type FieldDefinition, isPrefix, useFields, valueLabel } from "./fields";
 import { type Condition, type Conditions, ORDERING, type Usage } from "./model";
 
 const alternatives = new Intl.ListFormat(locale, { type: "disjunction" });
+
+/** Names a field in a sentence. An attribute reads like any other field, as in "Topic is “Billing”". */
+function nameOf(field: string, definition: FieldDefinition): string {
+  if (!isPrefix(definition)) return definition.label;
+  const key = field.slice(definition.id.length);
+  if (definition.id === "attribute.") return humanize(key);
+  if (definition.id === "trusted.") return t("conditions.verified", { name: humanize(key) });
+  return `${definition.label} ${key}`;
+}
 
 /** Returns a function that describes conditions in one sentence. It can name only the companies in `expected`. */
 export function useConditionDescriber(expected: (Conditions | null | undefined)[], usage?: Usage) {
@@ -17,7 +27,7 @@ export function useConditionDescriber(expected: (Conditions | null | undefined)[
     const definition = { ...definitionOf(fields, field), ...(field === "company" && { choices: companies }) };
     const isText = !definition.choices && !ORDERING.includes(operator);
     return t(`conditions.summary.${operator}`, {
-      field: isPrefix(definition) ? `${definition.label} ${field.slice(definition.id.length)}` : definition.label,
+      field: nameOf(field, definition),
       values: alternatives.format(
         values.map((text) => (isText ? t("conditions.quoted", { text }) : valueLabel(definition, text))),
       ),

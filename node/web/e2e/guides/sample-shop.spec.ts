@@ -93,6 +93,31 @@ test("the demo's AI agent answers, looks up an order and hands off, each while t
   await checkPage(chat.page, "sample-shop-ai");
 });
 
+test("the demo's routing rules read as conditions, and lead a visitor to its flow bot", async ({
+  page,
+  context,
+  launch,
+}) => {
+  test.slow();
+  const port = await freePort([1, 101, 201]);
+  const demo = launch(KAIWA, ["demo", "--data", "demo", "--port-base", String(port), "--nodes", "1"]);
+  const { origin } = new URL(await demo.printed(/http\S+\/shop/, 300_000));
+  await page.goto(origin);
+  await page.goto(`${origin}/automation/routing`);
+  await expect(page.getByRole("row", { name: "Billing questions" })).toContainText("Topic is “Billing”");
+  await expect(page.getByRole("row", { name: "Tea Club members" })).toContainText(
+    "Membership (verified) is “Tea Club”",
+  );
+  await checkScreen(page, "demo-routing");
+
+  const chat = await CustomerChat.visit(await context.newPage(), `${origin}/shop`);
+  await chat.launcher.click();
+  await chat.start("Can I track my parcel?");
+  await chat.shows("With which email address did you order?");
+  await chat.send("ann@example.org");
+  await chat.shows("Shipped · Cast iron pot");
+});
+
 test("the demo switches between an owner, a supervisor and an agent", async ({ page, launch }) => {
   test.slow();
   const port = await freePort([1, 2, 3, 101, 102, 103, 201, 202, 203]);

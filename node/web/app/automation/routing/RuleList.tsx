@@ -10,7 +10,7 @@ import { Badge, IconButton } from "@/ui";
 import { shareOf } from "./RuleFields";
 
 function Summary({ rule }: { rule: Rule }) {
-  const parts = [useConditionText(rule.conditions), rule.when && t("policy.rule.advanced")];
+  const parts = [useConditionText(rule.conditions), rule.when];
   return parts.filter(Boolean).join(" · ") || t("conditions.empty");
 }
 

@@ -12,6 +12,8 @@ export function formatValue({ unit, currency }: Pick<Metric, "unit" | "currency"
 /** Describes a change: in points for a rate or a score, and otherwise relative to the earlier value. */
 export function changeOf(metric: Metric, current?: number | null, previous?: number | null) {
   if (current == null || previous == null) return undefined;
+  // An earlier period without revenue is no basis for comparison, like a count of zero.
+  if (metric.key === "return_on_investment" && previous === -1) return undefined;
   const inPoints = metric.unit === "percent" || metric.unit === "score";
   const difference = (current - previous) * (metric.unit === "score" ? 1 : 100);
   const amount = Math.round((inPoints ? difference : difference / previous) * 10) / 10;

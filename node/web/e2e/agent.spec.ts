@@ -49,7 +49,11 @@ test("an offer shows who asks what, and Alt+A opens the chat", async ({ workspac
   await mia.send(chat.id, "Of course.");
   await mia.close(chat.id);
   await chat.person.post(`/v1/conversations/${chat.id}/rating`, { rating: 4 });
-  await expect(ui.bell).toHaveAccessibleName("Notifications");
+  // Bo Chen has waited with nobody available since she stopped taking chats. Her own chat causes no notification.
+  await expect(ui.bell).toHaveAccessibleName("Notifications, 1 unread");
+  await ui.bell.click();
+  await expect(ui.notifications).toContainText(/nobody is available#2 · Bo Chen/);
+  await page.keyboard.press("Escape");
   await ui.status.click();
   await page.getByRole("menuitem", { name: "My performance" }).click();
   await expect(page.getByRole("dialog", { name: "My performance" })).toContainText(/Handled1.*4 \/ 5.*Ann Lee/);
@@ -91,6 +95,7 @@ test("notifications report offline mentions, assignments and missed offers", asy
   await workspace.load('[[queue]]\nname = "Support"\noffer_timeout = "2s"');
   const email = await workspace.email({ subject: "Wholesale prices", text: "Do you have a price list?" });
   await sue.note(email.id, "@Mia Berg do we still offer 20% on ten boxes?", [mia]);
+  await mia.useNotifications();
   const page = await open(mia);
   const ui = agentControls(page);
   await expect(page).toHaveTitle(/^\(1\)/);

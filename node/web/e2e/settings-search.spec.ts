@@ -130,3 +130,20 @@ test("an agent reads and searches the knowledge base, but cannot edit it", async
   await expect(page.getByRole("main").getByRole("textbox")).toHaveCount(0);
   await checkScreen(page, "knowledge-library-article", { sizes: [DESKTOP] });
 });
+
+test("the search finds items by name, and fields that the API's schema generates", async ({ ada, open }) => {
+  const page = await open(ada, "/settings", { account: true });
+  for (const [text, url] of [
+    ["wholesale", "/settings/tags/edit?name=wholesale"],
+    ["billing questions", "/automation/routing/0"],
+    ["ken sato", /\/settings\/people\/agt_/],
+  ] as const) {
+    await find(page, text);
+    await expect(page).toHaveURL(url);
+  }
+  await searchBox(page).fill("billing");
+  await expect(navigation(page).getByRole("button", { name: /^Billing .*Queues$/ })).toBeVisible();
+  await checkScreen(page, "settings-search-items", { sizes: [DESKTOP] });
+  await find(page, "sticker");
+  await expect(page.getByText("Choose the item whose “Sticker")).toBeVisible();
+});

@@ -40,6 +40,8 @@ interface Found {
   /** The keys of each label's hints and options. */
   fields: Map<string, string[]>;
   text: Set<string>;
+  /** The API schemas from which the page generates fields, each with the fields that it leaves out or shows only. */
+  forms: { schema: string; omit: string[]; only?: string[] }[];
 }
 
 /** Calls `visit` for each node, with the nodes around it. */
@@ -143,6 +145,26 @@ function buildIndex() {
     return labels.map((label) => [label, labels.length > 1 ? known(`${label}.hint`) : hints]);
   }
 
+  /** Returns the strings in an expression, and in the constants that it names. */
+  function stringsIn(expression: Node, file: string): string[] {
+    const found: string[] = [];
+    walk(expression, ({ type, value, name }) => {
+      if (type === "Literal" && typeof value === "string") found.push(value);
+      if (type !== "Identifier") return;
+      const source = moduleOf(file).links.get(name) ?? { file, name };
+      found.push(...stringsIn(moduleOf(source.file).declarations.get(source.name)?.init, source.file));
+    });
+    return found;
+  }
+
+  function formsOf(node: Node, file: string): Found["forms"] {
+    if (node.type !== "JSXOpeningElement" || !/^(SchemaForm|GeneratedFields)$/.test(node.name.name)) return [];
+    const [schema, omit, only] = ["schema", "omit", "only"].map(
+      (wanted) => node.attributes.find((one: Node) => one.name?.name === wanted)?.value,
+    );
+    return [{ schema: schema.value, omit: stringsIn(omit, file), only: only && stringsIn(only, file) }];
+  }
+
   function collect({ file, name }: Reference, found: Found, seen: Set<string>, isTextOnly = false): void {
     const id = `${file} ${name} ${isTextOnly}`;
     if (seen.has(id) || SHARED.test(relative(APP, file))) return;
@@ -161,6 +183,7 @@ function buildIndex() {
         NOT_SETTINGS.test(relative(APP, file)) ||
         parents.some((parent) => /Dialog$/.test(parent.openingElement?.name.name));
       for (const [label, hints] of isHidden ? [] : fieldsOf(node, hasSchemaForm)) found.fields.set(label, hints);
+      if (!isHidden) found.forms.push(...formsOf(node, file));
       const used = /Identifier$/.test(node.type) ? { file, name: node.name } : lazyExport(node, file);
       if (used) collect(used, found, seen, isHidden);
     });
@@ -172,19 +195,19 @@ function buildIndex() {
     walk([...moduleOf(file).declarations.values()], (node) => {
       const page = lazyExport(node, file);
       if (!page || (table === "router.ts" && !ROUTED.test(page.source))) return;
-      const found = { fields: new Map(), text: new Set<string>() };
+      const found = { fields: new Map(), text: new Set<string>(), forms: [] };
       collect(page, found, new Set());
       pages.set(page.name, found);
     });
   }
   const count = (has: (page: Found) => boolean) => [...pages.values()].filter(has).length;
-  return [...pages].map(([name, { fields, text }]) => {
+  return [...pages].map(([name, { fields, text, forms }]) => {
     const own = [...fields].filter(
       ([label]) => keys.get(label) && count((page) => page.fields.has(label)) <= FIELD_PAGES_MAX,
     );
     const listed = new Set(own.flat(2));
     const rest = [...text].filter((key) => !listed.has(key) && count((page) => page.text.has(key)) <= TEXT_PAGES_MAX);
-    return [name, { fields: own.map((field) => field.flat()), text: rest }];
+    return [name, { fields: own.map((field) => field.flat()), text: rest, forms }];
   });
 }
 

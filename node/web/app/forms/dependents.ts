@@ -17,8 +17,10 @@ const NEVER_USED: string[] = ["blocklist", "redaction_rule", "retention_rule"];
 const POLICY_PARTS: string[] = ["queue", "calendar", "skill", "sla", "routing_rule"];
 
 /** The pages whose editor is `edit?name=NAME`. */
-const EDITORS: Partial<Record<string, string>> = {
+export const EDITORS: Partial<Record<string, string>> = {
+  agent_status: "/settings/agent-statuses",
   ai_tool: "/settings/ai-tools",
+  article_category: "/knowledge/categories",
   assistant: "/settings/assistants",
   automation_rule: "/automation/rules",
   bot: "/automation/bots",
@@ -26,6 +28,8 @@ const EDITORS: Partial<Record<string, string>> = {
   campaign: "/automation/campaigns",
   canned_response: "/settings/canned-responses",
   channel: "/settings/channels",
+  conversation_field: "/settings/conversation-fields",
+  customer_field: "/settings/contact-fields",
   disposition: "/settings/dispositions",
   integration: "/settings/integrations",
   llm_provider: "/settings/ai-providers",
@@ -33,9 +37,12 @@ const EDITORS: Partial<Record<string, string>> = {
   mcp_server: "/settings/mcp-servers",
   report_schedule: "/reports/schedules",
   retention_rule: "/settings/retention",
+  role: "/settings/roles",
+  scorecard: "/quality/scorecards",
   segment: "/settings/segments",
   stream: "/settings/streams",
   survey: "/settings/surveys",
+  tag: "/settings/tags",
   team: "/settings/teams",
   transcription_rule: "/settings/transcription",
   voice_line: "/settings/phone-lines",
@@ -44,7 +51,7 @@ const EDITORS: Partial<Record<string, string>> = {
 };
 
 /** The pages that only list a kind, because its editor has no URL by name. */
-const LISTS: Partial<Record<string, string>> = {
+export const LISTS: Partial<Record<string, string>> = {
   ai_agent: "/settings/ai-agents",
   flow: "/automation/bots",
   help_center: "/knowledge/help-center",

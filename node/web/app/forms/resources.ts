@@ -38,14 +38,14 @@ async function fetchAll<Row>(path: string, key: "resources" | "versions"): Promi
 
 export const fetchResourceList = <K extends Kind>(kind: K) => fetchAll<Item<K>>(kind, "resources");
 
+export const resourceListQuery = <K extends Kind>(kind: K) => ({
+  queryKey: [...keys.settings, "resource-list", kind],
+  queryFn: () => fetchResourceList(kind),
+});
+
 /** Returns all resources of a kind, ordered by name. */
 export function useResourceList<K extends Kind>(kind: K, { enabled = true } = {}) {
-  return useQuery({
-    queryKey: [...keys.settings, "resource-list", kind],
-    queryFn: () => fetchResourceList(kind),
-    staleTime: 0,
-    enabled,
-  });
+  return useQuery({ ...resourceListQuery(kind), staleTime: 0, enabled });
 }
 
 /** Returns a resource's versions, newest first. */

@@ -1,10 +1,10 @@
 import { useQuery } from "@tanstack/react-query";
 import type { ReactNode } from "react";
-import { apiFetch } from "@/data";
 import { Card } from "@/ui";
 import { Advanced, Loaded } from "../layout";
 import type { Scope } from "../scope";
-import { type Components, ComponentsContext, resolve } from "./model";
+import { ComponentsContext, resolve } from "./model";
+import { componentsQuery } from "./query";
 import { ObjectFields } from "./SchemaField";
 
 interface SchemaFormProps<Value> {
@@ -19,13 +19,7 @@ interface SchemaFormProps<Value> {
 
 /** Generates fields from the server's OpenAPI document. Values that it does not show are left unchanged. */
 export function SchemaForm<Value>({ schema, form, omit, only }: SchemaFormProps<Value>) {
-  const query = useQuery({
-    queryKey: ["openapi-components"],
-    queryFn: async (): Promise<Components> =>
-      (await (await apiFetch("/openapi.json?strict=true")).json()).components.schemas,
-    staleTime: Number.POSITIVE_INFINITY,
-    gcTime: Number.POSITIVE_INFINITY,
-  });
+  const query = useQuery(componentsQuery);
   return (
     <Loaded query={query}>
       {(components) => (

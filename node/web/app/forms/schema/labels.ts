@@ -1,5 +1,5 @@
 import { isMessageKey, t } from "@/i18n";
-import { humanize } from "@/ui";
+import { humanize } from "@/ui/format";
 
 /** Returns the first of the keys that the `schema` catalog has. */
 export function schemaText(...keys: string[]): string | undefined {

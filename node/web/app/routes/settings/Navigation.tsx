@@ -7,7 +7,7 @@ import styles from "@/navigation/AreaLayout.module.css";
 import { type Command, useCommandList } from "@/navigation/commands";
 import { ErrorState, SearchField, SkeletonRows } from "@/ui";
 import { type Area, GROUP_ICONS, type Page } from "./pages";
-import { findCommands, finderQuery } from "./search";
+import { findCommands, finderQuery, fullFinderQuery } from "./search";
 import { Results } from "./search/Results";
 import { queryTerms } from "./search/terms";
 
@@ -87,12 +87,14 @@ export function Navigation({ children, ...props }: NavigationProps) {
   const [isSubmitted, setSubmitted] = useState(false);
   const finder = useQuery({ ...finderQuery(), enabled: isWanted });
   const text = search.trim();
+  const full = useQuery({ ...fullFinderQuery(), enabled: text !== "" });
+  const find = full.data ?? finder.data;
   // The theme and the language are in the user menu, which has commands for them.
   const preferences = useCommandList().filter(({ id, label }) => {
     const terms = queryTerms(label);
     return /^(theme|language)\./.test(id) && text.length > 1 && queryTerms(text).some((term) => terms.includes(term));
   });
-  const results = text && finder.data ? [...findCommands(finder.data, text), ...preferences] : undefined;
+  const results = text && find ? [...findCommands(find, text), ...preferences] : undefined;
   const title = t(`shell.nav.${props.area}`);
   const Heading = props.current || (props.area === "settings" && !children) ? "h2" : "h1";
 
@@ -102,7 +104,7 @@ export function Navigation({ children, ...props }: NavigationProps) {
   }
   // Enter may come before the index has loaded.
   useEffect(() => {
-    if (!isSubmitted || !finder.data) return;
+    if (!isSubmitted || !find || (text && full.isFetching)) return;
     setSubmitted(false);
     if (results?.[0]) choose(results[0]);
   });

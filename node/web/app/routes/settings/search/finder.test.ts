@@ -82,3 +82,23 @@ test("the index has text from every page", async () => {
   expect(new Set(names).size).toBe(names.length);
   expect(names.filter((name) => !index[name]?.text.length && !index[name]?.fields.length)).toEqual([]);
 });
+
+test("generated fields and the workspace's items are found", async () => {
+  vi.resetModules();
+  vi.stubGlobal("localStorage", { getItem: () => "en" });
+  const field = { type: "string" };
+  const components = {
+    Team: { properties: { description: field, zebra_count: field, stripes: { $ref: "Stripes" } } },
+    Stripes: { properties: { stripe_width: field } },
+  };
+  const item = { page: "/settings/queues", name: "Wholesale", href: "/settings/queues/1" };
+  const hidden = { page: "/settings/nowhere", name: "Wholesale", href: "/settings/nowhere/1" };
+  const access = { permissions: OWNER, all_queues: true };
+  const find = await (await import("./finder")).createFinder(access, async () => ({
+    components,
+    items: [item, hidden],
+  }));
+  expect(find("zebra")).toMatchObject([{ field: "Zebra count", place: { href: "/settings/teams" } }]);
+  expect(find("stripe width")[0]?.field).toBe("Stripe width");
+  expect(find("wholesale").map((hit) => hit.item)).toEqual([item]);
+});

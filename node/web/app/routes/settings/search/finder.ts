@@ -1,15 +1,32 @@
 import INDEX from "virtual:settings-index";
 import MiniSearch, { type SearchOptions } from "minisearch";
+import { fieldHint, fieldLabel } from "@/forms/schema/labels";
+import { type Components, isConstant, resolve } from "@/forms/schema/model";
 import { isMessageKey, LAZY_CATALOGS, loadCatalog, t } from "@/i18n";
 import type { Access } from "../pages";
 import { type Place, placesFor } from "./places";
 import { indexTerms, isUnspaced, queryTerms } from "./terms";
 
-/** A page, or a field on it. */
+/** A page, or a field or an item on it. */
 export interface Hit {
   place: Place;
   /** The label of the field. */
   field?: string;
+  item?: Item;
+}
+
+/** Something that a page lists, such as a queue or a tag. */
+export interface Item {
+  /** The `href` of that page. */
+  page: string;
+  name: string;
+  href: string;
+}
+
+/** The parts of the index that come from the server. */
+export interface Extras {
+  components?: Components;
+  items?: Item[];
 }
 
 /** Returns the best matches first. `isStrict` leaves out guesses: misspellings, and matches of only some words. */
@@ -17,33 +34,52 @@ export type Finder = (query: string, options?: { isStrict?: boolean }) => Hit[];
 
 const HITS_MAX = 12;
 const HITS_PER_PAGE_MAX = 3;
-const BOOST = { title: 6, synonyms: 4, label: 3, about: 1.5, hint: 0.7, page: 0.5, text: 0.2 };
+const BOOST = { title: 6, synonyms: 4, label: 3, name: 2, about: 1.5, hint: 0.7, page: 0.5, text: 0.2 };
 
 const textOf = (keys: string[]) => keys.flatMap((key) => (isMessageKey(key) ? t(key) : [])).join("\n");
 
-/** Loads the text of the pages that a user may open, and indexes it. */
-export async function createFinder(access: Access): Promise<Finder> {
-  await Promise.all((["settings", "knowledge", "finder"] as const).map(loadCatalog));
-  const pages = placesFor(access).map((place) => ({ place, fields: [], text: [], ...INDEX[place.source ?? ""] }));
+type Form = (typeof INDEX)[string]["forms"][number];
+
+/** Returns the label and the hint of each field that a `SchemaForm` shows, and of those one level below. */
+function generatedFields({ schema, omit, only }: Form, components: Components, depth = 1): [string, string][] {
+  const { properties = {} } = resolve({ $ref: schema }, components);
+  return Object.entries(properties).flatMap(([key, property]): [string, string][] => {
+    if (omit.includes(key) || (only && !only.includes(key)) || isConstant(property)) return [];
+    const { name, description } = resolve(property, components);
+    const nested = name && depth ? generatedFields({ schema: name, omit: [] }, components, depth - 1) : [];
+    return [[fieldLabel(key, schema), fieldHint(key, schema, description) ?? ""], ...nested];
+  });
+}
+
+/** Loads the text of the pages that a user may open, and indexes it along with what `loadExtras` adds. */
+export async function createFinder(access: Access, loadExtras?: (places: Place[]) => Promise<Extras>): Promise<Finder> {
+  await Promise.all((["settings", "knowledge", "finder", "schema"] as const).map(loadCatalog));
+  const places = placesFor(access);
+  const { components = {}, items = [] } = (await loadExtras?.(places)) ?? {};
+  const pages = places.map((place) => ({ place, fields: [], text: [], forms: [], ...INDEX[place.source ?? ""] }));
   const used = new Set(
     pages.flatMap(({ fields, text }) => [...fields.flat(), ...text]).map((key) => key.split(".")[0]),
   );
   const catalogs = Object.keys(LAZY_CATALOGS) as (keyof typeof LAZY_CATALOGS)[];
   await Promise.all(catalogs.filter((area) => used.has(area)).map(loadCatalog));
 
-  const documents = pages.flatMap(({ place, fields, text }): (Hit & Partial<Record<keyof typeof BOOST, string>>)[] => [
-    { place, title: place.title, synonyms: place.synonyms, about: place.about, text: textOf(text) },
-    ...[...new Map(fields.map((keys) => [textOf([keys[0]]), keys]))]
-      .filter(([field]) => field && field !== place.title)
-      .map(([field, [key, ...hints]]) => ({
-        place,
-        field,
-        label: field,
-        synonyms: textOf([`finder.field.${key}`]),
-        hint: textOf(hints),
-        page: `${place.title}\n${place.synonyms}`,
-      })),
-  ]);
+  const documents = pages.flatMap(
+    ({ place, fields, text, forms }): (Hit & Partial<Record<keyof typeof BOOST, string>>)[] => {
+      const labels = new Map<string, { hint: string; synonyms?: string }>();
+      for (const [label, hint] of forms.flatMap((form) => generatedFields(form, components)))
+        labels.set(label, { hint });
+      for (const [key, ...hints] of fields)
+        labels.set(textOf([key]), { hint: textOf(hints), synonyms: textOf([`finder.field.${key}`]) });
+      const page = `${place.title}\n${place.synonyms}`;
+      return [
+        { place, title: place.title, synonyms: place.synonyms, about: place.about, text: textOf(text) },
+        ...[...labels]
+          .filter(([field]) => field && field !== place.title)
+          .map(([field, texts]) => ({ place, field, label: field, page, ...texts })),
+        ...items.filter((item) => item.page === place.href).map((item) => ({ place, item, name: item.name, page })),
+      ];
+    },
+  );
   const index = new MiniSearch({ fields: Object.keys(BOOST), tokenize: indexTerms });
   index.addAll(documents.map((document, id) => ({ ...document, id })));
   const fillers = t("finder.fillers").split(",");
@@ -64,9 +100,11 @@ export async function createFinder(access: Access): Promise<Finder> {
     const ranked = results.flatMap(({ id, score }) => {
       const document = documents[id];
       if (!document) return [];
-      const { place, field, synonyms = "" } = document;
-      const isExact = [field ?? place.title, ...synonyms.split(/[,、]/)].some((name) => sameTerms(name, query));
-      return { place, field, score: score * (isExact ? 4 : 1) };
+      const { place, field, item, synonyms = "" } = document;
+      const isExact = [item?.name ?? field ?? place.title, ...synonyms.split(/[,、]/)].some((name) =>
+        sameTerms(name, query),
+      );
+      return { place, field, item, score: score * (isExact ? 4 : 1) };
     });
     ranked.sort((a, b) => b.score - a.score);
     const best = ranked[0]?.score ?? 0;
@@ -77,7 +115,7 @@ export async function createFinder(access: Access): Promise<Finder> {
   }
 
   return (query, { isStrict } = {}) => {
-    const names = ["title", "synonyms", "label"];
+    const names = ["title", "synonyms", "label", "name"];
     if (isStrict) return search(query, { fields: [...names, "about", "page"] });
     const attempts: SearchOptions[] = [
       {},

@@ -39,7 +39,7 @@ export function reveal(href: string, label?: string): void {
   const all = <Found extends HTMLElement>(selector: string) => [
     ...document.querySelectorAll<Found>(`main :is(${selector}):not(nav *, table label, table span)`),
   ];
-  const find = () => all("label, h2, summary, span").find(({ textContent }) => textContent === label);
+  const find = () => all("label, h2, summary, span, fieldset p").find(({ textContent }) => textContent === label);
   // Stay in an editor that has the field. It may have unsaved changes.
   if (!(label && isThere() && find())) followLink(href);
   if (!label) return;

@@ -36,7 +36,8 @@ test("views and counts stay exact with a backlog of thousands", async ({ cluster
   await expect(rows.first()).toContainText("Question");
 
   await page.getByRole("checkbox", { name: "Select all" }).press("Space");
-  await page.getByRole("toolbar", { name: "Bulk actions" }).getByRole("button", { name: "Spam" }).click();
+  await page.getByRole("toolbar", { name: "Bulk actions" }).getByRole("button", { name: "More" }).click();
+  await page.getByRole("menuitem", { name: "Mark as spam" }).click();
   await expect.poll(counts).toMatchObject({ Mine: 1, Unassigned: BACKLOG - 50, All: BACKLOG - 49 });
 });
 

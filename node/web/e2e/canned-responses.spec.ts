@@ -119,3 +119,41 @@ test("a shared response keeps its file after an erasure, and attaches it to an e
   expect(sent.html).toContain("<li>Post it</li>");
   expect(sent.attachments.map(({ filename }) => filename)).toEqual([form.name]);
 });
+
+test("an image in a response is part of an email's text, and an attachment in a chat", async ({
+  workspace,
+  mia,
+  open,
+}) => {
+  const png = "iVBORw0KGgoAAAANSUhEUgAAAAEAAAABCAYAAAAfFcSJAAAADUlEQVR42mNk+M9QDwADhgGAWjR9awAAAABJRU5ErkJggg==";
+  const image = { name: "size chart (cm).png", mimeType: "image/png", buffer: Buffer.from(png, "base64") };
+  const chat = await workspace.chat("Ann Lee", "Which size?");
+  await mia.accept(chat.id);
+  const ui = conversationPane(await open(mia, chat.path));
+  const { button, field } = controls(ui.page);
+  await ui.button("Canned responses").click();
+  await ui.option("New canned response").click();
+  await field("Name").fill("sizes");
+  await field("Message").pressSequentially("Our sizes: ");
+  const chooser = ui.page.waitForEvent("filechooser");
+  await button("Insert image").click();
+  await (await chooser).setFiles(image);
+  await expect(field("Message").getByRole("img", { name: image.name })).toHaveAttribute("src", /^blob:/);
+  await checkScreen(ui.page, "canned-image", { sizes: [PHONE] });
+  await ui.submit("Save");
+
+  await ui.editor().pressSequentially("/sizes\n\n");
+  await expect.poll(chat.messages).toContain("Our sizes:");
+  const files = (await chat.person.entries(chat.id)).filter(({ content }) => content.kind === "file");
+  expect(files).toMatchObject([{ content: { name: image.name } }]);
+
+  const email = await workspace.email({ subject: "Size", text: "Which one?" });
+  await mia.update(email.id, { assignee: await mia.id() });
+  await ui.page.goto(`${workspace.url}${email.path}`);
+  await ui.editor().pressSequentially("/sizes");
+  await ui.option("sizes").click();
+  await ui.keys.press("Control+Enter");
+  const { html, attachments } = await workspace.mailbox.receive("paula.marsh@example.org", "Our sizes");
+  expect(attachments).toHaveLength(1);
+  expect(html).toContain(`src="cid:${attachments[0]?.contentId?.slice(1, -1)}"`);
+});

@@ -179,7 +179,7 @@ test("email says that it cannot be recalled, and an agent asks for a redaction",
   await expect.poll(async () => (await sue.get<{ mentions: unknown[] }>("/v1/me/mentions")).mentions).toHaveLength(1);
 });
 
-test("a view is exported, and its deletion undone", async ({ workspace, sue, open }) => {
+test("a view is exported, and its deletion undone", async ({ workspace, sue, ada, open }) => {
   await workspace.chat("=Ann Lee", "Do you ship to Norway?");
   await workspace.email({ subject: "Invoice", text: "Where is it?" });
   const { id } = await sue.post<{ id: string }>("/v1/views", { name: "Chats", filter: { channel: "web_chat" } });
@@ -189,10 +189,85 @@ test("a view is exported, and its deletion undone", async ({ workspace, sue, ope
   const [download] = await Promise.all([ui.page.waitForEvent("download"), ui.item("Export as CSV").click()]);
   const lines = readFileSync(await download.path(), "utf8").split("\r\n");
   expect(lines).toEqual([expect.stringContaining('"Number","Subject"'), expect.stringContaining(`"'=Ann Lee"`)]);
+  const audit = await open(ada, "/settings/audit", { account: true });
+  await expect(audit.getByRole("row").filter({ hasText: "Exported the conversations of a view" })).toContainText(
+    "Sue Okafor",
+  );
 
   await options.click();
   await ui.item("Delete view").click();
   await ui.page.getByRole("alertdialog").getByRole("button", { name: "Delete view" }).click();
   await ui.undo();
   await expect(ui.page.getByRole("heading", { name: "Chats" })).toBeVisible();
+});
+
+test("an agent moves a note to the conversation that it was meant for, and back", async ({ workspace, mia, open }) => {
+  const wrong = await workspace.email({ subject: "Invoice", text: "Where is it?" });
+  const right = await workspace.email({ name: "Otto Falk", subject: "Cracked lid", text: "It is broken." });
+  await mia.note(wrong.id, "Send a new lid");
+  const notes = async (id: string) =>
+    (await mia.entries(id)).flatMap(({ content }) => (content.kind === "note" ? content.body.text : []));
+  const ui = inboxOf(await open(mia, wrong.path));
+  await ui.choose("Send a new lid", "Move to another conversation");
+  await ui.option("Cracked lid").click();
+  await checkScreen(ui.page, "move-note");
+  await ui.submit("Move note");
+  await expect(ui.message("Note deleted")).toBeVisible();
+  expect(await notes(right.id)).toEqual(["Send a new lid"]);
+  await ui.undo();
+  await expect(ui.message("Send a new lid")).toBeVisible();
+  await expect.poll(() => notes(right.id)).toEqual(["[deleted]"]);
+});
+
+test.describe("Undo", () => {
+  test.use({ tenantExtra: `[[conversation_field]]\nname = "product"` });
+
+  test("follows every edit of a conversation, a note and a contact", async ({ workspace, mia, open }) => {
+    const email = await workspace.email({ subject: "Invoice", text: "Where is it?" });
+    await mia.update(email.id, { assignee: await mia.id(), add_tags: ["vip"] });
+    await mia.note(email.id, "Sent by post");
+    const ui = inboxOf(await open(mia, email.path));
+    const state = async () => {
+      const { subject, priority, tags, fields, customer } = await mia.conversation(email.id);
+      const contact = await mia.get<{ fields: object }>(`/v1/contacts/${encodeURIComponent(customer)}`);
+      const note = (await mia.entries(email.id)).find(({ content }) => content.kind === "note")?.content;
+      return { subject, priority, tags, product: fields?.product, contact: contact.fields, note };
+    };
+    const before = await state();
+    const edits = {
+      async subject() {
+        await ui.button("Invoice").click();
+        await ui.dialog.getByRole("textbox").fill("Receipt");
+        await ui.submit("Save");
+      },
+      async priority() {
+        await ui.panel.getByRole("button", { name: /^Priority/ }).click();
+        await ui.option("Urgent").click();
+      },
+      tag: () => ui.panel.getByRole("button", { name: "Remove vip" }).click(),
+      async field() {
+        await ui.panel.getByRole("textbox", { name: "Product" }).fill("Tea");
+        await ui.keys.press("Enter");
+      },
+      async note() {
+        await ui.choose("Sent by post", "Edit");
+        await ui.editor("Edit note").fill("Sent by fax");
+        await ui.button("Save").click();
+      },
+      async contact() {
+        await ui.panel.getByRole("button", { name: "Edit contact" }).click();
+        await ui.dialog.getByRole("textbox", { name: "Name", exact: true }).fill("Paula Moor");
+        await ui.dialog.getByRole("textbox", { name: "Job title" }).fill("Buyer");
+        await ui.submit("Save");
+      },
+    };
+    for (const [name, edit] of Object.entries(edits)) {
+      await test.step(name, async () => {
+        await edit();
+        await expect.poll(state).not.toEqual(before);
+        await ui.undo();
+        await expect.poll(state).toEqual(before);
+      });
+    }
+  });
 });

@@ -121,7 +121,8 @@ test("task 30: mark a range as spam, and undo it", async ({ workspace, mia, open
   await page.getByRole("checkbox", { name: "Prize 3" }).click({ modifiers: ["Shift"] });
   await expect(page.getByText("3 selected")).toBeVisible();
   await checkScreen(page, "inbox-bulk");
-  await bulk(page, "Spam").click();
+  await bulk(page, "More").click();
+  await page.getByRole("menuitem", { name: "Mark as spam" }).click();
   await expect(rows(page)).toHaveText([/Real question/]);
   await agentInbox(page).openView("Spam");
   await expect(rows(page)).toHaveCount(3);

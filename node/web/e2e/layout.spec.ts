@@ -44,6 +44,36 @@ test("the conversation gets most of the window, and the panes can be resized", a
   await expect.poll(() => widthOf(ui.pane)).toBe(initial);
 });
 
+test("the views take one row, in the order that the user chooses", async ({ workspace, mia, open }) => {
+  await seedInbox(workspace);
+  for (const name of ["Open emails", "Open work"])
+    await mia.post("/v1/views", {
+      name,
+      filter: { status: "open", ...(name === "Open emails" && { channel: "email" }) },
+    });
+  const page = await open(mia, "/inbox/all");
+  const views = page.getByRole("navigation", { name: "Views" }).getByRole("link");
+  await expect(views).toHaveText([/^Mine/, /^Unassigned/, /^All/, /^Mentions/]);
+  const tops = await views.evaluateAll((links) => links.map((link) => link.getBoundingClientRect().top));
+  expect(new Set(tops).size).toBe(1);
+  await agentInbox(page).openView("Open work");
+  await expect(views.last()).toHaveAttribute("aria-current", "page");
+
+  await page.getByRole("button", { name: "View options" }).click();
+  await page.getByRole("menuitem", { name: "Reorder views" }).click();
+  for (const name of ["Unassigned", "Open work"]) await page.getByRole("button", { name: `Move ${name} up` }).click();
+  await checkScreen(page, "view-order");
+  await page.reload();
+  await expect(views.first()).toHaveText(/^Unassigned/);
+  await page.getByRole("button", { name: "More views" }).click();
+  const saved = page.getByRole("dialog", { name: "Views" }).getByRole("link", { name: /^Open / });
+  await expect(saved).toHaveText([/^Open work/, /^Open emails/]);
+
+  const japanese = await open(mia, "/inbox/all", { locale: "ja-JP" });
+  await expect(japanese.getByRole("link", { name: /^すべて \d/ })).toBeVisible();
+  await checkScreen(japanese, "views-ja", { sizes: [DESKTOP] });
+});
+
 test("an email team sorts, selects and reads in the table", async ({ workspace, mia, open }) => {
   await workspace.load('sla = [{ name = "Standard", first_response = "4h" }]');
   const { featured } = await seedInbox(workspace);

@@ -217,6 +217,21 @@ test("a conversation under the wrong contact gets the right one, who receives th
   expect(reply.recipients).toEqual(["otto.falk@example.org"]);
 });
 
+test("an agent undoes a change of customer", async ({ workspace, mia, open }) => {
+  const email = await workspace.email(QUESTION);
+  await workspace.email({ name: "Otto Falk", subject: "Opening hours", text: "When do you open?" });
+  await mia.update(email.id, { assignee: await mia.id() });
+  const ui = screen(await open(mia, email.path));
+  await ui.act("Change customer");
+  await ui.pickContact(/^New customer/, "Otto");
+  await ui.submit("Change customer");
+  await expect(ui.panel).toContainText("Otto Falk");
+  await ui.undo();
+  await expect(ui.panel).toContainText("Paula Marsh");
+  await ui.send("A new lid is on its way.");
+  expect((await workspace.mailbox.receive(email.from, "A new lid")).recipients).toEqual([email.from]);
+});
+
 test.describe("required fields", () => {
   test.use({
     tenantExtra: `[[conversation_field]]

@@ -4,7 +4,7 @@ import { BellRing, Monitor, Smartphone } from "lucide-react";
 import { useState } from "react";
 import { notificationPermission } from "@/agent/alerts";
 import { canPush, enablePush, ownDevice, removeDevice } from "@/agent/push";
-import { ApiError, api, errorMessage, queryClient, unwrap } from "@/data";
+import { ApiError, api, errorMessage, nextStep, queryClient, unwrap, useAdministrators } from "@/data";
 import { TimeZoneField } from "@/forms/TimeZoneField";
 import { locale, t } from "@/i18n";
 import {
@@ -52,9 +52,12 @@ function TimeField({ label, minute, onChange }: { label: string; minute: number;
 
 function Events({ preferences: { events, email, can_send_email, is_email_allowed }, save }: Props) {
   const obstacle = is_email_allowed ? (email ? "noSender" : "noAddress") : "emailOff";
+  const names = useAdministrators();
   return (
     <Card title={t("account.notify.events")} description={t("account.notify.eventsHint")}>
-      {!can_send_email && <Banner tone="warning">{t(`account.notify.${obstacle}`)}</Banner>}
+      {!can_send_email && (
+        <Banner tone="warning">{t(`account.notify.${obstacle}`, { names, next: nextStep() })}</Banner>
+      )}
       <table aria-label={t("account.notify.events")} className={styles.events}>
         <thead>
           <tr>

@@ -1,8 +1,8 @@
 import type { Schemas } from "@kaiwa/sdk";
 import { useQuery } from "@tanstack/react-query";
 import { Monitor, Smartphone } from "lucide-react";
-import { deviceName } from "@/agent/deviceName";
 import { api, unwrap } from "@/data";
+import { deviceName } from "@/data/device";
 import { t } from "@/i18n";
 import { Badge, Button, Card, ErrorState, formatDateTime, SkeletonRows } from "@/ui";
 import styles from "./AccountPage.module.css";

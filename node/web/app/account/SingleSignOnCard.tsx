@@ -1,6 +1,6 @@
 import type { Schemas } from "@kaiwa/sdk";
 import type { ErrorMessages } from "@/auth/errors";
-import { api, unwrap, useCan, useSession } from "@/data";
+import { api, unwrap, useAdministrators, useCan, useSession } from "@/data";
 import { t } from "@/i18n";
 import { Banner, Button, Card } from "@/ui";
 import { useSteps } from "./useSteps";
@@ -16,6 +16,7 @@ async function link() {
 }
 
 export function SingleSignOnCard({ account }: { account: Schemas["OwnAccount"] }) {
+  const names = useAdministrators();
   const steps = useSteps();
   const { tenant, agent } = useSession();
   // Without a password, unlinking could leave the user with no way to sign in.
@@ -49,7 +50,7 @@ export function SingleSignOnCard({ account }: { account: Schemas["OwnAccount"] }
         )
       }
     >
-      {account.sso && !canUnlink && <Banner tone="neutral">{t("account.askToUnlink")}</Banner>}
+      {account.sso && !canUnlink && <Banner tone="neutral">{t("account.askToUnlink", { names })}</Banner>}
       {steps.dialog}
     </Card>
   );

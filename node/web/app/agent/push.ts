@@ -1,7 +1,7 @@
 // This browser's Web Push subscription. `public/sw.js` shows what arrives.
 
 import { api, getSession, unwrap } from "@/data";
-import { deviceName } from "./deviceName";
+import { deviceName } from "@/data/device";
 import { PUSH_KEY } from "./pushKey";
 
 interface Owner {

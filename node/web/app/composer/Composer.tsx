@@ -8,7 +8,7 @@ import { MODES, type Mode, setMode, useDraftStates } from "@/conversation/drafts
 import { stageFiles } from "@/conversation/drafts/files";
 import { attempt, claim } from "@/conversation/operations";
 import { hasLeftChat, useChannelAccounts, useEmailedFrom } from "@/conversation/queries";
-import { customerName, serverNow, useSession } from "@/data";
+import { customerName, nextStep, serverNow, useSession } from "@/data";
 import { t, withCatalogs } from "@/i18n";
 import { useCommands } from "@/navigation/commands";
 import { lazyPage } from "@/navigation/lazyPage";
@@ -47,6 +47,7 @@ function windowNotice(conversation: Conversation, hasTemplates: boolean) {
 
 /** Returns the reason why the user cannot send in a mode, apart from the reply window. */
 function obstacleTo(mode: Mode, conversation: Conversation, access: Access): string | undefined {
+  if (access.isReadOnly) return t("composer.blocked.readOnly", { next: nextStep("members:write") });
   if (mode === "note") return access.canNote ? undefined : t("composer.blocked.note");
   if (mode === "whisper") return access.canWhisper ? undefined : t("composer.blocked.whisper");
   if (conversation.quarantine) return t("composer.blocked.quarantine");

@@ -12,6 +12,7 @@ import { SendMenu } from "@/conversation/scheduled/SendLater";
 import { scheduleDraft } from "@/conversation/scheduled/schedule";
 import { setTyping } from "@/data";
 import { t } from "@/i18n";
+import { usePreferences } from "@/navigation/preferences";
 import { Button, IconButton, Kbd, useMediaQuery } from "@/ui";
 import styles from "./Composer.module.css";
 import { InteractiveButton } from "./interactive/InteractiveButton";
@@ -41,8 +42,9 @@ export function DraftEditor({ conversation, mode, isEmail, isBlocked, wantsFocus
   const id = conversation.conversation;
   const draft = useDrafts(id)[mode] ?? {};
   const account = useChannelAccounts().data?.find(({ channel }) => channel === conversation.channel);
+  const prefersEnter = usePreferences((state) => state.sendsOnEnter);
   // An on-screen keyboard has no Shift+Enter.
-  const sendsOnEnter = !useMediaQuery("(pointer: coarse)") && !isEmail;
+  const sendsOnEnter = !useMediaQuery("(pointer: coarse)") && !isEmail && prefersEnter;
   const isUploading = Boolean(useUploadingDraft(id, mode));
   const editor: Editor = useDraftEditor({
     id,

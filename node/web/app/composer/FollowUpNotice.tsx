@@ -3,7 +3,7 @@ import { useMutation } from "@tanstack/react-query";
 import { BellRing, Mail, TriangleAlert } from "lucide-react";
 import { useState } from "react";
 import { pathOf, useChannelAccounts, useFollowUp } from "@/conversation/queries";
-import { api, customerName, errorMessage, unwrap } from "@/data";
+import { api, customerName, errorMessage, nextStep, unwrap } from "@/data";
 import { useCanWrite } from "@/forms/permissions";
 import { t } from "@/i18n";
 import { Button, Form, LinkButton, TextField } from "@/ui";
@@ -76,7 +76,7 @@ export function FollowUpNotice({ conversation }: { conversation: Conversation })
       <p role="status">
         <Icon size={14} />
         <span>
-          {t(`followUp.${way}`, values)} {!canReach && !account && !canConnect && t("followUp.askAdministrator")}
+          {t(`followUp.${way}`, values)} {!canReach && !account && !canConnect && nextStep()}
         </span>
       </p>
       {isEditing ? (

@@ -1,13 +1,16 @@
+import type { Schemas } from "@kaiwa/sdk";
 import { useMutation } from "@tanstack/react-query";
 import { EditorContent, useEditor, useEditorState } from "@tiptap/react";
 import { useLayoutEffect, useRef, useState } from "react";
 import { mentionedAgents, paragraphs } from "@/conversation/drafts/document";
+import { attempt } from "@/conversation/operations";
 import type { MessageEditorProps } from "@/conversation/transcript/editing";
 import prose from "@/conversation/transcript/Markdown.module.css";
 import { api, errorMessage, refresh, unwrap } from "@/data";
 import { parseBody } from "@/data/body";
 import { t } from "@/i18n";
-import { Banner, Button, useMediaQuery } from "@/ui";
+import { usePreferences } from "@/navigation/preferences";
+import { Banner, Button, toast, useMediaQuery } from "@/ui";
 import { formatting, mention } from "./extensions";
 import { toReply } from "./html";
 import styles from "./MessageEditor.module.css";
@@ -19,8 +22,9 @@ import { useSuggestions } from "./useSuggestions";
 export function MessageEditor({ entry: { conversation, seq, content }, tone, onClose }: MessageEditorProps) {
   const form = useRef<HTMLFormElement>(null);
   const keyHandler = useRef(onKeyDown);
+  const prefersEnter = usePreferences((state) => state.sendsOnEnter);
   // An on-screen keyboard has no Shift+Enter.
-  const savesOnEnter = !useMediaQuery("(pointer: coarse)");
+  const savesOnEnter = !useMediaQuery("(pointer: coarse)") && prefersEnter;
   const [options] = useState(() => {
     const { text, isMarkdown } = parseBody("body" in content ? content.body : { text: "" });
     const attributes = {
@@ -50,14 +54,18 @@ export function MessageEditor({ entry: { conversation, seq, content }, tone, onC
     onClose();
     requestAnimationFrame(() => message?.querySelector<HTMLElement>("button[aria-haspopup]")?.focus());
   }
+  async function revise(body: Schemas["EditEntryRequest"]) {
+    const params = { path: { conversation, seq } };
+    await unwrap(api.PATCH("/v1/conversations/{conversation}/entries/{seq}", { params, body }));
+    refresh({ queryKey: ["entries", conversation] });
+  }
   const save = useMutation({
     async mutationFn() {
-      if (editor.state.doc.eq(original)) return;
+      if (editor.state.doc.eq(original) || !("body" in content)) return;
+      const previous = content.body;
       const doc = editor.getJSON();
-      const body = { body: serializeDocument(doc), mentions: mentionedAgents(doc) };
-      const params = { path: { conversation, seq } };
-      await unwrap(api.PATCH("/v1/conversations/{conversation}/entries/{seq}", { params, body }));
-      refresh({ queryKey: ["entries", conversation] });
+      await revise({ body: serializeDocument(doc), mentions: mentionedAgents(doc) });
+      toast(t("conversation.revise.edited", { tone }), { undo: () => attempt(() => revise({ body: previous })) });
     },
     onSuccess: close,
   });

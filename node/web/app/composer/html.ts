@@ -1,7 +1,7 @@
 import { encodeHtmlEntities, generateJSON, type JSONContent } from "@tiptap/core";
 import { Marked } from "marked";
 import { bareUrl } from "@/conversation/bareUrl";
-import { formatting } from "./extensions";
+import { formatting, image } from "./extensions";
 
 /** The server's dialect (`node/features/knowledge/src/markdown.rs`): line breaks are kept, and HTML other than `<br>` is text. */
 const dialect = new Marked({
@@ -22,12 +22,16 @@ export const trimCodeBlocks = (html: string) => html.replaceAll("\n</code></pre>
 /** Converts an article to input for an editor. URLs are not checked, so never put the result in the document. */
 export const toEditorHtml = (markdown: string) => trimCodeBlocks(dialect.parse(markdown, { async: false }));
 
-/** Converts Markdown to content for the composer, in which a paragraph is one line. */
-export function toReply(markdown: string): JSONContent[] {
+/**
+ * Converts Markdown to content for the composer, in which a paragraph is one line. Images are left out, except for
+ * those of a canned response, whose `id` is then the digest of their file.
+ */
+export function toReply(markdown: string, { hasImages = false } = {}): JSONContent[] {
   const html = toEditorHtml(markdown)
     .replace(/<h\d>/g, "<p><b>")
-    .replace(/<\/h\d>/g, "</b></p>");
-  const blocks: JSONContent[] = generateJSON(html, [formatting]).content;
+    .replace(/<\/h\d>/g, "</b></p>")
+    .replace(/<img src="cid:([\da-f]{64})"/g, '<img data-staged="$1"');
+  const blocks: JSONContent[] = generateJSON(html, hasImages ? [formatting, image] : [formatting]).content;
   return blocks.flatMap((block, index) =>
     index && block.type === "paragraph" ? [{ type: "paragraph" }, block] : block,
   );

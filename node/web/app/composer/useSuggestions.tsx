@@ -13,7 +13,7 @@ import { t } from "@/i18n";
 import { Isolated } from "@/navigation/Isolated";
 import { Badge, type OptionItem } from "@/ui";
 import styles from "./Composer.module.css";
-import { type CannedResponse, contentOf, inlined, personalName } from "./canned/content";
+import { type CannedResponse, contentOf, inlined, isEmbedded, personalName } from "./canned/content";
 import { FileCount } from "./canned/FileCount";
 import { CannedDialog } from "./canned/lazy";
 import { personalQuery } from "./canned/queries";
@@ -58,10 +58,14 @@ export function useSuggestions(
   const [dismissedAt, setDismissedAt] = useState<number>();
   if (!trigger && dismissedAt !== undefined) setDismissedAt(undefined);
 
-  function insertCanned({ choices, location, sticker = {}, files = [] }: CannedResponse, content: JSONContent[]) {
+  function insertCanned(response: CannedResponse, content: JSONContent[]) {
+    const { choices, location, sticker = {}, files = [] } = response;
     editor.commands.insertContent(inlined(content));
     if (!id) return;
-    const attached = files.map((file) => cannedAttachment(file));
+    // Only an email can show an image in its text. Elsewhere it is attached.
+    const attached = files
+      .filter((file) => !isEmail || !isEmbedded(file, response))
+      .map((file) => cannedAttachment(file));
     if (attached.length) updateDraft(id, mode, (draft) => ({ ...draft, files: [...(draft.files ?? []), ...attached] }));
     if (mode !== "reply" || isEmail || !conversation) return;
     const verbatim = Object.keys(sticker).length ? { text: plainText({ content }), sticker } : undefined;
@@ -85,7 +89,7 @@ export function useSuggestions(
     ]);
     const names = { customer: conversation && personalName(conversation), agent: session.name };
     const found = [...matches].slice(0, MAX_SUGGESTIONS).map(({ id, name, response, isPersonal }): Suggestion => {
-      const content = contentOf(response, names);
+      const content = contentOf(response, names, { hasImages: isEmail });
       const marks = (
         <>
           <FileCount response={response} />

@@ -92,7 +92,7 @@ export function CompaniesPage() {
       {isCreating && (
         <CompanyDialog
           onClose={() => setCreating(false)}
-          onSaved={({ company: id }) => navigate({ to: "/companies/$id", params: { id } })}
+          onCreated={({ company: id }) => navigate({ to: "/companies/$id", params: { id } })}
         />
       )}
     </div>

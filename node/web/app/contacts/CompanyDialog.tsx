@@ -3,12 +3,13 @@ import { api, unwrap, useCanInAllQueues } from "@/data";
 import { FormDialog } from "@/forms/FormDialog";
 import { t } from "@/i18n";
 import { TextField } from "@/ui";
+import { withUndo } from "./actions";
 import { type Company, refreshContacts } from "./queries";
 
 interface CompanyDialogProps {
   /** The company to edit. Omit it to create one. */
   company?: Company;
-  onSaved?: (company: Company) => void;
+  onCreated?: (company: Company) => void;
   onClose: () => void;
 }
 
@@ -19,7 +20,7 @@ const parseDomains = (text: string) =>
     .map((item) => item.replace(/^(https?:\/\/)?(www\.|.*@)?|\/.*$/gi, ""))
     .filter(Boolean);
 
-export function CompanyDialog({ company, onSaved, onClose }: CompanyDialogProps) {
+export function CompanyDialog({ company, onCreated, onClose }: CompanyDialogProps) {
   const [name, setName] = useState<string>();
   const [domains, setDomains] = useState<string>();
   const [notes, setNotes] = useState<string>();
@@ -27,13 +28,21 @@ export function CompanyDialog({ company, onSaved, onClose }: CompanyDialogProps)
 
   async function save() {
     const body = { name, notes, domains: domains === undefined ? undefined : parseDomains(domains) };
-    const saved = await unwrap(
-      company
-        ? api.PATCH("/v1/companies/{company}", { params: { path: { company: company.company } }, body })
-        : api.POST("/v1/companies", { body }),
-    );
+    if (company) {
+      const before = {
+        name: name === undefined ? undefined : company.name,
+        notes: notes === undefined ? undefined : (company.notes ?? ""),
+        domains: domains === undefined ? undefined : company.domains,
+      };
+      const params = { path: { company: company.company } };
+      return withUndo(t("directory.company.updated"), async (isDone) => {
+        await unwrap(api.PATCH("/v1/companies/{company}", { params, body: isDone ? body : before }));
+        await refreshContacts();
+      });
+    }
+    const saved = await unwrap(api.POST("/v1/companies", { body }));
     await refreshContacts();
-    onSaved?.(saved);
+    onCreated?.(saved);
   }
 
   return (

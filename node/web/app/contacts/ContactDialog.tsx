@@ -5,6 +5,7 @@ import { FormDialog } from "@/forms/FormDialog";
 import { t } from "@/i18n";
 import { Select, TextField } from "@/ui";
 import { AddressFields, addressChanges, addressRows } from "./AddressFields";
+import { withUndo } from "./actions";
 import { CompanyPicker } from "./CompanyPicker";
 import { fieldLabel, fieldText } from "./display";
 import styles from "./Forms.module.css";
@@ -25,6 +26,7 @@ export function ContactDialog({ contact: current, onCreated, onClose }: ContactD
   const [edits, setEdits] = useState<Record<string, string>>({});
   const [rows, setRows] = useState(() => addressRows(contact?.addresses ?? []));
   const canCreateCompany = useCanInAllQueues("contacts:write");
+  const verifies = useCanInAllQueues("contacts:merge");
   // A company without an ID is created on saving.
   const [company, setCompany] = useState<CompanyRef | null | undefined>(contact?.company);
 
@@ -42,6 +44,22 @@ export function ContactDialog({ contact: current, onCreated, onClose }: ContactD
     return created.company;
   }
 
+  async function edit(before: Contact, body: Required<Schemas["ContactUpdateRequest"]>) {
+    const { fields, add_addresses: added, remove_addresses: removed } = body;
+    const names = Object.keys(fields);
+    if (!names.length && !added.length && !removed.length) return;
+    const inverse = {
+      fields: Object.fromEntries(names.map((name) => [name, before.fields[name] ?? null])),
+      add_addresses: removed,
+      remove_addresses: added,
+    };
+    const apply = (isDone: boolean) => updateContact(before.customer, isDone ? body : inverse);
+    // Whether an address is verified depends on who adds it, and Undo must not change that.
+    const comesBackAsItWas = ({ channel, address, verification }: Contact["addresses"][number]) =>
+      verification.verified === verifies || !removed.some((one) => one.channel === channel && one.address === address);
+    await (before.addresses.every(comesBackAsItWas) ? withUndo(t("contacts.updated"), apply) : apply(true));
+  }
+
   async function save() {
     const fields: Record<string, Schemas["Attribute"] | null> = {};
     for (const [name, input] of Object.entries(edits)) {
@@ -56,7 +74,7 @@ export function ContactDialog({ contact: current, onCreated, onClose }: ContactD
     }
     if (company?.company !== contact?.company?.company) fields.company_id = await companyId();
     const body = { fields, ...addressChanges(contact?.addresses ?? [], rows) };
-    if (contact) return updateContact(contact.customer, body);
+    if (contact) return edit(contact, body);
     const created = await unwrap(api.POST("/v1/contacts", { body }));
     await refreshContacts();
     onCreated?.(created);

@@ -32,6 +32,7 @@ export function accessTo(conversation: Conversation, { agent: me, permissions, i
     /** The user's role if they participate without being the assignee. */
     role,
     isOffered,
+    isReadOnly: !handles && !writes && !manages,
     /** Whether the user is the assignee of an ongoing conversation, and so can bring in colleagues. */
     isHost: isMine && (phase === "assigned" || phase === "paused"),
     isWrappingUp: isMine && phase === "wrap_up",

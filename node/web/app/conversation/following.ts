@@ -1,5 +1,5 @@
 import { queryOptions, useQuery } from "@tanstack/react-query";
-import { api, queryClient, unwrap } from "@/data";
+import { api, queryClient, refreshLists, unwrap } from "@/data";
 import { t } from "@/i18n";
 import { toast } from "@/ui";
 
@@ -26,5 +26,6 @@ export async function setFollowing(conversation: string, isOn: boolean): Promise
     queryKey,
     await unwrap(isOn ? api.PUT(PATH, { ...options, body: {} }) : api.DELETE(PATH, options)),
   );
+  refreshLists();
   toast.success(t(isOn ? "conversation.done.followed" : "conversation.done.unfollowed"));
 }

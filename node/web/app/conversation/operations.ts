@@ -15,6 +15,7 @@ import { t } from "@/i18n";
 import { toast } from "@/ui";
 import { accessTo } from "./access";
 import { waitForSends } from "./drafts/pending";
+import { inverseOfDetails } from "./inverse";
 import { pathOf } from "./queries";
 import { missingIn, withRequired } from "./required";
 import { affectsReplies, setAside, setsAside } from "./unseen";
@@ -47,14 +48,22 @@ export async function applyUpdate(shown: Conversation, update: ConversationUpdat
 }
 
 /** Applies an update, and shows `message` with an Undo button. Throws an `ApiError`. */
-export async function updateWithUndo(shown: Conversation, update: ConversationUpdate, message: string): Promise<void> {
+export async function updateWithUndo(
+  shown: Conversation,
+  update: ConversationUpdate,
+  message = t("conversation.done.updated", { number: shown.number }),
+): Promise<void> {
   const { before, after } = await applyUpdate(shown, update);
-  const inverse = statusSnapshot(before);
+  const inverse = inverseOfDetails(update, before);
+  // Undoing a tag must not also undo a change of status that happened since.
+  const moves = ["status", "spam", "assignee", "queue"].some((name) => name in update);
+  if (moves) Object.assign(inverse, statusSnapshot(before));
   if (after.assignee !== before.assignee || "assignee" in update) inverse.assignee = before.assignee ?? null;
   if (after.team !== before.team) inverse.team = before.team ?? null;
   if (update.queue) inverse.queue = before.queue;
   // Nothing can be put back into quarantine.
-  toast(message, { undo: before.quarantine ? undefined : () => attempt(() => applyUpdate(after, inverse)) });
+  const canUndo = Object.keys(inverse).length > 0 && !(moves && before.quarantine);
+  toast(message, { undo: canUndo ? () => attempt(() => applyUpdate(after, inverse)) : undefined });
 }
 
 /** Resolves an email or messaging conversation, with Undo. */

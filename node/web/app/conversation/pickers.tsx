@@ -2,7 +2,7 @@ import type { Presence, Schemas } from "@kaiwa/sdk";
 import { CalendarClock, UserRoundX } from "lucide-react";
 import { type ReactNode, useState } from "react";
 import { STATUS_DOTS, statusName, statusOf } from "@/agent/status";
-import { errorMessage, nextStep, useDirectory, usePresence, useResources, useSession } from "@/data";
+import { errorMessage, nextStep, useCan, useDirectory, usePresence, useResources, useSession } from "@/data";
 import { locale, t } from "@/i18n";
 import {
   Avatar,
@@ -14,8 +14,10 @@ import {
   Picker,
   type PickerItem,
   TextField,
+  toast,
 } from "@/ui";
 import { FormDialog } from "./dialogs/FormDialog";
+import { attempt } from "./operations";
 import { snoozePresets } from "./snoozePresets";
 
 const NO_ASSIGNEE = "none";
@@ -86,7 +88,15 @@ export function TagPicker({
     label: id,
     description: active.get(id)?.description,
   }));
-  const whyEmpty = error ? errorMessage(error) : t("conversation.noTags", { next: nextStep("content:write") });
+  const canCreate = useCan("content:write");
+  const next = canCreate ? t("conversation.typeTag") : nextStep("content:write");
+  const whyEmpty = error ? errorMessage(error) : t("conversation.noTags", { next });
+  async function create(name: string) {
+    if (data.some((tag) => tag.name === name)) return toast.error(t("errors.unknown_tag"));
+    const { changeResources } = await import("@/forms/resources");
+    await changeResources([{ kind: "tag", name, resource: {}, expected_version: 0 }]);
+    onToggle(name, true);
+  }
   return (
     <Picker
       {...props}
@@ -96,6 +106,7 @@ export function TagPicker({
       selected={value}
       emptyText={items.length ? undefined : whyEmpty}
       onSelect={(tag) => onToggle(tag, !value.includes(tag))}
+      onCreate={canCreate ? (name) => attempt(() => create(name)) : undefined}
     />
   );
 }

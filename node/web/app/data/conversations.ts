@@ -198,7 +198,11 @@ export async function updateConversation(id: string, update: ConversationUpdate)
     params: { path: { conversation: id } },
     body: update,
   });
-  const conversation = await latest(id, unwrap(request));
+  const conversation = await latest(id, unwrap(request)).catch((error: unknown) => {
+    const isForUser = "assignee" in update ? update.assignee === getSession().agent : isOwn;
+    if (!(isForUser && error instanceof ApiError && error.code === "no_capacity")) throw error;
+    throw new ApiError({ code: "own_capacity", detail: error.message });
+  });
   cacheConversation(conversation);
   if (isOwn) showOwnChange(id);
   else refreshLists();

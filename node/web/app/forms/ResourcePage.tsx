@@ -1,10 +1,11 @@
 import { Plus } from "lucide-react";
 import type { ReactNode } from "react";
+import { useAdministrators } from "@/data";
 import { t } from "@/i18n";
 import { editPath, usePageLocation } from "@/navigation/location";
 import { EmptyState, LinkButton, RelativeTime } from "@/ui";
 import { type Column, Excerpt, ItemTable } from "./ItemTable";
-import { Loaded, SettingsPage } from "./layout";
+import { Hint, Loaded, SettingsPage } from "./layout";
 import { useCanWrite } from "./permissions";
 import { ResourceEditor, type ResourceEditorProps } from "./ResourceEditor";
 import { type Item, type Kind, useResourceList } from "./resources";
@@ -45,6 +46,7 @@ export function ResourceList<K extends Kind>(props: ResourceListProps<K>) {
   const { base, title, icon } = usePageLocation();
   const canWrite = useCanWrite(kind);
   const query = useResourceList(kind);
+  const names = useAdministrators();
   const empty = emptyTextsOf(kind);
   const actions = (
     <>
@@ -67,7 +69,14 @@ export function ResourceList<K extends Kind>(props: ResourceListProps<K>) {
             rowKey={({ name }) => name}
             href={({ name }) => editPath(base, name)}
             searchText={({ name, resource }) => `${name} ${JSON.stringify(Object.values(resource))}`}
-            empty={<EmptyState icon={icon} title={empty.title ?? title} description={props.emptyHint ?? empty.hint} />}
+            empty={
+              <EmptyState
+                icon={icon}
+                title={empty.title ?? title}
+                description={props.emptyHint ?? empty.hint}
+                action={!canWrite && <Hint>{t("settings.askToAdd", { names })}</Hint>}
+              />
+            }
             columns={[
               { label: props.nameLabel ?? t("common.name"), cell: (item) => titleOf?.(item.resource) || item.name },
               ...columns,

@@ -10,6 +10,7 @@ import {
   Crown,
   Frown,
   Gauge,
+  GraduationCap,
   Hand,
   Hash,
   Hourglass,
@@ -66,6 +67,7 @@ const comment = { name: "comment", type: "text" } as const;
 
 // biome-ignore format: one row per template.
 const ROWS: { [K in Kind]?: Row<K>[] } = {
+  agent_status: [["coaching", GraduationCap, described], ["paperwork", ListChecks, described]],
   article_category: [["basics", Rocket, category], ["orders", Package, category], ["payments", Receipt, category]],
   assistant: [
     ["copilot", Sparkles, () => ({ suggestions: true, summaries: true, translation: true })],
@@ -103,6 +105,10 @@ const ROWS: { [K in Kind]?: Row<K>[] } = {
     ["weekly", CalendarDays, () => ({ report: "overview", frequency: "weekly" })],
     ["dailySla", Timer, () => ({ report: "sla", frequency: "daily" })],
     ["monthly", Users, () => ({ report: "agents", frequency: "monthly" })],
+  ],
+  retention_rule: [
+    ["oneYear", CalendarDays, () => ({ retention_days: 365 })],
+    ["sevenYears", Landmark, () => ({ retention_days: 2557 })],
   ],
   sampling_rule: [
     ["random", Shuffle, ({ title }) => ({ title, percent: 5 })],

@@ -13,6 +13,8 @@ interface Layout {
   prefersTable: boolean;
   /** The widths in pixels of the panes that the user has resized. */
   widths: Partial<Record<Pane, number>>;
+  /** The IDs of the views in the user's order, if they have changed it. */
+  viewOrder?: string[];
   /** The inbox's latest `pin` parameter, so that following a permalink or accepting an offer keeps the split view. */
   lastPins?: string;
 }

@@ -8,6 +8,8 @@ interface Preferences {
   theme: (typeof THEMES)[number];
   /** Whether shortcuts without a modifier work. Speech input can trigger them by accident (WCAG 2.1.4). */
   singleKeyShortcuts: boolean;
+  /** Whether Enter sends a chat message or note. Otherwise it starts a new line, as in an email. */
+  sendsOnEnter: boolean;
 }
 
 /** `public/theme.js` reads the theme from this key. */
@@ -15,7 +17,9 @@ const STORAGE_KEY = "kaiwa:appearance";
 
 /** The settings of this browser. Change them with `usePreferences.setState`. */
 export const usePreferences = create<Preferences>()(
-  persist((): Preferences => ({ theme: "system", singleKeyShortcuts: true }), { name: STORAGE_KEY }),
+  persist((): Preferences => ({ theme: "system", singleKeyShortcuts: true, sendsOnEnter: true }), {
+    name: STORAGE_KEY,
+  }),
 );
 
 /** Applies changes to the preferences, including those made in other tabs. Paper always gets the light theme. */

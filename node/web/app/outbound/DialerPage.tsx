@@ -1,7 +1,7 @@
 import { useQuery } from "@tanstack/react-query";
 import { PhoneOff } from "lucide-react";
 import { useState } from "react";
-import { api, unwrap } from "@/data";
+import { api, nextStep, unwrap } from "@/data";
 import { t } from "@/i18n";
 import { Card, EmptyState, ErrorState, Form, PageHeader, SkeletonRows, TextField, usePageTitle } from "@/ui";
 import { useCallForm } from "./CallButton";
@@ -27,7 +27,7 @@ export function DialerPage() {
         <EmptyState
           icon={PhoneOff}
           title={t("dialer.unavailable")}
-          description={t("dialer.error.outbound_unavailable")}
+          description={t("dialer.error.outbound_unavailable", { next: nextStep() })}
         />
       ) : (
         <div className={styles.columns}>

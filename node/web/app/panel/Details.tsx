@@ -3,7 +3,7 @@ import { CircleDashed, Layers, Plus, TagIcon, UsersRound } from "lucide-react";
 import { useState } from "react";
 import { VerificationMark } from "@/contacts/VerificationMark";
 import { accessTo } from "@/conversation/access";
-import { applyUpdate } from "@/conversation/operations";
+import { updateWithUndo } from "@/conversation/operations";
 import { AssigneePicker, TagPicker } from "@/conversation/pickers";
 import { errorMessage, useDirectory, useNames, useResources, useSession } from "@/data";
 import { t } from "@/i18n";
@@ -53,7 +53,7 @@ export function Details({ conversation }: { conversation: Conversation }) {
 
   async function save(update: ConversationUpdate): Promise<boolean> {
     try {
-      await applyUpdate(conversation, update);
+      await updateWithUndo(conversation, update);
       return true;
     } catch (error) {
       toast.error(t("panel.notSaved"), { description: errorMessage(error) });

@@ -10,18 +10,19 @@ import { lazyPage } from "@/navigation/lazyPage";
 import { ContactCard, CustomerCard } from "@/profile/ContactCard";
 import { RiskSection } from "@/reports/insights/RiskSection";
 import { Button, ErrorBoundary, humanize, SkeletonRows } from "@/ui";
+import { inOrder } from "@/ui/order";
 import { Articles } from "./Articles";
 import { Context, Summary } from "./Context";
 import { Details } from "./Details";
 import { History } from "./History";
 import { Integration } from "./Integration";
-import { inOrder, useSectionOrder } from "./order";
+import { useSectionOrder } from "./order";
 import styles from "./Panel.module.css";
 import { Routing } from "./Routing";
 import { SharedWith } from "./SharedWith";
 import { Sla } from "./Sla";
 
-const ReorderDialog = lazyPage(() => import("./ReorderDialog"), "ReorderDialog");
+const ReorderDialog = lazyPage(() => import("@/ui/ReorderDialog"), "ReorderDialog");
 const Visit = lazyPage(() => import("./Visit"), "Visit");
 
 /** Lets the transcript load first, and spares external systems while an agent skims through a list. */
@@ -100,7 +101,13 @@ export function SidePanel({ conversation, onInsert }: { conversation: Conversati
       )}
       {isReordering && (
         <Isolated onError={() => setReordering(false)}>
-          <ReorderDialog sections={sections} onClose={() => setReordering(false)} />
+          <ReorderDialog
+            title={t("panel.order.title")}
+            description={t("panel.order.hint")}
+            groups={[{ items: sections }]}
+            onChange={(ids) => useSectionOrder.setState({ ids })}
+            onClose={() => setReordering(false)}
+          />
         </Isolated>
       )}
     </>

@@ -3,10 +3,10 @@ import { Clock, Monitor, Smartphone, Tablet } from "lucide-react";
 import { useState } from "react";
 import { pathOf } from "@/conversation/queries";
 import { api, unwrap, useWatchedQuery } from "@/data";
+import { deviceOf } from "@/data/device";
 import { locale, t } from "@/i18n";
 import { Button, RelativeTime, Section, useNow } from "@/ui";
 import { isWebUrl } from "./attributes";
-import { deviceOf } from "./device";
 import styles from "./Visit.module.css";
 
 const DEVICE_ICONS = { desktop: Monitor, mobile: Smartphone, tablet: Tablet };

@@ -1,7 +1,7 @@
 import type { Schemas } from "@kaiwa/sdk";
 import { ClipboardList } from "lucide-react";
 import { useState } from "react";
-import { api, unwrap, useCan } from "@/data";
+import { api, nextStep, unwrap, useCan } from "@/data";
 import { Loaded } from "@/forms";
 import { t } from "@/i18n";
 import { EmptyState, LinkButton, Select } from "@/ui";
@@ -35,7 +35,7 @@ function ScorecardForm({
       <EmptyState
         icon={ClipboardList}
         title={t("quality.scorecard.none")}
-        description={t("quality.scorecard.empty")}
+        description={`${t("quality.scorecard.empty")} ${canManage ? "" : nextStep("quality:manage")}`}
         action={canManage && create}
       />
     );

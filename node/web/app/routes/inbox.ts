@@ -1,4 +1,5 @@
 import { createRoute, redirect } from "@tanstack/react-router";
+import { useWantedEntry } from "@/conversation/transcript/reveal";
 import { findConversation, getSession, referenceOf } from "@/data";
 import { readOverrides, readParams } from "@/inbox/filters/filter";
 import { InboxPage } from "@/inbox/InboxPage";
@@ -30,9 +31,11 @@ const conversationRoute = createRoute({ getParentRoute: () => viewRoute, path: "
 const permalinkRoute = createRoute({
   getParentRoute: () => appRoute,
   path: "/conversations/$number",
-  async beforeLoad({ params: { number } }) {
+  async beforeLoad({ params: { number }, location: { hash } }) {
     // If this fails, the inbox asks again and shows the error in place of the conversation.
     const found = await findConversation(number).catch(() => undefined);
+    const seq = Number(/^message-(\d+)$/.exec(hash)?.[1]);
+    if (seq) useWantedEntry.setState({ conversation: found?.conversation, seq });
     const params = found
       ? { view: homeView(found, getSession().agent), number: referenceOf(found) }
       : { view: "all", number };

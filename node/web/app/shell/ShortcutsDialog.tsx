@@ -10,7 +10,7 @@ export function ShortcutsDialog({ onOpenChange }: { onOpenChange: (isOpen: boole
     useCommandList().filter(({ shortcut }) => shortcut),
     ({ group }) => group,
   );
-  const isEnabled = usePreferences((state) => state.singleKeyShortcuts);
+  const preferences = usePreferences();
   return (
     <Dialog
       isOpen
@@ -37,11 +37,18 @@ export function ShortcutsDialog({ onOpenChange }: { onOpenChange: (isOpen: boole
         ))}
       </div>
       <Switch
-        isSelected={isEnabled}
+        isSelected={preferences.singleKeyShortcuts}
         onChange={(singleKeyShortcuts) => usePreferences.setState({ singleKeyShortcuts })}
         description={t("shell.singleKeyHint")}
       >
         {t("shell.singleKey")}
+      </Switch>
+      <Switch
+        isSelected={preferences.sendsOnEnter}
+        onChange={(sendsOnEnter) => usePreferences.setState({ sendsOnEnter })}
+        description={t("shell.sendsOnEnterHint")}
+      >
+        {t("shell.sendsOnEnter")}
       </Switch>
     </Dialog>
   );

@@ -5,6 +5,8 @@ import { AudioSettingsDialog } from "@/calls/lazy";
 import { useAgentState, useCan, useDirectory } from "@/data";
 import { t } from "@/i18n";
 import { useCommands } from "@/navigation/commands";
+import { Isolated } from "@/navigation/Isolated";
+import { lazyPage } from "@/navigation/lazyPage";
 import {
   Button,
   ConfirmDialog,
@@ -18,6 +20,7 @@ import {
 } from "@/ui";
 import styles from "./StatusMenu.module.css";
 
+const CapacityNotice = lazyPage(() => import("./CapacityNotice"), "CapacityNotice");
 const PerformanceDialog = lazy(async () => ({ default: (await import("./PerformanceDialog")).PerformanceDialog }));
 
 /** The user's status, and a menu to change it. Renders nothing for users who do not handle conversations. */
@@ -30,6 +33,7 @@ export function StatusMenu() {
 function StatusControls({ current }: { current: Status }) {
   const custom = useDirectory().data?.statuses ?? [{ name: "" }];
   const liveCount = useAgentState(({ active }) => Object.values(active).filter(({ live }) => live).length);
+  const isBusy = useAgentState(({ active }) => Object.keys(active).length > 0);
   const [dialog, setDialog] = useState<"performance" | "audio" | "offline">();
   const [isPending, setPending] = useState(false);
   const isOffline = current.state === "offline";
@@ -88,7 +92,17 @@ function StatusControls({ current }: { current: Status }) {
           <PresenceDot presence={STATUS_DOTS[current.state]} />
           <span className={styles.name}>{statusName(current)}</span>
         </Button>
-        <Menu placement="bottom end">
+        <Menu
+          placement="bottom end"
+          footer={
+            current.state === "available" &&
+            isBusy && (
+              <Isolated>
+                <CapacityNotice />
+              </Isolated>
+            )
+          }
+        >
           <MenuSection title={group} selectionMode="single" selectedKeys={[statusId(current)]}>
             {statuses.map((status) => (
               <MenuItem

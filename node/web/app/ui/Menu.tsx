@@ -11,14 +11,17 @@ interface MenuProps<T> extends Styled<Aria.MenuProps<T>> {
   placement?: Aria.PopoverProps["placement"];
   /** Static content above the items. */
   header?: ReactNode;
+  /** Static content below the items. Unlike a header, it can appear late without moving them. */
+  footer?: ReactNode;
 }
 
 /** A list of actions. It is the second child of a `MenuTrigger` or `SubmenuTrigger`. */
-export function Menu<T extends object>({ placement, header, className, ...props }: MenuProps<T>) {
+export function Menu<T extends object>({ placement, header, footer, className, ...props }: MenuProps<T>) {
   return (
     <PopoverSurface placement={placement}>
       {header}
       <Aria.Menu {...props} className={clsx(styles.list, className)} />
+      {footer}
     </PopoverSurface>
   );
 }

@@ -118,7 +118,7 @@ test("with the mailbox's follow-up turned off, nobody is promised an email", asy
   const id = await mia.accept();
   const agent = conversationPane(await open(mia, `/conversations/${id}`));
   await page.goto("about:blank");
-  await expect(agent.pane).toContainText(/no mailbox emails chat replies.*An administrator can set this up/);
+  await expect(agent.pane).toContainText(/no mailbox emails chat replies.*Ask Ada Novak to change this/);
   await admin.goto(`/conversations/${id}`);
   await admin.getByRole("tab", { name: "Reply" }).click();
   await expect(admin.getByRole("link", { name: "Open mailboxes" })).toBeVisible();

@@ -1,12 +1,12 @@
 import { type Editor, EditorContent, useEditor } from "@tiptap/react";
 import clsx from "clsx";
-import { Paperclip, Plus } from "lucide-react";
+import { ImagePlus, Paperclip, Plus } from "lucide-react";
 import { type DragEvent, useEffect, useEffectEvent, useId, useLayoutEffect, useRef, useState } from "react";
 import { FileTrigger } from "react-aria-components";
 import { cannedAttachment, isSendable } from "@/conversation/drafts/files";
+import { IMAGE_TYPES } from "@/conversation/transcript/Attachment";
 import prose from "@/conversation/transcript/Markdown.module.css";
 import { errorMessage } from "@/data";
-import { MARKDOWN } from "@/data/body";
 import { t } from "@/i18n";
 import { Button, IconButton, toast } from "@/ui";
 import field from "@/ui/Field.module.css";
@@ -14,17 +14,17 @@ import composer from "../Composer.module.css";
 import { EmojiButton } from "../EmojiButton";
 import { formatting } from "../extensions";
 import { Formatting } from "../Formatting";
-import { serializeDocument } from "../serialize";
+import { stagedImage } from "../images";
 import { FileChip } from "../Tray";
 import { keepLiteralDelimiters, pastedFiles } from "../useDraftEditor";
 import styles from "./Canned.module.css";
-import { type CannedResponse, contentOf } from "./content";
+import { type CannedResponse, contentOf, isEmbedded, responseOf } from "./content";
 import { uploadCannedFile } from "./queries";
 
 const VARIABLES = ["customer", "agent"] as const;
 /** The server's limit. */
 const FILES_MAX = 10;
-const EXTENSIONS = [formatting];
+const EXTENSIONS = [formatting, stagedImage];
 
 interface CannedEditorProps {
   value: CannedResponse;
@@ -38,7 +38,10 @@ interface CannedEditorProps {
   isReadOnly?: boolean;
 }
 
-const documentOf = (value: CannedResponse) => ({ type: "doc", content: contentOf(value) });
+const documentOf = (value: CannedResponse) => ({
+  type: "doc",
+  content: contentOf(value, undefined, { hasImages: true }),
+});
 
 /** Edits the text and the files of a canned response with the composer's editor. */
 export function CannedEditor({
@@ -61,13 +64,18 @@ export function CannedEditor({
     latest.current.files = next;
     latest.current.onChange({ files: next.length ? next : undefined });
   }
-  async function attach(chosen: File[] | Promise<File[]>) {
+  /** With `embeds`, images go into the text. */
+  async function attach(chosen: File[] | Promise<File[]>, { embeds = false } = {}) {
     setUploads((count) => count + 1);
     try {
       for (const file of (await chosen).filter((one) => isSendable(one))) {
         if (latest.current.files.length >= FILES_MAX)
           return void toast.error(t("canned.tooManyFiles", { max: FILES_MAX }));
         const added = await uploadCannedFile(file);
+        if (embeds && IMAGE_TYPES.includes(file.type)) {
+          if (!editor.isDestroyed) editor.commands.insertContent({ type: "image", attrs: cannedAttachment(added, "") });
+          continue;
+        }
         const others = latest.current.files.filter(
           ({ sha256, name }) => sha256 !== added.sha256 || name !== added.name,
         );
@@ -80,10 +88,10 @@ export function CannedEditor({
     }
   }
   function onDrag(event: DragEvent) {
-    if (isReadOnly || !event.dataTransfer.types.includes("Files")) return;
+    if (isReadOnly || !event.dataTransfer.types.includes("Files") || editor.view.dragging) return;
     event.preventDefault();
     event.stopPropagation();
-    if (event.type === "drop") void attach([...event.dataTransfer.files]);
+    if (event.type === "drop") void attach([...event.dataTransfer.files], { embeds: true });
   }
 
   const editor: Editor = useEditor({
@@ -106,14 +114,20 @@ export function CannedEditor({
       handleTextInput: keepLiteralDelimiters,
       handlePaste(_, event) {
         const pasted = pastedFiles(event);
-        if (pasted.length) void attach(pasted);
+        if (pasted.length) void attach(pasted, { embeds: true });
         return pasted.length > 0;
       },
     },
     onUpdate({ editor }) {
-      const { text, media_type } = serializeDocument(editor.getJSON());
-      shown.current = { text, markdown: media_type === MARKDOWN || undefined };
-      latest.current.onChange(shown.current);
+      const { images, ...written } = responseOf(editor.getJSON());
+      const before = latest.current.files;
+      const all = [...before.filter((file) => !isEmbedded(file, shown.current)), ...images];
+      shown.current = written;
+      // Typing must not reorder the files, or an edit that is undone would still be a change.
+      const isSame =
+        all.length === before.length && all.every((file) => before.some(({ sha256 }) => sha256 === file.sha256));
+      if (!isSame) latest.current.files = all;
+      latest.current.onChange(isSame ? written : { ...written, files: all.length ? all : undefined });
     },
   });
 
@@ -142,19 +156,28 @@ export function CannedEditor({
       <div className={styles.box} data-takes-files onDragOver={onDrag} onDropCapture={onDrag}>
         <EditorContent editor={editor} />
         <div className={composer.tray}>
-          {files.map((file) => (
-            <FileChip
-              key={`${file.sha256} ${file.name}`}
-              file={cannedAttachment(file, "")}
-              onRemove={isReadOnly ? undefined : () => setFiles(files.filter((other) => other !== file))}
-            />
-          ))}
+          {files
+            .filter((file) => !isEmbedded(file, value))
+            .map((file) => (
+              <FileChip
+                key={`${file.sha256} ${file.name}`}
+                file={cannedAttachment(file, "")}
+                onRemove={isReadOnly ? undefined : () => setFiles(files.filter((other) => other !== file))}
+              />
+            ))}
         </div>
         {!isReadOnly && (
           <div className={composer.footer}>
             <Formatting editor={editor} />
             <FileTrigger allowsMultiple onSelect={(chosen) => attach([...(chosen ?? [])])}>
               <IconButton icon={Paperclip} size="sm" label={t("composer.attach")} isPending={isUploading} />
+            </FileTrigger>
+            <FileTrigger
+              allowsMultiple
+              acceptedFileTypes={IMAGE_TYPES}
+              onSelect={(chosen) => attach([...(chosen ?? [])], { embeds: true })}
+            >
+              <IconButton icon={ImagePlus} size="sm" label={t("canned.insertImage")} />
             </FileTrigger>
             <EmojiButton editor={editor} />
             {VARIABLES.map((variable) => (
@@ -178,6 +201,9 @@ export function CannedEditor({
           </div>
         )}
       </div>
+      {files.some((file) => isEmbedded(file, value)) && (
+        <span className={field.description}>{t("canned.imageHint")}</span>
+      )}
       <span id={`${id}-error`} className={field.error} hidden={!error}>
         {error}
       </span>

@@ -2,6 +2,7 @@ import type { ComponentType } from "react";
 import { CustomerDialog } from "./CustomerDialog";
 import { ChannelDialog, EmailTranscriptDialog, ExternalDialog, HealthDialog } from "./channels";
 import { ResolveDialog, SpamDialog, SubjectDialog, SummaryDialog } from "./details";
+import { FindDialog } from "./FindDialog";
 import type { ConversationDialogProps } from "./FormDialog";
 import { MergeDialog } from "./MergeDialog";
 import { InviteDialog, TransferDialog } from "./transfer";
@@ -18,6 +19,7 @@ const DIALOGS = {
   channel: ChannelDialog,
   emailTranscript: EmailTranscriptDialog,
   health: HealthDialog,
+  find: FindDialog,
   merge: MergeDialog,
   customer: CustomerDialog,
 } satisfies Record<string, ComponentType<ConversationDialogProps>>;

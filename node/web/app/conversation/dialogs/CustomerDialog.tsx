@@ -6,6 +6,7 @@ import { api, customerName, unwrap } from "@/data";
 import { t } from "@/i18n";
 import { Banner, toast } from "@/ui";
 import { waitForSends } from "../drafts/pending";
+import { attempt } from "../operations";
 import { pathOf, useChannelAccounts } from "../queries";
 import { AddressField } from "./channels";
 import { type ConversationDialogProps, FormDialog } from "./FormDialog";
@@ -25,13 +26,18 @@ export function CustomerDialog({ conversation, onClose }: ConversationDialogProp
     setContact(next);
     setTyped(undefined);
   }
-  async function change() {
-    if (!contact) return;
+  async function giveTo(body: { customer: string; address?: string }) {
     await waitForSends(conversation);
-    const body = { customer: contact.customer, address: address.trim() || undefined };
     await unwrap(api.POST("/v1/conversations/{conversation}/customer", { params: pathOf(conversation), body }));
     void refreshContacts();
-    toast.success(t("conversation.customer.done", { ...names, number: conversation.number }));
+  }
+  async function change() {
+    if (!contact) return;
+    await giveTo({ customer: contact.customer, address: address.trim() || undefined });
+    const { customer, number } = conversation;
+    toast.success(t("conversation.customer.done", { ...names, number }), {
+      undo: () => attempt(() => giveTo({ customer })),
+    });
   }
 
   const label = t("conversation.action.customer");

@@ -13,6 +13,7 @@ import {
   Dialog,
   ErrorState,
   Identifier,
+  LinkButton,
   Radio,
   RadioGroup,
   Select,
@@ -103,7 +104,19 @@ export function ChannelDialog({ conversation, onClose }: ConversationDialogProps
     >
       {isPending && <SkeletonRows count={2} />}
       {error && <ErrorState compact error={error} onRetry={refetch} />}
-      {data && !selected && <Banner>{t("conversation.channel.none")}</Banner>}
+      {data && !selected && (
+        <Banner
+          action={
+            contact && (
+              <LinkButton size="sm" href={`/contacts/${encodeURIComponent(contact.customer)}`}>
+                {t("conversation.channel.openContact")}
+              </LinkButton>
+            )
+          }
+        >
+          {t("conversation.channel.none")}
+        </Banner>
+      )}
       {selected && (
         <RadioGroup aria-label={t("conversation.channel.label")} value={selected.id} onChange={setChoice}>
           {options.map(({ id, account, channel, address }) => (

@@ -4,7 +4,7 @@ import { api, customerName, unwrap, updateConversation, useResources } from "@/d
 import { t } from "@/i18n";
 import { Radio, RadioGroup, TextField } from "@/ui";
 import { isInternal, isPhoneCall } from "../access";
-import { applyUpdate, finishWrapUp, resolve } from "../operations";
+import { applyUpdate, finishWrapUp, resolve, updateWithUndo } from "../operations";
 import { pathOf, useQueueResources } from "../queries";
 import { type ConversationDialogProps, FormDialog } from "./FormDialog";
 import { useFieldInputs } from "./required";
@@ -108,7 +108,7 @@ export function SubjectDialog({ conversation, onClose }: ConversationDialogProps
       size="md"
       title={t("conversation.action.subject")}
       submitLabel={t("common.save")}
-      onSubmit={() => updateConversation(conversation.conversation, { subject })}
+      onSubmit={() => updateWithUndo(conversation, { subject })}
       onClose={onClose}
     >
       <TextField

@@ -13,7 +13,7 @@ export function flatten(node: JSONContent): JSONContent[] {
 }
 
 /** Returns the placeholder that stands for an inline image's URL until the file is uploaded. */
-export const stagedUrl = (id: string) => `cid:staged-${id}-image`;
+export const stagedUrl = (id: string) => `cid:staged-${id.replace(/\W/g, "_")}-image`;
 
 function textOf(node: JSONContent): string {
   const children = (node.content ?? []).map(textOf);

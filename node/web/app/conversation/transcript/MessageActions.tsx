@@ -1,15 +1,21 @@
 import type { TranscriptEntry } from "@kaiwa/sdk";
-import { Copy, Ellipsis, Eraser, History, Pencil, Trash2, Undo2 } from "lucide-react";
+import { Copy, Ellipsis, Eraser, FolderInput, History, Link, Pencil, TextQuote, Trash2, Undo2 } from "lucide-react";
 import { useState } from "react";
 import { useCan, useConversation, useSession } from "@/data";
 import { MARKDOWN } from "@/data/body";
 import { t } from "@/i18n";
 import { Button, copyText, Menu, MenuItem, MenuTrigger } from "@/ui";
+import { accessTo } from "../access";
+import { MoveNoteDialog } from "../dialogs/MoveNoteDialog";
 import { RedactDialog } from "../dialogs/RedactDialog";
 import { DeleteEntryDialog, EntryHistoryDialog } from "../dialogs/revisions";
+import { paragraphs } from "../drafts/document";
+import { insertIntoDraft } from "../drafts/drafts";
+import { focusComposer } from "../drafts/focus";
 import { excerptOf } from "./chat/model";
 import styles from "./Message.module.css";
 import { NotRecallable } from "./NotRecallable";
+import { linkTo } from "./reveal";
 import { authorOf, isUnsent, type Tone } from "./rows";
 import { useSaveAsCanned } from "./saveAsCanned";
 import { useSplit } from "./split";
@@ -32,18 +38,28 @@ interface MessageActionsProps {
 export function MessageActions({ row, tone, isEmailed, onEdit }: MessageActionsProps) {
   const { entry } = row;
   const author = authorOf(entry);
-  const me = useSession().agent;
+  const session = useSession();
   const conversation = useConversation(entry.conversation).data;
   const canWrite = useCan("conversations:handle", "conversations:write");
   // The dialog tells a user without the permission whom to ask.
   const canRedact = useCan("data:erase") || canWrite;
   const canAudit = useCan("audit:read");
-  const isOwn = canWrite && author && "agent" in author && author.agent === me && !isUnsent(row);
+  const isOwn = canWrite && author && "agent" in author && author.agent === session.agent && !isUnsent(row);
   const canRecall = tone !== "outgoing" || (!isEmailed && conversation?.live && conversation.channel !== "voice");
-  const [dialog, setDialog] = useState<"delete" | "history">();
+  const [dialog, setDialog] = useState<"delete" | "history" | "move">();
   const [redacting, setRedacting] = useState<TranscriptEntry>();
   const saveAsCanned = useSaveAsCanned(row);
   const split = useSplit(row);
+  // A note must not reach the customer by one click, and only a screen with a composer offers Edit.
+  const canQuote = tone === "incoming" && onEdit && conversation && accessTo(conversation, session).canReply;
+  function quote() {
+    insertIntoDraft(entry.conversation, [
+      { type: "blockquote", content: paragraphs(excerptOf(row)) },
+      ...paragraphs(""),
+    ]);
+    // The menu first returns the focus to its button.
+    setTimeout(() => focusComposer(entry.conversation));
+  }
   if (isUnsent(row) && !canRedact && !canAudit) return null;
   return (
     <>
@@ -61,10 +77,25 @@ export function MessageActions({ row, tone, isEmailed, onEdit }: MessageActionsP
               {t("common.copy")}
             </MenuItem>
           )}
+          {conversation && (
+            <MenuItem icon={Link} onAction={() => copyText(linkTo(conversation, entry))}>
+              {t("conversation.copyMessageLink")}
+            </MenuItem>
+          )}
+          {canQuote && entry.content.kind === "message" && (
+            <MenuItem icon={TextQuote} onAction={quote}>
+              {t("conversation.quoteReply")}
+            </MenuItem>
+          )}
           {!isUnsent(row) && saveAsCanned}
           {isOwn && canRecall && onEdit && isEditable(entry) && (
             <MenuItem icon={Pencil} onAction={onEdit}>
               {t("conversation.revise.edit")}
+            </MenuItem>
+          )}
+          {isOwn && entry.content.kind === "note" && isEditable(entry) && (
+            <MenuItem icon={FolderInput} onAction={() => setDialog("move")}>
+              {t("conversation.moveNote.title")}
             </MenuItem>
           )}
           {isOwn && canRecall && (
@@ -108,6 +139,9 @@ export function MessageActions({ row, tone, isEmailed, onEdit }: MessageActionsP
       )}
       {dialog === "delete" && (
         <DeleteEntryDialog entry={entry} tone={tone} excerpt={excerptOf(row)} onClose={() => setDialog(undefined)} />
+      )}
+      {dialog === "move" && entry.content.kind === "note" && (
+        <MoveNoteDialog entry={entry} body={entry.content.body} onClose={() => setDialog(undefined)} />
       )}
       {dialog === "history" && (
         <EntryHistoryDialog entry={entry} isDeleted={isUnsent(row)} onClose={() => setDialog(undefined)} />

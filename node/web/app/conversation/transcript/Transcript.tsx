@@ -1,6 +1,6 @@
 import type { Conversation } from "@kaiwa/sdk";
 import { ArrowDown, ArrowUp } from "lucide-react";
-import { Suspense, useEffect, useMemo, useState } from "react";
+import { Suspense, useEffect, useEffectEvent, useMemo, useState } from "react";
 import { flushSync } from "react-dom";
 import { customerName, keys, refresh, useSession, useTranscript, useTyping } from "@/data";
 import { t } from "@/i18n";
@@ -9,7 +9,7 @@ import { Button, ErrorBoundary, ErrorState, PAPER_WIDTH_PX, PrintNote, SkeletonM
 import { isEcho } from "./chat/model";
 import { Entries } from "./Entries";
 import { PendingMessage } from "./Message";
-import { RevealMessage } from "./reveal";
+import { RevealMessage, useWantedEntry } from "./reveal";
 import { anchorOf, authorOf, buildRows, scheduledVersion, toneOf } from "./rows";
 import styles from "./Transcript.module.css";
 import type { Row } from "./types";
@@ -63,13 +63,28 @@ export function Transcript({ conversation }: { conversation: Conversation }) {
   function reveal(row: Row) {
     const index = rows.indexOf(row);
     if (index >= 0 && index < start) flushSync(() => include(index));
-    const message = ref.current?.querySelector<HTMLElement>(`[data-anchor="${anchorOf(row)}"]`);
+    const message = ref.current?.querySelector<HTMLElement>(
+      `[data-anchor="${anchorOf(row)}"], :scope > div > [data-email="${row.entry.seq}"]`,
+    );
     if (!message) return;
     message.tabIndex = -1;
     message.addEventListener("blur", () => message.removeAttribute("tabindex"), { once: true });
     message.focus({ preventScroll: true });
     message.scrollIntoView({ block: "center" });
   }
+
+  const wantedSeq = useWantedEntry((wanted) => wanted.conversation === id && wanted.seq);
+  const revealWanted = useEffectEvent(() => {
+    const row = rows.find(({ entry }) => entry.seq === wantedSeq);
+    useWantedEntry.setState({}, true);
+    if (row) reveal(row);
+  });
+  useEffect(() => {
+    if (!wantedSeq || isLoading) return;
+    // An effect cannot render the earlier rows synchronously.
+    const timer = setTimeout(revealWanted);
+    return () => clearTimeout(timer);
+  }, [wantedSeq, isLoading]);
 
   const last = rows.at(-1)?.entry;
   const endsWithReply = last && toneOf(last) === "outgoing" && !isEcho(last);

@@ -2,6 +2,8 @@ import type { Conversation, ConversationUpdate } from "@kaiwa/sdk";
 import {
   AlarmClock,
   Check,
+  Ellipsis,
+  Hourglass,
   MailOpen,
   MessageSquareDot,
   OctagonAlert,
@@ -17,7 +19,19 @@ import { AssigneePicker, SnoozeMenu, TagPicker } from "@/conversation/pickers";
 import { setUnread } from "@/conversation/unread";
 import { t } from "@/i18n";
 import { useCommands } from "@/navigation/commands";
-import { Button, ConfirmDialog, toast } from "@/ui";
+import {
+  Button,
+  ConfirmDialog,
+  Menu,
+  MenuItem,
+  MenuSection,
+  MenuSeparator,
+  MenuTrigger,
+  PRIORITIES,
+  PriorityIcon,
+  priorityLabel,
+  toast,
+} from "@/ui";
 import styles from "./Bulk.module.css";
 import { runBulk } from "./run";
 import type { BulkAction } from "./state";
@@ -114,11 +128,35 @@ export function BulkBar({ conversations, onStart }: { conversations: Conversatio
             </Button>
           </>
         )}
-        {!areSpam && (
-          <Button {...look} icon={OctagonAlert} onPress={() => end("spam")}>
-            {t("inbox.bulk.spam")}
+        <MenuTrigger>
+          <Button {...look} icon={Ellipsis}>
+            {t("common.more")}
           </Button>
-        )}
+          <Menu placement="top end">
+            <MenuSection title={t("inbox.filter.priority")}>
+              {PRIORITIES.map((priority) => (
+                <MenuItem
+                  key={priority}
+                  leading={<PriorityIcon priority={priority} />}
+                  onAction={() => run("update", { priority })}
+                >
+                  {priorityLabel(priority)}
+                </MenuItem>
+              ))}
+            </MenuSection>
+            {!areSpam && <MenuSeparator />}
+            {!areResolved && (
+              <MenuItem icon={Hourglass} onAction={() => run("update", { status: "pending" })}>
+                {t("conversation.action.pending")}
+              </MenuItem>
+            )}
+            {!areSpam && (
+              <MenuItem icon={OctagonAlert} onAction={() => end("spam")}>
+                {t("conversation.action.spam")}
+              </MenuItem>
+            )}
+          </Menu>
+        </MenuTrigger>
       </Toolbar>
       {confirming && (
         <ConfirmDialog

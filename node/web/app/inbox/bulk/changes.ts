@@ -1,16 +1,13 @@
 import type { Conversation, ConversationUpdate } from "@kaiwa/sdk";
+import { type Described, inverseOfDetails } from "@/conversation/inverse";
 
-type Restorable = Pick<Conversation, "status" | "assignee" | "snoozed_until_ms" | "tags" | "spam" | "quarantine">;
+type Restorable = Described & Pick<Conversation, "status" | "assignee" | "snoozed_until_ms" | "spam" | "quarantine">;
 
 /** Returns the update that undoes a bulk `update` to a conversation, or `undefined` if it changed nothing. */
 export function inverseOf(update: ConversationUpdate, before: Restorable, now: number): ConversationUpdate | undefined {
   // Nothing can be put back into quarantine.
   if (before.quarantine && (update.status || update.spam || update.assignee)) return undefined;
-  const inverse: ConversationUpdate = {};
-  const added = update.add_tags?.filter((tag) => !before.tags?.includes(tag));
-  const removed = update.remove_tags?.filter((tag) => before.tags?.includes(tag));
-  if (added?.length) inverse.remove_tags = added;
-  if (removed?.length) inverse.add_tags = removed;
+  const inverse = inverseOfDetails(update, before);
   if (update.spam != null && update.spam !== Boolean(before.spam)) inverse.spam = !update.spam;
 
   const assignee = before.assignee ?? null;

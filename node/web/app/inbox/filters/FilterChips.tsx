@@ -72,7 +72,17 @@ function ConditionsChip({ json, onChange }: { json?: string; onChange: (json: st
 }
 
 /** Conditions without a choice of values, which can only be removed. */
-const FIXED_KEYS = ["text", "unread", "mentioned", "spam", "quarantine", "sla_at_risk", "customer", "company"] as const;
+const FIXED_KEYS = [
+  "text",
+  "unread",
+  "mentioned",
+  "following",
+  "spam",
+  "quarantine",
+  "sla_at_risk",
+  "customer",
+  "company",
+] as const;
 
 interface FilterChipsProps {
   filter: Overrides;

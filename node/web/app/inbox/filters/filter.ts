@@ -13,6 +13,7 @@ const FILTER_KEYS = [
   "field",
   "unread",
   "mentioned",
+  "following",
   "spam",
   "quarantine",
   "sla_at_risk",

@@ -1,6 +1,7 @@
-import { Layers, ListFilter } from "lucide-react";
+import { Layers, ListFilter, Unplug } from "lucide-react";
+import type { ReactNode } from "react";
 import { setStatus, statusName, statusOf } from "@/agent/status";
-import { useAdministrators, useAgentState, useCan, useSession } from "@/data";
+import { useAdministrators, useAgentState, useCan, useResources, useSession } from "@/data";
 import { isMessageKey, t } from "@/i18n";
 import { Button, EmptyState, LinkButton } from "@/ui";
 import { useOpenView } from "../location";
@@ -65,12 +66,50 @@ function NothingAssigned({ view }: { view: View }) {
   );
 }
 
-/** Explains why a list is empty. `onReset` is given if the user has filtered it. */
-export function EmptyList({ view, onReset }: { view: View; onReset?: () => void }) {
+/** Replaces `children` if the workspace has no widget either. */
+function UnlessNoWidget({ children }: { children: ReactNode }) {
+  const { data, isPending } = useResources("widget");
+  const canConnect = useCan("settings:write");
+  const names = useAdministrators();
+  if (isPending) return null;
+  if (data?.length !== 0) return children;
+  return (
+    <EmptyState
+      icon={Unplug}
+      title={t("inbox.empty.noChannel")}
+      description={canConnect ? t("inbox.empty.noChannelSelf") : t("inbox.empty.noChannelAsk", { names })}
+      action={
+        canConnect && (
+          <LinkButton variant="primary" href="/settings/channels">
+            {t("conversation.new.connect")}
+          </LinkButton>
+        )
+      }
+    />
+  );
+}
+
+interface EmptyListProps {
+  view: View;
+  /** Given if the user has filtered the list. */
+  onReset?: () => void;
+}
+
+/** Explains why a list is empty. */
+export function EmptyList(props: EmptyListProps) {
+  const views = useViews().data ?? [];
+  // Every workspace has the view of web chat, and the API can start conversations without any channel.
+  const isReachable = views.some(({ kind, id, count }) => count || (kind === "channel" && id !== "channel-web_chat"));
+  const awaitsWork = !props.onReset && ["mine", "unassigned", "all"].includes(props.view.id);
+  const reason = <Reason {...props} />;
+  return awaitsWork && !isReachable ? <UnlessNoWidget>{reason}</UnlessNoWidget> : reason;
+}
+
+function Reason({ view, onReset }: EmptyListProps) {
   const { inbox, all_queues } = useSession();
   const reads = useCan("conversations:read");
   const seesNoQueue = !reads && inbox?.queues.length === 0 && !inbox.shared_queues?.length;
-  if (seesNoQueue && view.id !== "mentions") return <NoQueue />;
+  if (seesNoQueue && !["mentions", "following"].includes(view.id)) return <NoQueue />;
   if (onReset)
     return (
       <EmptyState

@@ -16,13 +16,13 @@ import { useIsTable } from "../layout";
 import type { View } from "../views/queries";
 import type { ViewDraft } from "../views/ViewDialog";
 import { ConversationList } from "./ConversationList";
-import { EmptyList } from "./EmptyList";
 import styles from "./List.module.css";
 import { useConversationList } from "./queries";
 
 const BulkBar = lazyPage(() => import("../bulk/BulkBar"), "BulkBar");
 const BulkStatus = lazyPage(() => import("../bulk/BulkStatus"), "BulkStatus");
 const SelectionSummary = lazyPage(() => import("../bulk/SelectionSummary"), "SelectionSummary");
+const EmptyList = lazyPage(() => import("./EmptyList"), "EmptyList");
 const FilterChips = lazyPage(() => import("../filters/FilterChips"), "FilterChips");
 
 interface ListPaneProps {
@@ -86,7 +86,11 @@ export function ListPane({ view, overrides, current, onOverridesChange, onEditVi
     if (query.isError && rows.length === 0)
       return <ErrorState title={t("inbox.list.error")} error={query.error} onRetry={query.refetch} />;
     if (rows.length === 0 && !query.hasNextPage)
-      return <EmptyList view={view} onReset={isFiltered ? reset : undefined} />;
+      return (
+        <Suspense>
+          <EmptyList view={view} onReset={isFiltered ? reset : undefined} />
+        </Suspense>
+      );
     return (
       <ConversationList
         key={`${listKey} ${isTable}`}

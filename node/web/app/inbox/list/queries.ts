@@ -73,12 +73,12 @@ export async function countConversations(filter: Filter): Promise<number> {
   return (await fetchPage(paramsOf(filter, 1, "", true))).total ?? 0;
 }
 
-/** Fetches up to `SELECTION_MAX` matching conversations. */
-export async function fetchAll(filter: Filter): Promise<Conversation[]> {
+/** Fetches up to `SELECTION_MAX` matching conversations, each page with `load`. */
+export async function fetchAll(filter: Filter, load = fetchPage): Promise<Conversation[]> {
   const rows: Conversation[] = [];
   let cursor = "";
   do {
-    const page = await fetchPage(paramsOf(filter, LIMIT_MAX, cursor));
+    const page = await load(paramsOf(filter, LIMIT_MAX, cursor));
     rows.push(...page.conversations);
     cursor = page.next_cursor ?? "";
   } while (cursor && rows.length < SELECTION_MAX);

@@ -26,6 +26,7 @@ import {
   Pencil,
   Printer,
   RotateCcw,
+  Search,
   ShieldAlert,
   ShieldCheck,
   UserRoundCheck,
@@ -166,6 +167,7 @@ export function useActions(current: Conversation, open: (overlay: Overlay) => vo
       isFollowing
         ? action("unfollow", BellOff, () => setFollowing(conversation, false))
         : action("follow", Bell, () => setFollowing(conversation, true)),
+      action("find", Search, "find", "shift+f"),
       action("copyLink", Link, copyLink),
       canUpdate && accounts.some(({ email }) => email) && action("emailTranscript", Mail, "emailTranscript"),
       action("print", Printer, () => printPage()),

@@ -1,11 +1,11 @@
 import type { Conversation, ConversationUpdate } from "@kaiwa/sdk";
 import { Flag, TagIcon, UserRound, UsersRound } from "lucide-react";
 import { accessTo } from "@/conversation/access";
-import { applyUpdate, attempt } from "@/conversation/operations";
+import { attempt, updateWithUndo } from "@/conversation/operations";
 import { useDirectory, usePresence, useResources, useSession } from "@/data";
 import { t } from "@/i18n";
 import { type Command, useCommandMenuOpen, useCommands } from "@/navigation/commands";
-import { PRIORITIES, priorityLabel, toast } from "@/ui";
+import { PRIORITIES, priorityLabel } from "@/ui";
 
 const ICONS = {
   assign: UserRound,
@@ -21,7 +21,7 @@ export function usePropertyCommands(current: Conversation, isActive: boolean): v
   const { agents = [], teams = [] } = useDirectory().data ?? {};
   const allTags = useResources("tag").data ?? [];
   const { canUpdate } = accessTo(current, useSession());
-  const { assignee, live, number, tags = [] } = current;
+  const { assignee, live, tags = [] } = current;
   const presenceOf = usePresence(useCommandMenuOpen() && isActive && canUpdate && Boolean(live));
   const command = (kind: keyof typeof ICONS, name: string, update: ConversationUpdate): Command => ({
     id: `conversation.${kind}.${update.assignee ?? name}`,
@@ -29,11 +29,7 @@ export function usePropertyCommands(current: Conversation, isActive: boolean): v
     group: t("conversation.title"),
     icon: ICONS[kind],
     searchOnly: true,
-    run: () =>
-      attempt(async () => {
-        await applyUpdate(current, update);
-        toast(t("conversation.done.updated", { number }));
-      }),
+    run: () => attempt(() => updateWithUndo(current, update)),
   });
   useCommands(
     [

@@ -1,17 +1,22 @@
-import { BookmarkPlus, Download, Ellipsis, Pencil, Trash2 } from "lucide-react";
+import { ArrowUpDown, BookmarkPlus, Download, Ellipsis, Pencil, Trash2 } from "lucide-react";
 import { useState } from "react";
 import { attempt } from "@/conversation/operations";
 import { useCan } from "@/data";
 import { t } from "@/i18n";
+import { Isolated } from "@/navigation/Isolated";
+import { lazyPage } from "@/navigation/lazyPage";
 import { ConfirmDialog, IconButton, Menu, MenuItem, MenuTrigger, toast } from "@/ui";
 import type { Filter } from "../filters/filter";
 import { useOpenView } from "../location";
 import { deleteView, saveView, type View, viewName } from "./queries";
 import type { ViewDraft } from "./ViewDialog";
 
+const ReorderViews = lazyPage(() => import("./ReorderViews"), "ReorderViews");
+
 /** Copies, exports, edits or deletes a view. `filter` includes the changes that are not saved yet. */
 export function ViewMenu({ view, filter, onEdit }: { view: View; filter: Filter; onEdit: (draft: ViewDraft) => void }) {
   const [isDeleting, setDeleting] = useState(false);
+  const [isReordering, setReordering] = useState(false);
   const openView = useOpenView();
   async function remove() {
     await deleteView(view.id);
@@ -33,6 +38,9 @@ export function ViewMenu({ view, filter, onEdit }: { view: View; filter: Filter;
           <MenuItem icon={BookmarkPlus} onAction={() => onEdit({ filter })}>
             {t("inbox.views.saveAs")}
           </MenuItem>
+          <MenuItem icon={ArrowUpDown} onAction={() => setReordering(true)}>
+            {t("inbox.views.reorder")}
+          </MenuItem>
           {canExport && (
             <MenuItem icon={Download} onAction={() => attempt(download)}>
               {t("inbox.views.export")}
@@ -45,6 +53,11 @@ export function ViewMenu({ view, filter, onEdit }: { view: View; filter: Filter;
           )}
         </Menu>
       </MenuTrigger>
+      {isReordering && (
+        <Isolated onError={() => setReordering(false)}>
+          <ReorderViews onClose={() => setReordering(false)} />
+        </Isolated>
+      )}
       <ConfirmDialog
         isOpen={isDeleting}
         onOpenChange={setDeleting}

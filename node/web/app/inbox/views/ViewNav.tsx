@@ -1,20 +1,15 @@
 import { Link } from "@tanstack/react-router";
 import { ChevronDown, Plus } from "lucide-react";
-import { memo } from "react";
+import { memo, useLayoutEffect, useRef } from "react";
 import { t } from "@/i18n";
-import { Button, ChannelIcon, DialogTrigger, ErrorState, formatNumber, Popover, Skeleton } from "@/ui";
+import { ChannelIcon, DialogTrigger, ErrorState, formatNumber, IconButton, Popover, Skeleton } from "@/ui";
 import { prefetchList } from "../list/queries";
 import { keepPins } from "../location";
 import { viewIcon } from "./icons";
-import { useViews, type View, viewName } from "./queries";
+import { groupOf, useViewOrder, useViews, type View, viewName } from "./queries";
 import styles from "./ViewNav.module.css";
 
 const GROUPS = ["personal", "shared", "queue", "team", "channel"] as const;
-
-function groupOf({ kind, shared }: View) {
-  if (kind !== "saved") return kind;
-  return shared ? "shared" : "personal";
-}
 
 const ViewLink = memo(function ViewLink({ view, onNavigate }: { view: View; onNavigate?: () => void }) {
   const Icon = viewIcon(view);
@@ -29,6 +24,7 @@ const ViewLink = memo(function ViewLink({ view, onNavigate }: { view: View; onNa
       onClick={onNavigate}
       onPointerEnter={prefetch}
       onFocus={prefetch}
+      data-view={view.id}
     >
       {view.kind === "channel" ? <ChannelIcon channel={view.filter.channel ?? view.name} /> : <Icon />}
       <span className="truncate">{viewName(view)}</span>{" "}
@@ -40,6 +36,7 @@ const ViewLink = memo(function ViewLink({ view, onNavigate }: { view: View; onNa
 /** All views, grouped by kind. */
 export function ViewNav({ onNavigate, onCreate }: { onNavigate?: () => void; onCreate: () => void }) {
   const { data: views, error, refetch } = useViews();
+  const sorted = useViewOrder();
   if (!views && error) return <ErrorState compact title={t("inbox.views.error")} onRetry={refetch} />;
   if (!views)
     return (
@@ -50,8 +47,8 @@ export function ViewNav({ onNavigate, onCreate }: { onNavigate?: () => void; onC
       </div>
     );
   const groups = Map.groupBy(views, groupOf);
-  const links = (members: View[] = []) =>
-    members.map((view) => <ViewLink key={view.id} view={view} onNavigate={onNavigate} />);
+  const links = (members?: View[]) =>
+    sorted(members).map((view) => <ViewLink key={view.id} view={view} onNavigate={onNavigate} />);
   return (
     <nav aria-label={t("inbox.views.title")} className={styles.nav}>
       {links(groups.get("built_in"))}
@@ -86,38 +83,47 @@ interface ViewTabsProps {
   onCreate: () => void;
 }
 
-/** The folded form of `ViewNav`: the most used views, those that have work in them, and a menu with all of them. */
+/** Hides the links that have wrapped out of the row, so that the keyboard skips them too. */
+function hideOverflow(row: HTMLElement): void {
+  const links = [...row.querySelectorAll("a")];
+  const top = links[0]?.offsetTop ?? 0;
+  for (const link of links) link.toggleAttribute("data-overflow", link.offsetTop > top);
+}
+
+/** The folded form of `ViewNav`: one row with the main views and those that have work in them, and a menu with all. */
 export function ViewTabs({ current, isMenuOpen, onMenuOpenChange, onCreate }: ViewTabsProps) {
-  const views = useViews().data;
-  if (!views) return null;
-  const main = views.filter(({ id }) => ALWAYS_SHOWN.includes(id));
+  const all = useViews().data ?? [];
+  const sorted = useViewOrder();
+  const row = useRef<HTMLDivElement>(null);
+  // Counts change the links' widths, so this follows every render.
+  useLayoutEffect(() => {
+    const element = row.current;
+    if (!element) return;
+    const observer = new ResizeObserver(() => hideOverflow(element));
+    for (const part of [element, ...element.children]) observer.observe(part);
+    return () => observer.disconnect();
+  });
+  if (!all.length) return null;
   // Queues, teams and channels only divide up what All counts.
-  const counted = views
-    .filter((view) => view.count && ["built_in", "saved"].includes(view.kind) && !main.includes(view))
-    .slice(0, COUNTED_MAX);
-  const others = views.filter((view) => counted.includes(view) || (view.id === current && !main.includes(view)));
+  const views = sorted(all.filter(({ kind }) => kind === "built_in" || kind === "saved"));
+  const shown = new Set([
+    ...views.filter(({ id }) => ALWAYS_SHOWN.includes(id)),
+    ...all.filter(({ id }) => id === current),
+    ...views.filter(({ id, count }) => count && !ALWAYS_SHOWN.includes(id)).slice(0, COUNTED_MAX),
+  ]);
   return (
     <nav aria-label={t("inbox.views.title")} className={styles.tabs}>
-      {main.map((view) => (
-        <ViewLink key={view.id} view={view} />
-      ))}
+      <div ref={row} className={styles.row}>
+        {[...shown].map((view) => (
+          <ViewLink key={view.id} view={view} />
+        ))}
+      </div>
       <DialogTrigger isOpen={isMenuOpen} onOpenChange={onMenuOpenChange}>
-        <Button
-          variant="ghost"
-          size="sm"
-          iconEnd={ChevronDown}
-          aria-label={t("inbox.views.more")}
-          className={styles.more}
-        >
-          {t("common.more")}
-        </Button>
+        <IconButton size="sm" icon={ChevronDown} label={t("inbox.views.more")} className={styles.more} />
         <Popover label={t("inbox.views.title")} className={styles.menu}>
           <ViewNav onNavigate={() => onMenuOpenChange(false)} onCreate={onCreate} />
         </Popover>
       </DialogTrigger>
-      {others.map((view) => (
-        <ViewLink key={view.id} view={view} />
-      ))}
     </nav>
   );
 }

@@ -1,6 +1,6 @@
 import { saveFile } from "@/contacts/actions";
 import { toCsv } from "@/contacts/import/csv";
-import { customerName, referenceOf } from "@/data";
+import { api, customerName, referenceOf, unwrap } from "@/data";
 import { t } from "@/i18n";
 import { channelLabel, priorityLabel, statusLabel, toast } from "@/ui";
 import type { Filter } from "../filters/filter";
@@ -10,7 +10,10 @@ const isoTime = (unixMs?: number | null) => (unixMs ? new Date(unixMs).toISOStri
 
 /** Downloads the rows of a view, without their messages. Throws an `ApiError`. */
 export async function exportView(name: string, filter: Filter): Promise<void> {
-  const conversations = await fetchAll(filter);
+  // Unlike the list's route, this one is recorded in the audit log.
+  const conversations = await fetchAll(filter, (params) =>
+    unwrap(api.GET("/v1/view-export", { querySerializer: () => new URLSearchParams(params).toString() })),
+  );
   const rows = conversations.map((row) => [
     String(row.number),
     row.subject ?? "",

@@ -1,6 +1,7 @@
 import {
   AlarmClock,
   AtSign,
+  Bell,
   Bookmark,
   CircleCheck,
   CircleDashed,
@@ -19,6 +20,7 @@ const ICONS: Record<string, LucideIcon> = {
   mine: Inbox,
   unassigned: CircleDashed,
   mentions: AtSign,
+  following: Bell,
   "sla-at-risk": Timer,
   snoozed: AlarmClock,
   resolved: CircleCheck,

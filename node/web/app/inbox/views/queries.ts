@@ -1,6 +1,8 @@
 import { api, keys, queryClient, refresh, unwrap, useWatchedQuery, type WatchSource } from "@/data";
 import { isMessageKey, t } from "@/i18n";
 import { channelLabel } from "@/ui";
+import { inOrder } from "@/ui/order";
+import { useLayout } from "../layout";
 
 const fetchViews = async () => (await unwrap(api.GET("/v1/views"))).views;
 
@@ -19,6 +21,17 @@ const source: WatchSource<View[]> = {
 /** Returns the user's views with live counts. */
 export function useViews() {
   return useWatchedQuery(source);
+}
+
+export function groupOf({ kind, shared }: View) {
+  if (kind !== "saved") return kind;
+  return shared ? "shared" : "personal";
+}
+
+/** Returns a function that sorts a group of views in the order that the user has chosen. */
+export function useViewOrder(): (group?: View[]) => View[] {
+  const order = useLayout((layout) => layout.viewOrder);
+  return (group = []) => (order?.length ? inOrder(group, order) : group);
 }
 
 export function viewName({ id, kind, name, filter }: View): string {

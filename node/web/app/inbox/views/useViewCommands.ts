@@ -8,6 +8,7 @@ const SHORTCUTS: Record<string, string> = {
   mine: "g m",
   unassigned: "g u",
   mentions: "g n",
+  following: "g f",
   snoozed: "g z",
   all: "g l",
   resolved: "g r",

@@ -1,6 +1,6 @@
 import { useQuery } from "@tanstack/react-query";
 import { Phone, Plus, Sparkles, Webhook, Workflow } from "lucide-react";
-import { api, unwrap, useCan, useNames } from "@/data";
+import { api, unwrap, useAdministrators, useCan, useNames } from "@/data";
 import { browserZone, datesOf } from "@/data/period";
 import {
   Actions,
@@ -63,6 +63,7 @@ function Name({ entry: { name, type, bot } }: { entry: BotEntry }) {
 
 export function BotList({ entries }: { entries: BotEntry[] }) {
   const { base, title } = usePageLocation();
+  const names = useAdministrators();
   const canWrite = useCanWrite("bot");
   const results = useResultColumns();
   if (canWrite && !entries.length)
@@ -81,7 +82,7 @@ export function BotList({ entries }: { entries: BotEntry[] }) {
       <ItemTable
         label={title}
         items={entries}
-        empty={t("bots.none")}
+        empty={t("bots.none", { names })}
         rowKey={({ name }) => name}
         searchText={({ name }) => name}
         href={(entry) => (entry.type === "ai" ? aiAgentPath(entry) : editPath(base, entry.name))}

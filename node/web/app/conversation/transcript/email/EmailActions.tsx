@@ -1,6 +1,6 @@
 import type { TranscriptEntry } from "@kaiwa/sdk";
 import { useMutation } from "@tanstack/react-query";
-import { Copy, Download, Ellipsis, Eraser, Forward, Reply, ReplyAll, Type } from "lucide-react";
+import { Copy, Download, Ellipsis, Eraser, Forward, Link, Reply, ReplyAll, Type } from "lucide-react";
 import { useState } from "react";
 import { api, errorMessage, unwrap, useCan, useConversation, useSession } from "@/data";
 import { t } from "@/i18n";
@@ -12,6 +12,7 @@ import type { EmailAction } from "../../drafts/drafts";
 import { prepareReply } from "../../drafts/send";
 import { downloadFile } from "../Attachment";
 import { NotRecallable } from "../NotRecallable";
+import { linkTo } from "../reveal";
 import { authorOf, fileEntryOf, toneOf } from "../rows";
 import { useSaveAsCanned } from "../saveAsCanned";
 import { useSplit } from "../split";
@@ -48,6 +49,7 @@ export function EmailActions({ row, text, format }: EmailActionsProps) {
   const me = useSession().agent;
   const [redacting, setRedacting] = useState<TranscriptEntry>();
   const answers = useAnswers(row);
+  const conversation = useConversation(entry.conversation).data;
   const saveAsCanned = useSaveAsCanned(row);
   const split = useSplit(row);
   const answer = (action: EmailAction) =>
@@ -82,6 +84,11 @@ export function EmailActions({ row, text, format }: EmailActionsProps) {
           <MenuItem icon={Copy} onAction={() => copyText(text)}>
             {t("common.copy")}
           </MenuItem>
+          {conversation && (
+            <MenuItem icon={Link} onAction={() => copyText(linkTo(conversation, entry))}>
+              {t("conversation.copyMessageLink")}
+            </MenuItem>
+          )}
           {saveAsCanned}
           {split.item}
           {format && (

@@ -1,4 +1,5 @@
 import { AudioLines, Plus } from "lucide-react";
+import { useAdministrators } from "@/data";
 import { Actions, Excerpt, editPath, ItemTable, Loaded, SettingsPage, useCanWrite, usePageLocation } from "@/forms";
 import { t } from "@/i18n";
 import { lazyPage } from "@/navigation/lazyPage";
@@ -14,6 +15,7 @@ const Builder = lazyPage(() => import("../builder/Builder"), "Builder");
 
 function IvrList({ entries }: { entries: BotEntry[] }) {
   const { base, title } = usePageLocation();
+  const names = useAdministrators();
   const canWrite = useCanWrite("flow");
   const actions = (
     <>
@@ -35,7 +37,7 @@ function IvrList({ entries }: { entries: BotEntry[] }) {
         <ItemTable
           label={title}
           items={entries}
-          empty={t("ivr.none")}
+          empty={t("ivr.none", { names })}
           rowKey={({ name }) => name}
           searchText={({ name, routes }) => `${name} ${routes?.map(routeLabel)}`}
           href={({ name }) => editPath(base, name)}

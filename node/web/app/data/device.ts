@@ -1,3 +1,5 @@
+// Import this only from lazily loaded code, because Bowser is large.
+
 import Bowser from "bowser";
 
 export interface Device {
@@ -17,4 +19,11 @@ export function deviceOf(userAgent: string | null | undefined): Device {
     system: os.name,
     type: (["desktop", "mobile", "tablet"] as const).find((type) => type === platform.type),
   };
+}
+
+/** Names a browser and its system, such as "Chrome, Android". It is empty if both are unknown. */
+export function deviceName(userAgent: string): string {
+  const { browser, system } = deviceOf(userAgent);
+  // The name must outlast the browser's updates.
+  return [browser?.replace(/ \d+$/, ""), system].filter(Boolean).join(", ");
 }

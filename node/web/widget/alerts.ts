@@ -61,7 +61,7 @@ function titleCounter(): (count: number) => void {
 }
 
 /** Announces `chat`'s unread replies in one of the browser's tabs, until the chat ends. */
-export function mountAlerts(messenger: Messenger, chat: Chat, { countsInTitle = true } = {}): void {
+export function mountAlerts(messenger: Messenger, chat: Chat): void {
   const { signal, storageKey } = chat;
   if (signal.aborted) return;
   const storage = sharedStorage();
@@ -73,7 +73,7 @@ export function mountAlerts(messenger: Messenger, chat: Chat, { countsInTitle = 
     label: t(isMuted() ? "sound.on" : "sound.off"),
     run: () => writeStored(mutedKey, !isMuted(), storage),
   });
-  const showCount = countsInTitle ? titleCounter() : () => {};
+  const showCount = titleCounter();
   /** Set while this tab has unread replies. Aborting it lets another tab announce them. */
   let turn: AbortController | undefined;
   let isAnnouncing = false;
@@ -98,7 +98,7 @@ export function mountAlerts(messenger: Messenger, chat: Chat, { countsInTitle = 
       });
     // Web Locks need a secure context. Without them, every tab shows the count.
     const request = () =>
-      navigator.locks?.request(`${storageKey}:alerts`, { signal: ended }, hold).catch(hold) ?? hold();
+      navigator.locks?.request(`${storageKey}:${chat.subject}:alerts`, { signal: ended }, hold).catch(hold) ?? hold();
     // A tab that is not allowed to play a sound lets the others go first.
     setTimeout(request, READ_GRACE_MS * (navigator.userActivation?.hasBeenActive === false ? 4 : 1));
   }

@@ -6,9 +6,12 @@ import type { Messenger } from "../messenger";
 import { report } from "../parts";
 import { authorView } from "../views/avatar";
 import type { Identity } from "./identity";
+import { currentPage } from "./pages";
 import type { VisitorStore } from "./store";
+import { isTargeted } from "./targeting";
 
 type Rule = Schemas["ProactiveMessage"];
+type Personal = Schemas["ProactiveMessageList"];
 
 /** What invitations use of the `Widget` that shows them. */
 interface Owner {
@@ -18,15 +21,11 @@ interface Owner {
   readonly identity: Identity;
   readonly events: Emitter<[name: string, detail?: unknown]>;
   setOpen(isOpen: boolean): void;
+  syncConnection(): void;
 }
 
 /** A visit ends after this long without a page view. */
 const VISIT_MS = 30 * 60_000;
-
-/** Matches a URL path against a pattern in which `*` stands for any characters. */
-function matchesPath(pattern: string, path: string): boolean {
-  return new RegExp(`^${pattern.replace(/[\\^$.|?+()[\]{}]/g, "\\$&").replaceAll("*", ".*")}$`).test(path);
-}
 
 /** Counts visits, and shows at most one proactive message in each. */
 export class Invitations {
@@ -34,12 +33,13 @@ export class Invitations {
   cart = 0;
   readonly #widget: Owner;
   readonly #element = h("div", { id: "invitation", role: "status" });
-  /** The rules for the known customer, which include those of their segments. */
-  #personal: Rule[] | undefined;
+  /** What is meant for the known customer, given their segments. */
+  #personal: Partial<Personal> | undefined;
   #latestRequest = 0;
   #shown: Rule | undefined;
   #isAccepted = false;
   #page = { path: "", since: 0 };
+  #address = location.href;
 
   constructor(widget: Owner) {
     this.#widget = widget;
@@ -47,6 +47,9 @@ export class Invitations {
     const draw = memo((text: string | undefined, _language: string) => this.#draw(text));
     messenger.panel.after(this.#element);
     messenger.every(1000, () => this.#check());
+    // Browsers without the Navigation API follow a single-page application within a second.
+    const { navigation } = window as { navigation?: EventTarget };
+    navigation?.addEventListener("currententrychange", () => this.#check(), { signal: messenger.signal });
     messenger.rendered.subscribe(() => {
       if (this.#shown && messenger.isOpen) this.#isAccepted = true;
       draw(this.#isAccepted ? undefined : this.text, language);
@@ -59,17 +62,34 @@ export class Invitations {
     return localized(this.#shown?.text, this.#widget.messenger.settings?.widget.default_language);
   }
 
-  /** Loads the current customer's rules. No visitor is created for this. */
+  /** The same message in the workspace's own language, which agents and routing rules get. */
+  get original(): string | undefined {
+    const texts = this.#shown?.text ?? {};
+    return texts[this.#widget.messenger.settings?.widget.default_language ?? "en"] ?? Object.values(texts)[0];
+  }
+
+  /** Whether the customer is in one of the widget's segments, if it has any. */
+  get isInAudience(): boolean {
+    return (this.#personal?.in_audience ?? this.#widget.messenger.settings?.in_audience) !== false;
+  }
+
+  /** Loads what is meant for the current customer. No visitor is created for this. */
   async personalize(): Promise<void> {
-    const { messenger, identity, id } = this.#widget;
+    const { messenger, identity, id, store } = this.#widget;
     const request = ++this.#latestRequest;
+    const { has_segments, widget } = messenger.settings ?? {};
+    // Only the server knows of a chat that a signed-in customer began in another browser.
+    const isNeeded = (has_segments && identity.existing) || (widget?.targeting && identity.signed);
     // A general message must not use up the visit while the customer's own are loading.
-    this.#personal = messenger.settings?.has_segments && identity.existing ? [] : undefined;
+    this.#personal = isNeeded ? { proactive_messages: [] } : undefined;
     const http = this.#personal && (await identity.client());
     if (request !== this.#latestRequest) return;
     const path = `/v1/me/widgets/${id.split("/")[1]}/proactive-messages`;
-    const result = await http?.json<{ proactive_messages: Rule[] }>("GET", path).catch(report);
-    if (request === this.#latestRequest) this.#personal = result?.proactive_messages;
+    const result = await http?.json<Personal>("GET", path).catch(report);
+    if (request !== this.#latestRequest) return;
+    this.#personal = result;
+    if (result?.has_open_chat) store.update({ isActive: true });
+    if (result) this.#widget.syncConnection();
   }
 
   dismiss(): void {
@@ -80,7 +100,7 @@ export class Invitations {
   #countPageView(): void {
     const { store } = this.#widget;
     const { visits = 0, lastMs = 0 } = store.read();
-    this.#page = { path: location.pathname, since: performance.now() };
+    this.#page = { path: currentPage(), since: performance.now() };
     store.update({
       lastMs: Date.now(),
       ...(Date.now() - lastMs > VISIT_MS && { visits: visits + 1, wasInvited: false }),
@@ -89,20 +109,24 @@ export class Invitations {
 
   #check(): void {
     // A single-page application changes its URL without an event.
-    if (this.#page.path !== location.pathname) this.#countPageView();
+    if (this.#page.path !== currentPage()) this.#countPageView();
     const { messenger, store, events } = this.#widget;
+    if (this.#address !== location.href) {
+      this.#address = location.href;
+      if (this.#shown && !this.#isAccepted && !isTargeted(this.#shown)) this.#shown = undefined;
+      messenger.update();
+      // The next check knows whether the widget is hidden on this page.
+      return;
+    }
     const { settings, isOpen, host } = messenger;
-    const rules = this.#personal ?? settings?.widget.proactive_messages;
+    const rules = this.#personal?.proactive_messages ?? settings?.widget.proactive_messages;
     if (!rules?.length) return;
     const visitor = store.read();
     if (isOpen || host.hidden || visitor.wasInvited || visitor.isActive || !settings?.availability.staffed) return;
     const seconds = (performance.now() - this.#page.since) / 1000;
     const rule = rules.find(
-      ({ page, after_s = 0, visits = 0, cart = 0 }) =>
-        matchesPath(page || "*", this.#page.path) &&
-        seconds >= after_s &&
-        (visitor.visits ?? 0) >= visits &&
-        this.cart >= cart,
+      ({ after_s = 0, visits = 0, cart = 0, ...place }) =>
+        isTargeted(place) && seconds >= after_s && (visitor.visits ?? 0) >= visits && this.cart >= cart,
     );
     if (!rule) return;
     [this.#shown, this.#isAccepted] = [rule, false];

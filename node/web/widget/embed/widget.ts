@@ -3,7 +3,7 @@ import type { Chat } from "../chat/chat";
 import { subjectOf } from "../chat/token";
 import type { Attributes, Settings } from "../context";
 import { memo } from "../dom";
-import { errorText, setLanguage } from "../i18n";
+import { errorText, restoreChoice, setLanguage } from "../i18n";
 import { Messenger } from "../messenger";
 import { parts, report } from "../parts";
 import { launcherView } from "../views/launcher";
@@ -13,6 +13,7 @@ import { Identity } from "./identity";
 import { Invitations } from "./invitations";
 import { trackPages } from "./pages";
 import { VisitorStore } from "./store";
+import { isTargeted } from "./targeting";
 
 const SETTINGS_REFRESH_MS = 60_000;
 /** How long after the handshake the server has sent the open conversations. No frame marks their end. */
@@ -82,7 +83,13 @@ export class Widget {
     const { signal } = messenger;
     addEventListener("hashchange", () => this.#followLink(), { signal });
     addEventListener("click", (event) => this.#interceptLink(event), { capture: true, signal });
-    addEventListener("storage", ({ key }) => key === this.#key && this.#followOtherTabs(), { signal });
+    const onStorage = ({ key }: StorageEvent) => {
+      if (key === this.#key) this.#followOtherTabs();
+      if (key !== `${this.#key}:language`) return;
+      restoreChoice(this.#key, messenger.settings?.widget.languages);
+      this.setLanguage(this.#language);
+    };
+    addEventListener("storage", onStorage, { signal });
     addEventListener("pageshow", ({ persisted }) => persisted && this.#followOtherTabs(), { signal });
   }
 
@@ -90,7 +97,7 @@ export class Widget {
   resume(): void {
     if (this.messenger.signal.aborted) return;
     this.#followLink();
-    this.#syncConnection();
+    this.syncConnection();
     void this.invitations.personalize();
   }
 
@@ -109,7 +116,7 @@ export class Widget {
     } else {
       const opener = this.#opener?.matches("body *") ? (this.#opener as HTMLElement) : this.#launcher.element;
       if (messenger.root.activeElement) queueMicrotask(() => opener.focus());
-      this.#syncConnection();
+      this.syncConnection();
     }
     this.events.emit(isOpen ? "open" : "close");
   }
@@ -117,7 +124,7 @@ export class Widget {
   setHidden(isHidden: boolean): void {
     this.#isHidden = isHidden;
     if (isHidden) this.setOpen(false);
-    this.#syncConnection();
+    this.syncConnection();
   }
 
   /** Overrides the page's language, or follows it again without `tag`. */
@@ -145,7 +152,7 @@ export class Widget {
     messenger.draft.signIn();
     messenger.draft.recover(`${this.#key}:${subjectOf(this.store.read().token)}:outbox`);
     identity.identify(token, renew);
-    this.#syncConnection();
+    this.syncConnection();
     void this.invitations.personalize();
   }
 
@@ -175,11 +182,11 @@ export class Widget {
   }
 
   #allAttributes(): Attributes {
-    const { cart, text } = this.invitations;
+    const { cart, original } = this.invitations;
     return {
       page: location.href.slice(0, 1000),
       ...(cart ? { cart_total: cart } : {}),
-      ...(text ? { invitation: text } : {}),
+      ...(original ? { invitation: original } : {}),
       ...this.attributes,
     };
   }
@@ -190,7 +197,7 @@ export class Widget {
   }
 
   /** A customer who cannot see the widget must not count as present. Creates no visitor, as `identify` may follow. */
-  #syncConnection(): void {
+  syncConnection(): void {
     const { messenger } = this;
     if (this.#isHidden && !messenger.isOpen) messenger.disconnect("detach");
     else if (!messenger.chat && this.identity.existing) void this.#connect();
@@ -280,13 +287,18 @@ export class Widget {
     }
     const { chat } = this.messenger;
     if (chat && !chat.refusal && chat.subject !== subjectOf(this.identity.existing?.token)) this.#reset();
-    else this.#syncConnection();
+    else this.syncConnection();
   }
 
   #render(): void {
     const { host, settings, isOpen } = this.messenger;
     const visibility = settings?.widget.visibility ?? "always";
-    const isOffered = visibility === "always" || settings?.availability[visibility] || this.store.read().isActive;
+    const isOnDuty = visibility === "always" || settings?.availability[visibility];
+    // The test page is none of the site's pages.
+    const isMeant =
+      (this.invitations.isInAudience && isTargeted(settings?.widget ?? {})) ||
+      location.href.startsWith(this.messenger.url("/try#"));
+    const isOffered = (isOnDuty && isMeant) || this.store.read().isActive;
     host.hidden = !isOpen && (this.#isHidden || !isOffered);
     this.#launcher.update(this.#pageDirection);
   }

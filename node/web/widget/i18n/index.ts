@@ -19,6 +19,9 @@ export let locale = "en";
 export const languageChanged = new Emitter();
 let catalog: Catalog = en;
 let latestRequest = 0;
+/** The language that the customer has chosen in the menu. It comes before that of the page. */
+export let chosenLanguage: string | undefined;
+let choiceKey = "";
 
 export const direction = () => (/^(ar|fa|he|ur)\b/.test(language) ? "rtl" : "ltr");
 
@@ -42,16 +45,48 @@ export function matchLanguage(wanted: string, available: string[]): string | und
   return matches.includes(wanted) ? wanted : matches[0];
 }
 
-/** Switches to the first of `preferred` that has a catalog, or to English. Changes nothing if the download fails. */
+/** Switches to the customer's choice, the first of `preferred` that has a catalog, or English. Changes nothing if the download fails. */
 export async function setLanguage(preferred: readonly (string | null | undefined)[]): Promise<void> {
   const request = ++latestRequest;
-  const tag = parseTag(preferred.find((one) => one && matchLanguage(one, LANGUAGES)))?.baseName ?? "en";
+  const tag =
+    parseTag([chosenLanguage, ...preferred].find((one) => one && matchLanguage(one, LANGUAGES)))?.baseName ?? "en";
   const match = matchLanguage(tag, LANGUAGES) ?? "en";
   const loaded = await (loaders[`./locales/${match}.json`]?.().catch(console.error) ?? en);
   if (!loaded || request !== latestRequest || tag === locale) return;
   [catalog, language, locale] = [{ ...en, ...loaded }, match, tag];
   languageChanged.emit();
 }
+
+/** Reads the choice that this browser has stored. It is ignored if the menu no longer has it among the `offered` tags. */
+export function restoreChoice(storageKey: string, offered: string[] = LANGUAGES): void {
+  choiceKey = `${storageKey}:language`;
+  try {
+    const tag = localStorage.getItem(choiceKey);
+    chosenLanguage = tag && offered.length > 1 && matchLanguage(tag, offered) ? tag : undefined;
+  } catch {
+    // Blocked storage holds nothing.
+  }
+}
+
+/** Switches to the customer's choice, and remembers it. Resolves to `false` if its download fails. */
+export async function chooseLanguage(tag: string): Promise<boolean> {
+  const previous = chosenLanguage;
+  chosenLanguage = tag;
+  await setLanguage([]);
+  if (language !== tag) chosenLanguage = previous;
+  try {
+    if (language === tag && choiceKey) localStorage.setItem(choiceKey, tag);
+  } catch {
+    // The choice then lasts as long as the page.
+  }
+  return language === tag;
+}
+
+/** The attributes that state a conversation's language. Routing rules get it without a script, such as `zh`. */
+export const languageAttributes = () => ({
+  language: language.replace(/-.*/, ""),
+  ...((chosenLanguage || language === "zh-Hant") && { chosen_language: language }),
+});
 
 /** Returns a message in the current language, with its `{placeholders}` filled in. */
 export function t(key: MessageKey, values?: Record<string, string | number>): string {
@@ -75,6 +110,9 @@ export type Texts = Record<string, string> | null | undefined;
 export function translated(texts: Texts, tag = locale): string | undefined {
   return texts?.[matchLanguage(tag, Object.keys(texts)) ?? ""];
 }
+
+/** Returns how a choice or another text of one language is shown. `table` has its translations, by original. */
+export const labelOf = (original: string, table?: Record<string, Texts>) => translated(table?.[original]) ?? original;
 
 /** Returns a tenant's text in the current language, or else in `fallback`, English or any language. */
 export function localized(texts: Texts, fallback?: string | null): string | undefined {

@@ -4,12 +4,12 @@ import { Emitter, NodePool, RestClient, readStored, writeStored } from "@kaiwa/s
 import relayUrl from "../../sdk/relay.worker.ts?worker&url";
 import { signedTokens, subjectOf } from "../chat/token";
 import type { Attributes, ChatContext, PageControls, Settings } from "../context";
-import { form, h, setChildren } from "../dom";
-import { setLanguage, t } from "../i18n";
+import { form, h, memo, setChildren } from "../dom";
+import { restoreChoice, setLanguage, t } from "../i18n";
 import { Messenger } from "../messenger";
 import { report } from "../parts";
 import { panelView, refusalText } from "../views/panel";
-import { setUpPage } from "./setup";
+import { followLanguage, setUpPage } from "./setup";
 
 const STORAGE_KEY = "kaiwa:/chat";
 const TOKEN_KEY = `${STORAGE_KEY}:token`;
@@ -100,18 +100,25 @@ async function main(): Promise<void> {
   const nodes = new NodePool(location.origin, relayUrl);
   const widget = query.get("widget")?.match(/^ten_\w+\/[\w%-]+$/)?.[0];
   const anonymous = new RestClient(nodes, { token: undefined });
+  restoreChoice(STORAGE_KEY);
   const [settings] = await Promise.all([
     widget ? anonymous.json<Settings>("GET", `/v1/widgets/${widget}`).catch(report) : undefined,
     setUpPage(),
   ]);
+  if (settings?.widget.languages) {
+    restoreChoice(STORAGE_KEY, settings.widget.languages);
+    await followLanguage();
+  }
   const messenger = new Messenger({ nodes, storageKey: STORAGE_KEY, widget }, panelView);
   messenger.host.className = "full page";
   messenger.panel.setAttribute("role", "main");
   messenger.isOpen = true;
   messenger.theme = (["light", "dark", "auto"] as const).find((theme) => theme === query.get("theme"));
   messenger.configure(settings);
+  // `alerts.ts` adds the number of unread replies, in one tab.
+  const showTitle = memo((title: string) => Object.assign(document, { title }));
   messenger.rendered.subscribe(() => {
-    document.title = messenger.unread ? `(${messenger.unread}) ${messenger.title}` : messenger.title;
+    showTitle(messenger.title);
     document.documentElement.dataset.theme = messenger.host.dataset.theme;
   });
   messenger.connected.subscribe(async ({ http }) => {
@@ -124,7 +131,7 @@ async function main(): Promise<void> {
   if (!query.has("bridge")) {
     // A native application has its own alerts.
     messenger.connected.subscribe((chat) =>
-      import("../alerts").then(({ mountAlerts }) => mountAlerts(messenger, chat, { countsInTitle: false }), report),
+      import("../alerts").then(({ mountAlerts }) => mountAlerts(messenger, chat), report),
     );
     return signInWithoutBridge(page);
   }

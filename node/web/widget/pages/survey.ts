@@ -5,7 +5,7 @@ import { ApiError, type Schemas } from "@kaiwa/sdk";
 import { h } from "../dom";
 import { t } from "../i18n";
 import { type Answers, surveyError, surveyForm } from "../survey/form";
-import { setUpPage } from "./setup";
+import { followLanguage, setUpPage } from "./setup";
 
 const [token = "", rating] = location.hash.slice(1).split("&rating=");
 
@@ -21,13 +21,15 @@ const send = (answers: Answers) =>
 async function content(): Promise<HTMLElement> {
   try {
     const survey: Schemas["SurveyPrompt"] = await (await request()).json();
-    return survey.answered ? h("p", {}, t("survey.thanks")) : surveyForm(document, survey.questions, send, rating);
+    await followLanguage(survey.language);
+    return survey.answered ? h("p", {}, t("survey.thanks")) : surveyForm(document, survey, send, rating);
   } catch (error) {
     return h("p", {}, surveyError(error));
   }
 }
 
 void setUpPage().then(async () => {
+  const form = await content();
   document.title = t("survey.title");
-  document.body.append(h("main", { className: "card stack" }, h("h1", {}, t("survey.title")), await content()));
+  document.body.append(h("main", { className: "card stack" }, h("h1", {}, t("survey.title")), form));
 });

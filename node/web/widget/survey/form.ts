@@ -1,8 +1,9 @@
 import type { Schemas } from "@kaiwa/sdk";
 import { addStyles, form, h, setText } from "../dom";
-import { errorText, localized, t } from "../i18n";
+import { errorText, labelOf, localized, t } from "../i18n";
 import css from "./survey.css?inline";
 
+type Survey = Pick<Schemas["SurveyPrompt"], "questions" | "translations">;
 type Question = Schemas["SurveyQuestion"];
 export type Answers = Record<string, string | number>;
 
@@ -13,13 +14,15 @@ const scaleOf = ({ type }: Question) => (type === "satisfaction" || type === "np
 export const surveyError = (error: unknown) =>
   (error as { status?: number }).status === 404 ? t("survey.expired") : errorText(error);
 
-function renderQuestion(question: Question, name: string): HTMLElement {
+function renderQuestion(question: Question, name: string, translations: Survey["translations"]): HTMLElement {
   const scale = scaleOf(question);
   const label = localized(question.label) ?? t(`survey.${scale ?? "text"}`);
   const values = scale ? SCALES[scale].map(String) : (question.choices ?? []);
   if (!values.length)
     return h("label", { className: "field" }, h("span", {}, label), h("textarea", { name, rows: 2, maxLength: 600 }));
-  const choices = values.map((value) => h("label", {}, h("input", { type: "radio", name, value }), value));
+  const choices = values.map((value) =>
+    h("label", {}, h("input", { type: "radio", name, value }), scale ? value : labelOf(value, translations)),
+  );
   return h(
     "fieldset",
     {},
@@ -36,13 +39,13 @@ function renderQuestion(question: Question, name: string): HTMLElement {
  */
 export function surveyForm(
   root: DocumentOrShadowRoot,
-  questions: Question[],
+  { questions, translations }: Survey,
   send: (answers: Answers) => unknown,
   rating?: string,
 ): HTMLElement {
   addStyles(root, css);
   const error = h("p", { className: "error", role: "alert" });
-  const fields = questions.map((question, index) => renderQuestion(question, `q${index}`));
+  const fields = questions.map((question, index) => renderQuestion(question, `q${index}`, translations));
   const element = form(
     { id: "survey", className: "stack survey" },
     submit,

@@ -9,5 +9,5 @@ export async function renderSurvey(
 ): Promise<HTMLElement | undefined> {
   const { survey } = await http.json<Schemas["PostChatSurvey"]>("GET", `/v1/conversations/${conversation}/survey`);
   if (!survey || survey.answered) return undefined;
-  return surveyForm(root, survey.questions, (answers) => http.json("POST", `/v1/surveys/${survey.token}`, { answers }));
+  return surveyForm(root, survey, (answers) => http.json("POST", `/v1/surveys/${survey.token}`, { answers }));
 }

@@ -20,7 +20,7 @@ export async function previewSurvey(
     h(
       "div",
       { className: "card" },
-      surveyForm(root, questions, () => {}),
+      surveyForm(root, { questions }, () => {}),
     ),
   );
 }

@@ -2,7 +2,7 @@ import type { Schemas } from "@kaiwa/sdk";
 import type { Attributes } from "../context";
 import { h, memo, setChildren } from "../dom";
 import { formatMoment, formatWait } from "../format";
-import { t, translated } from "../i18n";
+import { labelOf, t, translated } from "../i18n";
 import type { Messenger } from "../messenger";
 import { report } from "../parts";
 
@@ -14,13 +14,14 @@ export function describeAvailability(
   { settings }: Messenger,
   availability: Availability,
 ): [string, string | undefined] {
-  const { open, staffed, can_wait, opens_at_ms, text } = availability;
+  const { open, staffed, can_wait, opens_at_ms } = availability;
+  const text = availability.text && labelOf(availability.text, settings?.translations);
   if (open && !can_wait) return [text ?? t("availability.busy"), undefined];
   if (open && staffed) return [t("availability.online"), text ?? formatWait(availability)];
   const offline = opens_at_ms
     ? t("availability.until", { time: formatMoment(opens_at_ms) })
     : t("availability.offline");
-  // The queue's text has one language, so the widget's own translation comes first.
+  // The queue's text may lack a translation, so the widget's own comes first.
   const custom = translated(settings?.widget.away_message) ?? text;
   return [
     open ? t("availability.away") : offline,

@@ -9,6 +9,7 @@ import { parts, preloadConversationParts, report } from "../parts";
 import css from "../styles/conversation.css?inline";
 import { authorView } from "./avatar";
 import { composerView } from "./composer";
+import { languageItem } from "./languages";
 import { menu } from "./menu";
 import { transcriptView } from "./transcript";
 import type { Screen } from "./view";
@@ -92,6 +93,7 @@ export function conversationScreen(messenger: Messenger, chat: Chat, id: string,
     prompt.querySelector("input")?.focus();
   }
 
+  const language = languageItem(messenger, signal);
   const author = authorView(messenger);
   const subtitle = h("p", { id: "subtitle", className: "truncate" });
   const header = h(
@@ -113,6 +115,7 @@ export function conversationScreen(messenger: Messenger, chat: Chat, id: string,
         label: t("transcript.email"),
         run: () => withCards(({ emailTranscriptForm }) => ask(emailTranscriptForm)),
       },
+      language,
       messenger.soundItem?.(),
       !isClosed() && { id: "end", icon: CircleX, label: t("chat.end"), run: () => chat.act("close") },
     ]),

@@ -2,7 +2,7 @@ import type { Schemas } from "@kaiwa/sdk";
 import { ChevronLeft, SendHorizontal, X } from "lucide";
 import type { Attributes } from "../context";
 import { form, h, icon, iconButton, memo, setChildren, setText } from "../dom";
-import { language, localized, t, translated } from "../i18n";
+import { chosenLanguage, labelOf, languageAttributes, localized, t, translated } from "../i18n";
 import type { Messenger } from "../messenger";
 import { report } from "../parts";
 import { attachmentsView } from "./attachments";
@@ -16,11 +16,20 @@ function fieldView({ draft, settings }: Messenger, field: Schemas["WidgetField"]
   const { name, label, required, type = "text", choices = [] } = field;
   const autocomplete = type === "email" || type === "tel" ? type : undefined;
   const input = choices.length
-    ? h("select", { name, required }, ...["", ...choices].map((value) => h("option", { value }, value)))
+    ? h(
+        "select",
+        { name, required },
+        ...["", ...choices].map((value) => h("option", { value }, labelOf(value, settings?.translations))),
+      )
     : h("input", { name, required, type, autocomplete, maxLength: 1000, step: "any" });
   input.addEventListener("input", () => draft.update({ answers: { ...draft.answers, [name]: input.value } }));
   return {
-    element: h("label", { className: "field" }, localized(label, settings?.widget.default_language) ?? name, input),
+    element: h(
+      "label",
+      { className: "field" },
+      localized(label, settings?.widget.default_language) ?? labelOf(name, settings?.translations),
+      input,
+    ),
     update() {
       const value = draft.answers[name] ?? "";
       if (input.value !== value) input.value = value;
@@ -29,7 +38,8 @@ function fieldView({ draft, settings }: Messenger, field: Schemas["WidgetField"]
 }
 
 function attributesOf({ draft, settings, options }: Messenger): Attributes {
-  const attributes: Attributes = { language: language.replace(/-.*/, ""), ...options.attributes?.() };
+  const attributes: Attributes = { ...languageAttributes(), ...options.attributes?.() };
+  if (chosenLanguage) Object.assign(attributes, languageAttributes());
   for (const { name, type } of settings?.widget.fields ?? []) {
     const answer = draft.answers[name];
     if (answer) attributes[name] = type === "number" ? Number(answer) : answer;
@@ -60,6 +70,10 @@ export function homeScreen(messenger: Messenger, signal: AbortSignal): Screen {
   const back = iconButton(ChevronLeft, t("common.back"), { id: "back", className: "icon-button mirror" });
   back.onclick = () => messenger.goHome(false);
   header.prepend(back);
+  import("./languages").then(
+    ({ languageMenu }) => header.querySelector("#title")?.after(languageMenu(messenger, signal) ?? ""),
+    report,
+  );
   const availability = availabilityView(messenger, () => attributesOf(messenger));
   const fields = (settings?.widget.fields ?? []).map((field) => fieldView(messenger, field));
   const emailLabel = { en: t("interactive.optional", { label: t("transcript.address") }) };

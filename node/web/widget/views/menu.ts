@@ -1,18 +1,29 @@
-import { Ellipsis, type IconNode } from "lucide";
+import { Check, Ellipsis, type IconNode } from "lucide";
 import { h, icon, iconButton } from "../dom";
 import { t } from "../i18n";
 
 export interface MenuItem {
   id: string;
-  icon: IconNode;
+  icon?: IconNode;
   label: string;
-  run(): void;
+  /** The language of the label, if it is not the current one. */
+  lang?: string;
+  /** Makes the item one of several alternatives. */
+  isChecked?: boolean;
+  run?(): unknown;
+  /** The items that replace the menu's when this one is selected. */
+  items?(): MenuItem[];
 }
 
+type Items = () => (MenuItem | false | undefined)[];
+
 /** A menu button, with the keys of the WAI-ARIA pattern. `items` is called each time that it opens. */
-export function menu(items: () => (MenuItem | false | undefined)[]): HTMLElement {
-  const button = iconButton(Ellipsis, t("chat.menu"), { id: "menu", "aria-haspopup": "menu", "aria-expanded": false });
-  const list = h("div", { role: "menu", hidden: true, "aria-label": t("chat.menu") });
+export function menu(
+  items: Items,
+  { id, icon: shapes, label } = { id: "menu", icon: Ellipsis, label: t("chat.menu") },
+): HTMLElement {
+  const button = iconButton(shapes, label, { id, "aria-haspopup": "menu", "aria-expanded": false });
+  const list = h("div", { role: "menu", hidden: true, tabIndex: -1 });
   const element = h("div", { className: "menu" }, button, list);
   let buttons: HTMLElement[] = [];
 
@@ -24,21 +35,32 @@ export function menu(items: () => (MenuItem | false | undefined)[]): HTMLElement
     button.focus();
     setOpen(false);
   }
-  function render(item: MenuItem) {
+  function render({ id, icon: shapes, label, lang, isChecked, run, items }: MenuItem) {
     const onclick = () => {
+      if (items) return show(items, label);
       close();
-      item.run();
+      run?.();
     };
-    return h("button", { id: item.id, role: "menuitem", tabIndex: -1, onclick }, icon(item.icon), item.label);
+    const role = isChecked === undefined ? "menuitem" : "menuitemradio";
+    const state = { "aria-checked": isChecked, "aria-haspopup": items && "menu" };
+    return h(
+      "button",
+      { id, role, lang, tabIndex: -1, onclick, ...state },
+      icon(shapes ?? (isChecked ? Check : [])),
+      label,
+    );
+  }
+  function show(source: Items, name: string) {
+    // Removing the focused item would close the menu.
+    list.focus();
+    buttons = source().flatMap((item) => (item ? render(item) : []));
+    list.replaceChildren(...buttons);
+    list.setAttribute("aria-label", name);
+    setOpen(true);
+    (list.querySelector<HTMLElement>('[aria-checked="true"]') ?? buttons[0])?.focus();
   }
 
-  button.onclick = () => {
-    if (!list.hidden) return close();
-    buttons = items().flatMap((item) => (item ? render(item) : []));
-    list.replaceChildren(...buttons);
-    setOpen(true);
-    buttons[0]?.focus();
-  };
+  button.onclick = () => (list.hidden ? show(items, label) : close());
   list.onkeydown = (event) => {
     const at = buttons.indexOf(event.target as HTMLElement);
     const next = { ArrowDown: (at + 1) % buttons.length, ArrowUp: at - 1, Home: 0, End: -1 }[event.key];
@@ -47,6 +69,10 @@ export function menu(items: () => (MenuItem | false | undefined)[]): HTMLElement
     else return;
     event.preventDefault();
   };
+  // A list that scrolls needs one tab stop.
+  list.addEventListener("focusin", ({ target }) => {
+    for (const item of buttons) item.tabIndex = item === target ? 0 : -1;
+  });
   // Safari does not focus a clicked button, so the menu would close before the click.
   element.onmousedown = (event) => event.preventDefault();
   list.addEventListener("focusout", ({ relatedTarget }) => list.contains(relatedTarget as Node) || setOpen(false));

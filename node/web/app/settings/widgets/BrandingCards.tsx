@@ -1,7 +1,17 @@
 import type { Schemas } from "@kaiwa/sdk";
-import { ChoiceField, FieldRow, ImageField, LocalizedField, NumberField, type Scope } from "@/forms";
+import { Languages } from "lucide-react";
+import {
+  Actions,
+  ChoiceField,
+  ChoicesField,
+  FieldRow,
+  ImageField,
+  LocalizedField,
+  NumberField,
+  type Scope,
+} from "@/forms";
 import { t } from "@/i18n";
-import { Card, Select } from "@/ui";
+import { Card, LinkButton, Select } from "@/ui";
 import { ColorField } from "./ColorField";
 import { useWidgetCode } from "./queries";
 import { languageItems } from "./WidgetPreview";
@@ -43,6 +53,18 @@ export function BrandingCards({ form }: { form: Scope<Schemas["Widget"]> }) {
           items={languages}
           {...form.field("default_language")}
         />
+        <ChoicesField
+          label={t("widgets.languages")}
+          description={t("widgets.languages.hint")}
+          placeholder={t("widgets.languages.all")}
+          items={languages}
+          {...form.field("languages")}
+        />
+        <Actions>
+          <LinkButton size="sm" icon={Languages} href="/settings/translations">
+            {t("widgets.translations.manage")}
+          </LinkButton>
+        </Actions>
       </Card>
       <Card title={t("widgets.launcher")}>
         <LocalizedField

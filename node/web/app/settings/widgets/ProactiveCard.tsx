@@ -1,8 +1,9 @@
 import type { Schemas } from "@kaiwa/sdk";
 import { Plus, Trash2 } from "lucide-react";
-import { Actions, ChoicesField, FieldRow, LocalizedField, NumberField, type Scope, useResourceList } from "@/forms";
+import { Actions, LocalizedField, NumberField, type Scope } from "@/forms";
 import { t } from "@/i18n";
-import { Button, Card, IconButton, LinkButton, TextField } from "@/ui";
+import { Button, Card, IconButton } from "@/ui";
+import { TargetingFields, targetingErrors } from "./TargetingFields";
 import styles from "./Widgets.module.css";
 
 type Message = Schemas["ProactiveMessage"];
@@ -10,35 +11,21 @@ type Message = Schemas["ProactiveMessage"];
 /** The server's limit. */
 const MESSAGES_MAX = 32;
 
-/** Returns an error for each message without a text, by JSON pointer. */
+/** Returns the errors of the messages, by JSON pointer. */
 export function proactiveErrors(messages: Message[] = []) {
   return Object.fromEntries(
-    messages.map(({ text }, index) => [
-      `/proactive_messages/${index}/text`,
-      !Object.keys(text).length && t("settings.required"),
+    messages.flatMap((message, index) => [
+      [`/proactive_messages/${index}/text`, !Object.keys(message.text).length && t("settings.required")],
+      ...Object.entries(targetingErrors(message, `/proactive_messages/${index}`)),
     ]),
   );
 }
 
 function MessageFields({ message }: { message: Scope<Message | undefined> }) {
-  const segments = useResourceList("segment").data ?? [];
   return (
     <>
       <LocalizedField label={t("widgets.proactive.text")} multiline rows={2} {...message.field("text")} />
-      <FieldRow>
-        <ChoicesField
-          label={t("widgets.proactive.audience")}
-          placeholder={t("widgets.everyone")}
-          items={segments.map(({ name, resource }) => ({ id: name, label: resource.title }))}
-          {...message.field("segments")}
-        />
-        <TextField
-          label={t("widgets.proactive.page")}
-          description={t("widgets.proactive.page.hint")}
-          placeholder={t("widgets.proactive.page.all")}
-          {...message.text("page")}
-        />
-      </FieldRow>
+      <TargetingFields scope={message} />
       <div className={styles.numbers}>
         <NumberField label={t("widgets.proactive.delay")} min={0} max={86_400} {...message.field("after_s")} />
         <NumberField label={t("widgets.proactive.visits")} min={0} {...message.field("visits")} />
@@ -79,9 +66,6 @@ export function ProactiveCard({ list }: { list: Scope<Message[] | undefined> }) 
         >
           {t("widgets.proactive.add")}
         </Button>
-        <LinkButton variant="ghost" href="/settings/segments">
-          {t("widgets.segment.manage")}
-        </LinkButton>
       </Actions>
     </Card>
   );

@@ -1,6 +1,6 @@
 import type { Schemas } from "@kaiwa/sdk";
 import { useEffect, useRef, useState } from "react";
-import { Loaded, languageName } from "@/forms";
+import { Loaded, languageName, useResourceList } from "@/forms";
 import { language as ownLanguage, t } from "@/i18n";
 import { Select } from "@/ui";
 import { isColor } from "./ColorField";
@@ -23,7 +23,29 @@ function responseFor(widget: Widget, staffed: boolean): Schemas["WidgetResponse"
     email_replies: false,
     transcript_email: false,
     has_segments: false,
+    in_audience: true,
   };
+}
+
+/** Adds the saved translations into `language`, as the server does for all languages. */
+function withTranslations(response: Schemas["WidgetResponse"], language: string, saved: Record<string, string> = {}) {
+  const translations = Object.fromEntries(Object.entries(saved).map(([from, text]) => [from, { [language]: text }]));
+  const fill = (texts: Record<string, string> = {}) => ({
+    ...Object.values(texts)
+      .map((text) => translations[text])
+      .find(Boolean),
+    ...texts,
+  });
+  const { title, greeting, away_message, launcher_text, fields } = response.widget;
+  const widget = {
+    ...response.widget,
+    title: fill(title),
+    greeting: fill(greeting),
+    away_message: fill(away_message),
+    launcher_text: fill(launcher_text),
+    fields: fields?.map((field) => ({ ...field, label: fill(field.label) })),
+  };
+  return { ...response, widget, translations };
 }
 
 function Stage({
@@ -40,6 +62,7 @@ function Stage({
   name?: string;
 }) {
   const team = useTeam(name);
+  const saved = useResourceList("translation").data?.find(({ name }) => name === language)?.resource.texts;
   const stage = useRef<HTMLDivElement>(null);
   const [preview, setPreview] = useState<ReturnType<WidgetCode["createPreview"]>>();
   useEffect(() => {
@@ -49,9 +72,10 @@ function Stage({
     return () => created.destroy();
   }, [code]);
   useEffect(() => {
-    const settings = { ...responseFor(widget, screen !== "away"), team: widget.hide_team ? [] : team };
+    const response = withTranslations(responseFor(widget, screen !== "away"), language, saved);
+    const settings = { ...response, team: widget.hide_team ? [] : team };
     void preview?.update({ settings, language, view: screen === "away" ? "home" : screen });
-  }, [preview, widget, language, screen, team]);
+  }, [preview, widget, language, screen, team, saved]);
   return <div ref={stage} role="img" aria-label={t("widgets.preview")} className={styles.stage} />;
 }
 

@@ -20,6 +20,7 @@ import { FilesCard } from "./FilesCard";
 import { snippetOf, testPageOf, websitesOf } from "./links";
 import { ProactiveCard, proactiveErrors } from "./ProactiveCard";
 import { useChatOptions } from "./queries";
+import { TargetingFields, targetingErrors } from "./TargetingFields";
 import { WidgetPreview } from "./WidgetPreview";
 import styles from "./Widgets.module.css";
 
@@ -34,6 +35,9 @@ const DESIGNED = [
   "greeting",
   "away_message",
   "default_language",
+  "languages",
+  "targeting",
+  "segments",
   "launcher_text",
   "position",
   "visibility",
@@ -114,6 +118,14 @@ function WidgetFields(editor: EditorProps<"widget">) {
       {!saved && <Card>{nameField}</Card>}
       <Installation {...editor} />
       <BrandingCards form={form} />
+      <Card title={t("widgets.targeting")} description={t("widgets.targeting.hint")}>
+        <TargetingFields scope={form} />
+        <Actions>
+          <LinkButton size="sm" href="/settings/segments">
+            {t("widgets.segment.manage")}
+          </LinkButton>
+        </Actions>
+      </Card>
       <Card title={t("widgets.preChat")} description={t("widgets.preChat.hint")}>
         {COMMON_FIELDS.map((field) => (
           <Checkbox
@@ -180,6 +192,7 @@ export function WidgetsPage() {
       validate={(widget) => ({
         "/color": colorError(widget.color),
         "/header_color": colorError(widget.header_color),
+        ...targetingErrors(widget),
         ...cobrowseErrors(widget.cobrowse),
         ...proactiveErrors(widget.proactive_messages),
       })}

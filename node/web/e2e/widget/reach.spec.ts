@@ -199,3 +199,38 @@ test("a visitor in another tab hears a reply and sees it in the title of one tab
   await mia.send(id, "Hello?");
   await expect.poll(() => sounds.length).toBe(2);
 });
+
+test("the full-page chat counts unread replies in the title of one tab", async ({ context, workspace, mia }) => {
+  await context.addInitScript(() => Object.defineProperty(document, "hidden", { get: () => true }));
+  const { id, person } = await workspace.chat("Ann Lee", "Do you have a blue one?");
+  await mia.accept(id);
+  const pages = [await context.newPage(), await context.newPage()];
+  for (const page of pages) {
+    await page.goto(`${workspace.url}/chat#token=${person.token}`);
+    await new CustomerChat(page).shows("Mia Berg joined");
+  }
+  await mia.send(id, "We do.");
+  for (const page of pages) await new CustomerChat(page).shows("We do.");
+  const counts = async () =>
+    (await Promise.all(pages.map((page) => page.title()))).map((title) => /^\(1\) \S/.test(title));
+  await expect.poll(async () => (await counts()).sort()).toEqual([false, true]);
+});
+
+test("a signed-in customer who left is emailed at the contact's verified address", async ({
+  workspace,
+  mia,
+  sue,
+  open,
+}) => {
+  test.slow();
+  const customer = await open(workspace.customer("paula"));
+  await new CustomerChat(customer).start("Do you ship to Osaka?");
+  const id = await mia.accept();
+  await sue.patch("/v1/contacts/paula", { add_addresses: [{ channel: "email", address: PAULA }] });
+  await customer.goto("about:blank");
+  const agent = conversationPane(await open(mia, `/conversations/${id}`));
+  await expect(agent.pane).toContainText(`This goes by email to ${PAULA}.`);
+  await agent.send("We do.");
+  await expect(agent.log).toContainText(`Emailed to ${PAULA}`, { timeout: 60_000 });
+  await workspace.mailbox.receive(PAULA, "We do.");
+});

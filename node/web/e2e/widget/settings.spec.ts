@@ -111,7 +111,8 @@ test("a proactive message targets a segment, whose definition stays on the serve
     // The page reports its cart after it has identified the customer.
     await message.getByLabel("Minimum cart value").fill("1");
   }
-  await choose(page, "Audience", "Neighbors");
+  await group("Message 1").getByRole("button", { name: "Audience" }).click();
+  await controls(page).option("Neighbors").click();
   await page.keyboard.press("Escape");
   await save(page);
   await checkScreen(page, "widget-proactive");
